@@ -95,7 +95,7 @@ race-node:
 	$(call binary,-race)
 	mkdir -m 1777 "$$dir/races"
 	export GORACE="log_path=$$dir/races/report atexit_sleep_ms=0"
-	excluded=$$(go list -tags $(TAGS) $(CORE) ./bench/... ./deploy/... ./internal/test/...)
+	excluded=$$(go list -tags $(TAGS) $(CORE) ./bench/... ./deploy/... ./test/...)
 	packages=$$(go list -tags $(TAGS) ./... | grep -vxF "$$excluded" | xargs)
 	status=0
 	make race PACKAGES="$$packages" || status=1

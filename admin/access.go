@@ -38,9 +38,9 @@ type Authority struct {
 	Signers func(ctx context.Context) []string
 }
 
-// grant gives a user access to the admin port. It issues a certificate if the request has a public key, and a
+// grantAccess gives a user access to the admin port. It issues a certificate if the request has a public key, and a
 // token otherwise.
-func (s *Server) grant(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
+func (s *Server) grantAccess(ctx context.Context, q *api.AccessRequest) (*api.Access, error) {
 	lifetime, kind := time.Duration(q.LifetimeSeconds)*time.Second, "certificate"
 	if len(q.Key) == 0 {
 		kind = "token"
@@ -102,11 +102,11 @@ const maxGrantApplications = 100
 
 // parseApplications returns the canonical names of the applications to which a grant is limited. An empty list
 // is an error, because it must not stand for all applications; nil does.
-func parseApplications(typed []string) (names []string, err error) {
-	if typed != nil && len(typed) == 0 || len(typed) > maxGrantApplications {
+func parseApplications(requested []string) (names []string, err error) {
+	if requested != nil && len(requested) == 0 || len(requested) > maxGrantApplications {
 		return nil, invalidArgumentf("name between 1 and %d applications, or omit the list to grant access to all mail", maxGrantApplications)
 	}
-	for _, text := range typed {
+	for _, text := range requested {
 		a, err := mail.ParseApplication(text)
 		if err != nil {
 			return nil, invalidArgumentf("%v", err)
@@ -117,9 +117,9 @@ func parseApplications(typed []string) (names []string, err error) {
 	return slices.Compact(names), nil
 }
 
-// accessList returns the certificates and tokens that have been granted access to the admin port, and the names
+// listAccess returns the certificates and tokens that have been granted access to the admin port, and the names
 // that are blocked from the web UI.
-func (s *Server) accessList(context.Context, *struct{}) (*api.AccessList, error) {
+func (s *Server) listAccess(context.Context, *struct{}) (*api.AccessList, error) {
 	m := s.node.Map()
 	out := &api.AccessList{Access: []api.Access{}, Blocked: s.blockedNames()}
 	since := trustedSince(m.Authorities)
@@ -129,8 +129,8 @@ func (s *Server) accessList(context.Context, *struct{}) (*api.AccessList, error)
 	for _, a := range m.Access {
 		out.Access = append(out.Access, describeAccess(a, since))
 	}
-	if m.Initial != 0 {
-		out.InitialSince = &api.Time{Time: time.Unix(m.Initial, 0)}
+	if m.InitialAdminCutoff != 0 {
+		out.InitialSince = &api.Time{Time: time.Unix(m.InitialAdminCutoff, 0)}
 	}
 	return out, nil
 }
@@ -141,7 +141,7 @@ func (s *Server) findAccess(ctx context.Context, q *api.FindAccessRequest) (*api
 		return nil, err
 	}
 	m := s.node.Map()
-	a := m.RoleByHash(q.Hash, q.Token, s.node.Now())
+	a := m.AccessByHash(q.Hash, q.Token, s.node.Now())
 	if a.Role == "" {
 		return &api.FindAccessResponse{}, nil
 	}
@@ -161,8 +161,8 @@ func describeAccess(a control.Access, since time.Time) api.Access {
 	role, _ := a.Role.Unlimited()
 	return api.Access{
 		Name: a.Name, Role: string(role), Applications: a.Applications, Allow: a.Allow, Kind: kind, By: a.By,
-		Issued: api.Time{Time: time.Unix(a.Given, 0)}, Expires: api.Time{Time: time.Unix(a.Expires, 0)},
-		Invalidated: !a.Token && time.Unix(a.Given, 0).Before(since),
+		Issued: api.Time{Time: time.Unix(a.GrantedAt, 0)}, Expires: api.Time{Time: time.Unix(a.Expires, 0)},
+		Invalidated: !a.Token && time.Unix(a.GrantedAt, 0).Before(since),
 	}
 }
 
@@ -194,7 +194,7 @@ func (s *Server) rotateCA(ctx context.Context, q *api.RotateRequest) (*api.Rotat
 	if err != nil || len(q.Key) == 0 {
 		return out, err
 	}
-	out.Access, err = s.grant(ctx, &api.AccessRequest{Name: q.Name, Role: string(control.RoleAdmin), Key: q.Key, By: q.By})
+	out.Access, err = s.grantAccess(ctx, &api.AccessRequest{Name: q.Name, Role: string(control.RoleAdmin), Key: q.Key, By: q.By})
 	return out, err
 }
 

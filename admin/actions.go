@@ -34,7 +34,7 @@ func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, 
 	case id == "" && selection.Empty() && !all:
 		return t, invalidArgumentf("no messages selected; give a message ID or a selection, or set \"all\" to select every message")
 	case id == "":
-		t.selection, err = s.selection(ctx, selection)
+		t.selection, err = s.scopedSelection(ctx, selection)
 		if err != nil || selection.Query == "" {
 			return t, err
 		}
@@ -48,11 +48,11 @@ func (s *Server) parseTarget(ctx context.Context, by string, id mail.MessageID, 
 	return t, nil
 }
 
-// restrict limits a target to the caller's scope and, if it is one message, to the recipients that m is about.
-func (s *Server) restrict(ctx context.Context, t commandTarget, m api.RecipientMatch) (_ commandTarget, err error) {
+// restrictTarget limits a target to the caller's scope and, if it is one message, to the recipients that m is about.
+func (s *Server) restrictTarget(ctx context.Context, t commandTarget, m api.RecipientMatch) (_ commandTarget, err error) {
 	switch {
 	case t.id != "":
-		t.selection, err = s.selection(ctx, api.Selection{Query: m.MatchingQuery})
+		t.selection, err = s.scopedSelection(ctx, api.Selection{Query: m.MatchingQuery})
 	case m.MatchingQuery != "":
 		err = invalidArgumentf("\"matching\" requires a message ID; use \"query\" to select messages")
 	}
@@ -72,19 +72,19 @@ type resultBuilder struct {
 	listIDs bool
 }
 
-// newTally returns an empty tally for the caller.
-func (s *Server) newTally(ctx context.Context, dryRun bool) *resultBuilder {
-	return &resultBuilder{Result: &api.Result{DryRun: dryRun}, hideCopies: s.scope(ctx) != nil}
+// newResultBuilder returns an empty tally for the caller.
+func (s *Server) newResultBuilder(ctx context.Context, dryRun bool) *resultBuilder {
+	return &resultBuilder{Result: &api.Result{DryRun: dryRun}, hideCopies: s.callerScope(ctx) != nil}
 }
 
 // add counts the effect on one message.
 func (t *resultBuilder) add(e queue.Effect) {
 	switch {
-	case e.Unknown:
+	case e.OutcomeUnknown:
 		t.AddUnknown(1)
-	case e.Skipped != "":
-		t.AddSkipped(e.Skipped, e.ID)
-		if e.Skipped == queue.SkippedUntilUpgrade {
+	case e.SkipReason != "":
+		t.AddSkipped(e.SkipReason, e.ID)
+		if e.SkipReason == queue.SkippedUntilUpgrade {
 			t.Add(api.Result{NeedUpgrade: []mail.MessageID{e.ID}})
 		}
 	default:
@@ -97,7 +97,7 @@ func (t *resultBuilder) add(e queue.Effect) {
 			t.AddPartial(e.ID, addresses)
 		}
 		if t.DryRun && len(t.Messages) < maxPreviewed && t.recipients < maxPreviewedRecipients {
-			t.preview(e)
+			t.addToPreview(e)
 		}
 	}
 }
@@ -111,8 +111,8 @@ func (t *resultBuilder) warnIfUnlocated(err error) error {
 	return err
 }
 
-// preview lists a message in a dry run, with only the recipients that would change if there are others.
-func (t *resultBuilder) preview(e queue.Effect) {
+// addToPreview lists a message in a dry run, with only the recipients that would change if there are others.
+func (t *resultBuilder) addToPreview(e queue.Effect) {
 	view := search.NewView(nil, e.Message, t.hideCopies)
 	if view.Message == nil {
 		return
@@ -126,13 +126,13 @@ func (t *resultBuilder) preview(e queue.Effect) {
 	t.recipients += len(m.Recipients)
 }
 
-// explained returns the result of t, with the wait reasons of the messages that a dry run lists.
-func (s *Server) explained(ctx context.Context, t *resultBuilder) *api.Result {
+// resultWithWaitReasons returns the result of t, with the wait reasons of the messages that a dry run lists.
+func (s *Server) resultWithWaitReasons(ctx context.Context, t *resultBuilder) *api.Result {
 	if api.IsUnaudited(ctx) { // nobody sees the messages
 		return t.Result
 	}
 	s.fillWaitReasons(ctx, t.Messages)
-	if s.scope(ctx) != nil {
+	if s.callerScope(ctx) != nil {
 		for i := range t.Messages {
 			hideSharedReasons(&t.Messages[i])
 		}
@@ -140,33 +140,33 @@ func (s *Server) explained(ctx context.Context, t *resultBuilder) *api.Result {
 	return t.Result
 }
 
-// change applies a change to the target.
-func (s *Server) change(ctx context.Context, c queue.Change, to commandTarget) (*api.Result, error) {
+// applyChange applies a change to the target.
+func (s *Server) applyChange(ctx context.Context, c queue.Change, to commandTarget) (*api.Result, error) {
 	c.KeepQuarantine = func(m *state.Message) bool {
 		return s.requirePrivilege(ctx, api.PrivilegeReleaseQuarantine, &m.Accepted) != nil
 	}
-	t := s.newTally(ctx, c.DryRun)
+	t := s.newResultBuilder(ctx, c.DryRun)
 	count := func(e queue.Effect) {
 		t.add(e)
 		warnOfKeptQuarantine(t.Result, c, e)
-		if c.Act == queue.ActionRemove && e.Skipped == "" && s.wasInFlight(ctx, e) {
+		if c.Action == queue.ActionRemove && e.SkipReason == "" && s.wasInFlight(ctx, e) {
 			t.InFlight++
 		}
 	}
 	if to.id == "" {
 		err := s.queue.ChangeAll(ctx, c, to.selection, count)
 		err = t.warnIfUnlocated(err)
-		return partialResult(s.explained(ctx, t), err)
+		return partialResult(s.resultWithWaitReasons(ctx, t), err)
 	}
 	e, err := s.queue.ChangeOne(ctx, c, to.id, to.selection)
 	if err != nil {
 		return nil, err
 	}
-	if e.Skipped == queue.SkippedQuarantined {
+	if e.SkipReason == queue.SkippedQuarantined {
 		return nil, missingPrivilege(api.PrivilegeReleaseQuarantine)
 	}
 	count(e)
-	return s.explained(ctx, t), nil
+	return s.resultWithWaitReasons(ctx, t), nil
 }
 
 // wasInFlight reports whether a removal has found a delivery in progress for a recipient that it removed.
@@ -177,35 +177,35 @@ func (s *Server) wasInFlight(ctx context.Context, e queue.Effect) bool {
 	}
 	return slices.ContainsFunc(e.Message.QueuedAmong(e.Recipients), func(n uint32) bool {
 		r := &e.Message.Recipients[n]
-		return r.Phase == state.InFlight && (!r.Copy || s.scope(ctx) == nil)
+		return r.Phase == state.InFlight && (!r.Copy || s.callerScope(ctx) == nil)
 	})
 }
 
 // applyAction holds, releases, retries, removes or resumes one message or the selected messages.
 func (s *Server) applyAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
-	c := queue.Change{Act: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
-	if q.Retry && (c.Act != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
+	c := queue.Change{Action: queue.Action(q.Action), By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	if q.Retry && (c.Action != queue.ActionRelease || q.ID == "" || len(q.Recipients) > 0) {
 		return nil, invalidArgumentf("\"retry\" requires the release of a message by its ID, without recipients")
 	}
-	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Act) {
+	if !slices.Contains([]queue.Action{queue.ActionHold, queue.ActionRelease, queue.ActionRetry, queue.ActionRemove, queue.ActionResume}, c.Action) {
 		return nil, invalidArgumentf("unknown action %q; use hold, release, retry, remove or resume", q.Action)
 	}
 	visit := s.visitQueued
-	if c.Act == queue.ActionRetry || c.Act == queue.ActionHold {
+	if c.Action == queue.ActionRetry || c.Action == queue.ActionHold {
 		visit = nil
 	}
 	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, visit)
 	if err == nil {
-		to, err = s.restrict(ctx, to, q.RecipientMatch)
+		to, err = s.restrictTarget(ctx, to, q.RecipientMatch)
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case len(q.Recipients) == 0:
-		if c.Act == queue.ActionRetry && !c.DryRun && s.sites.RetryPastCutoff != nil {
+		if c.Action == queue.ActionRetry && !c.DryRun && s.sites.RetryPastCutoff != nil {
 			s.sites.RetryPastCutoff()
 		}
-		return s.change(ctx, c, to)
+		return s.applyChange(ctx, c, to)
 	case to.id == "":
 		return nil, invalidArgumentf("a message ID is required when recipients are specified")
 	}
@@ -217,18 +217,18 @@ func (s *Server) rerouteMessages(ctx context.Context, q *api.RerouteRequest) (*a
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	c := queue.Change{Act: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
+	c := queue.Change{Action: queue.ActionReroute, Hosts: q.Hosts, By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Retry: q.Retry}
 	if q.Retry && q.ID == "" {
 		return nil, invalidArgumentf("\"retry\" requires a message ID")
 	}
 	to, err := s.parseTarget(ctx, c.By, q.ID, q.Selection, q.All, s.visitQueued)
 	if err == nil {
-		to, err = s.restrict(ctx, to, q.RecipientMatch)
+		to, err = s.restrictTarget(ctx, to, q.RecipientMatch)
 	}
 	if err != nil {
 		return nil, err
 	}
-	done, err := s.change(ctx, c, to)
+	done, err := s.applyChange(ctx, c, to)
 	s.warnOfOlderNodes(done, q.Hosts)
 	return done, err
 }
@@ -240,12 +240,12 @@ func (s *Server) resumeRestored(ctx context.Context, q *api.ResumeRequest) (*api
 	if by == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	}
-	before, uncounted := s.queue.Count(ctx)
+	before, countErr := s.queue.Count(ctx)
 	if err := s.queue.Resume(ctx, by); err != nil {
 		return nil, err
 	}
 	done := api.ChangedResult(int(before.Restored))
-	if uncounted != nil || len(before.Stale) > 0 {
+	if countErr != nil || len(before.Stale) > 0 {
 		done.Warn("some shards could not be counted, so more messages may have been released")
 	} else if before.Restored == 0 && len(before.Suspended) == 0 {
 		done.Warn("no restored mail was waiting to be released")
@@ -258,7 +258,7 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 	by := actorName(ctx, q.By)
 	to, err := s.parseTarget(ctx, by, q.ID, q.Selection, q.All, s.visitQueued)
 	if err == nil {
-		to, err = s.restrict(ctx, to, q.RecipientMatch)
+		to, err = s.restrictTarget(ctx, to, q.RecipientMatch)
 	}
 	switch {
 	case err != nil:
@@ -269,25 +269,25 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 		return singleChangeResult(s.bounce(ctx, to.id, nil, by, q.Reason))
 	}
 	var mu sync.Mutex // guards t
-	t := s.newTally(ctx, q.DryRun)
-	bouncePage := func(_ uint16, page []query.Target) (failed error) {
+	t := s.newResultBuilder(ctx, q.DryRun)
+	bouncePage := func(_ uint16, page []query.Target) (bounceErr error) {
 		for _, target := range page {
-			e, refusal := queue.Effect{ID: target.Message.Accepted.ID, Skipped: queue.SkippedFailed}, ""
-			if failed == nil {
-				e, refusal, failed = s.bounceSelected(ctx, target, by, q)
+			e, refusal := queue.Effect{ID: target.Message.Accepted.ID, SkipReason: queue.SkippedFailed}, ""
+			if bounceErr == nil {
+				e, refusal, bounceErr = s.bounceSelected(ctx, target, by, q)
 			}
 			mu.Lock()
 			if t.add(e); refusal != "" {
-				t.Left = append(t.Left, refusal)
+				t.LegacyNotes = append(t.LegacyNotes, refusal)
 			}
 			mu.Unlock()
 		}
-		return failed
+		return bounceErr
 	}
 	if to.id == "" {
 		err := s.queue.EachTarget(ctx, to.selection, bouncePage)
 		err = t.warnIfUnlocated(err)
-		return s.explained(ctx, t), err
+		return s.resultWithWaitReasons(ctx, t), err
 	}
 	target, err := s.queue.TargetOf(ctx, to.id, to.selection)
 	if err != nil {
@@ -297,7 +297,7 @@ func (s *Server) bounceMessages(ctx context.Context, q *api.BounceRequest) (*api
 		return singleChangeResult(s.bounce(ctx, to.id, targetRecipients(target), by, q.Reason))
 	}
 	err = bouncePage(to.id.Shard(), []query.Target{target})
-	return s.explained(ctx, t), err
+	return s.resultWithWaitReasons(ctx, t), err
 }
 
 // targetRecipients returns the recipients of a target, or nil if it has all that are queued.
@@ -317,28 +317,28 @@ func (s *Server) bounceSelected(ctx context.Context, t query.Target, by string, 
 	}
 	switch {
 	case t.Inseparable:
-		e.Skipped = queue.SkippedInseparable
+		e.SkipReason = queue.SkippedInseparable
 	case len(t.Recipients) == 0:
-		e.Skipped = queue.SkippedUnmatched
+		e.SkipReason = queue.SkippedUnmatched
 	case t.Message.Accepted.Envelope.From.IsNull():
-		e.Skipped = "no sender to bounce to; use quorumta queue remove instead"
+		e.SkipReason = "no sender to bounce to; use quorumta queue remove instead"
 	case !t.IsWhole() && !s.queue.AllowsRecipientActions():
-		e.Skipped = queue.SkippedUntilUpgrade
+		e.SkipReason = queue.SkippedUntilUpgrade
 	}
-	if e.Skipped != "" || q.DryRun {
+	if e.SkipReason != "" || q.DryRun {
 		return e, "", nil
 	}
 	switch err = s.bounce(ctx, e.ID, targetRecipients(t), by, q.Reason); {
 	case err == nil:
 		return e, "", nil
 	case errors.Is(err, queue.ErrRefused):
-		e.Skipped = strings.ReplaceAll(err.Error(), " "+string(e.ID), "") // so that equal reasons are counted together
+		e.SkipReason = strings.ReplaceAll(err.Error(), " "+string(e.ID), "") // so that equal reasons are counted together
 		return e, err.Error(), nil
 	case errors.Is(err, leader.ErrNotFound):
-		e.Skipped = queue.SkippedGone
+		e.SkipReason = queue.SkippedGone
 	default:
-		if e.Unknown = mayTakeEffect(err); !e.Unknown {
-			e.Skipped = queue.SkippedFailed
+		if e.OutcomeUnknown = mayTakeEffect(err); !e.OutcomeUnknown {
+			e.SkipReason = queue.SkippedFailed
 		}
 		return e, "", fmt.Errorf("stopped at %s: %w", e.ID, err)
 	}

@@ -58,7 +58,7 @@ func TestResultsAndDryRuns(t *testing.T) {
 			} else {
 				done, err = client.ApplyAction(ctx, api.ActionRequest{Action: x.action, ID: x.id, Selection: x.selection, DryRun: dry})
 			}
-			if got := summarize(done); err != nil || got != x.want || done.Count != done.Changed || dry && len(done.Messages) != done.Changed {
+			if got := summarize(done); err != nil || got != x.want || done.LegacyCount != done.Changed || dry && len(done.Messages) != done.Changed {
 				t.Errorf("%+v, dry run %v: %s, %v (%+v)", x, dry, got, err, done)
 			}
 		}
@@ -108,7 +108,7 @@ func TestFailedBounceReportsItsCounts(t *testing.T) {
 		return nil
 	}
 	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "ann"})
-	if !errors.Is(err, api.ErrOutcomeUnknown) || !done.Unknown || done.UnknownCount != 1 || done.Matched != 2 {
+	if !errors.Is(err, api.ErrOutcomeUnknown) || !done.OutcomeUnknown || done.UnknownCount != 1 || done.Matched != 2 {
 		t.Errorf("Bounce() = %+v, %v, want 2 matches and 1 unknown outcome", done, err)
 	}
 }

@@ -62,8 +62,8 @@ func openWithRecords(t *testing.T) *testNode {
 func (h *testNode) startRecords(ctx context.Context, t *testing.T, log *slog.Logger) {
 	t.Helper()
 	r := Records{
-		Stats:      stats.New(stats.Options{Dir: t.TempDir(), Shards: h.queue.Hosted, View: h.queue.View, Peers: func() []string { return nil }, Now: time.Now, Log: log}),
-		Rejections: rejectlog.New(rejectlog.Options{Dir: t.TempDir(), Node: "n1", Retention: func() (time.Duration, bool) { return time.Hour, true }, Peers: func() map[string]bool { return nil }, Written: func() {}, Now: time.Now, Log: log}),
+		Stats:      stats.New(stats.Options{Dir: t.TempDir(), Shards: h.queue.HostedShards, View: h.queue.View, Peers: func() []string { return nil }, Now: time.Now, Log: log}),
+		Rejections: rejectlog.New(rejectlog.Options{Dir: t.TempDir(), Node: "n1", Retention: func() (time.Duration, bool) { return time.Hour, true }, Peers: func() map[string]bool { return nil }, OnWritten: func() {}, Now: time.Now, Log: log}),
 		Audit:      audit.New(audit.Options{Node: "n1", Queue: h.queue, Log: log}),
 	}
 	h.server.SetRecords(r)
@@ -83,7 +83,7 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 		Name: "n1", Listen: "n1:7900", Members: map[string]string{"n1": "n1:7900"},
 		ClusterID: "c1", Incarnations: map[string]string{"n1": "i1"}, Shards: 2,
 		Dir: "data", FS: vfs.NewMem(), Network: sim.NewNetwork().Host("n1"), MemoryBytes: 8 << 20,
-		Level: event.NewestVersion, Log: log, Fatal: func(err error) { t.Error(err) },
+		MaxFormatVersion: event.NewestVersion, Log: log, OnFatal: func(err error) { t.Error(err) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -99,10 +99,10 @@ func openNode(t *testing.T, withRecords bool) *testNode {
 	}
 	h.queue = queue.New(node, queue.Options{Log: log, Retention: func() queue.Retention {
 		return queue.Retention{History: time.Hour, Content: keepContent, Undelivered: time.Hour}
-	}, IndexDir: t.TempDir(), Folded: folded})
+	}, IndexDir: t.TempDir(), OnApplied: folded})
 	s := NewServer(node, h.queue, func() { h.drained <- struct{}{} })
 	h.server = s
-	s.Bounce(func(_ context.Context, id mail.MessageID, _ []uint32, _, _ string) error { return h.bounce(id) })
+	s.SetBouncer(func(_ context.Context, id mail.MessageID, _ []uint32, _, _ string) error { return h.bounce(id) })
 	ctx, cancel := context.WithCancel(context.Background())
 	if withRecords {
 		h.startRecords(ctx, t, log)
@@ -200,11 +200,11 @@ func TestQueue(t *testing.T) {
 	if err != nil || totals.Total != 2 {
 		t.Fatalf("Count() = %+v, %v, want a total of 2", totals, err)
 	}
-	chosen, err := h.client.Count(ctx, api.CountRequest{Selection: api.Selection{Domain: "two.example"}, By: "domain"})
+	chosen, err := h.client.Count(ctx, api.CountRequest{Selection: api.Selection{Domain: "two.example"}, GroupBy: "domain"})
 	if err != nil || chosen.Total != 1 || chosen.Due != 1 || len(chosen.Ages.Groups) != 1 || chosen.Ages.Recipients[0] != 2 {
 		t.Fatalf("Count(two.example) = %+v, %v, want 1 due message with 2 recipients", chosen, err)
 	}
-	if all, err := h.client.Count(ctx, api.CountRequest{By: "domain", Limit: 1}); err != nil || len(all.Ages.Groups) != 1 || all.Ages.LeftOut != 1 || all.Ages.Recipients[0] != 4 {
+	if all, err := h.client.Count(ctx, api.CountRequest{GroupBy: "domain", Limit: 1}); err != nil || len(all.Ages.Groups) != 1 || all.Ages.Omitted != 1 || all.Ages.Recipients[0] != 4 {
 		t.Fatalf("Count(by domain, limit 1) = %+v, %v, want 1 group, 1 left out and 4 recipients", all, err)
 	}
 	page, err := h.client.List(ctx, api.ListRequest{Limit: 1})
@@ -221,7 +221,7 @@ func TestQueue(t *testing.T) {
 		t.Fatalf("listed message = %+v, want it due, with the submitted sender, client and recipients", m)
 	}
 	n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionHold, Selection: api.Selection{Domain: "two.example"}, By: "somebody", Reason: "a test"})
-	if err != nil || n.Count != 1 {
+	if err != nil || n.LegacyCount != 1 {
 		t.Fatalf("ApplyAction(hold) = %+v, %v, want 1", n, err)
 	}
 	show, err := h.client.Show(ctx, api.ShowRequest{ID: two})
@@ -236,7 +236,7 @@ func TestQueue(t *testing.T) {
 	if held := show.History[1]; held.Event != "held" || held.Reason != "a test" || held.By != "somebody ("+me.Username+")" {
 		t.Fatalf("event = %+v, want a hold with the reason, the claimed name and the real user", held)
 	}
-	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.Count != 1 {
+	if n, err := h.client.ApplyAction(ctx, api.ActionRequest{Action: api.ActionRemove, ID: one, By: me.Username}); err != nil || n.LegacyCount != 1 {
 		t.Fatalf("ApplyAction(remove) = %+v, %v, want 1", n, err)
 	}
 	show, err = h.client.Show(ctx, api.ShowRequest{ID: one})
@@ -256,7 +256,7 @@ func TestBulkBounceReportsSkippedMessages(t *testing.T) {
 		return nil
 	}
 	done, err := h.client.Bounce(t.Context(), api.BounceRequest{All: true, By: "somebody"})
-	if err != nil || done.Count != 1 || len(done.Skipped) != 1 || len(done.Left) != 1 || !strings.Contains(done.Left[0], string(two)+" is being tried") {
+	if err != nil || done.LegacyCount != 1 || len(done.Skipped) != 1 || len(done.LegacyNotes) != 1 || !strings.Contains(done.LegacyNotes[0], string(two)+" is being tried") {
 		t.Errorf("Bounce(all) = %+v, %v, want %s bounced and %s reported as skipped", done, err, one, two)
 	}
 }
@@ -346,9 +346,9 @@ func (h *testNode) deliver(t *testing.T, id mail.MessageID) {
 		}
 		c, err := o.Claim(ctx, id, []uint32{0, 1})
 		if err == nil {
-			err = h.queue.Resolve(ctx, queue.Outcome{ID: id, Events: []event.Event{
+			err = h.queue.CommitOutcome(ctx, queue.Outcome{ID: id, Events: []event.Event{
 				&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number, Node: "n1", Host: "mx.example",
-					Reply: mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "Ok"}, Took: 5 * time.Millisecond}},
+					Reply: mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "Ok"}, Duration: 5 * time.Millisecond}},
 				&event.Deferred{Recipients: []uint32{1}, Attempt: event.Attempt{Number: c.Number, Node: "n1"}, Error: event.ErrorRecipient,
 					Due: time.Now().Add(time.Hour)},
 			}})

@@ -35,10 +35,10 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	if !p.logged && p.class == "" || s.log == nil || (p.class == audit.Read || isDryRun(request)) && api.IsUnaudited(ctx) {
 		return
 	}
-	changes := p.changesState(request)
-	unknown := changes && mayTakeEffect(err)
-	if secret, ok := request.(interface{ Redacted() any }); ok {
-		request = secret.Redacted()
+	changesState := p.changesState(request)
+	outcomeUnknown := changesState && mayTakeEffect(err)
+	if redactable, ok := request.(interface{ Redacted() any }); ok {
+		request = redactable.Redacted()
 	}
 	text, _ := json.Marshal(request) // on failure the request is left out of the record
 	a := describeRequest(p, text)
@@ -46,10 +46,10 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	attributes := []any{"method", p.path(), "by", a.By, "request", string(text[:min(len(text), maxLoggedRequestBytes)])}
 	if err != nil {
 		attributes = append(attributes, "error", err.Error())
-		a.Error, a.Unknown = errorText(err), unknown
+		a.Error, a.OutcomeUnknown = errorText(err), outcomeUnknown
 	}
 	done, _ := response.(*api.Result)
-	if unknown || done != nil && done.Unknown {
+	if outcomeUnknown || done != nil && done.OutcomeUnknown {
 		attributes = append(attributes, "outcome", "unknown")
 	}
 	if p.logged {
@@ -58,7 +58,7 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	switch {
 	case isDryRun(request): // it lists the messages that it would change
 		a.Class, a.Action = audit.Read, "preview "+a.Action
-	case p.class == "", p.changes && !changes, a.Action == countCommand && a.Arguments == "": // the total reveals no message
+	case p.class == "", p.isChange && !changesState, a.Action == countCommand && a.Arguments == "": // the total reveals no message
 		return
 	case err == nil || done != nil:
 		addResult(&a, response)
@@ -68,7 +68,7 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 	} else if a.Error != "" && mayReadSecrets(request) {
 		a.Error = "the request failed; the error is omitted because the filter expression may have put a secret into it"
 	}
-	a.Applications = s.confinedTo(ctx, request)
+	a.Applications = s.confiningApplications(ctx, request)
 	s.Audit(ctx, a)
 }
 
@@ -76,7 +76,7 @@ func (s *Server) auditRequest(ctx context.Context, p *procedure, request, respon
 func (s *Server) auditCredentials(r *http.Request, client caller) {
 	if s.records.Audit != nil {
 		host, _, _ := net.SplitHostPort(r.RemoteAddr) // the server has set it
-		s.records.Audit.SubmitOnce(audit.Record{Class: audit.Login, By: client.name, Action: audit.Connect, Arguments: "admin port; from " + host})
+		s.records.Audit.SubmitOnce(audit.Record{Class: audit.Login, By: client.name, Action: audit.ActionConnect, Arguments: "admin port; from " + host})
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *Server) RecordLogin(l api.WebLogin) {
 	case s.records.Audit == nil:
 		return
 	case l.Continuous:
-		a.Action = audit.Connect
+		a.Action = audit.ActionConnect
 		s.records.Audit.SubmitOnce(a)
 		return
 	case l.Logout:
@@ -133,7 +133,7 @@ func (s *Server) auditDenied(r *http.Request, client caller, required control.Ro
 	if len(client.Applications(string(required))) > 0 {
 		role = "unlimited " + role
 	}
-	s.Audit(r.Context(), audit.Denial(a, client.name, role))
+	s.Audit(r.Context(), audit.NewDenialRecord(a, client.name, role))
 }
 
 // isRollback reports whether a request rolls back a configuration. It reads body only for the procedures that can.
@@ -156,7 +156,7 @@ func (s *Server) RecordDenial(ctx context.Context, user, command, target, role s
 	if target != "" {
 		a.Affected = []string{target}
 	}
-	s.Audit(ctx, audit.Denial(a, user, role))
+	s.Audit(ctx, audit.NewDenialRecord(a, user, role))
 }
 
 // Audit adds a record to the audit log, if there is one. The request need not have come through this API. A read does
@@ -190,20 +190,20 @@ var pagingKeys = []string{"cursor", "limit", "zone", "wait_seconds", "waits", "r
 func describeRequest(p *procedure, request []byte) audit.Record {
 	var fields map[string]any
 	_ = json.Unmarshal(request, &fields) // the caller has just encoded it
-	take := func(key string) string {
+	takeField := func(key string) string {
 		text, _ := fields[key].(string)
 		delete(fields, key)
 		return text
 	}
-	a, about := audit.Record{Class: p.class, Action: cmp.Or(p.command, p.name)}, []string{"id", "node", "name"}
+	a, subjectKeys := audit.Record{Class: p.class, Action: cmp.Or(p.command, p.name)}, []string{"id", "node", "name"}
 	if p.class == audit.Read { // "by" names a grouping here, not a user
 		maps.DeleteFunc(fields, func(key string, value any) bool { return value == "" || slices.Contains(pagingKeys, key) })
 	} else {
-		a.By, a.Reason = take("by"), take("why")
+		a.By, a.Reason = takeField("by"), takeField("why")
 	}
 	switch p.name {
 	case string(api.ProcQueueAction):
-		a.Action = "queue " + take("act")
+		a.Action = "queue " + takeField("act")
 	case string(api.ProcSiteSuspend):
 		if fields["end"] == true {
 			a.Action = "site resume"
@@ -215,21 +215,21 @@ func describeRequest(p *procedure, request []byte) audit.Record {
 	case string(api.ProcQueueImport):
 		delete(fields, "original") // or the messages of one import could not share a record
 	case string(api.ProcSiteReroute):
-		about = []string{"domain"}
+		subjectKeys = []string{"domain"}
 	case string(api.ProcTranscriptShow), string(api.ProcTranscriptStop):
-		about = []string{"capture"}
+		subjectKeys = []string{"capture"}
 		delete(fields, "cursor")
 	case string(api.ProcDeliveryTest):
-		about = []string{"address"}
+		subjectKeys = []string{"address"}
 	case string(api.ProcRateReset):
-		about = []string{"key"}
+		subjectKeys = []string{"key"}
 	case string(api.ProcAccessGrant), string(api.ProcCARotate):
-		if take("key") == "" && p.name == string(api.ProcAccessGrant) {
+		if takeField("key") == "" && p.name == string(api.ProcAccessGrant) {
 			a.Action = "cluster token"
 		}
 	}
-	for _, key := range about {
-		if name := take(key); name != "" {
+	for _, key := range subjectKeys {
+		if name := takeField(key); name != "" {
 			a.Affected = append(a.Affected, name)
 		}
 	}
@@ -272,8 +272,8 @@ func formatValue(value any) string {
 	case float64:
 		return strconv.FormatFloat(v, 'f', -1, 64)
 	case []any:
-		for _, one := range v {
-			parts = append(parts, formatValue(one))
+		for _, item := range v {
+			parts = append(parts, formatValue(item))
 		}
 		return strings.Join(parts, ", ")
 	case map[string]any:
@@ -302,7 +302,7 @@ func addResult(a *audit.Record, response any) {
 			a.Affected = append(a.Affected, string(m.ID))
 		} else if m != nil {
 			a.Error = m.Error
-			a.Unknown = m.Result == api.TestUnknown
+			a.OutcomeUnknown = m.Result == api.TestUnknown
 		}
 	case *api.ResendResponse:
 		a.Affected = append(a.Affected, string(response.ID))
@@ -322,18 +322,18 @@ func addResult(a *audit.Record, response any) {
 
 // addCounts adds the result of a command to its audit record. Count stays the number of named items, if any,
 // provided that something has changed.
-func addCounts(a *audit.Record, done *api.Result) {
-	if len(a.Affected) == 0 || done.Changed == 0 {
-		a.Count = done.Changed
+func addCounts(a *audit.Record, result *api.Result) {
+	if len(a.Affected) == 0 || result.Changed == 0 {
+		a.Count = result.Changed
 	}
 	if len(a.Affected) == 0 {
-		for _, id := range done.IDs {
+		for _, id := range result.IDs {
 			a.Affected = append(a.Affected, string(id))
 		}
 	}
-	a.Matched, a.UnknownCount, a.Warnings = done.Matched, done.UnknownCount, done.Warnings
-	a.Error, a.Unknown = cmp.Or(a.Error, strings.Join(done.Left, "; ")), a.Unknown || done.Unknown
-	for _, s := range done.Skipped {
+	a.Matched, a.UnknownCount, a.Warnings = result.Matched, result.UnknownCount, result.Warnings
+	a.Error, a.OutcomeUnknown = cmp.Or(a.Error, strings.Join(result.LegacyNotes, "; ")), a.OutcomeUnknown || result.OutcomeUnknown
+	for _, s := range result.Skipped {
 		if a.Skipped == nil {
 			a.Skipped = map[string]int{}
 		}

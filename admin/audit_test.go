@@ -25,7 +25,7 @@ func (h *testNode) withAudit() *Server {
 // auditRecords returns the server's audit records of some classes, or of all.
 func auditRecords(t *testing.T, s *Server, classes ...string) []api.AuditRecord {
 	t.Helper()
-	found, err := s.auditList(t.Context(), &api.AuditRequest{Classes: classes, Limit: maxPageLimit})
+	found, err := s.listAudit(t.Context(), &api.AuditRequest{Classes: classes, Limit: maxPageLimit})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestReadsAreAudited(t *testing.T) {
 		_, _ = viewer.Search(ctx, api.SearchRequest{Query: "r1@to.example", Limit: limit})
 	}
 	_, _ = viewer.Count(ctx, api.CountRequest{})
-	_, _ = viewer.Count(ctx, api.CountRequest{By: "sender"})
+	_, _ = viewer.Count(ctx, api.CountRequest{GroupBy: "sender"})
 	_, _ = viewer.Status(ctx)
 	_ = viewer.Events(ctx, api.EventsRequest{ID: id}, ignore)
 	_ = team.Events(ctx, api.EventsRequest{ID: id}, ignore)
@@ -96,7 +96,7 @@ func TestRevokingAName(t *testing.T) {
 	s.SetWebUsers(func(_ context.Context, name string) WebUser {
 		return map[string]WebUser{"Lena": KnownWebUser, "sso": PossibleWebUser}[name]
 	})
-	wait(t, func() bool { return h.node.Map().Level >= revocationFormatVersion })
+	wait(t, func() bool { return h.node.Map().FormatVersion >= revocationFormatVersion })
 	client := s.ClientFor("root", api.Permissions{Role: string(control.RoleAdmin)})
 	for _, q := range []api.AccessRequest{{Name: "lena", Role: "admin"}, {Name: "spare", Role: "admin", By: "lena"}} {
 		if _, err := client.Grant(ctx, q); err != nil {

@@ -16,12 +16,12 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// auditList returns the audit records that match the request, newest first.
-func (s *Server) auditList(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
+// listAudit returns the audit records that match the request, newest first.
+func (s *Server) listAudit(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
 	return s.findAuditRecords(ctx, q, audit.Classes, func(*audit.Record) (bool, error) { return true, nil })
 }
 
-// findAuditRecords is like auditList, but returns only the records of the permitted classes that visible accepts.
+// findAuditRecords is like listAudit, but returns only the records of the permitted classes that visible accepts.
 func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, permitted []audit.Class, visible func(*audit.Record) (bool, error)) (*api.AuditResponse, error) {
 	if q.Limit < 0 || q.Limit > maxPageLimit {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
@@ -31,7 +31,7 @@ func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, perm
 	if err != nil || s.records.Audit == nil || len(classes) == 0 {
 		return out, err
 	}
-	wanted := strings.Fields(syntax.Plain(q.Query))
+	wanted := strings.Fields(syntax.Normalize(q.Query))
 	filter := audit.Filter{Since: timeOrZero(q.Since), Until: timeOrZero(q.Until), Classes: classes}
 	missing := s.records.Audit.Each(ctx, filter, func(a *audit.Record) bool {
 		record, ok := toAPIRecord(a), false
@@ -48,7 +48,7 @@ func (s *Server) findAuditRecords(ctx context.Context, q *api.AuditRequest, perm
 		out.Records = append(out.Records, record)
 		return true
 	})
-	if !s.queue.AuditLogEnabled() && !s.queue.NotesKnown() {
+	if !s.queue.AuditLogEnabled() && !s.queue.EntriesLoaded() {
 		missing = "this node has not been in contact with every shard leader since it started"
 	}
 	if missing != "" {
@@ -72,7 +72,7 @@ func toAPIRecord(a *audit.Record) api.AuditRecord {
 	out := api.AuditRecord{
 		Number: a.Number, Class: string(a.Class), At: api.Time{Time: a.At}, Until: optionalTime(a.Until), Node: a.Node, By: a.By,
 		Action: a.Action, Arguments: a.Arguments, Reason: a.Reason, Affected: a.Affected, Count: a.Count, Repeats: a.Repeats,
-		Error: a.Error, Unknown: a.Unknown, Matched: a.Matched, UnknownCount: a.UnknownCount, Warnings: a.Warnings,
+		Error: a.Error, OutcomeUnknown: a.OutcomeUnknown, Matched: a.Matched, UnknownCount: a.UnknownCount, Warnings: a.Warnings,
 	}
 	for _, reason := range slices.Sorted(maps.Keys(a.Skipped)) {
 		out.Skipped = append(out.Skipped, api.SkipGroup{Reason: reason, Count: a.Skipped[reason]})
@@ -84,10 +84,10 @@ func toAPIRecord(a *audit.Record) api.AuditRecord {
 // stored and its documented name, and by its wording in the web UI.
 func containsWords(a *api.AuditRecord, wanted []string) bool {
 	command := strings.Replace(a.Command(), "rollback", "rollback roll rolled back", 1)
-	if a.Unknown {
+	if a.OutcomeUnknown {
 		command += " outcome unknown"
 	}
-	text := syntax.Plain(strings.Join(append([]string{a.By, a.Action, command, a.Wording(), strings.Join(a.Notes(), " "), a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
+	text := syntax.Normalize(strings.Join(append([]string{a.By, a.Action, command, a.PastTenseAction(), strings.Join(a.Notes(), " "), a.Arguments, a.Reason, a.Error}, a.Affected...), " "))
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !syntax.ContainsWords(text, w) })
 }
 
@@ -100,12 +100,12 @@ func (s *Server) followAudit(ctx context.Context, q *api.AuditFollowRequest) (*a
 		return nil, invalidArgumentf("%v", err)
 	case s.records.Audit == nil:
 		return nil, failedPreconditionf("this node has no audit log; query another node")
-	case s.node.Map().Level == 0: // a new cluster chooses its format version within seconds
+	case s.node.Map().FormatVersion == 0: // a new cluster chooses its format version within seconds
 		return nil, query.ErrNoMap
 	}
 	deadline := time.Now().Add(time.Duration(min(q.WaitSeconds, int(maxEventWait/time.Second))) * time.Second)
 	for {
-		list, missing, err := s.records.Audit.After(ctx, cursor)
+		list, missing, err := s.records.Audit.RecordsAfter(ctx, cursor)
 		if errors.Is(err, audit.ErrUnnumbered) || errors.Is(err, audit.ErrForeignCursor) {
 			return nil, failedPreconditionf("%v", err)
 		}

@@ -36,10 +36,10 @@ func applicationTerms(q api.Selection) []syntax.Term {
 	return slices.DeleteFunc(selection.Query.Terms, func(t syntax.Term) bool { return t.Kind != syntax.Application })
 }
 
-// confinedTo returns the applications to which its selection or the caller's scope confines a bulk action. It
+// confiningApplications returns the applications to which its selection or the caller's scope confines a bulk action. It
 // returns nil if nothing does, and for other requests. A user needs all of them to see the audit record, so they
 // include the applications that the selection only excludes.
-func (s *Server) confinedTo(ctx context.Context, request any) []string {
+func (s *Server) confiningApplications(ctx context.Context, request any) []string {
 	selection, bulk := bulkSelection(request)
 	if !bulk {
 		return nil
@@ -47,9 +47,9 @@ func (s *Server) confinedTo(ctx context.Context, request any) []string {
 	var named []string
 	confined := false
 	for _, term := range applicationTerms(selection) {
-		named, confined = append(named, term.Text), confined || !term.Not
+		named, confined = append(named, term.Text), confined || !term.Negated
 	}
-	switch scope := s.scope(ctx); {
+	switch scope := s.callerScope(ctx); {
 	case confined && scopeIncludesAll(scope, named):
 		return named
 	case scope != nil: // naming another team's application must not put a record into that team's log

@@ -16,30 +16,30 @@ const maxConcurrentChanges = 32
 
 // changeEach calls change for each item, several at a time, and counts the results in done. It stops after an
 // error, except for an item that does not exist.
-func changeEach[T any](done *api.Result, items []T, change func(T) error) (failed error) {
+func changeEach[T any](result *api.Result, items []T, change func(T) error) (changeErr error) {
 	for batch := range slices.Chunk(items, maxConcurrentChanges) {
 		errs := make([]error, len(batch))
-		var changing goroutine.Group
+		var workers goroutine.Group
 		for i, item := range batch {
-			changing.Go(func() { errs[i] = change(item) })
+			workers.Go(func() { errs[i] = change(item) })
 		}
-		changing.Wait()
+		workers.Wait()
 		for _, err := range errs {
 			switch {
 			case err == nil:
-				done.AddChanged(1)
+				result.AddChanged(1)
 			case errors.Is(err, leader.ErrNotFound):
-				done.Add(*api.UnchangedResult("no longer exists"))
+				result.Add(*api.UnchangedResult("no longer exists"))
 			case mayTakeEffect(err):
-				done.AddUnknown(1)
-				failed = err
+				result.AddUnknown(1)
+				changeErr = err
 			default:
-				done.Add(*api.UnchangedResult(queue.SkippedFailed))
-				failed = cmp.Or(failed, err)
+				result.Add(*api.UnchangedResult(queue.SkippedFailed))
+				changeErr = cmp.Or(changeErr, err)
 			}
 		}
-		if failed != nil {
-			return failed
+		if changeErr != nil {
+			return changeErr
 		}
 	}
 	return nil

@@ -23,15 +23,15 @@ type Records struct {
 // SetRecords sets the stores for statistics, rejections and audit records. Call it before Serve.
 func (s *Server) SetRecords(r Records) { s.records = r }
 
-// chartSpan parses the period of a chart request, "day" by default. It fails if the node collects no
+// parseChartSpan parses the period of a chart request, "day" by default. It fails if the node collects no
 // statistics.
-func (s *Server) chartSpan(last string) (stats.Span, error) {
-	span, ok := stats.ParseSpan(cmp.Or(last, "day"))
+func (s *Server) parseChartSpan(period string) (stats.Span, error) {
+	span, ok := stats.ParseSpan(cmp.Or(period, "day"))
 	switch {
 	case s.records.Stats == nil:
 		return span, failedPreconditionf("this node does not collect mail statistics; query another node")
 	case !ok:
-		return span, invalidArgumentf("unknown period %q; use hour, day or week", last)
+		return span, invalidArgumentf("unknown period %q; use hour, day or week", period)
 	}
 	return span, nil
 }
@@ -39,15 +39,15 @@ func (s *Server) chartSpan(last string) (stats.Span, error) {
 // chart returns mail counts over time, for all mail or for one domain, host, client, login, sender or
 // application.
 func (s *Server) chart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
-	if q.Last == api.PeriodLive && s.records.Stats != nil {
+	if q.Period == api.PeriodLive && s.records.Stats != nil {
 		return s.liveChart(ctx, q)
 	}
-	span, err := s.chartSpan(q.Last)
+	span, err := s.parseChartSpan(q.Period)
 	if err != nil {
 		return nil, err
 	}
-	kind, ok := stats.ParseKind(q.Of)
-	if !ok || (q.Of == "") != (q.Name == "") {
+	kind, ok := stats.ParseKind(q.Kind)
+	if !ok || (q.Kind == "") != (q.Name == "") {
 		return nil, invalidArgumentf("invalid chart filter; give both a type (domain, host, client, login, sender, application or app) and a name, or neither to chart all mail")
 	}
 	series, err := s.records.Stats.Series(ctx, stats.NameOf(kind, q.Name), span)
@@ -76,7 +76,7 @@ func toAPIChart(series stats.Series, span stats.Span) *api.Chart {
 
 // liveChart returns the counts of all mail for each second of the last 15 minutes.
 func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
-	if q.Of != "" || q.Name != "" {
+	if q.Kind != "" || q.Name != "" {
 		return nil, invalidArgumentf("the period %q cannot be combined with a filter; remove the filter, or use hour, day or week", api.PeriodLive)
 	}
 	seconds, now, err := s.records.Stats.Live(ctx)
@@ -90,7 +90,7 @@ func (s *Server) liveChart(ctx context.Context, q *api.ChartRequest) (*api.Chart
 	for i, t := range seconds {
 		out.Points[i] = api.ChartPoint{
 			At: api.Time{Time: time.Unix(now.Unix()-int64(len(seconds)-1-i), 0)}, NewLeaders: t.NewLeaders,
-			Counts: api.Counts{Recipients: t.Accepted, Delivered: t.Delivered, Deferred: t.Deferred, Failed: t.Failed, Refused: t.Refused},
+			Counts: api.Counts{Recipients: t.Accepted, Delivered: t.Delivered, Deferred: t.Deferred, Failed: t.Failed, Rejected: t.Rejected},
 		}
 		out.Total.AddFlow(&out.Points[i].Counts)
 	}
@@ -105,7 +105,7 @@ func toAPICounts(r *stats.Row) api.Counts {
 	return api.Counts{
 		Messages: uint64(r[stats.Messages]), Recipients: uint64(r[stats.Recipients]), Bytes: uint64(r[stats.Bytes]),
 		Delivered: uint64(r[stats.Delivered]), Deferred: uint64(r[stats.Deferred]), Failed: uint64(r[stats.Failed]),
-		Refused: uint64(r[stats.Rejected]), Bounces: uint64(r[stats.Bounces]), Complaints: uint64(r[stats.Complaints]),
+		Rejected: uint64(r[stats.Rejected]), Bounces: uint64(r[stats.Bounces]), Complaints: uint64(r[stats.Complaints]),
 		MedianMS: r.Percentile(0.5).Milliseconds(), P95MS: r.Percentile(0.95).Milliseconds(),
 	}
 }
@@ -117,7 +117,7 @@ var sortKeys = map[string]func(*api.Counts) uint64{
 	"messages":   func(c *api.Counts) uint64 { return c.Messages },
 	"bytes":      func(c *api.Counts) uint64 { return c.Bytes },
 	"delivered":  func(c *api.Counts) uint64 { return c.Delivered },
-	"refused":    func(c *api.Counts) uint64 { return c.Refused },
+	"refused":    func(c *api.Counts) uint64 { return c.Rejected },
 	"deferred":   func(c *api.Counts) uint64 { return c.Deferred },
 	"failed":     func(c *api.Counts) uint64 { return c.Failed },
 	"bounces":    func(c *api.Counts) uint64 { return c.Bounces },
@@ -125,21 +125,21 @@ var sortKeys = map[string]func(*api.Counts) uint64{
 	"time":       func(c *api.Counts) uint64 { return uint64(c.MedianMS) },
 }
 
-// top ranks the logins, clients, senders, applications, domains or hosts by their mail counts.
-func (s *Server) top(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
-	return s.rank(ctx, q, func(string) bool { return true })
+// rankAll ranks the logins, clients, senders, applications, domains or hosts by their mail counts.
+func (s *Server) rankAll(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
+	return s.rankVisible(ctx, q, func(string) bool { return true })
 }
 
-// rank is like top, but ranks only the names that visible accepts.
-func (s *Server) rank(ctx context.Context, q *api.TopRequest, visible func(name string) bool) (*api.TopResponse, error) {
-	span, err := s.chartSpan(q.Last)
-	kind, ok := stats.ParseKind(q.By)
+// rankVisible is like top, but ranks only the names that visible accepts.
+func (s *Server) rankVisible(ctx context.Context, q *api.TopRequest, visible func(name string) bool) (*api.TopResponse, error) {
+	span, err := s.parseChartSpan(q.Period)
+	kind, ok := stats.ParseKind(q.GroupBy)
 	order := sortKeys[cmp.Or(q.Order, "recipients")]
 	switch {
 	case err != nil:
 		return nil, err
 	case !ok || kind == stats.All:
-		return nil, invalidArgumentf("cannot group by %q; use application, login, client, sender, app, domain or host", q.By)
+		return nil, invalidArgumentf("cannot group by %q; use application, login, client, sender, app, domain or host", q.GroupBy)
 	case order == nil:
 		return nil, invalidArgumentf("cannot sort by %q; use recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time", q.Order)
 	case q.Limit < 0 || q.Limit > maxPageLimit:
@@ -155,19 +155,19 @@ func (s *Server) rank(ctx context.Context, q *api.TopRequest, visible func(name 
 			out.Down = append(out.Down, n.Name)
 		}
 	}
-	for name, r := range totals.Now {
+	for name, r := range totals.Current {
 		row := api.TopRow{Name: name, Counts: toAPICounts(r)}
-		if totals.Before != nil {
-			row.Before = new(toAPICounts(totals.Before[name]))
+		if totals.Previous != nil {
+			row.Previous = new(toAPICounts(totals.Previous[name]))
 		}
 		if visible(name) && row.Counts != (api.Counts{}) { // skip names that only had queued mail
 			out.Rows = append(out.Rows, row)
 		}
 	}
 	slices.SortFunc(out.Rows, func(a, b api.TopRow) int {
-		return cmp.Or(cmp.Compare(order(&b.Counts), order(&a.Counts)), cmp.Compare(b.Recipients, a.Recipients), cmp.Compare(b.Refused, a.Refused), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(order(&b.Counts), order(&a.Counts)), cmp.Compare(b.Recipients, a.Recipients), cmp.Compare(b.Rejected, a.Rejected), cmp.Compare(a.Name, b.Name))
 	})
-	out.Names = len(out.Rows)
+	out.NameCount = len(out.Rows)
 	out.Rows = out.Rows[:min(len(out.Rows), cmp.Or(q.Limit, 20))]
 	return out, nil
 }

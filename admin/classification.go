@@ -8,15 +8,15 @@ import (
 // classification says who may call a procedure, and how a call is audited.
 type classification struct {
 	role control.Role
-	// changes is set if a call can change the cluster.
-	changes bool
+	// isChange is set if a call can change the cluster.
+	isChange bool
 	// logged is set if a call is written to the node's log.
 	logged bool
 	// class is the class of the audit record, or "" if there is none. command names the action in it.
 	class   audit.Class
 	command string
-	// witness is set if a witness serves the procedure while encryption is on.
-	witness bool
+	// allowedOnWitness is set if a witness serves the procedure while encryption is on.
+	allowedOnWitness bool
 }
 
 // classifyStatus classifies a procedure that changes nothing and shows no single message. It is not audited.
@@ -47,12 +47,12 @@ func classifyDisclosure(command string) classification {
 
 // classifyChange classifies a procedure that changes anything but messages.
 func classifyChange(role control.Role, command string) classification {
-	return classification{role: role, changes: true, logged: true, class: audit.Admin, command: command}
+	return classification{role: role, isChange: true, logged: true, class: audit.Admin, command: command}
 }
 
 // classifyMailChange classifies a procedure with which an operator changes messages.
 func classifyMailChange(command string) classification {
-	return classification{role: control.RoleOperator, changes: true, logged: true, class: audit.Mail, command: command}
+	return classification{role: control.RoleOperator, isChange: true, logged: true, class: audit.Mail, command: command}
 }
 
 // forAdmins returns c with the admin role.
@@ -64,6 +64,6 @@ func (c classification) forAdmins() classification {
 // onWitnesses returns c for a procedure that concerns a witness's own operation, and needs no RPC that a witness
 // may not make.
 func (c classification) onWitnesses() classification {
-	c.witness = true
+	c.allowedOnWitness = true
 	return c
 }

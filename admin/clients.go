@@ -34,9 +34,9 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 	if q.MaxSenders < 0 || q.MaxSenders > maxSendersLimit {
 		return nil, invalidArgumentf("the maximum number of senders must be between 1 and %d", maxSendersLimit)
 	}
-	now, historyBegins := time.Now(), s.queue.HistoryBegins()
+	now, historyBegins := time.Now(), s.queue.HistoryStart()
 	out := &api.ClientList{Until: api.Time{Time: now}, RetentionSeconds: int64(now.Sub(historyBegins).Round(time.Minute) / time.Second)}
-	if scope := s.scope(ctx); scope != nil {
+	if scope := s.callerScope(ctx); scope != nil {
 		out.Applications = scope.Apps
 	}
 	var span query.Span
@@ -55,8 +55,8 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 		}
 	}
 	// The history expires in whole days. A message that was queued for long outlives the other mail of its time.
-	if complete := historyBegins.Truncate(24 * time.Hour); out.Since != nil && out.Since.Before(complete) {
-		out.Since.Time = complete
+	if completeSince := historyBegins.Truncate(24 * time.Hour); out.Since != nil && out.Since.Before(completeSince) {
+		out.Since.Time = completeSince
 	}
 	if s.resolveName != nil {
 		out.FailedLookups = stats.ResolveClientNames(ctx, out.Clients, s.resolveName)
@@ -66,9 +66,9 @@ func (s *Server) listClients(ctx context.Context, q *api.ClientsRequest) (*api.C
 
 // tallyHistory adds the selected messages of a span to tally, and returns the reasons why some may be missing.
 func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *stats.ClientSelection, tally *stats.ClientTally) (missing []string, err error) {
-	scope, scanned := s.scope(ctx), 0
-	stale, err := s.queue.Histories(ctx, span, func(h *query.History) error {
-		if scanned++; scanned%scanBatch == 0 && s.queue.Strain() > scanPause {
+	scope, scanned := s.callerScope(ctx), 0
+	staleShards, err := s.queue.EachHistory(ctx, span, func(h *query.History) error {
+		if scanned++; scanned%scanBatch == 0 && s.queue.CommitLatency() > scanPause {
 			select {
 			case <-time.After(scanPause):
 			case <-ctx.Done():
@@ -79,18 +79,18 @@ func (s *Server) tallyHistory(ctx context.Context, span query.Span, selected *st
 		if !stats.IsSubmitted(a) || !selected.Has(&a.Client) || scope != nil && !scope.Has(a.Owner().String()) {
 			return nil
 		}
-		if tally.Full() {
+		if tally.IsFull() {
 			missing = append(missing, "there are too many clients and senders, so it omits the mail after "+
 				at.UTC().Format(time.RFC3339)+"; select a listener, a network or a shorter period")
 			return query.ErrStopScan
 		}
-		if visible := s.view(ctx, h.Records[:1], nil).History; len(visible) > 0 {
+		if visible := s.messageView(ctx, h.Records[:1], nil).History; len(visible) > 0 {
 			tally.Add(visible[0].Event.(*event.Accepted), at)
 		}
 		return nil
 	})
-	if len(stale) > 0 {
-		missing = append(missing, "it may lack the most recent mail, because no leader is reachable for shards "+strings.Trim(fmt.Sprint(stale), "[]"))
+	if len(staleShards) > 0 {
+		missing = append(missing, "it may lack the most recent mail, because no leader is reachable for shards "+strings.Trim(fmt.Sprint(staleShards), "[]"))
 	}
 	return missing, err
 }

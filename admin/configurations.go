@@ -77,8 +77,8 @@ func (s *Server) summarizeImpact(ctx context.Context, q *api.ImpactRequest) (*ap
 	if s.configurations.Impact == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errNoConfigurations)
 	}
-	answer, err := s.configurations.Impact(ctx, *q)
-	return answer, asPreconditionError(err)
+	response, err := s.configurations.Impact(ctx, *q)
+	return response, asPreconditionError(err)
 }
 
 // stageFiles begins an upload of files. Like uploadFile it is not audited, because the files have no effect until
@@ -128,5 +128,5 @@ func (s *Server) streamPreview(ctx context.Context, q *connect.Request[api.Previ
 	if err != nil {
 		return withConnectCode(asPreconditionError(err))
 	}
-	return out.Send(&api.PreviewPart{Forecast: f})
+	return out.Send(&api.PreviewPart{Preview: f})
 }

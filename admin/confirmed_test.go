@@ -32,9 +32,9 @@ func TestOnlyConfirmedDeadLettersChange(t *testing.T) {
 		confirmed := h.addDeadLetter(t, wording)
 		expect(api.Confirmation{}, true, confirmed)
 		later := h.addDeadLetter(t, wording)
-		expect(api.Confirmation{Among: []mail.MessageID{confirmed}}, false, confirmed)
+		expect(api.Confirmation{ConfirmedIDs: []mail.MessageID{confirmed}}, false, confirmed)
 		expect(api.Confirmation{}, true, later)
-		found, err := s.auditList(t.Context(), &api.AuditRequest{Query: string(confirmed), Classes: []string{"mail"}})
+		found, err := s.listAudit(t.Context(), &api.AuditRequest{Query: string(confirmed), Classes: []string{"mail"}})
 		if err != nil || len(found.Records) != 1 || found.Records[0].Count != 1 {
 			t.Errorf("the audit records of the %s message are %+v, %v, want one", wording, found, err)
 		}
@@ -56,7 +56,7 @@ func TestBatchHasOneRecordThatItsWordingFinds(t *testing.T) {
 	}
 	end()
 	for words, want := range map[string]int{"": 1, "Held": 1, "hold": 1, "released": 0} {
-		found, err := s.auditList(t.Context(), &api.AuditRequest{Query: words})
+		found, err := s.listAudit(t.Context(), &api.AuditRequest{Query: words})
 		if err != nil || len(found.Records) != want || (want > 0 && found.Records[0].Count != 3) {
 			t.Errorf("a search for %q = %+v, %v, want %d records of 3 messages", words, found, err, want)
 		}

@@ -31,23 +31,23 @@ func toAPIMessage(m *state.Message, now time.Time) api.Message {
 		ID: m.Accepted.ID, At: api.Time{Time: m.At}, State: query.State(m, now), From: m.Accepted.Envelope.From.String(),
 		Size: m.Accepted.Size, HeaderID: m.Accepted.HeaderID, Subject: header.DecodeWords(m.Accepted.Subject),
 		Client: m.Accepted.Client.IP, Cause: m.Accepted.Cause, Owner: m.Accepted.Owner().String(),
-		Held: m.Held, HeldBy: m.HeldBy, HeldReason: m.HeldWhy, Restored: m.Suspended, Attempts: m.Attempts,
+		Held: m.Held, HeldBy: m.HeldBy, HeldReason: m.HoldReason, Restored: m.Suspended, Attempts: m.Attempts,
 		Recipients: make([]api.Recipient, 0, len(m.Recipients)),
 	}
 	for i, r := range m.Recipients {
-		one := api.Recipient{
+		recipient := api.Recipient{
 			Address: r.Address.String(), State: enumName(phaseNames, r.Phase), Due: optionalTime(r.Due),
-			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.Doubts,
-			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.Warned,
+			Tries: r.Tries, Error: r.Error.String(), Host: r.Host, Reply: formatReply(r.Reply), InDoubtAttempts: r.InDoubtCount,
+			FirstFailed: optionalTime(r.FirstFailed), LastFailed: optionalTime(r.LastFailed), Warned: r.WarningCount,
 			ReroutedTo: m.HostsOf(uint32(i)),
 		}
 		if r.Hold != nil {
-			one.HeldBy, one.HeldReason = cmp.Or(r.Hold.By, "quorumta"), r.Hold.Why
+			recipient.HeldBy, recipient.HeldReason = cmp.Or(r.Hold.By, "quorumta"), r.Hold.Reason
 		}
 		for _, t := range m.PolicyActions(uint32(i)) {
-			one.PolicyActions = append(one.PolicyActions, toAPIPolicyAction(&m.Accepted, t))
+			recipient.PolicyActions = append(recipient.PolicyActions, toAPIPolicyAction(&m.Accepted, t))
 		}
-		out.Recipients = append(out.Recipients, one)
+		out.Recipients = append(out.Recipients, recipient)
 	}
 	return out
 }
@@ -77,7 +77,7 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 		base.ID = e.ID
 		base.Node = e.Submitter.Node
 		base.Acceptance = acceptanceDetails(e)
-		base.By, base.Reason = e.Resent.By, e.Resent.Why
+		base.By, base.Reason = e.Resent.By, e.Resent.Reason
 		base.Due = optionalTime(e.Due)
 	case *event.Claimed:
 		base.Node, base.Attempt = e.By.Node, e.Number
@@ -87,11 +87,11 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 		}
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.Returned:
-		base.Attempt, base.Reason, base.Due = e.Number, e.Why, optionalTime(e.Due)
+		base.Attempt, base.Reason, base.Due = e.Number, e.Reason, optionalTime(e.Due)
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.InDoubt:
 		base.Node, base.Attempt, base.Term, base.Due = e.By.Node, e.Number, e.Term, optionalTime(e.Due)
-		if e.Recalled {
+		if e.Withdrawn {
 			base.Term, base.Reason = r.Term, "the commit could not be confirmed in time, so the message may have been submitted again"
 		}
 		return eventPerRecipient(base, e.Recipients, to)
@@ -111,14 +111,14 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 	case *event.Warned:
 		return eventPerRecipient(base, e.Recipients, to)
 	case *event.Edited:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 		if e.Removal {
 			base.Event = event.KindRemoved.String()
 		}
 		return editEvents(base, e, to)
 	case *event.BounceReceived:
 		base.Recipient = recipientAddress(to, e.Recipient)
-		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.Final}
+		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, Reply: formatReply(e.Reply), Status: e.Reply.Enhanced, FinalRecipient: e.FinalAddress}
 	case *event.ComplaintReceived:
 		base.AttemptDetails = &api.AttemptDetails{Host: e.Source.Reporter, IP: e.Source.IP, FeedbackType: e.Type}
 		if len(e.Recipients) > 0 {
@@ -137,31 +137,31 @@ func toAPIEvents(r state.Record, to []string) []api.Event {
 func operatorEvent(base api.Event, e event.Event, to []string) api.Event {
 	switch e := e.(type) {
 	case *event.Held:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 	case *event.Released:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 	case *event.Resumed:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 	case *event.EntrySet:
-		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
+		base.By, base.Reason, base.Entry = e.By, e.Reason, &api.SharedEntry{Key: e.Key, Value: e.Value, Until: optionalTime(e.Until)}
 	case *event.EntryDeleted:
-		base.By, base.Reason, base.Entry = e.By, e.Why, &api.SharedEntry{Key: e.Key}
+		base.By, base.Reason, base.Entry = e.By, e.Reason, &api.SharedEntry{Key: e.Key}
 	case *event.Retried:
 		base.By, base.Due = e.By, optionalTime(e.Due)
 	case *event.Removed:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 	case *event.Bounced:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 	case *event.Dismissed:
-		base.By, base.Reason = e.By, e.Why
+		base.By, base.Reason = e.By, e.Reason
 	case *event.Resent:
-		base.By, base.Reason, base.ResentAs = e.By, e.Why, e.As
+		base.By, base.Reason, base.ResentAs = e.By, e.Reason, e.CopyID
 	case *event.Rerouted:
-		base.By, base.Reason, base.Hosts = e.By, e.Why, e.Hosts
+		base.By, base.Reason, base.Hosts = e.By, e.Reason, e.Hosts
 	case *event.Expanded:
 		base.Recipient = recipientAddress(to, e.Recipient)
 		base.AttemptDetails = &api.AttemptDetails{Router: e.Router}
-		for _, r := range e.Into {
+		for _, r := range e.Children {
 			base.Into = append(base.Into, childName(r))
 		}
 	}
@@ -201,7 +201,7 @@ func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Even
 	base.Node, base.Attempt = a.Node, a.Number
 	base.AttemptDetails = &api.AttemptDetails{
 		Router: a.Router, Transport: a.Transport, Host: a.Host, IP: a.IP, TLS: a.TLS,
-		Reply: formatReply(a.Reply), DurationMS: a.Took.Milliseconds(), Error: kind.String(),
+		Reply: formatReply(a.Reply), DurationMS: a.Duration.Milliseconds(), Error: kind.String(),
 	}
 	return base
 }
@@ -209,12 +209,12 @@ func withAttempt(base api.Event, a event.Attempt, kind event.ErrorKind) api.Even
 // formatDigest formats a content digest in hexadecimal, with the prefix "blake3:" if it is a BLAKE3 digest.
 // It returns "" for an encrypted message, whose digest would confirm a guess about its content.
 func formatDigest(a *event.Accepted) string {
-	if a.Encrypted() {
+	if a.IsEncrypted() {
 		return ""
 	}
 	d := a.Digest
 	text := hex.EncodeToString(d.Sum[:])
-	if d.By == event.BLAKE3 {
+	if d.Algorithm == event.BLAKE3 {
 		return "blake3:" + text
 	}
 	return text
@@ -226,7 +226,7 @@ func acceptanceDetails(e *event.Accepted) *api.Acceptance {
 		From: e.Envelope.From.String(), To: envelopeRecipients(e.Envelope), Size: e.Size, Priority: int(e.Envelope.Priority),
 		Digest: formatDigest(e), HeaderID: e.HeaderID, Subject: header.DecodeWords(e.Subject),
 		Client: e.Client.IP, Helo: e.Client.Helo, Protocol: e.Client.Protocol, Login: e.Client.Login,
-		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.Of, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
+		Rules: event.RuleNames(e.Rules), ResentOf: e.Resent.OriginalID, Cause: e.Cause, JournalReport: e.JournalReport, Journal: e.Journal,
 		DeliverBy: optionalTime(e.Envelope.DeliverBy.At), Return: e.Envelope.DeliverBy.Return,
 		Omitted: toAPIOmitted(e.Omitted), MoreOmitted: int(e.MoreOmitted),
 	}

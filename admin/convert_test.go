@@ -16,7 +16,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 	to := func(local string) mail.Recipient {
 		return mail.Recipient{Address: mail.Address{Local: local, Domain: "x"}}
 	}
-	e := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}}, Treatments: []event.PolicyAction{
+	e := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}}, PolicyActions: []event.PolicyAction{
 		{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "v", Text: "a" + string(mail.TaintBase+',') + "b"}}}},
 		{Rule: "ask", Hold: true, Handling: mail.Handling{Add: []string{"X: 1"}, Remove: []string{"Y"}}},
 	}}
@@ -35,7 +35,7 @@ func TestTreatmentsAreShown(t *testing.T) {
 
 // The history shows the header changes made when a message was accepted.
 func TestHistoryShowsHeaderChanges(t *testing.T) {
-	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{At: 9, Cut: 9, Was: "X-Inside"}, {At: 50, Put: "X-Spam: yes\r\n"}}}
+	e := &event.Accepted{Rules: []string{"mark"}, Header: []mail.HeaderEdit{{Offset: 9, RemoveLength: 9, RemovePrefix: "X-Inside"}, {Offset: 50, Insert: "X-Spam: yes\r\n"}}}
 	text, err := json.Marshal(toAPIEvents(state.Record{Event: e}, nil)[0])
 	if err != nil || !strings.Contains(string(text), `"rules":["mark"],"header":["-X-Inside","+X-Spam: yes"]`) {
 		t.Errorf("accepted event = %s, %v, want the rule and both header changes", text, err)

@@ -18,16 +18,16 @@ func (s *Server) countMessages(ctx context.Context, q *api.CountRequest) (*api.Q
 	if q.Limit < 0 || q.Limit > maxGroups {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxGroups)
 	}
-	selected, err := s.selection(ctx, q.Selection)
+	selected, err := s.scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
-	if selected == (query.Selection{}) && q.By == "" {
+	if selected == (query.Selection{}) && q.GroupBy == "" {
 		t, err := s.queue.Count(ctx)
 		return toAPITotals(&t), err
 	}
-	c, err := s.queue.CountSelected(ctx, selected, q.By)
-	return ToAPITotals(&c, q.By, q.Limit), err
+	c, err := s.queue.CountSelected(ctx, selected, q.GroupBy)
+	return ToAPITotals(&c, q.GroupBy, q.Limit), err
 }
 
 // ToAPITotals converts queue counts to their API form. Unless by is "", it includes the age distribution of up to
@@ -57,7 +57,7 @@ func toAPITotals(t *query.Totals) *api.QueueTotals {
 // toAPIAges converts age groups to their API form. It lists the first limit groups, but the column totals
 // cover all of them.
 func toAPIAges(groups []query.AgeGroup, by string, limit int) *api.Ages {
-	out := &api.Ages{By: by, Groups: []api.AgeGroup{}, Recipients: make([]uint64, len(queue.AgeBounds())+1)}
+	out := &api.Ages{GroupBy: by, Groups: []api.AgeGroup{}, Recipients: make([]uint64, len(queue.AgeBounds())+1)}
 	for _, bound := range queue.AgeBounds() {
 		out.Minutes = append(out.Minutes, int(bound/time.Minute))
 	}
@@ -69,7 +69,7 @@ func toAPIAges(groups []query.AgeGroup, by string, limit int) *api.Ages {
 			out.Groups = append(out.Groups, api.AgeGroup{Name: groups[i].Name, Recipients: groups[i].Ages[:]})
 		}
 	}
-	out.LeftOut = len(groups) - len(out.Groups)
+	out.Omitted = len(groups) - len(out.Groups)
 	return out
 }
 
@@ -85,8 +85,8 @@ func (s *Server) backlog(ctx context.Context, q *api.BacklogRequest) (*api.Backl
 	out := &api.Backlog{Domains: []api.DomainBacklog{}, Count: len(domains), AsOf: optionalTime(asOf), Missing: missing}
 	for _, b := range domains[:min(len(domains), cmp.Or(q.Limit, 100))] {
 		out.Domains = append(out.Domains, api.DomainBacklog{
-			Domain: b.Domain, Recipients: b.Recipients, Held: b.Held, Oldest: api.Time{Time: b.Oldest}, Next: optionalTime(b.Next),
-			Host: b.Host, Reply: b.Reply, Replied: optionalTime(b.Replied), Error: b.Error.String(), Deferred: b.Deferred,
+			Domain: b.Domain, Recipients: b.Recipients, Held: b.Held, Oldest: api.Time{Time: b.Oldest}, NextAttempt: optionalTime(b.NextAttempt),
+			Host: b.Host, Reply: b.Reply, RepliedAt: optionalTime(b.RepliedAt), Error: b.Error.String(), Deferred: b.Deferred,
 		})
 	}
 	if q.NextHops {
@@ -117,7 +117,7 @@ func (s *Server) outcomes(ctx context.Context, q *api.OutcomesRequest) (*api.Out
 	case q.Limit < 0 || q.Limit > maxPageLimit:
 		return nil, invalidArgumentf("the limit must be between 0 and %d", maxPageLimit)
 	}
-	counted, err := s.queue.Outcomes(ctx, query.AttemptStatsQuery{From: from, Until: until, Domain: mail.Fold(q.Domain), Each: q.Limit > 0})
+	counted, err := s.queue.AttemptStats(ctx, query.AttemptStatsQuery{From: from, Until: until, Domain: mail.Fold(q.Domain), PerDomain: q.Limit > 0})
 	if err != nil {
 		return nil, err
 	}

@@ -86,7 +86,7 @@ func (s *Server) listDeadLetters(ctx context.Context, q *api.DeadLetterRequest) 
 	if q.Limit < 0 || q.Limit > api.MaxDeadLetters {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", api.MaxDeadLetters)
 	}
-	selection, err := s.selection(ctx, q.Selection)
+	selection, err := s.scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -121,9 +121,9 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 	if err != nil {
 		return nil, err
 	}
-	t := s.newTally(ctx, q.DryRun)
+	t := s.newResultBuilder(ctx, q.DryRun)
 	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
-	excludes := q.Exclusion()
+	excludes := q.ExclusionFunc()
 	// The retention for other recipients, or for bounces that are still queued, does not end.
 	isPartial := func(m query.Retained) bool { return to.id == "" && (m.Partial || m.Undelivered.Waiting > 0) }
 	var mu sync.Mutex // guards t while changeEach runs
@@ -149,9 +149,9 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 			switch {
 			case excludes(m.Undelivered.ID):
 			case m.Inseparable:
-				t.add(queue.Effect{ID: m.Undelivered.ID, Skipped: queue.SkippedInseparable})
+				t.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedInseparable})
 			case isPartial(m) && !s.queue.AllowsRecipientActions():
-				t.add(queue.Effect{ID: m.Undelivered.ID, Skipped: queue.SkippedUntilUpgrade})
+				t.add(queue.Effect{ID: m.Undelivered.ID, SkipReason: queue.SkippedUntilUpgrade})
 			case q.DryRun:
 				t.addRetained(&m)
 			default:
@@ -169,8 +169,8 @@ func (s *Server) dismissDeadLetters(ctx context.Context, q *api.DismissRequest) 
 // resendAll resends one retained message or the selected ones. A limited caller needs no privilege for it, because
 // it sends only to recipients that have already had a delivery attempt.
 func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.Result, error) {
-	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.Exclusion()}
-	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOuts(ctx, history) }
+	r := queue.BulkResend{By: actorName(ctx, q.By), Reason: q.Reason, DryRun: q.DryRun, Excludes: q.ExclusionFunc()}
+	optOuts := func(history []state.Record) (func(mail.Recipient) bool, error) { return s.optOutMatcher(ctx, history) }
 	to, err := s.parseTarget(ctx, r.By, q.ID, q.Selection, q.All, s.retainedVisitor(query.RecipientFilter(q.Only)))
 	if err != nil {
 		return nil, err
@@ -179,18 +179,18 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.R
 	if err != nil {
 		return nil, err
 	}
-	t := s.newTally(ctx, q.DryRun)
+	t := s.newResultBuilder(ctx, q.DryRun)
 	t.listIDs = q.ListIDs || !q.DryRun // for the audit record
 	var optedOut optOutList
 	err = s.queue.ResendAll(ctx, r, optOuts, func(e queue.ResendEffect) {
 		optedOut.add(e.OptedOut...)
-		if e.Unknown || e.Skipped != "" {
+		if e.OutcomeUnknown || e.SkipReason != "" {
 			t.add(e.Effect)
 		} else {
 			t.addRetained(&e.Original)
 		}
 	})
-	optedOut.report(t.Result)
+	optedOut.addWarningTo(t.Result)
 	switch {
 	case err != nil || t.Matched > 0:
 		return partialResult(t.Result, err)
@@ -205,7 +205,7 @@ func (s *Server) resendAll(ctx context.Context, q *api.ResendAllRequest) (*api.R
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(s.view(ctx, history, nil).History, func(r state.Record) bool { return r.Event.Kind() == event.KindResent }) {
+	if !slices.ContainsFunc(s.messageView(ctx, history, nil).History, func(r state.Record) bool { return r.Event.Kind() == event.KindResent }) {
 		return nil, fmt.Errorf("%w: %s has no such recipient, or its content was not retained", queue.ErrNotResent, to.id)
 	}
 	t.AddSkipped("already resent, and nothing else is retained", to.id)

@@ -24,12 +24,12 @@ func (h *testNode) addDeadLetter(t *testing.T, application string) mail.MessageI
 	to := []mail.Recipient{{Address: mail.Address{Local: "r", Domain: "one.example"}}, {Address: mail.Address{Local: "r", Domain: "two.example"}}}
 	u, err := h.queue.Begin(t.Context(), func(mail.MessageID) []byte { return []byte("Subject: x\r\n\r\n") })
 	check(err)
-	id, err := u.Commit(intake.Submission{Envelope: mail.Envelope{From: from, Recipients: to}, Assigned: mail.NamedApplication(application)})
+	id, err := u.Commit(intake.Submission{Envelope: mail.Envelope{From: from, Recipients: to}, AssignedApplication: mail.NamedApplication(application)})
 	check(err)
 	bounce := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: from}}}, Content: []byte("x")}
-	check(h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{0, 1}}}, Report: bounce}))
+	check(h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{0, 1}}}, Report: bounce}))
 	bounces, _ := h.queue.Bounces(t.Context(), h.queue.LocalHistory(id))
-	check(h.queue.Resolve(t.Context(), queue.Outcome{ID: bounces[0].ID, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}))
+	check(h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: bounces[0].ID, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}))
 	wait(t, func() bool {
 		u, _ := h.queue.Undelivered(t.Context(), id)
 		return u != nil && u.IsDeadLetter()

@@ -23,7 +23,7 @@ func TestRollbacksAreFoundInAuditLog(t *testing.T) {
 	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, &api.UnconfirmedPush{Number: 5, RollbackReason: "requested"}, nil)
 	s.auditRequest(t.Context(), procedureAt("ConfigurationConfirm"), api.ConfirmRequest{Rollback: true}, nil, errNoConfigurations)
 	for _, words := range []string{"rollback", "rolled back", "cluster config back"} {
-		found, err := s.auditList(t.Context(), &api.AuditRequest{Query: words})
+		found, err := s.listAudit(t.Context(), &api.AuditRequest{Query: words})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,27 +40,27 @@ func allowedRecipientsOf(history []state.Record) *allowedRecipients {
 			}
 			d.accepted = e
 			for n, to := range e.Envelope.Recipients {
-				add(to.Address, slices.ContainsFunc(e.Treatments, func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(uint32(n)) }))
+				add(to.Address, slices.ContainsFunc(e.PolicyActions, func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(uint32(n)) }))
 			}
 		case *event.Expanded:
-			for i := range e.Into {
-				add(e.Into[i].Recipient.Address, false)
+			for i := range e.Children {
+				add(e.Children[i].Recipient.Address, false)
 			}
 		case *event.Edited:
 			for _, n := range e.Drop {
 				dropped[n] = true
 			}
 			for _, to := range e.Add {
-				add(to.Address, to.Instead > 0 && held[to.Instead-1])
-				if to.Instead > 0 {
-					dropped[to.Instead-1] = true
+				add(to.Address, to.Replaces > 0 && held[to.Replaces-1])
+				if to.Replaces > 0 {
+					dropped[to.Replaces-1] = true
 				}
 			}
 		case *event.Released:
 			for _, n := range e.Recipients {
 				delete(held, n)
 			}
-			if !e.Own && len(e.Recipients) == 0 {
+			if !e.KeepRecipientHolds && len(e.Recipients) == 0 {
 				maps.DeleteFunc(held, func(n uint32, _ bool) bool { return !dropped[n] })
 			}
 		}

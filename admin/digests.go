@@ -52,25 +52,25 @@ func (s *Server) digestKeyFor(ctx context.Context) digestKey {
 // apply replaces a digest, unless it is empty.
 func (k digestKey) apply(digest *string) {
 	if k.key != nil && *digest != "" {
-		*digest = hex.EncodeToString(k.key.Blind([]byte("admin digest " + *digest)))
+		*digest = hex.EncodeToString(k.key.KeyedHash([]byte("admin digest " + *digest)))
 	}
 }
 
 // applyToLocal replaces the digest in a node's status.
-func (k digestKey) applyToLocal(own *api.LocalStatus) {
-	if own.Configuration != nil {
-		own.Configuration = new(*own.Configuration)
-		k.apply(&own.Configuration.Digest)
+func (k digestKey) applyToLocal(local *api.LocalStatus) {
+	if local.Configuration != nil {
+		local.Configuration = new(*local.Configuration)
+		k.apply(&local.Configuration.Digest)
 	}
 }
 
 // localStatusFor returns this node's status as the named member may see it.
 func (s *Server) localStatusFor(member string) api.LocalStatus {
-	own := s.localStatus()
-	if m := s.node.Map(); m.Restricted(member) && m.Level >= keyedDigestsFormatVersion {
-		s.newDigestKey().applyToLocal(&own)
+	local := s.localStatus()
+	if m := s.node.Map(); m.Restricted(member) && m.FormatVersion >= keyedDigestsFormatVersion {
+		s.newDigestKey().applyToLocal(&local)
 	}
-	return own
+	return local
 }
 
 // keyedStatus is status with the digests that the caller may see.
@@ -119,7 +119,7 @@ func (s *Server) keyedConfiguration(ctx context.Context, q *api.ShowConfiguratio
 
 // keyedReplicaDigests is digest with the digests that the caller may see. They cover stored configurations and content.
 func (s *Server) keyedReplicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
-	all, err := s.digest(ctx, q)
+	all, err := s.replicaDigests(ctx, q)
 	if err != nil {
 		return nil, err
 	}

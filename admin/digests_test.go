@@ -14,7 +14,7 @@ func TestOnlyAdminsGetContentDigests(t *testing.T) {
 	h := openWithRecords(t)
 	handler := h.server.authorize(h.server.Handler(), nil)
 	id := h.submitToTwo(t, "shop", false)
-	now := h.queue.Time().Add(maxClockSkew / 2).UTC().Format(time.RFC3339Nano)
+	now := h.queue.Now().Add(maxClockSkew / 2).UTC().Format(time.RFC3339Nano)
 	admin := api.Permissions{Role: api.StoredRole("admin")}
 	digest := regexp.MustCompile(`"digest":"([^"]*)"`)
 	for _, request := range []string{

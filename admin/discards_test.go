@@ -15,14 +15,14 @@ func TestRejectionsDoNotHideDiscards(t *testing.T) {
 	records := h.server.records
 	records.Discards = rejectlog.New(rejectlog.Options{
 		Dir: t.TempDir(), Node: "n1", Discards: true, Retention: func() (time.Duration, bool) { return time.Hour, true },
-		Peers: func() map[string]bool { return nil }, Written: func() {}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
+		Peers: func() map[string]bool { return nil }, OnWritten: func() {}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 	})
 	h.server.SetRecords(records)
 	for n := range 3 {
-		records.Discards.Add(rejectlog.Refusal{From: "shop@a.example", To: []string{fmt.Sprint(n, "@b.example")}, Rule: "staging"})
+		records.Discards.Add(rejectlog.Rejection{From: "shop@a.example", To: []string{fmt.Sprint(n, "@b.example")}, Rule: "staging"})
 	}
 	for range 20 {
-		records.Rejections.Add(rejectlog.Refusal{From: "shop@a.example", Reply: "550 no"})
+		records.Rejections.Add(rejectlog.Rejection{From: "shop@a.example", Reply: "550 no"})
 	}
 	search := func(query, cursor string) *api.Rejections {
 		t.Helper()

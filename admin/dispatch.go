@@ -20,7 +20,7 @@ type procedure struct {
 	request reflect.Type
 	// handler serves callers who have the role for the whole cluster, and limited those who have it for some
 	// applications. limited may be nil.
-	handler, limited func(*Server) http.Handler
+	handler, limitedHandler func(*Server) http.Handler
 }
 
 // unaryFunc and streamFunc are the methods of Server that implement procedures.
@@ -34,7 +34,7 @@ func unaryProcedure[Q, A any](name api.Procedure[Q, A], c classification, f, lim
 	p := &procedure{name: string(name), classification: c, request: reflect.TypeFor[Q]()}
 	p.handler = func(s *Server) http.Handler { return unaryHandler(s, p, f) }
 	if limited != nil {
-		p.limited = func(s *Server) http.Handler { return unaryHandler(s, p, limited) }
+		p.limitedHandler = func(s *Server) http.Handler { return unaryHandler(s, p, limited) }
 	}
 	return p
 }
@@ -44,7 +44,7 @@ func streamProcedure[Q, A any](name api.Stream[Q, A], c classification, f, limit
 	p := &procedure{name: string(name), classification: c, request: reflect.TypeFor[Q]()}
 	p.handler = func(s *Server) http.Handler { return streamHandler(s, p, f) }
 	if limited != nil {
-		p.limited = func(s *Server) http.Handler { return streamHandler(s, p, limited) }
+		p.limitedHandler = func(s *Server) http.Handler { return streamHandler(s, p, limited) }
 	}
 	return p
 }
@@ -78,8 +78,8 @@ func (s *Server) Handler() http.Handler {
 func (s *Server) limitedHandler() http.Handler {
 	mux := http.NewServeMux()
 	for _, p := range procedures {
-		if p.limited != nil {
-			mux.Handle(p.path(), p.limited(s))
+		if p.limitedHandler != nil {
+			mux.Handle(p.path(), p.limitedHandler(s))
 		}
 	}
 	return mux

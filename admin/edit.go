@@ -25,7 +25,7 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.R
 	if err != nil {
 		return nil, err
 	}
-	w.WithoutCopies = s.scope(ctx) != nil
+	w.WithoutCopies = s.callerScope(ctx) != nil
 	if err := s.checkNewRecipients(ctx, id, w); err != nil {
 		return nil, err
 	}
@@ -36,9 +36,9 @@ func (s *Server) editRecipients(ctx context.Context, q *api.EditRequest) (*api.R
 	if err != nil {
 		return nil, err
 	}
-	t := s.newTally(ctx, true)
+	t := s.newResultBuilder(ctx, true)
 	t.add(queue.Effect{ID: id, Message: m})
-	return s.explained(ctx, t), nil
+	return s.resultWithWaitReasons(ctx, t), nil
 }
 
 // checkNewRecipients returns an error if an edit adds a recipient that has opted out.
@@ -59,7 +59,7 @@ func (s *Server) checkNewRecipients(ctx context.Context, id mail.MessageID, w qu
 
 // parseEdit parses the addresses in an edit request and returns the first error.
 func parseEdit(q *api.EditRequest) (w queue.RecipientEdit, err error) {
-	read := func(text string) mail.Address {
+	parseAddress := func(text string) mail.Address {
 		a, parseErr := mail.ParseAddress(text)
 		if err != nil {
 			return a
@@ -73,13 +73,13 @@ func parseEdit(q *api.EditRequest) (w queue.RecipientEdit, err error) {
 		return a
 	}
 	for _, text := range q.Drop {
-		w.Drop = append(w.Drop, read(text))
+		w.Drop = append(w.Drop, parseAddress(text))
 	}
 	for _, text := range q.Add {
-		w.Add = append(w.Add, read(text))
+		w.Add = append(w.Add, parseAddress(text))
 	}
 	for _, r := range q.Replace {
-		w.Replace = append(w.Replace, queue.Replacement{Old: read(r.Old), New: read(r.New)})
+		w.Replace = append(w.Replace, queue.Replacement{Old: parseAddress(r.Old), New: parseAddress(r.New)})
 	}
 	return w, err
 }
@@ -88,12 +88,12 @@ func parseEdit(q *api.EditRequest) (w queue.RecipientEdit, err error) {
 func editEvents(base api.Event, e *event.Edited, to []string) []api.Event {
 	out := eventPerRecipient(base, e.Drop, to)
 	for i := range e.Add {
-		one := base
-		if n := e.Add[i].Instead; n > 0 {
-			one.Recipient = recipientAddress(to, n-1)
+		recipientEvent := base
+		if n := e.Add[i].Replaces; n > 0 {
+			recipientEvent.Recipient = recipientAddress(to, n-1)
 		}
-		one.Into = []string{e.Add[i].Address.String()}
-		out = append(out, one)
+		recipientEvent.Into = []string{e.Add[i].Address.String()}
+		out = append(out, recipientEvent)
 	}
 	return out
 }
@@ -128,9 +128,9 @@ func (s *Server) resend(ctx context.Context, q *api.ResendRequest) (*api.ResendR
 	if err != nil {
 		return nil, err
 	}
-	out := &api.ResendResponse{Result: *api.ChangedResult(1), Earlier: s.resendsOf(ctx, s.view(ctx, history, nil).History)}
+	out := &api.ResendResponse{Result: *api.ChangedResult(1), Earlier: s.resendsOf(ctx, s.messageView(ctx, history, nil).History)}
 	out.DryRun = q.DryRun
-	skipped.report(&out.Result)
+	skipped.addWarningTo(&out.Result)
 	if q.DryRun {
 		out.To, err = s.previewResend(ctx, id, to)
 	} else {

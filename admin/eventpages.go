@@ -41,7 +41,7 @@ func (c *eventCursor) String() string {
 func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
 	c := &eventCursor{Positions: map[uint16]query.HistoryCursor{}}
 	if q.Cursor == "" {
-		c.CompleteFrom = s.queue.HistoryBegins().UnixMilli()
+		c.CompleteFrom = s.queue.HistoryStart().UnixMilli()
 		if q.Since != nil {
 			c.Since = max(q.Since.UnixMilli(), 0)
 		}
@@ -58,7 +58,7 @@ func (s *Server) parseCursor(q *api.EventPageRequest) (*eventCursor, error) {
 		return nil, invalidArgumentf("invalid event cursor; use the cursor returned with the previous page")
 	}
 	// The history expires in whole days, and only once they are older than keep.history.
-	if historyStart := s.queue.HistoryBegins().Truncate(24 * time.Hour); c.CompleteFrom < historyStart.UnixMilli() {
+	if historyStart := s.queue.HistoryStart().Truncate(24 * time.Hour); c.CompleteFrom < historyStart.UnixMilli() {
 		return nil, failedPreconditionf("events after this cursor may have expired, because the history begins on %s; start again without a cursor and deduplicate the events by number",
 			historyStart.UTC().Format(time.DateOnly))
 	}
@@ -74,16 +74,16 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 	}
 	deadline := time.Now().Add(min(time.Duration(q.WaitSeconds)*time.Second, maxEventWait))
 	for {
-		queryTime := s.queue.Time()
+		queryTime := s.queue.Now()
 		page, err := s.queue.RecordsAfter(ctx, c.Positions, time.UnixMilli(c.Since), timeOrZero(q.Until))
 		if err != nil {
 			return nil, err
 		}
-		if !page.More && len(page.Silent) == 0 && q.Until == nil {
+		if !page.More && len(page.Unresponsive) == 0 && q.Until == nil {
 			c.CompleteFrom = max(c.CompleteFrom, queryTime.Add(-assumedLag).UnixMilli())
 		}
-		if len(page.List) > 0 || !time.Now().Before(deadline) {
-			return &api.EventPage{Events: s.numberedEvents(ctx, page.List), Cursor: c.String(), More: page.More, Missing: page.Silent}, nil
+		if len(page.Updates) > 0 || !time.Now().Before(deadline) {
+			return &api.EventPage{Events: s.numberedEvents(ctx, page.Updates), Cursor: c.String(), More: page.More, Missing: page.Unresponsive}, nil
 		}
 		if page.More && q.Until == nil {
 			continue
@@ -100,7 +100,7 @@ func (s *Server) eventPage(ctx context.Context, q *api.EventPageRequest) (*api.E
 func (s *Server) numberedEvents(ctx context.Context, list []query.HistoryUpdate) []api.NumberedEvent {
 	events := []api.NumberedEvent{}
 	for _, n := range list {
-		view := s.view(ctx, n.History.Records, nil)
+		view := s.messageView(ctx, n.History.Records, nil)
 		records := view.History
 		to := historyRecipients(records)
 		for stored := n.First; stored < n.End; stored++ {

@@ -36,16 +36,16 @@ type eventStream struct {
 	request    *api.EventsRequest
 	recipients recipientCache
 	// senders caches envelope senders if the request filters by sender.
-	senders map[mail.MessageID]mail.Address
-	send    func(*api.Event) error
-	pending recordHeap
-	refused rejectionEvents
+	senders    map[mail.MessageID]mail.Address
+	send       func(*api.Event) error
+	pending    recordHeap
+	rejections rejectionEvents
 	// sent holds the keys of the most recent history records that were sent, so that following does not repeat
 	// them.
 	sent map[string]bool
-	// started is when the stream started, and caughtUp when the history had been sent, plus skew.
-	started, caughtUp time.Time
-	pushed            int
+	// startedAt is when the stream started, and caughtUpAt when the history had been sent, plus skew.
+	startedAt, caughtUpAt time.Time
+	pushCount             int
 }
 
 // streamChronologically sends the events that match a request's time, recipient or sender filter in
@@ -58,11 +58,11 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 		return err
 	}
 	c := &eventStream{
-		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, started: time.Now(),
+		server: s, request: req, send: send, sent: map[string]bool{}, senders: map[mail.MessageID]mail.Address{}, startedAt: time.Now(),
 		recipients: recipientCache{server: s},
 	}
-	if c.refused = s.newRejectionEvents(ctx, req, send); req.Refused {
-		return c.refused.streamRejections(ctx, req.Follow)
+	if c.rejections = s.newRejectionEvents(ctx, req, send); req.Rejections {
+		return c.rejections.streamRejections(ctx, req.Follow)
 	}
 	var follow recordFollower
 	if req.Follow {
@@ -80,13 +80,13 @@ func (s *Server) streamChronologically(ctx context.Context, id mail.MessageID, r
 	if !req.Follow {
 		return nil
 	}
-	c.caughtUp = time.Now().Add(maxClockSkew)
+	c.caughtUpAt = time.Now().Add(maxClockSkew)
 	for {
 		records, err := follow.next(ctx)
 		if err != nil {
 			return withConnectCode(err)
 		}
-		if err := c.refused.sendNew(ctx); err != nil && ctx.Err() == nil {
+		if err := c.rejections.sendNew(ctx); err != nil && ctx.Err() == nil {
 			return err
 		}
 		if ctx.Err() != nil {
@@ -124,7 +124,7 @@ func (s *eventStream) sendHistory(ctx context.Context, id mail.MessageID) error 
 	if err := s.sendBefore(ctx, time.Time{}); err != nil {
 		return err
 	}
-	if err := s.refused.sendBefore(ctx, time.Time{}); err != nil {
+	if err := s.rejections.sendBefore(ctx, time.Time{}); err != nil {
 		return err
 	}
 	if len(missing) > 0 {
@@ -175,8 +175,8 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 	if until != nil {
 		span.Before = query.FirstID(until.Add(maxIDLead))
 	}
-	scope := s.server.scope(ctx)
-	return s.server.queue.AvailableHistories(ctx, span, func(h *query.History) error {
+	scope := s.server.callerScope(ctx)
+	return s.server.queue.EachAvailableHistory(ctx, span, func(h *query.History) error {
 		accepted, last := h.Records[0].At, h.Records[len(h.Records)-1].At
 		if last.Before(span.Since) || (until != nil && !accepted.Before(until.Time)) || !search.InScope(scope, h.Accepted()) {
 			return nil
@@ -189,7 +189,7 @@ func (s *eventStream) scanHistories(ctx context.Context, f func([]state.Record) 
 // record carries its recipients: the recipient cache is smaller than a large backlog and would have to fetch
 // each message again.
 func (s *eventStream) push(ctx context.Context, history []state.Record) {
-	history = s.server.view(ctx, history, nil).History
+	history = s.server.messageView(ctx, history, nil).History
 	if len(history) == 0 || s.request.Sender != "" && !s.matchesSender(ctx, history[0]) {
 		return
 	}
@@ -198,8 +198,8 @@ func (s *eventStream) push(ctx context.Context, history []state.Record) {
 		if k := r.Event.Kind(); k == event.KindExpanded || k == event.KindEdited {
 			to = all
 		}
-		s.pushed++
-		heap.Push(&s.pending, pendingRecord{r, to, s.pushed})
+		s.pushCount++
+		heap.Push(&s.pending, pendingRecord{r, to, s.pushCount})
 	}
 }
 
@@ -207,9 +207,9 @@ func (s *eventStream) push(ctx context.Context, history []state.Record) {
 // why any may be missing.
 func (s *eventStream) findMessages(ctx context.Context) (ids []mail.MessageID, missing []string, err error) {
 	q := addressQuery(s.request)
-	q.Scope = s.server.scope(ctx)
+	q.Scope = s.server.callerScope(ctx)
 	if s.request.Since != nil {
-		q.Touched = s.request.Since.Time
+		q.ChangedSince = s.request.Since.Time
 	}
 	if s.request.Until != nil {
 		q.Terms = append(q.Terms, syntax.Term{Kind: syntax.Accepted, Until: s.request.Until.Time})
@@ -260,10 +260,10 @@ func (s *eventStream) sendBefore(ctx context.Context, end time.Time) error {
 		if since := s.request.Since; since != nil && r.At.Before(since.Time) || s.request.Until != nil && !r.At.Before(s.request.Until.Time) {
 			continue
 		}
-		if err := s.refused.sendBefore(ctx, r.At); err != nil {
+		if err := s.rejections.sendBefore(ctx, r.At); err != nil {
 			return err
 		}
-		if s.request.Follow && r.At.After(s.started.Add(-maxClockSkew)) {
+		if s.request.Follow && r.At.After(s.startedAt.Add(-maxClockSkew)) {
 			s.sent[recordKey(r.Record)] = true
 		}
 		if err := s.sendEvents(ctx, r.Record, r.to); err != nil {
@@ -285,7 +285,7 @@ func (s *eventStream) sendRecord(ctx context.Context, r state.Record) error {
 		return nil
 	}
 	visible, err := s.recipients.lookup(ctx, r)
-	if visible == nil || (r.At.Before(s.caughtUp) && s.sent[recordKey(visible.Record)]) {
+	if visible == nil || (r.At.Before(s.caughtUpAt) && s.sent[recordKey(visible.Record)]) {
 		return err
 	}
 	return s.sendEvents(ctx, visible.Record, visible.to)
@@ -342,8 +342,8 @@ func concernsRecipient(e *api.Event, to []string, wanted string) bool {
 // breaks ties.
 type pendingRecord struct {
 	state.Record
-	to []string
-	n  int
+	to       []string
+	sequence int
 }
 
 // recordHeap is a min-heap of records, ordered by time.
@@ -354,7 +354,7 @@ func (h recordHeap) Less(i, j int) bool {
 	if !h[i].At.Equal(h[j].At) {
 		return h[i].At.Before(h[j].At)
 	}
-	return h[i].n < h[j].n
+	return h[i].sequence < h[j].sequence
 }
 func (h recordHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
 

@@ -33,8 +33,8 @@ func checkQueryForChange(ctx context.Context, q api.Selection, selected query.Se
 	}
 	for _, t := range query.Terms {
 		excluded := t
-		excluded.Not = false
-		if t.Not && !t.Whole && excluded.MayBePartial() && (t.Kind != syntax.Text || t.Word != "") {
+		excluded.Negated = false
+		if t.Negated && !t.Whole && excluded.MayBePartial() && (t.Kind != syntax.Text || t.Word != "") {
 			if err := checkExclusion(ctx, excluded, selected, visit); err != nil {
 				return err
 			}
@@ -66,18 +66,18 @@ func checkExclusion(ctx context.Context, t syntax.Term, selected query.Selection
 
 // exactForms has, for each kind of term, exclusions of the same mail that checkExclusion does not apply to.
 var exactForms = map[syntax.Kind]string{
-	syntax.To:      "-to:<NAME>",
-	syntax.From:    "-from:<NAME>",
-	syntax.Address: "-to:<NAME> -from:<NAME> -login:NAME -<NAME>",
-	syntax.Place:   "-to:<NAME> -from:<NAME> -login:NAME -host:NAME -client:NAME",
-	syntax.Text:    "-to:<NAME> -from:<NAME> -login:NAME -subject:NAME -reply:NAME",
+	syntax.To:           "-to:<NAME>",
+	syntax.From:         "-from:<NAME>",
+	syntax.Address:      "-to:<NAME> -from:<NAME> -login:NAME -<NAME>",
+	syntax.DomainOrHost: "-to:<NAME> -from:<NAME> -login:NAME -host:NAME -client:NAME",
+	syntax.Text:         "-to:<NAME> -from:<NAME> -login:NAME -subject:NAME -reply:NAME",
 }
 
 // exactExclusion returns a spelling that excludes the mail that t matches, and is accepted although t is a part of name.
 func exactExclusion(t syntax.Term, name string) string {
 	domain := strings.ToLower(name[strings.LastIndexByte(name, '@')+1:])
 	switch isDomain := strings.Contains(t.Text, ".") && strings.Contains(domain, t.Text); {
-	case isDomain && t.Kind == syntax.Place:
+	case isDomain && t.Kind == syntax.DomainOrHost:
 		return "-@" + t.Text
 	case isDomain && (t.Kind == syntax.To || t.Kind == syntax.From):
 		return "-" + string(t.Kind) + ":@" + t.Text
@@ -131,7 +131,7 @@ func (s *Server) visitQueued(ctx context.Context, selected query.Selection, f fu
 	return s.queue.EachSelected(ctx, selected, func(_ uint16, page []*state.Message) error {
 		for _, m := range page {
 			var recipients []string
-			if m = s.view(ctx, nil, m).Message; m == nil {
+			if m = s.messageView(ctx, nil, m).Message; m == nil {
 				continue
 			}
 			for i := range m.Recipients {
@@ -153,7 +153,7 @@ func (s *Server) retainedVisitor(only query.RecipientFilter) mailVisitor {
 		return s.queue.EachRetained(ctx, filter, func(page []query.Retained) error {
 			for _, m := range page {
 				var recipients []string
-				for _, r := range RecipientStates(s.view(ctx, m.History.Records, nil).History, nil, time.Time{}) {
+				for _, r := range RecipientStates(s.messageView(ctx, m.History.Records, nil).History, nil, time.Time{}) {
 					recipients = append(recipients, r.Address)
 				}
 				f(m.History.Accepted(), recipients)

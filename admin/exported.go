@@ -21,18 +21,18 @@ func RecipientStates(history []state.Record, queued *state.Message, now time.Tim
 		return ok && removed.MergedInto != ""
 	})
 	for n, r := range search.Recipients(history, queued, now) {
-		one := api.RecipientState{
+		recipientState := api.RecipientState{
 			Address: recipientAddress(to, uint32(n)), State: r.State, AfterDelivery: r.AfterDelivery,
 			Tries: r.Tries, Host: r.Last.Host, Reply: formatReply(r.Last.Reply), Error: r.Error.String(),
 			MayBeDelivered: r.MayBeDelivered, Merged: merged, Copy: r.Copy,
 		}
 		if r.Parent > 0 {
-			one.Replaces = recipientAddress(to, r.Parent-1)
+			recipientState.Replaces = recipientAddress(to, r.Parent-1)
 		}
 		if r.Parent > 0 && r.Edited {
-			list[r.Parent-1].ReplacedBy = one.Address
+			list[r.Parent-1].ReplacedBy = recipientState.Address
 		}
-		list = append(list, one)
+		list = append(list, recipientState)
 	}
 	return list
 }

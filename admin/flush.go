@@ -27,7 +27,7 @@ type batchingWriter struct {
 	mu         sync.Mutex
 	headerSent bool // the header has been sent, so a delayed flush will not read it
 	timer      *time.Timer
-	ended      bool
+	stopped    bool
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
@@ -53,7 +53,7 @@ func (w *batchingWriter) Flush() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
 			w.timer = nil
-			if !w.ended {
+			if !w.stopped {
 				w.flushLocked()
 			}
 		})
@@ -70,7 +70,7 @@ func (w *batchingWriter) flushLocked() {
 func (w *batchingWriter) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.ended = true
+	w.stopped = true
 	if w.timer != nil {
 		w.timer.Stop()
 	}

@@ -96,6 +96,6 @@ func (s *Server) importMessage(ctx context.Context, q *api.ImportRequest) (*api.
 // rejectedImport returns the response for a message that cannot be imported, although others may be.
 func rejectedImport(reason error) *api.Result {
 	done := api.UnchangedResult("rejected by the queue")
-	done.Left = []string{reason.Error()}
+	done.LegacyNotes = []string{reason.Error()}
 	return done
 }

@@ -18,7 +18,7 @@ func (s *Server) planOutcomes(ctx context.Context, q *api.ImportRequest) (mail.M
 	if err != nil {
 		return "", nil, err
 	}
-	m, err := s.queue.Queued(ctx, id)
+	m, err := s.queue.QueuedMessage(ctx, id)
 	if errors.Is(err, leader.ErrNotFound) {
 		return id, nil, nil
 	}

@@ -46,9 +46,9 @@ type uiHooks struct {
 	handler http.Handler
 }
 
-// viewLink returns a link that logs the caller in to the web UI as an admin. The procedure itself requires
+// createWebLink returns a link that logs the caller in to the web UI as an admin. The procedure itself requires
 // that role.
-func (s *Server) viewLink(ctx context.Context, _ *struct{}) (*api.WebLink, error) {
+func (s *Server) createWebLink(ctx context.Context, _ *struct{}) (*api.WebLink, error) {
 	if s.ui.link == nil {
 		return nil, connect.NewError(connect.CodeFailedPrecondition, errors.New("the web UI is not enabled on this node; add web: {listen: 127.0.0.1:8025, tls: off} to its configuration and restart it"))
 	}

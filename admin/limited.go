@@ -29,8 +29,8 @@ func permissionDeniedf(format string, args ...any) error {
 	return connect.NewError(connect.CodePermissionDenied, fmt.Errorf("permission denied: "+format, args...))
 }
 
-// owns reports whether a message exists and belongs to one of the caller's applications.
-func (s *Server) owns(ctx context.Context, id mail.MessageID) (bool, error) {
+// ownsMessage reports whether a message exists and belongs to one of the caller's applications.
+func (s *Server) ownsMessage(ctx context.Context, id mail.MessageID) (bool, error) {
 	m, records, err := s.queue.Show(ctx, id)
 	switch {
 	case errors.Is(err, leader.ErrNotFound):
@@ -38,27 +38,27 @@ func (s *Server) owns(ctx context.Context, id mail.MessageID) (bool, error) {
 	case err != nil:
 		return false, err
 	case m != nil:
-		return s.scope(ctx).Has(m.Accepted.Owner().String()) && !m.Accepted.IsOnlyCopies(), nil
+		return s.callerScope(ctx).Has(m.Accepted.Owner().String()) && !m.Accepted.IsOnlyCopies(), nil
 	}
 	for _, r := range records {
 		if a, ok := r.Event.(*event.Accepted); ok && a.ID == id {
-			return s.scope(ctx).Has(a.Owner().String()) && !a.IsOnlyCopies(), nil
+			return s.callerScope(ctx).Has(a.Owner().String()) && !a.IsOnlyCopies(), nil
 		}
 	}
 	return false, nil
 }
 
-// checkOwn returns an error unless the ID in a request is empty or names one of the caller's messages. The error
+// checkOwnMessage returns an error unless the ID in a request is empty or names one of the caller's messages. The error
 // is the same for another application's message as for none.
-func (s *Server) checkOwn(ctx context.Context, typed mail.MessageID) error {
-	if typed == "" {
+func (s *Server) checkOwnMessage(ctx context.Context, requestedID mail.MessageID) error {
+	if requestedID == "" {
 		return nil
 	}
-	id, err := mail.ParseMessageID(string(typed))
+	id, err := mail.ParseMessageID(string(requestedID))
 	if err != nil {
-		return invalidArgumentf("%q: %v", typed, err)
+		return invalidArgumentf("%q: %v", requestedID, err)
 	}
-	switch own, err := s.owns(ctx, id); {
+	switch own, err := s.ownsMessage(ctx, id); {
 	case err != nil: // nothing has been attempted, so this must not count as an unknown outcome
 		return connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
 	case !own:
@@ -71,7 +71,7 @@ func (s *Server) checkOwn(ctx context.Context, typed mail.MessageID) error {
 // procedure must pass the scope to the queue.
 func requireOwnMessage[Q, A any](f unaryFunc[Q, A], id func(*Q) mail.MessageID) unaryFunc[Q, A] {
 	return func(s *Server, ctx context.Context, q *Q) (*A, error) {
-		if err := s.checkOwn(ctx, id(q)); err != nil {
+		if err := s.checkOwnMessage(ctx, id(q)); err != nil {
 			return nil, err
 		}
 		return f(s, ctx, q)
@@ -139,20 +139,20 @@ func hideSharedReasons(m *api.Message) {
 	isSecretHold := func(a api.PolicyAction) bool { return a.Hold && a.Rule == "" }
 	for i := range m.Recipients {
 		r := &m.Recipients[i]
-		if w := r.WaitReason; w != nil && (!slices.Contains(visibleWaitKinds, w.For) || slices.ContainsFunc(r.PolicyActions, isSecretHold)) {
+		if w := r.WaitReason; w != nil && (!slices.Contains(visibleWaitKinds, w.Kind) || slices.ContainsFunc(r.PolicyActions, isSecretHold)) {
 			w.Reason = ""
 		}
 	}
 }
 
-// auditOwn is auditList for a limited caller. It returns the records that cover nothing but the caller's mail:
+// listOwnAudit is listAudit for a limited caller. It returns the records that cover nothing but the caller's mail:
 // those that name only the caller's messages, and bulk actions that were confined to the caller's applications.
 // Reads and logins are left out, and so are the numbers, which would reveal the activity of others.
-func (s *Server) auditOwn(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
+func (s *Server) listOwnAudit(ctx context.Context, q *api.AuditRequest) (*api.AuditResponse, error) {
 	owners := ownerCache{server: s}
 	out, err := s.findAuditRecords(ctx, q, []audit.Class{audit.Admin, audit.Mail, audit.Denied}, func(a *audit.Record) (bool, error) {
 		if len(a.Applications) > 0 {
-			return scopeIncludesAll(s.scope(ctx), a.Applications), nil
+			return scopeIncludesAll(s.callerScope(ctx), a.Applications), nil
 		}
 		if len(a.Affected) == 0 || a.Count > len(a.Affected) {
 			return false, nil

@@ -82,7 +82,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 				From:       mail.Address{Local: "a", Domain: domain},
 				Recipients: []mail.Recipient{{Address: mail.Address{Local: "r1", Domain: domain}}, {Address: mail.Address{Local: "r2", Domain: domain}}},
 			},
-			Client: event.Client{IP: "192.0.2.1"}, Subject: application, Assigned: mail.NamedApplication(application),
+			Client: event.Client{IP: "192.0.2.1"}, Subject: application, AssignedApplication: mail.NamedApplication(application),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -96,9 +96,9 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 			t.Fatal(err)
 		}
 	}
-	h.server.records.Rejections.Add(rejectlog.Refusal{Stage: "rcpt", App: application, From: "a@" + domain, To: []string{"r1@" + domain}, Reply: "550 no"})
+	h.server.records.Rejections.Add(rejectlog.Rejection{Stage: "rcpt", App: application, From: "a@" + domain, To: []string{"r1@" + domain}, Reply: "550 no"})
 	wait(t, func() bool {
-		chart, err := h.client.Chart(t.Context(), api.ChartRequest{Of: "application", Name: application})
+		chart, err := h.client.Chart(t.Context(), api.ChartRequest{Kind: "application", Name: application})
 		records, auditErr := h.client.Audit(t.Context(), api.AuditRequest{Query: application, Classes: []string{"mail"}})
 		return err == nil && chart.Total.Messages == 5 && chart.Total.Failed == 2 && chart.Total.Delivered == 1 && auditErr == nil && len(records.Records) == 2 && len(records.Missing) == 0
 	})
@@ -107,7 +107,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 		now, n := time.Now(), 0
 		wait(t, func() (later bool) {
 			n++
-			return h.queue.Note(t.Context(), fmt.Sprint("later/", n), "", time.Time{}) == nil &&
+			return h.queue.SetEntry(t.Context(), fmt.Sprint("later/", n), "", time.Time{}) == nil &&
 				h.queue.View(shard, func(r state.Reader) { later = state.LastTimestamp(r).After(now) }) == nil && later
 		})
 	}
@@ -119,7 +119,7 @@ func (h *testNode) addMail(t *testing.T, application string) (ids []mail.Message
 func TestLimitedUsersAreIsolated(t *testing.T) {
 	h := openWithRecords(t)
 	h.bounce = func(id mail.MessageID) error {
-		return h.queue.Operate(t.Context(), queue.ActionRemove, id, "ann", "bounced")
+		return h.queue.ApplyAction(t.Context(), queue.ActionRemove, id, "ann", "bounced")
 	}
 	handler := h.server.authorize(h.server.Handler(), nil)
 	var methods []string
@@ -204,7 +204,7 @@ func checkExercised(t *testing.T, methods []string, responses map[string]string)
 	t.Helper()
 	evidence := regexp.MustCompile(`(?s)^200 .*(shop|"id":"|"(total|messages|changed)":[1-9])`)
 	for _, method := range methods {
-		isOpen := procedureAt(method).limited != nil
+		isOpen := procedureAt(method).limitedHandler != nil
 		exercised := false
 		for request, text := range responses {
 			exercised = exercised || strings.HasPrefix(request, method+" ") && evidence.MatchString(text)
@@ -235,7 +235,7 @@ func TestLimitedToken(t *testing.T) {
 		t.Errorf("AccessList() = %+v, %v, want one viewer with both applications", list, err)
 	}
 	ann := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool()})
-	ann.Bearer(a.Token)
+	ann.SetBearerToken(a.Token)
 	defer ann.Close()
 	if _, err := ann.Show(t.Context(), api.ShowRequest{ID: h.submit(t, "to.example")}); err != nil {
 		t.Errorf("Show(own message) = %v", err)

@@ -11,16 +11,16 @@ import (
 
 // chartOwn is chart for a limited caller. It charts one of the caller's applications, or the sum of all.
 func (s *Server) chartOwn(ctx context.Context, q *api.ChartRequest) (*api.Chart, error) {
-	applications := s.scope(ctx).Apps
-	if q.Of != "" || q.Name != "" {
-		kind, _ := stats.ParseKind(q.Of)
+	applications := s.callerScope(ctx).Apps
+	if q.Kind != "" || q.Name != "" {
+		kind, _ := stats.ParseKind(q.Kind)
 		a, _ := mail.ParseApplication(q.Name) // an invalid name is not in the scope
 		if kind != stats.Owner || !slices.Contains(applications, a.String()) {
 			return nil, permissionDeniedf("you can chart only your own applications; name one of them, or omit the filter")
 		}
 		applications = []string{a.String()}
 	}
-	span, err := s.chartSpan(q.Last)
+	span, err := s.parseChartSpan(q.Period)
 	if err != nil {
 		return nil, err
 	}
@@ -35,12 +35,12 @@ func (s *Server) chartOwn(ctx context.Context, q *api.ChartRequest) (*api.Chart,
 	return toAPIChart(series, span), nil
 }
 
-// topOwn is top for a limited caller. Only the counts by application can be attributed to applications.
-func (s *Server) topOwn(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
-	if kind, _ := stats.ParseKind(q.By); kind != stats.Owner {
+// rankOwn is top for a limited caller. Only the counts by application can be attributed to applications.
+func (s *Server) rankOwn(ctx context.Context, q *api.TopRequest) (*api.TopResponse, error) {
+	if kind, _ := stats.ParseKind(q.GroupBy); kind != stats.Owner {
 		return nil, permissionDeniedf("with access to only some applications, you can group only by application; use --by application, or quorumta queue count --by sender for the senders of queued mail")
 	}
-	return s.rank(ctx, q, func(name string) bool {
-		return slices.ContainsFunc(s.scope(ctx).Apps, func(a string) bool { return stats.NameOf(stats.Owner, a).Text == name })
+	return s.rankVisible(ctx, q, func(name string) bool {
+		return slices.ContainsFunc(s.callerScope(ctx).Apps, func(a string) bool { return stats.NameOf(stats.Owner, a).Text == name })
 	})
 }

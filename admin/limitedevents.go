@@ -28,7 +28,7 @@ func (c *ownerCache) owns(ctx context.Context, id mail.MessageID) (bool, error) 
 	if _, err := mail.ParseMessageID(string(id)); err != nil {
 		return false, nil
 	}
-	own, err := c.server.owns(ctx, id)
+	own, err := c.server.ownsMessage(ctx, id)
 	if err != nil {
 		return false, connect.NewError(connect.CodeUnavailable, errOwnerUnknown)
 	}
@@ -47,14 +47,14 @@ func (c *ownerCache) put(id mail.MessageID, own bool) {
 // ownsEvent reports whether an event is about one of the caller's messages.
 func (c *ownerCache) ownsEvent(ctx context.Context, e *api.Event) (bool, error) {
 	if e.Acceptance != nil {
-		c.put(e.ID, c.server.scope(ctx).Has(e.Acceptance.Owner))
+		c.put(e.ID, c.server.callerScope(ctx).Has(e.Acceptance.Owner))
 	}
 	return c.owns(ctx, e.ID)
 }
 
 // streamOwnEvents is streamEvents for a limited caller.
 func (s *Server) streamOwnEvents(ctx context.Context, q *connect.Request[api.EventsRequest], out *connect.ServerStream[api.Event]) error {
-	if err := s.checkOwn(ctx, q.Msg.ID); err != nil {
+	if err := s.checkOwnMessage(ctx, q.Msg.ID); err != nil {
 		return withConnectCode(err)
 	}
 	owners := ownerCache{server: s}

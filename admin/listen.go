@@ -59,38 +59,38 @@ func (s *Server) Serve(ctx context.Context, o Options) error {
 		s.log = o.Log
 	}
 	s.authority = o.Authority
-	open := &connTracker{open: map[net.Conn]map[string]func() bool{}}
+	conns := &connTracker{open: map[net.Conn]map[string]func() bool{}}
 	var watchers sync.WaitGroup
-	watchers.Go(func() { s.watchAccess(ctx, open) })
+	watchers.Go(func() { s.watchAccess(ctx, conns) })
 	defer watchers.Wait()
 	h := &http.Server{
-		Handler: s.authorize(s.Handler(), open), ConnContext: withPeer, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
+		Handler: s.authorize(s.Handler(), conns), ConnContext: withPeer, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: 5 * time.Minute,
 		ConnState: func(conn net.Conn, state http.ConnState) {
-			open.onStateChange(conn, state)
-			if secure, ok := conn.(*tls.Conn); ok && state == http.StateClosed {
-				s.recordFailedHandshake(secure)
+			conns.onStateChange(conn, state)
+			if tlsConn, ok := conn.(*tls.Conn); ok && state == http.StateClosed {
+				s.recordFailedHandshake(tlsConn)
 			}
 		},
 		ErrorLog: slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug),
 		// Cancel requests along with the server, or an event stream would delay shutdown.
 		BaseContext: func(net.Listener) context.Context { return ctx },
 	}
-	ended := make(chan error, len(listeners))
+	serveErrs := make(chan error, len(listeners))
 	for _, l := range listeners {
-		go func() { ended <- h.Serve(l) }()
+		go func() { serveErrs <- h.Serve(l) }()
 	}
 	if o.Listening != nil {
 		o.Listening()
 	}
 	<-ctx.Done()
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	if h.Shutdown(closing) != nil {
+	if h.Shutdown(shutdownCtx) != nil {
 		_ = h.Close()
 	}
 	var errs []error
 	for range listeners {
-		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+		if err := <-serveErrs; !errors.Is(err, http.ErrServerClosed) {
 			errs = append(errs, err)
 		}
 	}

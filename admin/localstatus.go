@@ -20,8 +20,8 @@ const (
 
 // SetLocalStatus sets the function that returns this node's local status, and registers the RPC through which other
 // members fetch it. Call it before the node runs.
-func (s *Server) SetLocalStatus(own func() api.LocalStatus) {
-	s.localStatus = own
+func (s *Server) SetLocalStatus(localStatus func() api.LocalStatus) {
+	s.localStatus = localStatus
 	callLocalStatus.Handle(s.node, func(ctx context.Context, _ struct{}) (api.LocalStatus, error) {
 		return s.localStatusFor(rpc.Caller(ctx)), nil
 	})
@@ -45,8 +45,8 @@ func (s *Server) fillLocalStatus(ctx context.Context, status *api.Status) {
 	responses := rpc.Responses(callLocalStatus.CallAll(ctx, s.node.Call, s.node.LivePeers(), memberTimeout, struct{}{}))
 	responses[s.node.Name()] = s.localStatus()
 	for i, x := range status.Nodes {
-		if own, ok := responses[x.Name]; ok {
-			status.Nodes[i].LocalStatus = own
+		if local, ok := responses[x.Name]; ok {
+			status.Nodes[i].LocalStatus = local
 		}
 	}
 	status.FillFloatingAddresses()

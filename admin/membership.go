@@ -28,7 +28,7 @@ func (s *Server) createJoinToken(ctx context.Context, q *api.TokenRequest) (*api
 	case q.LifetimeSeconds < 0 || lifetime > maxTokenLifetime:
 		return nil, invalidArgumentf("the token's validity period must be between 1s and %v", maxTokenLifetime)
 	}
-	ca := s.ca
+	ca := s.caHash
 	if all := s.node.Authorities(); len(all) > 0 {
 		ca = sha256.Sum256(all[0])
 	}
@@ -82,20 +82,20 @@ func (s *Server) setShards(ctx context.Context, q *api.ShardsRequest) (*api.Resu
 	if unchanged {
 		done = api.UnchangedResult("already set to this number")
 	}
-	done.Count = q.Count
+	done.LegacyCount = q.Count
 	return done, nil
 }
 
 // upgradeStatus returns the cluster's format version and the version that each member supports.
 func (s *Server) upgradeStatus(context.Context, *struct{}) (*api.Upgrade, error) {
 	m := s.node.Map()
-	out := &api.Upgrade{Level: m.Level, Members: []api.MemberVersion{}}
+	out := &api.Upgrade{FormatVersion: m.FormatVersion, Members: []api.MemberVersion{}}
 	for i, x := range m.Members {
-		out.Members = append(out.Members, api.MemberVersion{Node: x.Name, Version: x.Version, Level: x.Level})
-		if i == 0 || x.Level < out.Ready {
-			out.Ready = x.Level
+		out.Members = append(out.Members, api.MemberVersion{Node: x.Name, Version: x.Version, FormatVersion: x.MaxFormatVersion})
+		if i == 0 || x.MaxFormatVersion < out.CommonFormatVersion {
+			out.CommonFormatVersion = x.MaxFormatVersion
 		}
-		out.Newest = max(out.Newest, x.Level)
+		out.NewestFormatVersion = max(out.NewestFormatVersion, x.MaxFormatVersion)
 	}
 	return out, nil
 }
@@ -112,14 +112,14 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpg
 		return nil, fmt.Errorf("cannot finish the upgrade: %w", err)
 	}
 	// The updated cluster map reaches this node a little later.
-	waiting, cancel := context.WithTimeout(ctx, mapTimeout)
+	waitCtx, cancel := context.WithTimeout(ctx, mapTimeout)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
-	for s.node.Map().Level < before.Ready && waiting.Err() == nil {
+	for s.node.Map().FormatVersion < before.CommonFormatVersion && waitCtx.Err() == nil {
 		select {
 		case <-tick.C:
-		case <-waiting.Done():
+		case <-waitCtx.Done():
 		}
 	}
 	after, err := s.upgradeStatus(ctx, q)
@@ -127,7 +127,7 @@ func (s *Server) finishUpgrade(ctx context.Context, q *struct{}) (*api.FinishUpg
 		return nil, err
 	}
 	out := &api.FinishUpgradeResponse{Upgrade: *after, Changed: 1}
-	if current && before.Ready <= before.Level && after.Level == before.Level {
+	if current && before.CommonFormatVersion <= before.FormatVersion && after.FormatVersion == before.FormatVersion {
 		out.Changed = 0
 	}
 	return out, nil
@@ -159,14 +159,14 @@ func (s *Server) skipEntry(ctx context.Context, q *api.SkipRequest) (*api.Result
 type BackupFunc func(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error)
 
 // SetCAAndBackup sets the SHA-256 hash of the cluster's CA certificate and the backup function. Call it before Serve.
-func (s *Server) SetCAAndBackup(ca [32]byte, backup BackupFunc) { s.ca, s.backup = ca, backup }
+func (s *Server) SetCAAndBackup(ca [32]byte, backup BackupFunc) { s.caHash, s.backup = ca, backup }
 
 // streamBackup streams a backup of the queue to the client, with progress reports.
 func (s *Server) streamBackup(ctx context.Context, q *connect.Request[api.BackupRequest], out *connect.ServerStream[api.BackupPart]) error {
 	switch {
 	case s.backup == nil:
 		return connect.NewError(connect.CodeUnimplemented, fmt.Errorf("this node cannot create backups; send the request to another node"))
-	case q.Msg.Rate < 0:
+	case q.Msg.BytesPerSecond < 0:
 		return invalidArgumentf("the backup rate must not be negative")
 	}
 	w := backupWriter{out}

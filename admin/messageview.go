@@ -14,10 +14,10 @@ import (
 
 // Every message and every history passes through view on its way to a caller.
 
-// view returns a message as the caller sees it. A caller who is limited to applications sees neither the blind copies nor
+// messageView returns a message as the caller sees it. A caller who is limited to applications sees neither the blind copies nor
 // the journal report that the relay has added.
-func (s *Server) view(ctx context.Context, history []state.Record, queued *state.Message) search.View {
-	return search.NewView(history, queued, s.scope(ctx) != nil)
+func (s *Server) messageView(ctx context.Context, history []state.Record, queued *state.Message) search.View {
+	return search.NewView(history, queued, s.callerScope(ctx) != nil)
 }
 
 // presentMessage converts the view of the queued message stored to its API form.
@@ -41,7 +41,7 @@ func (s *Server) mentionsCopy(ctx context.Context, id mail.MessageID, text strin
 		return false, err
 	}
 	visible := map[string]bool{}
-	for _, address := range historyRecipients(s.view(ctx, history, nil).History) {
+	for _, address := range historyRecipients(s.messageView(ctx, history, nil).History) {
 		visible[address] = true
 	}
 	text = strings.ToLower(text)

@@ -26,15 +26,15 @@ func (h *testNode) submitWithCopies(t *testing.T) mail.MessageID {
 		t.Fatal(err)
 	}
 	id, err := u.Commit(intake.Submission{
-		Assigned: mail.NamedApplication("shop"), Rules: []string{"ordinary", "vault-rule", event.CopyRuleMarker("vault-rule")},
+		AssignedApplication: mail.NamedApplication("shop"), Rules: []string{"ordinary", "vault-rule", event.CopyRuleMarker("vault-rule")},
 		Envelope: mail.Envelope{From: mail.Address{Local: "from", Domain: "x.example"}, Recipients: []mail.Recipient{to, archive("one")}},
 	})
 	for _, e := range []event.Event{
-		&event.Expanded{Router: "vault-router", Into: []event.Child{{Recipient: archive("two")}, {Recipient: to, Apart: true}}},
+		&event.Expanded{Router: "vault-router", Children: []event.Child{{Recipient: archive("two")}, {Recipient: to, SkipHandling: true}}},
 		&event.Deferred{Recipients: []uint32{1}, Error: event.ErrorConnect, Attempt: event.Attempt{Host: "mx.vault.example"}},
 	} {
 		if err == nil {
-			err = h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}})
+			err = h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}})
 		}
 	}
 	if err != nil {
@@ -86,7 +86,7 @@ func TestTeamSeesNoCopies(t *testing.T) {
 		if got := send(team, `QueueAct "act":"`+act+`",`+byID); !strings.Contains(got, `"changed":1`) || strings.Contains(got, "partial") {
 			t.Errorf("%s = %s, want one whole message changed", act, got)
 		}
-		m, err := h.queue.Queued(t.Context(), id)
+		m, err := h.queue.QueuedMessage(t.Context(), id)
 		if err != nil || len(m.DueAt(time.Now().Add(time.Minute))) < 2 {
 			t.Fatalf("after the team's %s, the message is %+v, %v; want both copies due", act, m, err)
 		}
@@ -131,7 +131,7 @@ func TestSkippedUntilUpgradeIsAnError(t *testing.T) {
 	var last mail.MessageID
 	for i := range 12 {
 		last = mail.NewMessageID(time.Now(), 1, [5]byte{byte(i)})
-		result.add(queue.Effect{ID: last, Skipped: queue.SkippedUntilUpgrade})
+		result.add(queue.Effect{ID: last, SkipReason: queue.SkippedUntilUpgrade})
 		if notes := strings.Join(result.Notes(), "\n"); result.Err() != api.ErrNeedsUpgrade || !strings.Contains(notes, string(last)) {
 			t.Fatalf("Err() = %v with the notes %q, want ErrNeedsUpgrade and every ID", result.Err(), notes)
 		}
@@ -142,7 +142,7 @@ func TestInseparableRecipientsAreAnError(t *testing.T) {
 	result := resultBuilder{Result: &api.Result{}}
 	for i := range 12 {
 		id := mail.NewMessageID(time.Now(), 1, [5]byte{byte(i)})
-		result.add(queue.Effect{ID: id, Skipped: queue.SkippedInseparable})
+		result.add(queue.Effect{ID: id, SkipReason: queue.SkippedInseparable})
 		if notes := strings.Join(result.Notes(), "\n"); result.Err() != api.ErrInseparable || !strings.Contains(notes, string(id)) {
 			t.Fatalf("Err() = %v with the notes %q, want ErrInseparable and every ID", result.Err(), notes)
 		}

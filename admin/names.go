@@ -21,14 +21,14 @@ const (
 
 // checkName returns a warning unless the caller can see queued or completed mail that term finds and matches
 // accepts. subject is the kind of name in term, and consequence is a clause that follows if there is no such mail.
-func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term, matches func(search.Found) bool, consequence string) string {
+func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term, matches func(search.Result) bool, consequence string) string {
 	ctx, cancel := context.WithTimeout(ctx, nameCheckTimeout)
 	defer cancel()
 	searched := "mail"
-	if s.scope(ctx) != nil {
+	if s.callerScope(ctx) != nil {
 		searched = "mail of your applications"
 	}
-	found, err := s.queue.Search(ctx, syntax.Query{Terms: []syntax.Term{term}, Scope: s.scope(ctx)}, "", nameCheckLimit)
+	found, err := s.queue.Search(ctx, syntax.Query{Terms: []syntax.Term{term}, Scope: s.callerScope(ctx)}, "", nameCheckLimit)
 	switch {
 	case slices.ContainsFunc(found.Messages, matches):
 		return ""
@@ -40,24 +40,24 @@ func (s *Server) checkName(ctx context.Context, subject string, term syntax.Term
 
 // warnOfUnknownNames adds a warning to the result of a bulk action that matched nothing, if its application or
 // login may be misspelled. It ignores other requests.
-func (s *Server) warnOfUnknownNames(ctx context.Context, request any, done *api.Result) {
+func (s *Server) warnOfUnknownNames(ctx context.Context, request any, result *api.Result) {
 	selection, bulk := bulkSelection(request)
-	if !bulk || done.Matched > 0 {
+	if !bulk || result.Matched > 0 {
 		return
 	}
 	check := func(term syntax.Term) {
-		if warning := s.checkName(ctx, string(term.Kind), term, func(search.Found) bool { return true }, ""); warning != "" {
-			done.Warn(warning)
+		if warning := s.checkName(ctx, string(term.Kind), term, func(search.Result) bool { return true }, ""); warning != "" {
+			result.Warn(warning)
 		}
 	}
 	for _, term := range applicationTerms(selection) {
-		if term.Not {
+		if term.Negated {
 			continue
 		}
-		if s.scope(ctx).Has(term.Text) {
+		if s.callerScope(ctx).Has(term.Text) {
 			check(term)
 		} else { // the same whether or not the application exists
-			done.Warn(term.Text + " is not one of the applications whose mail you may change")
+			result.Warn(term.Text + " is not one of the applications whose mail you may change")
 		}
 	}
 	if selection.Login != "" {

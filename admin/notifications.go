@@ -34,8 +34,8 @@ func (s *Server) OnRateReset(report func(counter api.RateCount, last bool)) {
 			return done, err
 		}
 		for _, counter := range before.Counts {
-			left, err := rates.List(ctx, api.RatesRequest{Rate: counter.Rate, Limit: maxPageLimit})
-			report(counter, err == nil && left.Unresponsive == "" && !slices.ContainsFunc(left.Counts, mayBeOver))
+			remaining, err := rates.List(ctx, api.RatesRequest{Rate: counter.Rate, Limit: maxPageLimit})
+			report(counter, err == nil && remaining.Unresponsive == "" && !slices.ContainsFunc(remaining.Counts, mayBeOver))
 		}
 		return done, nil
 	}

@@ -24,12 +24,12 @@ const ComplaintReason = "complaint: "
 func IsOptOut(n state.Entry) bool {
 	var v SuppressionValue
 	_ = json.Unmarshal([]byte(n.Value), &v) // an unreadable entry counts as an opt-out
-	return v.EventID == "" || strings.HasPrefix(n.Why, ComplaintReason)
+	return v.EventID == "" || strings.HasPrefix(n.Reason, ComplaintReason)
 }
 
-// optOuts returns a test for the recipients to whom no operator may send the message with the given history: those
+// optOutMatcher returns a test for the recipients to whom no operator may send the message with the given history: those
 // that have opted out of its application's mail, or have complained about the message itself.
-func (s *Server) optOuts(ctx context.Context, history []state.Record) (func(mail.Recipient) bool, error) {
+func (s *Server) optOutMatcher(ctx context.Context, history []state.Record) (func(mail.Recipient) bool, error) {
 	accepted := history[0].Event.(*event.Accepted)
 	var applications []string
 	if owner := accepted.Originator(); owner.Kind == mail.KindNamed { // only these have suppressions
@@ -41,7 +41,7 @@ func (s *Server) optOuts(ctx context.Context, history []state.Record) (func(mail
 	complained := complainants(history)
 	hasOptedOut := func(a mail.Address) bool {
 		return complained[a.Key()] || slices.ContainsFunc(applications, func(application string) bool {
-			n, ok := s.queue.LookupNote(SuppressionKeyPrefix + application + "/" + a.Key())
+			n, ok := s.queue.GetEntry(SuppressionKeyPrefix + application + "/" + a.Key())
 			return ok && IsOptOut(n)
 		})
 	}
@@ -55,7 +55,7 @@ func (s *Server) optOuts(ctx context.Context, history []state.Record) (func(mail
 func (s *Server) awaitSuppressions(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	for !s.queue.NotesKnown() {
+	for !s.queue.EntriesLoaded() {
 		select {
 		case <-time.After(20 * time.Millisecond):
 		case <-ctx.Done():
@@ -90,11 +90,11 @@ func (s *Server) splitOptOuts(ctx context.Context, id mail.MessageID, to []mail.
 	if err != nil {
 		return nil, skipped, err
 	}
-	history = s.view(ctx, history, nil).History
+	history = s.messageView(ctx, history, nil).History
 	if len(history) == 0 || history[0].Event.Kind() != event.KindAccepted {
 		return nil, skipped, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
-	optedOut, err := s.optOuts(ctx, history)
+	optedOut, err := s.optOutMatcher(ctx, history)
 	if err != nil {
 		return nil, skipped, err
 	}
@@ -137,7 +137,7 @@ func (s *Server) checkTestRecipient(ctx context.Context, q *api.DeliveryTestRequ
 	if err := errors.Join(err1, err2); err != nil {
 		return invalidArgumentf("%v", err)
 	}
-	optedOut, err := s.optOuts(ctx, []state.Record{{Event: &event.Accepted{Assigned: application}}})
+	optedOut, err := s.optOutMatcher(ctx, []state.Record{{Event: &event.Accepted{AssignedApplication: application}}})
 	if err == nil && optedOut(mail.Recipient{Address: to}) {
 		return failedPreconditionf("%s has unsubscribed from the mail of %s or has complained; send the test to another address", to, application)
 	}
@@ -149,32 +149,32 @@ const maxListedOptOuts = 20
 
 // optOutList counts the recipients that a command leaves out, and names the first ones.
 type optOutList struct {
-	named []string
-	count int
+	listed []string
+	count  int
 }
 
 // add counts recipients.
 func (l *optOutList) add(addresses ...mail.Address) {
 	for _, a := range addresses {
 		l.count++
-		if len(l.named) < maxListedOptOuts {
-			l.named = append(l.named, a.String())
+		if len(l.listed) < maxListedOptOuts {
+			l.listed = append(l.listed, a.String())
 		}
 	}
 }
 
 // describe names the recipients, and says why they are left out.
 func (l *optOutList) describe() string {
-	list := strings.Join(l.named, ", ")
-	if more := l.count - len(l.named); more > 0 {
+	list := strings.Join(l.listed, ", ")
+	if more := l.count - len(l.listed); more > 0 {
 		list += fmt.Sprintf(" and %d more", more)
 	}
 	return "recipients that have unsubscribed or complained: " + list + "; see quorumta suppression list"
 }
 
-// report adds a warning to done, unless the list is empty.
-func (l *optOutList) report(done *api.Result) {
+// addWarningTo adds a warning to done, unless the list is empty.
+func (l *optOutList) addWarningTo(result *api.Result) {
 	if l.count > 0 {
-		done.Warn("skipped " + l.describe())
+		result.Warn("skipped " + l.describe())
 	}
 }

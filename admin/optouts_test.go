@@ -13,11 +13,11 @@ import (
 // suppress adds a suppression, which is automatic if it has an event.
 func (h *testNode) suppress(t *testing.T, key, eventID, reason string) {
 	t.Helper()
-	n := state.Entry{Key: SuppressionKeyPrefix + key, Value: fmt.Sprintf(`{"event_id": %q}`, eventID), By: "test", Why: reason}
-	if err := h.queue.NoteBy(t.Context(), n); err != nil {
+	n := state.Entry{Key: SuppressionKeyPrefix + key, Value: fmt.Sprintf(`{"event_id": %q}`, eventID), By: "test", Reason: reason}
+	if err := h.queue.SetOperatorEntry(t.Context(), n); err != nil {
 		t.Fatal(err)
 	}
-	wait(t, h.queue.NotesKnown)
+	wait(t, h.queue.EntriesLoaded)
 }
 
 func TestOperatorsDoNotReachRecipientsWhoHaveOptedOut(t *testing.T) {

@@ -16,14 +16,14 @@ type peerKey struct{}
 // actorName returns the name to record for an action. It combines the claimed and the authenticated name as
 // "claimed (authenticated)" if they differ.
 func actorName(ctx context.Context, claimed string) string {
-	known, _ := ctx.Value(peerKey{}).(string)
+	authenticated, _ := ctx.Value(peerKey{}).(string)
 	switch {
-	case known == "" || known == claimed:
+	case authenticated == "" || authenticated == claimed:
 		return claimed
 	case claimed == "":
-		return known
+		return authenticated
 	}
-	return claimed + " (" + known + ")"
+	return claimed + " (" + authenticated + ")"
 }
 
 // withPeer stores the connection in ctx and, for a Unix socket, the name of the peer's user.

@@ -70,7 +70,7 @@ func (s *Server) authenticate(r *http.Request) caller {
 // authorize wraps next to reject callers that lack the required role. A caller who has the role only for some
 // applications never reaches next, and is served by limitedHandler instead. authorize puts the caller in
 // the context, and tracks TLS connections so that they can be closed when access is revoked.
-func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
+func (s *Server) authorize(next http.Handler, conns *connTracker) http.Handler {
 	guard := func(h http.Handler) http.Handler {
 		return goroutine.RecoverHandler(func() *slog.Logger { return s.log }, api.LimitBody(h))
 	}
@@ -83,23 +83,23 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 		ctx = context.WithValue(ctx, callerKey{}, principal)
 		if !principal.HasRole(string(required)) {
 			applications := principal.Applications(string(required))
-			if len(applications) == 0 || p.limited == nil {
+			if len(applications) == 0 || p.limitedHandler == nil {
 				s.deny(w, r, principal, required)
 				return
 			}
-			if s.node.Map().Level < control.LimitedAccessVersion { // an older member would ignore the limit in an RPC
+			if s.node.Map().FormatVersion < control.LimitedAccessVersion { // an older member would ignore the limit in an RPC
 				s.writeError(w, r, failedPreconditionf("access that is limited to applications needs format version %d; ask a cluster administrator to finish the upgrade", control.LimitedAccessVersion))
 				return
 			}
 			h, ctx = limited, withScope(ctx, applications)
 		}
-		if s.node.Restricted() && !p.witness {
+		if s.node.Restricted() && !p.allowedOnWitness {
 			s.writeError(w, r, failedPreconditionf("%s: %w", s.node.Name(), cluster.ErrRestricted))
 			return
 		}
 		if r.TLS != nil {
 			s.auditCredentials(r, principal)
-			open.add(r, principal, func() bool {
+			conns.add(r, principal, func() bool {
 				now := s.authenticate(r)
 				return !now.IsZero() && (principal.Role == "" || now.HasRole(principal.Role))
 			})
@@ -111,7 +111,7 @@ func (s *Server) authorize(next http.Handler, open *connTracker) http.Handler {
 // deny rejects, logs and audits a request for which the caller lacks the required role.
 func (s *Server) deny(w http.ResponseWriter, r *http.Request, principal caller, required control.Role) {
 	if principal.IsZero() && r.TLS != nil {
-		s.recordRefusal(principal.name, r.RemoteAddr, "", invalidCredentials, "method", r.URL.Path, "role", "", "needed", string(required))
+		s.recordRefusedCredentials(principal.name, r.RemoteAddr, "", invalidCredentials, "method", r.URL.Path, "role", "", "needed", string(required))
 		w.Header().Set("Connection", "close")
 		s.writeError(w, r, connect.NewError(connect.CodePermissionDenied,
 			fmt.Errorf("permission denied for %s: %s; ask a cluster administrator for new ones", principal.name, invalidCredentials)))
@@ -193,12 +193,12 @@ const accessReviewInterval = 5 * time.Second
 
 // watchAccess closes connections whose access has ended, whenever the cluster map changes and every
 // accessReviewInterval, until ctx is done.
-func (s *Server) watchAccess(ctx context.Context, open *connTracker) {
+func (s *Server) watchAccess(ctx context.Context, conns *connTracker) {
 	tick := time.NewTicker(accessReviewInterval)
 	defer tick.Stop()
 	for {
 		changed := s.node.MapChanged()
-		open.closeRevoked(s.log)
+		conns.closeRevoked(s.log)
 		select {
 		case <-changed:
 		case <-tick.C:

@@ -127,7 +127,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 			t.Fatal(err)
 		}
 		c := api.DialTLS(address, &tls.Config{RootCAs: ca.Pool()})
-		c.Bearer(a.Token)
+		c.SetBearerToken(a.Token)
 		t.Cleanup(c.Close)
 		wait(t, h.node.HasTokens)
 		return c
@@ -143,7 +143,7 @@ func TestRolesAtTheAdminPort(t *testing.T) {
 	if _, err := operator.ApplyAction(t.Context(), api.ActionRequest{Action: api.ActionHold, ID: id}); err != nil {
 		t.Errorf("ApplyAction(hold) as an operator = %v, want success", err)
 	}
-	if _, err := operator.Token(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"admin"`) {
+	if _, err := operator.CreateJoinToken(t.Context(), time.Hour); err == nil || !strings.Contains(err.Error(), `"admin"`) {
 		t.Errorf("Token() as an operator = %v, want an error that names the admin role", err)
 	}
 	// These requests must be logged even though they fail.

@@ -17,10 +17,10 @@ import (
 
 // checkInHistory returns an error if at is in the future or before the start of the history.
 func (s *Server) checkInHistory(at time.Time) error {
-	if at.After(s.queue.Time().Add(maxClockSkew)) {
+	if at.After(s.queue.Now().Add(maxClockSkew)) {
 		return invalidArgumentf("%s is in the future; specify a time in the past", at.UTC().Format(time.RFC3339))
 	}
-	if historyStart := s.queue.HistoryBegins(); at.Before(historyStart) {
+	if historyStart := s.queue.HistoryStart(); at.Before(historyStart) {
 		return failedPreconditionf("that time is before the start of the history (%s); keep.history sets how long the history is retained", historyStart.UTC().Format(time.RFC3339))
 	}
 	return nil
@@ -38,7 +38,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.ListRespo
 	if _, err := mail.ParseMessageID(q.Cursor); q.Cursor != "" && err != nil {
 		return nil, invalidArgumentf("invalid cursor %q; use the cursor returned with the previous page", q.Cursor)
 	}
-	selected, err := s.selection(ctx, q.Selection)
+	selected, err := s.scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (s *Server) listAt(ctx context.Context, q *api.ListRequest) (*api.ListRespo
 	}
 	out := &api.ListResponse{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
 	for _, previous := range list {
-		view := s.view(ctx, previous.Records, previous.Message)
+		view := s.messageView(ctx, previous.Records, previous.Message)
 		out.Messages = append(out.Messages, messageAt(query.PastState{Message: view.Message, Records: view.History}, at))
 	}
 	return out, nil
@@ -59,7 +59,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	if len(records) == 0 {
 		return nil, failedPreconditionf("no history found for %s: the ID does not belong to this cluster, or the message is older than keep.history", id)
 	}
-	if at.After(s.queue.Time().Add(maxClockSkew)) {
+	if at.After(s.queue.Now().Add(maxClockSkew)) {
 		return nil, s.checkInHistory(at)
 	}
 	if records[0].At.After(at) {
@@ -67,7 +67,7 @@ func (s *Server) showAt(ctx context.Context, id mail.MessageID, records []state.
 	}
 	out := &api.ShowResponse{History: []api.Event{}}
 	m, _ := state.MessageAt(records, at)
-	view := s.view(ctx, records, m)
+	view := s.messageView(ctx, records, m)
 	records, m = view.History, view.Message
 	out.Recipients = RecipientStates(slices.DeleteFunc(slices.Clone(records), func(r state.Record) bool { return r.At.After(at) }), m, at)
 	if m != nil {
@@ -90,15 +90,15 @@ func messageAt(previous query.PastState, at time.Time) api.Message {
 		r, w := &previous.Recipients[i], &api.WaitReason{}
 		switch {
 		case r.Phase == state.InFlight:
-			w.For = "answer"
+			w.Kind = "answer"
 		case r.Phase != state.Pending || previous.Held:
 			continue
 		case r.Due.After(at) && r.Tries == 0 && r.Due.Equal(previous.Accepted.Due):
-			w.For, w.Until = "date", optionalTime(r.Due)
+			w.Kind, w.Until = "date", optionalTime(r.Due)
 		case r.Due.After(at):
-			w.For, w.Until, w.Reason = "time", optionalTime(r.Due), lastDeferralReason(previous.Records, uint32(i), at)
+			w.Kind, w.Until, w.Reason = "time", optionalTime(r.Due), lastDeferralReason(previous.Records, uint32(i), at)
 		default:
-			w.For, w.Reason = "sweep", describeNextAttempt(previous.Records, uint32(i), at)
+			w.Kind, w.Reason = "sweep", describeNextAttempt(previous.Records, uint32(i), at)
 		}
 		out.Recipients[i].WaitReason = w
 	}
@@ -118,7 +118,7 @@ func lastDeferralReason(records []state.Record, n uint32, at time.Time) (reason 
 			}
 		case *event.Returned:
 			if slices.Contains(e.Recipients, n) {
-				reason = e.Why
+				reason = e.Reason
 			}
 		}
 	}

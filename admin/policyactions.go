@@ -34,21 +34,21 @@ func toAPIPolicyAction(a *event.Accepted, t *event.PolicyAction) api.PolicyActio
 // by index.
 func toAPIPolicyActions(a *event.Accepted, to []string) []api.PolicyAction {
 	var all []api.PolicyAction
-	list := a.Treatments
+	list := a.PolicyActions
 	for i := range list {
-		one := toAPIPolicyAction(a, &list[i])
+		action := toAPIPolicyAction(a, &list[i])
 		for _, n := range list[i].Recipients {
-			one.To = append(one.To, recipientAddress(to, n))
+			action.To = append(action.To, recipientAddress(to, n))
 		}
-		all = append(all, one)
+		all = append(all, action)
 	}
 	return all
 }
 
 // releaseRecipients releases individual recipients that are on hold.
 func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.MessageID, to []string) (*api.Result, error) {
-	if c.Act != queue.ActionRelease {
-		return nil, invalidArgumentf("recipients can be specified only for the action \"release\", not for %q", c.Act)
+	if c.Action != queue.ActionRelease {
+		return nil, invalidArgumentf("recipients can be specified only for the action \"release\", not for %q", c.Action)
 	}
 	var list []mail.Address
 	for _, text := range to {
@@ -58,11 +58,11 @@ func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.
 		}
 		list = append(list, a)
 	}
-	m, err := s.queue.Queued(ctx, id)
+	m, err := s.queue.QueuedMessage(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	held, err := queue.HeldRecipients(m, list, s.scope(ctx) != nil)
+	held, err := queue.HeldRecipients(m, list, s.callerScope(ctx) != nil)
 	if err == nil && !c.DryRun {
 		_, err = s.queue.ReleaseRecipients(ctx, id, list, c.By, c.Reason)
 	}
@@ -70,7 +70,7 @@ func (s *Server) releaseRecipients(ctx context.Context, c queue.Change, id mail.
 		return nil, err
 	}
 	slices.Sort(held)
-	t := s.newTally(ctx, c.DryRun)
+	t := s.newResultBuilder(ctx, c.DryRun)
 	t.add(queue.Effect{ID: id, Message: m, Recipients: held})
-	return s.explained(ctx, t), nil
+	return s.resultWithWaitReasons(ctx, t), nil
 }

@@ -40,14 +40,14 @@ func missingPrivilege(privilege string) error {
 
 // requirePrivilege returns an error if the caller is limited to applications and lacks a privilege for a message.
 func (s *Server) requirePrivilege(ctx context.Context, privilege string, a *event.Accepted) error {
-	if s.scope(ctx) == nil || callerOf(ctx).HasPrivilege(privilege, a.Owner().String()) {
+	if s.callerScope(ctx) == nil || callerOf(ctx).HasPrivilege(privilege, a.Owner().String()) {
 		return nil
 	}
 	return missingPrivilege(privilege)
 }
 
-// checkDestinations returns an error unless the caller may send a message to the addresses.
-func (s *Server) checkDestinations(ctx context.Context, m *allowedRecipients, to []mail.Address) error {
+// checkAllowedRecipients returns an error unless the caller may send a message to the addresses.
+func (s *Server) checkAllowedRecipients(ctx context.Context, m *allowedRecipients, to []mail.Address) error {
 	for _, address := range to {
 		for _, privilege := range m.privilegesFor(address) {
 			if err := s.requirePrivilege(ctx, privilege, m.accepted); err != nil {
@@ -58,17 +58,17 @@ func (s *Server) checkDestinations(ctx context.Context, m *allowedRecipients, to
 	return nil
 }
 
-// loadDestinations returns the destinations of the message that a request names.
-func (s *Server) loadDestinations(ctx context.Context, typed mail.MessageID) (*allowedRecipients, error) {
-	id, err := mail.ParseMessageID(string(typed))
+// loadAllowedRecipients returns the destinations of the message that a request names.
+func (s *Server) loadAllowedRecipients(ctx context.Context, requestedID mail.MessageID) (*allowedRecipients, error) {
+	id, err := mail.ParseMessageID(string(requestedID))
 	if err != nil {
-		return nil, invalidArgumentf("%q: %v", typed, err)
+		return nil, invalidArgumentf("%q: %v", requestedID, err)
 	}
 	_, history, err := s.queue.Show(ctx, id)
 	if err != nil && !errors.Is(err, leader.ErrNotFound) { // nothing has been attempted, so the outcome is not unknown
 		return nil, connect.NewError(connect.CodeUnavailable, errors.New(err.Error()))
 	}
-	m := allowedRecipientsOf(s.view(ctx, history, nil).History)
+	m := allowedRecipientsOf(s.messageView(ctx, history, nil).History)
 	if m.accepted == nil {
 		return nil, fmt.Errorf("%s: %w", id, leader.ErrNotFound)
 	}
@@ -79,7 +79,7 @@ func (s *Server) loadDestinations(ctx context.Context, typed mail.MessageID) (*a
 // restricted by change.
 func (s *Server) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api.Result, error) {
 	if q.Action == api.ActionRelease && q.ID != "" && len(q.Recipients) > 0 {
-		m, err := s.loadDestinations(ctx, q.ID)
+		m, err := s.loadAllowedRecipients(ctx, q.ID)
 		if err != nil {
 			return nil, err
 		}
@@ -91,14 +91,14 @@ func (s *Server) applyOwnAction(ctx context.Context, q *api.ActionRequest) (*api
 }
 
 // warnOfKeptQuarantine adds a warning to done if c has released a message, but not all of its recipients.
-func warnOfKeptQuarantine(done *api.Result, c queue.Change, e queue.Effect) {
+func warnOfKeptQuarantine(result *api.Result, c queue.Change, e queue.Effect) {
 	const warning = `recipients that a policy rule holds stay on hold, because you lack the privilege "` + api.PrivilegeReleaseQuarantine + `"`
-	if c.Act != queue.ActionRelease || e.Skipped != "" || slices.Contains(done.Warnings, warning) {
+	if c.Action != queue.ActionRelease || e.SkipReason != "" || slices.Contains(result.Warnings, warning) {
 		return
 	}
 	isHeld := func(r state.Recipient) bool { return r.IsQuarantined() && !r.Copy }
 	if slices.ContainsFunc(e.Message.Recipients, isHeld) && c.KeepQuarantine(e.Message) {
-		done.Warn(warning)
+		result.Warn(warning)
 	}
 }
 
@@ -108,7 +108,7 @@ func (s *Server) editOwn(ctx context.Context, q *api.EditRequest) (*api.Result, 
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.loadDestinations(ctx, q.ID)
+	m, err := s.loadAllowedRecipients(ctx, q.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (s *Server) editOwn(ctx context.Context, q *api.EditRequest) (*api.Result, 
 	for _, r := range edit.Replace {
 		to = append(to, r.New)
 	}
-	if err := s.checkDestinations(ctx, m, to); err != nil {
+	if err := s.checkAllowedRecipients(ctx, m, to); err != nil {
 		return nil, err
 	}
 	return s.editRecipients(ctx, q)
@@ -124,7 +124,7 @@ func (s *Server) editOwn(ctx context.Context, q *api.EditRequest) (*api.Result, 
 
 // resendOwn is resend for a limited caller.
 func (s *Server) resendOwn(ctx context.Context, q *api.ResendRequest) (*api.ResendResponse, error) {
-	m, err := s.loadDestinations(ctx, q.ID)
+	m, err := s.loadAllowedRecipients(ctx, q.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -137,7 +137,7 @@ func (s *Server) resendOwn(ctx context.Context, q *api.ResendRequest) (*api.Rese
 			to = append(to, r.Address)
 		}
 	}
-	if err := s.checkDestinations(ctx, m, to); err != nil {
+	if err := s.checkAllowedRecipients(ctx, m, to); err != nil {
 		return nil, err
 	}
 	return s.resend(ctx, q)

@@ -26,12 +26,12 @@ func (h *testNode) submitToTwo(t *testing.T, application string, quarantined boo
 	if _, err := io.WriteString(u, "Subject: x\r\n\r\nhello\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	s := intake.Submission{Assigned: mail.NamedApplication(application), Envelope: mail.Envelope{
+	s := intake.Submission{AssignedApplication: mail.NamedApplication(application), Envelope: mail.Envelope{
 		From:       mail.Address{Local: "from", Domain: "x.example"},
 		Recipients: []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "x.example"}}, {Address: mail.Address{Local: "b", Domain: "x.example"}}},
 	}}
 	if quarantined {
-		s.Treatments = []event.PolicyAction{{Rule: "leak", Hold: true, Recipients: []uint32{1}}}
+		s.PolicyActions = []event.PolicyAction{{Rule: "leak", Hold: true, Recipients: []uint32{1}}}
 	}
 	id, err := u.Commit(s)
 	if err != nil {
@@ -122,7 +122,7 @@ func TestReleaseKeepsQuarantine(t *testing.T) {
 			}
 		}
 		for id, want := range map[mail.MessageID]state.Phase{shop: state.Pending, payroll: state.Held} {
-			if m, err := h.queue.Queued(t.Context(), id); err != nil || m.Held || m.Recipients[1].Phase != want {
+			if m, err := h.queue.QueuedMessage(t.Context(), id); err != nil || m.Held || m.Recipients[1].Phase != want {
 				t.Errorf("after %+v the message is %+v, %v; want the phase %v", q, m, err, want)
 			}
 		}
@@ -141,7 +141,7 @@ func TestBulkResendKeepsQuarantine(t *testing.T) {
 	} {
 		id := h.submitToTwo(t, "shop", true)
 		failed := queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}
-		if err := errors.Join(h.queue.Resolve(t.Context(), failed), complete(id)); err != nil {
+		if err := errors.Join(h.queue.CommitOutcome(t.Context(), failed), complete(id)); err != nil {
 			t.Fatal(err)
 		}
 		request := fmt.Sprintf(`{"id":%q,"dry_run":true}`, id)

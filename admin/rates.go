@@ -19,8 +19,8 @@ type Rates struct {
 // SetRates enables the rate limit procedures. Call it before Serve.
 func (s *Server) SetRates(r Rates) { s.rates = r }
 
-// rateList returns the rate limit counters that match the request.
-func (s *Server) rateList(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
+// listRates returns the rate limit counters that match the request.
+func (s *Server) listRates(ctx context.Context, q *api.RatesRequest) (*api.Rates, error) {
 	if q.Limit < 0 || q.Limit > maxPageLimit {
 		return nil, invalidArgumentf("the limit must be between 1 and %d", maxPageLimit)
 	}
@@ -55,8 +55,8 @@ func hideTypedNames(counts []api.RateCount) {
 	}
 }
 
-// rateReset clears the rate limit counters of one key.
-func (s *Server) rateReset(ctx context.Context, q *api.RateResetRequest) (*api.Result, error) {
+// resetRate clears the rate limit counters of one key.
+func (s *Server) resetRate(ctx context.Context, q *api.RateResetRequest) (*api.Result, error) {
 	if actorName(ctx, q.By) == "" {
 		return nil, invalidArgumentf("the request must name a user in its \"by\" field, for the audit log")
 	}

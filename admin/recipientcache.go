@@ -71,7 +71,7 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 		var err error
 		_, history, err = c.server.queue.Show(ctx, r.ID)
 		switch {
-		case err != nil && c.server.scope(ctx) == nil:
+		case err != nil && c.server.callerScope(ctx) == nil:
 			return &visibleRecord{r, to}, nil
 		case errors.Is(err, leader.ErrNotFound):
 			return nil, nil
@@ -80,10 +80,10 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 		}
 	}
 	position := len(history)
-	if c.server.scope(ctx) != nil {
+	if c.server.callerScope(ctx) != nil {
 		history, position = locateRecord(history, r)
 	}
-	view := c.server.view(ctx, history, nil)
+	view := c.server.messageView(ctx, history, nil)
 	to = historyRecipients(view.History)
 	if !view.HidesHistory() {
 		c.entries[r.ID] = to
@@ -98,17 +98,17 @@ func (c *recipientCache) lookup(ctx context.Context, r state.Record) (*visibleRe
 // returns false if that takes the history.
 func (c *recipientCache) extend(ctx context.Context, id mail.MessageID, e *event.Expanded) bool {
 	to := c.entries[id]
-	mayHide := slices.ContainsFunc(e.Into, func(child event.Child) bool { return child.Copy || child.Apart })
+	mayHide := slices.ContainsFunc(e.Children, func(child event.Child) bool { return child.Copy || child.SkipHandling })
 	switch {
-	case e.Count == 0, mayHide && c.server.scope(ctx) != nil:
+	case e.ExpectedCount == 0, mayHide && c.server.callerScope(ctx) != nil:
 		return false
-	case int(e.Count) == len(to):
-		for _, child := range e.Into {
+	case int(e.ExpectedCount) == len(to):
+		for _, child := range e.Children {
 			to = append(to, childName(child))
 		}
 		c.entries[id] = to
 	}
-	return int(e.Count)+len(e.Into) <= len(to)
+	return int(e.ExpectedCount)+len(e.Children) <= len(to)
 }
 
 // locateRecord returns a history that has r, and its position. A new record may not have reached the replica that

@@ -36,21 +36,21 @@ func (s *Server) recordFailedHandshake(conn *tls.Conn) {
 	}
 	switch {
 	case errors.As(err, &noAccess):
-		s.recordRefusal("certificate "+noAccess.name, peer, "", err.Error())
+		s.recordRefusedCredentials("certificate "+noAccess.name, peer, "", err.Error())
 	case errors.As(err, &unverified):
-		s.recordRefusal("an invalid certificate", peer, fmt.Sprintf("; %.200s", unverified.Err), invalidCredentials)
+		s.recordRefusedCredentials("an invalid certificate", peer, fmt.Sprintf("; %.200s", unverified.Err), invalidCredentials)
 	case errors.As(err, &network), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF): // the client gave up
 	case conn.ConnectionState().CipherSuite != 0:
-		s.recordRefusal("nobody", peer, "", invalidCredentials)
+		s.recordRefusedCredentials("nobody", peer, "", invalidCredentials)
 	}
 }
 
-// recordRefusal audits credentials that the admin port has refused, and logs the first of a group. Anyone can cause
+// recordRefusedCredentials audits credentials that the admin port has refused, and logs the first of a group. Anyone can cause
 // this, so the record is a failed login, which cannot evict those of authenticated users. by and reason select the
 // group, and must not contain text that the client can choose.
-func (s *Server) recordRefusal(by, peer, details, reason string, attributes ...any) {
+func (s *Server) recordRefusedCredentials(by, peer, details, reason string, attributes ...any) {
 	host, _, _ := net.SplitHostPort(peer) // the server has set it
-	a := audit.Record{Class: audit.FailedLogin, By: by, Action: audit.Connect, Arguments: "admin port; from " + host + details, Error: reason}
+	a := audit.Record{Class: audit.FailedLogin, By: by, Action: audit.ActionConnect, Arguments: "admin port; from " + host + details, Error: reason}
 	if s.records.Audit == nil || s.records.Audit.SubmitFirst(a) {
 		s.log.Warn("operator refused", append(attributes, "by", by, "peer", peer, "error", reason+details)...)
 	}

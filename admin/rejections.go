@@ -34,16 +34,16 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 	if s.records.Rejections == nil {
 		return out, nil
 	}
-	query.Scope = s.scope(ctx)
+	query.Scope = s.callerScope(ctx)
 	limit := cmp.Or(q.Limit, 100)
 	// Each kind has its own limit, so that many rejections cannot hide a discard.
-	var discards rejectlog.Found
-	var searching sync.WaitGroup
+	var discards rejectlog.SearchResult
+	var searches sync.WaitGroup
 	if s.records.Discards != nil && (before.IsZero() || query.OnlyDiscarded()) {
-		searching.Go(func() { discards = s.records.Discards.Find(ctx, query, before, limit) })
+		searches.Go(func() { discards = s.records.Discards.Find(ctx, query, before, limit) })
 	}
 	paged := s.records.Rejections.Find(ctx, query, before, limit)
-	searching.Wait()
+	searches.Wait()
 	for i := range paged.Rejections {
 		out.Rejections = append(out.Rejections, toAPIRejection(&paged.Rejections[i]))
 	}
@@ -63,12 +63,12 @@ func (s *Server) searchRejections(ctx context.Context, q *api.SearchRequest) (*a
 }
 
 // toAPIRejection converts a rejection record to its API form.
-func toAPIRejection(r *rejectlog.Refusal) api.Rejection {
+func toAPIRejection(r *rejectlog.Rejection) api.Rejection {
 	return api.Rejection{
 		Cursor: strconv.FormatInt(r.At.UnixMicro()+1, 10),
 		At:     api.Time{Time: r.At}, Node: r.Node, Count: r.Count, Since: optionalTime(r.Since), Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply,
 		Discarded: r.Discarded, Rewritten: r.Rewritten, MessageID: r.HeaderID, QueueID: r.QueueID,
-		RejectedClient: api.RejectedClient{Client: r.Client, ClientName: r.Name, Helo: r.Helo, Login: r.Login, Application: r.App, Owner: r.Owner().String(), Listener: r.Listener},
+		RejectedClient: api.RejectedClient{Client: r.Client, ClientName: r.ClientName, Helo: r.Helo, Login: r.Login, Application: r.App, Owner: r.Owner().String(), Listener: r.Listener},
 	}
 }
 
@@ -90,13 +90,13 @@ func (s *Server) newRejectionEvents(ctx context.Context, req *api.EventsRequest,
 		return rejectionEvents{}
 	}
 	q := addressQuery(req)
-	q.Scope = s.scope(ctx)
+	q.Scope = s.callerScope(ctx)
 	period := syntax.Term{Kind: syntax.Accepted, From: timeOrZero(req.Since), Until: timeOrZero(req.Until)}
 	if req.Follow && req.Since == nil {
 		period.From = time.Now()
 	}
 	q.Terms = append(q.Terms, period)
-	return rejectionEvents{reader: s.records.Rejections.Read(q), send: send, lastPoll: time.Now()}
+	return rejectionEvents{reader: s.records.Rejections.NewReader(q), send: send, lastPoll: time.Now()}
 }
 
 // sendBefore sends the unsent rejections that are older than end. A zero end sends all of them.
@@ -104,10 +104,10 @@ func (r *rejectionEvents) sendBefore(ctx context.Context, end time.Time) error {
 	if r.reader == nil {
 		return nil
 	}
-	return r.reader.Until(ctx, end, func(one *rejectlog.Refusal) error {
-		e := api.Event{Event: "refused", At: api.Time{Time: one.At}, Node: one.Node, Rejection: new(toAPIRejection(one))}
-		if len(one.To) == 1 {
-			e.Recipient = one.To[0]
+	return r.reader.ReadUntil(ctx, end, func(rejection *rejectlog.Rejection) error {
+		e := api.Event{Event: "refused", At: api.Time{Time: rejection.At}, Node: rejection.Node, Rejection: new(toAPIRejection(rejection))}
+		if len(rejection.To) == 1 {
+			e.Recipient = rejection.To[0]
 		}
 		return r.send(&e)
 	})
@@ -152,7 +152,7 @@ func (r *rejectionEvents) streamRejections(ctx context.Context, follow bool) err
 // the unverified user name.
 func (s *Server) RecordFailedLogin(client, name, reason string) {
 	if s.records.Rejections != nil {
-		s.records.Rejections.Add(rejectlog.Refusal{
+		s.records.Rejections.Add(rejectlog.Rejection{
 			Stage: "auth", Client: client, Login: name, Listener: "web", Reply: "web UI: " + reason,
 		})
 	}
@@ -161,7 +161,7 @@ func (s *Server) RecordFailedLogin(client, name, reason string) {
 // RecordRefusedKey adds an API request that failed authentication to the rejection log. application may be "".
 func (s *Server) RecordRefusedKey(client netip.Addr, application, reason string) {
 	if s.records.Rejections != nil {
-		s.records.Rejections.AddFailure(rejectlog.Refusal{
+		s.records.Rejections.AddFailure(rejectlog.Rejection{
 			Stage: "auth", Client: client.String(), App: application, Listener: "api", Reply: "API key refused: " + reason,
 		})
 	}

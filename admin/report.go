@@ -18,7 +18,7 @@ import (
 
 // monthlyReport returns a month's totals for the selected applications in the caller's scope.
 func (s *Server) monthlyReport(ctx context.Context, q *api.ReportRequest) (*api.MonthlyReport, error) {
-	now := s.queue.Time()
+	now := s.queue.Now()
 	month, err := api.ParseMonth(q.Month, now)
 	if err != nil {
 		return nil, invalidArgumentf("%v", err)
@@ -41,7 +41,7 @@ func (s *Server) monthlyReport(ctx context.Context, q *api.ReportRequest) (*api.
 
 // reportedApplications returns the canonical names of the applications that a report covers, or nil for all.
 func (s *Server) reportedApplications(ctx context.Context, requested []string) ([]string, error) {
-	scope := s.scope(ctx)
+	scope := s.callerScope(ctx)
 	if len(requested) == 0 && scope != nil {
 		return append([]string{}, scope.Apps...), nil
 	}

@@ -12,9 +12,9 @@ import (
 
 // reroutes returns the routing override for a domain, or all overrides if domain is "".
 func (s *Server) reroutes(domain string) (list []api.Reroute) {
-	for _, n := range s.queue.Notes(s.sites.ReroutePrefix) {
+	for _, n := range s.queue.ListEntries(s.sites.ReroutePrefix) {
 		if name := strings.TrimPrefix(n.Key, s.sites.ReroutePrefix); domain == "" || name == mail.Fold(domain) {
-			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Reason: n.Why, At: optionalTime(n.At), Until: optionalTime(n.Until)})
+			list = append(list, api.Reroute{Domain: name, Hosts: strings.Fields(n.Value), By: n.By, Reason: n.Reason, At: optionalTime(n.At), Until: optionalTime(n.Until)})
 		}
 	}
 	return list
@@ -43,9 +43,9 @@ func (s *Server) checkHosts(hosts []string) error {
 const protectedRerouteFormatVersion = 13
 
 // warnOfOlderNodes adds a warning to the result of a reroute, which may be nil, during an upgrade.
-func (s *Server) warnOfOlderNodes(done *api.Result, hosts []string) {
-	if level := s.node.Map().Level; done != nil && len(hosts) > 0 && level > 0 && level < protectedRerouteFormatVersion {
-		done.Warn("the upgrade is not finished; nodes that run an older version reroute without requiring TLS, and defer the mail if you give a TLS mode")
+func (s *Server) warnOfOlderNodes(result *api.Result, hosts []string) {
+	if formatVersion := s.node.Map().FormatVersion; result != nil && len(hosts) > 0 && formatVersion > 0 && formatVersion < protectedRerouteFormatVersion {
+		result.Warn("the upgrade is not finished; nodes that run an older version reroute without requiring TLS, and defer the mail if you give a TLS mode")
 	}
 }
 
@@ -64,7 +64,7 @@ func (s *Server) rerouteDomain(ctx context.Context, q *api.Reroute) (*api.Result
 	if err := s.checkHosts(q.Hosts); err != nil {
 		return nil, err
 	}
-	n := state.Entry{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Why: q.Reason, Until: timeOrZero(q.Until)}
+	n := state.Entry{Key: s.sites.ReroutePrefix + domain, Value: strings.Join(q.Hosts, " "), By: by, Reason: q.Reason, Until: timeOrZero(q.Until)}
 	if len(q.Hosts) > 0 {
 		done, err := s.setEntry(ctx, n)
 		s.warnOfOlderNodes(done, q.Hosts)

@@ -25,11 +25,11 @@ func (s *Server) resendsOf(ctx context.Context, history []state.Record) (list []
 			if !ok {
 				continue
 			}
-			resend := api.Resend{ID: e.As, At: api.Time{Time: record.At}, By: e.By, Reason: e.Why}
+			resend := api.Resend{ID: e.CopyID, At: api.Time{Time: record.At}, By: e.By, Reason: e.Reason}
 			var view search.View
 			if len(list) < maxFollowedResends {
-				m, records, _ := s.queue.Show(ctx, e.As) // an error makes the outcome unknown
-				view = s.view(ctx, records, m)
+				m, records, _ := s.queue.Show(ctx, e.CopyID) // an error makes the outcome unknown
+				view = s.messageView(ctx, records, m)
 			}
 			if len(view.History) > 0 {
 				resend.Recipients = resentRecipients(&view)
@@ -50,11 +50,11 @@ func resentRecipients(v *search.View) []api.ResentRecipient {
 	recipients := search.Recipients(v.History, v.Message, time.Now())
 	list := make([]api.ResentRecipient, len(recipients))
 	for n, r := range slices.Backward(recipients) { // members follow their alias
-		one := &list[n]
-		one.Address = to[n]
-		one.Indirect = r.Copy || (r.Parent > 0 && !r.Edited)
-		if one.Outcome == "" || r.State != search.Expanded {
-			one.Outcome = resentOutcome(&r)
+		recipient := &list[n]
+		recipient.Address = to[n]
+		recipient.Indirect = r.Copy || (r.Parent > 0 && !r.Edited)
+		if recipient.Outcome == "" || r.State != search.Expanded {
+			recipient.Outcome = resentOutcome(&r)
 		}
 		if r.Parent == 0 || r.Copy {
 			continue
@@ -63,8 +63,8 @@ func resentRecipients(v *search.View) []api.ResentRecipient {
 		switch {
 		case r.Edited: // the replaced address has not got the message
 			parent.Outcome = api.ResentFailed
-		case parent.Outcome == "" || parent.Outcome.Better(one.Outcome) == parent.Outcome:
-			parent.Outcome = one.Outcome
+		case parent.Outcome == "" || parent.Outcome.Better(recipient.Outcome) == parent.Outcome:
+			parent.Outcome = recipient.Outcome
 		}
 	}
 	return list
@@ -77,7 +77,7 @@ func resentOutcome(r *search.Recipient) api.ResentOutcome {
 		return api.ResentDelivered
 	case r.MayBeDelivered, r.State == "":
 		return api.ResentUnknown
-	case syntax.MatchesState(r.State, syntax.Open):
+	case syntax.MatchesState(r.State, syntax.Queued):
 		return api.ResentQueued
 	}
 	return api.ResentFailed

@@ -42,7 +42,7 @@ func TestShowFollowsResends(t *testing.T) {
 	}
 	first := resend(id)
 	expect(api.ResentQueued, 1)
-	if err := h.queue.Resolve(t.Context(), queue.Outcome{ID: first.ID, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}); err != nil {
+	if err := h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: first.ID, Events: []event.Event{&event.Failed{Recipients: []uint32{0}}}}); err != nil {
 		t.Fatal(err)
 	}
 	expect(api.ResentFailed, 1)
@@ -84,7 +84,7 @@ func TestRemovalWarnsAndRecordsALateDelivery(t *testing.T) {
 		id := h.submitToTwo(t, "shop", false)
 		resolve := func(e event.Event) {
 			t.Helper()
-			if err := h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}}); err != nil {
+			if err := h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -19,7 +19,7 @@ import (
 // changesState reports whether a request can change the cluster.
 func (p *procedure) changesState(request any) bool {
 	push, ok := request.(*api.PushRequest)
-	return p.changes && !(ok && push.Check) && !isDryRun(request)
+	return p.isChange && !(ok && push.CheckOnly) && !isDryRun(request)
 }
 
 // isDryRun reports whether a request only asks what a queue command would change.
@@ -48,8 +48,8 @@ func isDryRun(request any) bool {
 // mayTakeEffect reports whether a change that returned err may have been made, or may still be. That includes
 // every unanswered RPC and abandoned wait, so that no procedure has to tell them apart.
 func mayTakeEffect(err error) bool {
-	unknown := []error{group.ErrUnknownOutcome, intake.ErrCommitUnknown, kv.ErrLocalOnly, context.DeadlineExceeded, context.Canceled}
-	return slices.ContainsFunc(unknown, func(target error) bool { return errors.Is(err, target) }) ||
+	uncertainErrors := []error{group.ErrUnknownOutcome, intake.ErrCommitUnknown, kv.ErrLocalOnly, context.DeadlineExceeded, context.Canceled}
+	return slices.ContainsFunc(uncertainErrors, func(target error) bool { return errors.Is(err, target) }) ||
 		errors.Is(err, wire.ErrUnreachable) && !errors.Is(err, rpc.ErrNoMethod)
 }
 
@@ -69,8 +69,8 @@ func errorText(err error) string {
 }
 
 // errorResponse returns the error that a client gets for a procedure that returned response and err.
-func errorResponse(err error, changes bool, response any) error {
-	if changes && mayTakeEffect(err) {
+func errorResponse(err error, changesState bool, response any) error {
+	if changesState && mayTakeEffect(err) {
 		err = outcomeUnknownError(err)
 	}
 	err = withConnectCode(err)
@@ -91,11 +91,11 @@ func singleChangeResult(err error) (*api.Result, error) {
 
 // partialResult returns the response to a command that ended with err after it had counted done. If it has changed
 // something, the error is part of the result, because older clients would not see the count otherwise.
-func partialResult(done *api.Result, err error) (*api.Result, error) {
-	if err == nil || done.Changed == 0 || done.DryRun {
-		return done, err
+func partialResult(result *api.Result, err error) (*api.Result, error) {
+	if err == nil || result.Changed == 0 || result.DryRun {
+		return result, err
 	}
-	done.Error, done.Unknown = errorText(err), done.Unknown || mayTakeEffect(err)
-	done.Left = append(done.Left, done.Error)
-	return done, nil
+	result.Error, result.OutcomeUnknown = errorText(err), result.OutcomeUnknown || mayTakeEffect(err)
+	result.LegacyNotes = append(result.LegacyNotes, result.Error)
+	return result, nil
 }

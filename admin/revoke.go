@@ -45,7 +45,7 @@ type revocation struct {
 
 // revocations returns the stored revocations, and the number of their item.
 func (s *Server) revocations() (list []revocation, number uint64) {
-	x := s.node.Map().Newest(revocationsItem)
+	x := s.node.Map().NewestItem(revocationsItem)
 	_ = json.Unmarshal([]byte(x.Label), &list) // the label is empty if there is no item
 	return list, x.Number
 }
@@ -120,8 +120,8 @@ func (s *Server) findWebUser(ctx context.Context, name string) (user WebUser) {
 	return user
 }
 
-// revoke revokes the certificates, tokens, web UI logins and sessions of a name, and reports the access that remains.
-func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Result, error) {
+// revokeAccess revokes the certificates, tokens, web UI logins and sessions of a name, and reports the access that remains.
+func (s *Server) revokeAccess(ctx context.Context, q *api.RevokeRequest) (*api.Result, error) {
 	if mail.FoldLogin(q.Name) == "" || len(q.Name) > maxNameBytes {
 		return nil, invalidArgumentf("the name must have 1 to %d bytes", maxNameBytes)
 	}
@@ -130,14 +130,14 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Result,
 	}
 	m, by, done := s.node.Map(), actorName(ctx, q.By), &api.Result{}
 	user := s.findWebUser(ctx, q.Name)
-	canBlock := user != NoWebUser && m.Level >= revocationFormatVersion
+	canBlock := user != NoWebUser && m.FormatVersion >= revocationFormatVersion
 	if user != NoWebUser && !canBlock {
-		done.Remaining = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
+		done.RemainingAccess = []string{"web UI logins and sessions, until the upgrade is finished: remove the name from web.roles and web.teams, or run quorumta cluster upgrade finish and repeat this command"}
 	}
 	switch {
 	case m.HasAccess(q.Name) || !canBlock && !q.Ensure: // without a certificate or token, this fails
 		if err := s.node.Revoke(ctx, q.Name, by); err != nil {
-			return nil, asPreconditionError(withRemaining(err, done.Remaining))
+			return nil, asPreconditionError(withRemaining(err, done.RemainingAccess))
 		}
 		kept := slices.DeleteFunc(slices.Clone(m.Access), func(a control.Access) bool { return strings.EqualFold(a.Name, q.Name) })
 		done.AddChanged(max(1, len(m.Access)-len(kept)))
@@ -153,10 +153,10 @@ func (s *Server) revoke(ctx context.Context, q *api.RevokeRequest) (*api.Result,
 		done.AddChanged(1)
 	}
 	for _, node := range s.confirmAccess(ctx) {
-		done.Remaining = append(done.Remaining, "access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
+		done.RemainingAccess = append(done.RemainingAccess, "access through "+node+", which has not confirmed the revocation and applies it when it catches up; to check again, repeat the command with --ensure")
 	}
 	if done.Changed > 0 {
-		done.Remaining = append(done.Remaining, s.remainingAccess(q.Name)...)
+		done.RemainingAccess = append(done.RemainingAccess, s.remainingAccess(q.Name)...)
 	}
 	return done, nil
 }
@@ -197,12 +197,12 @@ func (s *Server) remainingAccess(name string) (list []string) {
 
 // actsAs reports whether a result of actorName has the name as its claimed or its authenticated part.
 func actsAs(actor, name string) bool {
-	claimed, known, _ := strings.Cut(strings.TrimSuffix(actor, ")"), " (")
-	return slices.ContainsFunc([]string{name, "certificate " + name, "token " + name}, func(form string) bool { return form == claimed || form == known })
+	claimed, authenticated, _ := strings.Cut(strings.TrimSuffix(actor, ")"), " (")
+	return slices.ContainsFunc([]string{name, "certificate " + name, "token " + name}, func(form string) bool { return form == claimed || form == authenticated })
 }
 
-// allow lets a revoked name log in to the web UI again. Its earlier sessions stay revoked.
-func (s *Server) allow(ctx context.Context, q *api.AllowRequest) (*api.Result, error) {
+// allowWebLogin lets a revoked name log in to the web UI again. Its earlier sessions stay revoked.
+func (s *Server) allowWebLogin(ctx context.Context, q *api.AllowRequest) (*api.Result, error) {
 	if err := s.syncMap(ctx); err != nil {
 		return nil, err
 	}

@@ -46,8 +46,8 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 	if err != nil {
 		return nil, err
 	}
-	if query.OnlyRefused() {
-		return &api.Search{Messages: []api.Found{}, Interpretation: query.Describe(), OnlyRefused: true, OnlyDiscarded: query.OnlyDiscarded()}, nil
+	if query.OnlyRejected() {
+		return &api.Search{Messages: []api.Found{}, Interpretation: query.Describe(), OnlyRejected: true, OnlyDiscarded: query.OnlyDiscarded()}, nil
 	}
 	if q.Partial && !query.Partial {
 		return &api.Search{Messages: []api.Found{}}, nil
@@ -60,7 +60,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 	if q.Limit == 0 {
 		q.Limit = 100
 	}
-	query.Scope = s.scope(ctx)
+	query.Scope = s.callerScope(ctx)
 	query.WithoutCopies = q.WithoutCopies
 	found, err := s.queue.Search(ctx, query, q.Cursor, q.Limit)
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *Server) searchMessages(ctx context.Context, q *api.SearchRequest) (*api
 		m := &found.Messages[i]
 		out.Messages = append(out.Messages, api.Found{
 			ID: m.ID, At: api.Time{Time: m.At}, State: m.State, From: m.From, Subject: m.Subject, To: m.To, Recipients: m.Recipients,
-			Host: m.Host, Reply: m.Reply, Replied: optionalTime(m.Replied), Next: optionalTime(m.Next), Tags: m.Tags, Queued: m.Queued, Owner: m.Owner,
+			Host: m.Host, Reply: m.Reply, Replied: optionalTime(m.RepliedAt), Next: optionalTime(m.NextAttempt), Tags: m.Tags, Queued: m.Queued, Owner: m.Owner,
 			Omitted: toAPIOmitted(m.Omitted), MoreOmitted: m.MoreOmitted,
 			MayBeDelivered: m.MayBeDelivered, Edited: m.Edited, Resent: m.Resent, Dismissed: m.Dismissed,
 		})

@@ -100,7 +100,7 @@ func TestBacklogAndOutcomesAreCounted(t *testing.T) {
 	if err != nil || b.Count != 2 || len(b.Domains) != 1 || len(b.Missing) > 0 {
 		t.Fatalf("Backlog(limit 1) = %+v, %v, want 1 of 2 domains", b, err)
 	}
-	if d := b.Domains[0]; d.Domain != "two.example" || d.Recipients != 2 || d.Oldest.IsZero() || d.Next == nil {
+	if d := b.Domains[0]; d.Domain != "two.example" || d.Recipients != 2 || d.Oldest.IsZero() || d.NextAttempt == nil {
 		t.Errorf("largest backlog = %+v, want two.example with 2 recipients and its times", d)
 	}
 	var o *api.OutcomeList

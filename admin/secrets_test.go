@@ -191,7 +191,7 @@ func generateProbes(t *testing.T, n *plantedNode) (probes []probe) {
 			user := n.user(t, string(role), limit...)
 			for _, p := range procedures {
 				name := p.name
-				if !role.Includes(p.role) || (limit != nil && p.limited == nil) {
+				if !role.Includes(p.role) || (limit != nil && p.limitedHandler == nil) {
 					if status, text := user(p, map[string]any{}); status != http.StatusForbidden {
 						t.Errorf("%s may call %s: %d %s", who, name, status, text)
 					}
@@ -366,7 +366,7 @@ func TestAuditUnderstandsEveryRequest(t *testing.T) {
 			}
 		}
 		_, selects := request.Interface().(interface{ Expression() string })
-		if _, bulk := bulkSelection(request.Interface()); selects && p.changes && !bulk {
+		if _, bulk := bulkSelection(request.Interface()); selects && p.isChange && !bulk {
 			t.Errorf("bulkSelection does not know the request of %s", p.name)
 		}
 	}

@@ -14,20 +14,20 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// scope returns the applications whose mail the caller may see and change, or nil for all. Every selection and
+// callerScope returns the applications whose mail the caller may see and change, or nil for all. Every selection and
 // every search of messages is restricted to it.
-func (s *Server) scope(ctx context.Context) *syntax.Scope {
+func (s *Server) callerScope(ctx context.Context) *syntax.Scope {
 	scope, _ := ctx.Value(scopeKey{}).(*syntax.Scope)
 	return scope
 }
 
-// selection converts a request's selection to the queue's, restricted to the caller's scope.
-func (s *Server) selection(ctx context.Context, q api.Selection) (query.Selection, error) {
+// scopedSelection converts a request's selection to the queue's, restricted to the caller's scope.
+func (s *Server) scopedSelection(ctx context.Context, q api.Selection) (query.Selection, error) {
 	selected, err := ParseSelection(q, time.Now())
 	if err != nil {
 		return selected, invalidArgumentf("%s", errorText(err))
 	}
-	selected.Scope = s.scope(ctx)
+	selected.Scope = s.callerScope(ctx)
 	return selected, checkExpression(ctx, q.If)
 }
 
@@ -39,7 +39,7 @@ func checkExpression(ctx context.Context, expr string) error {
 		return nil
 	}
 	err := policy.CheckMessageOnly(expr)
-	if _, beyond := errors.AsType[*policy.NonMessageVariableError](err); beyond {
+	if _, readsBeyondMessage := errors.AsType[*policy.NonMessageVariableError](err); readsBeyondMessage {
 		return permissionDeniedf(`%v, which requires the "admin" role; use only the variables of the message`, err)
 	}
 	if err != nil {
@@ -54,8 +54,8 @@ func mayReadSecrets(request any) bool {
 	if !ok || q.Expression() == "" {
 		return false
 	}
-	_, beyond := errors.AsType[*policy.NonMessageVariableError](policy.CheckMessageOnly(q.Expression()))
-	return beyond
+	_, readsBeyondMessage := errors.AsType[*policy.NonMessageVariableError](policy.CheckMessageOnly(q.Expression()))
+	return readsBeyondMessage
 }
 
 // checkFilter returns an invalid-argument error if check refuses the value of a filter.
@@ -84,7 +84,7 @@ func ParseSelection(q api.Selection, now time.Time) (query.Selection, error) {
 		if err != nil {
 			return s, err
 		}
-		if query.OnlyRefused() {
+		if query.OnlyRejected() {
 			return s, errors.New("discarded or rejected mail is not in the queue; use quorumta search to find it")
 		}
 		s.Query = &query

@@ -46,7 +46,7 @@ type Server struct {
 	// drainRequested is set by the first callDrain.
 	drainRequested atomic.Bool
 
-	ca     [32]byte
+	caHash [32]byte
 	backup BackupFunc
 	// explain may be nil.
 	explain Explainer
@@ -100,15 +100,15 @@ type Explanation struct {
 	Route      json.RawMessage
 }
 
-// Explain sets the function that explains why recipients are waiting. Call it before Serve.
-func (s *Server) Explain(by Explainer) { s.explain = by }
+// SetExplainer sets the function that explains why recipients are waiting. Call it before Serve.
+func (s *Server) SetExplainer(explainer Explainer) { s.explain = explainer }
 
 // Bouncer returns a message to its sender: for all queued recipients if only is empty. It may fail like queue.Operate,
 // or with queue.ErrRefused.
 type Bouncer func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error
 
-// Bounce sets the function that returns a message to its sender. Call it before Serve.
-func (s *Server) Bounce(f Bouncer) { s.bounce = f }
+// SetBouncer sets the function that returns a message to its sender. Call it before Serve.
+func (s *Server) SetBouncer(f Bouncer) { s.bounce = f }
 
 // withConnectCode wraps err with the matching Connect code, unless it already has one. The code of a failed RPC to
 // another node does not count, because the client would see only that RPC's error.
@@ -141,8 +141,8 @@ func invalidArgumentf(format string, args ...any) error {
 	return connect.NewError(connect.CodeInvalidArgument, fmt.Errorf(format, args...))
 }
 
-// digest returns the state digest of every replica of every shard.
-func (s *Server) digest(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
+// replicaDigests returns the state digest of every replica of every shard.
+func (s *Server) replicaDigests(ctx context.Context, q *api.DigestRequest) (*api.Digest, error) {
 	digests, err := s.node.Digest(ctx, q.Deep)
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 	if q.At != nil {
 		return s.listAt(ctx, q)
 	}
-	selected, err := s.selection(ctx, q.Selection)
+	selected, err := s.scopedSelection(ctx, q.Selection)
 	if err != nil {
 		return nil, err
 	}
@@ -265,7 +265,7 @@ func (s *Server) listMessages(ctx context.Context, q *api.ListRequest) (*api.Lis
 	now := time.Now()
 	out := &api.ListResponse{Messages: []api.Message{}, Cursor: page.Cursor, Stale: page.Stale}
 	for _, m := range page.Messages {
-		if view := s.view(ctx, nil, m); view.Message != nil {
+		if view := s.messageView(ctx, nil, m); view.Message != nil {
 			out.Messages = append(out.Messages, presentMessage(&view, m, now))
 		}
 	}
@@ -288,7 +288,7 @@ func (s *Server) showMessage(ctx context.Context, q *api.ShowRequest) (*api.Show
 	if q.At != nil {
 		return s.showAt(ctx, id, records, q.At.Time)
 	}
-	view := s.view(ctx, records, m)
+	view := s.messageView(ctx, records, m)
 	records = view.History
 	out := &api.ShowResponse{History: []api.Event{}, Recipients: RecipientStates(records, view.Message, time.Now())}
 	if view.Message != nil {
@@ -316,7 +316,7 @@ func historyRecipients(records []state.Record) []string {
 				to = envelopeRecipients(e.Envelope)
 			}
 		case *event.Expanded:
-			for _, into := range e.Into {
+			for _, into := range e.Children {
 				to = append(to, childName(into))
 			}
 		case *event.Edited:
@@ -343,25 +343,25 @@ func (s *Server) sendEvents(ctx context.Context, q *api.EventsRequest, send func
 		}
 		id = parsed
 	}
-	if q.Refused || q.Since != nil || q.Until != nil || q.Recipient != "" || q.Sender != "" {
+	if q.Rejections || q.Since != nil || q.Until != nil || q.Recipient != "" || q.Sender != "" {
 		return s.streamChronologically(ctx, id, q, send)
 	}
 	cache := recipientCache{server: s}
-	var broken error
-	err := s.queue.Events(ctx, id, q.Follow, func(r state.Record) bool {
+	var streamErr error
+	err := s.queue.EachRecord(ctx, id, q.Follow, func(r state.Record) bool {
 		var visible *visibleRecord
-		if visible, broken = cache.lookup(ctx, r); visible == nil {
-			return broken == nil
+		if visible, streamErr = cache.lookup(ctx, r); visible == nil {
+			return streamErr == nil
 		}
 		for _, e := range visibleEvents(ctx, visible.Record, visible.to) {
-			if broken = send(&e); broken != nil {
+			if streamErr = send(&e); streamErr != nil {
 				return false
 			}
 		}
 		return true
 	})
-	if broken != nil {
-		return broken
+	if streamErr != nil {
+		return streamErr
 	}
 	if err != nil && !(q.Follow && errors.Is(err, context.Canceled)) {
 		return withConnectCode(err)

@@ -49,13 +49,13 @@ func (s *Server) SetSites(sites Sites) { s.sites = sites }
 // peerSitesTimeout is how long a list of destinations waits for the other nodes.
 const peerSitesTimeout = time.Second
 
-// siteList returns the destinations that match the requested name, and the mail that waits for them.
-func (s *Server) siteList(ctx context.Context, q *api.SitesRequest) (*api.Sites, error) {
+// listSites returns the destinations that match the requested name, and the mail that waits for them.
+func (s *Server) listSites(ctx context.Context, q *api.SitesRequest) (*api.Sites, error) {
 	out := s.clusterSites(ctx, q.Name)
 	if s.sites.All == nil {
 		return out, nil
 	}
-	out.Waiting = s.waitingNow(ctx)
+	out.Waiting = s.currentWaiting(ctx)
 	if q.Name != "" {
 		out.Waiting.Hops = slices.DeleteFunc(out.Waiting.Hops, func(h api.HopBacklog) bool {
 			return !netutil.NextHopMatches(h.Key, q.Name) && !slices.ContainsFunc(out.Cluster, func(x api.Site) bool { return netutil.NextHopKey(x.Key) == h.Key })
@@ -83,22 +83,22 @@ func (s *Server) LocalSites(name string) *api.Sites {
 		return out
 	}
 	reroutes := s.reroutes("")
-	var keys []string
-	for _, x := range s.sites.All() {
-		if name == "" || siteMatchesName(&x, name) {
-			if isRerouted(&x, reroutes) {
-				x.Recent.Stale = true
+	var siteKeys []string
+	for _, site := range s.sites.All() {
+		if name == "" || siteMatchesName(&site, name) {
+			if isRerouted(&site, reroutes) {
+				site.Recent.Stale = true
 			}
-			out.Sites = append(out.Sites, x)
-			keys = append(keys, x.Key, cmp.Or(x.BaseKey, x.Key))
+			out.Sites = append(out.Sites, site)
+			siteKeys = append(siteKeys, site.Key, cmp.Or(site.BaseKey, site.Key))
 		}
 	}
-	out.Suspensions = append(out.Suspensions, s.suspensions(func(subject, about string) bool {
-		return name == "" || strings.EqualFold(about, name) || (subject == "site" && suspensionAppliesTo(name, out.Sites, about))
+	out.Suspensions = append(out.Suspensions, s.suspensions(func(subject, suspendedName string) bool {
+		return name == "" || strings.EqualFold(suspendedName, name) || (subject == "site" && suspensionAppliesTo(name, out.Sites, suspendedName))
 	})...)
-	for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
-		if name == "" || slices.Contains(keys, throttledSiteKey(n)) || netutil.NextHopHasHost(throttledSiteKey(n), name) {
-			out.Throttles = append(out.Throttles, api.Throttle{Details: json.RawMessage(n.Value), At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
+	for _, entry := range s.queue.ListEntries(s.sites.ThrottlePrefix) {
+		if name == "" || slices.Contains(siteKeys, throttledSiteKey(entry)) || netutil.NextHopHasHost(throttledSiteKey(entry), name) {
+			out.Throttles = append(out.Throttles, api.Throttle{Details: json.RawMessage(entry.Value), At: api.Time{Time: entry.At}, Until: optionalTime(entry.Until)})
 		}
 	}
 	out.WarmUps, out.Reroutes = s.warmUps(name, out.Sites), s.reroutes(name)
@@ -122,9 +122,9 @@ func (s *Server) NotableSites(keys []string, limit int) []api.Site {
 
 // suspensions returns the operators' suspensions that match.
 func (s *Server) suspensions(match func(subject, name string) bool) (list []api.SiteSuspension) {
-	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
+	for _, n := range s.queue.ListEntries(s.sites.SuspensionPrefix) {
 		if subject, name, ok := s.sites.Parse(n.Key); ok && match(subject, name) {
-			list = append(list, api.SiteSuspension{Subject: subject, Name: name, By: n.By, Reason: n.Why, At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
+			list = append(list, api.SiteSuspension{Subject: subject, Name: name, By: n.By, Reason: n.Reason, At: api.Time{Time: n.At}, Until: optionalTime(n.Until)})
 		}
 	}
 	return list
@@ -138,16 +138,16 @@ func suspensionAppliesTo(name string, known []api.Site, suspended string) bool {
 
 // siteMatchesName reports whether name is a destination's key or that of its next hop, its provider, or one of its hosts
 // with or without the port.
-func siteMatchesName(x *api.Site, name string) bool {
-	names := append([]string{x.Key, x.BaseKey, netutil.NextHopKey(x.Key), x.Provider}, x.Hosts...)
-	return netutil.NextHopHasHost(x.Key, name) || slices.ContainsFunc(names, func(one string) bool { return strings.EqualFold(one, name) })
+func siteMatchesName(site *api.Site, name string) bool {
+	names := append([]string{site.Key, site.BaseKey, netutil.NextHopKey(site.Key), site.Provider}, site.Hosts...)
+	return netutil.NextHopHasHost(site.Key, name) || slices.ContainsFunc(names, func(candidate string) bool { return strings.EqualFold(candidate, name) })
 }
 
 // isRerouted reports whether all domains that a destination has been rejecting were rerouted after its last
 // rejection.
-func isRerouted(x *api.Site, reroutes []api.Reroute) bool {
-	last := x.LastFailure()
-	return last != nil && last.Permanent && !slices.ContainsFunc(x.Recent.Domains, func(domain string) bool {
+func isRerouted(site *api.Site, reroutes []api.Reroute) bool {
+	last := site.LastFailure()
+	return last != nil && last.Permanent && !slices.ContainsFunc(site.Recent.Domains, func(domain string) bool {
 		return !slices.ContainsFunc(reroutes, func(r api.Reroute) bool {
 			return strings.EqualFold(r.Domain, domain) && r.At != nil && r.At.After(last.At.Time)
 		})
@@ -168,9 +168,9 @@ func (s *Server) warmUps(name string, sites []api.Site) []api.WarmUp {
 
 // throttledSiteKey returns the key of the destination that an adaptive throttling entry applies to.
 func throttledSiteKey(n state.Entry) string {
-	var about struct {
+	var throttle struct {
 		Site string `json:"site"`
 	}
-	_ = json.Unmarshal([]byte(n.Value), &about)
-	return about.Site
+	_ = json.Unmarshal([]byte(n.Value), &throttle)
+	return throttle.Site
 }

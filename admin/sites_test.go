@@ -19,7 +19,7 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 		},
 		Parse: func(key string) (string, string, bool) { return strings.Cut(strings.TrimPrefix(key, "suspend/"), "/") },
 		All: func() []api.Site {
-			return []api.Site{{Key: "mx.example", Hosts: []string{"A.mx.example", "b.mx.example"}, Suspended: rest}, {Key: "other.example", Hosts: []string{"other.example"}, Suspended: rest}}
+			return []api.Site{{Key: "mx.example", Hosts: []string{"A.mx.example", "b.mx.example"}, BackoffUntil: rest}, {Key: "other.example", Hosts: []string{"other.example"}, BackoffUntil: rest}}
 		},
 		SuspensionPrefix: "suspend/", ThrottlePrefix: "learnt/",
 		Retry: func(hosts map[string]bool) { tried = hosts },
@@ -36,7 +36,7 @@ func TestResumeRetriesTheDestination(t *testing.T) {
 	} {
 		tried = nil
 		n, err := h.client.Suspend(t.Context(), api.SuspendRequest{Subject: x.subject, Name: x.name, Resume: true, By: "ann"})
-		if err != nil || n.Count != x.count {
+		if err != nil || n.LegacyCount != x.count {
 			t.Errorf("Suspend(resume %s %s) = %+v, %v, want %d", x.subject, x.name, n, err, x.count)
 		}
 		want := map[string]bool{}

@@ -19,7 +19,7 @@ func TestSkipRecoversFromUndecodableEntry(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, sh := range s.Shards {
-			if sh.ID == shard && sh.Stopped != "" {
+			if sh.ID == shard && sh.StopReason != "" {
 				return &sh
 			}
 		}
@@ -44,11 +44,11 @@ func TestSkipRecoversFromUndecodableEntry(t *testing.T) {
 		{shard, index + 1, "--force"},
 		{shard, index - 1, "--force"},
 	} {
-		if _, err := h.client.Skip(t.Context(), c.shard, c.index, false); err == nil || !strings.Contains(err.Error(), c.words) {
+		if _, err := h.client.SkipEntry(t.Context(), c.shard, c.index, false); err == nil || !strings.Contains(err.Error(), c.words) {
 			t.Errorf("Skip(index %d, shard %d) = %v, want an error containing %q", c.index, c.shard, err, c.words)
 		}
 	}
-	if _, err := h.client.Skip(t.Context(), shard, index, false); err != nil {
+	if _, err := h.client.SkipEntry(t.Context(), shard, index, false); err != nil {
 		t.Fatal(err)
 	}
 	wait(t, func() bool {
@@ -56,6 +56,6 @@ func TestSkipRecoversFromUndecodableEntry(t *testing.T) {
 		return err == nil && show.Message != nil && show.Message.Held
 	})
 	if s := stopped(); s != nil {
-		t.Errorf("the shard is still stopped after Skip: %s", s.Stopped)
+		t.Errorf("the shard is still stopped after Skip: %s", s.StopReason)
 	}
 }

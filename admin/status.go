@@ -15,29 +15,29 @@ import (
 // prescribes. It makes no calls to other nodes, and omits everything else in a status.
 func (s *Server) Replication() *api.Status {
 	m := s.node.Map()
-	out := &api.Status{Map: m.Version, ReplicaCount: m.Replication, Nodes: []api.Node{}, Shards: []api.Shard{}, Alerts: []api.Alert{}}
+	out := &api.Status{MapVersion: m.Version, ReplicaCount: m.Replication, Nodes: []api.Node{}, Shards: []api.Shard{}, Alerts: []api.Alert{}}
 	for _, n := range s.node.Nodes() {
-		leaderOf := n.Leads
+		leaderOf := n.LedShards
 		if leaderOf == nil {
 			leaderOf = []uint16{}
 		}
 		x, _ := m.Member(n.Name)
 		out.Nodes = append(out.Nodes, api.Node{
 			Name: n.Name, Address: n.Address, Alive: n.Alive, LeaderOf: leaderOf,
-			Version: n.Version, Free: n.Free, Low: n.Low, SlowDisk: n.SlowDisk, Draining: n.Draining,
-			Incarnation: x.Incarnation, Level: x.Level, Leaving: x.Leaving, Cordoned: x.Cordoned, Zone: x.Zone,
-			Witness: n.Witness, LaggingMembers: n.Lacking, StoppedShards: n.Stopped,
+			Version: n.Version, FreeBytes: n.FreeBytes, LowDisk: n.LowOnDisk, SlowDisk: n.SlowDisk, Draining: n.Draining,
+			Incarnation: x.Incarnation, FormatVersion: x.MaxFormatVersion, Leaving: x.Leaving, Cordoned: x.Cordoned, Zone: x.Zone,
+			Witness: n.Witness, LaggingMembers: n.StrandedMembers, StoppedShards: n.Stopped,
 		})
 	}
 	for _, sh := range s.node.Status() {
 		shard := s.toAPIShard(sh)
 		if wanted, ok := m.Shard(sh.ID); ok {
-			shard.Wanted, shard.Retiring = nodeNames(wanted.Replicas), wanted.Retiring
+			shard.AssignedNodes, shard.Retiring = nodeNames(wanted.Replicas), wanted.Retiring
 		}
 		out.Shards = append(out.Shards, shard)
 	}
 	out.Control = s.toAPIShard(s.node.ControlStatus())
-	out.Control.Wanted = nodeNames(m.Control.Replicas)
+	out.Control.AssignedNodes = nodeNames(m.Control.Replicas)
 	return out
 }
 
@@ -56,7 +56,7 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*api.Status, error) {
 	explainRollbacks(out)
 	var remote []int // indexes of shards without a local replica
 	for i, sh := range out.Shards {
-		if sh.Stopped != "" { // its state may lack mail that its log holds, and a query may fall back to it
+		if sh.StopReason != "" { // its state may lack mail that its log holds, and a query may fall back to it
 			out.Shards[i].QueuedUnknown = true
 		} else if view, done, err := s.node.View(sh.ID); err == nil {
 			out.Shards[i].Queued = state.ReadCounts(view).Messages
@@ -121,7 +121,7 @@ func (s *Server) queuedPerShard(ctx context.Context) map[uint16]uint64 {
 func (s *Server) toAPIShard(sh health.ShardStatus) api.Shard {
 	shard := api.Shard{
 		ID: sh.ID, Leader: sh.Leader, Term: sh.Term, Commit: sh.Commit, Applied: sh.Applied,
-		Stopped: sh.Stopped, OneZone: sh.OneZone, Replicas: []api.Replica{}, Wanted: []string{},
+		StopReason: sh.Stopped, OneZone: sh.OneZone, Replicas: []api.Replica{}, AssignedNodes: []string{},
 		HeartbeatMS: sh.Heartbeat.Milliseconds(),
 	}
 	m := s.node.Map()

@@ -48,46 +48,46 @@ func (s *Server) findSuppressions(f *api.SuppressionFilter) ([]state.Entry, erro
 	if err != nil {
 		return nil, err
 	}
-	if !s.queue.NotesKnown() {
+	if !s.queue.EntriesLoaded() {
 		return nil, errSuppressionsUnknown
 	}
 	named := map[string]bool{}
 	for _, a := range addresses {
 		named[a.Key()] = true
-		isSuppressed := func(n state.Entry) bool { return strings.HasSuffix(n.Key, "/"+a.Key()) }
-		if textutil.CheckLiteralName(a.String()) != nil && !slices.ContainsFunc(s.queue.Notes(SuppressionKeyPrefix), isSuppressed) {
+		isSuppressed := func(entry state.Entry) bool { return strings.HasSuffix(entry.Key, "/"+a.Key()) }
+		if textutil.CheckLiteralName(a.String()) != nil && !slices.ContainsFunc(s.queue.ListEntries(SuppressionKeyPrefix), isSuppressed) {
 			return nil, invalidArgumentf("%s is not suppressed, and patterns are not supported; give a whole address, or use --domain %s", a, a.Domain)
 		}
 	}
 	domain := mail.Fold(f.Domain)
-	return slices.DeleteFunc(slices.Clone(s.queue.Notes(SuppressionKeyPrefix)), func(n state.Entry) bool {
-		application, address := splitSuppressionKey(n.Key)
+	return slices.DeleteFunc(slices.Clone(s.queue.ListEntries(SuppressionKeyPrefix)), func(entry state.Entry) bool {
+		application, address := splitSuppressionKey(entry.Key)
 		return (f.App != "" && !strings.EqualFold(application, f.App)) ||
 			(len(named) > 0 && !named[TrimInvisible(address)]) ||
 			(f.Domain != "" && mail.Fold(address[strings.LastIndexByte(address, '@')+1:]) != domain) ||
-			(f.Since != nil && n.At.Before(f.Since.Time)) ||
-			(f.Until != nil && !n.At.Before(f.Until.Time))
+			(f.Since != nil && entry.At.Before(f.Since.Time)) ||
+			(f.Until != nil && !entry.At.Before(f.Until.Time))
 	}), nil
 }
 
 // listSuppressions returns a page of the selected suppressions.
 func (s *Server) listSuppressions(_ context.Context, q *api.SuppressionListRequest) (*api.Suppressions, error) {
-	notes, err := s.findSuppressions(&q.SuppressionFilter)
+	entries, err := s.findSuppressions(&q.SuppressionFilter)
 	if err != nil {
 		return nil, err
 	}
-	notes = slices.DeleteFunc(notes, func(n state.Entry) bool { return n.Key <= q.Cursor })
+	entries = slices.DeleteFunc(entries, func(n state.Entry) bool { return n.Key <= q.Cursor })
 	out := &api.Suppressions{Suppressions: []api.AppSuppression{}}
-	if len(notes) > maxPageLimit {
-		notes = notes[:maxPageLimit]
-		out.Cursor = notes[maxPageLimit-1].Key
+	if len(entries) > maxPageLimit {
+		entries = entries[:maxPageLimit]
+		out.Cursor = entries[maxPageLimit-1].Key
 	}
-	for _, n := range notes {
+	for _, n := range entries {
 		application, address := splitSuppressionKey(n.Key)
 		value := SuppressionValue{Address: address}
 		_ = json.Unmarshal([]byte(n.Value), &value) // it only restores the original spelling
 		out.Suppressions = append(out.Suppressions, api.AppSuppression{App: application, Suppression: api.Suppression{
-			Address: value.Address, Reason: n.Why, Since: api.Time{Time: n.At}, Until: optionalTime(n.Until),
+			Address: value.Address, Reason: n.Reason, Since: api.Time{Time: n.At}, Until: optionalTime(n.Until),
 		}})
 	}
 	return out, nil
@@ -102,17 +102,17 @@ func (s *Server) removeSuppressions(ctx context.Context, q *api.SuppressionRemov
 	case q.Empty() && !q.All:
 		return nil, invalidArgumentf("no suppressions selected; give addresses or a filter, or set \"all\" to select every suppression")
 	}
-	notes, err := s.findSuppressions(&q.SuppressionFilter)
+	entries, err := s.findSuppressions(&q.SuppressionFilter)
 	if err != nil {
 		return nil, err
 	}
 	done := &api.Result{DryRun: q.DryRun}
-	if len(notes) == 0 {
+	if len(entries) == 0 {
 		done.Warn("no suppression matches")
 	}
 	if q.DryRun {
-		done.AddChanged(len(notes))
+		done.AddChanged(len(entries))
 		return done, nil
 	}
-	return partialResult(done, changeEach(done, notes, func(n state.Entry) error { return s.queue.Unnote(ctx, n.Key, by, q.Reason) }))
+	return partialResult(done, changeEach(done, entries, func(n state.Entry) error { return s.queue.DeleteEntry(ctx, n.Key, by, q.Reason) }))
 }

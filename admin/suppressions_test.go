@@ -10,11 +10,11 @@ import (
 func TestListAndRemoveSuppressions(t *testing.T) {
 	h := open(t)
 	for _, key := range []string{"shop/a@one.example", "shop/b/c@two.example", "shop2/a@one.example"} {
-		if err := h.queue.Note(t.Context(), SuppressionKeyPrefix+key, "{}", time.Time{}); err != nil {
+		if err := h.queue.SetEntry(t.Context(), SuppressionKeyPrefix+key, "{}", time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wait(t, h.queue.NotesKnown)
+	wait(t, h.queue.EntriesLoaded)
 	if _, err := h.client.RemoveSuppressions(t.Context(), api.SuppressionRemoveRequest{By: "ann"}); err == nil {
 		t.Error("a request without a selection succeeded")
 	}

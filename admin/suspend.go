@@ -35,7 +35,7 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*a
 	}
 	_, name, _ := s.sites.Parse(key)
 	if q.Resume {
-		return s.resume(ctx, key, q.Subject, name, by, q.Reason)
+		return s.resumeDelivery(ctx, key, q.Subject, name, by, q.Reason)
 	}
 	if problem := unmatchableReason(q.Subject, q.Name); problem != "" {
 		return nil, invalidArgumentf("a suspension of the %s %q could match no mail: %s", q.Subject, q.Name, problem)
@@ -43,7 +43,7 @@ func (s *Server) suspendOrResume(ctx context.Context, q *api.SuspendRequest) (*a
 	if err := s.checkSiteName(ctx, q.Subject, name); err != nil {
 		return nil, err
 	}
-	done, err := s.setEntry(ctx, state.Entry{Key: key, By: by, Why: q.Reason, Until: timeOrZero(q.Until)})
+	done, err := s.setEntry(ctx, state.Entry{Key: key, By: by, Reason: q.Reason, Until: timeOrZero(q.Until)})
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (s *Server) checkApplicationSubject(q *api.SuspendRequest) error {
 	if _, err := mail.ParseApplication(q.Name); err != nil {
 		return invalidArgumentf("%v", err)
 	}
-	if !q.Resume && s.node.Map().Level < event.ApplicationsVersion { // older nodes would keep delivering
+	if !q.Resume && s.node.Map().FormatVersion < event.ApplicationsVersion { // older nodes would keep delivering
 		return invalidArgumentf("applications cannot be suspended until 'quorumta cluster upgrade finish' has been run; suspend the login, which also matches an API key's name, or the sender instead")
 	}
 	return nil
@@ -143,19 +143,19 @@ func (s *Server) checkSuspension(ctx context.Context, subject, name string) stri
 	hasName := func(address string) bool {
 		return mail.Fold(address) == name || strings.HasSuffix(mail.Fold(address), "@"+name)
 	}
-	matches, term := func(search.Found) bool { return true }, syntax.Term{Kind: syntax.Kind(subject), Text: name}
+	matches, term := func(search.Result) bool { return true }, syntax.Term{Kind: syntax.Kind(subject), Text: name}
 	switch subject {
 	case "sender":
-		term.Kind, matches = syntax.From, func(m search.Found) bool { return hasName(m.From) }
+		term.Kind, matches = syntax.From, func(m search.Result) bool { return hasName(m.From) }
 	case "domain":
-		term.Kind, matches = syntax.To, func(m search.Found) bool { return slices.ContainsFunc(m.To, hasName) }
+		term.Kind, matches = syntax.To, func(m search.Result) bool { return slices.ContainsFunc(m.To, hasName) }
 	}
 	return s.checkName(ctx, subject, term, matches, ", so the suspension may have no effect")
 }
 
-// resume ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts. It
+// resumeDelivery ends a suspension. For a destination, it also clears its adaptive throttling and retries its hosts. It
 // warns about the suspensions that the operator may have meant.
-func (s *Server) resume(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
+func (s *Server) resumeDelivery(ctx context.Context, key, subject, name, by, reason string) (*api.Result, error) {
 	done, err := s.removeEntry(ctx, key, by, reason)
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func (s *Server) resume(ctx context.Context, key, subject, name, by, reason stri
 	if done.Changed == 0 {
 		done.Warn(fmt.Sprintf("the %s %s is not suspended; quorumta site list shows the suspensions", subject, name))
 	}
-	for _, n := range s.queue.Notes(s.sites.SuspensionPrefix) {
+	for _, n := range s.queue.ListEntries(s.sites.SuspensionPrefix) {
 		otherSubject, other, ok := s.sites.Parse(n.Key)
 		related := other == name || netutil.NextHopHasHost(other, name) || netutil.NextHopHasHost(name, other) || strings.HasSuffix(name, "@"+other)
 		if ok && related && n.Key != key {
@@ -188,26 +188,26 @@ func subjectFlag(subject string) string {
 
 // resetDestination clears the adaptive throttling and the backoff of the destinations with a name, and counts both
 // in done.
-func (s *Server) resetDestination(ctx context.Context, name, by, reason string, done *api.Result) error {
+func (s *Server) resetDestination(ctx context.Context, name, by, reason string, result *api.Result) error {
 	list, hosts := s.LocalSites(name), map[string]bool{name: true}
 	if host, _, err := net.SplitHostPort(name); err == nil && !strings.Contains(name, " ") {
 		hosts[host] = true // failures are tracked by host name
 	}
-	for _, n := range s.queue.Notes(s.sites.ThrottlePrefix) {
+	for _, n := range s.queue.ListEntries(s.sites.ThrottlePrefix) {
 		site := throttledSiteKey(n)
 		if strings.EqualFold(site, name) || netutil.NextHopHasHost(site, name) || slices.ContainsFunc(list.Sites, func(x api.Site) bool { return x.Key == site || x.BaseKey == site }) {
-			if err := s.queue.Unnote(ctx, n.Key, by, reason); err != nil {
+			if err := s.queue.DeleteEntry(ctx, n.Key, by, reason); err != nil {
 				return err
 			}
-			done.AddChanged(1)
+			result.AddChanged(1)
 		}
 	}
 	for _, x := range list.Sites {
 		for _, host := range x.Hosts {
 			hosts[strings.ToLower(host)] = true
 		}
-		if x.Suspended != nil {
-			done.AddChanged(1)
+		if x.BackoffUntil != nil {
+			result.AddChanged(1)
 		}
 	}
 	s.sites.Retry(hosts)
@@ -217,12 +217,12 @@ func (s *Server) resetDestination(ctx context.Context, name, by, reason string, 
 // setEntry stores a suspension or routing override. It does so even if this node knows an equal one, which
 // another node may just have removed.
 func (s *Server) setEntry(ctx context.Context, n state.Entry) (*api.Result, error) {
-	if !n.Until.IsZero() && !n.Until.After(s.queue.Time()) {
+	if !n.Until.IsZero() && !n.Until.After(s.queue.Now()) {
 		return nil, invalidArgumentf("the end time has already passed; give a longer duration")
 	}
-	old, known := s.queue.LookupNote(n.Key)
-	err := s.queue.NoteBy(ctx, n)
-	if err == nil && known && old.Value == n.Value && old.Why == n.Why && old.Until.Equal(n.Until) {
+	old, known := s.queue.GetEntry(n.Key)
+	err := s.queue.SetOperatorEntry(ctx, n)
+	if err == nil && known && old.Value == n.Value && old.Reason == n.Reason && old.Until.Equal(n.Until) {
 		return api.UnchangedResult("already in effect"), nil
 	}
 	return singleChangeResult(err)
@@ -231,8 +231,8 @@ func (s *Server) setEntry(ctx context.Context, n state.Entry) (*api.Result, erro
 // removeEntry removes a suspension or routing override, even one that has not reached this node yet. It counts
 // as changed if this node knew of it.
 func (s *Server) removeEntry(ctx context.Context, key, by, reason string) (*api.Result, error) {
-	_, known := s.queue.LookupNote(key)
-	err := s.queue.Unnote(ctx, key, by, reason)
+	_, known := s.queue.GetEntry(key)
+	err := s.queue.DeleteEntry(ctx, key, by, reason)
 	if err == nil && !known {
 		return &api.Result{}, nil
 	}

@@ -14,8 +14,8 @@ import (
 // Transcripts returns the recorder to which the node's SMTP server and client describe their sessions.
 func (s *Server) Transcripts() *transcript.Recorder { return &s.transcripts }
 
-// captureCluster returns the nodes that take part in captures. Witnesses have no sessions.
-func (s *Server) captureCluster() captureCluster {
+// newCaptureCluster returns the nodes that take part in captures. Witnesses have no sessions.
+func (s *Server) newCaptureCluster() captureCluster {
 	c := captureCluster{Alive: map[string]bool{}, Call: s.node.Call}
 	members := s.node.Map()
 	for _, n := range s.node.Nodes() {
@@ -30,7 +30,7 @@ func (s *Server) captureCluster() captureCluster {
 func (s *Server) startCapture(ctx context.Context, q *api.CaptureRequest) (*api.Transcript, error) {
 	const idLength = 10
 	c := transcript.Capture{
-		ID: strings.ToLower(rand.Text()[:idLength]), Selector: q.Selector, By: actorName(ctx, q.By), Started: time.Now().UTC(), Seconds: q.LifeSeconds,
+		ID: strings.ToLower(rand.Text()[:idLength]), Selector: q.Selector, By: actorName(ctx, q.By), Started: time.Now().UTC(), Seconds: q.DurationSeconds,
 	}
 	c.Login = mail.FoldLogin(c.Login)
 	if err := c.Validate(); err != nil {
@@ -39,22 +39,22 @@ func (s *Server) startCapture(ctx context.Context, q *api.CaptureRequest) (*api.
 	if c.Seconds < 1 || c.Seconds > int(transcript.MaxDuration.Seconds()) {
 		return nil, invalidArgumentf("the duration of a capture must be between one second and one hour")
 	}
-	return transcriptResponse(s.captureCluster().Start(ctx, c))
+	return transcriptResponse(s.newCaptureCluster().Start(ctx, c))
 }
 
 // showTranscript returns the lines of a capture from all nodes.
 func (s *Server) showTranscript(ctx context.Context, q *api.TranscriptRequest) (*api.Transcript, error) {
-	return transcriptResponse(s.captureCluster().Read(ctx, *q))
+	return transcriptResponse(s.newCaptureCluster().Read(ctx, *q))
 }
 
 // stopCapture ends a capture on all nodes.
 func (s *Server) stopCapture(ctx context.Context, q *api.TranscriptRequest) (*api.Transcript, error) {
-	return transcriptResponse(s.captureCluster().Stop(ctx, *q))
+	return transcriptResponse(s.newCaptureCluster().Stop(ctx, *q))
 }
 
 // listCaptures returns the captures of all nodes.
 func (s *Server) listCaptures(ctx context.Context, _ *struct{}) (*api.Captures, error) {
-	return s.captureCluster().List(ctx), nil
+	return s.newCaptureCluster().List(ctx), nil
 }
 
 // transcriptResponse gives the error of a capture its Connect code.

@@ -21,15 +21,15 @@ const (
 
 // countWaiting returns the mail that waits for each next hop and each suspension. Failures are listed in the result.
 func (s *Server) countWaiting(ctx context.Context) query.WaitingMail {
-	w, err := s.queue.Waiting(ctx)
+	w, err := s.queue.WaitingMail(ctx)
 	if err != nil {
 		w.Missing = append(w.Missing, err.Error())
 	}
 	return w
 }
 
-// waitingNow is countWaiting in API form, within waitingTimeout.
-func (s *Server) waitingNow(ctx context.Context) *api.WaitingMail {
+// currentWaiting is countWaiting in API form, within waitingTimeout.
+func (s *Server) currentWaiting(ctx context.Context) *api.WaitingMail {
 	ctx, cancel := context.WithTimeout(ctx, waitingTimeout)
 	defer cancel()
 	w := s.countWaiting(ctx)
@@ -88,7 +88,7 @@ func (s *Server) addInterventions(ctx context.Context, status *api.Status) {
 		return
 	}
 	_, status.SuspendedHops = s.SuspendedHops()
-	w := s.waitingNow(ctx)
+	w := s.currentWaiting(ctx)
 	for _, h := range w.Hops {
 		if h.Configured && h.Blocked && !slices.Contains(status.SuspendedHops, h.Key) { // its hosts come from a table or an override
 			status.SuspendedHops = append(status.SuspendedHops, h.Key)
@@ -102,8 +102,8 @@ func (s *Server) addInterventions(ctx context.Context, status *api.Status) {
 			}
 		}
 	}
-	w.LeftOut = max(0, len(w.Hops)-maxStatusHops)
-	w.Hops = w.Hops[:len(w.Hops)-w.LeftOut]
+	w.Omitted = max(0, len(w.Hops)-maxStatusHops)
+	w.Hops = w.Hops[:len(w.Hops)-w.Omitted]
 	status.Waiting = w
 }
 
@@ -127,15 +127,15 @@ func (s *Server) dropRecovered(ctx context.Context, status *api.Status, w *api.W
 }
 
 // hasRecovered reports whether a delivery has ended the problem a of a destination for which no mail waits.
-func hasRecovered(x *api.Site, a api.Alert) bool {
-	r := x.Recent
-	if r == nil || r.Delivered == nil || !r.Delivered.After(a.Since.Time) || x.Hang != nil {
+func hasRecovered(site *api.Site, a api.Alert) bool {
+	r := site.Recent
+	if r == nil || r.DeliveredAt == nil || !r.DeliveredAt.After(a.Since.Time) || site.Hang != nil {
 		return false
 	}
 	return !slices.ContainsFunc(r.Replies, func(reply api.SiteReply) bool {
 		// A host that rejects mail leaves none waiting, and may accept its own domains meanwhile.
-		mayPersist := reply.Permanent && reply.At.After(a.Since.Time) && x.IsProblem()
-		return !reply.Ordinary && (mayPersist || reply.At.After(r.Delivered.Time))
+		mayPersist := reply.Permanent && reply.At.After(a.Since.Time) && site.IsProblem()
+		return !reply.Ordinary && (mayPersist || reply.At.After(r.DeliveredAt.Time))
 	})
 }
 

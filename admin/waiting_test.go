@@ -20,13 +20,13 @@ func TestStatusDropsANextHopThatHasTakenAllMail(t *testing.T) {
 		waiting api.WaitingMail
 		flowing bool
 	}{
-		"delivered":                  {api.Site{Recent: &api.SiteOutcomes{Delivered: at(30), Replies: deferred}}, api.WaitingMail{}, true},
-		"a node has not tried since": {api.Site{Failing: at(10), Recent: &api.SiteOutcomes{Delivered: at(30), Replies: deferred}}, api.WaitingMail{}, true},
-		"mail still waits":           {api.Site{Recent: &api.SiteOutcomes{Delivered: at(30)}}, api.WaitingMail{Hops: hop(1)}, false},
-		"a shard is missing":         {api.Site{Recent: &api.SiteOutcomes{Delivered: at(30)}}, api.WaitingMail{Missing: []string{"shard 1"}}, false},
-		"the mail went elsewhere":    {api.Site{Recent: &api.SiteOutcomes{Delivered: at(5)}}, api.WaitingMail{}, false},
-		"failed again":               {api.Site{Recent: &api.SiteOutcomes{Delivered: at(15), Replies: deferred}}, api.WaitingMail{}, false},
-		"refuses to relay":           {api.Site{Failing: at(10), Recent: &api.SiteOutcomes{Delivered: at(30), Replies: rejected}}, api.WaitingMail{}, false},
+		"delivered":                  {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: deferred}}, api.WaitingMail{}, true},
+		"a node has not tried since": {api.Site{FailingSince: at(10), Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: deferred}}, api.WaitingMail{}, true},
+		"mail still waits":           {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30)}}, api.WaitingMail{Hops: hop(1)}, false},
+		"a shard is missing":         {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(30)}}, api.WaitingMail{Missing: []string{"shard 1"}}, false},
+		"the mail went elsewhere":    {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(5)}}, api.WaitingMail{}, false},
+		"failed again":               {api.Site{Recent: &api.SiteOutcomes{DeliveredAt: at(15), Replies: deferred}}, api.WaitingMail{}, false},
+		"refuses to relay":           {api.Site{FailingSince: at(10), Recent: &api.SiteOutcomes{DeliveredAt: at(30), Replies: rejected}}, api.WaitingMail{}, false},
 	} {
 		x.site.Key = key
 		h.server.SetSiteCollector(func(context.Context, string) map[string]*api.Sites {

@@ -28,17 +28,17 @@ func fullLoad() throughput.Workload {
 	return throughput.Workload{Size: 10_000, Sessions: 50, PerConnection: 100}
 }
 
-// otherCells returns the workloads with other message sizes and numbers of sessions.
-func otherCells() (cells []throughput.Workload) {
+// otherWorkloads returns the workloads with other message sizes and numbers of sessions.
+func otherWorkloads() (workloads []throughput.Workload) {
 	for _, sessions := range []int{1, 10, 200, 1000} {
-		for _, carry := range []int{1, 100} {
-			cells = append(cells, throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: carry})
+		for _, perConnection := range []int{1, 100} {
+			workloads = append(workloads, throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: perConnection})
 		}
 	}
 	for _, size := range []int{1000, 100_000, 1_000_000} {
-		cells = append(cells, throughput.Workload{Size: size, Sessions: 50, PerConnection: 100})
+		workloads = append(workloads, throughput.Workload{Size: size, Sessions: 50, PerConnection: 100})
 	}
-	return cells
+	return workloads
 }
 
 // runAll measures every cell once per round and prints how a three-node cluster compares.
@@ -52,21 +52,21 @@ func (c *peersCmd) runAll(ctx context.Context, installRoot string) error {
 		return err
 	}
 	defer remove()
-	site, err := throughput.NewCheckedSetup(dir, nameserver)
+	setup, err := throughput.NewCheckedSetup(dir, nameserver)
 	if err != nil {
 		return err
 	}
-	defer site.Close()
-	plans, err := c.allPlans(ctx, installRoot, site)
+	defer setup.Close()
+	plans, err := c.allPlans(ctx, installRoot, setup)
 	if err != nil {
 		return err
 	}
-	comparison := throughput.Comparison{Bases: []string{"postfix", "chasquid", "floor"}, Kept: earlier}
-	return errors.Join(c.compareStanding(ctx, comparison, plans), site.Verdict())
+	comparison := throughput.Comparison{Bases: []string{"postfix", "chasquid", "floor"}, Earlier: earlier}
+	return errors.Join(c.runComparison(ctx, comparison, plans), setup.CheckArrivals())
 }
 
-// compareStanding runs the plans and prints how the three-node cluster compares with the bases and --older.
-func (c *peersCmd) compareStanding(ctx context.Context, comparison throughput.Comparison, plans []throughput.Plan) error {
+// runComparison runs the plans and prints how the three-node cluster compares with the bases and --older.
+func (c *peersCmd) runComparison(ctx context.Context, comparison throughput.Comparison, plans []throughput.Plan) error {
 	comparison.Subject = currentSubject
 	if c.Older != "" {
 		comparison.Older = olderSubject
@@ -83,7 +83,7 @@ func (c *peersCmd) compareStanding(ctx context.Context, comparison throughput.Co
 func checkAllMeasured(plans []throughput.Plan, results []throughput.Result) error {
 	var errs []error
 	for _, p := range plans {
-		for _, c := range p.Cells {
+		for _, c := range p.Workloads {
 			if got, want := len(throughput.Speeds(results, c, currentSubject, "postfix")), max(1, p.Rounds); got < want {
 				errs = append(errs, fmt.Errorf("%s: only %d of %d rounds were measured against Postfix; see above for the servers that were skipped", c, got, want))
 			}
@@ -112,7 +112,7 @@ func readEarlierResults(path string) ([]throughput.Result, error) {
 }
 
 // allPlans installs the other MTAs and returns the plans for all cells.
-func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *throughput.CheckedSetup) ([]throughput.Plan, error) {
+func (c *peersCmd) allPlans(ctx context.Context, installRoot string, setup *throughput.CheckedSetup) ([]throughput.Plan, error) {
 	others := c.install(ctx, installRoot)
 	if !slices.ContainsFunc(others, func(k harness.SubjectKind) bool { return k.Name == "postfix" }) {
 		return nil, errors.New("--all compares with Postfix, but Postfix was skipped")
@@ -124,48 +124,48 @@ func (c *peersCmd) allPlans(ctx context.Context, installRoot string, site *throu
 	full := c.shortPlan(selectKinds(throughput.PeerNames()...), "")
 	full.Kinds = append(full.Kinds, harness.QuorumtaKind("quorumta-1", c.options(1)))
 	rest := c.shortPlan(selectKinds(throughput.PeerNames()...), "")
-	rest.Cells = otherCells()
+	rest.Workloads = otherWorkloads()
 	equal := c.shortPlan(selectKinds("postfix"), "equal load")
-	equal.Share, equal.Of = equalShare, "postfix"
+	equal.Share, equal.Reference = equalShare, "postfix"
 	deferring := c.shortPlan(selectKinds("postfix"), "")
-	deferring.Cells[0].DeferredPercent = deferredPercent
-	logins, err := c.loginPlan(ctx, installRoot, site.SubmissionSetup)
+	deferring.Workloads[0].DeferredPercent = deferredPercent
+	logins, err := c.loginPlan(ctx, installRoot, setup.SubmissionSetup)
 	if err != nil {
 		return nil, err
 	}
-	allFeatures := c.shortPlan(c.builds(site.Configure), "everything on")
-	allFeatures.Warm *= 3 // each Postfix session first starts a Python policy service
-	if err := useSite(&allFeatures, site); err != nil {
+	allFeatures := c.shortPlan(c.builds(setup.Configure), "everything on")
+	allFeatures.WarmUp *= 3 // each Postfix session first starts a Python policy service
+	if err := applySetup(&allFeatures, setup); err != nil {
 		return nil, err
 	}
-	postfix, err := throughput.InstallChecked(ctx, installRoot, site)
+	postfix, err := throughput.InstallChecked(ctx, installRoot, setup)
 	allFeatures.Kinds = append(allFeatures.Kinds, postfix)
 	return []throughput.Plan{full, deferring, rest, equal, logins, allFeatures}, err
 }
 
 // loginPlan returns the plan for the "bench submit" workload.
-func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, site *throughput.SubmissionSetup) (throughput.Plan, error) {
-	postfix, err := throughput.InstallSubmission(ctx, installRoot, site)
-	p := c.shortPlan(append(c.builds(site.Configure), postfix), "rules and logins")
-	p.Dial = site.Dial
+func (c *peersCmd) loginPlan(ctx context.Context, installRoot string, setup *throughput.SubmissionSetup) (throughput.Plan, error) {
+	postfix, err := throughput.InstallSubmission(ctx, installRoot, setup)
+	p := c.shortPlan(append(c.builds(setup.Configure), postfix), "rules and logins")
+	p.Dial = setup.Dial
 	return p, err
 }
 
 // shortPlan returns a plan for the full-load cell, labeled with. Its durations are short enough for all plans
 // to finish within an hour.
 func (c *peersCmd) shortPlan(kinds []harness.SubjectKind, selectKinds string) throughput.Plan {
-	p, cell := c.plan(), fullLoad()
-	cell.With = selectKinds
-	p.Kinds, p.Cells = kinds, []throughput.Workload{cell}
-	p.Warm, p.For, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
+	p, workload := c.plan(), fullLoad()
+	workload.Variant = selectKinds
+	p.Kinds, p.Workloads = kinds, []throughput.Workload{workload}
+	p.WarmUp, p.Duration, p.Drain = 2*time.Second, 4*time.Second, 15*time.Second
 	return p
 }
 
 // builds returns the clusters for --binary and --older. If site is not nil, it edits their configurations.
-func (c *peersCmd) builds(site func([]byte) []byte) []harness.SubjectKind {
+func (c *peersCmd) builds(editConfig func([]byte) []byte) []harness.SubjectKind {
 	o := c.options(3)
-	if site != nil {
-		o = c.optionsFor(3, site)
+	if editConfig != nil {
+		o = c.optionsFor(3, editConfig)
 	}
 	kinds := []harness.SubjectKind{harness.QuorumtaKind(currentSubject, o)}
 	if o.Binary = c.Older; o.Binary != "" {

@@ -15,17 +15,17 @@ func TestPublishedRunHasEveryCell(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := throughput.Plan{Rounds: earlier[len(earlier)-1].Round, Cells: otherCells()}
+	p := throughput.Plan{Rounds: earlier[len(earlier)-1].Round, Workloads: otherWorkloads()}
 	for _, with := range []string{"", "equal load", "rules and logins", "everything on"} {
 		c := fullLoad()
-		c.With = with
-		p.Cells = append(p.Cells, c)
+		c.Variant = with
+		p.Workloads = append(p.Workloads, c)
 	}
 	if err := checkAllMeasured([]throughput.Plan{p}, earlier); err != nil {
 		t.Error(err)
 	}
 	incomplete := slices.DeleteFunc(earlier, func(r throughput.Result) bool {
-		return r.Subject == currentSubject && r.Cell == fullLoad() && r.Round == 1
+		return r.Subject == currentSubject && r.Workload == fullLoad() && r.Round == 1
 	})
 	want := fmt.Sprintf("10 KB × 50: only %d of %d rounds", p.Rounds-1, p.Rounds)
 	if err := checkAllMeasured([]throughput.Plan{p}, incomplete); err == nil || !strings.Contains(err.Error(), want) {

@@ -94,7 +94,7 @@ func (c *backlogCmd) fill(ctx context.Context, t *harness.Trial) error {
 	var times []time.Time
 	r, err := t.Load(ctx, load.Options{
 		Sessions: c.Sessions, Count: c.Count, Size: c.Size, Domains: []string{"refuse.example", "silent.example"},
-		Record: func(r load.Record) {
+		OnRecord: func(r load.Record) {
 			if r.Class == load.Acknowledged {
 				mu.Lock()
 				times = append(times, r.At)
@@ -106,7 +106,7 @@ func (c *backlogCmd) fill(ctx context.Context, t *harness.Trial) error {
 		return err
 	}
 	if r.Acknowledged != c.Count {
-		return fmt.Errorf("only %d of %d messages were acknowledged: %v", r.Acknowledged, c.Count, r.Refusals[:min(3, len(r.Refusals))])
+		return fmt.Errorf("only %d of %d messages were acknowledged: %v", r.Acknowledged, c.Count, r.Rejections[:min(3, len(r.Rejections))])
 	}
 	first, last := 0, 0
 	for _, at := range times {

@@ -18,8 +18,8 @@ type chart interface {
 	WriteSVG(w io.Writer) error
 }
 
-// draw writes a chart to out-NAME.svg. It does nothing if out is empty.
-func draw(out, name string, d chart) error {
+// writeChart writes a chart to out-NAME.svg. It does nothing if out is empty.
+func writeChart(out, name string, d chart) error {
 	if out == "" {
 		return nil
 	}
@@ -33,25 +33,25 @@ func draw(out, name string, d chart) error {
 // drawComparison plots the medians as bar charts, and the latency distribution of the first cell.
 func drawComparison(out string, r throughput.Report) error {
 	return errors.Join(
-		draw(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r throughput.Result) float64 {
+		writeChart(out, "rate", barChart(r.Medians, "Messages relayed per second", "messages/s", func(r throughput.Result) float64 {
 			if r.RelayRate == 0 {
 				return r.AcceptRate
 			}
 			return r.RelayRate
 		})),
-		draw(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r throughput.Result) float64 { return r.AcceptRate })),
-		draw(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r throughput.Result) float64 { return r.Latency.P99 })),
-		draw(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
+		writeChart(out, "accept", barChart(r.Medians, "Messages accepted per second", "messages/s", func(r throughput.Result) float64 { return r.AcceptRate })),
+		writeChart(out, "p99", barChart(r.Medians, "Latency of the reply to the final dot, p99", "ms", func(r throughput.Result) float64 { return r.Latency.P99 })),
+		writeChart(out, "cpu", barChart(r.Medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
 		drawLatencies(out, r.Results),
 	)
 }
 
 // barChart returns a bar chart of one metric, with a group per cell and a bar per subject.
-func barChart(medians []throughput.Result, title, unit string, of func(throughput.Result) float64) report.BarChart {
+func barChart(medians []throughput.Result, title, unit string, metric func(throughput.Result) float64) report.BarChart {
 	b := report.BarChart{Title: title, YLabel: unit}
 	for _, m := range medians {
-		if !slices.Contains(b.Groups, m.Cell.String()) {
-			b.Groups = append(b.Groups, m.Cell.String())
+		if !slices.Contains(b.Groups, m.Workload.String()) {
+			b.Groups = append(b.Groups, m.Workload.String())
 		}
 		if !slices.Contains(b.Names, m.Subject) {
 			b.Names = append(b.Names, m.Subject)
@@ -62,7 +62,7 @@ func barChart(medians []throughput.Result, title, unit string, of func(throughpu
 		b.Values = append(b.Values, slices.Repeat([]float64{-1}, len(b.Names)))
 	}
 	for _, m := range medians {
-		b.Values[slices.Index(b.Groups, m.Cell.String())][slices.Index(b.Names, m.Subject)] = of(m)
+		b.Values[slices.Index(b.Groups, m.Workload.String())][slices.Index(b.Names, m.Subject)] = metric(m)
 	}
 	return b
 }
@@ -71,13 +71,13 @@ func barChart(medians []throughput.Result, title, unit string, of func(throughpu
 // latency exceeded each value.
 func drawLatencies(out string, rs []throughput.Result) error {
 	l := report.LineChart{
-		Title:  "Latency of the reply to the final dot, " + rs[0].Cell.String(),
+		Title:  "Latency of the reply to the final dot, " + rs[0].Workload.String(),
 		XLabel: "latency, ms", YLabel: "of 100 messages", LogX: true, LogY: true,
 	}
 	counts := map[string]map[float64]int64{}
 	for _, r := range rs {
-		if r.Cell.Size != rs[0].Cell.Size || r.Cell.Sessions != rs[0].Cell.Sessions || r.Cell.PerConnection != rs[0].Cell.PerConnection ||
-			r.Cell.Share != rs[0].Cell.Share || r.Cell.With != rs[0].Cell.With || r.Cell.DeferredPercent != rs[0].Cell.DeferredPercent {
+		if r.Workload.Size != rs[0].Workload.Size || r.Workload.Sessions != rs[0].Workload.Sessions || r.Workload.PerConnection != rs[0].Workload.PerConnection ||
+			r.Workload.Share != rs[0].Workload.Share || r.Workload.Variant != rs[0].Workload.Variant || r.Workload.DeferredPercent != rs[0].Workload.DeferredPercent {
 			continue
 		}
 		if counts[r.Subject] == nil {
@@ -90,7 +90,7 @@ func drawLatencies(out string, rs []throughput.Result) error {
 	for _, name := range sortedKeys(counts) {
 		l.Series = append(l.Series, report.Series{Name: name, Points: tailPercentages(counts[name])})
 	}
-	return draw(out, "latency", l)
+	return writeChart(out, "latency", l)
 }
 
 // tailPercentages returns, for each histogram bound, the percentage of samples above it.

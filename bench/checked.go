@@ -14,10 +14,10 @@ import (
 // The DNS server for chasquid has the preceding address.
 const nameserver = "127.0.0.79:53"
 
-// useSite configures a plan's clients and next hop for the site's TLS, login and DKIM setup.
-func useSite(p *throughput.Plan, site *throughput.CheckedSetup) (err error) {
-	p.Dial, p.Sign, p.Hop.Header = site.Dial, site.Sign, site.Look
-	p.Hop.TLS, err = site.Hop()
+// applySetup configures a plan's clients and next hop for the site's TLS, login and DKIM setup.
+func applySetup(p *throughput.Plan, setup *throughput.CheckedSetup) (err error) {
+	p.Dial, p.Sign, p.Hop.OnHeader = setup.Dial, setup.Sign, setup.RecordHeader
+	p.Hop.TLS, err = setup.HopTLS()
 	return err
 }
 
@@ -41,17 +41,17 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 	if c.Alone {
 		dns = "127.0.0.1:0"
 	}
-	site, err := throughput.NewCheckedSetup(dir, dns)
+	setup, err := throughput.NewCheckedSetup(dir, dns)
 	if err != nil {
 		return err
 	}
-	defer site.Close()
+	defer setup.Close()
 	p := c.plan()
-	if err := useSite(&p, site); err != nil {
+	if err := applySetup(&p, setup); err != nil {
 		return err
 	}
 	for _, n := range c.Nodes {
-		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
+		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, setup.Configure)))
 	}
 	if !c.Alone {
 		installRoot, err := throughput.InstallDir(c.Rooms)
@@ -59,11 +59,11 @@ func (c *checkedCmd) Run(ctx context.Context) error {
 			return err
 		}
 		fmt.Fprintln(os.Stderr, "installing Postfix and its filters")
-		postfix, err := throughput.InstallChecked(ctx, installRoot, site)
+		postfix, err := throughput.InstallChecked(ctx, installRoot, setup)
 		if err != nil {
 			return err
 		}
 		p.Kinds = append(p.Kinds, postfix)
 	}
-	return errors.Join(c.compare(ctx, p, "postfix"), site.Verdict())
+	return errors.Join(c.compare(ctx, p, "postfix"), setup.CheckArrivals())
 }

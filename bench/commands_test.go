@@ -60,22 +60,22 @@ func TestBaselineRelayDeliversAndReportsCost(t *testing.T) {
 		t.Fatalf("got %d results and %d medians, want 1 of each", len(r.Results), len(r.Medians))
 	}
 	got := r.Results[0]
-	if got.Accepted == 0 || !got.Complete() || got.RelayRate <= 0 || got.CPU() <= 0 || len(got.Parts) != 3 || len(got.Histogram) == 0 {
+	if got.Accepted == 0 || !got.IsComplete() || got.RelayRate <= 0 || got.CPU() <= 0 || len(got.Nodes) != 3 || len(got.Histogram) == 0 {
 		t.Errorf("result = %+v, want complete delivery with rates, CPU time, a histogram and 3 parts", got)
 	}
 }
 
-// With Plan.Then, a cell is repeated at a fraction of the relay rate and reported separately.
+// With Plan.FollowUpShare, a cell is repeated at a fraction of the relay rate and reported separately.
 func TestCellIsRepeatedAtReducedRate(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	p := smallest("").plan()
-	p.Dir, p.Kinds, p.Then, p.Of = t.TempDir(), []harness.SubjectKind{throughput.BaselineKind(false)}, 0.1, "floor"
+	p.Dir, p.Kinds, p.FollowUpShare, p.Reference = t.TempDir(), []harness.SubjectKind{throughput.BaselineKind(false)}, 0.1, "floor"
 	all, err := throughput.Compare(t.Context(), p)
 	if err != nil {
 		t.Fatal(err)
 	}
 	medians := throughput.Medians(all)
-	if len(medians) != 2 || medians[0].Cell.Rate != 0 || medians[1].Cell.Rate != 0.1*all[0].RelayRate || medians[1].Accepted >= medians[0].Accepted {
+	if len(medians) != 2 || medians[0].Workload.Rate != 0 || medians[1].Workload.Rate != 0.1*all[0].RelayRate || medians[1].Accepted >= medians[0].Accepted {
 		t.Errorf("medians = %+v, want a full-speed cell and a smaller one at a tenth of its relay rate", medians)
 	}
 }
@@ -90,7 +90,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range readReport(t, out).Results { // Run fails unless there is one with encryption and one without
-			if r.Accepted == 0 || !r.Complete() {
+			if r.Accepted == 0 || !r.IsComplete() {
 				t.Errorf("relay result = %+v, want accepted mail delivered exactly once", r)
 			}
 		}
@@ -98,7 +98,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 	t.Run("held", func(t *testing.T) { // as in bench peers --held
 		flags := smallest(out)
 		p := flags.plan()
-		p.Kinds, p.Held = one.kinds(), true
+		p.Kinds, p.HopRefuses = one.kinds(), true
 		if err := flags.compare(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
@@ -110,11 +110,11 @@ func TestCommandsOnOneNode(t *testing.T) {
 		flags := smallest(out)
 		flags.Deferred = 10
 		p := flags.plan()
-		p.Kinds, p.Cells = one.kinds(), p.Cells[1:]
+		p.Kinds, p.Workloads = one.kinds(), p.Workloads[1:]
 		if err := flags.compare(t.Context(), p); err != nil {
 			t.Fatal(err)
 		}
-		if r := readReport(t, out).Results[0]; r.Cell.DeferredPercent != 10 || r.RelayRate <= 0 || r.Copies != 0 {
+		if r := readReport(t, out).Results[0]; r.Workload.DeferredPercent != 10 || r.RelayRate <= 0 || r.Copies != 0 {
 			t.Errorf("result with deferrals = %+v, want relayed mail without duplicates", r)
 		}
 	})
@@ -122,7 +122,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		if err := (&submitCmd{clusterFlags: one, gridFlags: smallest(out), Alone: true}).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.Complete() {
+		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.IsComplete() {
 			t.Errorf("submit result = %+v, want accepted mail delivered exactly once", r)
 		}
 	})
@@ -130,7 +130,7 @@ func TestCommandsOnOneNode(t *testing.T) {
 		if err := (&checkedCmd{clusterFlags: one, gridFlags: smallest(out), Alone: true}).Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.Complete() {
+		if r := readReport(t, out).Results[0]; r.Accepted == 0 || !r.IsComplete() {
 			t.Errorf("checked result = %+v, want accepted mail delivered exactly once", r)
 		}
 	})

@@ -57,17 +57,17 @@ func (f *gridFlags) recordProvenance(ctx context.Context, binary string) error {
 // plan returns a plan with one cell for each combination of the flags.
 func (f gridFlags) plan() throughput.Plan {
 	p := throughput.Plan{
-		Dir: f.Dir, Rounds: f.Rounds, Options: throughput.Options{For: f.For, Warm: f.Warm, Drain: f.Drain},
-		Say: func(line string) { fmt.Fprintln(os.Stderr, line) },
+		Dir: f.Dir, Rounds: f.Rounds, Options: throughput.Options{Duration: f.For, WarmUp: f.Warm, Drain: f.Drain},
+		Logf: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}
 	for _, size := range f.Sizes {
 		for _, sessions := range f.Sessions {
-			for _, carry := range f.Carry {
-				cell := throughput.Workload{Size: size, Sessions: sessions, PerConnection: carry, Rate: f.Rate}
-				p.Cells = append(p.Cells, cell)
+			for _, perConnection := range f.Carry {
+				workload := throughput.Workload{Size: size, Sessions: sessions, PerConnection: perConnection, Rate: f.Rate}
+				p.Workloads = append(p.Workloads, workload)
 				if f.Deferred != 0 {
-					cell.DeferredPercent = f.Deferred
-					p.Cells = append(p.Cells, cell)
+					workload.DeferredPercent = f.Deferred
+					p.Workloads = append(p.Workloads, workload)
 				}
 			}
 		}
@@ -92,7 +92,7 @@ func (f gridFlags) compareWithTable(ctx context.Context, table func(throughput.R
 	for i, p := range plans {
 		plans[i].Dir = dir
 		for _, k := range p.Kinds {
-			report.Durable[k.Name] = k.Durable
+			report.Durable[k.Name] = k.Durability
 		}
 	}
 	report.Results, err = throughput.Compare(ctx, plans...)
@@ -162,9 +162,9 @@ func (f clusterFlags) kinds() []harness.SubjectKind {
 }
 
 // optionsFor returns cluster options whose configuration is edited first by site and then by --config.
-func (f clusterFlags) optionsFor(nodes int, site func([]byte) []byte) harness.QuorumtaOptions {
+func (f clusterFlags) optionsFor(nodes int, editConfig func([]byte) []byte) harness.QuorumtaOptions {
 	o := f.options(nodes)
-	o.Edit = func(_ string, config []byte) []byte { return harness.AddSettings(site(config), f.Config...) }
+	o.Edit = func(_ string, config []byte) []byte { return harness.AddSettings(editConfig(config), f.Config...) }
 	return o
 }
 

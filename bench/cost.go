@@ -56,7 +56,7 @@ func (c *costCmd) measureFeatures(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	o := throughput.FeatureOptions{Dir: dir, Rows: c.Rows, Scale: c.Scale, Seed: c.Seed, Idle: c.Idle, Say: c.plan().Say}
+	o := throughput.FeatureOptions{Dir: dir, Rows: c.Rows, Scale: c.Scale, Seed: c.Seed, Idle: c.Idle, Logf: c.plan().Logf}
 	if !c.Alone {
 		installRoot, err := throughput.InstallDir(c.Rooms)
 		if err != nil {
@@ -90,15 +90,15 @@ func (c *costCmd) measure(ctx context.Context) (costReport, error) {
 	defer remove()
 	p := c.plan()
 	for round := range c.Rounds {
-		for _, cell := range p.Cells {
+		for _, workload := range p.Workloads {
 			for _, nodes := range c.Nodes {
-				r, err := throughput.MeasureCost(ctx, throughput.CostOptions{Cluster: c.options(nodes), Dir: dir, Cell: cell, Work: p.Options,
+				r, err := throughput.MeasureCost(ctx, throughput.CostOptions{Cluster: c.options(nodes), Dir: dir, Workload: workload, Work: p.Options,
 					Idle: c.Idle, NoSyncs: c.NoSyncs})
 				if err != nil {
 					return report, err
 				}
 				r.Result.Round = round + 1
-				p.Say(fmt.Sprintf("round %d, %d nodes, %s: %.2f ms, written %.2f, syncs %.2f", round+1, nodes, cell, r.Sum.CPU, r.Sum.Written, r.Sum.Syncs))
+				p.Logf(fmt.Sprintf("round %d, %d nodes, %s: %.2f ms, written %.2f, syncs %.2f", round+1, nodes, workload, r.Sum.CPU, r.Sum.Written, r.Sum.Syncs))
 				report.Reports = append(report.Reports, r)
 			}
 		}
@@ -112,7 +112,7 @@ func printCosts(reports []throughput.CostReport) error {
 	fmt.Fprintln(w, "cell\tround\tcluster\tnode\t"+throughput.CostTableHeader+"\t")
 	for _, r := range reports {
 		for _, line := range r.Lines() {
-			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t\n", r.Result.Cell, r.Result.Round, r.Result.Subject, line)
+			fmt.Fprintf(w, "%s\t%d\t%s\t%s\t\n", r.Result.Workload, r.Result.Round, r.Result.Subject, line)
 		}
 	}
 	return w.Flush()
@@ -126,7 +126,7 @@ func (c *costCmd) drawCosts(reports []throughput.CostReport) error {
 	}
 	medians := throughput.Medians(rs)
 	return errors.Join(
-		draw(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
-		draw(c.Out, "written", barChart(medians, "Bytes written per byte accepted, all nodes", "bytes", throughput.Result.Written)),
+		writeChart(c.Out, "cpu", barChart(medians, "CPU time per message, all nodes", "ms", throughput.Result.CPU)),
+		writeChart(c.Out, "written", barChart(medians, "Bytes written per byte accepted, all nodes", "bytes", throughput.Result.Written)),
 	)
 }

@@ -51,9 +51,9 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	report.DepthReport, err = scale.MeasureDepth(ctx, scale.DepthOptions{
 		Cluster: clusterFlags{Binary: c.Binary, Config: c.Config}.options(c.Nodes), Dir: dir,
 		Levels: c.Levels, Sent: c.Sent, Deferred: c.Deferred, Size: c.Size, Sessions: c.Bulk,
-		Cell: throughput.Workload{Size: c.NewSize, Sessions: c.Sessions, PerConnection: 100},
-		Work: throughput.Options{For: c.For, Warm: 2 * time.Second},
-		Say:  func(line string) { fmt.Fprintln(os.Stderr, line) },
+		Workload: throughput.Workload{Size: c.NewSize, Sessions: c.Sessions, PerConnection: 100},
+		Work:     throughput.Options{Duration: c.For, WarmUp: 2 * time.Second},
+		Logf:     func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
 	if len(report.Levels) == 0 {
 		return err
@@ -64,15 +64,15 @@ func (c *depthCmd) Run(ctx context.Context) error {
 	accept, relay := benchreport.Series{Name: "accepted/s", Dots: true}, benchreport.Series{Name: "relayed/s", Dots: true}
 	for _, l := range report.Levels {
 		r := l.Result
-		fmt.Fprintf(w, "%d\t%s\t%.0f\t%.0f\t%.0f %%\t%.0f\t%.0f %%\t%.1f\t%.1f\t%.2f\t%.2f\t%d\t%d\t\n", l.Queued, l.Way, l.Filled,
+		fmt.Fprintf(w, "%d\t%s\t%.0f\t%.0f\t%.0f %%\t%.0f\t%.0f %%\t%.1f\t%.1f\t%.2f\t%.2f\t%d\t%d\t\n", l.Queued, l.FillMethod, l.FillRate,
 			r.AcceptRate, 100*r.AcceptRate/empty.AcceptRate, r.RelayRate, 100*r.RelayRate/empty.RelayRate,
-			r.Latency.P50, r.Latency.P99, l.Count, l.List, l.Memory/megabyte, l.Disk/megabyte)
+			r.Latency.P50, r.Latency.P99, l.CountSeconds, l.ListSeconds, l.Memory/megabyte, l.Disk/megabyte)
 		if l.Queued > 0 {
 			accept.Points = append(accept.Points, benchreport.Point{X: float64(l.Queued), Y: r.AcceptRate})
 			relay.Points = append(relay.Points, benchreport.Point{X: float64(l.Queued), Y: r.RelayRate})
 		}
 	}
-	return errors.Join(err, w.Flush(), writeReport(c.Out, report), draw(c.Out, "rate", benchreport.LineChart{
+	return errors.Join(err, w.Flush(), writeReport(c.Out, report), writeChart(c.Out, "rate", benchreport.LineChart{
 		Title: "Throughput of new mail by queue size", XLabel: "messages queued", YLabel: "messages/s", LogX: true,
 		Series: []benchreport.Series{accept, relay},
 	}))

@@ -34,16 +34,16 @@ func (c *peersCmd) runDisks(ctx context.Context, installRoot string) error {
 		for _, build := range c.builds(nil) {
 			p.Kinds = append(p.Kinds, onVolumes(build, writes, "n1/data", "n2/data", "n3/data"))
 		}
-		p.Cells = nil
+		p.Workloads = nil
 		for _, sessions := range []int{1, 10, 50} {
-			cell := fullLoad()
-			cell.Sessions = sessions
-			cell.With = fmt.Sprintf("%d writes/s", writes)
-			p.Cells = append(p.Cells, cell)
+			workload := fullLoad()
+			workload.Sessions = sessions
+			workload.Variant = fmt.Sprintf("%d writes/s", writes)
+			p.Workloads = append(p.Workloads, workload)
 		}
 		plans = append(plans, p)
 	}
-	return c.compareStanding(ctx, throughput.Comparison{Bases: []string{"postfix"}, Kept: earlier}, plans)
+	return c.runComparison(ctx, throughput.Comparison{Bases: []string{"postfix"}, Earlier: earlier}, plans)
 }
 
 // onVolumes returns a kind whose subjects have a throttled volume at each of dirs, relative to their directory.

@@ -67,8 +67,8 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 		return err
 	}
 	run.Report, err = faults.Run(ctx, faults.Options{
-		Binary: c.Binary, Old: c.Old, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
-		For: c.For, Rate: c.Rate, Plain: c.Plain, Leads: c.Leads, Login: c.Login, Month: c.Month, Away: c.Away,
+		Binary: c.Binary, OldBinary: c.Old, Dir: c.Dir, Nodes: c.Nodes, Faults: c.Fault, Repeat: c.Repeat, Seed: c.Seed,
+		Duration: c.For, Rate: c.Rate, LoopbackOnly: c.Plain, LedShards: c.Leads, Login: c.Login, Month: c.Month, SmarthostOutage: c.Away,
 	}, func(line string) { fmt.Fprintln(os.Stderr, line) })
 	run.Provenance.Finish()
 	if len(run.Results) > 0 {
@@ -82,7 +82,7 @@ func (c *faultsCmd) Run(ctx context.Context) error {
 
 // describeRun returns a report without results. It queries the binaries only if the report will be saved.
 func (c *faultsCmd) describeRun(ctx context.Context) (run report.FaultRun, err error) {
-	run = report.FaultRun{Leads: c.Leads, Login: c.Login}
+	run = report.FaultRun{LedShards: c.Leads, Login: c.Login}
 	if c.JSON == "" {
 		return run, nil
 	}

@@ -45,8 +45,8 @@ const (
 	habitDelay     = 50 * time.Millisecond
 )
 
-// habit is one behavior of a next hop, with the mail that is sent to it.
-type habit struct {
+// hopBehavior is one behavior of a next hop, with the mail that is sent to it.
+type hopBehavior struct {
 	description string
 	mode        sink.Mode
 	messages    int
@@ -56,8 +56,8 @@ type habit struct {
 	tuning []string
 }
 
-// habitResult is one run of one subject.
-type habitResult struct {
+// hopBehaviorResult is one run of one subject.
+type hopBehaviorResult struct {
 	Habit    string `json:"habit"`
 	Subject  string `json:"subject"`
 	Messages int64  `json:"messages"`
@@ -88,13 +88,13 @@ func (c *habitsCmd) Run(ctx context.Context) error {
 	}
 	defer remove()
 	results, err := c.measureAll(ctx, dir)
-	return errors.Join(err, printHabits(os.Stdout, results), writeReport(c.Out, results))
+	return errors.Join(err, printBehaviorResults(os.Stdout, results), writeReport(c.Out, results))
 }
 
 // measureAll returns the results of all runs, or of those before the first error.
-func (c *habitsCmd) measureAll(ctx context.Context, dir string) (results []habitResult, err error) {
+func (c *habitsCmd) measureAll(ctx context.Context, dir string) (results []hopBehaviorResult, err error) {
 	for _, name := range c.Habit {
-		h := c.habit(name)
+		h := c.behaviorNamed(name)
 		kinds, err := c.subjects(ctx, h)
 		if err != nil {
 			return results, err
@@ -111,9 +111,9 @@ func (c *habitsCmd) measureAll(ctx context.Context, dir string) (results []habit
 	return results, nil
 }
 
-// habit returns the habit with the given name.
-func (c *habitsCmd) habit(name string) habit {
-	h := habit{
+// behaviorNamed returns the habit with the given name.
+func (c *habitsCmd) behaviorNamed(name string) hopBehavior {
+	h := hopBehavior{
 		mode:     sink.Mode{RoundTrip: sink.Duration(habitRoundTrip), Delay: sink.Duration(habitDelay)},
 		messages: cmp.Or(c.Messages, 600),
 		tuning:   []string{"minimal_backoff_time=10s", "queue_run_delay=5s"},
@@ -133,7 +133,7 @@ func (c *habitsCmd) habit(name string) habit {
 	case "rate":
 		h.description = fmt.Sprintf("allows %d in %s (%s)", c.Rate, c.Per, c.Window)
 		h.mode.Rate = sink.Rate{Messages: c.Rate, Per: sink.Duration(c.Per), Window: c.Window}
-		h.limit = h.mode.Rate.Fastest(h.messages)
+		h.limit = h.mode.Rate.MinDuration(h.messages)
 		h.tuning = append(h.tuning, "smtp_destination_concurrency_limit=1")
 	case "greylist":
 		h.description = fmt.Sprintf("greylists for %s", c.Greylist)
@@ -147,7 +147,7 @@ func (c *habitsCmd) habit(name string) habit {
 }
 
 // subjects returns the relays to compare for a habit.
-func (c *habitsCmd) subjects(ctx context.Context, h habit) ([]harness.SubjectKind, error) {
+func (c *habitsCmd) subjects(ctx context.Context, h hopBehavior) ([]harness.SubjectKind, error) {
 	kinds := c.kinds()
 	if c.Older != "" {
 		for _, n := range c.Nodes {
@@ -173,13 +173,13 @@ func (c *habitsCmd) subjects(ctx context.Context, h habit) ([]harness.SubjectKin
 }
 
 // measure sends a burst through a new subject to a new next hop with the habit h.
-func (c *habitsCmd) measure(ctx context.Context, h habit, k harness.SubjectKind, dir string) (r habitResult, err error) {
+func (c *habitsCmd) measure(ctx context.Context, h hopBehavior, k harness.SubjectKind, dir string) (r hopBehaviorResult, err error) {
 	hop, err := throughput.NewHop(h.mode)
 	if err != nil {
 		return r, err
 	}
 	defer hop.Close()
-	sub, remove, err := k.Make(dir, hop.Address())
+	sub, remove, err := k.Create(dir, hop.Address())
 	if err != nil {
 		return r, err
 	}
@@ -201,20 +201,20 @@ func (c *habitsCmd) measure(ctx context.Context, h habit, k harness.SubjectKind,
 	if err != nil {
 		return r, err
 	}
-	began := time.Now()
+	startedAt := time.Now()
 	if sent := l.Run(ctx); sent.Acknowledged != o.Count {
-		return r, fmt.Errorf("%d of %d messages were accepted: %v", sent.Acknowledged, o.Count, sent.Refusals)
+		return r, fmt.Errorf("%d of %d messages were accepted: %v", sent.Acknowledged, o.Count, sent.Rejections)
 	}
-	_, arrived := hop.Wait(ctx, 0, o.Count, c.Timeout, c.Timeout-time.Since(began))
+	_, arrived := hop.Wait(ctx, 0, o.Count, c.Timeout, c.Timeout-time.Since(startedAt))
 	stats := hop.Stats()
-	return habitResult{
-		Habit: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(began).Seconds(),
+	return hopBehaviorResult{
+		Habit: h.description, Subject: k.Name, Messages: o.Count, Arrived: arrived, Seconds: time.Since(startedAt).Seconds(),
 		LimitSeconds: h.limit.Seconds(), Refusals: stats.Deferred, Connections: stats.Connections,
 	}, ctx.Err()
 }
 
-// printHabits writes the results as a table. A run that was stopped is not compared with the limit.
-func printHabits(w io.Writer, results []habitResult) error {
+// printBehaviorResults writes the results as a table. A run that was stopped is not compared with the limit.
+func printBehaviorResults(w io.Writer, results []hopBehaviorResult) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "next hop\tsubject\tarrived\tseconds\tlimit\tover limit\trefusals\tconnections")
 	for _, r := range results {

@@ -59,31 +59,31 @@ func (l *liveTraffic) run(ctx context.Context, d time.Duration, rate float64) (f
 // the times from the start of each submission to the arrival, in ascending order.
 func (l *liveTraffic) measureDelays(ctx context.Context, d time.Duration) ([]time.Duration, error) {
 	var mu sync.Mutex // guards began
-	began := map[string]time.Time{}
+	startedAt := map[string]time.Time{}
 	report, err := l.trial.Load(ctx, load.Options{
 		Sessions: l.sessions, Size: l.size, Rate: l.everydayRate, Duration: d, Domains: []string{liveDomain},
-		Record: func(r load.Record) {
+		OnRecord: func(r load.Record) {
 			mu.Lock()
 			defer mu.Unlock()
-			began[r.ID] = r.Began
+			startedAt[r.ID] = r.StartedAt
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
-	if len(began) == 0 || report.Acknowledged < int64(len(began)) {
-		return nil, fmt.Errorf("only %d of %d new messages were acknowledged", report.Acknowledged, len(began))
+	if len(startedAt) == 0 || report.Acknowledged < int64(len(startedAt)) {
+		return nil, fmt.Errorf("only %d of %d new messages were acknowledged", report.Acknowledged, len(startedAt))
 	}
 	var delays []time.Duration
 	err = harness.WaitFor(ctx, "the new mail", time.Second, func() (bool, error) {
 		delays = delays[:0]
-		err := l.hop.Each(func(seen sink.Seen) error {
-			if at, ok := began[seen.ID]; ok {
+		err := l.hop.Each(func(seen sink.Arrival) error {
+			if at, ok := startedAt[seen.ID]; ok {
 				delays = append(delays, seen.First.Sub(at).Round(time.Millisecond))
 			}
 			return nil
 		})
-		return len(delays) == len(began), err
+		return len(delays) == len(startedAt), err
 	})
 	slices.Sort(delays)
 	return delays, err

@@ -38,7 +38,7 @@ func (f loadFlags) options(record func(load.Record)) load.Options {
 		Targets: f.Targets, Sessions: f.Sessions, Rate: f.Rate, Duration: f.For, Count: f.Count,
 		Size: f.Size, Recipients: f.Recipients, Domains: f.Domains, From: f.From,
 		PerConnection: f.PerConnection, ConnectTimeout: f.ConnectTimeout,
-		CommandTimeout: f.CommandTimeout, DotTimeout: f.DotTimeout, Record: record,
+		CommandTimeout: f.CommandTimeout, DotTimeout: f.DotTimeout, OnRecord: record,
 	}
 }
 

@@ -79,7 +79,7 @@ func (c *memoryCmd) send(ctx context.Context, t *harness.Trial, o load.Options) 
 		return err
 	}
 	if r.Acknowledged != o.Count {
-		return fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Refusals)
+		return fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Rejections)
 	}
 	waiting, cancel := context.WithTimeout(ctx, 5*time.Minute)
 	defer cancel()

@@ -67,7 +67,7 @@ func (c *peersCmd) Run(ctx context.Context) error {
 		return c.runDisks(ctx, installRoot)
 	}
 	p := c.plan()
-	p.Held, p.Share, p.Of = c.Held, c.Share, c.Of
+	p.HopRefuses, p.Share, p.Reference = c.Held, c.Share, c.Of
 	p.Kinds = append(append(c.kinds(), throughput.BaselineKind(c.Held)), c.install(ctx, installRoot)...)
 	if err := c.traceDurability(ctx, p.Kinds); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (c *peersCmd) install(ctx context.Context, installRoot string) (kinds []har
 }
 
 // traceDurability counts the syncs that each subject performs for one message, prints them, and records them
-// in SubjectKind.Durable.
+// in SubjectKind.Durability.
 func (c *peersCmd) traceDurability(ctx context.Context, kinds []harness.SubjectKind) error {
 	if c.NoTrace {
 		return nil
@@ -112,8 +112,8 @@ func (c *peersCmd) traceDurability(ctx context.Context, kinds []harness.SubjectK
 			fmt.Fprintf(w, "%s\tunknown: %v\n", k.Name, err)
 			continue
 		}
-		k.Durable = fmt.Sprintf("%d syncs before 250, %d in all", s.Before, s.All)
-		fmt.Fprintf(w, "%s\t%d\t%d\n", k.Name, s.Before, s.All)
+		k.Durability = fmt.Sprintf("%d syncs before 250, %d in all", s.BeforeReply, s.All)
+		fmt.Fprintf(w, "%s\t%d\t%d\n", k.Name, s.BeforeReply, s.All)
 	}
 	fmt.Fprintln(w)
 	return errors.Join(w.Flush(), ctx.Err())
@@ -126,7 +126,7 @@ func traceSyncs(ctx context.Context, k harness.SubjectKind, dir string) (s measu
 		return s, err
 	}
 	defer hop.Close()
-	sub, remove, err := k.Make(dir, hop.Address())
+	sub, remove, err := k.Create(dir, hop.Address())
 	if err != nil {
 		return s, err
 	}
@@ -142,7 +142,7 @@ func traceSyncs(ctx context.Context, k harness.SubjectKind, dir string) (s measu
 			return err
 		}
 		if r := l.Run(ctx); r.Acknowledged != 1 {
-			return fmt.Errorf("the test message was not accepted: %v", r.Refusals)
+			return fmt.Errorf("the test message was not accepted: %v", r.Rejections)
 		}
 		if _, got := hop.Wait(ctx, before, 1, 20*time.Second, 20*time.Second); got != 1 {
 			return errors.New("the test message was not delivered")

@@ -37,15 +37,15 @@ func (c *relayCmd) Run(ctx context.Context) error {
 		if len(c.Nodes) != 1 || c.Floor {
 			return errors.New("--zone-delay requires one cluster size, and cannot be combined with --floor")
 		}
-		site, err := faults.NewWAN(ctx, c.Nodes[0])
+		setup, err := faults.NewWAN(ctx, c.Nodes[0])
 		if err != nil {
 			return err
 		}
-		defer func() { _ = site.Close() }() // the next run removes what is left
-		p.Hop.Listen = site.Hop()
+		defer func() { _ = setup.Close() }() // the next run removes what is left
+		p.Hop.Listen = setup.HopAddress()
 		newKind = func(name string, o harness.QuorumtaOptions) harness.SubjectKind {
 			o = withSetting(o, func(node string) string { return "cluster.zone: zone-" + node })
-			return site.Kind(name, inject.LinkShape{Delay: c.ZoneDelay, Ordered: true}, o)
+			return setup.Kind(name, inject.LinkShape{Delay: c.ZoneDelay, Ordered: true}, o)
 		}
 	}
 	keyFile, remove, err := c.newKeyFile(ctx)
@@ -110,13 +110,15 @@ func withSetting(o harness.QuorumtaOptions, setting func(node string) string) ha
 func printEncryptionCost(medians []throughput.Result) error {
 	err := errors.New("the cost of encryption is unknown, because no cluster was measured both with and without it")
 	for _, off := range medians {
-		i := slices.IndexFunc(medians, func(r throughput.Result) bool { return r.Cell == off.Cell && r.Subject == off.Subject+encryptedSuffix })
+		i := slices.IndexFunc(medians, func(r throughput.Result) bool {
+			return r.Workload == off.Workload && r.Subject == off.Subject+encryptedSuffix
+		})
 		if i < 0 {
 			continue
 		}
 		on := medians[i]
 		_, err = fmt.Printf("%s, %s: encryption changes throughput by %+.1f%% and CPU time by %+.1f%%; nodes send each other %.2f bytes per byte of mail, and %.2f without it\n",
-			off.Cell, off.Subject, 100*(on.RelayRate/off.RelayRate-1), 100*(on.CPU()/off.CPU()-1), on.Sent, off.Sent)
+			off.Workload, off.Subject, 100*(on.RelayRate/off.RelayRate-1), 100*(on.CPU()/off.CPU()-1), on.Sent, off.Sent)
 	}
 	return err
 }

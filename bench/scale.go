@@ -50,13 +50,13 @@ func (c *scaleCmd) measure(ctx context.Context) (reports []throughput.CostReport
 		return nil, err
 	}
 	defer remove()
-	site, err := throughput.NewSubmissionSetup(dir)
+	setup, err := throughput.NewSubmissionSetup(dir)
 	if err != nil {
 		return nil, err
 	}
 	for round := 1; round <= c.Rounds; round++ {
 		for _, nodes := range c.Nodes {
-			r, err := throughput.MeasureCost(ctx, c.options(nodes, site))
+			r, err := throughput.MeasureCost(ctx, c.options(nodes, setup))
 			if err != nil {
 				return reports, err
 			}
@@ -74,11 +74,11 @@ func (c *scaleCmd) measure(ctx context.Context) (reports []throughput.CostReport
 // checkKeptUp returns an error unless the cluster relayed the load that was offered. Costs at different loads
 // are not comparable.
 func checkKeptUp(got throughput.Result) error {
-	if got.Refused > 0 || !got.Complete() {
+	if got.Refused > 0 || !got.IsComplete() {
 		return fmt.Errorf("%d messages were accepted, %d rejected, %d delivered and %d duplicated", got.Accepted, got.Refused, got.Delivered, got.Copies)
 	}
-	if got.AcceptRate < 0.9*got.Cell.Rate {
-		return fmt.Errorf("only %.0f of %.0f messages per second were accepted", got.AcceptRate, got.Cell.Rate)
+	if got.AcceptRate < 0.9*got.Workload.Rate {
+		return fmt.Errorf("only %.0f of %.0f messages per second were accepted", got.AcceptRate, got.Workload.Rate)
 	}
 	return nil
 }
@@ -90,24 +90,24 @@ var replicasSetting = regexp.MustCompile(`(?m)^  replicas:.*\n`)
 const scaleLimits = `rates: [{name: accounts, per: client.login, messages: 100000/1h}, {name: guessing, per: client.ip, failed_logins: 10/1h}]`
 
 // options describes the cluster and the load for one cluster size.
-func (c *scaleCmd) options(nodes int, site *throughput.SubmissionSetup) throughput.CostOptions {
+func (c *scaleCmd) options(nodes int, setup *throughput.SubmissionSetup) throughput.CostOptions {
 	const sessionsPerNode = 4
 	o := throughput.CostOptions{
-		Cluster: harness.QuorumtaOptions{Binary: c.Binary, Nodes: nodes},
-		Dir:     site.Dir,
-		Cell:    throughput.Workload{Size: c.Size, Sessions: sessionsPerNode * nodes, PerConnection: 100, Rate: c.PerShard * float64(nodes)},
-		Work:    throughput.Options{For: c.For, Warm: 2 * time.Second, Drain: 30 * time.Second},
-		Idle:    c.Idle, NoSyncs: c.NoSyncs, NoAllocations: true,
+		Cluster:  harness.QuorumtaOptions{Binary: c.Binary, Nodes: nodes},
+		Dir:      setup.Dir,
+		Workload: throughput.Workload{Size: c.Size, Sessions: sessionsPerNode * nodes, PerConnection: 100, Rate: c.PerShard * float64(nodes)},
+		Work:     throughput.Options{Duration: c.For, WarmUp: 2 * time.Second, Drain: 30 * time.Second},
+		Idle:     c.Idle, NoSyncs: c.NoSyncs, NoAllocations: true,
 	}
 	if c.Rate > 0 {
-		o.Cell.Rate, o.Cell.Sessions = c.Rate, 50
+		o.Workload.Rate, o.Workload.Sessions = c.Rate, 50
 	}
 	if c.Login {
-		o.Work.Dial = site.Dial
+		o.Work.Dial = setup.Dial
 	}
 	o.Cluster.Edit = func(_ string, config []byte) []byte {
 		if c.Login {
-			config = harness.AddSettings(site.Configure(config), scaleLimits)
+			config = harness.AddSettings(setup.Configure(config), scaleLimits)
 		}
 		return harness.AddSettings(replicasSetting.ReplaceAll(config, nil), fmt.Sprint("cluster.replicas: ", c.Replicas))
 	}
@@ -123,7 +123,7 @@ func printScale(reports []throughput.CostReport) error {
 		for _, n := range r.Nodes {
 			top.CPU, top.Sent, top.Syncs = max(top.CPU, n.CPU), max(top.Sent, n.Sent), max(top.Syncs, n.Syncs)
 		}
-		syncs, kilobytes := "-\t-", float64(r.Result.Cell.Size)/1000
+		syncs, kilobytes := "-\t-", float64(r.Result.Workload.Size)/1000
 		if r.Sum.Syncs > 0 {
 			syncs = fmt.Sprintf("%.2f\t%.2f", r.Sum.Syncs, top.Syncs)
 		}
@@ -143,7 +143,7 @@ func (c *scaleCmd) drawCPU(reports []throughput.CostReport) error {
 			each.Points = append(each.Points, report.Point{X: nodes, Y: r.Sum.CPU / nodes})
 		}
 	}
-	return draw(c.Out, "cpu", report.LineChart{
+	return writeChart(c.Out, "cpu", report.LineChart{
 		Title: "CPU time per message, " + throughput.FormatSize(int64(c.Size)), XLabel: "nodes", YLabel: "ms", Series: []report.Series{sum, each},
 	})
 }

@@ -24,14 +24,14 @@ func (c *submitCmd) Run(ctx context.Context) error {
 		return err
 	}
 	defer remove()
-	site, err := throughput.NewSubmissionSetup(dir)
+	setup, err := throughput.NewSubmissionSetup(dir)
 	if err != nil {
 		return err
 	}
 	p := c.plan()
-	p.Dial = site.Dial
+	p.Dial = setup.Dial
 	for _, n := range c.Nodes {
-		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, site.Configure)))
+		p.Kinds = append(p.Kinds, harness.QuorumtaKind(fmt.Sprintf("quorumta-%d", n), c.optionsFor(n, setup.Configure)))
 	}
 	if c.Alone {
 		return c.compare(ctx, p)
@@ -41,7 +41,7 @@ func (c *submitCmd) Run(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintln(os.Stderr, "installing Postfix and Dovecot")
-	postfix, err := throughput.InstallSubmission(ctx, installRoot, site)
+	postfix, err := throughput.InstallSubmission(ctx, installRoot, setup)
 	if err != nil {
 		return err
 	}

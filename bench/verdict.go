@@ -68,12 +68,12 @@ func (c *runCmd) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	j.Stats(s.Stats())
+	j.AddSinkStats(s.Stats())
 	for _, r := range records {
-		j.Record(r)
+		j.AddRecord(r)
 	}
-	err = s.Each(func(v sink.Seen) error {
-		j.Seen(v)
+	err = s.Each(func(v sink.Arrival) error {
+		j.AddArrival(v)
 		return nil
 	})
 	if err != nil {

@@ -25,19 +25,19 @@ func (c *wanCmd) Run(ctx context.Context) (err error) {
 	if len(c.Nodes) != 1 || len(c.Delays) == 0 {
 		return errors.New("specify one cluster size and at least one delay, as in --nodes 3 --delays 0,20ms")
 	}
-	site, err := faults.NewWAN(ctx, c.Nodes[0])
+	wan, err := faults.NewWAN(ctx, c.Nodes[0])
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, site.Close()) }()
+	defer func() { err = errors.Join(err, wan.Close()) }()
 	p := c.plan()
-	p.Hop.Listen = site.Hop()
+	p.Hop.Listen = wan.HopAddress()
 	delays := map[string]time.Duration{}
 	for _, d := range c.Delays {
-		k := site.Kind(d.String(), inject.LinkShape{Delay: d, Ordered: true}, c.options(c.Nodes[0]))
+		k := wan.Kind(d.String(), inject.LinkShape{Delay: d, Ordered: true}, c.options(c.Nodes[0]))
 		delays[k.Name] = d
 		p.Kinds = append(p.Kinds, k)
 	}
-	p.Then, p.Of = c.Share, slices.Min(c.Delays).String()
+	p.FollowUpShare, p.Reference = c.Share, slices.Min(c.Delays).String()
 	return c.compareWithTable(ctx, func(r throughput.Report) error { return faults.PrintWANResults(os.Stdout, r.Medians, delays) }, p)
 }

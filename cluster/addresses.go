@@ -26,10 +26,10 @@ type addressBook struct {
 	self string
 	// seeds maps member names to their configured addresses.
 	seeds map[string]string
-	// stored returns the addresses that members have reported, by Raft ID. They survive a restart.
-	stored func() map[string]string
-	// alive reports whether a member is responsive.
-	alive func(name string) bool
+	// storedAddresses returns the addresses that members have reported, by Raft ID. They survive a restart.
+	storedAddresses func() map[string]string
+	// isAlive reports whether a member is responsive.
+	isAlive func(name string) bool
 	// redirected holds a value after an address has changed outside Addresses.
 	redirected chan struct{}
 
@@ -44,12 +44,12 @@ type memberRoute struct {
 	// dialed is the address in use. since is when it was chosen, or when the member last was responsive.
 	dialed string
 	since  time.Time
-	// mapped is the address in the cluster map.
-	mapped string
+	// mapAddress is the address in the cluster map.
+	mapAddress string
 	// ping is the member's latest ping.
 	ping pingRequest
-	// informed is set once the member has confirmed that it stores this node's new address.
-	informed bool
+	// knowsOurAddress is set once the member has confirmed that it stores this node's new address.
+	knowsOurAddress bool
 	// relayed holds the addresses that other members have passed on, by their names.
 	relayed map[string]string
 }
@@ -63,7 +63,7 @@ type departedMember struct {
 // newAddressBook returns the address book of this node.
 func (n *Node) newAddressBook() *addressBook {
 	return &addressBook{
-		self: n.identity.RaftID(), seeds: n.o.Members, stored: n.identity.Addresses, alive: n.isResponsive,
+		self: n.identity.RaftID(), seeds: n.o.Members, storedAddresses: n.identity.Addresses, isAlive: n.isResponsive,
 		redirected: make(chan struct{}, 1), routes: map[string]*memberRoute{}, departed: map[string]departedMember{},
 	}
 }
@@ -72,22 +72,22 @@ func (n *Node) newAddressBook() *addressBook {
 // returns, so that the two nodes find each other even if this one moves next.
 func (n *Node) learnAddress(caller string, r pingRequest) error {
 	m := n.Map()
-	if r.Address == "" || !m.Current(caller) {
+	if r.Address == "" || !m.IsCurrentIncarnation(caller) {
 		return nil
 	}
 	x, _ := m.Member(control.NameOf(caller))
-	known, alive := n.peers.Get(x.Name)
-	n.addresses.RecordPing(caller, r, alive && known.Report.Boot == r.Boot, time.Now())
-	moved := r.Address
-	if moved == x.Address {
-		moved = ""
+	peer, alive := n.peers.Get(x.Name)
+	n.addresses.RecordPing(caller, r, alive && peer.Report.Boot == r.Boot, time.Now())
+	movedAddress := r.Address
+	if movedAddress == x.Address {
+		movedAddress = ""
 	}
-	if n.identity.Addresses()[caller] == moved {
+	if n.identity.Addresses()[caller] == movedAddress {
 		return nil
 	}
 	err := n.identity.UpdateAddresses(func(all map[string]string) {
-		all[caller] = moved
-		maps.DeleteFunc(all, func(id, address string) bool { return address == "" || !m.Current(id) })
+		all[caller] = movedAddress
+		maps.DeleteFunc(all, func(id, address string) bool { return address == "" || !m.IsCurrentIncarnation(id) })
 	})
 	if err != nil {
 		n.fatal(err)
@@ -120,17 +120,17 @@ func (b *addressBook) RecordPing(id string, ping pingRequest, reachable bool, no
 
 // RecordRelayed records the addresses, by Raft ID, that a member has passed on. A new one is tried at once if its
 // owner is unresponsive.
-func (b *addressBook) RecordRelayed(by string, addresses map[string]string, now time.Time) {
+func (b *addressBook) RecordRelayed(sender string, addresses map[string]string, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for id, r := range b.routes {
-		if control.NameOf(id) == by {
-			r.informed = addresses[b.self] == b.seeds[control.NameOf(b.self)]
+		if control.NameOf(id) == sender {
+			r.knowsOurAddress = addresses[b.self] == b.seeds[control.NameOf(b.self)]
 		}
 	}
 	for id, address := range addresses {
-		if r := b.routes[id]; r != nil && r.relayed[by] != address && !b.alive(control.NameOf(id)) {
-			r.relayed[by] = address
+		if r := b.routes[id]; r != nil && r.relayed[sender] != address && !b.isAlive(control.NameOf(id)) {
+			r.relayed[sender] = address
 			b.redirectLocked(r, address, now)
 		}
 	}
@@ -140,7 +140,7 @@ func (b *addressBook) RecordRelayed(by string, addresses map[string]string, now 
 func (b *addressBook) KnowsNewAddress(id string) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.routes[id] != nil && b.routes[id].informed
+	return b.routes[id] != nil && b.routes[id].knowsOurAddress
 }
 
 // redirectLocked switches a member to another address, and wakes the caller of Addresses.
@@ -154,10 +154,10 @@ func (b *addressBook) redirectLocked(r *memberRoute, address string, now time.Ti
 }
 
 // RecordDepartures records which members were removed between two cluster maps, and lets them connect for
-// departureGrace. From control.CertifiedLevel on this is unnecessary: a removed member learns of its removal when
+// departureGrace. From control.CertificatesVersion on this is unnecessary: a removed member learns of its removal when
 // its connection is rejected.
 func (b *addressBook) RecordDepartures(old, next control.Map, now time.Time) {
-	if next.Level >= control.CertifiedLevel {
+	if next.FormatVersion >= control.CertificatesVersion {
 		return
 	}
 	b.mu.Lock()
@@ -175,7 +175,7 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	all = map[string]string{}
-	if m.Version == 0 || !m.Current(b.self) {
+	if m.Version == 0 || !m.IsCurrentIncarnation(b.self) {
 		maps.Copy(all, b.seeds)
 	}
 	for name, p := range b.departed {
@@ -185,7 +185,7 @@ func (b *addressBook) Addresses(m control.Map, now time.Time) (all map[string]st
 			all[name] = p.address
 		}
 	}
-	maps.DeleteFunc(b.routes, func(id string, _ *memberRoute) bool { return !m.Current(id) })
+	maps.DeleteFunc(b.routes, func(id string, _ *memberRoute) bool { return !m.IsCurrentIncarnation(id) })
 	for _, x := range m.Members {
 		all[x.Name] = b.chooseAddressLocked(x, now)
 	}
@@ -201,13 +201,13 @@ func (b *addressBook) chooseAddressLocked(x control.Member, now time.Time) strin
 		return x.Address
 	}
 	r := b.routes[x.RaftID()]
-	stored := b.stored()[x.RaftID()]
-	alive := b.alive(x.Name)
+	stored := b.storedAddresses()[x.RaftID()]
+	alive := b.isAlive(x.Name)
 	switch {
 	case r == nil:
 		r = &memberRoute{dialed: cmp.Or(stored, x.Address), since: now, relayed: map[string]string{}}
 		b.routes[x.RaftID()] = r
-	case r.mapped != x.Address && !(alive && r.dialed == r.ping.Address):
+	case r.mapAddress != x.Address && !(alive && r.dialed == r.ping.Address):
 		r.dialed = x.Address
 		r.since = now
 	case alive:
@@ -221,6 +221,6 @@ func (b *addressBook) chooseAddressLocked(x control.Member, now time.Time) strin
 			r.since = now
 		}
 	}
-	r.mapped = x.Address
+	r.mapAddress = x.Address
 	return r.dialed
 }

@@ -71,20 +71,20 @@ func (n *Node) AccessOf(cert *x509.Certificate) control.Access {
 	if m.Version == 0 || len(m.Members) == 0 {
 		// Without a map, a node with keys cannot tell which of the configured members are witnesses.
 		_, known := m.Member(c.Name)
-		if _, member := n.o.Members[c.Name]; member && !c.Person && (known || c.Name == n.o.Name || !n.wantsKeys()) {
+		if _, member := n.o.Members[c.Name]; member && !c.IsAdministrator && (known || c.Name == n.o.Name || !n.wantsKeys()) {
 			return control.Access{Role: control.RoleAdmin}
 		}
 	}
 	hash := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	now := time.Now()
-	grant := m.RoleByHash(hash[:], false, now)
+	grant := m.AccessByHash(hash[:], false, now)
 	return control.Access{Role: m.RoleOf(c, hash[:], now), Applications: grant.Applications, Allow: grant.Allow}
 }
 
 // AccessOfToken returns the access that a token grants, or the zero value if it grants none.
 func (n *Node) AccessOfToken(secret []byte) control.Access {
 	hash := sha256.Sum256(secret)
-	return n.clusterMap.Current().RoleByHash(hash[:], true, time.Now())
+	return n.clusterMap.Current().AccessByHash(hash[:], true, time.Now())
 }
 
 // MapChanged returns a channel that is closed at the next change of the cluster map.
@@ -100,7 +100,7 @@ func (n *Node) certificate() control.Certificate {
 }
 
 // AuthorityPool returns the CAs that the members trust. Nil means that the CA in the options is trusted.
-func (n *Node) AuthorityPool() *x509.CertPool { return wire.Pool(n.Authorities()) }
+func (n *Node) AuthorityPool() *x509.CertPool { return wire.NewCertPool(n.Authorities()) }
 
 // HasTokens reports whether any administrator has an access token.
 func (n *Node) HasTokens() bool {

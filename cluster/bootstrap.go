@@ -67,7 +67,7 @@ type bootstrapStatus struct {
 	Absent []string `json:"absent,omitempty"`
 }
 
-// bootstrapAgreement is one node's part in the bootstrap. Status is safe for concurrent use; Round is called
+// bootstrapAgreement is one node's part in the bootstrap. Status is safe for concurrent use; RunRound is called
 // from one goroutine.
 type bootstrapAgreement struct {
 	o bootstrapOptions
@@ -88,7 +88,7 @@ func (a *bootstrapAgreement) Status(context.Context, struct{}) (bootstrapStatus,
 	id, agreed := a.o.Restore()
 	s := bootstrapStatus{Member: a.o.Self(), RestoreID: id}
 	switch {
-	case m.Current(s.Member.RaftID()):
+	case m.IsCurrentIncarnation(s.Member.RaftID()):
 		s.Map = &m
 		s.List = agreed
 	case len(m.Members) == 0:
@@ -113,8 +113,8 @@ func (r bootstrapResult) Includes(restoreID string) bool {
 	return strings.Contains(r.List, ":"+restoreID+" ")
 }
 
-// Round polls the other initial members once. Its error says what the node is waiting for.
-func (a *bootstrapAgreement) Round(ctx context.Context) (bootstrapResult, error) {
+// RunRound polls the other initial members once. Its error says what the node is waiting for.
+func (a *bootstrapAgreement) RunRound(ctx context.Context) (bootstrapResult, error) {
 	self := a.o.Self()
 	restoreID, _ := a.o.Restore()
 	statuses, failures := a.poll(ctx, self.Name)
@@ -138,7 +138,7 @@ func (a *bootstrapAgreement) Round(ctx context.Context) (bootstrapResult, error)
 		return bootstrapResult{}, explainPollFailures(failures)
 	}
 	statuses[self.Name] = bootstrapStatus{Member: self, RestoreID: restoreID}
-	members := a.members(statuses, self.Level)
+	members := a.members(statuses, self.MaxFormatVersion)
 	a.list = memberListFingerprint(members, statuses)
 	for name, s := range statuses {
 		if name != self.Name && s.List != a.list {
@@ -163,14 +163,14 @@ func (a *bootstrapAgreement) poll(ctx context.Context, self string) (map[string]
 }
 
 // members returns the initial members in order of name, with placeholders for the absent ones.
-func (a *bootstrapAgreement) members(statuses map[string]bootstrapStatus, level int) (members []control.Member) {
+func (a *bootstrapAgreement) members(statuses map[string]bootstrapStatus, formatVersion int) (members []control.Member) {
 	for _, s := range statuses {
-		level = min(level, s.Member.Level)
+		formatVersion = min(formatVersion, s.Member.MaxFormatVersion)
 	}
 	for _, name := range slices.Sorted(slices.Values(a.o.Initial)) {
 		s, present := statuses[name]
 		if !present || slices.Contains(a.absent, name) {
-			s.Member = control.Member{Name: name, Incarnation: control.PlaceholderIncarnation, Address: a.o.Addresses[name], Level: level}
+			s.Member = control.Member{Name: name, Incarnation: control.PlaceholderIncarnation, Address: a.o.Addresses[name], MaxFormatVersion: formatVersion}
 		}
 		members = append(members, s.Member)
 	}
@@ -181,7 +181,7 @@ func (a *bootstrapAgreement) members(statuses map[string]bootstrapStatus, level 
 func memberListFingerprint(members []control.Member, statuses map[string]bootstrapStatus) string {
 	var b strings.Builder
 	for _, x := range members {
-		fmt.Fprintf(&b, "%s:%d:%s ", x.RaftID(), x.Level, statuses[x.Name].RestoreID)
+		fmt.Fprintf(&b, "%s:%d:%s ", x.RaftID(), x.MaxFormatVersion, statuses[x.Name].RestoreID)
 	}
 	return b.String()
 }
@@ -192,7 +192,7 @@ func explainPollFailures(failures map[string]error) error {
 	var unresponsive []string
 	for _, name := range slices.Sorted(maps.Keys(failures)) {
 		switch err := failures[name]; {
-		case errors.Is(err, wire.ErrForeign):
+		case errors.Is(err, wire.ErrNotMember):
 			reasons = append(reasons, bootstrapRejectedError(name))
 		case errors.Is(err, rpc.ErrNoMethod):
 			reasons = append(reasons, fmt.Errorf("%s runs an older version: start a new cluster with the same version on all nodes", name))
@@ -208,7 +208,7 @@ func explainPollFailures(failures map[string]error) error {
 }
 
 // bootstrapRejectedError returns the error for a member that does not accept this node's RPCs.
-func bootstrapRejectedError(by string) error {
+func bootstrapRejectedError(member string) error {
 	return fmt.Errorf("%s rejects this node: either the two nodes belong to different clusters, or this node was removed or replaced. "+
-		"If that persists, stop this node, move its data directory aside and add it with a join token (quorumta cluster token)", by)
+		"If that persists, stop this node, move its data directory aside and add it with a join token (quorumta cluster token)", member)
 }

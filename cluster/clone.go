@@ -26,8 +26,8 @@ const cloneCheckTimeout = time.Second
 // pingRequest identifies the calling process. Older versions send an empty request.
 type pingRequest struct {
 	Boot uint64 `json:"boot,omitempty"`
-	// New is set while the caller is not a member yet.
-	New bool `json:"new,omitempty"`
+	// IsJoining is set while the caller is not a member yet.
+	IsJoining bool `json:"new,omitempty"`
 	// Address is the caller's cluster address (PROTOCOL 64).
 	Address string `json:"address,omitempty"`
 }
@@ -35,25 +35,25 @@ type pingRequest struct {
 // pingResponse is a member's report, and its verdict on the caller.
 type pingResponse struct {
 	health.Report
-	// Clone is set if another process responds under the caller's name.
-	Clone bool `json:"clone,omitempty"`
-	// Moved maps Raft IDs to the addresses that members have reported, and that the cluster map may lack.
-	Moved map[string]string `json:"moved,omitempty"`
+	// IsClone is set if another process responds under the caller's name.
+	IsClone bool `json:"clone,omitempty"`
+	// MovedAddresses maps Raft IDs to the addresses that members have reported, and that the cluster map may lack.
+	MovedAddresses map[string]string `json:"moved,omitempty"`
 }
 
 // ping requests another member's report. It stops this node if that member considers it a clone.
 func (n *Node) ping(ctx context.Context, name string) (health.Report, error) {
-	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, New: n.isNew(), Address: n.o.Members[n.o.Name]})
-	if errors.Is(err, wire.ErrForeign) {
+	r, err := methodPing.Call(ctx, n.Call, name, pingRequest{Boot: n.boot, IsJoining: n.isNew(), Address: n.o.Members[n.o.Name]})
+	if errors.Is(err, wire.ErrNotMember) {
 		n.pushMap(ctx, name)
 	}
-	if errors.Is(err, syscall.ECONNREFUSED) && n.port.HungUp(name) {
+	if errors.Is(err, syscall.ECONNREFUSED) && n.port.ClosedByPeer(name) {
 		err = errutil.Mark(err, health.ErrExited)
 	}
 	if err != nil {
 		return r.Report, err
 	}
-	if r.Clone {
+	if r.IsClone {
 		err = fmt.Errorf("%w: %s", ErrClone, cloneErrorText(name, n.o.Name))
 		if n.isNew() {
 			n.shutDown(err) // an empty directory may still replace the member later
@@ -61,7 +61,7 @@ func (n *Node) ping(ctx context.Context, name string) (health.Report, error) {
 			n.stopAsObsolete(identity.Cloned, name)
 		}
 	} else {
-		n.addresses.RecordRelayed(name, r.Moved, time.Now())
+		n.addresses.RecordRelayed(name, r.MovedAddresses, time.Now())
 	}
 	return r.Report, err
 }
@@ -77,12 +77,12 @@ func (n *Node) servePing(ctx context.Context, r pingRequest) (pingResponse, erro
 	caller := wire.CallerID(ctx)
 	clone := n.isClone(ctx, caller, r)
 	if clone {
-		n.health.clones.Add(ctx, 1, metric.WithAttributes(attribute.String("member", control.NameOf(caller))))
+		n.failures.rejectedClones.Add(ctx, 1, metric.WithAttributes(attribute.String("member", control.NameOf(caller))))
 		n.o.Log.Error("rejected a second process that uses the name of a running member", "member", control.NameOf(caller))
 	} else if err := n.learnAddress(caller, r); err != nil {
 		return pingResponse{}, err
 	}
-	return pingResponse{Report: n.report(), Clone: clone, Moved: n.identity.Addresses()}, nil
+	return pingResponse{Report: n.ownReport(), IsClone: clone, MovedAddresses: n.identity.Addresses()}, nil
 }
 
 // isClone reports whether a process other than the caller responds at the caller's member address
@@ -100,7 +100,7 @@ func (n *Node) isClone(ctx context.Context, caller string, r pingRequest) bool {
 		return false
 	}
 	id := name + "/" + original.Incarnation
-	return id == caller || (r.New && n.Map().Current(id))
+	return id == caller || (r.IsJoining && n.Map().IsCurrentIncarnation(id))
 }
 
 // newCloneCounter creates the counter at zero, so that the metric exists before the first clone.

@@ -42,16 +42,16 @@ func (c *controlMachine) Apply(view group.View, batch group.Batch, entry group.E
 // items it lists can be read.
 func (c *controlMachine) Publish() {
 	if c.applied != nil {
-		c.node.clusterMap.Offer(*c.applied)
+		c.node.clusterMap.SetIfNewer(*c.applied)
 		c.applied = nil
 	}
 }
 
-// Lead implements Machine.
-func (c *controlMachine) Lead(uint64) {}
+// LeadershipAcquired implements Machine.
+func (c *controlMachine) LeadershipAcquired(uint64) {}
 
-// Unlead implements Machine.
-func (c *controlMachine) Unlead() {}
+// LeadershipLost implements Machine.
+func (c *controlMachine) LeadershipLost() {}
 
 // Skipped implements Machine. A skipped change has no effect.
 func (c *controlMachine) Skipped(group.View, group.Batch, group.Entry) []group.Result { return nil }
@@ -99,30 +99,30 @@ func (g controlGroup) Map() control.Map { return g.node.controlMap() }
 
 // observe returns this node's observation of the cluster.
 func (n *Node) observe() controller.Observation {
-	return controller.Observation{Self: n.o.Name, Incarnation: n.identity.Incarnation(), Peers: n.peers, Map: n.Map, Own: n.report}
+	return controller.Observation{Self: n.o.Name, Incarnation: n.identity.Incarnation(), Peers: n.peers, Map: n.Map, OwnReport: n.ownReport}
 }
 
 // newController creates the controller, which changes the cluster map while this node leads the control group
 // and otherwise forwards commands to that group's leader.
 func (n *Node) newController() *controller.Controller {
 	return controller.New(controller.Options{
-		Group: controlGroup{n},
-		First: n.bootstrapMap,
-		Sight: n.observe(),
-		Ask: func(ctx context.Context, leader string, o controller.Command) error {
+		Group:       controlGroup{n},
+		InitialMap:  n.bootstrapMap,
+		Observation: n.observe(),
+		Forward: func(ctx context.Context, leader string, o controller.Command) error {
 			if n.Map().Restricted(leader) { // a command can contain secrets
 				return errutil.Mark(fmt.Errorf("the witness %s is still handing over the control group", leader), group.ErrNotLeader)
 			}
 			_, err := methodCommand.Call(ctx, n.Call, leader, o)
 			return err
 		},
-		Again: func(err error) bool {
+		IsRetryable: func(err error) bool {
 			return errors.Is(err, group.ErrNotLeader) || errors.Is(err, group.ErrUnknownOutcome) || errors.Is(err, wire.ErrUnreachable) || errors.Is(err, ErrNoSuchShard)
 		},
-		NotLeader: group.ErrNotLeader,
-		Now:       n.Now,
-		Ring:      n.ring,
-		Content:   func(x control.Item) ([]byte, error) { return n.localContent(x.Number) },
-		Log:       n.o.Log,
+		ErrNotLeader: group.ErrNotLeader,
+		Now:          n.Now,
+		Ring:         n.ring,
+		Content:      func(x control.Item) ([]byte, error) { return n.localContent(x.Number) },
+		Log:          n.o.Log,
 	})
 }

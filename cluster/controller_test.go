@@ -30,7 +30,7 @@ func (m observedMachine) Apply(view group.View, batch group.Batch, entry group.E
 // stored state.
 func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
-	s, err := store.Open(store.Options{Dir: "d", FS: vfs.NewMem(), MemoryBytes: 8 << 20, Log: log, Fatal: func(err error) { t.Error(err) }})
+	s, err := store.Open(store.Options{Dir: "d", FS: vfs.NewMem(), MemoryBytes: 8 << 20, Log: log, OnFatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,12 +54,12 @@ func TestMapIsPublishedOnlyAfterItIsStored(t *testing.T) {
 		}
 	}
 	group.NewFSM(group.FSMOptions{
-		Machine: observedMachine{&controlMachine{node: node}, func() { requireVersion("during the batch", 0) }},
-		State:   state,
-		Durable: func(uint64) error { return nil },
-		Kept:    func(*raft.Log) (ref statedb.Ref, kept bool) { return ref, false },
-		Applied: func(time.Duration, int) {},
-		Log:     log,
+		Machine:      observedMachine{&controlMachine{node: node}, func() { requireVersion("during the batch", 0) }},
+		State:        state,
+		AwaitDurable: func(uint64) error { return nil },
+		BulkRef:      func(*raft.Log) (ref statedb.Ref, kept bool) { return ref, false },
+		OnApplied:    func(time.Duration, int) {},
+		Log:          log,
 	}).Apply(&raft.Log{Index: 1, Term: 1, Type: raft.LogCommand, Data: change})
 	requireVersion("after the batch", 1)
 }

@@ -11,7 +11,7 @@ import (
 	"quorumta/cluster/control"
 )
 
-func atLevel12(_ string, o *cluster.Options) { o.Level = 12 }
+func atLevel12(_ string, o *cluster.Options) { o.MaxFormatVersion = 12 }
 
 // joinAtLevel12 adds a member, or a new incarnation of one.
 func (w *world) joinAtLevel12(name string, witness bool) {
@@ -20,7 +20,7 @@ func (w *world) joinAtLevel12(name string, witness bool) {
 		w.names = append(w.names, name)
 	}
 	w.nodes[name] = &machine{name: name, incarnation: "joined", joins: true, witness: witness, fs: newMemDisk()}
-	x := control.Member{Name: name, Incarnation: "joined", Address: name + ":7900", Level: 12, Witness: witness}
+	x := control.Member{Name: name, Incarnation: "joined", Address: name + ":7900", MaxFormatVersion: 12, Witness: witness}
 	w.within(time.Minute, name+" has joined", func() bool {
 		return w.callMember(func(ctx context.Context, node *cluster.Node) error { return node.Join(ctx, x) }, name) == nil
 	})
@@ -139,7 +139,7 @@ func TestGrownClusterToleratesTwoFailuresWithFiveReplicas(t *testing.T) {
 }
 
 func TestPlacementControlsWaitForTheUpgrade(t *testing.T) {
-	inTunedWorld(t, 1, 1, func(_ string, o *cluster.Options) { o.Level = 11 }, func(w *world) {
+	inTunedWorld(t, 1, 1, func(_ string, o *cluster.Options) { o.MaxFormatVersion = 11 }, func(w *world) {
 		n := w.node("n1")
 		for _, err := range []error{n.SetCordoned(w.t.Context(), "n1", true), n.RaiseReplicas(w.t.Context(), 5)} {
 			if err == nil || !strings.Contains(err.Error(), "format version 12") {

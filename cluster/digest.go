@@ -59,14 +59,14 @@ func (c comparedReplicas) Checkpoint(ctx context.Context, shard uint16, id [16]b
 	return r.Checkpoint(ctx, id, deep)
 }
 
-// At implements health.ComparedReplicas.
-func (c comparedReplicas) At(ctx context.Context, shard uint16, checkpoint []byte) (at health.ReplicaDigest, err error) {
+// DigestAt implements health.ComparedReplicas.
+func (c comparedReplicas) DigestAt(ctx context.Context, shard uint16, checkpoint []byte) (at health.ReplicaDigest, err error) {
 	r, err := localOf(c.node).statefulReplica(shard)
 	if err != nil {
 		return at, err
 	}
-	if s := r.Status(); s.Stopped != "" {
-		return at, fmt.Errorf("%w: %s", group.ErrStopped, s.Stopped)
+	if s := r.Status(); s.StopReason != "" {
+		return at, fmt.Errorf("%w: %s", group.ErrStopped, s.StopReason)
 	}
 	d, err := r.DigestAt(ctx, checkpoint)
 	return health.ReplicaDigest{Applied: d.Applied, Chain: d.Chain, SHA256: d.SHA256}, err
@@ -94,14 +94,14 @@ func (c comparedReplicas) Stop(shard uint16, reason error) {
 // newComparer creates the service that compares the replicas of the shards that this node leads.
 func (n *Node) newComparer() (*health.Comparer, error) {
 	return health.NewComparer(health.ComparerOptions{
-		Self:     n.o.Name,
-		Led:      n.activeLeaderships,
-		Voters:   n.comparableVoters,
-		Replicas: comparedReplicas{n},
-		Ask:      rpc.Untyped(n.Call),
-		Scrub:    n.o.Scrub,
-		Log:      n.o.Log,
-		Meter:    n.o.Meter,
+		Self:          n.o.Name,
+		LedShards:     n.activeLeaderships,
+		Voters:        n.comparableVoters,
+		Replicas:      comparedReplicas{n},
+		Call:          rpc.Untyped(n.Call),
+		ScrubInterval: n.o.ScrubInterval,
+		Log:           n.o.Log,
+		Meter:         n.o.Meter,
 	})
 }
 
@@ -129,9 +129,9 @@ func (n *Node) comparableVoters(shard uint16) (all []health.ComparedVoter) {
 		o, alive := n.peers.Get(name)
 		other := name != n.o.Name
 		all = append(all, health.ComparedVoter{
-			Node:   name,
-			Gone:   other && o.Report.Incarnation != "" && string(id) != name+"/"+o.Report.Incarnation,
-			Silent: other && !alive,
+			Node:         name,
+			Replaced:     other && o.Report.Incarnation != "" && string(id) != name+"/"+o.Report.Incarnation,
+			Unresponsive: other && !alive,
 		})
 	}
 	slices.SortFunc(all, func(a, b health.ComparedVoter) int { return strings.Compare(a.Node, b.Node) })

@@ -82,7 +82,7 @@ func TestDeliveryPausesWhileNoMajorityAgrees(t *testing.T) {
 // complete states finds it.
 func TestScrubFindsDivergedState(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
-	tune := func(_ string, o *cluster.Options) { o.Scrub = 10 * time.Minute }
+	tune := func(_ string, o *cluster.Options) { o.ScrubInterval = 10 * time.Minute }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		w.put(1, "a=1")
 		w.diverge("n2", func(r *register) { r.value = 'x' })

@@ -16,25 +16,25 @@ import (
 	"quorumta/internal/errutil"
 )
 
-// newDiskWatch creates the monitor for the latency and free space of this node's disk.
-func (n *Node) newDiskWatch() (*health.DiskMonitor, error) {
+// newDiskMonitor creates the monitor for the latency and free space of this node's disk.
+func (n *Node) newDiskMonitor() (*health.DiskMonitor, error) {
 	return health.NewDiskMonitor(health.DiskOptions{
-		Ages: func() (ages []health.PendingWrite) {
+		PendingWrites: func() (ages []health.PendingWrite) {
 			for _, r := range localOf(n).replicas.All() {
-				age := r.DiskAge()
-				ages = append(ages, health.PendingWrite{Age: age, Leads: age > group.SlowDiskAge && (r.Status().Leads || r.HasUnsyncedEntries())})
+				age := r.OldestPendingIO()
+				ages = append(ages, health.PendingWrite{Age: age, IsLeader: age > group.SlowDiskAge && (r.Status().IsLeader || r.HasUnsyncedEntries())})
 			}
 			return ages
 		},
-		Slow:    group.SlowDiskAge,
-		Excused: func() bool { return n.majorityHasSlowDisks() || localOf(n).store.Waits() },
-		Fail:    n.fatal,
-		Free:    n.freeDiskBytes,
-		Floor:   n.o.FreeDisk,
-		Others:  n.peers.SyncLatencies,
-		Dir:     n.o.Dir,
-		Log:     n.o.Log,
-		Meter:   n.o.Meter,
+		SlowThreshold:     group.SlowDiskAge,
+		IsStallTolerated:  func() bool { return n.majorityHasSlowDisks() || localOf(n).store.IsWaitingForSpace() },
+		Fail:              n.fatal,
+		FreeBytes:         n.freeDiskBytes,
+		MinFreeBytes:      n.o.MinFreeBytes,
+		PeerSyncLatencies: n.peers.SyncLatencies,
+		Dir:               n.o.Dir,
+		Log:               n.o.Log,
+		Meter:             n.o.Meter,
 	})
 }
 
@@ -47,8 +47,8 @@ func (n *Node) reclaim(ctx context.Context) {
 			}
 		},
 		StepBytes: n.o.reclaimStep(),
-		Low:       n.lowOnDisk,
-		Slow:      n.disk.Slow,
+		LowOnDisk: n.lowOnDisk,
+		SlowDisk:  n.disk.IsSlow,
 	})
 }
 
@@ -63,8 +63,8 @@ func (o *Options) reclaimStep() int64 {
 
 // majorityHasSlowDisks reports whether a majority of the members have slow disks.
 func (n *Node) majorityHasSlowDisks() bool {
-	slow := n.peers.Slow()
-	if n.disk.Slow() {
+	slow := n.peers.CountSlowDisks()
+	if n.disk.IsSlow() {
 		slow++
 	}
 	return slow > (len(n.peers.Names())+1)/2
@@ -74,28 +74,28 @@ func (n *Node) majorityHasSlowDisks() bool {
 // office meanwhile (PROTOCOL 30), so Accepting can still succeed.
 func (n *Node) DisksStalled(shard ShardID) bool {
 	s, _ := n.clusterMap.Current().Shard(shard)
-	var fast, slow int
+	var fastCount, slowCount int
 	for _, id := range s.Replicas {
-		isSlow := n.disk.Slow()
+		isSlow := n.disk.IsSlow()
 		if name := control.NameOf(id); name != n.o.Name {
 			peer, alive := n.peers.Get(name)
 			if !alive {
 				continue
 			}
-			isSlow = peer.Report.Slow
+			isSlow = peer.Report.SlowDisk
 		}
 		if isSlow {
-			slow++
+			slowCount++
 		} else {
-			fast++
+			fastCount++
 		}
 	}
-	return slow > 0 && fast <= len(s.Replicas)/2
+	return slowCount > 0 && fastCount <= len(s.Replicas)/2
 }
 
 // ballastSize returns how many bytes to reserve for use when the disk is full, given the configured minimum
 // free space.
-func ballastSize(floor uint64) int64 { return int64(min(floor/8, 256<<20)) }
+func ballastSize(minFreeBytes uint64) int64 { return int64(min(minFreeBytes/8, 256<<20)) }
 
 // freeDiskBytes returns the free space on the data directory's disk. It returns 0 after a write has failed for
 // lack of space, because the file system's figures do not reflect quotas.
@@ -122,10 +122,10 @@ func (n *Node) Accepting(shard ShardID) error {
 		return fmt.Errorf("shard %d: %w", shard, ErrShardRetiring)
 	case n.failure() != nil || n.Waiting() != nil:
 		return errutil.Mark(cmp.Or(n.failure(), n.Waiting(), ErrStarting), group.ErrNotLeader)
-	case n.disk.Slow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
+	case n.disk.IsSlow() && n.Leader(shard) == n.o.Name: // other shards need not wait for this disk
 		return errutil.Mark(errors.New("this node's disk is too slow to accept mail for the shard"), group.ErrNotLeader)
 	}
-	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.FreeDisk == 0 {
+	if err := cmp.Or(n.checkLeaderReachable(shard), n.checkSecondZone(shard)); err != nil || n.o.MinFreeBytes == 0 {
 		return err
 	}
 	if withSpace, full := n.countReplicasWithSpace(s, false); withSpace <= len(s.Replicas)/2 && len(full) > 0 {
@@ -146,40 +146,44 @@ func (n *Node) NearlyFull(shard ShardID) bool {
 
 // ineligibleToLead reports whether this node should not lead: its disk is too full, or too slow compared with the
 // other members' disks, or it lacks an encryption key.
-func (n *Node) ineligibleToLead() bool { return n.disk.Low() || n.disk.Slower() || n.lacksKeysToLead() }
+func (n *Node) ineligibleToLead() bool {
+	return n.disk.IsLowOnSpace() || n.disk.IsSlowerThanPeers() || n.lacksKeysToLead()
+}
 
 // lowOnDisk reports whether free space is below the configured minimum.
-func (n *Node) lowOnDisk() bool { return n.o.FreeDisk > 0 && n.disk.Low() }
+func (n *Node) lowOnDisk() bool { return n.o.MinFreeBytes > 0 && n.disk.IsLowOnSpace() }
 
 // nearlyLowOnDisk reports whether free space is less than a quarter above the configured minimum.
-func (n *Node) nearlyLowOnDisk() bool { return n.disk.Free() < n.o.FreeDisk+n.o.FreeDisk/4 }
+func (n *Node) nearlyLowOnDisk() bool {
+	return n.disk.FreeBytes() < n.o.MinFreeBytes+n.o.MinFreeBytes/4
+}
 
 // countReplicasWithSpace returns how many of the shard's replicas are on live nodes with enough free space,
 // and the names of the live nodes that lack it. withMargin also requires the margin of nearlyLowOnDisk.
-func (n *Node) countReplicasWithSpace(s control.Shard, withMargin bool) (withSpace int, full []string) {
+func (n *Node) countReplicasWithSpace(s control.Shard, withMargin bool) (withSpace int, fullNodes []string) {
 	for _, id := range s.Replicas {
 		name := control.NameOf(id)
-		low := n.disk.Low() || (withMargin && n.nearlyLowOnDisk())
+		low := n.disk.IsLowOnSpace() || (withMargin && n.nearlyLowOnDisk())
 		if name != n.o.Name {
 			peer, alive := n.peers.Get(name)
 			if !alive {
 				continue
 			}
-			low = peer.Report.Low || (withMargin && peer.Report.NearlyLow) // each node has its own minimum
+			low = peer.Report.LowOnDisk || (withMargin && peer.Report.NearlyLowOnDisk) // each node has its own minimum
 		}
 		if low {
-			full = append(full, name)
+			fullNodes = append(fullNodes, name)
 		} else {
 			withSpace++
 		}
 	}
-	return withSpace, full
+	return withSpace, fullNodes
 }
 
 // pausedForSpace reports whether this node's replica of the shard should reject new entries: the disk is
 // almost full, and the other replicas form a quorum without it.
 func (n *Node) pausedForSpace(shard ShardID) bool {
-	if n.o.FreeDisk == 0 || !n.disk.CriticallyLow() {
+	if n.o.MinFreeBytes == 0 || !n.disk.IsCriticallyLow() {
 		return false
 	}
 	s, ok := n.clusterMap.Current().Shard(shard)
@@ -196,7 +200,7 @@ func (n *Node) checkLeaderReachable(shard ShardID) error {
 	r, open := localOf(n).replicas.Get(shard)
 	if leader := n.Leader(shard); leader != n.o.Name {
 		// A replica that has just started suspects its leader late or not at all, so silence counts too.
-		if !n.isResponsive(leader) || (open && (r.LeaderFailed() || (r.Silent(time.Second) && n.peers.Overdue(leader)))) {
+		if !n.isResponsive(leader) || (open && (r.LeaderFailed() || (r.LeaderSilentFor(time.Second) && n.peers.IsOverdue(leader)))) {
 			return errutil.Mark(errors.New("the shard has no reachable leader"), group.ErrNotLeader)
 		}
 		return nil

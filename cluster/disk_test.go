@@ -15,7 +15,7 @@ import (
 )
 
 // stalls unblocks the simulated disks when virtual time stalls.
-var stalls sim.Stalls
+var stalls sim.StallResolver
 
 // memDisk is a simulated disk, whose syncs are cheaper than those of vfs.MemFS.
 type memDisk struct {
@@ -172,7 +172,7 @@ func TestLeadershipMovesAwayFromSlowDisk(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	inHangingWorld(t, func(w *world, disks map[string]*memDisk) {
 		for _, d := range disks {
-			d.Slow(2 * time.Millisecond)
+			d.SetSyncDelay(2 * time.Millisecond)
 		}
 		ctx, stop := context.WithCancel(w.t.Context())
 		var writing sync.WaitGroup
@@ -188,13 +188,13 @@ func TestLeadershipMovesAwayFromSlowDisk(t *testing.T) {
 		if leader := w.leader(1); leader != "n1" {
 			t.Errorf("leader with equal disks = %s, want n1", leader)
 		}
-		disks["n1"].Slow(60 * time.Millisecond)
+		disks["n1"].SetSyncDelay(60 * time.Millisecond)
 		w.within(30*time.Second, "another leads", func() bool { return w.leader(1) != "n1" && w.leader(1) != "" })
 		time.Sleep(2 * time.Minute)
 		if leader := w.leader(1); leader == "n1" {
 			t.Error("leadership returned to n1 while its disk is still slow")
 		}
-		disks["n1"].Slow(2 * time.Millisecond)
+		disks["n1"].SetSyncDelay(2 * time.Millisecond)
 		w.within(3*time.Minute, "n1 leads again", func() bool { return w.leader(1) == "n1" })
 		stop()
 		writing.Wait()

@@ -23,8 +23,8 @@ type groupPeers struct{ node *Node }
 
 var _ group.Peers = groupPeers{}
 
-// Refused implements group.Peers.
-func (p groupPeers) Refused(ctx context.Context, id raft.ServerID) bool {
+// RefusesConnections implements group.Peers.
+func (p groupPeers) RefusesConnections(ctx context.Context, id raft.ServerID) bool {
 	err := p.node.port.Probe(ctx, nodeNameOf(id))
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
@@ -35,8 +35,8 @@ type assessmentRequest struct {
 	Dead  raft.ServerID `json:"dead"`
 }
 
-// Standing implements group.Peers.
-func (p groupPeers) Standing(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.LeaderAssessment, error) {
+// AssessLeader implements group.Peers.
+func (p groupPeers) AssessLeader(ctx context.Context, id raft.ServerID, shard uint16, dead raft.ServerID) (group.LeaderAssessment, error) {
 	return methodAssessLeader.Call(ctx, p.node.Call, nodeNameOf(id), assessmentRequest{shard, dead})
 }
 
@@ -90,7 +90,7 @@ func (n *Node) AwaitExclusive(ctx context.Context, shard ShardID, term uint64) e
 // its missing status reports.
 func (n *Node) Suspects(name string) bool {
 	return slices.ContainsFunc(localOf(n).replicas.All(), func(r *replica) bool {
-		id := r.Suspect()
+		id := r.SuspectedLeader()
 		return id != "" && nodeNameOf(id) == name
 	})
 }

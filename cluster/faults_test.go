@@ -387,7 +387,7 @@ func TestPanicInApplyStopsOnlyTheShard(t *testing.T) {
 
 // inLowSpaceWorld runs f with three nodes whose disks have 4 MiB more than the minimum free space.
 func inLowSpaceWorld(t *testing.T, f func(w *world, free func(name string, bytes uint64))) {
-	tune := func(_ string, o *cluster.Options) { o.FreeDisk = 1 << 20 }
+	tune := func(_ string, o *cluster.Options) { o.MinFreeBytes = 1 << 20 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		free := func(name string, bytes uint64) {
 			w.nodes[name].fs.usage.Store(&vfs.DiskUsage{AvailBytes: bytes})
@@ -404,9 +404,9 @@ func inLowSpaceWorld(t *testing.T, f func(w *world, free func(name string, bytes
 
 func TestEachNodeIsJudgedByItsOwnMinimumFreeSpace(t *testing.T) {
 	tune := func(name string, o *cluster.Options) {
-		o.FreeDisk = 1 << 20
+		o.MinFreeBytes = 1 << 20
 		if name == "n1" {
-			o.FreeDisk = 8 << 20
+			o.MinFreeBytes = 8 << 20
 		}
 	}
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
@@ -447,7 +447,7 @@ func TestShardAcceptsMailWhileMajorityHasSpace(t *testing.T) {
 		w.within(2*time.Second, "all know whose disk it is", func() bool {
 			for _, name := range w.names {
 				for _, n := range w.node(name).Nodes() {
-					if n.Low != (n.Name == first) {
+					if n.LowOnDisk != (n.Name == first) {
 						return false
 					}
 				}

@@ -39,11 +39,11 @@ var ErrStarting = errors.New("waiting to become a cluster member")
 
 // firstStart is the state of a node that is not a member yet, or has not passed checkStartup.
 type firstStart struct {
-	agreement *bootstrapAgreement
-	waiting   atomic.Pointer[error]            // nil once the node may accept mail
-	called    atomic.Pointer[unrecognizedCall] // the last call that noteUnrecognizedCall recorded
-	joins     bool                             // the node was not a member when it was opened
-	neverRan  bool                             // the data directory has not been a member's before this run
+	agreement            *bootstrapAgreement
+	waitReason           atomic.Pointer[error]            // nil once the node may accept mail
+	lastUnrecognizedCall atomic.Pointer[unrecognizedCall] // the last call that recordUnrecognizedCall recorded
+	isJoining            bool                             // the node was not a member when it was opened
+	neverRan             bool                             // the data directory has not been a member's before this run
 }
 
 // isNew reports whether the data directory has never belonged to a member.
@@ -54,17 +54,17 @@ func (n *Node) isNew() bool {
 // isUnconfirmedRestore reports whether the data directory was filled from a backup, and the other
 // initial members have not agreed to start with it yet. Until then the node ignores all maps.
 func (n *Node) isUnconfirmedRestore() bool {
-	id, agreed := n.identity.Restore()
+	id, agreed := n.identity.RestoreState()
 	return n.o.FirstStart != nil && id != "" && agreed == ""
 }
 
 // confirmRestore makes one attempt to start a restored directory together with the others.
 func (n *Node) confirmRestore(ctx context.Context) error {
-	agreed, err := n.first.agreement.Round(ctx)
+	agreed, err := n.firstStart.agreement.RunRound(ctx)
 	if err != nil {
 		return err
 	}
-	if id, _ := n.identity.Restore(); !agreed.Includes(id) {
+	if id, _ := n.identity.RestoreState(); !agreed.Includes(id) {
 		err = fmt.Errorf("the restored data in %s is out of date: the cluster has already started without it. "+
 			"Move that directory away, then run quorumta cluster join to copy the data from the other members", n.o.Dir)
 		n.shutDown(err)
@@ -75,7 +75,7 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.adopt(m)
+	n.adoptMap(m)
 	return nil
 }
 
@@ -83,19 +83,19 @@ func (n *Node) confirmRestore(ctx context.Context) error {
 // calls it after creating the map cache.
 func (n *Node) prepareFirstStart() {
 	o := bootstrapOptions{
-		Self: n.member, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
-		Restore: n.identity.Restore, Map: n.Map, Call: n.Call,
+		Self: n.selfMember, Addresses: n.o.Members, Replication: n.o.Replication, Shards: n.o.Shards,
+		Restore: n.identity.RestoreState, Map: n.Map, Call: n.Call,
 	}
-	n.first.joins = n.isNew()
-	n.first.neverRan = !n.identity.Admitted()
-	if n.first.joins {
+	n.firstStart.isJoining = n.isNew()
+	n.firstStart.neverRan = !n.identity.Admitted()
+	if n.firstStart.isJoining {
 		o.Initial = n.o.FirstStart.Initial
 		o.Absent = n.o.FirstStart.Absent
 	}
-	if n.first.joins || n.needsStartupChecks() {
-		n.first.waiting.Store(&ErrStarting)
+	if n.firstStart.isJoining || n.needsStartupChecks() {
+		n.firstStart.waitReason.Store(&ErrStarting)
 	}
-	n.first.agreement = newBootstrapAgreement(o)
+	n.firstStart.agreement = newBootstrapAgreement(o)
 }
 
 // initialMembers returns the members that this node may bootstrap a cluster with. There are none if the
@@ -112,7 +112,7 @@ func (n *Node) initialMembers() []string {
 // Waiting returns what a starting node is waiting for, or nil once it is a member and has no reason to doubt
 // that. The node accepts no mail until then.
 func (n *Node) Waiting() error {
-	if reason := n.first.waiting.Load(); reason != nil {
+	if reason := n.firstStart.waitReason.Load(); reason != nil {
 		return *reason
 	}
 	return nil
@@ -124,7 +124,7 @@ func (n *Node) becomeMember(ctx context.Context) {
 	if n.Waiting() == nil {
 		return
 	}
-	if !n.first.joins {
+	if !n.firstStart.isJoining {
 		n.checkStartup(ctx)
 		return
 	}
@@ -133,15 +133,15 @@ func (n *Node) becomeMember(ctx context.Context) {
 	for {
 		changed := n.clusterMap.Changed()
 		m := n.Map()
-		if m.Current(n.identity.RaftID()) {
-			n.first.waiting.Store(nil)
-			if !slices.Contains(m.Control.Founders, n.identity.RaftID()) {
+		if m.IsCurrentIncarnation(n.identity.RaftID()) {
+			n.firstStart.waitReason.Store(nil)
+			if !slices.Contains(m.Control.InitialReplicas, n.identity.RaftID()) {
 				n.o.Log.Info("joined the cluster with an empty data directory; replicas are copied from the other members", "incarnation", n.identity.Incarnation())
 			}
 			return
 		}
 		if err := n.tryBecomeMember(ctx, m, time.Since(start)); err != nil && ctx.Err() == nil {
-			n.first.waiting.Store(&err)
+			n.firstStart.waitReason.Store(&err)
 			log.record(err, time.Since(start))
 		}
 		select {
@@ -168,9 +168,9 @@ func (n *Node) tryBecomeMember(ctx context.Context, m control.Map, waited time.D
 	case len(initial) == 1 && n.checkCallers() != nil:
 		return n.checkCallers()
 	}
-	agreed, err := n.first.agreement.Round(ctx)
+	agreed, err := n.firstStart.agreement.RunRound(ctx)
 	if err == nil {
-		n.adopt(agreed.Map)
+		n.adoptMap(agreed.Map)
 	}
 	return err
 }
@@ -183,7 +183,7 @@ func (n *Node) requestMap(ctx context.Context) error {
 		if len(n.Map().Members) > 0 {
 			return nil
 		}
-		if errors.Is(err, wire.ErrForeign) {
+		if errors.Is(err, wire.ErrNotMember) {
 			reasons = append(reasons, bootstrapRejectedError(name))
 		}
 	}
@@ -203,7 +203,7 @@ func (n *Node) replaceIncarnation(ctx context.Context, m control.Map) error {
 	if n.Leader(0) == "" {
 		return errors.New("this node has an empty data directory and is waiting for the existing cluster to admit it; a majority of the members must be running")
 	}
-	if err := n.Join(ctx, n.member()); err != nil {
+	if err := n.Join(ctx, n.selfMember()); err != nil {
 		return fmt.Errorf("waiting to join the existing cluster with an empty data directory: %w", err)
 	}
 	return n.fetchMap(ctx, n.Leader(0))
@@ -211,18 +211,18 @@ func (n *Node) replaceIncarnation(ctx context.Context, m control.Map) error {
 
 // waitLog logs the reason for waiting when it changes, and repeats it periodically.
 type waitLog struct {
-	log    *slog.Logger
-	reason string
-	at     time.Duration
+	log         *slog.Logger
+	reason      string
+	loggedAfter time.Duration
 }
 
 // record logs the reason, unless it is unchanged and was logged within waitLogInterval.
 func (w *waitLog) record(reason error, waited time.Duration) {
-	if reason.Error() == w.reason && waited-w.at < waitLogInterval {
+	if reason.Error() == w.reason && waited-w.loggedAfter < waitLogInterval {
 		return
 	}
 	w.reason = reason.Error()
-	w.at = waited
+	w.loggedAfter = waited
 	level := slog.LevelInfo
 	if waited >= waitLogInterval {
 		level = slog.LevelWarn

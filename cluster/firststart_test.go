@@ -118,7 +118,7 @@ func TestBootstrapWaitsForAllInitialMembers(t *testing.T) {
 		absent = []string{"n3"}
 		w.start("n2")
 		w.put(1, "first=1")
-		if level := w.node("n1").Map().Level; level != newest {
+		if level := w.node("n1").Map().FormatVersion; level != newest {
 			w.t.Errorf("level without n3 = %d, want %d", level, newest)
 		}
 		w.start("n3")

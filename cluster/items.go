@@ -28,20 +28,20 @@ var ErrNoContent = errors.New("no reachable member has a copy of the requested c
 // it is out of date, Keep fails with ErrVersionConflict. Only the newest versions of each name are retained, up to
 // keep. The cluster map lists them, so every member learns of the change through MapChanged. With encryption on,
 // the content is stored encrypted. If x.Key is set, content is already encrypted with that key, and x has its Hash.
-func (n *Node) Keep(ctx context.Context, x control.Item, content []byte, before uint64, keep int) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionStoreItem, Item: &x, Content: content, Index: before, Count: keep})
+func (n *Node) Keep(ctx context.Context, item control.Item, content []byte, currentNumber uint64, retainCount int) error {
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionStoreItem, Item: &item, Content: content, Index: currentNumber, Count: retainCount})
 }
 
 // Content returns an item's decrypted content from this node or another one, after verifying its hash. Every error
 // wraps ErrNoContent. It also wraps ErrVersionConflict if a newer version has replaced the item, which can happen
 // at any time after the caller has read the map. MapChanged then announces the newer version.
-func (n *Node) Content(ctx context.Context, x control.Item) (content []byte, err error) {
-	if x.Unreadable() { // MapChanged announces the item again once it is readable
-		return nil, errutil.Mark(fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, &encryption.MissingKeyError{ID: x.Key}), ErrNoContent)
+func (n *Node) Content(ctx context.Context, item control.Item) (content []byte, err error) {
+	if item.IsMetadataEncrypted() { // MapChanged announces the item again once it is readable
+		return nil, errutil.Mark(fmt.Errorf("cannot fetch %s version %d: %w", item.Name, item.Number, &encryption.MissingKeyError{ID: item.Key}), ErrNoContent)
 	}
-	err = n.fetchItem(x, func(from string) (err error) {
-		content, err = methodContent.Call(ctx, n.Call, from, x.Number)
-		if hash := sha256.Sum256(content); err == nil && !bytes.Equal(hash[:], x.Hash) {
+	err = n.fetchItem(item, func(from string) (err error) {
+		content, err = methodContent.Call(ctx, n.Call, from, item.Number)
+		if hash := sha256.Sum256(content); err == nil && !bytes.Equal(hash[:], item.Hash) {
 			return ErrNoContent
 		}
 		return err
@@ -54,11 +54,11 @@ func (n *Node) Content(ctx context.Context, x control.Item) (content []byte, err
 
 // StoredContent is like Content, for a backup. With encryption on, the result is encrypted. This node needs a key
 // only for an item that the cluster has not encrypted yet.
-func (n *Node) StoredContent(ctx context.Context, x control.Item) ([]byte, error) {
-	if x.Key != 0 {
+func (n *Node) StoredContent(ctx context.Context, item control.Item) ([]byte, error) {
+	if item.Key != 0 {
 		var s storedItem
-		err := n.fetchItem(x, func(from string) (err error) {
-			s, err = methodStoredContent.Call(ctx, n.Call, from, x.Number)
+		err := n.fetchItem(item, func(from string) (err error) {
+			s, err = methodStoredContent.Call(ctx, n.Call, from, item.Number)
 			if err != nil || s.Item.Key != 0 {
 				return err
 			}
@@ -66,24 +66,24 @@ func (n *Node) StoredContent(ctx context.Context, x control.Item) ([]byte, error
 		})
 		return s.Content, err
 	}
-	content, err := n.Content(ctx, x)
+	content, err := n.Content(ctx, item)
 	active := n.Map().ActiveKey
-	if err != nil || active == 0 || x.Empty() {
+	if err != nil || active == 0 || item.Empty() {
 		return content, err
 	}
 	key, err := n.ring().Key(active)
 	if err != nil {
 		return nil, err
 	}
-	_, content = x.Encrypt(key, content)
+	_, content = item.Encrypt(key, content)
 	return content, nil
 }
 
 // fetchItem calls fetch for this node and then for each other live member, until it succeeds. It returns the errors
 // that Content documents.
-func (n *Node) fetchItem(x control.Item, fetch func(from string) error) error {
-	own := fetch(n.o.Name)
-	err := own
+func (n *Node) fetchItem(item control.Item, fetch func(from string) error) error {
+	localErr := fetch(n.o.Name)
+	err := localErr
 	for _, other := range n.Nodes() {
 		if err == nil || errors.Is(err, control.ErrVersionConflict) {
 			break
@@ -97,12 +97,12 @@ func (n *Node) fetchItem(x control.Item, fetch func(from string) error) error {
 		return nil
 	case errors.Is(err, control.ErrVersionConflict):
 		err = errutil.Mark(control.ErrVersionConflict, ErrNoContent)
-	case errors.Is(own, encryption.ErrNoKey):
-		err = errutil.Mark(own, ErrNoContent)
+	case errors.Is(localErr, encryption.ErrNoKey):
+		err = errutil.Mark(localErr, ErrNoContent)
 	case !errors.Is(err, ErrNoContent):
 		err = errors.Join(ErrNoContent, err)
 	}
-	return fmt.Errorf("cannot fetch %s version %d: %w", x.Name, x.Number, err)
+	return fmt.Errorf("cannot fetch %s version %d: %w", item.Name, item.Number, err)
 }
 
 // serveContent implements methodContent.

@@ -20,7 +20,7 @@ func TestReplacedItemIsNotReportedAsMissing(t *testing.T) {
 				return w.node("n1").Keep(w.t.Context(), control.Item{Name: "token"}, []byte(text), before.Number, 1) == nil
 			})
 			time.Sleep(5 * time.Second) // until every replica has applied it
-			return w.node("n1").Map().Newest("token")
+			return w.node("n1").Map().NewestItem("token")
 		}
 		old := keep("old", control.Item{})
 		current := keep("current", old)

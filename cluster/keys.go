@@ -76,7 +76,7 @@ func (n *Node) wantsKeys() bool { return n.o.Keys != nil && !n.o.Witness && n.o.
 
 // awaitsKey reports whether this node belongs to a new cluster that is meant to encrypt from the start.
 func (n *Node) awaitsKey(c *mapSnapshot) bool {
-	return (c.AwaitsKey || (c.Version == 0 && c.Level >= control.EncryptionLevel)) && n.wantsKeys()
+	return (c.AwaitsKey || (c.Version == 0 && c.FormatVersion >= control.EncryptionVersion)) && n.wantsKeys()
 }
 
 // MissingKey returns an error that wraps encryption.ErrNoKey if this is a full node that lacks a needed key.
@@ -114,7 +114,7 @@ func (n *Node) lacksKeysToLead() bool {
 // bootstrapMap returns the map that this node commits if the control group has none yet.
 func (n *Node) bootstrapMap() control.Map {
 	m := n.Map()
-	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.Level >= control.EncryptionLevel
+	m.AwaitsKey = n.wantsKeys() && !m.Encrypted() && m.FormatVersion >= control.EncryptionVersion
 	return m
 }
 
@@ -127,10 +127,10 @@ func (n *Node) Encryption() health.EncryptionStatus {
 // AbandonKey declares a key lost, so that the nodes accept mail without it. The items that it encrypts are
 // dropped, and the messages stay queued. It fails if any full node has the key or is down.
 func (n *Node) AbandonKey(ctx context.Context, id encryption.KeyID) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionAbandonKey, Key: id})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionAbandonKey, Key: id})
 }
 
 // ReactivateKey makes a former key the active one. It fails unless that is the last key on every full node.
 func (n *Node) ReactivateKey(ctx context.Context, id encryption.KeyID) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionReactivateKey, Key: id})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionReactivateKey, Key: id})
 }

@@ -49,7 +49,7 @@ func newKeyFiles() keyFiles { return keyFiles{"n1": {}, "n2": {}, "n3": {}, "w":
 
 // tune gives a node its keys, and a format version that has encryption.
 func (f keyFiles) tune(name string, o *cluster.Options) {
-	o.Keys, o.Level = f[name], control.EncryptionLevel
+	o.Keys, o.MaxFormatVersion = f[name], control.EncryptionVersion
 }
 
 // awaitActive waits until every running node has the key as the active one.
@@ -66,9 +66,9 @@ func (w *world) keepItem(through, name, content string) control.Item {
 	node := w.node(through)
 	w.within(time.Minute, "the item is stored", func() bool {
 		_ = node.Keep(w.t.Context(), control.Item{Name: name}, []byte(content), 0, 1)
-		return node.Map().Newest(name).Number != 0
+		return node.Map().NewestItem(name).Number != 0
 	})
-	return node.Map().Newest(name)
+	return node.Map().NewestItem(name)
 }
 
 // diskContains reports whether the text is in the node's logs or states.
@@ -136,7 +136,7 @@ func TestKeysAreActivatedRotatedAndRetired(t *testing.T) {
 			keys[name].use(second)
 		}
 		for name, text := range secrets {
-			if got, err := w.node("n3").Content(w.t.Context(), w.node("n3").Map().Newest(name)); err != nil || string(got) != text {
+			if got, err := w.node("n3").Content(w.t.Context(), w.node("n3").Map().NewestItem(name)); err != nil || string(got) != text {
 				w.t.Errorf("without the old key, Content(%s) has %d bytes, %v", name, len(got), err)
 			}
 		}
@@ -230,7 +230,7 @@ func withRestrictedWitness(t *testing.T, f func(w *world, log *syncedText)) {
 		}
 	}, func(w *world) {
 		w.names, w.nodes["w"] = append(w.names, "w"), &machine{name: "w", incarnation: "iw", joins: true, witness: true, fs: newMemDisk()}
-		x := control.Member{Name: "w", Incarnation: "iw", Address: "w:7900", Level: control.EncryptionLevel, Witness: true}
+		x := control.Member{Name: "w", Incarnation: "iw", Address: "w:7900", MaxFormatVersion: control.EncryptionVersion, Witness: true}
 		w.within(time.Minute, "the witness has joined", func() bool { return w.node("n1").Join(w.t.Context(), x) == nil })
 		w.start("w")
 		w.awaitPlacement(2, 3)
@@ -272,10 +272,10 @@ func TestRestrictedWitnessIsRefused(t *testing.T) {
 		}
 		self, _ := w.node("n1").Map().Member("w")
 		other, _ := w.node("n1").Map().Member("n1")
-		for _, o := range []controller.Command{{Act: controller.ActionCreateToken}, {Act: controller.ActionRemove, Name: "n1"}, {Act: controller.ActionAnnounce, Member: other}, {Act: controller.ActionAnnounce, Member: self}} {
+		for _, o := range []controller.Command{{Action: controller.ActionCreateToken}, {Action: controller.ActionRemove, Name: "n1"}, {Action: controller.ActionAnnounce, Member: other}, {Action: controller.ActionAnnounce, Member: self}} {
 			err := call(ctx, leader, "cluster.order", o, &struct{}{})
 			if own := o.Member == self; own && err != nil || !own && !errors.Is(err, cluster.ErrRestricted) {
-				w.t.Errorf("the command %s for %q = %v, want success only for the witness's own entry", o.Act, o.Member.Name, err)
+				w.t.Errorf("the command %s for %q = %v, want success only for the witness's own entry", o.Action, o.Member.Name, err)
 			}
 		}
 	})

@@ -65,9 +65,9 @@ type keyUseMonitor struct {
 
 // replicaKeys is what a keyUseMonitor remembers about a replica.
 type replicaKeys struct {
-	// marks holds, by key, the applied index at which the key was last in use. The log may contain the key until it
+	// lastUsedIndex holds, by key, the applied index at which the key was last in use. The log may contain the key until it
 	// has been compacted up to there.
-	marks map[encryption.KeyID]uint64
+	lastUsedIndex map[encryption.KeyID]uint64
 	// erasedFor is the key that all secrets had when their old values were last erased.
 	erasedFor encryption.KeyID
 }
@@ -102,31 +102,31 @@ func (w *keyUseMonitor) sample(m control.Map, now time.Time) health.KeyUse {
 		}
 	}
 	maps.DeleteFunc(w.lastActive, func(_ encryption.KeyID, at time.Time) bool { return now.Sub(at) > writingPeriod })
-	use := health.KeyUse{Map: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), Led: map[ShardID]health.KeyCounts{}}
-	before := w.replicas
+	use := health.KeyUse{MapVersion: m.Version, Writing: slices.Sorted(maps.Keys(w.lastActive)), LedShards: map[ShardID]health.KeyCounts{}}
+	previous := w.replicas
 	w.replicas = map[ShardID]*replicaKeys{}
 	for _, r := range localOf(w.node).replicas.All() {
-		known := before[r.shard]
-		if known == nil {
-			known = &replicaKeys{marks: map[encryption.KeyID]uint64{}}
+		tracked := previous[r.shard]
+		if tracked == nil {
+			tracked = &replicaKeys{lastUsedIndex: map[encryption.KeyID]uint64{}}
 		}
-		w.replicas[r.shard] = known
-		leads := r.Status().Leads // first, so that the state has all entries of earlier terms
-		counts := w.count(r, known, m.ActiveKey)
-		if leads && r.shard != 0 {
-			use.Led[r.shard] = counts
+		w.replicas[r.shard] = tracked
+		isLeader := r.Status().IsLeader // first, so that the state has all entries of earlier terms
+		counts := w.countKeys(r, tracked, m.ActiveKey)
+		if isLeader && r.shard != 0 {
+			use.LedShards[r.shard] = counts
 		}
 		first, applied := r.LogBounds()
-		use.Logged = append(use.Logged, known.logged(m.Keys, counts.IDs(), first, applied)...)
+		use.Logged = append(use.Logged, tracked.keysPossiblyInLog(m.Keys, counts.IDs(), first, applied)...)
 	}
 	slices.Sort(use.Logged)
 	use.Logged = slices.Compact(use.Logged)
 	return use
 }
 
-// count returns the counts of a replica's state. Once all of its secrets have the active key, it has the store erase
+// countKeys returns the counts of a replica's state. Once all of its secrets have the active key, it has the store erase
 // their earlier values.
-func (w *keyUseMonitor) count(r *replica, known *replicaKeys, active encryption.KeyID) health.KeyCounts {
+func (w *keyUseMonitor) countKeys(r *replica, tracked *replicaKeys, active encryption.KeyID) health.KeyCounts {
 	if r.machine == nil || r.Err() != nil { // a damaged state cannot be read
 		return health.KeyCounts{}
 	}
@@ -134,22 +134,22 @@ func (w *keyUseMonitor) count(r *replica, known *replicaKeys, active encryption.
 	defer view.Close()
 	counts := r.machine.CountKeys(view)
 	if len(counts.Secrets) > 1 || (len(counts.Secrets) == 1 && counts.Secrets[active] == 0) {
-		known.erasedFor = 0
-	} else if known.erasedFor != active {
-		known.erasedFor = active
+		tracked.erasedFor = 0
+	} else if tracked.erasedFor != active {
+		tracked.erasedFor = active
 		localOf(w.node).store.EraseOverwritten(r.shard, r.machine.SecretPrefix())
 	}
 	return counts
 }
 
-// logged returns the keys that a replica may still use, given those in its state and the bounds of its log.
-func (k *replicaKeys) logged(keys []control.Key, stored []encryption.KeyID, first, applied uint64) (ids []encryption.KeyID) {
+// keysPossiblyInLog returns the keys that a replica may still use, given those in its state and the bounds of its log.
+func (k *replicaKeys) keysPossiblyInLog(keys []control.Key, stored []encryption.KeyID, first, applied uint64) (ids []encryption.KeyID) {
 	for _, key := range keys {
 		inUse := key.State == control.KeyNeeded || slices.Contains(stored, key.ID)
-		if _, marked := k.marks[key.ID]; inUse || !marked {
-			k.marks[key.ID] = applied
+		if _, marked := k.lastUsedIndex[key.ID]; inUse || !marked {
+			k.lastUsedIndex[key.ID] = applied
 		}
-		if inUse || (first != 0 && first < k.marks[key.ID]) {
+		if inUse || (first != 0 && first < k.lastUsedIndex[key.ID]) {
 			ids = append(ids, key.ID)
 		}
 	}

@@ -41,28 +41,28 @@ func (l leadershipGroups) Transfer(ctx context.Context, shard uint16, id string)
 	return r.Transfer(ctx, raft.ServerID(id))
 }
 
-// newMover creates the service that transfers shard leadership between nodes.
-func (n *Node) newMover() *controller.Balancer {
+// newLeadershipBalancer creates the service that transfers shard leadership between nodes.
+func (n *Node) newLeadershipBalancer() *controller.Balancer {
 	return controller.NewBalancer(controller.BalancerOptions{
-		Self:      n.o.Name,
-		Peers:     n.peers,
-		Groups:    leadershipGroups{n},
-		Preferred: func(shard uint16) string { return n.clusterMap.Current().Lead[shard] },
+		Self:            n.o.Name,
+		Peers:           n.peers,
+		Groups:          leadershipGroups{n},
+		PreferredLeader: func(shard uint16) string { return n.clusterMap.Current().LeaderByShard[shard] },
 		Leaving: func(name string) bool {
 			x, ok := n.clusterMap.Current().Member(name)
 			return !ok || x.Leaving
 		},
-		Cordoned: func(name string) bool { return n.clusterMap.Current().Cordoned(name) },
-		Unfit:    n.ineligibleToLead,
-		Ask:      rpc.Untyped(n.Call),
-		Log:      n.o.Log,
+		Cordoned:         func(name string) bool { return n.clusterMap.Current().Cordoned(name) },
+		IneligibleToLead: n.ineligibleToLead,
+		Call:             rpc.Untyped(n.Call),
+		Log:              n.o.Log,
 	})
 }
 
 // leadershipStatus describes a replica for package lead.
 func leadershipStatus(r *replica) controller.GroupStatus {
 	s := r.Status()
-	return controller.GroupStatus{Shard: r.shard, Leads: s.Leads, Commit: s.Commit, Voters: idStrings(s.Voters), Term: s.Term}
+	return controller.GroupStatus{Shard: r.shard, IsLeader: s.IsLeader, Commit: s.Commit, Voters: idStrings(s.Voters), Term: s.Term}
 }
 
 // Transfer transfers the shard's leadership to the named node, which must be an up-to-date voter. It can be
@@ -81,4 +81,4 @@ func (n *Node) Transfer(ctx context.Context, shard ShardID, to string) error {
 
 // Drain transfers all of this node's leaderships and declines new ones until the process exits. It returns
 // when the node leads nothing or ctx is done, or at once if all other nodes are down or draining.
-func (n *Node) Drain(ctx context.Context) error { return n.leaderMover.Drain(ctx) }
+func (n *Node) Drain(ctx context.Context) error { return n.leadershipBalancer.Drain(ctx) }

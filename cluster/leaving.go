@@ -12,7 +12,7 @@ import (
 // OnLeaving must be called before Run. Without it, the node leaves as soon as it has no replicas.
 func (n *Node) OnLeaving(stopServing func(context.Context) error) {
 	n.stopServing = stopServing
-	n.serves.Store(true)
+	n.acceptsMail.Store(true)
 }
 
 // leaveHook runs the OnLeaving function at most once. It is owned by the mapFollower.
@@ -23,17 +23,17 @@ type leaveHook struct {
 
 // startIfLeaving starts the OnLeaving function in the background if the cluster map marks this node as
 // leaving.
-func (l *leaveHook) startIfLeaving(ctx context.Context, k *mapFollower) {
-	x, ok := k.current.Member(k.o.Name)
-	if l.started || !ok || !x.Leaving || x.RaftID() != k.identity.RaftID() || k.stopServing == nil {
+func (l *leaveHook) startIfLeaving(ctx context.Context, follower *mapFollower) {
+	x, ok := follower.current.Member(follower.o.Name)
+	if l.started || !ok || !x.Leaving || x.RaftID() != follower.identity.RaftID() || follower.stopServing == nil {
 		return
 	}
 	l.started = true
-	k.o.Log.Info("this node is being removed from the cluster and has stopped accepting mail")
+	follower.o.Log.Info("this node is being removed from the cluster and has stopped accepting mail")
 	l.running.Go(func() {
-		if err := k.stopServing(ctx); err != nil {
-			k.o.Log.Warn("this node is leaving the cluster with SMTP sessions still open", "err", err)
+		if err := follower.stopServing(ctx); err != nil {
+			follower.o.Log.Warn("this node is leaving the cluster with SMTP sessions still open", "err", err)
 		}
-		k.serves.Store(false)
+		follower.acceptsMail.Store(false)
 	})
 }

@@ -30,7 +30,7 @@ type Machine interface {
 	// SecretPrefix returns the prefix of the rows that hold secrets. Their old values are erased from disk after
 	// they have been encrypted again. It is called from any goroutine.
 	SecretPrefix() []byte
-	// Close is called once when this node's replica is deleted, after the last Apply and Unlead. If the shard is
+	// Close is called once when this node's replica is deleted, after the last Apply and LeadershipLost. If the shard is
 	// opened again later, it gets a new machine.
 	Close()
 }

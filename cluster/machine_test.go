@@ -72,7 +72,7 @@ func (r *register) Apply(view group.View, batch group.Batch, entry group.Entry) 
 	return []group.Result{group.Result(times + r.result)}
 }
 
-func (r *register) Lead(term uint64) {
+func (r *register) LeadershipAcquired(term uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.term != 0 {
@@ -82,7 +82,7 @@ func (r *register) Lead(term uint64) {
 	r.leads++
 }
 
-func (r *register) Unlead() {
+func (r *register) LeadershipLost() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.term == 0 {

@@ -50,23 +50,23 @@ func TestPoisonEntryCanBeSkipped(t *testing.T) {
 // The format version is raised only to what all members support, and an older binary cannot start afterward.
 func TestUpgradeNeedsAllMembers(t *testing.T) {
 	level := map[string]int{"n1": 1, "n2": 1, "n3": 1}
-	tune := func(name string, o *cluster.Options) { o.Level = level[name] }
+	tune := func(name string, o *cluster.Options) { o.MaxFormatVersion = level[name] }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		w.put(1, "a=1")
-		w.within(20*time.Second, "all founders have said their level", func() bool { return w.node("n1").Map().Level == 1 })
+		w.within(20*time.Second, "all founders have said their level", func() bool { return w.node("n1").Map().FormatVersion == 1 })
 		for i, name := range w.names {
 			w.stop(name)
 			level[name] = 2
 			w.start(name)
 			w.within(10*time.Second, name+" has announced its level", func() bool {
 				x, _ := w.node(name).Map().Member(name)
-				return x.Level == 2
+				return x.MaxFormatVersion == 2
 			})
 			if err := w.node("n1").FinishUpgrade(w.t.Context()); err != nil {
 				w.t.Fatal(err)
 			}
 			time.Sleep(time.Second)
-			if got, want := w.node("n2").Map().Level, 1+i/2; got != want {
+			if got, want := w.node("n2").Map().FormatVersion, 1+i/2; got != want {
 				w.t.Errorf("with %s upgraded the level is %d, want %d", name, got, want)
 			}
 		}
@@ -84,16 +84,16 @@ func TestUpgradeNeedsAllMembers(t *testing.T) {
 // reported theirs.
 func TestInitialFormatVersionIsLowestOfMembers(t *testing.T) {
 	level := map[string]int{"n1": 3, "n2": 2, "n3": 3}
-	tune := func(name string, o *cluster.Options) { o.Level = level[name] }
+	tune := func(name string, o *cluster.Options) { o.MaxFormatVersion = level[name] }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		w.stop("n2")
 		w.put(1, "a=1")
 		time.Sleep(10 * time.Second)
-		if got := w.node("n1").Map().Level; got != 0 {
+		if got := w.node("n1").Map().FormatVersion; got != 0 {
 			w.t.Errorf("Level before n2 has reported = %d, want 0", got)
 		}
 		w.start("n2")
-		w.within(20*time.Second, "the level is 2", func() bool { return w.node("n3").Map().Level == 2 && w.node("n2").Map().Level == 2 })
+		w.within(20*time.Second, "the level is 2", func() bool { return w.node("n3").Map().FormatVersion == 2 && w.node("n2").Map().FormatVersion == 2 })
 		w.put(1, "b=1")
 	})
 }
@@ -162,7 +162,7 @@ func (w *world) downgradeData(name string, shards int) {
 		}
 	}
 	s, err := store.Open(store.Options{
-		Dir: "data", FS: m.fs, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { w.t.Error(err) },
+		Dir: "data", FS: m.fs, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { w.t.Error(err) },
 	})
 	must(err)
 	must(s.Drop(0))
@@ -223,7 +223,7 @@ func TestLostReplicaIsRebuilt(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		w.stop("n2")
 		s, err := store.Open(store.Options{
-			Dir: "data", FS: w.nodes["n2"].fs, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { w.t.Error(err) },
+			Dir: "data", FS: w.nodes["n2"].fs, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { w.t.Error(err) },
 		})
 		if err != nil {
 			w.t.Fatal(err)

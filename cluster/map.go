@@ -55,7 +55,7 @@ func (n *Node) storedMap() (control.Map, error) {
 		if name == n.o.Name {
 			incarnation = n.identity.Incarnation()
 		}
-		if incarnation == "" && !n.identity.Fresh() {
+		if incarnation == "" && !n.identity.IsNew() {
 			return control.Map{}, nil
 		}
 		if incarnation == "" {
@@ -63,7 +63,7 @@ func (n *Node) storedMap() (control.Map, error) {
 		}
 		x := control.Member{Name: name, Incarnation: incarnation, Address: n.o.Members[name]}
 		if name == n.o.Name {
-			x = n.member() // the other members announce their own details
+			x = n.selfMember() // the other members announce their own details
 		}
 		members = append(members, x)
 	}
@@ -74,10 +74,10 @@ func (n *Node) storedMap() (control.Map, error) {
 // checkFormatVersion returns an error if the cluster map requires a newer format version than this binary
 // supports.
 func (n *Node) checkFormatVersion(m control.Map) error {
-	if m.Level <= n.o.Level {
+	if m.FormatVersion <= n.o.MaxFormatVersion {
 		return nil
 	}
-	return fmt.Errorf("the cluster uses format version %d, but this binary supports only %d: upgrade quorumta on this node", m.Level, n.o.Level)
+	return fmt.Errorf("the cluster uses format version %d, but this binary supports only %d: upgrade quorumta on this node", m.FormatVersion, n.o.MaxFormatVersion)
 }
 
 // mapSnapshot is an immutable cluster map with precomputed lookups.
@@ -85,12 +85,12 @@ type mapSnapshot struct {
 	control.Map
 	// IDs lists the shards in ascending order.
 	IDs []control.ShardID
-	// Lead names the preferred leader of each shard.
-	Lead map[control.ShardID]string
+	// LeaderByShard names the preferred leader of each shard.
+	LeaderByShard map[control.ShardID]string
 	// neededKeys lists the encryption keys that every full node must have.
 	neededKeys []encryption.KeyID
-	// received is when this node got the map.
-	received time.Time
+	// receivedAt is when this node got the map.
+	receivedAt time.Time
 }
 
 // mapCache holds the newest cluster map that this node has seen. It is safe for concurrent use.
@@ -129,8 +129,8 @@ func (mc *mapCache) Changed() <-chan struct{} {
 	return mc.changed
 }
 
-// Begin installs an initial map of version 0, unless the cache already has a map.
-func (mc *mapCache) Begin(m control.Map) {
+// SetInitial installs an initial map of version 0, unless the cache already has a map.
+func (mc *mapCache) SetInitial(m control.Map) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	if now := mc.Current(); now.Version == 0 && len(now.Members) == 0 {
@@ -138,8 +138,8 @@ func (mc *mapCache) Begin(m control.Map) {
 	}
 }
 
-// Offer installs m if it is newer than the cached map.
-func (mc *mapCache) Offer(m control.Map) {
+// SetIfNewer installs m if it is newer than the cached map.
+func (mc *mapCache) SetIfNewer(m control.Map) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	if m.Version > mc.Current().Version {
@@ -147,8 +147,8 @@ func (mc *mapCache) Offer(m control.Map) {
 	}
 }
 
-// Reveal completes the unreadable items of the cached map from the given ones.
-func (mc *mapCache) Reveal(items []control.Item) {
+// FillItemMetadata completes the unreadable items of the cached map from the given ones.
+func (mc *mapCache) FillItemMetadata(items []control.Item) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
 	m := mc.Current().Map
@@ -158,15 +158,15 @@ func (mc *mapCache) Reveal(items []control.Item) {
 
 // set installs m and notifies all listeners.
 func (mc *mapCache) set(m control.Map) {
-	if before := mc.Current(); before != nil {
-		m.Items = withMetadata(m.Items, before.Items)
+	if previous := mc.Current(); previous != nil {
+		m.Items = withMetadata(m.Items, previous.Items)
 	}
-	m = m.Reveal(mc.ring())
-	c := &mapSnapshot{Map: m, Lead: m.PreferredLeaders(), neededKeys: m.NeededKeys(), received: time.Now()}
+	m = m.DecryptItemMetadata(mc.ring())
+	c := &mapSnapshot{Map: m, LeaderByShard: m.PreferredLeaders(), neededKeys: m.NeededKeys(), receivedAt: time.Now()}
 	for _, s := range m.Shards {
 		c.IDs = append(c.IDs, s.ID)
 	}
-	if len(m.Members) != len(m.Control.Founders) || slices.ContainsFunc(m.Control.Founders, func(id string) bool { return !m.Current(id) }) {
+	if len(m.Members) != len(m.Control.InitialReplicas) || slices.ContainsFunc(m.Control.InitialReplicas, func(id string) bool { return !m.IsCurrentIncarnation(id) }) {
 		mc.membershipChanged.Store(true)
 	}
 	mc.current.Store(c)
@@ -188,7 +188,7 @@ type mapFollower struct {
 	stored    control.Map  // the map on disk
 	replicas  *controller.Reconciler
 	announcer *controller.Announcer
-	leaving   leaveHook
+	leaveHook leaveHook
 	published *mapSnapshot // the map whose addresses were last given to the port
 }
 
@@ -199,11 +199,11 @@ func (n *Node) followMapLoop(ctx context.Context) {
 		current:   &mapSnapshot{},
 		stored:    n.Map(),
 		replicas:  n.newReplicaManager(),
-		announcer: n.controller.NewAnnouncer(n.member),
+		announcer: n.controller.NewAnnouncer(n.selfMember),
 	}
 	defer k.announcer.Wait()
-	defer k.leaving.running.Wait()
-	n.clusterMap.Offer(n.controlMap())
+	defer k.leaveHook.running.Wait()
+	n.clusterMap.SetIfNewer(n.controlMap())
 	tick := timeutil.NewAlignedTicker(followInterval)
 	defer tick.Stop()
 	for {
@@ -212,10 +212,10 @@ func (n *Node) followMapLoop(ctx context.Context) {
 			return
 		}
 		k.updateAddresses(c)
-		k.adoptOldCluster(c)
+		k.createMapForLegacyCluster(c)
 		k.replicas.Reconcile(ctx, k.current.Map)
 		k.announcer.AnnounceChanges(ctx, k.current.Map)
-		k.leaving.startIfLeaving(ctx, k)
+		k.leaveHook.startIfLeaving(ctx, k)
 		select {
 		case <-tick.C:
 		case <-n.clusterMap.Updates():
@@ -231,9 +231,9 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 	old := f.current
 	f.current = c
 	var err error
-	current := c.Current(f.identity.RaftID())
+	current := c.IsCurrentIncarnation(f.identity.RaftID())
 	if current || (c.Version > 0 && f.identity.Admitted()) {
-		err = errors.Join(f.identity.NoteDepartures(f.stored.Departed(c.Map)), f.identity.SaveMap(c.Encode()))
+		err = errors.Join(f.identity.RecordDepartures(f.stored.Departed(c.Map)), f.identity.SaveMap(c.Encode()))
 		f.stored = c.Map
 	}
 	if current {
@@ -252,7 +252,7 @@ func (f *mapFollower) applyMap(c *mapSnapshot) bool {
 		f.shutDown(err)
 		return false
 	}
-	if err := localOf(f.Node).store.UpgradeFormat(c.Level); err != nil {
+	if err := localOf(f.Node).store.UpgradeFormat(c.FormatVersion); err != nil {
 		return false // the store has reported the error
 	}
 	f.addresses.RecordDepartures(old.Map, c.Map, time.Now())
@@ -267,7 +267,7 @@ func (f *mapFollower) updateAddresses(c *mapSnapshot) {
 	}
 	f.published = c
 	f.port.SetMembers(all)
-	f.peers.Set(slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == f.o.Name }))
+	f.peers.SetMembers(slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(name string) bool { return name == f.o.Name }))
 }
 
 // isResponsive reports whether the member has responded to a recent ping.
@@ -276,9 +276,9 @@ func (n *Node) isResponsive(name string) bool {
 	return alive
 }
 
-// adoptOldCluster creates the first cluster map for a cluster created by a version that had none. In those
+// createMapForLegacyCluster creates the first cluster map for a cluster created by a version that had none. In those
 // versions every member replicated every shard, so all members derive the same map from their own replicas.
-func (f *mapFollower) adoptOldCluster(c *mapSnapshot) {
+func (f *mapFollower) createMapForLegacyCluster(c *mapSnapshot) {
 	held := slices.DeleteFunc(f.identity.Replicas(), func(shard ShardID) bool { return shard == 0 })
 	if len(c.Members) > 0 || len(held) == 0 || !f.identity.PredatesMap() {
 		return
@@ -298,20 +298,20 @@ func (f *mapFollower) adoptOldCluster(c *mapSnapshot) {
 	}
 	m := control.Bootstrap(members, f.o.Replication, len(held))
 	m.WantShards = f.o.Shards
-	m.Level = min(1, f.o.Level) // the format that those versions wrote
+	m.FormatVersion = min(1, f.o.MaxFormatVersion) // the format that those versions wrote
 	if err := f.identity.SaveMap(m.Encode()); err != nil {
 		f.fatal(err)
 		return
 	}
-	f.clusterMap.Begin(m)
+	f.clusterMap.SetInitial(m)
 }
 
-// member returns this node's entry for the cluster map.
-func (n *Node) member() control.Member {
+// selfMember returns this node's entry for the cluster map.
+func (n *Node) selfMember() control.Member {
 	c := n.certificate()
 	return control.Member{
-		Name: n.o.Name, Incarnation: n.identity.Incarnation(), Address: n.o.Members[n.o.Name], Version: n.o.Version, Level: n.o.Level,
-		Certified: c.Incarnation, Issued: c.Issued, Zone: n.o.Zone, Quiet: n.o.Quiet,
+		Name: n.o.Name, Incarnation: n.identity.Incarnation(), Address: n.o.Members[n.o.Name], Version: n.o.Version, MaxFormatVersion: n.o.MaxFormatVersion,
+		CertifiedIncarnation: c.Incarnation, Issued: c.Issued, Zone: n.o.Zone, AcceptsNoMail: n.o.AcceptsNoMail,
 		Witness: n.o.Witness,
 	}
 }
@@ -340,11 +340,11 @@ func (n *Node) handleReport(ctx context.Context, name string, r health.Report) {
 // syncMap exchanges cluster maps with a member that has responded to a ping, if their versions differ.
 func (n *Node) syncMap(ctx context.Context, name string, r health.Report) {
 	switch c := n.clusterMap.Current(); {
-	case r.Map > c.Version:
+	case r.MapVersion > c.Version:
 		if err := n.fetchMap(ctx, name); err != nil {
 			n.o.Log.Info("cannot fetch a newer cluster map", "from", name, "err", err)
 		}
-	case r.Map < c.Version && (r.Map == 0 || time.Since(c.received) > pushDelay):
+	case r.MapVersion < c.Version && (r.MapVersion == 0 || time.Since(c.receivedAt) > pushDelay):
 		n.pushMap(ctx, name)
 	}
 }
@@ -374,7 +374,7 @@ func (n *Node) ConfirmMap(ctx context.Context) (unconfirmed []string) {
 func (n *Node) awaitMapVersion(ctx context.Context, name string, minimum uint64) bool {
 	for {
 		r, err := methodPing.Call(ctx, n.Call, name, pingRequest{})
-		if err == nil && r.Map >= minimum {
+		if err == nil && r.MapVersion >= minimum {
 			return true
 		}
 		select {
@@ -394,7 +394,7 @@ func (n *Node) fetchMap(ctx context.Context, name string) error {
 		return err
 	}
 	if m.Version > 0 && n.checkMap(ctx, name, m) && n.trustsMapOf(name) {
-		n.adopt(m)
+		n.adoptMap(m)
 	}
 	return nil
 }
@@ -402,7 +402,7 @@ func (n *Node) fetchMap(ctx context.Context, name string) error {
 // pushMap sends this node's map to another member, which decides whether to trust it.
 func (n *Node) pushMap(ctx context.Context, name string) {
 	m := n.Map()
-	if m.Version == 0 || !m.Current(n.identity.RaftID()) || n.identity.Stage(0) == identity.Diverged {
+	if m.Version == 0 || !m.IsCurrentIncarnation(n.identity.RaftID()) || n.identity.Stage(0) == identity.StageDiverged {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, mapTimeout)
@@ -424,7 +424,7 @@ func (n *Node) receiveMap(from control.Certificate, member bool, text []byte) er
 		return errors.New("the membership update was rejected because the sender's certificate belongs to a former member")
 	}
 	if n.checkMap(context.Background(), from.Name, m) && n.trustsMapOf(from.Name) {
-		n.adopt(m)
+		n.adoptMap(m)
 	}
 	return nil
 }
@@ -438,26 +438,28 @@ func (n *Node) trustsMapOf(name string) bool {
 	}
 	o, _ := n.peers.Get(name)
 	at := o.Report.Shards[0]
-	return !at.Stopped || at.Lost || at.Poison != 0
+	return !at.Stopped || at.Lost || at.PoisonIndex != 0
 }
 
-// adopt makes another node's map this node's, unless it is older or belongs to a cluster that was
+// adoptMap makes another node's map this node's, unless it is older or belongs to a cluster that was
 // bootstrapped separately from the same files.
-func (n *Node) adopt(m control.Map) {
+func (n *Node) adoptMap(m control.Map) {
 	own := n.Map()
 	if n.isUnconfirmedRestore() {
 		return
 	}
 	switch {
-	case own.Current(n.identity.RaftID()) && !sameCluster(own, m):
+	case own.IsCurrentIncarnation(n.identity.RaftID()) && !sameCluster(own, m):
 		n.o.Log.Error("ignoring the map of a second cluster that was bootstrapped from the same files; stop one of the two clusters",
-			"initial_members", m.Control.Founders)
+			"initial_members", m.Control.InitialReplicas)
 	case m.Version == 0:
-		n.clusterMap.Begin(m)
+		n.clusterMap.SetInitial(m)
 	default:
-		n.clusterMap.Offer(m)
+		n.clusterMap.SetIfNewer(m)
 	}
 }
 
 // sameCluster reports whether two maps descend from the same first map.
-func sameCluster(a, b control.Map) bool { return slices.Equal(a.Control.Founders, b.Control.Founders) }
+func sameCluster(a, b control.Map) bool {
+	return slices.Equal(a.Control.InitialReplicas, b.Control.InitialReplicas)
+}

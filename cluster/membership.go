@@ -16,36 +16,36 @@ import (
 // Join adds a member, or replaces a member's incarnation if the old one is not alive. It is idempotent. The
 // node can be started afterward.
 func (n *Node) Join(ctx context.Context, m control.Member) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionJoin, Member: m})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionJoin, Member: m})
 }
 
 // Remove starts removing a member: its replicas move to other nodes, it is dropped from the cluster map, and
 // its Run returns ErrRemoved. Unless force is set, a majority of the remaining members must be alive.
 func (n *Node) Remove(ctx context.Context, name string, force bool) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionRemove, Name: name, Force: force})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionRemove, Name: name, Force: force})
 }
 
 // NewToken creates a join token that admits one node and expires after lifetime.
 func (n *Node) NewToken(ctx context.Context, lifetime time.Duration) (secret []byte, err error) {
 	secret = make([]byte, 16)
 	_, _ = rand.Read(secret)
-	return secret, n.controller.Submit(ctx, controller.Command{Act: controller.ActionCreateToken, Secret: secret, Expires: n.Now().Add(lifetime).UTC()})
+	return secret, n.controller.Submit(ctx, controller.Command{Action: controller.ActionCreateToken, Secret: secret, Expires: n.Now().Add(lifetime).UTC()})
 }
 
 // RedeemToken atomically consumes a join token and adds a member as Join does. It returns ErrToken if the
 // token is not valid.
 func (n *Node) RedeemToken(ctx context.Context, secret []byte, m control.Member) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionRedeemToken, Secret: secret, Member: m})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionRedeemToken, Secret: secret, Member: m})
 }
 
 // Grant gives an administrator access to the admin port. It waits for the members as ConfirmMap does.
 func (n *Node) Grant(ctx context.Context, a control.Access) error {
-	return n.submitAndConfirm(ctx, controller.Command{Act: controller.ActionGrant, Access: &a})
+	return n.submitAndConfirm(ctx, controller.Command{Action: controller.ActionGrant, Access: &a})
 }
 
 // Revoke revokes all access granted to an administrator so far. It waits for the members as ConfirmMap does.
 func (n *Node) Revoke(ctx context.Context, name, by string) error {
-	return n.submitAndConfirm(ctx, controller.Command{Act: controller.ActionRevoke, Name: name, By: by})
+	return n.submitAndConfirm(ctx, controller.Command{Action: controller.ActionRevoke, Name: name, By: by})
 }
 
 // submitAndConfirm commits a command, and waits for the members as ConfirmMap does.
@@ -60,28 +60,28 @@ func (n *Node) submitAndConfirm(ctx context.Context, c controller.Command) error
 // Trust replaces the set of CAs (DER certificates) that the members trust. It fails if the current set differs
 // from before.
 func (n *Node) Trust(ctx context.Context, before, authorities [][]byte) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionTrust, Before: before, Authorities: authorities})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionTrust, PreviousAuthorities: before, Authorities: authorities})
 }
 
 // SetShards sets how many shards accept new mail; 0 means one per member.
 func (n *Node) SetShards(ctx context.Context, count int) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionSetShards, Count: count})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionSetShards, Count: count})
 }
 
 // RaiseReplicas raises the number of replicas per shard. They are added in the background, as far as there are
 // members to hold them.
 func (n *Node) RaiseReplicas(ctx context.Context, count int) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionRaiseReplicas, Count: count})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionRaiseReplicas, Count: count})
 }
 
 // FinishUpgrade raises the cluster's format version to the newest one that all members support. A downgrade is
 // impossible afterward.
 func (n *Node) FinishUpgrade(ctx context.Context) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionUpgrade})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionUpgrade})
 }
 
 // Skip makes all replicas of the shard skip an entry, so that replicas stopped at it can continue (PROTOCOL
 // 22). Unless force is set, a replica must have reported that it stopped at that entry.
 func (n *Node) Skip(ctx context.Context, shard ShardID, index uint64, force bool) error {
-	return n.controller.Submit(ctx, controller.Command{Act: controller.ActionSkip, Shard: shard, Index: index, Force: force})
+	return n.controller.Submit(ctx, controller.Command{Action: controller.ActionSkip, Shard: shard, Index: index, Force: force})
 }

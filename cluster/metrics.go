@@ -4,16 +4,16 @@ package cluster
 // are only logged, because a missing metric must not stop mail.
 func (n *Node) publishMetrics() (stop func()) {
 	var registered []func() error
-	keep := func(unregister func() error, err error) {
+	track := func(unregister func() error, err error) {
 		if err != nil {
 			n.o.Log.Warn("failed to register a metric", "err", err)
 			return
 		}
 		registered = append(registered, unregister)
 	}
-	keep(localOf(n).store.PublishMetrics(n.o.Meter))
-	keep(n.publishDifferences())
-	keep(n.publishSingleCopyShards())
+	track(localOf(n).store.PublishMetrics(n.o.Meter))
+	track(n.publishDifferences())
+	track(n.publishSingleCopyShards())
 	return func() {
 		for _, unregister := range registered {
 			_ = unregister() // it fails only if the meter has shut down

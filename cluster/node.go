@@ -27,30 +27,30 @@ import (
 
 // Node is one member of the cluster. Its methods are safe for concurrent use unless documented otherwise.
 type Node struct {
-	o           Options
-	identity    *identity.Identity
-	boot        uint64
-	local       any // always a *local; see that type
-	port        *wire.Port
-	clusterMap  *mapCache
-	addresses   *addressBook
-	peers       *health.PeerMonitor
-	controller  *controller.Controller
-	digests     *health.Comparer
-	leaderMover *controller.Balancer
-	disk        *health.DiskMonitor
-	health      failureState
-	first       firstStart
-	keyUse      atomic.Pointer[keyUseSample] // written by watchKeyUse
+	o                  Options
+	identity           *identity.Identity
+	boot               uint64
+	local              any // always a *local; see that type
+	port               *wire.Port
+	clusterMap         *mapCache
+	addresses          *addressBook
+	peers              *health.PeerMonitor
+	controller         *controller.Controller
+	comparer           *health.Comparer
+	leadershipBalancer *controller.Balancer
+	disk               *health.DiskMonitor
+	failures           failureState
+	firstStart         firstStart
+	keyUse             atomic.Pointer[keyUseSample] // written by watchKeyUse
 	// otherKeys is the function from ReportKeys, or nil.
 	otherKeys func() []encryption.KeyID
 
 	// These fields record whether this process accepts mail (see OnLeaving).
 	stopServing func(context.Context) error // set by OnLeaving
-	serves      atomic.Bool                 // stopServing is set and has not returned yet
+	acceptsMail atomic.Bool                 // stopServing is set and has not returned yet
 
 	// These fields hold the state machines of this node's replicas.
-	machine func(ShardID) Machine // set by Host
+	newMachine func(ShardID) Machine // set by Host
 	// machines holds the machines that have been created and not closed. It is owned by the goroutine that
 	// calls Host, and later by the mapFollower.
 	machines map[ShardID]Machine
@@ -61,9 +61,9 @@ type Node struct {
 // even unexported ones. That costs a second per package, so no field or method of Node mentions these types.
 type local struct {
 	*Node
-	store    *store.Store
-	replicas *controller.ReplicaSet[*replica]
-	ready    []group.Options // replicas that were opened before Host
+	store           *store.Store
+	replicas        *controller.ReplicaSet[*replica]
+	pendingReplicas []group.Options // replicas that were opened before Host
 }
 
 // localOf returns the node with access to its store and replicas.
@@ -89,7 +89,7 @@ func newNode(o Options) *Node {
 	n := &Node{o: o, machines: map[ShardID]Machine{}}
 	n.local = &local{Node: n, replicas: controller.NewReplicaSet[*replica]()}
 	n.peers = health.NewPeerMonitor(n.ping, n.handleReport)
-	n.leaderMover = n.newMover()
+	n.leadershipBalancer = n.newLeadershipBalancer()
 	var boot [8]byte
 	_, _ = rand.Read(boot[:])
 	n.boot = binary.BigEndian.Uint64(boot[:]) | 1
@@ -121,15 +121,15 @@ func Open(o Options) (*Node, error) {
 	n.clusterMap = newMapCache(m, n.ring)
 	n.addresses = n.newAddressBook()
 	n.prepareFirstStart()
-	n.health.clones, err = newCloneCounter(o.Meter)
+	n.failures.rejectedClones, err = newCloneCounter(o.Meter)
 	if err != nil {
 		return nil, err
 	}
-	n.digests, err = n.newComparer()
+	n.comparer, err = n.newComparer()
 	if err != nil {
 		return nil, err
 	}
-	n.disk, err = n.newDiskWatch()
+	n.disk, err = n.newDiskMonitor()
 	if err != nil {
 		return nil, err
 	}
@@ -138,9 +138,9 @@ func Open(o Options) (*Node, error) {
 		return nil, err
 	}
 	localOf(n).store, err = store.Open(store.Options{
-		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, Ballast: ballastSize(o.FreeDisk), Log: o.Log, Fatal: n.fatal, Synced: n.disk.Synced,
-		Apart: func() bool { return n.clusterMap.Current().Level >= valueSeparationVersion },
-		Level: func() int { return n.clusterMap.Current().Level },
+		Dir: o.Dir, FS: o.FS, MemoryBytes: o.MemoryBytes, BallastBytes: ballastSize(o.MinFreeBytes), Log: o.Log, OnFatal: n.fatal, OnSynced: n.disk.RecordSync,
+		UseBulkFiles:  func() bool { return n.clusterMap.Current().FormatVersion >= valueSeparationVersion },
+		FormatVersion: func() int { return n.clusterMap.Current().FormatVersion },
 	})
 	if err != nil {
 		return nil, err
@@ -165,12 +165,12 @@ func (n *Node) newPort() (*wire.Port, error) {
 		CA:      o.CA,
 		Errors:  remoteErrors,
 
-		Authorities:  n.Authorities,
-		Admits:       n.Admits,
-		Permit:       n.checkCall,
-		Refusal:      n.rejectionDetail,
-		Refused:      n.handleRejection,
-		Unrecognized: n.noteUnrecognizedCall,
+		Authorities:     n.Authorities,
+		Admits:          n.Admits,
+		Authorize:       n.checkCall,
+		RejectionDetail: n.rejectionDetail,
+		OnRejected:      n.handleRejection,
+		OnUnrecognized:  n.recordUnrecognizedCall,
 
 		Zone:    n.otherZone,
 		Network: o.Network,
@@ -182,25 +182,25 @@ func (n *Node) newPort() (*wire.Port, error) {
 // openIdentity reads the node's identity, or creates one in an empty directory if that is permitted.
 func (n *Node) openIdentity() (*identity.Identity, error) {
 	o := n.o
-	return identity.Open(identity.Owner{
+	return identity.Open(identity.Options{
 		FS: o.FS, Dir: o.Dir, Name: o.Name, Cluster: o.ClusterID, Incarnation: o.Incarnations[o.Name], Witness: o.Witness,
 		NewIncarnation: o.FirstStart != nil,
 		// A certificate that names an incarnation came from init or a join, so the node has run before.
-		Alone: o.standalone() && n.certificate().Incarnation == "",
+		Standalone: o.standalone() && n.certificate().Incarnation == "",
 	})
 }
 
 // Host sets the function that creates each shard's state machine. It must be called once, before Run. machine
 // is called at once for the existing replicas, and later, from another goroutine, for new ones.
 func (n *Node) Host(machine func(ShardID) Machine) {
-	n.machine = machine
-	for _, spec := range localOf(n).ready {
+	n.newMachine = machine
+	for _, spec := range localOf(n).pendingReplicas {
 		s, _ := n.clusterMap.Current().Shard(spec.Shard)
-		if err := localOf(n).addReplica(spec, s.Sealed); err != nil {
+		if err := localOf(n).addReplica(spec, s.SealedVersion); err != nil {
 			n.o.Log.Error("cannot open a replica", "shard", spec.Shard, "err", err)
 		}
 	}
-	localOf(n).ready = nil
+	localOf(n).pendingReplicas = nil
 	n.registerHandlers()
 }
 
@@ -219,17 +219,17 @@ func (n *Node) Run(ctx context.Context) error {
 	// The port outlives the groups, which transfer leadership and respond to RPCs until they stop.
 	portCtx, closePort := context.WithCancel(context.WithoutCancel(ctx))
 	defer closePort()
-	n.health.closePort.Store(&closePort)
-	ended := make(chan error, 1)
+	n.failures.closePort.Store(&closePort)
+	portDone := make(chan error, 1)
 	go func() {
 		err := n.port.Run(portCtx)
 		cancel()
-		ended <- err
+		portDone <- err
 	}()
 	defer context.AfterFunc(ctx, localOf(n).store.StopWaitingForSpace)()
 	localOf(n).replicas.Start(ctx)
 	var running sync.WaitGroup
-	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leaderMover.Run, n.digests.Run, n.watchZones, n.watchKeyUse, n.revealItems} {
+	for _, loop := range []func(context.Context){n.followMapLoop, n.becomeMember, n.peers.Run, n.controller.Run, n.reconcile, n.leadershipBalancer.Run, n.comparer.Run, n.watchZones, n.watchKeyUse, n.decryptItemsLoop} {
 		running.Go(func() { loop(ctx) })
 	}
 	running.Go(func() { n.reclaim(ctx) })
@@ -242,7 +242,7 @@ func (n *Node) Run(ctx context.Context) error {
 	endWatch()
 	watching.Wait()
 	closePort()
-	return errors.Join(<-ended, n.health.shutdownCause())
+	return errors.Join(<-portDone, n.failures.shutdownCause())
 }
 
 // Close closes the stores. Call it after Run has returned.
@@ -303,7 +303,7 @@ func (n *Node) Leader(shard ShardID) string {
 // while a starting node checks whether it is obsolete (PROTOCOL 65).
 func (n *Node) Term(shard ShardID) (term uint64, ok bool) {
 	g, err := localOf(n).group(shard)
-	if err != nil || n.failure() != nil || n.isCheckingStartup() || n.digests.IsDisputed(shard) || n.Restricted() {
+	if err != nil || n.failure() != nil || n.isCheckingStartup() || n.comparer.IsDisputed(shard) || n.Restricted() {
 		return 0, false
 	}
 	return g.Term()
@@ -321,10 +321,10 @@ func (n *Node) Propose(ctx context.Context, shard ShardID, term uint64, data []b
 	if err := n.failure(); err != nil {
 		return nil, errutil.Mark(err, group.ErrNotLeader)
 	}
-	if s, ok := n.clusterMap.Current().Shard(shard); ok && s.Sealed != 0 {
+	if s, ok := n.clusterMap.Current().Shard(shard); ok && s.SealedVersion != 0 {
 		return nil, errutil.Mark(fmt.Errorf("shard %d has been emptied and removed", shard), group.ErrNotLeader)
 	}
-	if above := trace.SpanContextFromContext(ctx); !above.IsValid() || above.IsRemote() {
+	if parentSpan := trace.SpanContextFromContext(ctx); !parentSpan.IsValid() || parentSpan.IsRemote() {
 		return g.Propose(ctx, term, data) // no local parent span, as for a batch: a new span would be an orphan
 	}
 	ctx, span := n.o.Tracer.Start(ctx, "raft.commit", trace.WithAttributes(

@@ -13,7 +13,7 @@ import (
 // A node without members is a standalone cluster. The tests of higher layers use it, so it must be ready at
 // once.
 func TestStandaloneNodeLeadsAndCommits(t *testing.T) {
-	node, err := cluster.Open(cluster.Options{FS: vfs.NewMem(), Log: testLog(t, "n1"), Fatal: func(err error) { t.Error(err) }})
+	node, err := cluster.Open(cluster.Options{FS: vfs.NewMem(), Log: testLog(t, "n1"), OnFatal: func(err error) { t.Error(err) }})
 	if err != nil {
 		t.Fatal(err)
 	}

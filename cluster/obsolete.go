@@ -64,7 +64,7 @@ func (n *Node) obsoleteError(o identity.Obsolescence) error {
 // it is obsolete. It reports whether the map may be passed to adopt.
 func (n *Node) checkMap(ctx context.Context, from string, m control.Map) (adoptable bool) {
 	switch own := n.Map(); {
-	case !own.Current(n.identity.RaftID()):
+	case !own.IsCurrentIncarnation(n.identity.RaftID()):
 		return true
 	case !sameCluster(own, m):
 		grown := slices.ContainsFunc(m.Members, func(x control.Member) bool { _, known := own.Member(x.Name); return !known })
@@ -72,7 +72,7 @@ func (n *Node) checkMap(ctx context.Context, from string, m control.Map) (adopta
 			n.stopAsObsolete(identity.SecondCluster, from)
 			return false
 		}
-	case n.mayVoteAlone(own.Control): // all maps originate here
+	case n.mayBeSoleVoter(own.Control): // all maps originate here
 		if n.isMissingFromHistory(ctx, m) {
 			n.stopAsObsolete(identity.RolledBack, from)
 		}
@@ -118,33 +118,33 @@ func (n *Node) isBeyondOwnLog(shard ShardID, index uint64) bool {
 		return false
 	}
 	s := r.Status()
-	return index > s.Last && n.votesAlone(shard, s)
+	return index > s.LastIndex && n.isSoleVoter(shard, s)
 }
 
-// votesAlone reports whether the status shows this node as the group's only voter. A replica that is being
+// isSoleVoter reports whether the status shows this node as the group's only voter. A replica that is being
 // rebuilt passes through old configurations, and does not count.
-func (n *Node) votesAlone(shard ShardID, s group.Status) bool {
+func (n *Node) isSoleVoter(shard ShardID, s group.Status) bool {
 	self := raft.ServerID(n.identity.RaftID())
-	return slices.Equal(s.Voters, []raft.ServerID{self}) && (s.Leader == "" || s.Leader == self) && n.identity.Stage(shard) != identity.Blank
+	return slices.Equal(s.Voters, []raft.ServerID{self}) && (s.Leader == "" || s.Leader == self) && n.identity.Stage(shard) != identity.StageBlank
 }
 
-// mayVoteAlone reports whether this node is the group's only voter. While the replica is starting, it relies on
+// mayBeSoleVoter reports whether this node is the group's only voter. While the replica is starting, it relies on
 // the cluster map.
-func (n *Node) mayVoteAlone(s control.Shard) bool {
+func (n *Node) mayBeSoleVoter(s control.Shard) bool {
 	r, open := localOf(n).replicas.Get(s.ID)
 	if !open {
 		return false
 	}
-	if status := r.Status(); len(status.Voters) > 0 || status.Stopped != "" {
-		return n.votesAlone(s.ID, status)
+	if status := r.Status(); len(status.Voters) > 0 || status.StopReason != "" {
+		return n.isSoleVoter(s.ID, status)
 	}
-	return n.identity.Stage(s.ID) != identity.Blank && n.wasOnlyReplica(s)
+	return n.identity.Stage(s.ID) != identity.StageBlank && n.wasOnlyReplica(s)
 }
 
 // wasOnlyReplica reports whether this node is the group's only replica in the cluster map, or was at its creation.
 func (n *Node) wasOnlyReplica(s control.Shard) bool {
 	self := []string{n.identity.RaftID()}
-	return slices.Equal(s.Replicas, self) || slices.Equal(s.Founders, self)
+	return slices.Equal(s.Replicas, self) || slices.Equal(s.InitialReplicas, self)
 }
 
 // hasSeenMembershipChange reports whether this node knows of any member other than the initial ones, past or

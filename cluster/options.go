@@ -28,9 +28,9 @@ type Options struct {
 	Name string
 	// Zone is the failure zone that this node announces, or "" if it has none.
 	Zone string
-	// Quiet is set if the node accepts no mail from clients. In a cluster with zones, such a node leads a
+	// AcceptsNoMail is set if the node accepts no mail from clients. In a cluster with zones, such a node leads a
 	// shard only if no other can.
-	Quiet bool
+	AcceptsNoMail bool
 	// AcrossZones makes a shard accept new mail only while it can be stored in two zones. Proposers wait for
 	// that with AwaitZones.
 	AcrossZones bool
@@ -60,9 +60,9 @@ type Options struct {
 	// Replication is the number of replicas per shard in a new cluster, given enough members: 1, 3 or 5; 0
 	// means 3. An existing cluster keeps its own setting.
 	Replication int
-	// Level is the newest format version that this binary supports. It covers events, for which the proposer
+	// MaxFormatVersion is the newest format version that this binary supports. It covers events, for which the proposer
 	// is responsible, the on-disk format (from version 4) and the replication protocol (from version 5).
-	Level int
+	MaxFormatVersion int
 	// Dir is the data directory. It holds the identity, log, state, bulk files, snapshots and high-water
 	// marks.
 	Dir string
@@ -75,12 +75,12 @@ type Options struct {
 	Keys KeySource
 	// Network creates the connections; nil means TCP.
 	Network Network
-	// Heartbeat is Raft's heartbeat and election timeout. 0 means 1 s, growing to at most 5 s if a shard's
+	// HeartbeatTimeout is Raft's heartbeat and election timeout. 0 means 1 s, growing to at most 5 s if a shard's
 	// quorum is slow to respond (PROTOCOL 50).
-	Heartbeat    time.Duration
-	maxHeartbeat time.Duration
-	// FreeDisk is the minimum free space in bytes (PROTOCOL 31); 0 means no minimum.
-	FreeDisk uint64
+	HeartbeatTimeout    time.Duration
+	maxHeartbeatTimeout time.Duration
+	// MinFreeBytes is the minimum free space in bytes (PROTOCOL 31); 0 means no minimum.
+	MinFreeBytes uint64
 	// TrailingBytes is how much log a shard retains before its snapshot, so that a replica that was down can
 	// catch up without a full state transfer (PROTOCOL 9); 0 means 1 GiB.
 	TrailingBytes int64
@@ -89,8 +89,8 @@ type Options struct {
 	SnapshotBytes int64
 	// MemoryBytes limits the memtables and caches of both stores together; 0 means 256 MiB.
 	MemoryBytes int64
-	// Scrub is the interval between comparisons of the complete states of a shard's replicas; 0 means one day.
-	Scrub time.Duration
+	// ScrubInterval is the interval between comparisons of the complete states of a shard's replicas; 0 means one day.
+	ScrubInterval time.Duration
 	// Join handles the join request of a node that has no certificate yet; nil rejects all requests. CA is the
 	// DER certificate of the CA, which is presented to joining nodes.
 	Join func(ctx context.Context, request []byte) ([]byte, error)
@@ -105,15 +105,15 @@ type Options struct {
 	// Tracer and Meter are optional.
 	Tracer trace.Tracer
 	Meter  metric.Meter
-	// Fatal is called once when the node's storage can no longer be trusted. It must not let the node
+	// OnFatal is called once when the node's storage can no longer be trusted. It must not let the node
 	// continue: the process exits, or a test treats the node as dead. Nil means that the error is logged and
 	// the process exits with status 1.
-	Fatal func(error)
+	OnFatal func(error)
 }
 
 // NewDiskFS returns the operating system's file system with a reserve of file descriptors, so that the store can
 // open files even when the process has reached its limit.
-func NewDiskFS(log *slog.Logger) vfs.FS { return filesystem.Reserve(vfs.Default, log) }
+func NewDiskFS(log *slog.Logger) vfs.FS { return filesystem.ReserveDescriptors(vfs.Default, log) }
 
 // Network creates and accepts the connections between nodes.
 type Network interface {
@@ -144,14 +144,14 @@ func (o *Options) applyDefaults() error {
 		o.Network = tcpNetwork{}
 	}
 	o.Dir = cmp.Or(o.Dir, "data")
-	o.Scrub = cmp.Or(o.Scrub, 24*time.Hour)
-	o.maxHeartbeat = cmp.Or(o.Heartbeat, group.MaxTimeout)
-	o.Heartbeat = cmp.Or(o.Heartbeat, time.Second)
+	o.ScrubInterval = cmp.Or(o.ScrubInterval, 24*time.Hour)
+	o.maxHeartbeatTimeout = cmp.Or(o.HeartbeatTimeout, group.MaxTimeout)
+	o.HeartbeatTimeout = cmp.Or(o.HeartbeatTimeout, time.Second)
 	o.TrailingBytes = cmp.Or(o.TrailingBytes, 1<<30)
 	o.SnapshotBytes = cmp.Or(o.SnapshotBytes, min(max(o.TrailingBytes, 16<<20), 256<<20))
 	if o.Witness {
 		o.SnapshotBytes = min(o.SnapshotBytes, witnessSnapshotBytes)
-		o.FreeDisk = min(o.FreeDisk, witnessMaxFreeDisk)
+		o.MinFreeBytes = min(o.MinFreeBytes, witnessMaxFreeDisk)
 	}
 	o.MemoryBytes = cmp.Or(o.MemoryBytes, 256<<20)
 	if o.Tracer == nil {
@@ -160,9 +160,9 @@ func (o *Options) applyDefaults() error {
 	if o.Meter == nil {
 		o.Meter = noop.NewMeterProvider().Meter("")
 	}
-	if o.Fatal == nil {
+	if o.OnFatal == nil {
 		log := o.Log
-		o.Fatal = func(err error) {
+		o.OnFatal = func(err error) {
 			log.Error("stopping the node because its storage has failed", "err", err)
 			os.Exit(1)
 		}

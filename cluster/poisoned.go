@@ -21,7 +21,7 @@ func (n *Node) Poisoned() bool {
 	for _, name := range n.peers.Names() {
 		peer, _ := n.peers.Get(name)
 		for _, replica := range peer.Report.Shards {
-			if replica.Poison != 0 {
+			if replica.PoisonIndex != 0 {
 				return true
 			}
 		}

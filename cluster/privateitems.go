@@ -25,16 +25,16 @@ type itemMetadata struct {
 
 // serveItemMetadata implements methodItemMetadata.
 func (n *Node) serveItemMetadata(_ context.Context, x control.Item) (itemMetadata, error) {
-	x = x.Reveal(n.ring())
-	if x.Unreadable() {
+	x = x.DecryptMetadata(n.ring())
+	if x.IsMetadataEncrypted() {
 		return itemMetadata{}, ErrNoContent
 	}
 	return itemMetadata{Hash: x.Hash, Label: x.Label}, nil
 }
 
-// reveal returns the item with its hash and label, which this node or another one has decrypted. It returns the errors
+// decryptItemMetadata returns the item with its hash and label, which this node or another one has decrypted. It returns the errors
 // that Content documents.
-func (n *Node) reveal(ctx context.Context, x control.Item) (control.Item, error) {
+func (n *Node) decryptItemMetadata(ctx context.Context, x control.Item) (control.Item, error) {
 	var metadata itemMetadata
 	err := n.fetchItem(x, func(from string) (err error) {
 		ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
@@ -47,25 +47,25 @@ func (n *Node) reveal(ctx context.Context, x control.Item) (control.Item, error)
 	return x, err
 }
 
-// revealItems completes the items that were unreadable when their map arrived, until ctx ends. A full node that
+// decryptItemsLoop completes the items that were unreadable when their map arrived, until ctx ends. A full node that
 // lacks a key thus keeps following the cluster's configuration.
-func (n *Node) revealItems(ctx context.Context) {
+func (n *Node) decryptItemsLoop(ctx context.Context) {
 	for !n.o.Witness {
 		changed := n.MapChanged()
 		var revealed []control.Item
 		for _, x := range n.Map().Items {
-			if !x.Unreadable() {
+			if !x.IsMetadataEncrypted() {
 				continue
 			}
-			if x, err := n.reveal(ctx, x); err == nil {
+			if x, err := n.decryptItemMetadata(ctx, x); err == nil {
 				revealed = append(revealed, x)
 			}
 		}
 		if len(revealed) > 0 {
-			n.clusterMap.Reveal(revealed)
+			n.clusterMap.FillItemMetadata(revealed)
 		}
 		var retry <-chan time.Time
-		if slices.ContainsFunc(n.Map().Items, control.Item.Unreadable) {
+		if slices.ContainsFunc(n.Map().Items, control.Item.IsMetadataEncrypted) {
 			retry = time.After(metadataRetryInterval)
 		}
 		select {
@@ -82,7 +82,7 @@ func (n *Node) revealItems(ctx context.Context) {
 func withMetadata(items, known []control.Item) []control.Item {
 	items = slices.Clone(items)
 	for i, x := range items {
-		if !x.Unreadable() {
+		if !x.IsMetadataEncrypted() {
 			continue
 		}
 		j := slices.IndexFunc(known, func(y control.Item) bool { return y.Number == x.Number && y.Private != nil })

@@ -21,19 +21,19 @@ func TestEncodedMapConfirmsNoGuessAtAnItem(t *testing.T) {
 	keys := newKeyFiles()
 	inTunedWorld(t, 3, 0, func(name string, o *cluster.Options) {
 		o.Keys = keys[name]
-		o.Level = 12
+		o.MaxFormatVersion = 12
 	}, func(w *world) {
 		const label = "digest-of-a-password"
 		var plain control.Item
 		w.within(time.Minute, "the item is stored", func() bool {
 			_ = w.node("n1").Keep(w.t.Context(), control.Item{Name: "before", Label: label}, []byte("secret"), 0, 1)
-			plain = w.node("n1").Map().Newest("before")
+			plain = w.node("n1").Map().NewestItem("before")
 			return plain.Number != 0
 		})
 		expectPrivate := func(node, item string, key encryption.KeyID) {
 			w.t.Helper()
 			w.within(time.Minute, node+" reads the item "+item, func() bool {
-				x := w.node(node).Map().Newest(item)
+				x := w.node(node).Map().NewestItem(item)
 				content, _ := w.node(node).Content(w.t.Context(), x)
 				return x.Key == key && x.Label == label && bytes.Equal(x.Hash, plain.Hash) && string(content) == "secret"
 			})
@@ -78,7 +78,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 	level := 11
 	tune := func(name string, o *cluster.Options) {
 		o.Keys = keys[name]
-		o.Level = level
+		o.MaxFormatVersion = level
 	}
 	store := func(w *world, x control.Item, content []byte) {
 		w.awaitActive(active)
@@ -88,7 +88,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 		w.t.Helper()
 		for _, name := range w.names {
 			w.within(time.Minute, name+" has the digest", func() bool {
-				x := w.node(name).Map().Newest("item")
+				x := w.node(name).Map().NewestItem("item")
 				content, _ := w.node(name).Content(w.t.Context(), x)
 				return x.Label == label && (x.Private != nil) == private && string(content) == "secret"
 			})
@@ -96,7 +96,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 	}
 	backups := map[string][]byte{} // the stored content by encoded item
 	backUp := func(w *world) {
-		x := w.node("n1").Map().Newest("item")
+		x := w.node("n1").Map().NewestItem("item")
 		content, readErr := w.node("n1").StoredContent(w.t.Context(), x)
 		text, err := json.Marshal(x)
 		if err := errors.Join(readErr, err); err != nil {
@@ -114,7 +114,7 @@ func TestOldDigestsSurviveUpgradeAndRestore(t *testing.T) {
 		}
 		backUp(w)
 		w.within(time.Minute, "the upgrade is finished", func() bool {
-			return w.node("n1").FinishUpgrade(w.t.Context()) == nil && w.node("n1").Map().Level == level
+			return w.node("n1").FinishUpgrade(w.t.Context()) == nil && w.node("n1").Map().FormatVersion == level
 		})
 		expectDigest(w, true)
 		backUp(w)

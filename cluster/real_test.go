@@ -48,8 +48,8 @@ func startRealNodes(t testing.TB, tlsOf map[string]*tls.Config, names []string) 
 	for _, name := range names {
 		node, err := cluster.Open(cluster.Options{
 			Name: name, Listen: members[name], Members: members, Incarnations: incarnations, ClusterID: "c",
-			Dir: t.TempDir(), TLS: tlsOf[name], Fatal: func(err error) { t.Error(err) },
-			Level: newest, Log: testLog(t, name),
+			Dir: t.TempDir(), TLS: tlsOf[name], OnFatal: func(err error) { t.Error(err) },
+			MaxFormatVersion: newest, Log: testLog(t, name),
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -80,7 +80,7 @@ func (w *world) awaitErased(marker string, names ...string) {
 // Space comes back while a replica is down, and the replica catches up from a snapshot.
 func TestSpaceComesBackWithADeadReplica(t *testing.T) {
 	inWorld(t, 3, 2, func(w *world) {
-		w.within(time.Minute, "the format level is final", func() bool { return w.node("n1").Map().Level == newest })
+		w.within(time.Minute, "the format level is final", func() bool { return w.node("n1").Map().FormatVersion == newest })
 		waiting := randomText(100_000)
 		w.put(2, "waiting="+waiting)
 		w.kill("n3")
@@ -137,7 +137,7 @@ func TestAWitnessRetainsOnlyWhatIsMissing(t *testing.T) {
 // A replica whose disk is too full for new entries still gets rid of mail that the others
 // have delivered, and then catches up (PROTOCOL 31).
 func TestPausedReplicaDropsDeliveredMail(t *testing.T) {
-	tune := func(_ string, o *cluster.Options) { o.FreeDisk = 16 << 20 }
+	tune := func(_ string, o *cluster.Options) { o.MinFreeBytes = 16 << 20 }
 	inTunedWorld(t, 3, 1, tune, func(w *world) {
 		for i := range 10 {
 			w.put(1, fmt.Sprintf("mail%d=%s", i, randomText(500_000)))

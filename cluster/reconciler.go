@@ -26,9 +26,9 @@ func (n *Node) reconcile(ctx context.Context) {
 			}
 			return ids
 		},
-		Next:   n.nextStep,
-		Change: n.executeStep,
-		Log:    n.o.Log,
+		NextStep:    n.nextStep,
+		ExecuteStep: n.executeStep,
+		Log:         n.o.Log,
 	})
 }
 
@@ -41,7 +41,7 @@ func (n *Node) nextStep(shard ShardID) controller.ConfigStep {
 		return controller.ConfigStep{}
 	}
 	s, ok := c.Shard(r.shard)
-	if _, leading := r.Term(); !leading || !ok || c.Version == 0 || n.leaderMover.Draining() {
+	if _, leading := r.Term(); !leading || !ok || c.Version == 0 || n.leadershipBalancer.Draining() {
 		return controller.ConfigStep{}
 	}
 	servers, index, settled := r.Configuration()
@@ -95,7 +95,7 @@ func (n *Node) executeStep(ctx context.Context, shard ShardID, step controller.C
 	case controller.StepRemove:
 		return r.RemoveServer(ctx, id)
 	case controller.StepTransfer:
-		return n.leaderMover.Move(ctx, r.shard, nodeNameOf(id))
+		return n.leadershipBalancer.Move(ctx, r.shard, nodeNameOf(id))
 	}
 	return fmt.Errorf("internal error: cannot add or remove a replica: unknown action %d", step.Action)
 }
@@ -104,44 +104,44 @@ func (n *Node) executeStep(ctx context.Context, shard ShardID, step controller.C
 func (n *local) replicaReport(r *replica, c *mapSnapshot) health.ReplicaReport {
 	s := r.Status()
 	at := health.ReplicaReport{
-		Term:    s.Term,
-		Commit:  s.Commit,
-		Applied: s.Applied,
-		Leads:   s.Leads,
+		Term:     s.Term,
+		Commit:   s.Commit,
+		Applied:  s.Applied,
+		IsLeader: s.IsLeader,
 
 		HeartbeatMS: s.Heartbeat.Milliseconds(),
 
-		Stopped: s.Stopped != "",
-		Poison:  s.Poison,
-		Blank:   n.identity.Stage(r.shard) == identity.Blank,
-		Lacking: idStrings(s.Lacking),
+		Stopped:        s.StopReason != "",
+		PoisonIndex:    s.PoisonIndex,
+		Blank:          n.identity.Stage(r.shard) == identity.StageBlank,
+		StrandedVoters: idStrings(s.StrandedVoters),
 	}
 	shard, _ := c.Shard(r.shard)
-	if shard.Sealed == r.sealed {
-		at.Sealed = r.sealed
+	if shard.SealedVersion == r.sealedVersion {
+		at.SealedVersion = r.sealedVersion
 	}
-	if r.machine != nil && s.Leads {
+	if r.machine != nil && s.IsLeader {
 		at.Checksum = r.machine.Checksum()
 	}
 	if _, leading := r.Term(); !leading {
 		return at
 	}
 	servers, _, settled := r.Configuration()
-	at.Office = &health.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
+	at.Leadership = &health.LeaderStatus{Settled: settled, OneZone: n.OneZone(r.shard)}
 	for _, server := range servers {
 		if server.Suffrage == raft.Voter {
-			at.Office.Voters = append(at.Office.Voters, string(server.ID))
+			at.Leadership.Voters = append(at.Leadership.Voters, string(server.ID))
 		} else {
-			at.Office.Others = append(at.Office.Others, string(server.ID))
+			at.Leadership.Nonvoters = append(at.Leadership.Nonvoters, string(server.ID))
 		}
 	}
 	if r.machine != nil && shard.Retiring {
-		ended := at.Sealed != 0 && n.allSealed(at.Office, shard)
+		ended := at.SealedVersion != 0 && n.allSealed(at.Leadership, shard)
 		v := r.View()
-		at.Office.Empty = r.machine.Empty(v)
+		at.Leadership.Empty = r.machine.Empty(v)
 		v.Close()
-		if _, stillLeading := r.Term(); ended && stillLeading && at.Office.Empty {
-			at.Office.Ended = shard.Sealed
+		if _, stillLeading := r.Term(); ended && stillLeading && at.Leadership.Empty {
+			at.Leadership.SealedVersion = shard.SealedVersion
 		}
 	}
 	return at
@@ -150,10 +150,10 @@ func (n *local) replicaReport(r *replica, c *mapSnapshot) health.ReplicaReport {
 // allSealed reports whether every other current or planned replica of the shard has reported that it is
 // sealed.
 func (n *Node) allSealed(o *health.LeaderStatus, s control.Shard) bool {
-	for _, id := range slices.Concat(o.Voters, o.Others, s.Replicas) {
+	for _, id := range slices.Concat(o.Voters, o.Nonvoters, s.Replicas) {
 		name := control.NameOf(id)
 		report, alive := n.peers.Get(name)
-		if id != n.identity.RaftID() && (!alive || id != name+"/"+report.Report.Incarnation || report.Report.Shards[s.ID].Sealed != s.Sealed) {
+		if id != n.identity.RaftID() && (!alive || id != name+"/"+report.Report.Incarnation || report.Report.Shards[s.ID].SealedVersion != s.SealedVersion) {
 			return false
 		}
 	}

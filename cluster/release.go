@@ -26,8 +26,8 @@ func (n *Node) isReleased(ctx context.Context, r controller.ReleaseRequest) bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	yes, err := methodReleased.Call(ctx, n.Call, leader, r)
-	return err == nil && yes
+	released, err := methodReleased.Call(ctx, n.Call, leader, r)
+	return err == nil && released
 }
 
 // serveReleased is the leader's side of isReleased.
@@ -43,7 +43,7 @@ func (n *Node) serveReleased(_ context.Context, r controller.ReleaseRequest) (bo
 		return false, group.ErrNotLeader
 	}
 	servers, _, settled := h.Configuration()
-	has := slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID })
+	inConfiguration := slices.ContainsFunc(servers, func(s raft.Server) bool { return string(s.ID) == r.ID })
 	_, stillLeading := h.Term()
-	return settled && stillLeading && !has, nil
+	return settled && stillLeading && !inConfiguration, nil
 }

@@ -92,7 +92,7 @@ func TestJoinRejectsNameOfLiveMember(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		w.put(1, "a=1")
 		time.Sleep(3 * time.Second)
-		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "n2", Incarnation: "other", Address: "n2:7900", Level: newest})
+		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "n2", Incarnation: "other", Address: "n2:7900", MaxFormatVersion: newest})
 		if err == nil || !strings.Contains(err.Error(), "alive") {
 			w.t.Errorf("Join() as n2 = %v, want an error saying that n2 is alive", err)
 		}
@@ -103,7 +103,7 @@ func TestJoinRejectsNameOfLiveMember(t *testing.T) {
 func TestJoinTokenIsSingleUseAndExpires(t *testing.T) {
 	inWorld(t, 3, 1, func(w *world) {
 		ctx := w.t.Context()
-		x := control.Member{Name: "n4", Incarnation: "x", Address: "n4:7900", Level: newest}
+		x := control.Member{Name: "n4", Incarnation: "x", Address: "n4:7900", MaxFormatVersion: newest}
 		secret, err := w.node("n1").NewToken(ctx, time.Hour)
 		if err != nil {
 			w.t.Fatal(err)

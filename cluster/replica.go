@@ -21,9 +21,9 @@ import (
 // replica is this node's open replica of a shard.
 type replica struct {
 	*group.Group
-	shard   ShardID
-	machine Machine // nil on a witness
-	sealed  uint64  // the version of the cluster map that sealed the shard, or 0
+	shard         ShardID
+	machine       Machine // nil on a witness
+	sealedVersion uint64  // the version of the cluster map that sealed the shard, or 0
 }
 
 var _ controller.Replica = (*replica)(nil)
@@ -31,11 +31,11 @@ var _ controller.Replica = (*replica)(nil)
 // Shard implements controller.ReplicaRunner and controller.Replica.
 func (r *replica) Shard() uint16 { return r.shard }
 
-// Sealed implements controller.Replica.
-func (r *replica) Sealed() uint64 { return r.sealed }
+// SealedVersion implements controller.Replica.
+func (r *replica) SealedVersion() uint64 { return r.sealedVersion }
 
-// Stopped implements controller.Replica.
-func (r *replica) Stopped() (poison uint64, reason error) { return r.Status().Poison, r.Err() }
+// StopReason implements controller.Replica.
+func (r *replica) StopReason() (poison uint64, reason error) { return r.Status().PoisonIndex, r.Err() }
 
 // openGroup opens a replica that the cluster map assigns to this node.
 func (n *local) openGroup(s control.Shard) error {
@@ -43,7 +43,7 @@ func (n *local) openGroup(s control.Shard) error {
 	if err != nil {
 		return err
 	}
-	return n.addReplica(spec, s.Sealed)
+	return n.addReplica(spec, s.SealedVersion)
 }
 
 // prepareGroup opens a replica's stores. If this node is one of the shard's initial members and has not done
@@ -54,24 +54,24 @@ func (n *local) prepareGroup(s control.Shard) (spec group.Options, err error) {
 		return spec, err
 	}
 	spec, err = n.openStores(s.ID)
-	if errors.Is(err, store.ErrDamaged) && stage == identity.Held {
+	if errors.Is(err, store.ErrDamaged) && stage == identity.StagePresent {
 		n.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", s.ID, "err", err)
-		return spec, errors.Join(err, n.identity.Set(identity.Damaged, s.ID))
+		return spec, errors.Join(err, n.identity.SetStage(identity.StageDamaged, s.ID))
 	}
 	if err != nil {
 		return spec, fmt.Errorf("shard %d failed to start: %w", s.ID, err)
 	}
-	if stage != identity.Bootstrapping {
+	if stage != identity.StageBootstrapping {
 		return spec, nil
 	}
 	var servers []raft.Server
-	for _, id := range s.Founders {
+	for _, id := range s.InitialReplicas {
 		servers = append(servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 	}
 	if err := group.Bootstrap(spec, servers); err != nil {
 		return spec, err
 	}
-	return spec, n.identity.Set(identity.Held, s.ID)
+	return spec, n.identity.SetStage(identity.StagePresent, s.ID)
 }
 
 // addReplica creates a Raft group on open stores and adds it to the node. sealed is the version of the cluster
@@ -82,7 +82,7 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 		if spec.Shard == 0 {
 			machine = &controlMachine{node: n.Node}
 		} else if !n.selfIsWitness(spec.Shard) { // a witness applies nothing
-			machine = n.machine(spec.Shard)
+			machine = n.newMachine(spec.Shard)
 		}
 	}
 	if machine != nil {
@@ -94,9 +94,9 @@ func (n *local) addReplica(spec group.Options, sealed uint64) error {
 		return fmt.Errorf("cannot create the metrics of shard %d: %w", spec.Shard, err)
 	}
 	switch n.identity.Stage(spec.Shard) {
-	case identity.Diverged:
+	case identity.StageDiverged:
 		g.Stop(asDiverged(health.ErrDiverged))
-	case identity.Damaged:
+	case identity.StageDamaged:
 		g.Stop(store.ErrDamaged)
 	}
 	n.replicas.Add(&replica{g, spec.Shard, machine, sealed})
@@ -109,11 +109,11 @@ func asDiverged(reason error) error { return errutil.Mark(reason, group.ErrDiver
 // recordDisqualified durably records that a replica must not start again. One that has diverged keeps its data
 // for the operator, and one that was only rolled back is rebuilt.
 func (n *Node) recordDisqualified(shard ShardID, reason error) {
-	stage := identity.Damaged
+	stage := identity.StageDamaged
 	if errors.Is(reason, group.ErrDiverged) {
-		stage = identity.Diverged
+		stage = identity.StageDiverged
 	}
-	if err := n.identity.Set(stage, shard); err != nil {
+	if err := n.identity.SetStage(stage, shard); err != nil {
 		n.fatal(fmt.Errorf("cannot mark this node's replica of shard %d as inconsistent on disk: %w", shard, err))
 	}
 }
@@ -150,7 +150,7 @@ func (l localReplicas) Drop(shard uint16) error {
 // newReplicaManager creates the manager that opens, closes and deletes replicas while the node runs.
 func (n *Node) newReplicaManager() *controller.Reconciler {
 	return controller.NewReconciler(controller.ReconcilerOptions{
-		Self: n.identity.RaftID(), Identity: n.identity, Node: localReplicas{n}, Released: n.isReleased, Log: n.o.Log,
+		Self: n.identity.RaftID(), Identity: n.identity, Host: localReplicas{n}, IsReleased: n.isReleased, Log: n.o.Log,
 		SetAside: func(shard uint16, now time.Time) (string, error) { return localOf(n).store.SetAside(shard, now) },
 	})
 }
@@ -158,36 +158,36 @@ func (n *Node) newReplicaManager() *controller.Reconciler {
 // openStores opens a shard's log, state, snapshots and high-water mark, and returns the options for its group.
 func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 	spec = group.Options{
-		Shard:         shard,
-		Self:          raft.ServerID(n.identity.RaftID()),
-		Flush:         n.store.FlushState,
-		Failed:        n.failure,
-		Joining:       func() bool { return n.identity.Stage(shard) == identity.Blank },
-		Joined:        func() error { return n.identity.Set(identity.Held, shard) },
-		Disqualified:  func(reason error) { n.recordDisqualified(shard, reason) },
-		Assigned:      func(id raft.ServerID) bool { return n.assigned(shard, id) },
-		Connect:       func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
-		Framed:        func() bool { return n.clusterMap.Current().Level >= framedVersion },
-		Peers:         groupPeers{n.Node},
-		Promises:      groupPeers{n.Node}.promises(shard),
-		Early:         func() bool { return n.clusterMap.Current().Level >= earlyElectionVersion },
-		Heartbeat:     n.o.Heartbeat,
-		MostHeartbeat: n.o.maxHeartbeat,
-		Patient:       func() bool { return n.clusterMap.Current().Level >= adaptiveTimeoutVersion },
-		TrailingBytes: n.o.TrailingBytes,
-		SnapshotBytes: n.o.SnapshotBytes,
-		Excused:       n.majorityHasSlowDisks,
-		Applied:       func(peer raft.ServerID) (uint64, bool) { return n.appliedBy(peer, shard) },
-		Passive:       func() bool { return n.leaderMover.Draining() || n.ineligibleToLead() || n.isCordoned() },
-		Cordoned:      n.isCordoned,
-		Restricted:    n.Restricted,
-		Low:           n.lowOnDisk,
-		Rests:         func() bool { return n.pausedForSpace(shard) },
-		Skip:          func(index uint64) bool { return n.clusterMap.Current().Skipped(shard, index) },
-		Poison:        group.Saver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
-		Log:           n.o.Log,
-		Meter:         n.o.Meter,
-		Tracer:        n.o.Tracer,
+		Shard:                shard,
+		Self:                 raft.ServerID(n.identity.RaftID()),
+		Flush:                n.store.FlushState,
+		StoreErr:             n.failure,
+		IsJoining:            func() bool { return n.identity.Stage(shard) == identity.StageBlank },
+		OnJoined:             func() error { return n.identity.SetStage(identity.StagePresent, shard) },
+		OnDisqualified:       func(reason error) { n.recordDisqualified(shard, reason) },
+		IsAssigned:           func(id raft.ServerID) bool { return n.isAssigned(shard, id) },
+		Connect:              func(lost func(string)) *wire.Layer { return n.port.Open(shard, lost) },
+		Framed:               func() bool { return n.clusterMap.Current().FormatVersion >= framedVersion },
+		Peers:                groupPeers{n.Node},
+		Promises:             groupPeers{n.Node}.promises(shard),
+		EarlyElections:       func() bool { return n.clusterMap.Current().FormatVersion >= earlyElectionVersion },
+		HeartbeatTimeout:     n.o.HeartbeatTimeout,
+		MaxHeartbeatTimeout:  n.o.maxHeartbeatTimeout,
+		AdaptiveTimeout:      func() bool { return n.clusterMap.Current().FormatVersion >= adaptiveTimeoutVersion },
+		TrailingBytes:        n.o.TrailingBytes,
+		SnapshotBytes:        n.o.SnapshotBytes,
+		MajorityHasSlowDisks: n.majorityHasSlowDisks,
+		PeerApplied:          func(peer raft.ServerID) (uint64, bool) { return n.appliedIndexOf(peer, shard) },
+		Passive:              func() bool { return n.leadershipBalancer.Draining() || n.ineligibleToLead() || n.isCordoned() },
+		Cordoned:             n.isCordoned,
+		Restricted:           n.Restricted,
+		LowOnDisk:            n.lowOnDisk,
+		RejectAppends:        func() bool { return n.pausedForSpace(shard) },
+		ShouldSkip:           func(index uint64) bool { return n.clusterMap.Current().Skipped(shard, index) },
+		SavePoison:           group.Saver(n.o.FS, n.o.FS.PathJoin(n.o.Dir, "poison")),
+		Log:                  n.o.Log,
+		Meter:                n.o.Meter,
+		Tracer:               n.o.Tracer,
 	}
 	spec.Entries, err = n.store.Log(shard)
 	if err != nil {
@@ -201,7 +201,7 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 	if err != nil {
 		return spec, err
 	}
-	spec.Mark, err = n.store.Mark(shard)
+	spec.HighWaterMark, err = n.store.Mark(shard)
 	return spec, err
 }
 
@@ -210,14 +210,14 @@ func (n *local) openStores(shard ShardID) (spec group.Options, err error) {
 func (n *Node) recordStage(s control.Shard) (identity.Stage, error) {
 	stage := n.identity.Stage(s.ID)
 	switch {
-	case stage == identity.None && slices.Contains(s.Founders, n.identity.RaftID()):
-		stage = identity.Bootstrapping
-	case stage == identity.None || stage == identity.Gone:
-		stage = identity.Blank
-	case stage == identity.Dropping:
+	case stage == identity.StageNone && slices.Contains(s.InitialReplicas, n.identity.RaftID()):
+		stage = identity.StageBootstrapping
+	case stage == identity.StageNone || stage == identity.StageDeleted:
+		stage = identity.StageBlank
+	case stage == identity.StageDropping:
 		return stage, fmt.Errorf("cannot create a replica of shard %d until this node has deleted its previous one", s.ID)
 	}
-	return stage, n.identity.Set(stage, s.ID)
+	return stage, n.identity.SetStage(stage, s.ID)
 }
 
 // openAll opens the stores of the node's existing replicas and, on a first start, of those that the initial
@@ -228,7 +228,7 @@ func (n *local) openAll() error {
 	}
 	c := n.clusterMap.Current()
 	ids := n.identity.Replicas()
-	if n.identity.Fresh() {
+	if n.identity.IsNew() {
 		for _, s := range c.Groups() {
 			if slices.Contains(s.Replicas, n.identity.RaftID()) {
 				ids = append(ids, s.ID)
@@ -236,8 +236,8 @@ func (n *local) openAll() error {
 		}
 	}
 	for _, id := range ids {
-		if n.identity.Stage(id) == identity.Dropping {
-			if err := errors.Join(n.store.Drop(id), n.identity.Set(identity.Gone, id)); err != nil {
+		if n.identity.Stage(id) == identity.StageDropping {
+			if err := errors.Join(n.store.Drop(id), n.identity.SetStage(identity.StageDeleted, id)); err != nil {
 				return err
 			}
 			continue
@@ -247,19 +247,19 @@ func (n *local) openAll() error {
 			s.ID = id // the identity lists the shard, but the map does not
 		}
 		spec, err := n.prepareGroup(s)
-		if n.identity.Stage(id) == identity.Damaged {
+		if n.identity.Stage(id) == identity.StageDamaged {
 			continue // the other shards are unaffected
 		}
 		if err != nil {
 			return err
 		}
-		n.ready = append(n.ready, spec)
+		n.pendingReplicas = append(n.pendingReplicas, spec)
 	}
 	return nil
 }
 
-// assigned reports whether the cluster map assigns a replica of the shard to the node.
-func (n *Node) assigned(shard ShardID, id raft.ServerID) bool {
+// isAssigned reports whether the cluster map assigns a replica of the shard to the node.
+func (n *Node) isAssigned(shard ShardID, id raft.ServerID) bool {
 	s, _ := n.clusterMap.Current().Shard(shard)
 	return slices.Contains(s.Replicas, string(id))
 }

@@ -134,9 +134,9 @@ func TestRejoinThatWouldDestroyAQuorumIsRejected(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.stop("n1")
 		o := w.options(w.nodes["n1"])
-		id, err := identity.Open(identity.Owner{FS: o.FS, Dir: o.Dir, Name: "n1"})
+		id, err := identity.Open(identity.Options{FS: o.FS, Dir: o.Dir, Name: "n1"})
 		if err == nil {
-			err = id.Set(identity.Diverged, 1)
+			err = id.SetStage(identity.StageDiverged, 1)
 		}
 		if err != nil {
 			w.t.Fatal(err)
@@ -147,7 +147,7 @@ func TestRejoinThatWouldDestroyAQuorumIsRejected(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		w.stop("n3")
 		time.Sleep(10 * time.Second)
-		err = w.node("n2").Join(w.t.Context(), control.Member{Name: "n3", Incarnation: "new", Address: "n3:7900", Level: newest})
+		err = w.node("n2").Join(w.t.Context(), control.Member{Name: "n3", Incarnation: "new", Address: "n3:7900", MaxFormatVersion: newest})
 		if err == nil || !strings.Contains(err.Error(), "repair n1 first") {
 			w.t.Fatalf("Join() as n3 = %v, want advice to repair n1 first", err)
 		}

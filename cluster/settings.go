@@ -13,8 +13,8 @@ import (
 // configuration key. A witness accepts no mail, so it omits cluster.acknowledge.
 func (n *Node) sharedSettings() map[string]string {
 	all := map[string]string{"cluster.heartbeat": "not set"}
-	if n.o.Heartbeat == n.o.maxHeartbeat {
-		all["cluster.heartbeat"] = n.o.Heartbeat.String()
+	if n.o.HeartbeatTimeout == n.o.maxHeartbeatTimeout {
+		all["cluster.heartbeat"] = n.o.HeartbeatTimeout.String()
 	}
 	if !n.o.Witness {
 		all["cluster.acknowledge"] = "majority"

@@ -84,20 +84,20 @@ func inTunedWorld(t *testing.T, nodes, shards int, tune func(name string, o *clu
 
 func (w *world) options(m *machine) cluster.Options {
 	o := cluster.Options{
-		Name:         m.name,
-		Listen:       m.name + ":7900",
-		Members:      map[string]string{},
-		ClusterID:    "c1",
-		Shards:       w.shards,
-		Dir:          "data",
-		FS:           m.fs,
-		Network:      w.net.Host(m.name),
-		Incarnations: map[string]string{},
-		MemoryBytes:  8 << 20,
-		Version:      "test",
-		Level:        newest,
-		Log:          testLog(w.t, m.name),
-		Fatal: func(err error) {
+		Name:             m.name,
+		Listen:           m.name + ":7900",
+		Members:          map[string]string{},
+		ClusterID:        "c1",
+		Shards:           w.shards,
+		Dir:              "data",
+		FS:               m.fs,
+		Network:          w.net.Host(m.name),
+		Incarnations:     map[string]string{},
+		MemoryBytes:      8 << 20,
+		Version:          "test",
+		MaxFormatVersion: newest,
+		Log:              testLog(w.t, m.name),
+		OnFatal: func(err error) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.fatal = err

@@ -20,7 +20,7 @@ func TestSingleCopyShardsAreCounted(t *testing.T) {
 		"shrinking to one":      {[]control.Member{n1, {Name: "n2", Leaving: true}}, health.ShardObservation{Voters: []string{"n1"}}, 0},
 		"grown to two":          {[]control.Member{n1, n2}, health.ShardObservation{Voters: []string{"n1"}}, 1},
 		"only replica is down":  {[]control.Member{n1, n2}, health.ShardObservation{}, 1},
-		"still copying":         {[]control.Member{n1, n2}, health.ShardObservation{Voters: []string{"n1"}, Others: []string{"n2"}}, 1},
+		"still copying":         {[]control.Member{n1, n2}, health.ShardObservation{Voters: []string{"n1"}, Nonvoters: []string{"n2"}}, 1},
 		"created with two":      {[]control.Member{n1, n2}, health.ShardObservation{Voters: []string{"n1", "n2"}}, 0},
 		"one node and witness":  {[]control.Member{n1, witness}, health.ShardObservation{Voters: []string{"n1", "w"}}, 1},
 		"two nodes and witness": {[]control.Member{n1, n2, witness}, health.ShardObservation{Voters: []string{"n1", "n2", "w"}}, 0},

@@ -44,12 +44,12 @@ func (c *unrecognizedCall) isRecent() bool { return c != nil && time.Since(c.at)
 // needsStartupChecks reports whether a node that is already a member must pass checkStartup.
 func (n *Node) needsStartupChecks() bool {
 	m := n.Map()
-	return n.o.Listen != "" && !n.identity.Fresh() && m.Current(n.identity.RaftID()) &&
+	return n.o.Listen != "" && !n.identity.IsNew() && m.IsCurrentIncarnation(n.identity.RaftID()) &&
 		(n.hasMoved() || slices.ContainsFunc(m.Groups(), n.wasOnlyReplica))
 }
 
 // isCheckingStartup reports whether the node is a member that has yet to pass checkStartup.
-func (n *Node) isCheckingStartup() bool { return !n.first.joins && n.Waiting() != nil }
+func (n *Node) isCheckingStartup() bool { return !n.firstStart.isJoining && n.Waiting() != nil }
 
 // checkStartup keeps a member from accepting and delivering mail until startupObstacle finds nothing, or ctx is done.
 func (n *Node) checkStartup(ctx context.Context) {
@@ -60,10 +60,10 @@ func (n *Node) checkStartup(ctx context.Context) {
 	for {
 		err := n.startupObstacle(time.Since(start), moved)
 		if err == nil {
-			n.first.waiting.Store(nil)
+			n.firstStart.waitReason.Store(nil)
 			return
 		}
-		n.first.waiting.Store(&err)
+		n.firstStart.waitReason.Store(&err)
 		if err != ErrStarting && n.failure() == nil {
 			log.record(err, time.Since(start))
 		}
@@ -71,7 +71,7 @@ func (n *Node) checkStartup(ctx context.Context) {
 		case <-time.After(startupPollInterval):
 		case <-ctx.Done():
 			if failure := n.failure(); failure != nil {
-				n.first.waiting.Store(&failure)
+				n.firstStart.waitReason.Store(&failure)
 			}
 			return
 		}
@@ -83,7 +83,7 @@ func (n *Node) startupObstacle(waited time.Duration, moved bool) error {
 	if err := n.failure(); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(n.Map().Groups(), n.mayVoteAlone) {
+	if slices.ContainsFunc(n.Map().Groups(), n.mayBeSoleVoter) {
 		if err := n.checkCallers(); err != nil {
 			return err
 		}
@@ -109,36 +109,36 @@ func (n *Node) hasMoved() bool {
 	return listed && x.Address != n.o.Members[n.o.Name]
 }
 
-// noteUnrecognizedCall records a call that suggests that this node would start a second cluster.
-func (n *Node) noteUnrecognizedCall(c wire.UnrecognizedCall) {
+// recordUnrecognizedCall records a call that suggests that this node would start a second cluster.
+func (n *Node) recordUnrecognizedCall(c wire.UnrecognizedCall) {
 	m := n.Map()
-	who := c.Certificate
-	if n.Waiting() == nil || who.Person {
+	caller := c.Certificate
+	if n.Waiting() == nil || caller.IsAdministrator {
 		return
 	}
-	var counts bool
+	var isRelevant bool
 	switch {
 	case c.SameCluster:
-		counts = !n.identity.HasLeft(who.Name+"/"+who.Incarnation) && (who.Incarnation == "" || m.MayHaveJoinedLater(who))
+		isRelevant = !n.identity.HasLeft(caller.Name+"/"+caller.Incarnation) && (caller.Incarnation == "" || m.MayHaveJoinedLater(caller))
 	case len(m.Members) > 1 || n.identity.Recovered(): // recover starts a second cluster on purpose
 	default:
 		// A failed handshake may be due to a CA rotation that this node has lost. Another cluster's ID matters
 		// only until this node has run once.
-		counts = who.Name == "" || n.first.neverRan
+		isRelevant = caller.Name == "" || n.firstStart.neverRan
 	}
-	if !counts {
+	if !isRelevant {
 		return
 	}
 	call := &unrecognizedCall{address: c.Address, at: time.Now()}
-	if last := n.first.called.Load(); last.isRecent() {
+	if last := n.firstStart.lastUnrecognizedCall.Load(); last.isRecent() {
 		call.address = last.address // keeps the logged reason the same
 	}
-	n.first.called.Store(call)
+	n.firstStart.lastUnrecognizedCall.Store(call)
 }
 
-// checkCallers returns an error if noteUnrecognizedCall has recorded a call within callerTimeout.
+// checkCallers returns an error if recordUnrecognizedCall has recorded a call within callerTimeout.
 func (n *Node) checkCallers() error {
-	last := n.first.called.Load()
+	last := n.firstStart.lastUnrecognizedCall.Load()
 	if !last.isRecent() {
 		return nil
 	}
@@ -159,12 +159,12 @@ func (n *Node) queryUnknownSeeds(ctx context.Context) {
 			seeds[name] = address
 		}
 	}
-	if len(seeds) == 0 || !n.mayVoteAlone(m.Control) {
+	if len(seeds) == 0 || !n.mayBeSoleVoter(m.Control) {
 		return
 	}
 	port, err := wire.New(wire.Options{
 		Self: n.identity.RaftID(), Cluster: n.identity.Cluster(), Members: seeds, TLS: n.o.TLS, Authorities: n.Authorities,
-		Refused: n.handleRejection, Network: n.o.Network, Log: n.o.Log, Meter: noop.Meter{},
+		OnRejected: n.handleRejection, Network: n.o.Network, Log: n.o.Log, Meter: noop.Meter{},
 	})
 	if err != nil {
 		n.o.Log.Warn("cannot query the nodes in cluster.members", "err", err)
@@ -176,9 +176,9 @@ func (n *Node) queryUnknownSeeds(ctx context.Context) {
 	calls.Go(func() { _ = port.Run(query) }) // only closes the connections
 	for name := range seeds {
 		calls.Go(func() {
-			if theirs, err := methodMap.Call(query, port.Call, name, struct{}{}); err == nil && theirs.Version > 0 {
+			if remoteMap, err := methodMap.Call(query, port.Call, name, struct{}{}); err == nil && remoteMap.Version > 0 {
 				n.awaitControlLeadership(ctx)
-				n.checkMap(ctx, name, theirs)
+				n.checkMap(ctx, name, remoteMap)
 			}
 		})
 	}
@@ -190,7 +190,7 @@ func (n *Node) awaitControlLeadership(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, soleElectionTimeout)
 	defer cancel()
 	for {
-		if r, open := localOf(n).replicas.Get(0); open && r.Status().Leads {
+		if r, open := localOf(n).replicas.Get(0); open && r.Status().IsLeader {
 			return
 		}
 		select {

@@ -20,10 +20,10 @@ func (n *Node) Nodes() (nodes []health.NodeStatus) {
 	for _, x := range n.members() {
 		o, alive := n.peers.Get(x.Name)
 		if x.Name == n.o.Name {
-			if errors.Is(n.health.shutdownCause(), ErrRemoved) {
+			if errors.Is(n.failures.shutdownCause(), ErrRemoved) {
 				continue // it may have learned this from a rejection, without the new map
 			}
-			o.Report = n.report()
+			o.Report = n.ownReport()
 			alive = true
 		} else if x.Incarnation != "" && o.Report.Incarnation != x.Incarnation {
 			alive = false // the process that responds has not been admitted
@@ -49,7 +49,7 @@ func (n *Node) LivePeers() []string {
 func (n *Node) Reachable() (reachable, members int) {
 	for _, member := range n.Nodes() {
 		members++
-		if member.Alive && (member.Name == n.o.Name || !n.peers.Overdue(member.Name)) {
+		if member.Alive && (member.Name == n.o.Name || !n.peers.IsOverdue(member.Name)) {
 			reachable++
 		}
 	}
@@ -106,33 +106,33 @@ func (n *Node) ControlStatus() health.ShardStatus { return n.shardStatus(0) }
 // leader's last report.
 func (n *Node) shardStatus(shard ShardID) health.ShardStatus {
 	_, at := n.peers.Leader(shard)
-	seen := health.ObservationFromReport(n.Leader(shard), at)
-	if n.identity.Stage(shard) == identity.Damaged {
-		seen.Stopped = cmp.Or(localOf(n).store.Damaged(shard), store.ErrDamaged).Error()
+	observation := health.ObservationFromReport(n.Leader(shard), at)
+	if n.identity.Stage(shard) == identity.StageDamaged {
+		observation.Stopped = cmp.Or(localOf(n).store.Damaged(shard), store.ErrDamaged).Error()
 	}
 	var ownApplied uint64 // without a local replica, seen.Applied is the leader's index
 	if r, open := localOf(n).replicas.Get(shard); open {
 		s := r.Status()
 		ownApplied = s.Applied
-		seen.Term = s.Term
-		seen.Commit = s.Commit
-		seen.Applied = s.Applied
-		seen.Stopped = s.Stopped
-		seen.Heartbeat = s.Heartbeat
-		seen.Voters = idStrings(s.Voters)
-		seen.Others = idStrings(s.Nonvoters)
-		seen.Contacts = func(id string) time.Time { return s.Contacts[raft.ServerID(id)] }
+		observation.Term = s.Term
+		observation.Commit = s.Commit
+		observation.Applied = s.Applied
+		observation.Stopped = s.StopReason
+		observation.Heartbeat = s.Heartbeat
+		observation.Voters = idStrings(s.Voters)
+		observation.Nonvoters = idStrings(s.Nonvoters)
+		observation.Contacts = func(id string) time.Time { return s.Contacts[raft.ServerID(id)] }
 	}
-	seen.AppliedOn = func(name string) uint64 {
+	observation.AppliedOn = func(name string) uint64 {
 		if name == n.o.Name {
 			return ownApplied
 		}
 		o, _ := n.peers.Get(name)
 		return o.Report.Shards[shard].Applied
 	}
-	seen.OneZone = errors.Is(n.checkSecondZone(shard), ErrOneZone)
+	observation.OneZone = errors.Is(n.checkSecondZone(shard), ErrOneZone)
 	s, _ := n.clusterMap.Current().Shard(shard)
-	return health.NewShardStatus(shard, s, seen)
+	return health.NewShardStatus(shard, s, observation)
 }
 
 // idStrings converts Raft IDs to strings.

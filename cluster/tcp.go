@@ -64,8 +64,8 @@ func (l lossAwareListener) Accept() (net.Conn, error) { return monitorLoss(l.Lis
 // lossAwareConn is a TCP connection that switches to BBR when it detects packet loss.
 type lossAwareConn struct {
 	*net.TCPConn
-	unchecked atomic.Int64 // bytes written since the last check
-	switched  atomic.Bool  // BBR has been requested, though the system may lack it
+	uncheckedBytes atomic.Int64 // bytes written since the last check
+	switched       atomic.Bool  // BBR has been requested, though the system may lack it
 }
 
 // monitorLoss wraps a successfully established TCP connection in a lossAwareConn.
@@ -79,8 +79,8 @@ func monitorLoss(c net.Conn, err error) (net.Conn, error) {
 // Write implements net.Conn.
 func (l *lossAwareConn) Write(b []byte) (int, error) {
 	n, err := l.TCPConn.Write(b)
-	if l.unchecked.Add(int64(n)) >= lossCheckBytes && !l.switched.Load() {
-		l.unchecked.Store(0)
+	if l.uncheckedBytes.Add(int64(n)) >= lossCheckBytes && !l.switched.Load() {
+		l.uncheckedBytes.Store(0)
 		l.switchIfLossy()
 	}
 	return n, err

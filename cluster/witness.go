@@ -26,7 +26,7 @@ var errInitialWitness = errors.New("a witness cannot be an initial member: boots
 var ErrRestricted = errors.New("with encryption on, a witness has no access to mail, secrets or administration; use a full node")
 
 // witnessMethods lists the only RPCs that a restricted witness may call (PROTOCOL 68). None of them returns mail or
-// secrets, and checkOrder limits methodCommand.
+// secrets, and checkCommand limits methodCommand.
 var witnessMethods = []string{
 	// Membership and Raft.
 	string(methodPing), string(methodBootstrap), wire.IntroduceMethod, string(methodMap), string(methodCommand),
@@ -52,10 +52,10 @@ func (n *Node) checkCall(member, method string) error {
 	return nil
 }
 
-// checkOrder returns ErrRestricted if the named member may not send the command. A restricted witness may only
+// checkCommand returns ErrRestricted if the named member may not send the command. A restricted witness may only
 // update its own entry in the cluster map.
-func (n *Node) checkOrder(member string, o controller.Command) error {
-	own := (o.Act == controller.ActionAnnounce || o.Act == controller.ActionJoin) && o.Member.Name == member
+func (n *Node) checkCommand(member string, command controller.Command) error {
+	own := (command.Action == controller.ActionAnnounce || command.Action == controller.ActionJoin) && command.Member.Name == member
 	if n.clusterMap.Current().Restricted(member) && !own {
 		return fmt.Errorf("%s: %w", member, ErrRestricted)
 	}
@@ -76,8 +76,8 @@ func (n *Node) isWitness(shard ShardID, name string) bool {
 	return shard != 0 && n.clusterMap.Current().Witness(name)
 }
 
-// appliedBy returns the applied index that another replica of the shard last reported.
-func (n *Node) appliedBy(id raft.ServerID, shard ShardID) (index uint64, known bool) {
+// appliedIndexOf returns the applied index that another replica of the shard last reported.
+func (n *Node) appliedIndexOf(id raft.ServerID, shard ShardID) (index uint64, known bool) {
 	name := nodeNameOf(id)
 	o, _ := n.peers.Get(name)
 	at, has := o.Report.Shards[shard]

@@ -19,7 +19,7 @@ func withWitness(t *testing.T, tune func(name string, o *cluster.Options), f fun
 	t.Helper()
 	inTunedWorld(t, 2, 0, tune, func(w *world) {
 		w.put(1, "first=1")
-		w.within(time.Minute, "the founders have said what they know", func() bool { return w.node("n1").Map().Level == newest })
+		w.within(time.Minute, "the founders have said what they know", func() bool { return w.node("n1").Map().FormatVersion == newest })
 		w.joinAs("w", true)
 		w.awaitPlacement(2, 3)
 		f(w)
@@ -69,7 +69,7 @@ func TestWitnessNeverServesItsEmptyState(t *testing.T) {
 		}
 		time.Sleep(5 * time.Second)
 		missing := func() bool {
-			return slices.ContainsFunc(w.node(first).Nodes(), func(x health.NodeStatus) bool { return x.Name == "w" && slices.Contains(x.Lacking, other) })
+			return slices.ContainsFunc(w.node(first).Nodes(), func(x health.NodeStatus) bool { return x.Name == "w" && slices.Contains(x.StrandedMembers, other) })
 		}
 		if !missing() {
 			w.t.Errorf("the witness does not list %s as lacking entries: Nodes() = %+v", other, w.node(first).Nodes())
@@ -118,11 +118,11 @@ func TestAWitnessIsReplaced(t *testing.T) {
 		if _, err := cluster.Open(o); err == nil || !strings.Contains(err.Error(), "belongs to a witness") {
 			w.t.Errorf("Open() of a witness's directory as a full node = %v, want an error", err)
 		}
-		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "x", Address: "x:1", Level: newest, Witness: true})
+		err := w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "x", Address: "x:1", MaxFormatVersion: newest, Witness: true})
 		if err != nil {
 			w.t.Error(err)
 		}
-		err = w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "y", Address: "x:1", Level: newest})
+		err = w.node("n1").Join(w.t.Context(), control.Member{Name: "x", Incarnation: "y", Address: "x:1", MaxFormatVersion: newest})
 		if err == nil || !strings.Contains(err.Error(), "is a witness") {
 			w.t.Errorf("Join() of a witness as a full node = %v, want an error", err)
 		}

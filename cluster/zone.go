@@ -24,7 +24,7 @@ func (n *Node) otherZone(member string) string {
 	m := n.clusterMap.Current()
 	self, _ := m.Member(n.o.Name)
 	remote, _ := m.Member(member)
-	if m.Level < zonedVersion || self.Zone == "" || self.Zone == remote.Zone {
+	if m.FormatVersion < zonedVersion || self.Zone == "" || self.Zone == remote.Zone {
 		return ""
 	}
 	return remote.Zone
@@ -78,7 +78,7 @@ func (n *Node) inOtherZone(shard ShardID) func(raft.ServerID) bool {
 			return true
 		}
 		o, alive := n.peers.Get(x.Name)
-		return alive && len(o.Report.Shards[shard].Lacking) == 0
+		return alive && len(o.Report.Shards[shard].StrandedVoters) == 0
 	}
 }
 
@@ -97,13 +97,13 @@ func (n *Node) checkSecondZone(shard ShardID) error {
 	oneZone := false
 	if n.Leader(shard) == n.o.Name {
 		oneZone = n.OneZone(shard)
-	} else if _, at := n.peers.Leader(shard); at.Office != nil {
-		oneZone = at.Office.OneZone
+	} else if _, at := n.peers.Leader(shard); at.Leadership != nil {
+		oneZone = at.Leadership.OneZone
 	}
 	switch {
 	case !oneZone:
 		return nil
-	case n.clusterMap.Current().Level < zonedVersion:
+	case n.clusterMap.Current().FormatVersion < zonedVersion:
 		return fmt.Errorf("shard %d: %w; the nodes' zones are unknown until you run 'quorumta cluster upgrade finish'", shard, ErrOneZone)
 	}
 	return fmt.Errorf("shard %d: %w", shard, ErrOneZone)
@@ -133,7 +133,7 @@ func (n *Node) watchZones(ctx context.Context) {
 			switch {
 			case is && !oneZone[r.shard]:
 				n.o.Log.Warn("the shard is not accepting mail: no replica in another zone is up to date", "shard", r.shard, "zone", n.o.Zone)
-			case !is && oneZone[r.shard] && r.Status().Leads:
+			case !is && oneZone[r.shard] && r.Status().IsLeader:
 				n.o.Log.Info("the shard is accepting mail again: a second zone is available", "shard", r.shard)
 			}
 			oneZone[r.shard] = is

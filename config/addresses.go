@@ -47,7 +47,7 @@ const maxSocketPathBytes = 107
 
 // checkSocketPathLengths reports admin and LMTP socket paths that exceed maxSocketPathBytes.
 func (c *checker) checkSocketPathLengths() {
-	paths := map[string]string{"admin.socket": c.file.Admin.Socket, "admin.queue": c.file.Admin.Queue}
+	paths := map[string]string{"admin.socket": c.file.Admin.Socket, "admin.queue": c.file.Admin.QueueSocket}
 	for i, t := range c.file.Transports {
 		if t.LMTP != nil {
 			paths["transports["+strconv.Itoa(i)+"].lmtp.socket"] = t.LMTP.Socket
@@ -80,16 +80,16 @@ func (c *checker) checkPortConflicts() {
 // addressesConflict reports whether two listen addresses cannot both be bound.
 func addressesConflict(a, b string) bool {
 	host, port, err := net.SplitHostPort(a)
-	other, second, splitErr := net.SplitHostPort(b)
+	otherHost, otherPort, splitErr := net.SplitHostPort(b)
 	if strings.HasPrefix(a, "/") {
 		return a == b
 	}
-	if err != nil || splitErr != nil || port != second || port == "0" {
+	if err != nil || splitErr != nil || port != otherPort || port == "0" {
 		return false
 	}
-	all := func(host string) bool {
+	isWildcard := func(host string) bool {
 		addr, err := netip.ParseAddr(host)
 		return host == "" || err == nil && addr.IsUnspecified()
 	}
-	return host == other || all(host) || all(other)
+	return host == otherHost || isWildcard(host) || isWildcard(otherHost)
 }

@@ -91,22 +91,22 @@ func (c *checker) checkAlertChannel(path string, channel AlertChannel) {
 	if channel.Name != "" && !nodeNamePattern.MatchString(channel.Name) {
 		c.errorAt(path+".name", "the name of the channel is not valid", "use only letters, digits, - and _")
 	}
-	kinds := 0
+	kindCount := 0
 	if channel.Mail != nil {
-		kinds++
+		kindCount++
 		c.checkAlertMail(path+".mail", channel.Mail)
 	}
 	if channel.Webhook != nil {
-		kinds++
+		kindCount++
 		c.checkAlertURL(path+".webhook", channel.Webhook.URL, channel.Webhook.URLFile)
 	}
 	if len(channel.Command) > 0 {
-		kinds++
+		kindCount++
 		if !filepath.IsAbs(channel.Command[0]) {
 			c.errorAt(path+".command", "the command must start with the absolute path of a program", "write it as a list, such as [/usr/local/bin/page, mail-team]")
 		}
 	}
-	if kinds != 1 {
+	if kindCount != 1 {
 		c.errorAt(path, `a channel needs exactly one of "mail", "webhook" and "command"`, "define a separate channel for each")
 	}
 }

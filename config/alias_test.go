@@ -31,8 +31,8 @@ func legacyNames(text string) string {
 }
 
 func TestLegacyKeyNamesAreEquivalent(t *testing.T) {
-	for _, k := range Schema().Aliased() {
-		if !strings.Contains(standardNames, k.Name+":") || !strings.Contains(legacyNames(standardNames), k.Legacy+":") {
+	for _, k := range Schema().AliasedKeys() {
+		if !strings.Contains(standardNames, k.Name+":") || !strings.Contains(legacyNames(standardNames), k.LegacyName+":") {
 			t.Errorf("the test configuration does not use %s", k.Path)
 		}
 	}

@@ -61,13 +61,13 @@ func (f *File) hasCertificate(name string) bool {
 
 // checkCertificateFile is checkFile for a certificate or key that a running node has in memory.
 func (c *checker) checkCertificateFile(path, name string) {
-	before := len(c.Errors)
+	errorCount := len(c.Errors)
 	c.checkFile(path, name)
-	if c.running {
-		c.file.certificateErrors = append(c.file.certificateErrors, c.Errors[before:]...)
-		c.Errors = c.Errors[:before]
+	if c.nodeIsRunning {
+		c.file.certificateErrors = append(c.file.certificateErrors, c.Errors[errorCount:]...)
+		c.Errors = c.Errors[:errorCount]
 	}
 }
 
-// CertificateErrors returns the errors that Options.Running has tolerated. They would keep the node from starting.
+// CertificateErrors returns the errors that Options.NodeIsRunning has tolerated. They would keep the node from starting.
 func CertificateErrors(f *File) strict.ConfigErrors { return f.certificateErrors }

@@ -23,8 +23,8 @@ type checker struct {
 	file *File
 	// reported holds the messages that errorAt has recorded, by key path.
 	reported map[string][]string
-	// running is as in Options.
-	running bool
+	// nodeIsRunning is as in Options.
+	nodeIsRunning bool
 }
 
 var nodeNamePattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
@@ -82,7 +82,7 @@ func (c *checker) checkAll() {
 	c.checkRetention()
 	c.applyDependentDefaults()
 	c.checkAlerts()
-	if problem := logsink.Check(f.Log.To); problem != "" {
+	if problem := logsink.DestinationHint(f.Log.To); problem != "" {
 		c.errorAt("log.to", "invalid log destination "+strconv.Quote(f.Log.To), problem)
 	}
 	c.checkDNS()
@@ -232,9 +232,9 @@ func (c *checker) checkChoice(path, value string, allowed ...string) {
 }
 
 // checkHostPort validates a host:port address. An empty value is an error only if the address is required.
-func (c *checker) checkHostPort(path, value string, needed bool) {
+func (c *checker) checkHostPort(path, value string, required bool) {
 	if value == "" {
-		if needed {
+		if required {
 			c.errorAt(path, path+" is missing", "set it to host:port")
 		}
 		return
@@ -242,7 +242,7 @@ func (c *checker) checkHostPort(path, value string, needed bool) {
 	_, port, err := net.SplitHostPort(value)
 	if err != nil {
 		hint := `write an IPv6 address in brackets, as in "[::1]:25"`
-		if _, notPort := strconv.Atoi(value); notPort == nil {
+		if _, portErr := strconv.Atoi(value); portErr == nil {
 			hint = `write ":` + value + `" to listen on all addresses`
 		} else if !strings.Contains(value, ":") {
 			hint = "add a port, as in " + value + ":25"

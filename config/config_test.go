@@ -85,10 +85,10 @@ func TestExampleLoads(t *testing.T) {
 	}
 	dir := filepath.Dir(path)
 	for _, c := range []struct{ name, got, want any }{
-		{"data", f.Data, filepath.Join(dir, "data")},
+		{"data", f.DataDir, filepath.Join(dir, "data")},
 		{"socket", f.Admin.Socket, "/run/quorumta/admin.sock"},
 		{"key", f.Cluster.TLS.Key, filepath.Join(dir, "n1.key")},
-		{"message", f.Limits.Message, value.Size(50_000_000)},
+		{"message", f.Limits.MessageSize, value.Size(50_000_000)},
 		{"replicas", f.Cluster.Replicas, 5},
 		{"log_keep", f.Cluster.LogKeep, value.Size(2_000_000_000)},
 		{"max_body", f.DSN.MaxBody, value.Size(50_000)},
@@ -264,8 +264,8 @@ func TestDANEAndMTASTSDefaults(t *testing.T) {
 		{Router{MX: &value.MX{}, DANE: "off"}, "off", true},
 		{Router{Hosts: Hosts{{"a"}}}, "on", false},
 	} {
-		if c.r.UsesDANE() != c.dane || c.r.UsesMTASTS() != c.sts {
-			t.Errorf("%+v: UsesDANE, UsesMTASTS = %s, %t; want %s, %t", c.r, c.r.UsesDANE(), c.r.UsesMTASTS(), c.dane, c.sts)
+		if c.r.DANEMode() != c.dane || c.r.UsesMTASTS() != c.sts {
+			t.Errorf("%+v: UsesDANE, UsesMTASTS = %s, %t; want %s, %t", c.r, c.r.DANEMode(), c.r.UsesMTASTS(), c.dane, c.sts)
 		}
 	}
 }

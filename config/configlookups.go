@@ -64,12 +64,12 @@ type LDAPLookup struct {
 type lookupChecker interface {
 	// AddError records an error at a key path.
 	AddError(path, message, hint string)
-	// Choice checks that a value is one of those that are allowed.
-	Choice(path, value string, allowed ...string)
+	// CheckChoice checks that a value is one of those that are allowed.
+	CheckChoice(path, value string, allowed ...string)
 }
 
-// Resolve makes the file paths absolute, relative to dir.
-func (l *Lookup) Resolve(dir string) { schema.Resolve(l, dir) }
+// ResolvePaths makes the file paths absolute, relative to dir.
+func (l *Lookup) ResolvePaths(dir string) { schema.ResolvePaths(l, dir) }
 
 // IsPath tells package schema that a connection string is a path only for SQLite.
 func (s *SQLLookup) IsPath(key, value string) bool {
@@ -78,16 +78,16 @@ func (s *SQLLookup) IsPath(key, value string) bool {
 
 // Check validates the lookup and reports errors to c.
 func (l *Lookup) Check(c lookupChecker) {
-	kinds := 0
+	kindCount := 0
 	for _, is := range []bool{l.SQL != nil, l.LDAP != nil, l.File != "", l.Dir != "", l.Pairs != nil} {
 		if is {
-			kinds++
+			kindCount++
 		}
 	}
 	switch {
-	case kinds != 1:
+	case kindCount != 1:
 		c.AddError("", "a lookup requires exactly one of \"file\", \"folder\", \"pairs\", \"sql\" and \"ldap\"", "for example: file: PATH, or sql: {driver: postgres, dsn_file: …, query: …}")
-	case l.Local():
+	case l.IsLocal():
 		l.checkTable(c)
 	case l.File+l.Form+l.Tag != "" || l.Subdomains:
 		c.AddError("", "\"form\", \"tag\" and \"subdomains\" do not apply to sql and ldap lookups", "")
@@ -97,7 +97,7 @@ func (l *Lookup) Check(c lookupChecker) {
 		l.LDAP.check(c)
 	}
 	for i, form := range l.Find {
-		c.Choice(fmt.Sprintf("find[%d]", i), form, lookupKeyForms...)
+		c.CheckChoice(fmt.Sprintf("find[%d]", i), form, lookupKeyForms...)
 	}
 	if len(l.Find) > 0 && (l.Form != "" || l.Dir != "" || l.Subdomains) {
 		c.AddError("find", "\"find\" cannot be combined with \"form\", \"folder\" or \"subdomains\"", "remove \"find\" or the conflicting key (to match subdomains, add \"parents\" to \"find\")")

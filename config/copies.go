@@ -39,14 +39,14 @@ func WithOriginalPaths(message, path string) string {
 }
 
 // copyRoot returns o.Copies if a value with these needs, which start at base, is read from there, and otherwise "".
-func (o Options) copyRoot(base string, needs []FileRef) string {
-	for _, n := range needs {
-		path := filepath.Clean(n.Written)
+func (o Options) copyRoot(base string, refs []FileRef) string {
+	for _, n := range refs {
+		path := filepath.Clean(n.ConfiguredPath)
 		if !filepath.IsAbs(path) {
 			path = filepath.Join(base, path)
 		}
-		if slices.Contains(o.Replaced, path) && (!n.Local || n.Pushable()) {
-			return o.Copies
+		if slices.Contains(o.ReplacedPaths, path) && (!n.NodeSpecific || n.IsPushable()) {
+			return o.CopiesDir
 		}
 	}
 	return ""

@@ -22,7 +22,7 @@ type DomainCheck struct {
 // ParseDomain returns the ASCII form of a mail domain as an operator may write it.
 func ParseDomain(text string) (string, error) {
 	name, err := mail.Address{Local: "x", Domain: strings.ToLower(strings.TrimSuffix(text, "."))}.HostName()
-	if _, notAddress := netip.ParseAddr(name); err != nil || notAddress == nil || !value.IsHostName(name) || !strings.Contains(name, ".") {
+	if _, addressErr := netip.ParseAddr(name); err != nil || addressErr == nil || !value.IsHostName(name) || !strings.Contains(name, ".") {
 		return "", fmt.Errorf("%q is not a domain name", text)
 	}
 	return name, nil
@@ -44,8 +44,8 @@ func (c *checker) checkDomainCheck() {
 	for local, public := range d.NAT {
 		const hint = "map a local address or network to its public address, as in nat: {10.0.0.0/24: 192.0.2.11}"
 		key := strict.JoinPath("domain_check.nat", local)
-		network, notNetwork := netip.ParsePrefix(local)
-		if _, err := netip.ParseAddr(local); err != nil && (notNetwork != nil || network != network.Masked()) {
+		network, networkErr := netip.ParsePrefix(local)
+		if _, err := netip.ParseAddr(local); err != nil && (networkErr != nil || network != network.Masked()) {
 			c.errorAt(key, strconv.Quote(local)+" is not a valid IP address or network", hint)
 		}
 		if _, err := netip.ParseAddr(public); err != nil {

@@ -21,21 +21,21 @@ import (
 
 // SMTPTransport holds the settings of an SMTPTransport transport. Helo, Source and Pool are expressions.
 type SMTPTransport struct {
-	Auth        RelayLogins   `yaml:"auth" type:"list, or a single entry" doc:"Credentials for SMTP AUTH at the next hop. The first entry whose ~if~ matches is used. See [Relay credentials](transports.md#relay-credentials)"`
-	Helo        string        `yaml:"helo" type:"expression" unset:"~hostname~" show:"result" doc:"Returns the host name to send in EHLO. An empty string selects the pool address's ~helo~ or the default"`
-	Source      string        `yaml:"source" type:"expression" unset:"chosen by the operating system" show:"result" doc:"Returns the source IP address for outbound connections. A node that does not have this address defers the mail"`
-	Pool        string        `yaml:"pool" type:"expression" show:"result" doc:"Returns the name of the source address pool from ~pools~, or an empty string to use no pool"`
-	IP          string        `yaml:"ip" type:"keyword" choices:"any 4 6 prefer4 prefer6" default:"any" zero:"unset" doc:"IP versions to use: ~any~, ~4~ (IPv4 only), ~6~ (IPv6 only), ~prefer4~ or ~prefer6~"`
-	TLS         TLSSettings   `yaml:"tls"`
-	Socks       []SOCKSProxy  `yaml:"socks" doc:"SOCKS5 proxies for outbound connections"`
-	Proxy       ProxyProtocol `yaml:"proxy"`
-	Timeouts    SMTPTimeouts  `yaml:"timeouts"`
-	Messages    int           `yaml:"connection_max_messages" default:"100" min:"1" zero:"unset" doc:"Maximum number of messages sent over one connection"`
-	Recipients  int           `yaml:"max_rcpt" default:"100" min:"1" subject:"max_rcpt" zero:"unset" doc:"Maximum number of recipients per SMTP transaction. A value above 100 counts as 100"`
-	MultiDomain *bool         `yaml:"multi_domain" default:"true" zero:"unset" doc:"Allows recipients in different domains to share one SMTP transaction"`
-	EightBit    string        `yaml:"eight_bit" choices:"convert try leave refuse" default:"convert" zero:"unset" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](transports.md#conversions)"`
-	LongLines   string        `yaml:"long_lines" type:"keyword" choices:"leave repair refuse" unset:"~repair~ for unsigned mail from [trusted clients](transports.md#conversions), otherwise ~leave~" doc:"How lines longer than 998 bytes are handled: ~leave~ sends them unchanged, ~repair~ folds or re-encodes them, and ~refuse~ bounces the message"`
-	Keepalive   *bool         `yaml:"keepalive" default:"true" zero:"unset" doc:"Enables TCP keepalive on outbound connections"`
+	Auth          RelayLogins   `yaml:"auth" type:"list, or a single entry" doc:"Credentials for SMTP AUTH at the next hop. The first entry whose ~if~ matches is used. See [Relay credentials](transports.md#relay-credentials)"`
+	Helo          string        `yaml:"helo" type:"expression" unset:"~hostname~" show:"result" doc:"Returns the host name to send in EHLO. An empty string selects the pool address's ~helo~ or the default"`
+	Source        string        `yaml:"source" type:"expression" unset:"chosen by the operating system" show:"result" doc:"Returns the source IP address for outbound connections. A node that does not have this address defers the mail"`
+	Pool          string        `yaml:"pool" type:"expression" show:"result" doc:"Returns the name of the source address pool from ~pools~, or an empty string to use no pool"`
+	IP            string        `yaml:"ip" type:"keyword" choices:"any 4 6 prefer4 prefer6" default:"any" zero:"unset" doc:"IP versions to use: ~any~, ~4~ (IPv4 only), ~6~ (IPv6 only), ~prefer4~ or ~prefer6~"`
+	TLS           TLSSettings   `yaml:"tls"`
+	Socks         []SOCKSProxy  `yaml:"socks" doc:"SOCKS5 proxies for outbound connections"`
+	Proxy         ProxyProtocol `yaml:"proxy"`
+	Timeouts      SMTPTimeouts  `yaml:"timeouts"`
+	MaxMessages   int           `yaml:"connection_max_messages" default:"100" min:"1" zero:"unset" doc:"Maximum number of messages sent over one connection"`
+	MaxRecipients int           `yaml:"max_rcpt" default:"100" min:"1" subject:"max_rcpt" zero:"unset" doc:"Maximum number of recipients per SMTP transaction. A value above 100 counts as 100"`
+	MultiDomain   *bool         `yaml:"multi_domain" default:"true" zero:"unset" doc:"Allows recipients in different domains to share one SMTP transaction"`
+	EightBit      string        `yaml:"eight_bit" choices:"convert try leave refuse" default:"convert" zero:"unset" doc:"How 8-bit content is handled if the server lacks 8BITMIME: convert it or bounce, convert it if possible, send it unchanged, or bounce. See [Conversions](transports.md#conversions)"`
+	LongLines     string        `yaml:"long_lines" type:"keyword" choices:"leave repair refuse" unset:"~repair~ for unsigned mail from [trusted clients](transports.md#conversions), otherwise ~leave~" doc:"How lines longer than 998 bytes are handled: ~leave~ sends them unchanged, ~repair~ folds or re-encodes them, and ~refuse~ bounces the message"`
+	Keepalive     *bool         `yaml:"keepalive" default:"true" zero:"unset" doc:"Enables TCP keepalive on outbound connections"`
 }
 
 // RelayLogins lists relay credentials. The first entry whose hosts and condition match is used. A single entry may be
@@ -68,7 +68,7 @@ type TLSSettings struct {
 	Key         string   `yaml:"key" unset:"required with ~cert~" path:"file secret" doc:"Private key for the client certificate. The file must have mode 0600"`
 	Certificate string   `yaml:"certificate" type:"name" show:"shown" doc:"Name of an [ACME certificate](security.md#acme-certificates) to present instead of ~cert~. Mail is deferred until it has been issued"`
 	CA          string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify remote SMTP servers. The hosts that a router names must then pass verification, unless it sets ~tls~"`
-	Min         string   `yaml:"min" type:"~1.2~, ~1.3~" default:"1.2" zero:"unset" show:"shown" doc:"Minimum TLS version for outbound connections. See [Legacy servers](security.md#legacy-servers)"`
+	MinVersion  string   `yaml:"min" type:"~1.2~, ~1.3~" default:"1.2" zero:"unset" show:"shown" doc:"Minimum TLS version for outbound connections. See [Legacy servers](security.md#legacy-servers)"`
 	Ciphers     []string `yaml:"ciphers" type:"list of names" unset:"all supported suites" show:"shown" doc:"TLS 1.2 cipher suites to offer, by IANA name"`
 	Implicit    bool     `yaml:"implicit" doc:"Uses TLS from the first byte instead of STARTTLS on every port, not only on port 465"`
 }
@@ -120,15 +120,15 @@ type PoolAddress struct {
 type transportChecker interface {
 	// AddError records an error at a key path.
 	AddError(path, message, hint string)
-	// Condition validates a boolean expression, and Text a string expression.
-	Condition(path, expr string)
-	Text(path, expr string)
-	// Choice checks that a value is one of those that are allowed.
-	Choice(path, value string, allowed ...string)
+	// CheckCondition validates a boolean expression, and CheckStringExpression a string expression.
+	CheckCondition(path, expr string)
+	CheckStringExpression(path, expr string)
+	// CheckChoice checks that a value is one of those that are allowed.
+	CheckChoice(path, value string, allowed ...string)
 }
 
-// Resolve makes the file paths absolute, relative to dir.
-func (s *SMTPTransport) Resolve(dir string) { schema.Resolve(s, dir) }
+// ResolvePaths makes the file paths absolute, relative to dir.
+func (s *SMTPTransport) ResolvePaths(dir string) { schema.ResolvePaths(s, dir) }
 
 // Check validates the SMTP transport settings and reports errors to c.
 func (s *SMTPTransport) Check(c transportChecker) {
@@ -140,7 +140,7 @@ func (s *SMTPTransport) Check(c transportChecker) {
 	}
 	for path, expr := range map[string]string{"helo": s.Helo, "source": s.Source, "pool": s.Pool} {
 		if expr != "" {
-			c.Text(path, expr)
+			c.CheckStringExpression(path, expr)
 		}
 	}
 	if s.Source != "" && s.Pool != "" {
@@ -159,26 +159,26 @@ var saslMechanisms = []string{
 }
 
 // check validates an auth entry. certificate is true if the transport has a client certificate.
-func (l *RelayLogin) check(c transportChecker, path string, certificate bool) {
+func (l *RelayLogin) check(c transportChecker, path string, hasCertificate bool) {
 	if l.If != "" {
-		c.Condition(path+".if", l.If)
+		c.CheckCondition(path+".if", l.If)
 	}
 	l.checkHosts(c, path+".hosts")
 	external := len(l.Mechanisms) > 0
 	for i, name := range l.Mechanisms {
-		c.Choice(path+".mechanisms["+strconv.Itoa(i)+"]", name, saslMechanisms...)
+		c.CheckChoice(path+".mechanisms["+strconv.Itoa(i)+"]", name, saslMechanisms...)
 		external = external && name == "EXTERNAL"
 	}
-	secrets := 0
+	secretCount := 0
 	for _, is := range []bool{l.Password != "", l.PasswordFile != "", l.TokenFile != "", l.OAuth != nil} {
 		if is {
-			secrets++
+			secretCount++
 		}
 	}
 	switch {
-	case secrets > 1:
+	case secretCount > 1:
 		c.AddError(path, "this auth entry has more than one password or token", "keep only one of password, password_file, token_file and oauth")
-	case secrets == 0 && !(external && certificate):
+	case secretCount == 0 && !(external && hasCertificate):
 		c.AddError(path, "this auth entry has no password or token", "set password_file, token_file, oauth or password, or use a client certificate with tls: {cert: …, key: …} and mechanisms: [EXTERNAL]")
 	case l.User == "" && !external:
 		c.AddError(path, "the key \"user\" is missing", "set it to the user name for SMTP AUTH")
@@ -257,18 +257,18 @@ func (t *TLSSettings) CheckServer(c transportChecker) {
 	t.checkVersionAndCiphers(c, legacyCipherSuites(), "1.0", "1.1", "1.2", "1.3")
 }
 
-// checkVersionAndCiphers verifies that Min is one of versions and that each cipher suite is either secure or
+// checkVersionAndCiphers verifies that MinVersion is one of versions and that each cipher suite is either secure or
 // listed in more.
-func (t *TLSSettings) checkVersionAndCiphers(c transportChecker, more []*tls.CipherSuite, versions ...string) {
-	c.Choice("tls.min", t.Min, append([]string{""}, versions...)...)
+func (t *TLSSettings) checkVersionAndCiphers(c transportChecker, extraSuites []*tls.CipherSuite, versions ...string) {
+	c.CheckChoice("tls.min", t.MinVersion, append([]string{""}, versions...)...)
 	known := slices.Collect(cipherSuiteNames)
-	for _, s := range more {
+	for _, s := range extraSuites {
 		known = append(known, s.Name)
 	}
 	for i, name := range t.Ciphers {
-		c.Choice("tls.ciphers["+strconv.Itoa(i)+"]", name, known...)
+		c.CheckChoice("tls.ciphers["+strconv.Itoa(i)+"]", name, known...)
 	}
-	if t.Min == "1.3" && len(t.Ciphers) > 0 {
+	if t.MinVersion == "1.3" && len(t.Ciphers) > 0 {
 		c.AddError("tls.ciphers", "cipher suites cannot be configured for TLS 1.3", "remove \"ciphers\", or set \"min\" to 1.2")
 	}
 }
@@ -283,8 +283,8 @@ func legacyCipherSuites() []*tls.CipherSuite {
 // are none.
 func (t *TLSSettings) WeakSettings() string {
 	var weak []string
-	if t.Min == "1.0" || t.Min == "1.1" {
-		weak = append(weak, "TLS "+t.Min)
+	if t.MinVersion == "1.0" || t.MinVersion == "1.1" {
+		weak = append(weak, "TLS "+t.MinVersion)
 	}
 	for _, s := range legacyCipherSuites() {
 		if slices.Contains(t.Ciphers, s.Name) {
@@ -305,8 +305,8 @@ func cipherSuiteNames(yield func(string) bool) {
 	}
 }
 
-// Suites returns the IDs of the configured cipher suites, or nil for the default set.
-func (t *TLSSettings) Suites() []uint16 {
+// CipherSuiteIDs returns the IDs of the configured cipher suites, or nil for the default set.
+func (t *TLSSettings) CipherSuiteIDs() []uint16 {
 	var ids []uint16
 	for _, s := range slices.Concat(tls.CipherSuites(), legacyCipherSuites()) {
 		if slices.Contains(t.Ciphers, s.Name) {
@@ -316,9 +316,9 @@ func (t *TLSSettings) Suites() []uint16 {
 	return ids
 }
 
-// Version returns the crypto/tls constant for the minimum version, or 0 if none is set.
-func (t *TLSSettings) Version() uint16 {
-	return map[string]uint16{"1.0": tls.VersionTLS10, "1.1": tls.VersionTLS11, "1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}[t.Min]
+// MinVersionID returns the crypto/tls constant for the minimum version, or 0 if none is set.
+func (t *TLSSettings) MinVersionID() uint16 {
+	return map[string]uint16{"1.0": tls.VersionTLS10, "1.1": tls.VersionTLS11, "1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}[t.MinVersion]
 }
 
 // check validates the settings of a SOCKS5 server.

@@ -46,23 +46,23 @@ func appendTree(to []byte, n *yaml.Node) []byte {
 // marshalPart returns the texts and the digests of a mapping.
 func marshalPart(keys *schema.Schema, n *yaml.Node) (p *Part, err error) {
 	p = &Part{Digest: hashYAML(keys, n)}
-	p.Settings = hashYAML(keys, filterMapping(n, func(name string) bool { return name != PushedFilesKey }))
+	p.SettingsDigest = hashYAML(keys, filterMapping(n, func(name string) bool { return name != PushedFilesKey }))
 	if len(n.Content) == 0 {
 		return p, nil
 	}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == PushedFilesKey {
-			p.Files = n.Content[i+1].Value
+			p.FileSetID = n.Content[i+1].Value
 		}
 	}
-	if p.written, err = MarshalYAML(n); err != nil {
+	if p.originalText, err = MarshalYAML(n); err != nil {
 		return nil, err
 	}
 	if p.Text, err = marshalLegacy(keys, n); err != nil {
 		return nil, err
 	}
 	var reparsed yaml.Node
-	if err := yaml.Unmarshal(p.written, &reparsed); err != nil || len(reparsed.Content) == 0 {
+	if err := yaml.Unmarshal(p.originalText, &reparsed); err != nil || len(reparsed.Content) == 0 {
 		return nil, fmt.Errorf("internal error: cannot extract the cluster-wide settings: the result is not valid YAML: %w", err)
 	}
 	return p, nil

@@ -11,7 +11,7 @@ func (c *checker) checkFallbackQueue(path string, l *value.Listener) {
 	if l.FallbackQueue == "" {
 		return
 	}
-	if l.Local() {
+	if l.IsUnixSocket() {
 		c.errorAt(path, `"fallback_queue" cannot be used on a Unix socket listener`, "sendmail has its own spool, so remove this key")
 		return
 	}
@@ -21,7 +21,7 @@ func (c *checker) checkFallbackQueue(path string, l *value.Listener) {
 // fallbackQueueWarnings warns about listeners that are exempt from "acknowledge: zones".
 func (f *File) fallbackQueueWarnings() (out []string) {
 	for i, l := range f.Listeners {
-		if l.FallbackQueue == "" || !f.Cluster.AcrossZones() {
+		if l.FallbackQueue == "" || !f.Cluster.AcknowledgesAcrossZones() {
 			continue
 		}
 		message := fmt.Sprintf("during an outage, listener %s acknowledges mail from nets.%s once one node has it, "+

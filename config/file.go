@@ -18,7 +18,7 @@ type File struct {
 	User           string                 `yaml:"user" type:"user" unset:"the user that starts the node" show:"shown" doc:"System account that the node switches to at startup, as ~name~ or ~name:group~. See [Dropping privileges](security.md#dropping-privileges)"`
 	Hostname       string                 `yaml:"hostname" scope:"node" type:"name" required:"true" show:"shown" doc:"Host name used in the SMTP banner, in EHLO and in ~Received~ headers. It should match the node's reverse DNS" hint:"set it to the name that this node's IP address resolves to"`
 	Postmaster     Address                `yaml:"postmaster" required:"true" show:"shown" preview:"evaluated" doc:"Address that receives mail sent to ~<postmaster>~" hint:"set it to an address that a person reads, as RFC 5321 requires"`
-	Data           string                 `yaml:"data" scope:"node" default:"/var/lib/quorumta" path:"output" doc:"Data directory, created with mode 0700. It holds the node's identity, the Raft logs, the queue and message content. See [Data and disk](configuration.md#data-and-disk)"`
+	DataDir        string                 `yaml:"data" scope:"node" default:"/var/lib/quorumta" path:"output" doc:"Data directory, created with mode 0700. It holds the node's identity, the Raft logs, the queue and message content. See [Data and disk](configuration.md#data-and-disk)"`
 	Cluster        value.Cluster          `yaml:"cluster" scope:"node"`
 	Encryption     value.Encryption       `yaml:"encryption" scope:"node" apply:"reload"`
 	Admin          value.Admin            `yaml:"admin" scope:"node"`
@@ -26,7 +26,7 @@ type File struct {
 	API            value.API              `yaml:"api" scope:"node"`
 	Nets           map[string]*NetworkSet `yaml:"nets" apply:"reload" type:"list of networks" show:"shown" preview:"evaluated" doc:"Defines a named set of IP addresses and CIDR networks, for use in conditions and in keys of the type \"network name\""`
 	Lists          map[string]*NameSet    `yaml:"lists" apply:"reload" type:"list of strings" show:"shown" preview:"evaluated" doc:"Defines a named set of email addresses, domains or other strings. ~*.example.com~ matches all subdomains"`
-	TLS            value.Pair             `yaml:"tls" scope:"node"`
+	TLS            value.TLSSection       `yaml:"tls" scope:"node"`
 	Certificates   []Certificate          `yaml:"certificates" scope:"node" doc:"Additional server certificates, selected by the host name that the client requests (SNI)"`
 	ACME           *value.ACME            `yaml:"acme" apply:"reload" doc:"Obtains and renews certificates for all nodes from an ACME CA such as Let's Encrypt. See [ACME](security.md#acme-certificates)"`
 	SharedSections []string               `yaml:"shared" apply:"reload" type:"list of ~listeners~, ~web~, ~api~, ~certificates~" show:"shown" preview:"irrelevant" doc:"Sections that are cluster-wide although they are node-specific by default. See [Shared and node-specific settings](configuration.md#shared-and-node-specific-settings)"`
@@ -72,8 +72,8 @@ type File struct {
 	env *policy.Env
 	// setsFreeDisk is false if keep.free_disk has its default.
 	setsFreeDisk bool
-	// defaulted is the result of Defaulted.
-	defaulted []string
+	// defaultedKeys is the result of DefaultedKeys.
+	defaultedKeys []string
 	// listenerNames includes the listeners that only other nodes open.
 	listenerNames []string
 }
@@ -95,7 +95,7 @@ func (h *Hosts) SetGroups(groups [][]string) { *h = groups }
 
 // Defaults returns a File that contains the default values.
 func Defaults() *File {
-	return new(strict.Decoder).New(reflect.TypeFor[File]()).Addr().Interface().(*File)
+	return new(strict.Decoder).NewValue(reflect.TypeFor[File]()).Addr().Interface().(*File)
 }
 
 var fileSchema = sync.OnceValue(schema.New[File])

@@ -19,40 +19,40 @@ import (
 type FileRef struct {
 	// Key is the path of the value, such as "dkim[0].key", or "include" for an included configuration file.
 	Key string
-	// Written is the path as the configuration has it, with environment variables expanded. Path is absolute.
+	// ConfiguredPath is the path as the configuration has it, with environment variables expanded. Path is absolute.
 	// Both name the constant directory of a computed path.
-	Written, Path string
-	Kind          schema.PathKind
+	ConfiguredPath, Path string
+	Kind                 schema.PathKind
 	// Pattern is a glob for the files below Path that a computed path can name. It is "" for other paths.
 	Pattern string
 	// Table names the lookup table that supplies the only computed part of the path, if there is one.
 	Table string
 	// Secret marks keys, passwords and the tables from which passwords are looked up.
 	Secret bool
-	// Own marks the node's identity, which must never be copied to another node.
-	Own bool
-	// Local is true if the key is node-specific.
-	Local bool
+	// IsNodeIdentity marks the node's identity, which must never be copied to another node.
+	IsNodeIdentity bool
+	// NodeSpecific is true if the key is node-specific.
+	NodeSpecific bool
 	// Optional is true if the configuration allows the file to be missing, or if its name is computed.
 	Optional bool
 	// Pushed is true if the file is part of a stored version, which every full node fetches by itself.
 	Pushed bool
-	// Via is the file that names this one, or "" if the configuration does.
-	Via string
+	// ReferencedFrom is the file that names this one, or "" if the configuration does.
+	ReferencedFrom string
 	// perNode marks a client certificate or its key that is also the node's own server certificate.
 	perNode bool
 }
 
-// Needs returns everything that the configuration refers to by path, except the main file and mailboxes. It
+// FileRefs returns everything that the configuration refers to by path, except the main file and mailboxes. It
 // reads no file, so it omits those that only tables name.
-func (f *File) Needs() []FileRef {
+func (f *File) FileRefs() []FileRef {
 	var all []FileRef
 	for i, path := range f.Files() {
 		if i > 0 {
-			all = append(all, FileRef{Key: "include", Written: f.files[i], Path: path, Kind: schema.File})
+			all = append(all, FileRef{Key: "include", ConfiguredPath: f.files[i], Path: path, Kind: schema.File})
 		}
 	}
-	return append(all, f.needs...)
+	return append(all, f.fileRefs...)
 }
 
 // Files returns the regular files that exist for n: the file itself, or those in the directory that match the
@@ -106,14 +106,14 @@ func linkedTemplates(dir fs.FS, link string) []string {
 // BaseDir returns the directory at which the relative paths start that the expression at a key path returns.
 func (f *File) BaseDir(key string) string { return cmp.Or(f.bases[key], filepath.Dir(f.path)) }
 
-// baseOf returns the directory at which the relative paths among the needs of one value start, or "" if there are none.
-func (f *File) baseOf(needs []FileRef, o Options) (base string) {
-	for _, n := range needs {
-		if filepath.IsAbs(n.Written) {
+// baseDirFor returns the directory at which the relative paths among the needs of one value start, or "" if there are none.
+func (f *File) baseDirFor(refs []FileRef, o Options) (base string) {
+	for _, n := range refs {
+		if filepath.IsAbs(n.ConfiguredPath) {
 			continue
 		}
-		if o.Base != nil {
-			if dir := o.Base(n); dir != "" {
+		if o.BaseDir != nil {
+			if dir := o.BaseDir(n); dir != "" {
 				return dir
 			}
 		}
@@ -135,27 +135,27 @@ func (f *File) resolvePaths(o Options) {
 		if !v.IsPath() {
 			return v.Text
 		}
-		var needs []FileRef
+		var refs []FileRef
 		for _, shape := range f.pathShapes(v) {
 			n := newFileRef(v, shape)
 			n.Secret = n.Secret || slices.Contains(secretTables, v.Path[:max(strings.LastIndexByte(v.Path, '.'), 0)])
-			n.Local = n.Local && !f.sharesKey(v.Path)
+			n.NodeSpecific = n.NodeSpecific && !f.sharesKey(v.Path)
 			n.perNode = slices.Contains(perNode, v.Path)
-			needs = append(needs, n)
+			refs = append(refs, n)
 		}
-		base := f.baseOf(needs, o)
-		root := o.copyRoot(base, needs)
+		base := f.baseDirFor(refs, o)
+		root := o.copyRoot(base, refs)
 		base = filepath.Join(root, base)
-		for _, n := range needs {
-			n.Path = filepath.Clean(n.Written)
+		for _, n := range refs {
+			n.Path = filepath.Clean(n.ConfiguredPath)
 			if v.Key.Form != strict.Expression {
 				n.Path = filepath.Join(root, n.Path)
 			}
-			if !filepath.IsAbs(n.Written) {
-				n.Path = filepath.Join(base, n.Written)
-				n.Pushed = f.isInSet(n, f.PushedFiles) && (f.stored.all || f.Cluster.ManagedBy != "files")
+			if !filepath.IsAbs(n.ConfiguredPath) {
+				n.Path = filepath.Join(base, n.ConfiguredPath)
+				n.Pushed = f.isInSet(n, f.PushedFiles) && (f.stored.includesAll || f.Cluster.ManagedBy != "files")
 			}
-			f.needs = append(f.needs, n)
+			f.fileRefs = append(f.fileRefs, n)
 		}
 		switch {
 		case v.Key.Form == strict.Expression:
@@ -170,10 +170,10 @@ func (f *File) resolvePaths(o Options) {
 // pathShapes returns the shapes of the paths that a value can stand for.
 func (f *File) pathShapes(v schema.Value) []policy.Shape {
 	if v.Key.Form == strict.Expression {
-		all := policy.Shapes(v.Text, f.environment.Referenced())
+		all := policy.Shapes(v.Text, f.environment.ReferencedVariables())
 		return slices.DeleteFunc(all, func(s policy.Shape) bool { return slices.Equal(s.Constants, []string{""}) })
 	}
-	if v.Key.Use.PerDomain {
+	if v.Key.PathUse.PerDomain {
 		return []policy.Shape{{Constants: strings.Split(v.Text, "${domain}")}}
 	}
 	return []policy.Shape{{Constants: []string{v.Text}}}
@@ -184,13 +184,13 @@ var globEscaper = strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`
 
 // newFileRef returns the need for one of the paths that v stands for, without its Path.
 func newFileRef(v schema.Value, shape policy.Shape) FileRef {
-	use := v.Key.Use
-	n := FileRef{Key: v.Path, Written: shape.Constants[0], Kind: use.Kind, Secret: use.Secret, Own: use.Own, Local: v.Key.Local, Optional: v.IsOptional()}
+	use := v.Key.PathUse
+	n := FileRef{Key: v.Path, ConfiguredPath: shape.Constants[0], Kind: use.Kind, Secret: use.Secret, IsNodeIdentity: use.IsNodeIdentity, NodeSpecific: v.Key.NodeSpecific, Optional: v.IsOptional()}
 	if len(shape.Constants) == 1 {
 		return n
 	}
 	dir, prefix := filepath.Split(shape.Constants[0])
-	n.Written, n.Kind, n.Optional, n.Table, n.Pattern = filepath.Clean(dir), schema.Directory, true, shape.Table, globEscaper.Replace(prefix)
+	n.ConfiguredPath, n.Kind, n.Optional, n.Table, n.Pattern = filepath.Clean(dir), schema.Directory, true, shape.Table, globEscaper.Replace(prefix)
 	for _, text := range shape.Constants[1:] {
 		n.Pattern += "*" + globEscaper.Replace(text)
 	}
@@ -207,21 +207,21 @@ var embeddedPaths = []struct {
 	{lazyregexp.New(`":include:(/[^",\s]+)"`), schema.File},
 }
 
-// IndirectNeeds returns what Needs omits because no key is declared as its path: the sockets and files that
+// IndirectFileRefs returns what FileRefs omits because no key is declared as its path: the sockets and files that
 // expressions and connection strings name, and the constant directories of mailboxes, as outputs.
-func (f *File) IndirectNeeds() (all []FileRef) {
+func (f *File) IndirectFileRefs() (all []FileRef) {
 	schema.Visit(Schema(), f, func(v schema.Value) {
 		for _, e := range embeddedPaths {
 			for _, m := range e.pattern.FindAllStringSubmatch(v.Text, -1) {
-				all = append(all, FileRef{Key: v.Path, Written: m[1], Path: filepath.Clean(m[1]), Kind: e.kind, Optional: true})
+				all = append(all, FileRef{Key: v.Path, ConfiguredPath: m[1], Path: filepath.Clean(m[1]), Kind: e.kind, Optional: true})
 			}
 		}
 		if !strings.HasSuffix(v.Path, ".mbox.path") && !strings.HasSuffix(v.Path, ".maildir.path") {
 			return
 		}
-		for _, shape := range policy.Shapes(v.Text, f.environment.Referenced()) {
+		for _, shape := range policy.Shapes(v.Text, f.environment.ReferencedVariables()) {
 			if dir := filepath.Dir(shape.Constants[0]); filepath.IsAbs(dir) && dir != "/" {
-				all = append(all, FileRef{Key: v.Path, Written: dir, Path: dir, Kind: schema.Output, Optional: true})
+				all = append(all, FileRef{Key: v.Path, ConfiguredPath: dir, Path: dir, Kind: schema.Output, Optional: true})
 			}
 		}
 	})

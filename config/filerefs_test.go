@@ -31,8 +31,8 @@ dkim:
 batv: {keys: {1: batv.key}}
 log: {to: "udp://log.example:514"}
 `
-	f, err := Decode([]byte(text), "/etc/q/q.yaml", Options{Base: func(n FileRef) string {
-		if n.Local {
+	f, err := Decode([]byte(text), "/etc/q/q.yaml", Options{BaseDir: func(n FileRef) string {
+		if n.NodeSpecific {
 			return ""
 		}
 		return "/v2"
@@ -41,9 +41,9 @@ log: {to: "udp://log.example:514"}
 		t.Fatal(err)
 	}
 	var got []string
-	for _, n := range f.Needs() {
-		line := fmt.Sprint(n.Key, " ", n.Kind, " ", n.Written, " ", n.Path, " ", n.Pattern)
-		for i, set := range []bool{n.Secret, n.Own, n.Local, n.Optional} {
+	for _, n := range f.FileRefs() {
+		line := fmt.Sprint(n.Key, " ", n.Kind, " ", n.ConfiguredPath, " ", n.Path, " ", n.Pattern)
+		for i, set := range []bool{n.Secret, n.IsNodeIdentity, n.NodeSpecific, n.Optional} {
 			if set {
 				line += []string{"+secret", "+own", "+local", "+optional"}[i]
 			}
@@ -127,7 +127,7 @@ func TestInlineSecrets(t *testing.T) {
 func TestPathsAreDeclared(t *testing.T) {
 	for _, k := range Schema().Keys() {
 		secret := strings.Contains(k.Description, "mode 0600")
-		if (strings.Contains(k.Type, "path") || strings.HasSuffix(k.Name, "_file")) && k.Use.Kind == "" || secret && !k.Use.Secret {
+		if (strings.Contains(k.Type, "path") || strings.HasSuffix(k.Name, "_file")) && k.PathUse.Kind == "" || secret && !k.PathUse.Secret {
 			t.Errorf("the path tag of %s does not match its documentation", k.Path)
 		}
 	}

@@ -14,7 +14,7 @@ func (c *checker) checkHeaderEdits() {
 	for i := range c.file.HeaderEdits {
 		e, path := &c.file.HeaderEdits[i], "header_edits["+strconv.Itoa(i)+"]"
 		c.checkUniqueName(path, e.Name, names)
-		c.checkCondition(path+".if", e.If, e.Groups()...)
+		c.checkCondition(path+".if", e.If, e.VariableGroups()...)
 		c.checkTransportNames(path, e.Transports)
 		for j, text := range e.Match {
 			p, err := rewrite.ParsePattern(text)
@@ -25,7 +25,7 @@ func (c *checker) checkHeaderEdits() {
 			}
 		}
 		name, _, found := strings.Cut(e.Text, ":")
-		switch do := rewrite.Action(e.Do); {
+		switch do := rewrite.Action(e.Action); {
 		case do != rewrite.Replace && do != rewrite.Prepend:
 			if e.Text != "" {
 				c.errorAt(path+".text", `"text" has no effect unless "do" is replace or prepend`, "")

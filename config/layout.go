@@ -40,8 +40,8 @@ func RestoreIncludes(path string, text, layout []byte) []byte {
 			continue // the included files are not here
 		}
 		node, shared, err := SplitFile(path, text)
-		foldedNode, foldedShared, also := SplitFile(path, folded)
-		if err == nil && also == nil && node.Digest == foldedNode.Digest && shared.Digest == foldedShared.Digest {
+		foldedNode, foldedShared, foldErr := SplitFile(path, folded)
+		if err == nil && foldErr == nil && node.Digest == foldedNode.Digest && shared.Digest == foldedShared.Digest {
 			text = folded
 		}
 	}

@@ -24,12 +24,12 @@ func (c *checker) checkListener(path string, l *value.Listener) {
 		if name == "" {
 			c.errorAt(path+".address", "the name of the systemd socket is missing", "use systemd:NAME, and set FileDescriptorName=NAME in the socket unit")
 		}
-	} else if l.Local() {
+	} else if l.IsUnixSocket() {
 		c.checkUnixListener(path, l)
 	} else {
 		c.checkHostPort(path+".address", l.Address, true)
 	}
-	if l.Mode != "" && (!l.Local() || !socketModePattern.MatchString(l.Mode)) {
+	if l.Mode != "" && (!l.IsUnixSocket() || !socketModePattern.MatchString(l.Mode)) {
 		c.errorAt(path+".mode", "\"mode\" must be three octal digits and applies only to Unix sockets", "for example: address: /run/quorumta/smtp, mode: 0660")
 	}
 	c.checkListenerTLS(path, l)
@@ -123,7 +123,7 @@ func ListenerTLSMinimum(l *value.Listener) *TLSSettings {
 	if l.TLS == nil {
 		return &TLSSettings{}
 	}
-	return &TLSSettings{Min: l.TLS.Min, Ciphers: l.TLS.Ciphers}
+	return &TLSSettings{MinVersion: l.TLS.MinVersion, Ciphers: l.TLS.Ciphers}
 }
 
 // checkClientCAs validates tls.clients, the file of CAs that sign client certificates.
@@ -132,7 +132,7 @@ func (c *checker) checkClientCAs() {
 	if path == "" {
 		return
 	}
-	if _, err := textfile.Roots(path); errors.Is(err, fs.ErrNotExist) {
+	if _, err := textfile.LoadRoots(path); errors.Is(err, fs.ErrNotExist) {
 		c.checkFile("tls.clients", path)
 	} else if err != nil {
 		c.errorAt("tls.clients", err.Error(), "tls.clients must be a PEM file with the CA certificates that sign your client certificates")

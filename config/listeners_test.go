@@ -27,7 +27,7 @@ func TestListenerTLSAcceptsModeOrMapping(t *testing.T) {
 		l := f.Listeners[0]
 		got := [3]string{l.TLSMode(), "", l.Greeting("mx.example")}
 		if l.TLS != nil {
-			got[1] = l.TLS.Min
+			got[1] = l.TLS.MinVersion
 		}
 		if got != want {
 			t.Errorf("%s: mode, min, greeting = %q, want %q", row, got, want)

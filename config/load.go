@@ -28,18 +28,18 @@ func Load(path, node string) (*File, error) {
 type Options struct {
 	// Node overrides the node name in the file, unless it is empty.
 	Node string
-	// Base returns the absolute directory at which the relative path n.Written starts. n has no Path yet. If
-	// Base is nil or returns "", that is the main file's directory. It does not apply to includes.
-	Base func(n FileRef) string
+	// BaseDir returns the absolute directory at which the relative path n.Written starts. n has no Path yet. If
+	// BaseDir is nil or returns "", that is the main file's directory. It does not apply to includes.
+	BaseDir func(n FileRef) string
 	// StandIns, if set, replace what cannot be checked on a machine without the secrets.
 	StandIns *StandIns
-	// Stored reads the versioned files from the store, for a version other than the one in the directory.
-	Stored bool
-	// Running tolerates unusable certificate files, for a node that has loaded them before. A CandidatePath implies it.
-	Running bool
-	// Replaced lists the absolute paths of the files and directories that are read from below the directory Copies.
-	Replaced []string
-	Copies   string
+	// ReadFromStore reads the versioned files from the store, for a version other than the one in the directory.
+	ReadFromStore bool
+	// NodeIsRunning tolerates unusable certificate files, for a node that has loaded them before. A CandidatePath implies it.
+	NodeIsRunning bool
+	// ReplacedPaths lists the absolute paths of the files and directories that are read from below the directory CopiesDir.
+	ReplacedPaths []string
+	CopiesDir     string
 	// Memo, if set, shares parsed files and expressions with the other configurations that are loaded with it.
 	Memo *memo.Store
 }
@@ -79,7 +79,7 @@ func load(text []byte, path string, o Options, validate bool) (*File, error) {
 			f.useStandIns(o.StandIns)
 		}
 		if validate {
-			c := checker{Decoder: errs, file: f, reported: map[string][]string{}, running: o.Running || f.IsCandidate()}
+			c := checker{Decoder: errs, file: f, reported: map[string][]string{}, nodeIsRunning: o.NodeIsRunning || f.IsCandidate()}
 			c.checkAll()
 			c.checkSharedSections()
 			f.selectListeners()
@@ -107,7 +107,7 @@ func parse(keys *schema.Schema, path string) (*File, *strict.Decoder, error) {
 func newDecoder(keys *schema.Schema, path string) *strict.Decoder {
 	return &strict.Decoder{
 		File: path, Positions: map[string]strict.Position{}, Files: map[*yaml.Node]string{}, Ignored: map[string]string{}, Suggest: suggest,
-		Environment: strict.NewEnvironment(os.LookupEnv, keys.Form), StandardName: keys.Standard,
+		Environment: strict.NewEnvironment(os.LookupEnv, keys.Form), StandardName: keys.StandardName,
 	}
 }
 

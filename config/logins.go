@@ -58,13 +58,13 @@ func (c *checker) checkLogins() {
 
 // checkLoginBackend verifies that a login has exactly one kind of backend, and validates its settings.
 func (c *checker) checkLoginBackend(path string, l value.Login) {
-	set := 0
+	backendCount := 0
 	for _, is := range []bool{l.Password != "", l.Dovecot != nil, l.LDAP != nil, l.Saslauthd != "", l.Command != nil, l.Certificate} {
 		if is {
-			set++
+			backendCount++
 		}
 	}
-	if set != 1 {
+	if backendCount != 1 {
 		c.errorAt(path, "an authentication backend requires exactly one of \"password\", \"dovecot\", \"ldap\", \"saslauthd\", \"command\" and \"certificate\"",
 			"for example: password: lookups.NAME.get(login), or dovecot: /run/dovecot/auth-client")
 		return

@@ -30,7 +30,7 @@ func (c *checker) buildPolicyEnv() {
 	names := policy.Names{
 		Memo: c.Memo,
 		Nets: map[string][]netip.Prefix{}, Lists: map[string][]string{}, Includes: map[string][]string{},
-		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.Referenced(), // only the variables that the file uses
+		Hostname: c.file.Hostname, Zone: c.file.Cluster.Zone, Environment: c.Environment.ReferencedVariables(), // only the variables that the file uses
 	}
 	for name, n := range c.file.Nets {
 		if !c.checkSet("nets."+name, name, n.File, n.List != nil || n.Include != nil) {
@@ -79,12 +79,12 @@ func (c *checker) buildPolicyEnv() {
 }
 
 // checkSet validates an entry of nets or lists, and reports whether expressions can refer to its name.
-func (c *checker) checkSet(path, name, file string, listed bool) bool {
+func (c *checker) checkSet(path, name, file string, isInline bool) bool {
 	if err := policy.CheckName(name); err != nil {
 		c.errorAt(path, err.Error(), "")
 		return false
 	}
-	checkSetSource(sectionChecker{c, path}, file, listed)
+	checkSetSource(sectionChecker{c, path}, file, isInline)
 	return true
 }
 

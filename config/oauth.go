@@ -24,9 +24,9 @@ type OAuth struct {
 	CA               string `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the token endpoint"`
 }
 
-// UsesGrant returns the OAuth grant type: Grant if it is set, and otherwise the type that the other keys
+// GrantType returns the OAuth grant type: Grant if it is set, and otherwise the type that the other keys
 // imply.
-func (o *OAuth) UsesGrant() string {
+func (o *OAuth) GrantType() string {
 	switch {
 	case o.Grant != "":
 		return o.Grant
@@ -40,7 +40,7 @@ func (o *OAuth) UsesGrant() string {
 
 // check validates the OAuth settings of the auth entry l.
 func (o *OAuth) check(c transportChecker, path string, l *RelayLogin) {
-	grant := o.UsesGrant()
+	grant := o.GrantType()
 	u, err := url.Parse(o.URL)
 	for _, x := range []struct {
 		invalid            bool

@@ -25,14 +25,14 @@ func (p Part) originsByPosition() map[[2]int]string {
 	}
 	o.once.Do(func() {
 		o.byPosition = map[[2]int]string{}
-		o.record(p.source, p.tree, parseRoot(p.written))
+		o.record(p.source, p.tree, parseRoot(p.originalText))
 	})
 	return o.byPosition
 }
 
 // record walks the source tree and its re-parsed copy in parallel.
 func (o *origins) record(d *strict.Decoder, from, to *yaml.Node) {
-	at, target := d.At(from), new(strict.Decoder).At(to)
+	at, target := d.PositionOf(from), new(strict.Decoder).PositionOf(to)
 	file := at.File
 	if file == "" {
 		file = d.File

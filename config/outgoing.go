@@ -98,10 +98,10 @@ func (c *checker) checkStringExpression(path, expr string, groups ...string) {
 func (c *checker) checkSignedHeaders(path string, names []string) {
 	for i, name := range names {
 		at := path + "[" + strconv.Itoa(i) + "]"
-		bad := name == "" || strings.Contains(strings.TrimSuffix(name, "*"), "*") ||
+		isInvalid := name == "" || strings.Contains(strings.TrimSuffix(name, "*"), "*") ||
 			strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || strings.ContainsRune(`:;/\^$()[]`, r) })
 		switch {
-		case bad:
+		case isInvalid:
 			c.errorAt(at, strconv.Quote(name)+" is not a valid header name", "use a header name, or a prefix such as Name-*")
 		case containsFold(unsignableHeaders, name):
 			c.errorAt(at, "the header "+name+" cannot be signed because it changes in transit", "remove it from the list (see RFC 6376, section 5.4.1)")
@@ -111,8 +111,8 @@ func (c *checker) checkSignedHeaders(path string, names []string) {
 
 // containsFold reports whether list contains name, ignoring case.
 func containsFold(list []string, name string) bool {
-	for _, have := range list {
-		if strings.EqualFold(have, name) {
+	for _, item := range list {
+		if strings.EqualFold(item, name) {
 			return true
 		}
 	}

@@ -21,14 +21,14 @@ import (
 type Part struct {
 	// Text uses legacy key names, so that older versions can read it.
 	Text []byte
-	// written is the same text with the key names that the administrator used.
-	written []byte
+	// originalText is the same text with the key names that the administrator used.
+	originalText []byte
 	// Digest is a hash that does not depend on formatting or key order.
 	Digest string
-	// Settings is like Digest, but does not depend on Files either.
-	Settings string
-	// Files is the ID of the pushed files that the part names, or "".
-	Files string
+	// SettingsDigest is like Digest, but does not depend on Files either.
+	SettingsDigest string
+	// FileSetID is the ID of the pushed files that the part names, or "".
+	FileSetID string
 	// origins is nil if the part is empty.
 	origins *origins
 	// tree holds the part's keys, whose positions are in source. shareable holds those sections of a node-specific
@@ -81,14 +81,14 @@ func SplitCached(store *memo.Store, path string, text []byte) (node, shared Part
 	if node, err = encodePart(keys, d, nodeKeys); err != nil {
 		return node, shared, err
 	}
-	node.shareable = filterMapping(sharedKeys, keys.IsLocal)
+	node.shareable = filterMapping(sharedKeys, keys.IsNodeSpecific)
 	shared, err = encodePart(keys, d, sharedKeys)
 	return node, shared, err
 }
 
-// Beside returns the node-specific part p as it goes with another shared part: without the sections that this one
+// CombinedWith returns the node-specific part p as it goes with another shared part: without the sections that this one
 // shares, and with those that it stops sharing, which the node keeps.
-func (p Part) Beside(shared Part) Part {
+func (p Part) CombinedWith(shared Part) Part {
 	if p.shareable == nil || shared.tree == nil {
 		return p
 	}
@@ -129,6 +129,6 @@ func WithProvenance(text []byte, source string) []byte {
 // MergeParts joins a node's own part and the shared part into one file, and returns the line at which the shared
 // part starts. who is written in a comment that names its source.
 func MergeParts(node, shared Part, source string) (text []byte, line int) {
-	text = slices.Concat(node.Beside(shared).written, []byte(mergeCommentPrefix+source+"\n"))
-	return append(text, shared.written...), bytes.Count(text, []byte("\n")) + 1
+	text = slices.Concat(node.CombinedWith(shared).originalText, []byte(mergeCommentPrefix+source+"\n"))
+	return append(text, shared.originalText...), bytes.Count(text, []byte("\n")) + 1
 }

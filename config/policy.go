@@ -73,17 +73,17 @@ func (c *checker) checkStage(stage string, rules []value.Rule, groups ...string)
 // checkRuleVerdict validates a rule's action and reply.
 func (c *checker) checkRuleVerdict(path string, r *value.Rule) {
 	switch {
-	case r.Do != "" && r.Verdict != "":
+	case r.Action != "" && r.Verdict != "":
 		c.errorAt(path+".verdict", "\"do\" and \"verdict\" cannot both be set", "use \"do\" for a fixed action, or \"verdict\" to take the action from a table")
 	case r.Greylist != 0: // greylisting is the rule's action
-	case r.Do != "":
-		c.checkChoice(path+".do", r.Do, verdicts...)
+	case r.Action != "":
+		c.checkChoice(path+".do", r.Action, verdicts...)
 	case r.Verdict == "" && len(r.Set) == 0 && len(r.HeadersAdd) == 0 && len(r.HeadersRemove) == 0 && r.Delay+r.Redirect+r.Copy+r.Journal+r.Application == "":
 		c.errorAt(path, "the rule has no action", "set \"do\" to one of "+strings.Join(verdicts, ", ")+", or add an effect such as \"set\", \"headers_add\" or \"delay\"")
 	}
-	if r.Reply != (value.Reply{}) && r.Do != "reject" && r.Do != "defer" && r.Greylist == 0 {
+	if r.Reply != (value.Reply{}) && r.Action != "reject" && r.Action != "defer" && r.Greylist == 0 {
 		message := "\"reply\" applies only to rules that reject or defer"
-		if r.Do == "accept" {
+		if r.Action == "accept" {
 			message = "\"reply\" cannot be used with \"do: accept\""
 		}
 		c.errorAt(path+".reply", message, "")
@@ -114,9 +114,9 @@ func (c *checker) checkRuleEffects(path string, r *value.Rule, groups ...string)
 	}
 	for i, name := range r.HeadersRemove {
 		at := path + ".headers_remove[" + strconv.Itoa(i) + "]"
-		if _, pattern, err := header.CompilePattern(name); err != nil {
+		if _, isPattern, err := header.CompilePattern(name); err != nil {
 			c.errorAt(at, err.Error(), "the pattern between the slashes must be a Go (RE2) regular expression")
-		} else if !pattern {
+		} else if !isPattern {
 			c.checkRemovedHeader(at, name)
 		}
 	}
@@ -137,8 +137,8 @@ func (c *checker) checkRuleEffects(path string, r *value.Rule, groups ...string)
 
 // checkContentStageKeys validates the keys that depend on the stage: redirect and copy require policy.content,
 // and greylist is not allowed there.
-func (c *checker) checkContentStageKeys(path string, r *value.Rule, content bool) {
-	if content && r.Greylist != 0 {
+func (c *checker) checkContentStageKeys(path string, r *value.Rule, isContentStage bool) {
+	if isContentStage && r.Greylist != 0 {
 		c.errorAt(path+".greylist", "\"greylist\" cannot be used in policy.content", "move the rule to policy.rcpt")
 	}
 	for key, text := range map[string]string{"redirect": r.Redirect, "copy": r.Copy} {
@@ -147,7 +147,7 @@ func (c *checker) checkContentStageKeys(path string, r *value.Rule, content bool
 			continue
 		}
 		switch {
-		case !content:
+		case !isContentStage:
 			c.errorAt(at, strconv.Quote(key)+" is allowed only in policy.content", "move the rule there, or use the \"rewrites\" section to change recipients")
 		case strings.Contains(text, "${"):
 			c.checkTemplate(at, text, policy.ContentStageGroups()...)
@@ -177,9 +177,9 @@ func (c *checker) checkApplication(path, text string, groups ...string) {
 
 // checkAddressList validates a comma-separated list of email addresses.
 func (c *checker) checkAddressList(path, text string) {
-	for one := range strings.SplitSeq(text, ",") {
-		if a, err := mail.ParseAddress(strings.TrimSpace(one)); err != nil || a.Domain == "" {
-			c.errorAt(path, strconv.Quote(strings.TrimSpace(one))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
+	for address := range strings.SplitSeq(text, ",") {
+		if a, err := mail.ParseAddress(strings.TrimSpace(address)); err != nil || a.Domain == "" {
+			c.errorAt(path, strconv.Quote(strings.TrimSpace(address))+" is not a valid email address", "use a full address such as ann@corp.example, or an expression in ${…}")
 		}
 	}
 }

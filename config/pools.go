@@ -21,18 +21,18 @@ func (c sectionChecker) AddError(path, message, hint string) {
 	c.errorAt(c.fullPath(path), message, hint)
 }
 
-// Condition compiles a transport's condition and records any errors.
-func (c sectionChecker) Condition(path, expr string) {
+// CheckCondition compiles a transport's condition and records any errors.
+func (c sectionChecker) CheckCondition(path, expr string) {
 	c.checkCondition(c.fullPath(path), expr, append(RouterVariableGroups(), "site")...)
 }
 
-// Text compiles a transport's string expression and records any errors.
-func (c sectionChecker) Text(path, expr string) {
+// CheckStringExpression compiles a transport's string expression and records any errors.
+func (c sectionChecker) CheckStringExpression(path, expr string) {
 	c.checkStringExpression(c.fullPath(path), expr, append(RouterVariableGroups(), "site")...)
 }
 
-// Choice records an error if value is not one of allowed.
-func (c sectionChecker) Choice(path, value string, allowed ...string) {
+// CheckChoice records an error if value is not one of allowed.
+func (c sectionChecker) CheckChoice(path, value string, allowed ...string) {
 	c.checkChoice(c.fullPath(path), value, allowed...)
 }
 

@@ -94,15 +94,15 @@ func nodeSpecificKeyTest(keys *schema.Schema, root *yaml.Node) func(name string)
 			shared[n.Value] = slices.Contains(shareableSections(), n.Value)
 		}
 	}
-	return func(name string) bool { return keys.IsLocal(name) && !shared[keys.Standard("", name)] }
+	return func(name string) bool { return keys.IsNodeSpecific(name) && !shared[keys.StandardName("", name)] }
 }
 
 // filterMapping returns a mapping with those keys of another that match.
-func filterMapping(from *yaml.Node, matches func(name string) bool) *yaml.Node {
-	kept := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: from.Line, Column: from.Column}
-	for i := 0; i+1 < len(from.Content); i += 2 {
-		if matches(from.Content[i].Value) {
-			kept.Content = append(kept.Content, from.Content[i], from.Content[i+1])
+func filterMapping(mapping *yaml.Node, matches func(name string) bool) *yaml.Node {
+	kept := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Line: mapping.Line, Column: mapping.Column}
+	for i := 0; i+1 < len(mapping.Content); i += 2 {
+		if matches(mapping.Content[i].Value) {
+			kept.Content = append(kept.Content, mapping.Content[i], mapping.Content[i+1])
 		}
 	}
 	return kept
@@ -158,7 +158,7 @@ func hashYAML(keys *schema.Schema, n *yaml.Node) string {
 }
 
 // appendCanonical appends a YAML tree in canonical form, with mapping keys sorted.
-func appendCanonical(to []byte, n *yaml.Node) []byte {
+func appendCanonical(dst []byte, n *yaml.Node) []byte {
 	switch n.Kind {
 	case yaml.MappingNode:
 		order := make([]int, len(n.Content)/2)
@@ -166,18 +166,18 @@ func appendCanonical(to []byte, n *yaml.Node) []byte {
 			order[i] = 2 * i
 		}
 		slices.SortStableFunc(order, func(a, b int) int { return strings.Compare(n.Content[a].Value, n.Content[b].Value) })
-		to = append(to, '{')
+		dst = append(dst, '{')
 		for _, i := range order {
-			to = appendCanonical(to, n.Content[i])
-			to = appendCanonical(to, n.Content[i+1])
+			dst = appendCanonical(dst, n.Content[i])
+			dst = appendCanonical(dst, n.Content[i+1])
 		}
-		return append(to, '}')
+		return append(dst, '}')
 	case yaml.SequenceNode:
-		to = append(to, '[')
+		dst = append(dst, '[')
 		for _, x := range n.Content {
-			to = appendCanonical(to, x)
+			dst = appendCanonical(dst, x)
 		}
-		return append(to, ']')
+		return append(dst, ']')
 	}
-	return strconv.AppendQuote(to, n.Value)
+	return strconv.AppendQuote(dst, n.Value)
 }

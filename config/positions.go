@@ -18,8 +18,8 @@ type positionIndex struct {
 	names map[string]string
 }
 
-// index returns the positions and names of the values of f.
-func (f *File) index() *positionIndex {
+// loadPositions returns the positions and names of the values of f.
+func (f *File) loadPositions() *positionIndex {
 	x := f.positions
 	if x == nil { // f was not loaded
 		x = &positionIndex{}
@@ -39,15 +39,15 @@ func (f *File) index() *positionIndex {
 // ErrorAt returns an error that points to the value at a key path in the loaded file. Components use it for
 // problems that only they can detect.
 func (f *File) ErrorAt(path, message string) error {
-	if faults := f.faultsAt(path, message); len(faults) > 0 {
-		return faults
+	if configErrs := f.errorsAt(path, message); len(configErrs) > 0 {
+		return configErrs
 	}
 	return errors.New(path + ": " + f.environment.Redact(message))
 }
 
-// faultsAt returns the fault at a key path, or nothing if its position is unknown.
-func (f *File) faultsAt(path, message string) strict.ConfigErrors {
-	shared := f.index().decoder
+// errorsAt returns the fault at a key path, or nothing if its position is unknown.
+func (f *File) errorsAt(path, message string) strict.ConfigErrors {
+	shared := f.loadPositions().decoder
 	if shared == nil {
 		return nil
 	}
@@ -61,8 +61,8 @@ func (f *File) faultsAt(path, message string) strict.ConfigErrors {
 // and must not depend on the position or the name of another entry.
 func (f *File) FindingAt(path, message string, identity ...string) strict.Finding {
 	x := strict.Finding{Key: strict.NewFindingKey(append([]string{f.pathByName(path)}, identity...)...)}
-	if faults := f.faultsAt(path, message); len(faults) > 0 {
-		x.ConfigError = faults[0]
+	if configErrs := f.errorsAt(path, message); len(configErrs) > 0 {
+		x.ConfigError = configErrs[0]
 	} else {
 		x.Message = path + ": " + f.environment.Redact(message)
 	}
@@ -72,7 +72,7 @@ func (f *File) FindingAt(path, message string, identity ...string) strict.Findin
 // DefectAt is like FindingAt, but the finding is harmful.
 func (f *File) DefectAt(path, message string, identity ...string) strict.Finding {
 	x := f.FindingAt(path, message, identity...)
-	x.Harmful = true
+	x.IsDefect = true
 	return x
 }
 
@@ -83,7 +83,7 @@ func (f *File) pathByName(path string) string {
 	for _, brackets := range listIndex.FindAllStringIndex(path, -1) {
 		b.WriteString(path[copied:brackets[0]])
 		copied = brackets[1]
-		b.WriteString("[" + f.index().names[path[:copied]] + "]")
+		b.WriteString("[" + f.loadPositions().names[path[:copied]] + "]")
 	}
 	return b.String() + path[copied:]
 }

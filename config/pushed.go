@@ -30,10 +30,10 @@ var pushedFilesIDPattern = lazyregexp.New(`^[0-9a-f]{32}$`)
 // overridableKeys are the node-specific keys whose files a push can replace.
 var overridableKeys = []string{"api.keys", "web.passwords"}
 
-// Pushable reports whether pushing a directory includes the file or directory.
-func (n FileRef) Pushable() bool {
-	return (n.Kind == schema.File || n.Kind == schema.Directory) && n.Key != "include" && !filepath.IsAbs(n.Written) && !n.perNode &&
-		(!n.Local || slices.Contains(overridableKeys, n.Key))
+// IsPushable reports whether pushing a directory includes the file or directory.
+func (n FileRef) IsPushable() bool {
+	return (n.Kind == schema.File || n.Kind == schema.Directory) && n.Key != "include" && !filepath.IsAbs(n.ConfiguredPath) && !n.perNode &&
+		(!n.NodeSpecific || slices.Contains(overridableKeys, n.Key))
 }
 
 // reusedServerCertificates returns the key paths of the transports' certificates and keys that are also those of a
@@ -41,7 +41,7 @@ func (n FileRef) Pushable() bool {
 func (f *File) reusedServerCertificates() (paths []string) {
 	own := []string{filepath.Clean(f.TLS.Key)}
 	for _, c := range f.Certificates {
-		if !f.Shares("certificates") {
+		if !f.SharesSection("certificates") {
 			own = append(own, filepath.Clean(c.Key))
 		}
 	}
@@ -59,24 +59,24 @@ func (c *checker) checkPushedFiles() {
 	if f.PushedFiles != "" && !pushedFilesIDPattern.MatchString(f.PushedFiles) {
 		c.errorAt(PushedFilesKey, "this is not the ID of pushed files", "remove the key; quorumta apply sets it")
 	}
-	for _, n := range f.needs {
-		if n.Pushed && f.stored.all && !filepath.IsLocal(n.Written) {
-			c.errorAt(n.Key, n.Written+" is outside the pushed directory", "use an absolute path for a file that is installed on each node")
+	for _, n := range f.fileRefs {
+		if n.Pushed && f.stored.includesAll && !filepath.IsLocal(n.ConfiguredPath) {
+			c.errorAt(n.Key, n.ConfiguredPath+" is outside the pushed directory", "use an absolute path for a file that is installed on each node")
 		} else if f.awaitsPush(n) {
-			c.errorAt(n.Key, n.Written+" has not been pushed, and this node reads only pushed files", "run quorumta apply")
+			c.errorAt(n.Key, n.ConfiguredPath+" has not been pushed, and this node reads only pushed files", "run quorumta apply")
 		}
 	}
 }
 
 // awaitsPush reports whether a required file is next to the configuration, but not among the stored pushed files.
 func (f *File) awaitsPush(n FileRef) bool {
-	if !n.Pushed || !f.stored.all || n.Optional || n.Kind != schema.File {
+	if !n.Pushed || !f.stored.includesAll || n.Optional || n.Kind != schema.File {
 		return false
 	}
-	_, set := os.Stat(filepath.Join(PushedFilesDir(f.path), f.PushedFiles))
-	_, pushed := os.Stat(n.Path)
-	_, local := os.Stat(filepath.Join(filepath.Dir(f.path), n.Written))
-	return set == nil && local == nil && os.IsNotExist(pushed)
+	_, setErr := os.Stat(filepath.Join(PushedFilesDir(f.path), f.PushedFiles))
+	_, pushedErr := os.Stat(n.Path)
+	_, localErr := os.Stat(filepath.Join(filepath.Dir(f.path), n.ConfiguredPath))
+	return setErr == nil && localErr == nil && os.IsNotExist(pushedErr)
 }
 
 // witnessKeys are the cluster-wide keys that matter to a witness.
@@ -93,7 +93,7 @@ func effectiveKeys(keys *schema.Schema, root *yaml.Node) *yaml.Node {
 	}
 	isLocal := nodeSpecificKeyTest(keys, root)
 	minimal := filterMapping(root, func(name string) bool {
-		standard := keys.Standard("", name)
+		standard := keys.StandardName("", name)
 		return keys.Find(standard) == nil || isLocal(name) || slices.Contains(witnessKeys, standard)
 	})
 	var f File
@@ -102,7 +102,7 @@ func effectiveKeys(keys *schema.Schema, root *yaml.Node) *yaml.Node {
 	case f.IgnoresMailSettings():
 		return minimal
 	case f.Cluster.Witness:
-		return filterMapping(root, func(name string) bool { return isLocal(name) || !keys.IsLocal(name) })
+		return filterMapping(root, func(name string) bool { return isLocal(name) || !keys.IsNodeSpecific(name) })
 	}
 	return root
 }

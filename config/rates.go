@@ -72,8 +72,8 @@ func (c *checker) checkRateAction(path string, r *value.Rate) {
 	if r.Connections != "" || r.FailedLogins != "" {
 		verdicts = verdicts[:3]
 	}
-	c.checkChoice(path+".do", r.Do, verdicts...)
-	if r.Reply != (value.Reply{}) && (r.Do == "hold" || r.Do == "discard") {
+	c.checkChoice(path+".do", r.Action, verdicts...)
+	if r.Reply != (value.Reply{}) && (r.Action == "hold" || r.Action == "discard") {
 		c.errorAt(path+".reply", "\"reply\" applies only to rate limits that reject or defer", "")
 	}
 	if r.Connections != "" && strings.Contains(r.Per, "client.login") {
@@ -90,7 +90,7 @@ func (c *checker) checkGreylists() {
 	}
 	for i, r := range c.file.Policy.RCPT {
 		path := "policy.rcpt[" + strconv.Itoa(i) + "].greylist"
-		if r.Greylist != 0 && (r.Do != "" || r.Verdict != "") {
+		if r.Greylist != 0 && (r.Action != "" || r.Verdict != "") {
 			c.errorAt(path, "\"greylist\" cannot be combined with \"do\" or \"verdict\"", "put the action in a separate rule after the greylist rule")
 		}
 	}

@@ -13,7 +13,7 @@ func (c *checker) checkRewrites() {
 		path := "rewrites[" + strconv.Itoa(i) + "]"
 		c.checkUniqueName(path, r.Name, names)
 		for j, place := range r.In {
-			c.checkChoice(path+".in["+strconv.Itoa(j)+"]", place, r.Places()...)
+			c.checkChoice(path+".in["+strconv.Itoa(j)+"]", place, r.ValidLocations()...)
 		}
 		c.checkTransportRewrite(path, &r)
 		if r.To == "" && !r.Stop {

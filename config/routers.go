@@ -161,13 +161,13 @@ func (c *checker) checkRedirect(path string, r *Router) {
 		return
 	}
 	path += ".redirect"
-	kinds := 0
+	kindCount := 0
 	for _, is := range []bool{len(x.Files) > 0, len(x.Lookups) > 0, x.Data != ""} {
 		if is {
-			kinds++
+			kindCount++
 		}
 	}
-	if kinds != 1 {
+	if kindCount != 1 {
 		c.errorAt(path, "\"redirect\" requires exactly one of \"files\", \"lookups\" and \"data\"", "for example: files: [aliases]")
 	}
 	c.checkReferences(path+".lookups", "lookup", x.Lookups, c.file.hasLookup)

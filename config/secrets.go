@@ -11,8 +11,8 @@ import (
 
 // InlineSecret is a secret that is written in the configuration itself.
 type InlineSecret struct {
-	// Key is the path of the value, and What describes it, as in "a password".
-	Key, What string
+	// Key is the path of the value, and Description describes it, as in "a password".
+	Key, Description string
 	// FileKey is the key that takes the secret from a file instead, or "".
 	FileKey string
 	// Indirect is true if an expression or an inline table supplies the secret.
@@ -46,27 +46,27 @@ func NamesSecret(text string) bool { return secretNamePattern.MatchString(text) 
 func (f *File) InlineSecrets() (all []InlineSecret) {
 	secretTables := f.secretTables()
 	schema.Visit(Schema(), f, func(v schema.Value) {
-		s := InlineSecret{Key: v.Path, What: "a password"}
-		text := f.environment.Written(v.Path, v.Text)
+		s := InlineSecret{Key: v.Path, Description: "a password"}
+		text := f.environment.OriginalText(v.Path, v.Text)
 		literal := text != "" && !strings.Contains(text, "${env.")
 		var found bool
 		switch v.Key.Secret {
-		case schema.Password:
+		case schema.SecretPassword:
 			found = literal && !strings.Contains(text, "${")
-		case schema.Whole:
+		case schema.SecretWhole:
 			found = literal || variableDefault.MatchString(text)
-			s.What = "a secret"
-		case schema.InDSN:
+			s.Description = "a secret"
+		case schema.SecretInDSN:
 			found = HasPassword(text)
-		case schema.InURL:
-			found, s.What = HasPassword(text), "a secret"
-		case schema.ByName:
-			found, s.What = literal && yieldsSecret(v) && !tableReference.MatchString(text), "a secret"
-		case schema.Hash:
-			found, s.What, s.Indirect = literal && !strings.Contains(text, "env.") && !tableReference.MatchString(text), "a password hash", true
+		case schema.SecretInURL:
+			found, s.Description = HasPassword(text), "a secret"
+		case schema.SecretByName:
+			found, s.Description = literal && yieldsSecret(v) && !tableReference.MatchString(text), "a secret"
+		case schema.SecretHash:
+			found, s.Description, s.Indirect = literal && !strings.Contains(text, "env.") && !tableReference.MatchString(text), "a password hash", true
 		default:
 			table, inline := strings.CutSuffix(v.Path, ".pairs")
-			found, s.What, s.Indirect = inline && literal && slices.Contains(secretTables, table), "a table of passwords", true
+			found, s.Description, s.Indirect = inline && literal && slices.Contains(secretTables, table), "a table of passwords", true
 		}
 		if !found {
 			return
@@ -81,11 +81,11 @@ func (f *File) InlineSecrets() (all []InlineSecret) {
 
 // yieldsSecret reports whether the whole result of a value is a secret.
 func yieldsSecret(v schema.Value) bool {
-	if v.Key.Secret == schema.ByName {
+	if v.Key.Secret == schema.SecretByName {
 		_, name, _ := strings.Cut(v.Path, "."+v.Key.Name+".")
 		return NamesSecret(name)
 	}
-	return v.Key.Secret == schema.Password || v.Key.Secret == schema.Hash
+	return v.Key.Secret == schema.SecretPassword || v.Key.Secret == schema.SecretHash
 }
 
 // secretTables returns the paths, such as "lookups[2]", of the tables from which secrets are looked up.

@@ -19,8 +19,8 @@ func (c *checker) checkRouterTLS(path string, r *Router) {
 	}
 }
 
-// UsesDANE returns the router's effective DANE mode: off, on or require.
-func (r *Router) UsesDANE() string {
+// DANEMode returns the router's effective DANE mode: off, on or require.
+func (r *Router) DANEMode() string {
 	switch {
 	case r.TLS == "off":
 		return "off"

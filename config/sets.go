@@ -35,8 +35,8 @@ var _ strict.Shorthand = (*NameSet)(nil)
 func (n *NameSet) Shorthand() any { return &n.List }
 
 // checkSetSource verifies that a set is either listed inline or names a usable file.
-func checkSetSource(c lookupChecker, file string, listed bool) {
-	if listed {
+func checkSetSource(c lookupChecker, file string, isInline bool) {
+	if isInline {
 		return
 	}
 	if file == "" {
@@ -62,9 +62,9 @@ func isBinaryFile(name string) bool {
 		return false
 	}
 	defer func() { _ = f.Close() }()
-	begin := make([]byte, 512)
-	n, _ := io.ReadFull(f, begin)
-	return bytes.IndexByte(begin[:n], 0) >= 0 && !bytes.HasPrefix(begin, []byte{0xff, 0xfe}) && !bytes.HasPrefix(begin, []byte{0xfe, 0xff})
+	head := make([]byte, 512)
+	n, _ := io.ReadFull(f, head)
+	return bytes.IndexByte(head[:n], 0) >= 0 && !bytes.HasPrefix(head, []byte{0xff, 0xfe}) && !bytes.HasPrefix(head, []byte{0xfe, 0xff})
 }
 
 // checkTableFile verifies that a table file exists, is a regular file and is not a compiled database. Its

@@ -6,9 +6,9 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// Shared returns the cluster-wide part of the configuration as YAML that any node can use unchanged. Includes
+// MarshalShared returns the cluster-wide part of the configuration as YAML that any node can use unchanged. Includes
 // are expanded, but environment variables are not.
-func (f *File) Shared() ([]byte, error) {
+func (f *File) MarshalShared() ([]byte, error) {
 	text, err := textfile.Read(f.path)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the configuration: %w", err)

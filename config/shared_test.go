@@ -28,7 +28,7 @@ func TestSharedPartLoadsOnAnotherNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shared, err := first.Shared()
+	shared, err := first.MarshalShared()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,13 +8,13 @@ import (
 	"quorumta/config/value"
 )
 
-// Shares reports whether the key "shared" makes an otherwise node-specific top-level section cluster-wide.
-func (f *File) Shares(section string) bool { return slices.Contains(f.SharedSections, section) }
+// SharesSection reports whether the key "shared" makes an otherwise node-specific top-level section cluster-wide.
+func (f *File) SharesSection(section string) bool { return slices.Contains(f.SharedSections, section) }
 
-// sharesKey is like Shares for the section that contains a key path.
+// sharesKey is like SharesSection for the section that contains a key path.
 func (f *File) sharesKey(path string) bool {
 	section, _, _ := strings.Cut(listIndex.ReplaceAllString(path, ""), ".")
-	return f.Shares(section)
+	return f.SharesSection(section)
 }
 
 // checkSharedSections validates the key "shared".

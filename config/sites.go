@@ -60,14 +60,14 @@ func (c *checker) checkSiteReplies(path string, list []value.SiteReply) {
 		if _, err := regexp.Compile(r.Match); err != nil || r.Match == "" {
 			c.errorAt(at+".match", strconv.Quote(r.Match)+" is not a valid regular expression", `for example: match: "^421 .*too many"`)
 		}
-		c.checkChoice(at+".do", r.Do, "suspend", "connections", "slow", "pool")
-		if (r.Do == "connections") != (r.To > 0) {
+		c.checkChoice(at+".do", r.Action, "suspend", "connections", "slow", "pool")
+		if (r.Action == "connections") != (r.To > 0) {
 			c.errorAt(at+".to", `"do: connections" requires a positive number in "to"; other actions must not set "to"`, "for example: do: connections, to: 2")
 		}
-		if known := slices.ContainsFunc(c.file.Pools, func(p AddressPool) bool { return p.Name == r.Pool }); (r.Do == "pool") != (r.Pool != "") || r.Pool != "" && !known {
+		if known := slices.ContainsFunc(c.file.Pools, func(p AddressPool) bool { return p.Name == r.Pool }); (r.Action == "pool") != (r.Pool != "") || r.Pool != "" && !known {
 			c.errorAt(at+".pool", `"do: pool" requires "pool" to name an entry in "pools"; other actions must not set "pool"`, "for example: do: pool, pool: NAME")
 		}
-		if (r.Do == "slow") != (r.Factor > 0) || r.Factor >= 1 {
+		if (r.Action == "slow") != (r.Factor > 0) || r.Factor >= 1 {
 			c.errorAt(at+".factor", `"do: slow" requires a "factor" between 0 and 1; other actions must not set "factor"`, "for example: do: slow, factor: 0.5")
 		}
 	}

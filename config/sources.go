@@ -24,8 +24,8 @@ type sources struct {
 	// ownDigest is the hash of the node-specific part.
 	ownDigest   string
 	environment *strict.Environment
-	// needs holds the paths in the values, and bases the results of BaseDir.
-	needs     []FileRef
+	// fileRefs holds the paths in the values, and bases the results of BaseDir.
+	fileRefs  []FileRef
 	bases     map[string]string
 	stored    storedFiles
 	unchecked []UncheckedValue
@@ -46,8 +46,8 @@ func (f *File) Fingerprint() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q %q", f.digest, f.ownDigest, f.Node, os.Environ())))
 }
 
-// PerOwnClient returns the number of connections that one of our own clients may open.
-func (f *File) PerOwnClient() int {
+// MaxConnectionsPerOwnClient returns the number of connections that one of our own clients may open.
+func (f *File) MaxConnectionsPerOwnClient() int {
 	if f.setsPerClient {
 		return f.Limits.PerClient
 	}
@@ -69,7 +69,7 @@ func (f *File) Files() []string {
 // FileContaining returns the file that contains the value at a key path, or "" if the value came from an
 // environment variable.
 func (f *File) FileContaining(path string) string {
-	d := f.index().decoder
+	d := f.loadPositions().decoder
 	if d == nil {
 		return f.path
 	}

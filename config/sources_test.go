@@ -74,7 +74,7 @@ func TestIncludesEqualSingleFile(t *testing.T) {
 		t.Errorf("Files(), Warnings() = %v, %v; want 9 files and no warnings", f.Files(), f.Warnings())
 	}
 	// The shared part has its includes expanded.
-	shared, err := f.Shared()
+	shared, err := f.MarshalShared()
 	if err != nil || strings.Contains(string(shared), "include") || !strings.Contains(string(shared), "name: spam") {
 		t.Errorf("Shared() returned error %v, want includes expanded:\n%s", err, shared)
 	}
@@ -216,7 +216,7 @@ func TestEnvironmentValuesEqualLiterals(t *testing.T) {
 		t.Error(d)
 	}
 	// The shared part keeps the variable references.
-	if shared, err := f.Shared(); err != nil || !strings.Contains(string(shared), "${env.TEST_J}") || strings.Contains(string(shared), "50000000") {
+	if shared, err := f.MarshalShared(); err != nil || !strings.Contains(string(shared), "${env.TEST_J}") || strings.Contains(string(shared), "50000000") {
 		t.Errorf("Shared() returned error %v, want unexpanded variables:\n%s", err, shared)
 	}
 	if f.FileContaining("limits.message") != "" || f.FileContaining("limits.recipients") != path {

@@ -21,12 +21,12 @@ type StandIns struct {
 
 // UncheckedValue is a value that was replaced by a stand-in.
 type UncheckedValue struct {
-	// Key is the path of the value. What names the thing that it refers to, as in "the secret file mx.key".
-	Key, What string
+	// Key is the path of the value. Description names the thing that it refers to, as in "the secret file mx.key".
+	Key, Description string
 }
 
-// Unchecked returns the values that were replaced by stand-ins.
-func (f *File) Unchecked() []UncheckedValue { return slices.Clone(f.unchecked) }
+// UncheckedValues returns the values that were replaced by stand-ins.
+func (f *File) UncheckedValues() []UncheckedValue { return slices.Clone(f.unchecked) }
 
 // HasStandIn reports whether the value at a key path, or one inside it, was replaced by a stand-in.
 func (f *File) HasStandIn(path string) bool {
@@ -39,17 +39,17 @@ func variableStandIn(keys *schema.Schema) func(path string) (string, bool) {
 	const value = "unchecked=unchecked" // also valid as an inline table and as a distinguished name
 	return func(path string) (string, bool) {
 		k := keys.Find(path)
-		return value, k != nil && slices.Contains([]schema.Display{schema.Hidden, schema.Expression, schema.Host, schema.Command}, k.Display)
+		return value, k != nil && slices.Contains([]schema.DisplayMode{schema.DisplayHidden, schema.DisplayExpression, schema.DisplayHost, schema.DisplayCommand}, k.Display)
 	}
 }
 
 // useStandIns replaces the secret files, and the files and accounts that only a node is expected to have.
 func (f *File) useStandIns(s *StandIns) {
-	needs := map[string][]FileRef{}
-	for _, n := range f.needs {
-		needs[n.Key] = append(needs[n.Key], n)
+	refs := map[string][]FileRef{}
+	for _, n := range f.fileRefs {
+		refs[n.Key] = append(refs[n.Key], n)
 	}
-	for _, v := range f.environment.Unset() {
+	for _, v := range f.environment.UnsetVariables() {
 		f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the unset environment variable " + v.Name})
 	}
 	schema.Rewrite(Schema(), f, func(v schema.Value) string {
@@ -58,18 +58,18 @@ func (f *File) useStandIns(s *StandIns) {
 			f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the account " + text + ", which this machine does not have"})
 			return "nobody"
 		}
-		for _, n := range needs[v.Path] {
-			what := f.describeUnavailable(n)
-			if what == "" && (v.Key.Name == "cert" || v.Key.Name == "cert_file") {
-				f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the content of " + f.environment.Redact(n.Written) + ", which is checked together with its key"})
+		for _, n := range refs[v.Path] {
+			description := f.describeUnavailable(n)
+			if description == "" && (v.Key.Name == "cert" || v.Key.Name == "cert_file") {
+				f.unchecked = append(f.unchecked, UncheckedValue{v.Path, "the content of " + f.environment.Redact(n.ConfiguredPath) + ", which is checked together with its key"})
 			}
-			if what == "" {
+			if description == "" {
 				continue
 			}
-			f.unchecked = append(f.unchecked, UncheckedValue{v.Path, f.environment.Redact(what)})
+			f.unchecked = append(f.unchecked, UncheckedValue{v.Path, f.environment.Redact(description)})
 			if v.Key.Form != strict.Expression {
-				text = s.pathFor(n, v.Key.Use)
-			} else if len(needs[v.Path]) == 1 && n.Pattern == "" { // only constant paths are read before mail arrives
+				text = s.pathFor(n, v.Key.PathUse)
+			} else if len(refs[v.Path]) == 1 && n.Pattern == "" { // only constant paths are read before mail arrives
 				text = strconv.Quote(s.PEM)
 			}
 		}
@@ -93,16 +93,16 @@ func (f *File) useStandIns(s *StandIns) {
 // describeUnavailable describes a file that cannot be checked away from a node. It returns "" for a file that
 // exists or belongs in the configuration's directory.
 func (f *File) describeUnavailable(n FileRef) string {
-	name := filepath.Join(n.Written, n.Pattern)
+	name := filepath.Join(n.ConfiguredPath, n.Pattern)
 	_, err := os.Stat(n.Path)
 	switch {
 	case n.Kind != schema.File && n.Kind != schema.Directory:
 		return ""
 	case n.Secret:
 		return "the secret file " + name
-	case n.Own:
+	case n.IsNodeIdentity:
 		return "the node's own file " + name
-	case err != nil && (n.Local || !strings.HasPrefix(n.Path, filepath.Dir(f.path)+"/")):
+	case err != nil && (n.NodeSpecific || !strings.HasPrefix(n.Path, filepath.Dir(f.path)+"/")):
 		return name + ", which this machine does not have"
 	}
 	return ""
@@ -124,8 +124,8 @@ func (s *StandIns) pathFor(n FileRef, use schema.PathUse) string {
 // accountExists reports whether the user and group in "user" or "user:group" are known or numeric.
 func accountExists(account string) bool {
 	name, group, hasGroup := strings.Cut(account, ":")
-	_, noUser := user.Lookup(name)
-	_, noGroup := user.LookupGroup(group)
-	numeric := func(s string) bool { return strings.Trim(s, "0123456789") == "" }
-	return (noUser == nil || numeric(name)) && (!hasGroup || noGroup == nil || numeric(group))
+	_, userErr := user.Lookup(name)
+	_, groupErr := user.LookupGroup(group)
+	isNumeric := func(s string) bool { return strings.Trim(s, "0123456789") == "" }
+	return (userErr == nil || isNumeric(name)) && (!hasGroup || groupErr == nil || isNumeric(group))
 }

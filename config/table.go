@@ -11,11 +11,11 @@ import (
 // domainPlaceholder in a file path is replaced by the domain of the lookup key.
 const domainPlaceholder = "${domain}"
 
-// Local reports whether the table's data is in local files or the configuration, as opposed to SQL or LDAP.
-func (l *Lookup) Local() bool { return l.SQL == nil && l.LDAP == nil }
+// IsLocal reports whether the table's data is in local files or the configuration, as opposed to SQL or LDAP.
+func (l *Lookup) IsLocal() bool { return l.SQL == nil && l.LDAP == nil }
 
-// PerDomain reports whether the table has a separate file for each domain.
-func (l *Lookup) PerDomain() bool { return strings.Contains(l.File, domainPlaceholder) }
+// IsPerDomain reports whether the table has a separate file for each domain.
+func (l *Lookup) IsPerDomain() bool { return strings.Contains(l.File, domainPlaceholder) }
 
 // checkTable validates a lookup that uses file, folder or pairs.
 func (l *Lookup) checkTable(c lookupChecker) {
@@ -30,7 +30,7 @@ func (l *Lookup) checkTable(c lookupChecker) {
 	if plain := l.Dir == "" && l.Form == ""; !plain && (l.Tag != "" || l.Subdomains) {
 		c.AddError("", "\"tag\" and \"subdomains\" cannot be combined with \"form\" or \"folder\"", "these two keys apply only to key-value tables")
 	}
-	if l.Optional && (l.File == "" || l.PerDomain()) {
+	if l.Optional && (l.File == "" || l.IsPerDomain()) {
 		c.AddError("optional", "\"optional\" applies only to lookups that use a single file", "")
 	}
 	if l.Tag != "" && !strings.HasSuffix(l.Tag, ":") {
@@ -41,7 +41,7 @@ func (l *Lookup) checkTable(c lookupChecker) {
 		if info, err := os.Stat(l.Dir); err != nil || !info.IsDir() {
 			c.AddError("folder", "cannot read "+l.Dir+": it is missing or not a directory", strict.PathHint(err))
 		}
-	case l.PerDomain():
+	case l.IsPerDomain():
 		dir := filepath.Dir(l.File[:strings.Index(l.File, domainPlaceholder)] + "x")
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
 			c.AddError("file", "cannot read "+dir+": it is missing or not a directory", strict.PathHint(err))

@@ -11,9 +11,9 @@ import (
 // DirectoryState records which stored version a node's directory is a working copy of. Package workingcopy writes
 // it. A node without one reads all versioned files from the stored set that its configuration names.
 type DirectoryState struct {
-	// Digest identifies the version, and Files the set that has been unpacked, or is "".
-	Digest string `json:"digest"`
-	Files  string `json:"files,omitempty"`
+	// Digest identifies the version, and UnpackedSetID the set that has been unpacked, or is "".
+	Digest        string `json:"digest"`
+	UnpackedSetID string `json:"files,omitempty"`
 	// Text is the version's shared part, if it names a set. Such a text has no secrets.
 	Text string `json:"text,omitempty"`
 	// Sources holds the provenance comments of the latest versions that differ only in their files, and Settings
@@ -48,9 +48,9 @@ func ReadDirectoryState(path string) *DirectoryState {
 	return s
 }
 
-// SetOf returns the ID of the files that belong to the configuration with this digest and value of pushed_files.
+// FileSetID returns the ID of the files that belong to the configuration with this digest and value of pushed_files.
 // s may be nil.
-func (s *DirectoryState) SetOf(digest, named string) string {
+func (s *DirectoryState) FileSetID(digest, named string) string {
 	if s != nil && named == "" && digest == s.OriginalDigest {
 		return s.OriginalFiles
 	}
@@ -61,7 +61,7 @@ func (s *DirectoryState) SetOf(digest, named string) string {
 const candidateSuffix = ".pushed"
 
 // CandidatePath returns the name under which a version is validated or compared, next to the configuration file at
-// path. A configuration that is loaded under this name reads the stored files, as with Options.Stored.
+// path. A configuration that is loaded under this name reads the stored files, as with Options.ReadFromStore.
 func CandidatePath(path string) string {
 	return filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+candidateSuffix)
 }
@@ -73,9 +73,9 @@ func (f *File) IsCandidate() bool { return strings.HasSuffix(f.path, candidateSu
 type storedFiles struct {
 	// id is the set, or "".
 	id string
-	// all selects all of its files. Otherwise, only lists them.
-	all  bool
-	only []string
+	// includesAll selects all of its files. Otherwise, only lists them.
+	includesAll   bool
+	selectedNames []string
 }
 
 // selectStoredFiles decides which files f reads from the store.
@@ -85,20 +85,20 @@ func (f *File) selectStoredFiles(o Options) storedFiles {
 	}
 	state := ReadDirectoryState(f.path)
 	switch {
-	case o.Stored, f.IsCandidate():
-		return storedFiles{id: state.SetOf(f.digest, f.PushedFiles), all: true}
+	case o.ReadFromStore, f.IsCandidate():
+		return storedFiles{id: state.FileSetID(f.digest, f.PushedFiles), includesAll: true}
 	case state == nil, f.Cluster.ManagedBy == "push" && f.PushedFiles != "":
-		return storedFiles{id: f.PushedFiles, all: true}
+		return storedFiles{id: f.PushedFiles, includesAll: true}
 	}
-	return storedFiles{id: state.Incoming[f.PushedFiles], only: state.Changed}
+	return storedFiles{id: state.Incoming[f.PushedFiles], selectedNames: state.Changed}
 }
 
-// StoredFiles returns the ID of the stored set from which f reads files, or "" if it reads only its directory.
-func (f *File) StoredFiles() string { return f.stored.id }
+// StoredSetID returns the ID of the stored set from which f reads files, or "" if it reads only its directory.
+func (f *File) StoredSetID() string { return f.stored.id }
 
 // storedBase returns the directory of the stored set if n is read from there, and otherwise "".
 func (f *File) storedBase(n FileRef) string {
-	if !f.isInSet(n, f.stored.id) || (!f.stored.all && !slices.ContainsFunc(f.stored.only, n.Covers)) {
+	if !f.isInSet(n, f.stored.id) || (!f.stored.includesAll && !slices.ContainsFunc(f.stored.selectedNames, n.Covers)) {
 		return ""
 	}
 	return filepath.Join(PushedFilesDir(f.path), f.stored.id)
@@ -106,18 +106,18 @@ func (f *File) storedBase(n FileRef) string {
 
 // isInSet reports whether the set with this ID supplies n. A cluster-wide setting never falls back to a local file.
 func (f *File) isInSet(n FileRef, id string) bool {
-	if !pushedFilesIDPattern.MatchString(id) || f.Cluster.Witness || !n.Pushable() {
+	if !pushedFilesIDPattern.MatchString(id) || f.Cluster.Witness || !n.IsPushable() {
 		return false
 	}
-	if !n.Local && f.PushedFiles != "" {
+	if !n.NodeSpecific && f.PushedFiles != "" {
 		return true
 	}
-	_, err := os.Stat(filepath.Join(PushedFilesDir(f.path), id, n.Written))
-	return err == nil && filepath.IsLocal(n.Written)
+	_, err := os.Stat(filepath.Join(PushedFilesDir(f.path), id, n.ConfiguredPath))
+	return err == nil && filepath.IsLocal(n.ConfiguredPath)
 }
 
 // Covers reports whether n names the file with this relative path, or a directory above it.
 func (n FileRef) Covers(name string) bool {
-	written := filepath.Clean(n.Written)
+	written := filepath.Clean(n.ConfiguredPath)
 	return name == written || written == "." || strings.HasPrefix(name, written+"/")
 }

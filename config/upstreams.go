@@ -23,17 +23,17 @@ func (r *Router) UpstreamRouter(i int) *Router {
 // checkUpstreams validates each upstream as if it were a router with hosts.
 func (c *checker) checkUpstreams(path string, r *Router) {
 	for i, upstream := range r.Upstreams {
-		at, one := path+".upstreams["+strconv.Itoa(i)+"]", r.UpstreamRouter(i)
+		at, upstreamRouter := path+".upstreams["+strconv.Itoa(i)+"]", r.UpstreamRouter(i)
 		if slices.ContainsFunc(slices.Concat(upstream.Hosts...), HasExpression) {
 			c.errorAt(at+".hosts", "the hosts of an upstream cannot contain expressions", "define a separate router with an \"if\" condition for each case")
 		} else {
-			c.checkRouterHosts(at, one)
+			c.checkRouterHosts(at, upstreamRouter)
 		}
 		if upstream.Transport != "" {
-			c.checkRouterTransport(at, one)
+			c.checkRouterTransport(at, upstreamRouter)
 		}
 		if upstream.TLS != "" {
-			c.checkRouterTLS(at, one)
+			c.checkRouterTLS(at, upstreamRouter)
 		}
 	}
 }

@@ -17,16 +17,16 @@ type WarmUp struct {
 // checkWarmUp validates the warm-up settings of the pool's addresses. At least one address must not be warming
 // up.
 func (p *AddressPool) checkWarmUp(c transportChecker) {
-	fresh := 0
+	warmingUpCount := 0
 	for i, a := range p.Addresses {
 		if a.WarmUp == nil {
 			continue
 		}
 		path, w := "addresses["+strconv.Itoa(i)+"].warm_up", strict.WithDefaults(*a.WarmUp)
-		switch fresh++; {
+		switch warmingUpCount++; {
 		case w.FirstDay >= w.Until:
 			c.AddError(path+".first_day", "\"first_day\" must be at least 1 and less than \"until\"", "for example: first_day: 50, until: 100000")
-		case fresh == len(p.Addresses):
+		case warmingUpCount == len(p.Addresses):
 			c.AddError(path, "every address in the pool has warm_up set, so mail over the daily limits has no address to use",
 				"add an established address, or replace warm_up with a rule under \"sites\" that has \"per: address\"")
 		}

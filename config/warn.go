@@ -19,7 +19,7 @@ import (
 func (f *File) Warnings() []string {
 	var out []string
 	for i, l := range f.Listeners {
-		if l.Proxy != "" || l.Local() {
+		if l.Proxy != "" || l.IsUnixSocket() {
 			continue
 		}
 		for _, balancers := range f.loadBalancerNets() {

@@ -45,7 +45,7 @@ func (e *bounceError) Unwrap() error { return queue.ErrRefused }
 // It returns ErrNotLeader, leader.ErrNotFound if the message is not queued, or an error of queue.Bounce. It
 // returns queue.ErrRefused if an encryption key is missing, or the message has no sender, needs too many DSNs or
 // stays in flight for too long; in the last two cases the message remains held.
-func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32, by, cause string) error {
+func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, selected []uint32, by, cause string) error {
 	q, m := d.findMessage(id)
 	switch {
 	case q == nil:
@@ -60,26 +60,26 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32
 	if err := q.CheckActiveKey(); err != nil {
 		return &bounceError{id, "the DSN cannot be encrypted: " + err.Error()}
 	}
-	if err := d.o.Queue.Hold(ctx, id, only, by, "about to be bounced"); err != nil {
+	if err := d.o.Queue.Hold(ctx, id, selected, by, "about to be bounced"); err != nil {
 		return err
 	}
-	m, err := d.awaitNoneInFlight(ctx, q, id, only)
+	m, err := d.awaitNoneInFlight(ctx, q, id, selected)
 	if err != nil {
 		return err
 	}
-	recipients := m.QueuedAmong(only)
-	if len(only) > 0 {
-		only = recipients
+	recipients := m.QueuedAmong(selected)
+	if len(selected) > 0 {
+		selected = recipients
 	}
 	a := d.workers.NewAttempt(q, m, nil)
-	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, recipients, cause, d.o.Limits.Recipients, q.Now())
+	reports, err := d.rules.Load().outcomes().Bounce(&a.Attempt, recipients, cause, d.o.Limits.RecipientsPerTransaction, q.Now())
 	switch {
 	case err != nil:
 		return err
 	case len(reports) > maxBounces:
 		return &bounceError{id, "it has too many recipients; use quorumta queue remove and notify the sender yourself"}
 	}
-	if err := d.o.Queue.Bounce(ctx, id, &event.Bounced{By: by, Why: cause, Recipients: only}, reports); err != nil {
+	if err := d.o.Queue.Bounce(ctx, id, &event.Bounced{By: by, Reason: cause, Recipients: selected}, reports); err != nil {
 		return err
 	}
 	d.o.Log.InfoContext(ctx, "returned", slog.String("id", string(id)), slog.String("from", m.Accepted.Envelope.From.String()),
@@ -89,21 +89,21 @@ func (d *Deliverer) Bounce(ctx context.Context, id mail.MessageID, only []uint32
 
 // awaitNoneInFlight waits up to bounceWait until the given recipients, or all if there are none, are held and not in
 // flight.
-func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *leader.Leader, id mail.MessageID, only []uint32) (*state.Message, error) {
+func (d *Deliverer) awaitNoneInFlight(ctx context.Context, q *leader.Leader, id mail.MessageID, recipients []uint32) (*state.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, bounceWait)
 	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		m, ok := q.Message(id)
-		if !ok || len(m.QueuedAmong(only)) == 0 {
+		if !ok || len(m.QueuedAmong(recipients)) == 0 {
 			return nil, fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 		}
 		maySend := func(n uint32) bool {
 			phase := m.Recipients[n].Phase
 			return phase == state.InFlight || (phase == state.Pending && !m.Held)
 		}
-		if !slices.ContainsFunc(m.QueuedAmong(only), maySend) {
+		if !slices.ContainsFunc(m.QueuedAmong(recipients), maySend) {
 			return m, nil
 		}
 		select {

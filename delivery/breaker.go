@@ -27,12 +27,12 @@ const breakerPollInterval = time.Second
 // mail that waits for the hop, and ends the delegations that are not needed any more.
 func (d *Deliverer) watchHop(s *site.Site) {
 	d.Schedule("record of "+s.Key(), breakerPollInterval, func(ctx context.Context) time.Duration {
-		checks, again := s.PollCauses()
+		checks, nextPoll := s.PollCauses()
 		for _, check := range checks {
 			d.startProbe(ctx, check)
 		}
-		if !s.Breaker().Active() {
-			return again
+		if !s.Breaker().IsActive() {
+			return nextPoll
 		}
 		d.pollBreaker(ctx, s)
 		return breakerPollInterval
@@ -71,7 +71,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	if work.Changed {
 		d.logBreaker(s)
 	}
-	for _, domain := range work.Repaired {
+	for _, domain := range work.RepairedDomains {
 		if hosts := s.Hosts(); len(hosts) > 0 {
 			d.failures.Announce(hosts[0].Name + " " + domain) // to older versions, this is an unknown host
 		}
@@ -84,7 +84,7 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	if d.o.Unsuppress == nil {
 		return
 	}
-	for _, b := range work.Mistakes {
+	for _, b := range work.MistakenBounces {
 		if err := d.o.Unsuppress(ctx, b.Application, b.Address, d.o.Now().Sub(b.At)); err != nil {
 			d.o.Log.Warn("failed to remove a suppression that a broken next hop caused", "site", s.Key(), "error", err)
 			return
@@ -92,10 +92,10 @@ func (d *Deliverer) pollBreaker(ctx context.Context, s *site.Site) {
 	}
 }
 
-// sampleHost retries one of the messages that wait for a host, because it has accepted mail from another node. The
+// retrySampleAtHost retries one of the messages that wait for a host, because it has accepted mail from another node. The
 // announcement is the host's name, followed by a space and a recipient domain if it concerns only that. After
 // worker.FreeConnectionsPrefix, it means that the host has connections to spare.
-func (d *Deliverer) sampleHost(announcement string) {
+func (d *Deliverer) retrySampleAtHost(announcement string) {
 	announcement, free := strings.CutPrefix(announcement, worker.FreeConnectionsPrefix)
 	host, domain, oneDomain := strings.Cut(announcement, " ")
 	for _, s := range d.sites.Matching(map[string]bool{strings.ToLower(host): true}) {
@@ -108,7 +108,7 @@ func (d *Deliverer) sampleHost(announcement string) {
 		case oneDomain:
 			s.Breaker().RecordRepair(domain)
 		default:
-			s.Breaker().Prompt()
+			s.Breaker().RequestSamples()
 		}
 	}
 }
@@ -160,17 +160,17 @@ func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state
 			deferred = append(deferred, uint32(i))
 		}
 	}
-	if len(deferred) == 0 || !d.sites.ProviderProfiles().CircuitBreaker() {
+	if len(deferred) == 0 || !d.sites.ProviderProfiles().CircuitBreakerEnabled() {
 		return
 	}
 	for _, g := range d.routeAll(ctx, q, m, deferred).Groups {
 		targets := g.Targets()
-		t := breaker.Transaction{Host: m.Recipients[g.Recipients[0]].Host, Application: m.Accepted.Owner(), Upstreams: len(targets) > 1, Helped: helped}
+		t := breaker.Transaction{Host: m.Recipients[g.Recipients[0]].Host, Application: m.Accepted.Owner(), HasUpstreams: len(targets) > 1, Helped: helped}
 		replied := slices.IndexFunc(targets, func(x route.Target) bool {
 			return slices.ContainsFunc(x.Hosts, func(h route.Host) bool { return h.Name == t.Host })
 		})
 		g.Target = targets[max(replied, 0)]
-		if !g.Target.Named {
+		if !g.Target.Configured {
 			public[t.Host] = replied >= 0
 			continue
 		}
@@ -193,8 +193,8 @@ func (d *Deliverer) adoptMessage(ctx context.Context, q *leader.Leader, m *state
 // refusingSites returns the configured next hops that refuse this node, for the metrics.
 func (d *Deliverer) refusingSites() (list []worker.RefusingSite) {
 	for _, s := range d.sites.All() {
-		if r, ok := s.Refusal(); ok && !d.Stale(s) {
-			list = append(list, worker.RefusingSite{Site: s.Key(), Reply: breaker.Quote(r.Reply), Since: d.o.Now().Sub(r.Since)})
+		if r, ok := s.Refusal(); ok && !d.IsStale(s) {
+			list = append(list, worker.RefusingSite{Site: s.Key(), Reply: breaker.Quote(r.Reply), Duration: d.o.Now().Sub(r.Since)})
 		}
 	}
 	return list
@@ -217,7 +217,7 @@ func (d *Deliverer) refusedRecipients(m *state.Message) map[uint32]bool {
 // activeBreakers returns the breakers that hold failures.
 func (d *Deliverer) activeBreakers() (active []*breaker.Breaker) {
 	for _, s := range d.sites.All() {
-		if s.Breaker().Active() {
+		if s.Breaker().IsActive() {
 			active = append(active, s.Breaker())
 		}
 	}

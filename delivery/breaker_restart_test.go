@@ -63,8 +63,8 @@ func TestWaitingMailCountsForTheFailureRate(t *testing.T) {
 		withSmarthost(t, c.reply, func(t *testing.T, h *smarthost) {
 			var failures atomic.Int32
 			h.rules(func(r *Rules) {
-				r.Known = providers.Default()
-				r.Tried = func(_ context.Context, _ *policy.Input, failed bool) {
+				r.Profiles = providers.Default()
+				r.OnResult = func(_ context.Context, _ *policy.Input, failed bool) {
 					if failed {
 						failures.Add(1)
 					}

@@ -44,8 +44,8 @@ func withSmarthost(t *testing.T, name string, f func(*testing.T, *smarthost)) {
 		synctest.Test(t, func(t *testing.T) {
 			h := &smarthost{unsuppressed: map[string]bool{}}
 			h.testNode = openLogged(t, slog.New(slog.DiscardHandler), func(o *Options) {
-				o.Sites.Initial = 1
-				o.Sites.NamedConcurrency = 1
+				o.Sites.InitialConcurrency = 1
+				o.Sites.ConfiguredConcurrency = 1
 				o.Unsuppress = func(_ context.Context, _ mail.Application, a mail.Address, _ time.Duration) error {
 					h.mu.Lock()
 					defer h.mu.Unlock()
@@ -144,7 +144,7 @@ func TestBreakerKeepsMailUntilTheHopIsRepaired(t *testing.T) {
 			h.delivery.Retry(map[string]bool{"hop.example": true})
 			time.Sleep(2 * time.Second)
 			h.expect(1, 0, true)
-			if r := h.delivery.refusingSites()[0]; r.Reply != c[1] || r.Since < time.Minute {
+			if r := h.delivery.refusingSites()[0]; r.Reply != c[1] || r.Duration < time.Minute {
 				t.Errorf("reported as %+v", r)
 			}
 			h.set(nil)
@@ -195,8 +195,8 @@ func TestOwnDomainsAreNoEvidenceOfRelaying(t *testing.T) {
 				}
 				h.send(1, "app", "gone@"+own)
 				h.expect(13, 1, true)
-				if r := h.delivery.refusingSites()[0]; r.Since < 20*time.Second {
-					t.Errorf("the outage is only %s old", r.Since)
+				if r := h.delivery.refusingSites()[0]; r.Duration < 20*time.Second {
+					t.Errorf("the outage is only %s old", r.Duration)
 				}
 				h.set(nil)
 				time.Sleep(20 * time.Second)
@@ -293,15 +293,15 @@ func TestRefusedMailBouncesAtTheCutoff(t *testing.T) {
 func TestAdministratorOverridesTheBreaker(t *testing.T) {
 	for name, settings := range map[string]providers.Settings{
 		"turned off":   {CircuitBreaker: "off"},
-		"new rule":     {Replies: []providers.Row{{Name: "mine", Match: "relay access", Meaning: providers.Policy}}},
-		"changed rule": {Replies: []providers.Row{{Name: "login-or-relay", Action: providers.GiveUp}}},
+		"new rule":     {Replies: []providers.Rule{{Name: "mine", Match: "relay access", Meaning: providers.Policy}}},
+		"changed rule": {Replies: []providers.Rule{{Name: "login-or-relay", Action: providers.GiveUp}}},
 	} {
 		withSmarthost(t, name, func(t *testing.T, h *smarthost) {
 			known, errs := providers.New(settings)
 			if len(errs) > 0 {
 				t.Fatal(errs)
 			}
-			h.rules(func(r *Rules) { r.Known = known })
+			h.rules(func(r *Rules) { r.Profiles = known })
 			h.send(1, "app", "old@else.example")
 			h.set(rejecting("RCPT", "else.example", relayDenied))
 			h.send(12, "app", "u#@else.example")
@@ -319,7 +319,7 @@ func TestRefusedSessionIsReported(t *testing.T) {
 		h.delivery.Retry(map[string]bool{"hop.example": true})
 		time.Sleep(3 * time.Second)
 		h.expect(0, 0, true)
-		if failing := h.delivery.failingSites(); len(failing) != 1 || failing[0].Since < 30*time.Second {
+		if failing := h.delivery.failingSites(); len(failing) != 1 || failing[0].Duration < 30*time.Second {
 			t.Errorf("failing: %+v", failing)
 		}
 		h.set(nil)
@@ -336,7 +336,7 @@ func TestWaitReasonNamesTheOpenBreaker(t *testing.T) {
 		id := h.submit(func(s *intake.Submission) { s.Envelope.From = address("app@corp.example") }, "last@else.example")
 		time.Sleep(1500 * time.Millisecond)
 		all, _ := h.delivery.Explain(id)
-		if len(all) != 1 || !strings.Contains(all[0].Why, "circuit breaker open") || !all[0].Until.IsZero() {
+		if len(all) != 1 || !strings.Contains(all[0].Reason, "circuit breaker open") || !all[0].Until.IsZero() {
 			t.Errorf("Explain() = %+v, want the breaker and no retry time", all)
 		}
 	})

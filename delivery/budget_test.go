@@ -31,7 +31,7 @@ func withFailingHop(t *testing.T, failure smtptest.Failure, f func(*testing.T, *
 			}
 			time.Sleep(10 * time.Second)
 			x.sent = nil
-			x.hop.Set(failure)
+			x.hop.SetFailure(failure)
 			f(t, x)
 		})
 	})
@@ -50,10 +50,10 @@ func TestOutageBudgetDoesNotDependOnTheQueue(t *testing.T) {
 					time.Sleep(10 * time.Second)
 				}
 			}
-			if extra := x.hop.Cost().Refusals - len(x.sent); extra > 60 {
+			if extra := x.hop.Cost().Rejections - len(x.sent); extra > 60 {
 				t.Errorf("%d extra refusals in ten minutes, want at most 60", extra)
 			}
-			x.hop.Repair()
+			x.hop.ClearFailure()
 			x.send("after")
 			time.Sleep(10 * time.Second)
 			if missing := x.missing(); len(missing) > 0 {
@@ -70,8 +70,8 @@ func TestDeliveryByAnotherNodeEndsTheWait(t *testing.T) {
 		var tables [2]*failures.Table
 		for i := range tables {
 			tables[i] = failures.New(failures.Options{
-				Name: fmt.Sprint(i), Others: func() []string { return []string{"other"} },
-				Tell: func(ctx context.Context, _ string, b failures.Batch) (failures.Batch, error) {
+				Name: fmt.Sprint(i), OtherMembers: func() []string { return []string{"other"} },
+				Send: func(ctx context.Context, _ string, b failures.Batch) (failures.Batch, error) {
 					return tables[1-i].HandleBatch(ctx, b)
 				},
 			})
@@ -100,7 +100,7 @@ func TestIsolatedDeferralsOnAQuietHopAreTriedOncePerNode(t *testing.T) {
 				x.node.submit(func(s *intake.Submission) { s.Envelope.From = address("app@corp.example") }, fmt.Sprint(i, "@typo.example"))
 			}
 			time.Sleep(3 * time.Minute)
-			if got := x.hop.Cost().Refusals; got > 3*(3+1) {
+			if got := x.hop.Cost().Rejections; got > 3*(3+1) {
 				t.Errorf("%d refusals, want one per message and node, and one scheduled retry", got)
 			}
 		})
@@ -177,7 +177,7 @@ func TestRepairEndsTheImmediateBouncing(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := openQueue(t, queue.Options{Log: slog.New(slog.DiscardHandler), Retention: func() queue.Retention { return queue.Retention{Failed: time.Hour} }}, func(o *Options) {
-					o.Limits.Patience = time.Minute
+					o.Limits.MaxJobWait = time.Minute
 					o.Retry = ruled(t, retry.Options{}, retry.Step{Letter: 'F', Cutoff: 5 * time.Minute, Interval: time.Hour, Factor: 1})
 				})
 				hop := h.smarthost()

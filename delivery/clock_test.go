@@ -86,7 +86,7 @@ func TestClockCorrectionCausesNoBounces(t *testing.T) {
 		h.jumped.Store(int64(6 * 24 * time.Hour))
 		early := h.submit(nil, "x@a.example")
 		time.Sleep(time.Minute)
-		if err := h.Operate(t.Context(), queue.ActionRemove, early, "test", ""); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionRemove, early, "test", ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(11 * time.Minute) // until the new time is trusted

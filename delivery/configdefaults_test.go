@@ -10,10 +10,10 @@ import (
 func TestDefaultsMatchConfiguration(t *testing.T) {
 	declared := strict.WithDefaults(config.SMTPTransport{})
 	got := Limits{}.withDefaults()
-	if got.Messages != declared.Messages {
-		t.Errorf("Messages = %v, but the configuration declares %v", got.Messages, declared.Messages)
+	if got.MessagesPerConnection != declared.MaxMessages {
+		t.Errorf("Messages = %v, but the configuration declares %v", got.MessagesPerConnection, declared.MaxMessages)
 	}
-	if got.Recipients != declared.Recipients {
-		t.Errorf("Recipients = %v, but the configuration declares %v", got.Recipients, declared.Recipients)
+	if got.RecipientsPerTransaction != declared.MaxRecipients {
+		t.Errorf("Recipients = %v, but the configuration declares %v", got.RecipientsPerTransaction, declared.MaxRecipients)
 	}
 }

@@ -66,8 +66,8 @@ var deadlines = map[string]struct {
 	},
 	"suspended": {
 		wait: func(h *testNode, _ *remote) func() {
-			h.suspend(suspension.OfDomain, "a.example")
-			return func() { h.resume(suspension.OfDomain, "a.example") }
+			h.suspend(suspension.SubjectDomain, "a.example")
+			return func() { h.resume(suspension.SubjectDomain, "a.example") }
 		},
 		back:     "accepted expired[0] 0",
 		reported: "accepted warned[0] claimed[0] delivered[0]",
@@ -75,13 +75,13 @@ var deadlines = map[string]struct {
 	"behind others": {
 		options: func(o *Options) {
 			o.Sites.SMTP.Timeouts.Rcpt = 2 * time.Hour
-			o.Rules.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{Name: "one", PerNode: 1}, nil }
+			o.Rules.SiteLimits = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{Name: "one", PerNode: 1}, nil }
 		},
 		wait: func(h *testNode, a *remote) func() {
 			var free atomic.Bool
 			a.reply = unless(&free, "RCPT", "wait")
 			h.submit(func(s *intake.Submission) { s.Envelope.From = mail.Address{} }, "first@a.example")
-			h.waitFor("the only connection is in use", func() bool { return h.delivery.window.Load().Workers == 1 })
+			h.waitFor("the only connection is in use", func() bool { return h.delivery.activeQueue.Load().Workers == 1 })
 			time.Sleep(time.Second) // of virtual time
 			return func() {
 				free.Store(true)
@@ -270,7 +270,7 @@ func (n slowNames) LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.O
 func TestPassedDeadlineDoesNotBlockOtherMail(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
-		h := open(t, func(o *Options) { o.Limits.Routing = 1 })
+		h := open(t, func(o *Options) { o.Limits.ConcurrentRoutings = 1 })
 		table, err := route.New(route.Options{Hostname: "us.example", Resolver: slowNames{h.testNet}, Routers: []route.Router{{Name: "internet", MX: true}}})
 		if err != nil {
 			t.Fatal(err)
@@ -282,13 +282,13 @@ func TestPassedDeadlineDoesNotBlockOtherMail(t *testing.T) {
 		h.submit(nil, "1@a.example")
 		h.waitFor("the site to rest", func() bool {
 			sites, _, _ := h.delivery.Sites()
-			return len(sites) == 1 && !sites[0].Status().Suspended.IsZero()
+			return len(sites) == 1 && !sites[0].Status().BackoffUntil.IsZero()
 		})
 		a.change(func(a *remote) { a.refuse = false })
 		start := time.Now()
 		h.submit(nil, "2@a.example")
 		h.submit(deliverBy(2*time.Second, false, false), "3@a.example")
-		h.waitFor("both to wait", func() bool { return h.delivery.window.Load().Waiting == 2 })
+		h.waitFor("both to wait", func() bool { return h.delivery.activeQueue.Load().Waiting == 2 })
 		h.submit(nil, "x@slow.example")
 		h.waitFor("one to leave", func() bool { return len(a.got()) > 0 })
 		if elapsed := time.Since(start); elapsed > time.Minute {

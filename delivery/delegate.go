@@ -35,16 +35,16 @@ const (
 func (d *Deliverer) setUpDelegation() worker.DelegationOptions {
 	d.causes = d.sites.Delegations()
 	d.causes.Log = d.o.Log
-	d.helping = delegation.NewServer(d.deliverDelegated)
+	d.delegationServer = delegation.NewServer(d.deliverDelegated)
 	o := worker.DelegationOptions{
-		Causes: d.causes, Expand: d.expandAll, Started: d.retryDeferredFor, Adopt: d.adoptDelegated,
+		Causes: d.causes, Expand: d.expandAll, OnStarted: d.retryDeferredFor, OnDeferred: d.adoptDelegated,
 		Route: func(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32) recipient.RoutingResult {
 			return d.routeAll(ctx, q, m, recipients)
 		},
 	}
 	if d.o.Peers != nil {
 		o.Send = d.o.Peers.Call
-		d.helping.Register(d.o.Peers)
+		d.delegationServer.Register(d.o.Peers)
 	}
 	return o
 }
@@ -57,23 +57,23 @@ func routingCause(m *state.Message, n uint32) delegation.Cause {
 // delegateUnrouted asks the helpers about recipients for which routing has failed in a way that may depend on this
 // node, such as in a DNS query or lookup. It returns the recipients whose failure should be recorded now.
 func (p *preparation) delegateUnrouted(a *worker.Attempt, list []recipient.Routed) (rest []recipient.Routed) {
-	var doubtful []recipient.Routed
+	var nodeDependent []recipient.Routed
 	for _, x := range list {
 		if x.Decision.DependsOnNode() {
-			doubtful = append(doubtful, x)
+			nodeDependent = append(nodeDependent, x)
 		} else {
 			rest = append(rest, x)
 		}
 	}
-	if len(doubtful) == 0 {
+	if len(nodeDependent) == 0 {
 		return list
 	}
-	ticket := a.NewTicket(p.describeUnrouted(doubtful), unroutedVerdicts(doubtful))
+	ticket := a.NewTicket(p.describeUnrouted(nodeDependent), unroutedVerdicts(nodeDependent))
 	if ticket == nil {
 		return list
 	}
 	job := p.newJob()
-	job.Due = p.m.Recipients[doubtful[0].N].Due
+	job.Due = p.m.Recipients[nodeDependent[0].N].Due
 	p.workers.Delegate(job, ticket)
 	return rest
 }
@@ -89,14 +89,14 @@ func (p *preparation) describeUnrouted(list []recipient.Routed) delegation.Failu
 		Cause: routingCause(p.m, list[0].N), Stage: delegation.Routing,
 		Subject: "router " + cmp.Or(decision.Router, "selection"), Reason: decision.Reply.Text, Summary: breaker.Quote(decision.Reply),
 		Public: d.rules.Load().Router.UsesMX(decision.Router),
-		Sticky: kind == route.Defer && p.o.Now().Sub(p.read) >= slowRoutingThreshold,
+		Sticky: kind == route.Defer && p.o.Now().Sub(p.readAt) >= slowRoutingThreshold,
 		Check: func(ctx context.Context) bool {
-			again := d.rules.Load().Router.Route(ctx, request)
-			if again.Kind == route.Deliver {
-				_, err := d.sites.WithEgress(again.Target, request.Facts, id)
+			rerouted := d.rules.Load().Router.Route(ctx, request)
+			if rerouted.Kind == route.Deliver {
+				_, err := d.sites.WithEgress(rerouted.Target, request.Input, id)
 				return err == nil
 			}
-			return again.Kind != kind || !again.DependsOnNode()
+			return rerouted.Kind != kind || !rerouted.DependsOnNode()
 		},
 	}
 	for _, x := range list {
@@ -110,21 +110,21 @@ func (p *preparation) describeUnrouted(list []recipient.Routed) delegation.Failu
 // delegateSlowRoutes gives the helpers the new recipients whose routing is known to time out on this node. It returns
 // the others.
 func (p *preparation) delegateSlowRoutes(recipients []uint32) (rest []uint32) {
-	if p.causes.Empty() {
+	if p.causes.IsEmpty() {
 		return recipients
 	}
 	slow := map[delegation.Cause][]uint32{}
 	for _, n := range recipients {
 		cause := routingCause(p.m, n)
-		if _, held, _ := p.causes.At(cause.Key).Active(cause.Domain); held && p.m.Recipients[n].Tries == 0 {
+		if _, held, _ := p.causes.CausesAt(cause.Key).ActiveFailure(cause.Domain); held && p.m.Recipients[n].Tries == 0 {
 			slow[cause] = append(slow[cause], n)
 		} else {
 			rest = append(rest, n)
 		}
 	}
 	for cause, list := range slow {
-		f, _, active := p.causes.At(cause.Key).Active(cause.Domain)
-		if !active || !p.workers.HasHelper(p.key.Office.Shard) {
+		f, _, active := p.causes.CausesAt(cause.Key).ActiveFailure(cause.Domain)
+		if !active || !p.workers.HasHelper(p.key.Leadership.Shard) {
 			rest = append(rest, list...)
 			continue
 		}
@@ -136,8 +136,8 @@ func (p *preparation) delegateSlowRoutes(recipients []uint32) (rest []uint32) {
 // delegateAll creates the jobs for recipients that go to the helpers without a local attempt.
 func (p *preparation) delegateAll(recipients []uint32, ticket *worker.Ticket) {
 	job := p.newJob()
-	job.Mailing = len(recipients) > mailingThreshold*p.o.Limits.Recipients
-	for part := range slices.Chunk(recipients, p.o.Limits.Recipients) {
+	job.IsBulk = len(recipients) > mailingThreshold*p.o.Limits.RecipientsPerTransaction
+	for part := range slices.Chunk(recipients, p.o.Limits.RecipientsPerTransaction) {
 		job.Recipients = part
 		job.Due = p.m.Recipients[part[0]].Due
 		p.workers.Delegate(job, ticket)
@@ -167,7 +167,7 @@ func (d *Deliverer) retryDeferredFor(f delegation.Failure, targets []route.Targe
 // retryWithHelpers makes a deferred recipient due if it is time to ask the helpers about its cause again. This node's
 // probes cannot notice that only another node has recovered.
 func (d *Deliverer) retryWithHelpers(ctx context.Context, q *leader.Leader, due DueProbe, cause delegation.Cause) {
-	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.At(cause.Key).TakeRetry(cause) {
+	if d.o.Peers == nil || !d.workers.HasHelper(q.Shard()) || !d.causes.CausesAt(cause.Key).TakeRetry(cause) {
 		return
 	}
 	if err := d.makeDue(ctx, q, due.ID, []uint32{due.Recipient}); err != nil {
@@ -179,7 +179,7 @@ func (d *Deliverer) retryWithHelpers(ctx context.Context, q *leader.Leader, due 
 func (d *Deliverer) nodeFaults() (list []worker.NodeFault) {
 	faults := d.causes.Faults()
 	for _, f := range faults[:min(len(faults), maxFaults)] {
-		list = append(list, worker.NodeFault{Cause: f.Subject, Reason: f.Reason, Helper: f.Helper, Since: d.o.Now().Sub(f.Since)})
+		list = append(list, worker.NodeFault{Cause: f.Subject, Reason: f.Reason, Helper: f.Helper, Duration: d.o.Now().Sub(f.Since)})
 	}
 	return list
 }

@@ -17,7 +17,7 @@ func TestOutdatedHelperDoesNotRedirectMail(t *testing.T) {
 	}
 	former := via("out", "former.example")
 	withFallback := via("out", "hop.example")
-	withFallback.Find.Fallback = []string{"former.example"}
+	withFallback.HostOptions.Fallback = []string{"former.example"}
 	for name, x := range map[string]struct{ leader, helper []route.Router }{
 		"another host":       {[]route.Router{via("out", "hop.example")}, []route.Router{former}},
 		"another port":       {[]route.Router{via("out", "former.example:587")}, []route.Router{former}},

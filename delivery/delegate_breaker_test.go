@@ -133,7 +133,7 @@ func TestBlockedHelperThatCannotConnectDoesNotTakeOver(t *testing.T) {
 		c.within(2*time.Minute, "deferral", func() bool { return strings.Contains(c.leader.history(id), "deferred") })
 		expectReceived(t, c, "x.example", [3]int{})
 		for _, s := range c.leader.delivery.sites.All() {
-			if c.leader.delivery.causes.At(s.Key()).Delegated() {
+			if c.leader.delivery.causes.CausesAt(s.Key()).IsDelegated() {
 				t.Errorf("the leader is blamed for %s", s.Key())
 			}
 		}

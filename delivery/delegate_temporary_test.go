@@ -116,7 +116,7 @@ func TestLeaderRetriesADoubtIfNoHelperCan(t *testing.T) {
 
 func TestHeldDoubtIsNotDelegated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openReplicatedQueues(t, queue.Options{HoldDoubts: true, Log: slog.New(slog.DiscardHandler)}, nil)
+		c := openReplicatedQueues(t, queue.Options{HoldInDoubt: true, Log: slog.New(slog.DiscardHandler)}, nil)
 		breakOffAtDot(c, "close", 0)
 		id := c.leader.submit(nil, "a@x.example")
 		time.Sleep(30 * time.Second)
@@ -141,7 +141,7 @@ func TestSilentHostsCostOneConnectTimeout(t *testing.T) {
 		want     [3]int
 	}{
 		"hosts":         {route.Router{Name: "out", Hosts: hosts}, true, "h1.example", [3]int{0, 1, 0}},
-		"upstreams":     {route.Router{Name: "out", Find: route.HostOptions{WaysOut: upstreams}}, true, "h1.example", [3]int{0, 1, 0}},
+		"upstreams":     {route.Router{Name: "out", HostOptions: route.HostOptions{Upstreams: upstreams}}, true, "h1.example", [3]int{0, 1, 0}},
 		"one dead host": {route.Router{Name: "out", Hosts: hosts}, false, "h2.example", [3]int{1, 0, 0}},
 	} {
 		t.Run(name, func(t *testing.T) {

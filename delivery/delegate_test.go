@@ -47,7 +47,7 @@ func TestHelperDeliversWhatFailsOnTheLeader(t *testing.T) {
 		"resolver":           func(_ *testing.T, h *testNode) { h.order[1] = "other.example" },
 		"signing key": func(t *testing.T, h *testNode) {
 			rules, _ := signing(t, "true")
-			rules.Sign[0].Key = rules.Sign[0].Selector // no such file
+			rules.Signers[0].Key = rules.Signers[0].Selector // no such file
 			h.rules(func(r *Rules) { r.Outgoing = rules })
 		},
 	} {
@@ -244,7 +244,7 @@ func pauseHelperAt(c *replicas, command string) (history func() string, hold fun
 	<-reached
 	time.Sleep(time.Second) // the claim is committed
 	history = func() string { return c.second.history(id) }
-	hold = func() error { return c.leader.Operate(c.leader.t.Context(), queue.ActionHold, id, "test", "test") }
+	hold = func() error { return c.leader.ApplyAction(c.leader.t.Context(), queue.ActionHold, id, "test", "test") }
 	return history, hold, func() { close(resumed) }
 }
 
@@ -319,14 +319,14 @@ func TestHistoryAndTraceShowBothNodes(t *testing.T) {
 func TestStoppingHelperReturnsItsWaitingMail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := openReplicas(t, func(o *Options) {
-			o.Sites.Initial = 1
+			o.Sites.InitialConcurrency = 1
 			o.Sites.Concurrency = 1
 		})
 		_, _, resume := pauseHelperAt(c, "DATA")
 		for i := range 8 {
 			c.leader.submit(nil, fmt.Sprintf("r%d@x.example", i))
 		}
-		c.within(time.Minute, "mail waits for the helper's connection", func() bool { return c.first.delivery.window.Load().Waiting > 0 })
+		c.within(time.Minute, "mail waits for the helper's connection", func() bool { return c.first.delivery.activeQueue.Load().Waiting > 0 })
 		time.AfterFunc(time.Second, resume)
 		c.first.delivery.Drain(t.Context())
 		c.drained(10 * time.Second)

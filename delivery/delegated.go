@@ -38,19 +38,19 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 		return delegation.Unavailable
 	}
 	d.helpedShards.Store(task.ID.Shard(), d.o.Now())
-	key := activequeue.Key{Office: activequeue.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
-	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*leader.Leader), m: s.Message, read: d.o.Now(), due: task.Recipients, session: s}
-	places := p.routeTraced(ctx)
-	if !d.matchesLeader(ctx, task, &places) {
+	key := activequeue.Key{Leadership: activequeue.Leadership{Shard: task.ID.Shard(), Term: task.Term}, ID: task.ID}
+	p := preparation{Deliverer: d, key: key, leader: s.Replica.(*leader.Leader), m: s.Message, readAt: d.o.Now(), due: task.Recipients, session: s}
+	routed := p.routeTraced(ctx)
+	if !d.matchesLeader(ctx, task, &routed) {
 		return delegation.Unsuitable
 	}
-	p.reportUnrouted(places.Ended)
-	p.reportExpansions(places.Expanded)
-	for i := range places.Groups {
-		p.makeJobs(&places.Groups[i])
+	p.reportUnrouted(routed.Unrouted)
+	p.reportExpansions(routed.Expanded)
+	for i := range routed.Groups {
+		p.makeJobs(&routed.Groups[i])
 	}
 	d.workers.AwaitSession(key, s)
-	if p.suspended > 0 {
+	if p.suspendedCount > 0 {
 		return delegation.Suspended
 	}
 	return delegation.Finished
@@ -60,7 +60,7 @@ func (d *Deliverer) deliverDelegated(s *delegation.Session) (last delegation.Act
 // the recipients may lag, since only the leader's claim decides whether they are sent.
 func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 	task := s.Task
-	replica := d.o.Queue.Follower(task.ID.Shard(), task.Term)
+	replica := d.o.Queue.ReadOnlyLeader(task.ID.Shard(), task.Term)
 	if replica == nil || len(task.Recipients) == 0 {
 		return false
 	}
@@ -70,7 +70,7 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 		if _, known := replica.Phase(task.ID, slices.Max(task.Recipients)); !known {
 			continue
 		}
-		m, ok := d.workers.Read(replica, task.ID, task.Recipients)
+		m, ok := d.workers.ReadMessage(replica, task.ID, task.Recipients)
 		if ok && slices.Equal(m.Hosts, task.Hosts) && m.Reroutes >= task.Reroutes {
 			s.Replica = replica
 			s.Message = m
@@ -82,22 +82,22 @@ func (d *Deliverer) loadDelegated(s *delegation.Session) bool {
 
 // matchesLeader reports whether this node's routes are acceptable to the leader. A difference in configuration or DNS
 // must not redirect or bounce the mail, or send it with less protection.
-func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, places *recipient.RoutingResult) bool {
+func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, routed *recipient.RoutingResult) bool {
 	if task.Router == "" {
-		return task.Digests == nil || usesSameRouters(places, d.rules.Load().Router.Digests(), task.Digests)
+		return task.Digests == nil || usesSameRouters(routed, d.rules.Load().Router.Digests(), task.Digests)
 	}
-	for _, e := range places.Ended {
+	for _, e := range routed.Unrouted {
 		if slices.ContainsFunc(e.List, func(x recipient.Routed) bool { return !x.Decision.DependsOnNode() }) {
 			return false
 		}
 	}
-	for _, g := range places.Groups {
+	for _, g := range routed.Groups {
 		if g.Router != task.Router || (task.NextHops != "" && g.NextHops != task.NextHops) {
 			return false
 		}
 		for _, t := range g.Targets() {
 			for _, h := range t.Hosts {
-				if _, known := task.TLS[h.Name]; !known && t.Named && task.NextHops == "" {
+				if _, known := task.TLS[h.Name]; !known && t.Configured && task.NextHops == "" {
 					return false
 				}
 				if !task.TLS.Allows(ctx, h.Policy(t.Policy), h.Name, h.Port) {
@@ -106,31 +106,31 @@ func (d *Deliverer) matchesLeader(ctx context.Context, task *delegation.Task, pl
 			}
 		}
 	}
-	return len(places.Expanded) == 0
+	return len(routed.Expanded) == 0
 }
 
 // usesSameRouters reports whether each router that has made a decision has the same digest on both nodes.
-func usesSameRouters(places *recipient.RoutingResult, own, leader map[string]string) bool {
+func usesSameRouters(routed *recipient.RoutingResult, own, leader map[string]string) bool {
 	differs := func(x recipient.Routed) bool {
 		router := x.Decision.Router
 		return own[router] != leader[router] || (router == "" && !maps.Equal(own, leader))
 	}
-	for _, e := range places.Ended {
+	for _, e := range routed.Unrouted {
 		if slices.ContainsFunc(e.List, differs) {
 			return false
 		}
 	}
-	for _, g := range places.Groups {
+	for _, g := range routed.Groups {
 		if own[g.Router] != leader[g.Router] {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(places.Expanded, differs)
+	return !slices.ContainsFunc(routed.Expanded, differs)
 }
 
 // reportUnrouted passes the recipients that routing has failed or deferred to the leader.
-func (p *preparation) reportUnrouted(ended []recipient.Unrouted) {
-	for _, e := range ended {
+func (p *preparation) reportUnrouted(unrouted []recipient.Unrouted) {
+	for _, e := range unrouted {
 		report := delegation.Report{By: p.o.Process, Stage: delegation.Routing, Handling: e.Handling}
 		for i, v := range unroutedVerdicts(e.List) {
 			report.Verdicts = append(report.Verdicts, worker.EncodeVerdict(&v, e.List[i].Decision.DependsOnNode()))
@@ -145,8 +145,8 @@ func (p *preparation) reportExpansions(list []recipient.Routed) {
 	for _, x := range list {
 		d := &x.Decision
 		e := delegation.Expansion{Recipient: x.N, Router: d.Router, Reply: d.Reply, Handling: d.Handling}
-		for _, child := range d.Into {
-			e.Into = append(e.Into, delegation.Child(child))
+		for _, child := range d.Children {
+			e.Children = append(e.Children, delegation.Child(child))
 		}
 		step.Expansions = append(step.Expansions, e)
 	}
@@ -161,5 +161,5 @@ func (d *Deliverer) helpedReplica(id mail.MessageID) *leader.Leader {
 	if !helped || d.o.Now().Sub(at.(time.Time)) > helpedShardTTL {
 		return nil
 	}
-	return d.o.Queue.Follower(id.Shard(), 0)
+	return d.o.Queue.ReadOnlyLeader(id.Shard(), 0)
 }

@@ -57,25 +57,25 @@ type Options struct {
 	// node-local table is used.
 	Failures *failures.Table
 	// Flow receives the results from which alerts are derived. It may be nil.
-	Flow *mailflow.Record
+	Flow *mailflow.Tracker
 	// Peers lets other replicas deliver the mail that fails on this node, and the reverse. It may be nil.
 	Peers Peers
 	// Sites holds the EHLO name, TLS roots, timeouts and limits for destinations. Its clock defaults to Now.
 	Sites  site.Options
 	Limits Limits
-	// Reserve is passed to limit.WarmUpOptions. It is nil on a standalone node.
-	Reserve func(ctx context.Context, key string, maximum int) bool
+	// ReserveWarmUp is passed to limit.WarmUpOptions. It is nil on a standalone node.
+	ReserveWarmUp func(ctx context.Context, key string, maximum int) bool
 	// Unsuppress removes an application's suppression of an address if a bounce of at most the given age caused
 	// it. It may be nil.
 	Unsuppress func(ctx context.Context, owner mail.Application, a mail.Address, age time.Duration) error
-	// May reports whether this node may deliver a shard's mail in a term: its store is healthy and its lease
+	// MayDeliver reports whether this node may deliver a shard's mail in a term: its store is healthy and its lease
 	// is valid. It is called often and concurrently. If nil, delivery is always allowed.
-	May func(shard uint16, term uint64) bool
-	// Configured, unless it is nil, delays all delivery except DeliverFallback until it is closed.
-	Configured <-chan struct{}
-	// Pressed reports memory pressure, under which delivery opens fewer connections. It is called often and
+	MayDeliver func(shard uint16, term uint64) bool
+	// ConfigLoaded, unless it is nil, delays all delivery except DeliverFallback until it is closed.
+	ConfigLoaded <-chan struct{}
+	// MemoryPressure reports memory pressure, under which delivery opens fewer connections. It is called often and
 	// concurrently, and may be nil.
-	Pressed func() bool
+	MemoryPressure func() bool
 	// Now is the local clock and defaults to time.Now. The shard's clock decides what is due.
 	Now func() time.Time
 	// Log receives delivery outcomes. It defaults to slog.Default.
@@ -92,13 +92,13 @@ type Rules struct {
 	Router *route.Table
 	// Transports holds the configured transports by name.
 	Transports map[string]site.Transport
-	// Vars reports whether a transport's expressions read policy variables set at reception. If nil, none do.
-	Vars func(transport string) bool
-	// Sites holds the operator's limits for destinations. It may be nil.
-	Sites limit.Rules
-	// Known holds the provider profiles. If nil, the current table is kept, which is initially the built-in
+	// TransportUsesVars reports whether a transport's expressions read policy variables set at reception. If nil, none do.
+	TransportUsesVars func(transport string) bool
+	// SiteLimits holds the operator's limits for destinations. It may be nil.
+	SiteLimits limit.Rules
+	// Profiles holds the provider profiles. If nil, the current table is kept, which is initially the built-in
 	// one.
-	Known *providers.Table
+	Profiles *providers.Table
 	// TLS looks up the TLS policies of recipient domains. If nil, no lookups are made.
 	TLS      *tlspolicy.Checker
 	Retry    *retry.Rules
@@ -106,40 +106,40 @@ type Rules struct {
 	DSN      *dsn.Builder
 	// Freeze determines how messages frozen by the relay are thawed or expired.
 	Freeze outcome.FreezeRules
-	// Tried is passed to outcome.Rules.
-	Tried func(ctx context.Context, f *policy.Input, failed bool)
+	// OnResult is passed to outcome.Rules.
+	OnResult func(ctx context.Context, f *policy.Input, failed bool)
 	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
 }
 
 // outcomes returns the subset of the rules that turns verdicts into events.
 func (r *Rules) outcomes() outcome.Rules {
-	return outcome.Rules{Retry: r.Retry, Warnings: r.Warnings, DSN: r.DSN, Freeze: r.Freeze, Tried: r.Tried}
+	return outcome.Rules{Retry: r.Retry, Warnings: r.Warnings, DSN: r.DSN, Freeze: r.Freeze, OnResult: r.OnResult}
 }
 
 // Limits caps the memory and concurrency of delivery. A zero field selects the default.
 type Limits struct {
-	// Window is the maximum number of jobs in memory (default 100,000). A job is the recipients of one message
+	// Jobs is the maximum number of jobs in memory (default 100,000). A job is the recipients of one message
 	// at one destination. One destination may use a quarter of the window.
-	Window int
+	Jobs int
 	// Connections is the maximum number of connections to all destinations (default 500).
 	Connections int
-	// Messages is the maximum number of messages per connection (default 100).
-	Messages int
-	// Recipients is the maximum number of recipients per transaction (default 100).
-	Recipients int
-	// Routing is the number of messages routed concurrently (default 1,024). A message with many recipients
+	// MessagesPerConnection is the maximum number of messages per connection (default 100).
+	MessagesPerConnection int
+	// RecipientsPerTransaction is the maximum number of recipients per transaction (default 100).
+	RecipientsPerTransaction int
+	// ConcurrentRoutings is the number of messages routed concurrently (default 1,024). A message with many recipients
 	// counts as several, which limits memory. Because its DNS may be slow, one domain gets at most 1/16 of the
 	// slots for new mail and 1/16 for older mail. Domains not known to be fast share 3/4 of the slots.
-	Routing int
-	// Idle is how long an open connection waits for the next message (default 2 s).
-	Idle time.Duration
-	// Patience is how long a job waits for a failing destination before its recipients are deferred with the
+	ConcurrentRoutings int
+	// IdleTimeout is how long an open connection waits for the next message (default 2 s).
+	IdleTimeout time.Duration
+	// MaxJobWait is how long a job waits for a failing destination before its recipients are deferred with the
 	// destination's error (default 15 min). Until then it is retried within seconds or minutes, so that a
 	// restart of the next hop does not cost a full retry interval. A retry rule with an early cutoff shortens it.
-	Patience time.Duration
-	// Drain is how long attempts in flight may continue during shutdown (default 30 s).
-	Drain time.Duration
+	MaxJobWait time.Duration
+	// DrainTimeout is how long attempts in flight may continue during shutdown (default 30 s).
+	DrainTimeout time.Duration
 }
 
 func (l Limits) withDefaults() Limits {
@@ -148,35 +148,35 @@ func (l Limits) withDefaults() Limits {
 			*n = value
 		}
 	}
-	count(&l.Window, 100_000)
+	count(&l.Jobs, 100_000)
 	count(&l.Connections, 500)
-	count(&l.Messages, 100)
-	count(&l.Recipients, 100)
-	count(&l.Routing, 1024)
+	count(&l.MessagesPerConnection, 100)
+	count(&l.RecipientsPerTransaction, 100)
+	count(&l.ConcurrentRoutings, 1024)
 	span := func(d *time.Duration, value time.Duration) {
 		if *d == 0 {
 			*d = value
 		}
 	}
-	span(&l.Idle, 2*time.Second)
-	span(&l.Patience, 15*time.Minute)
-	span(&l.Drain, 30*time.Second)
+	span(&l.IdleTimeout, 2*time.Second)
+	span(&l.MaxJobWait, 15*time.Minute)
+	span(&l.DrainTimeout, 30*time.Second)
 	return l
 }
 
 func (o Options) withDefaults() Options {
 	o.Limits = o.Limits.withDefaults()
-	if o.May == nil {
-		o.May = func(uint16, uint64) bool { return true }
+	if o.MayDeliver == nil {
+		o.MayDeliver = func(uint16, uint64) bool { return true }
 	}
-	if o.Pressed == nil {
-		o.Pressed = func() bool { return false }
+	if o.MemoryPressure == nil {
+		o.MemoryPressure = func() bool { return false }
 	}
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	if o.Failures == nil {
-		o.Failures = failures.New(failures.Options{Now: o.Queue.Time})
+		o.Failures = failures.New(failures.Options{Now: o.Queue.Now})
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()
@@ -199,16 +199,16 @@ type Deliverer struct {
 	rules       atomic.Pointer[Rules]
 	sites       *site.Set
 	failures    knownFailures
-	window      *activequeue.Window
+	activeQueue *activequeue.Queue
 	meters      *worker.Meters
 	leaders     leaderSet
 	suspensions *suspension.Watcher
 	routingLimits
 	// causes finds, in the records of sites, the failures for which this node asks helpers.
 	causes *delegation.Table
-	// helping runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
-	helping      *delegation.Server
-	helpedShards sync.Map
+	// delegationServer runs the tasks of other leaders, and helpedShards holds the time.Time of each shard's last one.
+	delegationServer *delegation.Server
+	helpedShards     sync.Map
 	// fallbackRuns admits the calls of DeliverFallback.
 	fallbackRuns *semaphore.Weighted
 	// tracedWaits holds the suspensions and missing keys that traced messages are waiting for.
@@ -220,37 +220,37 @@ type Deliverer struct {
 	// refilling is set while a refill is running.
 	refilling atomic.Bool
 	// These caches serve the status and the metrics.
-	mxHops         mxHopCache
-	forgottenCache overdueSuspensionSet
+	mxHops                 mxHopCache
+	overdueSuspensionCache overdueSuspensionSet
 
 	// workers runs delivery attempts. recorders runs the tasks that route messages and record outcomes.
 	workers   *worker.Pool
 	recorders goroutine.Pool
-	// records is canceled by cancelRecords when shutdown stops waiting for outcomes to be committed.
-	records       context.Context
+	// recordCtx is canceled by cancelRecords when shutdown stops waiting for outcomes to be committed.
+	recordCtx     context.Context
 	cancelRecords context.CancelFunc
 }
 
 // New returns a Deliverer. Delivery starts with Run.
 func New(o Options) (*Deliverer, error) {
 	// Times that are stored or shared follow the cluster's clock. Pacing needs the monotonic one.
-	wall := o.Queue.Time
+	wallClock := o.Queue.Now
 	if o.Now != nil {
-		wall = o.Now
+		wallClock = o.Now
 	}
 	o = o.withDefaults()
-	o.Sites.WarmUp = limit.NewWarmUpTracker(limit.WarmUpOptions{Node: o.Process.Node, Notes: o.Queue, Reserve: o.Reserve, Now: wall, Log: o.Log})
+	o.Sites.WarmUp = limit.NewWarmUpTracker(limit.WarmUpOptions{Node: o.Process.Node, Entries: o.Queue, Reserve: o.ReserveWarmUp, Now: wallClock, Log: o.Log})
 	d := &Deliverer{
 		o:     o,
 		sites: site.New(o.Sites),
-		window: activequeue.New(activequeue.Limits{
-			Jobs: o.Limits.Window, Connections: o.Limits.Connections, Pressed: o.Pressed,
+		activeQueue: activequeue.New(activequeue.Limits{
+			Jobs: o.Limits.Jobs, Connections: o.Limits.Connections, MemoryPressure: o.MemoryPressure,
 		}, o.Now),
-		routingLimits: routingLimits{routing: semaphore.NewWeighted(int64(o.Limits.Routing)), gate: newKeyedLimiter(max(1, o.Limits.Routing/16), max(1, o.Limits.Routing*3/4))},
+		routingLimits: routingLimits{routingSlots: semaphore.NewWeighted(int64(o.Limits.ConcurrentRoutings)), domainLimiter: newKeyedLimiter(max(1, o.Limits.ConcurrentRoutings/16), max(1, o.Limits.ConcurrentRoutings*3/4))},
 	}
 	d.fallbackRuns = semaphore.NewWeighted(maxFallbackRuns)
 	d.stopFallback()
-	delegating := d.setUpDelegation()
+	delegationOptions := d.setUpDelegation()
 	if err := worker.ObserveNodeFaults(o.Meter, o.Process.Node, d.nodeFaults); err != nil {
 		return nil, err
 	}
@@ -262,46 +262,46 @@ func New(o Options) (*Deliverer, error) {
 	d.sites.Watch(d.watchHop)
 	d.failures.OnRecovery(d.onHostsRecovered)
 	d.failures.OnRetry(d.retryLocally)
-	d.failures.OnAccept(d.sampleHost)
-	d.records, d.cancelRecords = context.WithCancel(context.Background())
+	d.failures.OnAccept(d.retrySampleAtHost)
+	d.recordCtx, d.cancelRecords = context.WithCancel(context.Background())
 	err = errors.Join(err, worker.ObserveLoad(o.Meter, d.currentLoad), worker.ObserveFailing(o.Meter, d.failingSites), worker.ObserveRefusing(o.Meter, d.refusingSites))
 	if err != nil {
 		return nil, err
 	}
 	d.suspensions = suspension.NewWatcher(suspension.Options{
-		Node: o.Process.Node, Notes: o.Queue, Domains: o.Domains, Accounts: o.Accounts,
-		Changes: func() {
+		Node: o.Process.Node, Entries: o.Queue, Domains: o.Domains, Accounts: o.Accounts,
+		OnChange: func() {
 			d.sites.SetThrottling(d.suspensions.Throttling)
-			d.window.Unpark()
+			d.activeQueue.Unpark()
 			d.workers.RetryResumed()
 		},
-		Spawn: func(f func(context.Context)) { d.recorders.Go(func() { f(d.records) }) },
-		Now:   wall, Log: o.Log, Lessons: d.meters.Lessons,
+		Spawn: func(f func(context.Context)) { d.recorders.Go(func() { f(d.recordCtx) }) },
+		Now:   wallClock, Log: o.Log, ThrottleCounter: d.meters.Throttles,
 	})
 	d.workers = worker.New(worker.Options{
-		Dispatcher: d, Process: o.Process, Queue: o.Queue, Window: d.window,
+		Dispatcher: d, Process: o.Process, Queue: o.Queue, ActiveQueue: d.activeQueue,
 		Suspensions: d.suspensions, Failures: o.Failures, Meters: d.meters, Flow: o.Flow,
-		Recorders: &d.recorders, Records: d.records,
-		Idle: o.Limits.Idle, Messages: o.Limits.Messages,
-		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator, Delegation: delegating,
+		Recorders: &d.recorders, RecordCtx: d.recordCtx,
+		IdleTimeout: o.Limits.IdleTimeout, MessagesPerConnection: o.Limits.MessagesPerConnection,
+		Now: o.Now, Log: o.Log, Tracer: o.Tracer, Propagator: o.Propagator, Delegation: delegationOptions,
 	})
 	d.SetRules(o.Rules)
 	o.Queue.SetDispatcher(d)
 	d.o.Rules = Rules{} // do not keep the initial rules alive after a reload; they may be large
-	return d, worker.ObserveOverdueSuspensions(o.Meter, d.forgotten)
+	return d, worker.ObserveOverdueSuspensions(o.Meter, d.overdueSuspensions)
 }
 
 // routingLimits limits how many messages are routed at once: in total, per domain, and for all domains whose
 // DNS may be slow.
 type routingLimits struct {
-	routing *semaphore.Weighted
-	gate    *keyedLimiter
+	routingSlots  *semaphore.Weighted
+	domainLimiter *keyedLimiter
 }
 
 // Sites returns the known destinations in no particular order, the number of waiting jobs by destination key,
 // and the suspension watcher.
 func (d *Deliverer) Sites() ([]*site.Site, map[string]int, *suspension.Watcher) {
-	return d.sites.All(), d.window.Waiting(), d.suspensions
+	return d.sites.All(), d.activeQueue.WaitingBySite(), d.suspensions
 }
 
 // ProviderProfiles returns the current provider profiles.
@@ -314,27 +314,27 @@ func (d *Deliverer) WarmUps() []limit.WarmUpStatus { return d.o.Sites.WarmUp.Sta
 // new rules.
 func (d *Deliverer) SetRules(r Rules) {
 	d.sites.SetTransports(r.Transports) // must exist before a router refers to them
-	d.sites.SetRules(r.Sites)
-	if r.Known != nil {
-		d.sites.SetProviderProfiles(r.Known)
+	d.sites.SetRules(r.SiteLimits)
+	if r.Profiles != nil {
+		d.sites.SetProviderProfiles(r.Profiles)
 	}
 	if old := d.rules.Swap(&r); old != nil && !r.Router.SameNextHops(old.Router) {
-		d.sites.Supersede()
+		d.sites.MarkFailuresSuperseded()
 		d.mxHops.reset()
 	}
 	for _, c := range d.causes.All() {
 		c.Resume()
 	}
-	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Known: r.Known, Rules: r.outcomes()})
-	d.meters.Expect(slices.Collect(maps.Keys(r.Transports))...)
-	d.failures.SetTTL(r.Retry.Options().Remember)
+	d.workers.SetRules(worker.Rules{Router: r.Router, Outgoing: r.Outgoing, Profiles: r.Profiles, Rules: r.outcomes()})
+	d.meters.InitTransports(slices.Collect(maps.Keys(r.Transports))...)
+	d.failures.SetTTL(r.Retry.Options().FailureTTL)
 	d.retryAfterReload()
 }
 
 // recordTimeout is how long shutdown waits for outcomes to be committed.
 const recordTimeout = 10 * time.Second
 
-// Run delivers mail until ctx is canceled, then drains for at most Limits.Drain. All of its goroutines have
+// Run delivers mail until ctx is canceled, then drains for at most Limits.DrainTimeout. All of its goroutines have
 // exited when it returns. The queue must keep running until then so that outcomes can be committed. Run must
 // be called only once.
 func (d *Deliverer) Run(ctx context.Context) error {
@@ -350,20 +350,20 @@ func (d *Deliverer) Run(ctx context.Context) error {
 	d.startFallback(ctx)
 	background.Go(func() { d.suspensions.Run(backgroundCtx) })
 	background.Go(func() { d.o.Sites.WarmUp.Run(backgroundCtx) })
-	d.helping.Open()
+	d.delegationServer.Open()
 	err := d.o.Queue.RunLeaders(ctx, d.serveShard)
 
-	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.o.Limits.Drain)
+	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.o.Limits.DrainTimeout)
 	defer cancel()
 	d.Drain(drain)
 	stop()
 	background.Wait()
-	late := time.AfterFunc(recordTimeout, d.cancelRecords)
-	d.helping.Wait()
+	drainTimer := time.AfterFunc(recordTimeout, d.cancelRecords)
+	d.delegationServer.Wait()
 	d.stopFallback()
 	d.recorders.Wait()
 	d.workers.Close() // the last routing task may have started a worker, which exits at once
-	late.Stop()
+	drainTimer.Stop()
 	d.cancelRecords()
 	return err
 }
@@ -372,7 +372,7 @@ func (d *Deliverer) Run(ctx context.Context) error {
 // closed: attempts that have not sent the final dot are returned to the queue, and those awaiting the reply to
 // it are marked in doubt. Delivery cannot be restarted.
 func (d *Deliverer) Drain(ctx context.Context) {
-	d.helping.Drain()
-	d.window.Close()
+	d.delegationServer.Drain()
+	d.activeQueue.Close()
 	d.workers.Drain(ctx)
 }

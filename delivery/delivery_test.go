@@ -167,9 +167,9 @@ func TestHeldWhileWaiting(t *testing.T) {
 		for i := range 10 {
 			ids = append(ids, h.submit(nil, fmt.Sprint(i, "@a.example")))
 		}
-		h.waitFor("the site is suspended", func() bool { return h.delivery.window.Load().Suspended == 1 })
+		h.waitFor("the site is suspended", func() bool { return h.delivery.activeQueue.Load().Suspended == 1 })
 		for _, id := range ids {
-			if err := h.Operate(t.Context(), queue.ActionHold, id, "operator", "test"); err != nil {
+			if err := h.ApplyAction(t.Context(), queue.ActionHold, id, "operator", "test"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -179,7 +179,7 @@ func TestHeldWhileWaiting(t *testing.T) {
 			t.Fatalf("%d held messages were sent, want 0", len(a.got()))
 		}
 		for _, id := range ids {
-			if err := h.Operate(t.Context(), queue.ActionRelease, id, "operator", "test"); err != nil {
+			if err := h.ApplyAction(t.Context(), queue.ActionRelease, id, "operator", "test"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -417,7 +417,7 @@ func TestTraceparent(t *testing.T) {
 				o.Tracer = provider.Tracer("delivery")
 			})
 			h.rules(func(r *Rules) {
-				r.Router = table(t, h.testNet, route.Router{Name: "next", Hosts: [][]string{{"a.example"}}, Trace: trusted})
+				r.Router = table(t, h.testNet, route.Router{Name: "next", Hosts: [][]string{{"a.example"}}, PropagateTrace: trusted})
 			})
 			a := h.remote("a.example")
 			h.submit(func(s *intake.Submission) {
@@ -474,7 +474,7 @@ func TestDeliveryPausesWhileStoreIsUnhealthy(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var healthy atomic.Bool
 				healthy.Store(true)
-				h := open(t, func(o *Options) { o.May = func(uint16, uint64) bool { return healthy.Load() } })
+				h := open(t, func(o *Options) { o.MayDeliver = func(uint16, uint64) bool { return healthy.Load() } })
 				a := h.remote("a.example")
 				reached, goOn := make(chan struct{}), make(chan struct{})
 				var once sync.Once
@@ -517,7 +517,7 @@ func TestDeliveryPausesWhileStoreIsUnhealthy(t *testing.T) {
 // sweep.
 func TestBacklogRefillsActiveQueuePromptly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := open(t, func(o *Options) { o.Limits.Window = 80 })
+		h := open(t, func(o *Options) { o.Limits.Jobs = 80 })
 		a := h.remote("a.example")
 		a.refuse = true
 		for i := range 300 {

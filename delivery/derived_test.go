@@ -17,7 +17,7 @@ import (
 // countAccepted returns the number of messages in the history, including generated ones.
 func (h *testNode) countAccepted() (n int) {
 	h.t.Helper()
-	err := h.Events(h.t.Context(), "", false, func(r state.Record) bool {
+	err := h.EachRecord(h.t.Context(), "", false, func(r state.Record) bool {
 		if a, ok := r.Event.(*event.Accepted); ok && a.ID == r.ID {
 			n++
 		}
@@ -58,7 +58,7 @@ func TestBounceChainsEnd(t *testing.T) {
 				h.rules(func(r *Rules) {
 					r.DSN.DoubleBounces, r.DSN.Postmaster = true, address("postmaster@no.example")
 					if c.copyTo != "" {
-						r.DSN.Copy = address(c.copyTo)
+						r.DSN.BounceCopyTo = address(c.copyTo)
 					}
 					r.Router = table(t, h.testNet, append(c.routers, internet())...)
 				})

@@ -171,8 +171,8 @@ func (z generatedZones) LookupHost(_ context.Context, name string) (list []netip
 	return list, dns.Origin{Name: name}, nil
 }
 
-// LookupNamed implements route.Resolver.
-func (z generatedZones) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (z generatedZones) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := z.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }

@@ -47,7 +47,7 @@ func TestMissingKeyLeavesMailAlone(t *testing.T) {
 			}
 			return ""
 		}
-		id := h.submit(func(s *intake.Submission) { s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}} }, "ann@a.example")
+		id := h.submit(func(s *intake.Submission) { s.Header = []mail.HeaderEdit{{Insert: "X-Rule: yes\r\n"}} }, "ann@a.example")
 		time.Sleep(2 * time.Minute)
 		if story := h.history(id); story != "accepted claimed[0] returned[0]" {
 			t.Errorf("history without the key = %q, want one returned attempt", story)

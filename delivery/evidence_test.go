@@ -179,7 +179,7 @@ func TestIdleHelperDoesNotBlameTheHop(t *testing.T) {
 func TestWaitReasonNamesARateLimit(t *testing.T) {
 	withSmarthost(t, "rule", func(t *testing.T, h *smarthost) {
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
+			r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "slow", MessagesPerMinute: 2}, nil
 			}
 		})

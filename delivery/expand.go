@@ -37,7 +37,7 @@ type expandedRecipient struct {
 
 // expandAll commits the alias expansions of the listed recipients. It reports whether the message should be
 // routed again.
-func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipient.Routed) (again bool) {
+func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipient.Routed) (reroute bool) {
 	if len(list) == 0 {
 		return false
 	}
@@ -59,15 +59,15 @@ func (d *Deliverer) expandAll(q *leader.Leader, m *state.Message, list []recipie
 		}
 		tracker.Apply(events.Parts) // later expansions must see the new recipients
 		done := true
-		if into := events.Count(); len(all) == 1 && all[0].Report == nil && into <= maxExpansionBatch {
-			if len(x.list) == maxExpansionBatch || x.targets+into > maxExpansionBatch {
+		if targetCount := events.Count(); len(all) == 1 && all[0].DSN == nil && targetCount <= maxExpansionBatch {
+			if len(x.list) == maxExpansionBatch || x.targets+targetCount > maxExpansionBatch {
 				done = x.commitBatch()
 			}
-			x.list = append(x.list, expandedRecipient{e, into})
+			x.list = append(x.list, expandedRecipient{e, targetCount})
 			x.events = append(x.events, all[0].Events...)
-			x.targets += into
+			x.targets += targetCount
 		} else {
-			done = x.commitBatch() && x.commitSingle(a, expandedRecipient{e, into}, all)
+			done = x.commitBatch() && x.commitSingle(a, expandedRecipient{e, targetCount}, all)
 		}
 		if !done {
 			return x.reroute // another leader is expanding the message, or we are shutting down
@@ -113,7 +113,7 @@ func (ex *expansionBatch) commitPart(a *worker.Attempt, list []expandedRecipient
 		}
 		return false
 	case err != nil:
-		d.o.Log.ErrorContext(d.records, "failed to record alias expansion; it will be retried", "id", id, "error", err)
+		d.o.Log.ErrorContext(d.recordCtx, "failed to record alias expansion; it will be retried", "id", id, "error", err)
 		return false
 	case !last:
 		return true
@@ -123,8 +123,8 @@ func (ex *expansionBatch) commitPart(a *worker.Attempt, list []expandedRecipient
 		return false // an earlier leader committed parts first; the next pass adds the rest
 	}
 	for _, e := range list {
-		d.meters.CountOutcome(d.records, worker.OutcomeLabels{Outcome: "expanded"})
-		d.o.Log.LogAttrs(d.records, slog.LevelInfo, "expanded",
+		d.meters.CountOutcome(d.recordCtx, worker.OutcomeLabels{Outcome: "expanded"})
+		d.o.Log.LogAttrs(d.recordCtx, slog.LevelInfo, "expanded",
 			slog.String("id", string(id)),
 			slog.String("from", ex.m.Accepted.Envelope.From.String()),
 			slog.String("to", ex.m.Recipients[e.N].Address.String()),
@@ -141,6 +141,6 @@ func (ex *expansionBatch) commitPart(a *worker.Attempt, list []expandedRecipient
 func (d *Deliverer) deferExpansion(a *worker.Attempt, e *recipient.Routed, cause error) {
 	reply := mail.Reply{Code: 451, Enhanced: "4.3.5", Text: cause.Error()}
 	a.Record([]outcome.Verdict{{
-		Recipient: e.N, What: outcome.Deferred, Kind: event.ErrorRouting, Reply: reply, Router: e.Decision.Router,
+		Recipient: e.N, Outcome: outcome.Deferred, Kind: event.ErrorRouting, Reply: reply, Router: e.Decision.Router,
 	}})
 }

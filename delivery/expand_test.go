@@ -42,7 +42,7 @@ func errorsTo(t testing.TB, r route.Router, expr string) route.Router {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Say.Errors, err = env.Text(expr); err != nil {
+	if r.Recipient.ErrorsTo, err = env.Text(expr); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -311,7 +311,7 @@ func TestRouterHeaderChangesApplyPerRecipient(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		list.Say.Add, list.Say.Remove = []*policy.Text{field}, []string{"Sub*"}
+		list.Recipient.Add, list.Recipient.Remove = []*policy.Text{field}, []string{"Sub*"}
 		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, list, internet()) })
 		a := h.remote("a.example")
 		h.submit(nil, "list@a.example", "bob@a.example")
@@ -344,15 +344,15 @@ func TestExpansionResumesAfterFailover(t *testing.T) {
 			return event.Child{Recipient: mail.Recipient{Address: address(fmt.Sprintf("m%d@a.example", n))}}
 		}
 		part := func(count uint32, members ...int) *event.Expanded {
-			e := &event.Expanded{Recipient: 0, Router: "alias-list", Count: count, More: true}
+			e := &event.Expanded{Recipient: 0, Router: "alias-list", ExpectedCount: count, More: true}
 			for _, n := range members {
-				e.Into = append(e.Into, child(n))
+				e.Children = append(e.Children, child(n))
 			}
 			return e
 		}
 		describe := func(e *event.Expanded) {
 			t.Helper()
-			if err := h.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}}); err != nil {
+			if err := h.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -28,13 +28,13 @@ func (d *Deliverer) Explain(id mail.MessageID) (all []explain.Waiting, ok bool) 
 	}
 	key := activeQueueKey(q, id)
 	c := explain.Case{
-		Message: m, Now: q.Now(), Parked: d.window.Parked(key).Site, Suspensions: d.suspensions, Failures: d.failures.Table,
+		Message: m, Now: q.Now(), ParkedAt: d.activeQueue.ParkingOf(key).Site, Suspensions: d.suspensions, Failures: d.failures.Table,
 		Plan: func(n uint32) retry.Plan { return d.retryPlan(q, m, n) }, Warnings: d.rules.Load().Warnings,
-		Order: d.lookupSuspension, LacksKey: q.LacksKey(&m.Accepted),
+		LookupSuspension: d.lookupSuspension, LacksKey: q.LacksKey(&m.Accepted),
 	}
-	jobs, routing := d.window.Locate(key)
+	jobs, routing := d.activeQueue.Locate(key)
 	for _, j := range jobs {
-		job := explain.Job{Recipients: j.Recipients, Site: j.Lane.Site}
+		job := explain.Job{Recipients: j.Recipients, Site: j.Queue.Site}
 		if j.Ticket != nil {
 			job.Delegated = j.Ticket.String()
 		}
@@ -61,9 +61,9 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 		sites[s.Key()] = s
 	}
 	t := explain.Tracer{
-		Router: r.Router, TLS: r.TLS, Failures: d.failures.Table, Retry: r.Retry, Limits: r.Sites, Known: d.ProviderProfiles(), Now: d.o.Now,
-		Site:    func(key string) *site.Site { return sites[key] },
-		Leaving: func(x route.Target, f *policy.Input) (route.Target, error) { return d.sites.WithEgress(x, f, id) },
+		Router: r.Router, TLS: r.TLS, Failures: d.failures.Table, Retry: r.Retry, Limits: r.SiteLimits, Profiles: d.ProviderProfiles(), Now: d.o.Now,
+		Site:       func(key string) *site.Site { return sites[key] },
+		WithEgress: func(x route.Target, f *policy.Input) (route.Target, error) { return d.sites.WithEgress(x, f, id) },
 	}
 	fields := recipient.HeaderLoader(q, &m.Accepted)
 	for i := range m.Recipients {
@@ -71,7 +71,7 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 		if !m.Recipients[i].Phase.IsQueued() || len(all) == maxTracedRecipients {
 			continue
 		}
-		t.Order = func(s *site.Site) string {
+		t.DescribeSuspension = func(s *site.Site) string {
 			key := d.suspensions.SuspendedBy(m, n, s)
 			if key == "" {
 				return ""
@@ -79,17 +79,17 @@ func (d *Deliverer) Trace(ctx context.Context, id mail.MessageID) (all []explain
 			return d.lookupSuspension(key).Describe(key)
 		}
 		request := recipient.RoutingRequest(m, n, fields)
-		request.Hosts = d.suspensions.Hosts(m, n)
+		request.OverrideHosts = d.suspensions.OverrideHosts(m, n)
 		trace, _ := t.Trace(ctx, request, &m.Accepted.Envelope)
 		all = append(all, explain.Traced{Recipient: n, Trace: trace})
 	}
 	return all, true
 }
 
-// Hops returns the options for verifying recipients at the next hop, using delivery's connections and its
+// CalloutOptions returns the options for verifying recipients at the next hop, using delivery's connections and its
 // current routers.
-func (d *Deliverer) Hops() verify.HopsOptions {
-	return verify.HopsOptions{
+func (d *Deliverer) CalloutOptions() verify.Options {
+	return verify.Options{
 		Sites:  d.sites,
 		Router: func() *route.Table { return d.rules.Load().Router },
 		TLS:    func() *tlspolicy.Checker { return d.rules.Load().TLS },
@@ -120,18 +120,18 @@ func (d *Deliverer) leaderOf(id mail.MessageID) *leader.Leader {
 
 // lookupSuspension returns the suspension or routing override stored under key.
 func (d *Deliverer) lookupSuspension(key string) explain.Suspension {
-	n, _ := d.o.Queue.LookupNote(key)
-	return explain.Suspension{Value: n.Value, By: n.By, Why: n.Why, Until: n.Until}
+	n, _ := d.o.Queue.GetEntry(key)
+	return explain.Suspension{Value: n.Value, By: n.By, Reason: n.Reason, Until: n.Until}
 }
 
 // retryPlan applies the retry rules to the last failure of recipient n.
 func (d *Deliverer) retryPlan(q *leader.Leader, m *state.Message, n uint32) retry.Plan {
 	rules := d.rules.Load()
 	r := &m.Recipients[n]
-	v := outcome.Verdict{Recipient: n, What: outcome.Deferred, Kind: r.Error, Reply: r.Reply}
+	v := outcome.Verdict{Recipient: n, Outcome: outcome.Deferred, Kind: r.Error, Reply: r.Reply}
 	a := outcome.Attempt{Message: m}
-	a.Since = func(class retry.Class, n uint32) time.Time {
-		if m.Accepted.Resent.Of != "" {
+	a.FailingSince = func(class retry.Class, n uint32) time.Time {
+		if m.Accepted.Resent.OriginalID != "" {
 			return time.Time{}
 		}
 		var f failures.Failure
@@ -139,9 +139,9 @@ func (d *Deliverer) retryPlan(q *leader.Leader, m *state.Message, n uint32) retr
 		case retry.Host:
 			f, _, _ = d.failures.FindByReply(r.Host, r.Reply)
 		case retry.Address:
-			f, _ = d.failures.Get(failures.Recipient(rules.Retry, m, n))
+			f, _ = d.failures.Get(failures.RecipientKey(rules.Retry, m, n))
 		}
 		return f.Shifted(d.failures.ClockLag(q.Now())).First
 	}
-	return rules.Retry.Plan(a.Error(&v, r.LastFailed))
+	return rules.Retry.Plan(a.RetryError(&v, r.LastFailed))
 }

@@ -41,7 +41,7 @@ func TestExplain(t *testing.T) {
 		if w := got[0]; w.For != explain.ForTime || w.Rule != "test" || w.Step != "F 10h 2h" || w.Until.Sub(start).Round(time.Minute) != 2*time.Hour || w.Expires.Sub(start).Round(time.Minute) != 10*time.Hour {
 			t.Errorf("greylisted recipient = %+v, want a 2h wait under rule test that expires after 10h", w)
 		}
-		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Why, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Why, "connection refused") {
+		if w := got[1]; w.For != explain.ForHost || !strings.Contains(w.Reason, "dead.example 192.0.2.2:25 has been failing since 2000-01-01T00:00:") || !strings.Contains(w.Reason, "connection refused") {
 			t.Errorf("recipient at a failing host = %+v, want ForHost with the failure", w)
 		}
 		if w := got[2]; w.For != explain.ForReply || w.Rule != "" || !w.Expires.IsZero() {
@@ -52,13 +52,13 @@ func TestExplain(t *testing.T) {
 		}
 		synctest.Wait()
 		all, _ := h.delivery.Explain(second)
-		if len(all) != 1 || all[0].For != explain.ForSite || all[0].Until.IsZero() || !strings.Contains(all[0].Why, "dead.example: connection refused") {
+		if len(all) != 1 || all[0].For != explain.ForSite || all[0].Until.IsZero() || !strings.Contains(all[0].Reason, "dead.example: connection refused") {
 			t.Errorf("recipient at a destination in backoff = %+v, want ForSite with a time and reason", all)
 		}
-		if err := h.Operate(t.Context(), queue.ActionHold, id, "me", "for a look"); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionHold, id, "me", "for a look"); err != nil {
 			t.Fatal(err)
 		}
-		if w := reported()[0]; w.For != explain.ForRelease || !strings.Contains(w.Why, "for a look") {
+		if w := reported()[0]; w.For != explain.ForRelease || !strings.Contains(w.Reason, "for a look") {
 			t.Errorf("held recipient = %+v, want ForRelease with the reason", w)
 		}
 		if _, ok := h.delivery.Explain("00000000000000000000"); ok {

@@ -74,7 +74,7 @@ func TestPlaintextWaitsForHandshakesToRecover(t *testing.T) {
 		time.Sleep(11 * time.Minute)
 		id := h.submit(nil, "3@there.example")
 		expect(time.Minute, 2)
-		if err := h.Operate(t.Context(), queue.ActionRetry, id, "ann", ""); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionRetry, id, "ann", ""); err != nil {
 			t.Fatal(err)
 		}
 		expect(5*time.Second, 3)

@@ -16,36 +16,36 @@ import (
 )
 
 // splitByHostFailure returns deferrals for the recipients of g that need not be tried now, and the recipients
-// to try. It defers when all hosts of the destination have been failing for longer than Limits.Patience and
+// to try. It defers when all hosts of the destination have been failing for longer than Limits.MaxJobWait and
 // none is due for a retry.
 //
 // A recipient whose retry time has run out gets a last attempt, unless the hosts are also past their cutoff;
 // then all mail shares one attempt per interval (Exim's delay_after_cutoff). A message that an operator has
 // retried or resent is always tried.
 func (d *Deliverer) splitByHostFailure(q *leader.Leader, m *state.Message, g recipient.Group) (wait []outcome.Verdict, try []uint32) {
-	if q.WasRetried(m.Accepted.ID) || m.Accepted.Resent.Of != "" {
+	if q.WasRetried(m.Accepted.ID) || m.Accepted.Resent.OriginalID != "" {
 		return nil, g.Recipients
 	}
-	f, ok := d.failures.Combined(g.Target.Way.Origin(), failures.Hosts(g.Target.Hosts))
+	f, ok := d.failures.CombinedFailure(g.Target.Egress.Origin(), failures.HostKeys(g.Target.Hosts))
 	now := q.Now()
 	f = f.Shifted(d.failures.ClockLag(now))
 	rules := d.rules.Load().Retry
 	tryEach := rules.Options().TryAfterCutoff || f.Kind == event.ErrorAuth // the password file may have changed
-	if !ok || now.Sub(f.First) < d.o.Limits.Patience || !f.Next.After(now) || (f.Past && tryEach) {
+	if !ok || now.Sub(f.First) < d.o.Limits.MaxJobWait || !f.Next.After(now) || (f.PastCutoff && tryEach) {
 		return nil, g.Recipients
 	}
 	for _, n := range g.Recipients {
 		r := &m.Recipients[n]
 		plan := rules.Plan(retry.Error{
-			Recipient: r.Address, Sender: m.Accepted.Envelope.From, Kind: f.Kind, Reply: f.Reply, MX: !g.Target.Named,
+			Recipient: r.Address, Sender: m.Accepted.Envelope.From, Kind: f.Kind, Reply: f.Reply, MX: !g.Target.Configured,
 			Since: f.First, FirstFailed: r.FirstFailed, Now: now,
 		})
-		if plan.Expired && !plan.Past {
+		if plan.Expired && !plan.PastCutoff {
 			try = append(try, n)
 			continue
 		}
 		wait = append(wait, outcome.Verdict{
-			Recipient: n, What: outcome.Deferred, Kind: f.Kind, Reply: f.Reply, Router: g.Router, Wait: f.Next,
+			Recipient: n, Outcome: outcome.Deferred, Kind: f.Kind, Reply: f.Reply, Router: g.Router, WaitUntil: f.Next,
 		})
 	}
 	return wait, try
@@ -53,7 +53,7 @@ func (d *Deliverer) splitByHostFailure(q *leader.Leader, m *state.Message, g rec
 
 // isRetryScheduled reports whether all hosts of t are failing, and their next attempt is yet to come.
 func (d *Deliverer) isRetryScheduled(t route.Target) bool {
-	f, failing := d.failures.Combined(t.Way.Origin(), failures.Hosts(t.Hosts))
+	f, failing := d.failures.CombinedFailure(t.Egress.Origin(), failures.HostKeys(t.Hosts))
 	return failing && d.failures.ClockLag(f.Next) > 0
 }
 
@@ -73,7 +73,7 @@ func (p *preparation) deferIfHostsFailing(g recipient.Group) []uint32 {
 
 // makeDue makes recipients due now without consuming a retry step.
 func (d *Deliverer) makeDue(ctx context.Context, q *leader.Leader, id mail.MessageID, recipients []uint32) error {
-	return d.o.Queue.Resolve(ctx, queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{
+	return d.o.Queue.CommitOutcome(ctx, queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{
 		Recipients: recipients, Attempt: event.Attempt{Node: d.o.Process.Node}, Due: q.Now(),
 	}}})
 }

@@ -91,8 +91,8 @@ func TestRecoveryReportRetriesOnlyThatHost(t *testing.T) {
 // reportRecovery simulates a report from node n2 that a host has recovered.
 func reportRecovery(t *testing.T, tracker *failures.Table, host string) {
 	t.Helper()
-	key := failures.Host(host, "192.0.2.1:25")
-	gone := failures.Entry{Key: key, Gone: true, With: []failures.Key{key}, Failure: failures.Failure{Last: time.Now(), Node: "n2"}}
+	key := failures.HostKey(host, "192.0.2.1:25")
+	gone := failures.Entry{Key: key, Recovered: true, RelatedKeys: []failures.Key{key}, Failure: failures.Failure{Last: time.Now(), Node: "n2"}}
 	if _, err := tracker.HandleBatch(t.Context(), failures.Batch{Entries: []failures.Entry{gone}}); err != nil {
 		t.Fatal(err)
 	}
@@ -209,8 +209,8 @@ func TestExpiringMessageGetsLastAttempt(t *testing.T) {
 		}
 		id := h.submit(nil, "1@a.example") // starts the message's retry time
 		time.Sleep(90 * time.Minute)
-		key := failures.Host("a.example", "192.0.2.1:25")
-		tracker.Failed("", key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
+		key := failures.HostKey("a.example", "192.0.2.1:25")
+		tracker.RecordFailure("", key, event.ErrorRefused, mail.Reply{Text: "connection refused"})
 		tracker.SetNextRetry([]failures.Key{key}, time.Now().Add(10*time.Hour), false)
 		time.Sleep(20 * time.Minute)
 		a.change(func(*remote) { reply = "" })

@@ -18,9 +18,9 @@ func TestApplicationsTakeTurnsBeyondActiveQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var running atomic.Bool
 		h := open(t, func(o *Options) {
-			o.Limits.Window = 400
-			o.May = func(uint16, uint64) bool { return running.Load() }
-			o.Rules.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
+			o.Limits.Jobs = 400
+			o.MayDeliver = func(uint16, uint64) bool { return running.Load() }
+			o.Rules.SiteLimits = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
 		})
 		r := h.remote("slow.example")
 		r.reply = func(line string) string {

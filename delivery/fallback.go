@@ -32,26 +32,26 @@ func (d *Deliverer) DeliverFallback(ctx context.Context, replica *leader.Leader,
 	defer func() { _ = goroutine.ReportPanic(d.o.Log, "routing of "+string(id), recover()) }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(d.records, cancel)()
+	defer context.AfterFunc(d.recordCtx, cancel)()
 
 	s := delegation.NewFallbackSession(ctx, &delegation.Task{ID: id, Recipients: recipients}, log)
 	s.Replica = replica
 	s.Message = m
-	key := activequeue.Key{Office: activequeue.Leadership{Shard: id.Shard()}, ID: id}
-	p := preparation{Deliverer: d, key: key, leader: replica, m: m, read: d.o.Now(), due: d.suspensions.Unsuspended(m, recipients), session: s}
-	places := p.routeTraced(ctx)
-	if p.expandFallback(places.Expanded) {
+	key := activequeue.Key{Leadership: activequeue.Leadership{Shard: id.Shard()}, ID: id}
+	p := preparation{Deliverer: d, key: key, leader: replica, m: m, readAt: d.o.Now(), due: d.suspensions.Unsuspended(m, recipients), session: s}
+	routed := p.routeTraced(ctx)
+	if p.expandFallback(routed.Expanded) {
 		return true
 	}
-	for _, e := range places.Ended {
+	for _, e := range routed.Unrouted {
 		d.o.Log.InfoContext(ctx, "cannot route recipients in the fallback queue", "id", id, "recipients", len(e.List), "reply", e.List[0].Decision.Reply.String())
 	}
-	for i := range places.Groups {
-		p.makeJobs(&places.Groups[i])
+	for i := range routed.Groups {
+		p.makeJobs(&routed.Groups[i])
 	}
 	d.workers.AwaitSession(key, s)
-	for log.Sending() {
-		if jobs, _ := d.window.Locate(key); len(jobs) == 0 {
+	for log.IsSending() {
+		if jobs, _ := d.activeQueue.Locate(key); len(jobs) == 0 {
 			break
 		}
 		time.Sleep(fallbackPollInterval)
@@ -73,7 +73,7 @@ func (p *preparation) expandFallback(list []recipient.Routed) (expanded bool) {
 		a.Router = e.Decision.Router
 		a.Handling = p.m.Handling(e.N)
 		groups, err := p.rules.Load().outcomes().Expand(&a.Attempt, e.N, events, p.leader.Now())
-		if err != nil || p.session.Fallback.Record(groups[0].Events, groups[0].Report) != nil {
+		if err != nil || p.session.Fallback.Record(groups[0].Events, groups[0].DSN) != nil {
 			break
 		}
 		tracker.Apply(events.Parts)
@@ -82,14 +82,14 @@ func (p *preparation) expandFallback(list []recipient.Routed) (expanded bool) {
 	return expanded
 }
 
-// startFallback lets DeliverFallback work, and keeps the suspensions current for it until Options.Configured is closed
+// startFallback lets DeliverFallback work, and keeps the suspensions current for it until Options.ConfigLoaded is closed
 // or ctx ends.
 func (d *Deliverer) startFallback(ctx context.Context) {
 	d.suspensions.Refresh()
 	d.fallbackRuns.Release(maxFallbackRuns)
-	for d.o.Configured != nil {
+	for d.o.ConfigLoaded != nil {
 		select {
-		case <-d.o.Configured:
+		case <-d.o.ConfigLoaded:
 			return
 		case <-ctx.Done():
 			return

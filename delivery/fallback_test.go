@@ -13,7 +13,7 @@ func TestFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {})
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.testNet, route.Router{Name: "internet", MX: true, Find: route.HostOptions{Fallback: []string{"fall.example"}}})
+			r.Router = table(t, h.testNet, route.Router{Name: "internet", MX: true, HostOptions: route.HostOptions{Fallback: []string{"fall.example"}}})
 		})
 		first, fall := h.remote("first.example"), h.remote("fall.example")
 		first.refuse = true

@@ -67,8 +67,8 @@ func (h hostNames) Add(names []string) {
 	}
 }
 
-// Any returns the alphabetically first name, or "" if the set is empty.
-func (h hostNames) Any() string {
+// First returns the alphabetically first name, or "" if the set is empty.
+func (h hostNames) First() string {
 	first := ""
 	for name := range h {
 		if first == "" || name < first {
@@ -92,7 +92,7 @@ func (d *Deliverer) flushShard(ctx context.Context, q *leader.Leader, hosts host
 		}
 	})
 	if err := group.Wait(); err != nil {
-		return flushed, fmt.Errorf("cannot reschedule mail waiting for %s: %w", hosts.Any(), err)
+		return flushed, fmt.Errorf("cannot reschedule mail waiting for %s: %w", hosts.First(), err)
 	}
 	return flushed, nil
 }
@@ -119,10 +119,10 @@ func (d *Deliverer) flushLatest(ctx context.Context, hosts hostNames) {
 func forEachDeferred(ctx context.Context, q *leader.Leader, f func(*state.Message)) {
 	row := state.DueRow{Due: q.Now()}
 	farFuture := row.Due.Add(30 * 24 * time.Hour)
-	for seen := 0; seen < maxFlushedMessages && ctx.Err() == nil && q.Context().Err() == nil; {
+	for visited := 0; visited < maxFlushedMessages && ctx.Err() == nil && q.Context().Err() == nil; {
 		rows := q.Due(row, farFuture, flushBatchSize)
 		for _, row = range rows {
-			seen++
+			visited++
 			if m, ok := q.Message(row.ID); ok && !m.Held && !m.Suspended {
 				f(m)
 			}

@@ -87,7 +87,7 @@ func generateIncident(seed int) *incident {
 		x.restartAt = []int{-1, 0, x.count / 2}[r.IntN(3)]
 	}
 	x.Failure = smtptest.GenerateFailure(r, x.traffic)
-	x.hop.Everyday = func(step smtptest.SessionStep, m smtptest.Transaction) string {
+	x.hop.DefaultReply = func(step smtptest.SessionStep, m smtptest.Transaction) string {
 		if step == smtptest.StepRcpt && strings.HasPrefix(m.To, "nobody") {
 			return userUnknown
 		}
@@ -108,7 +108,7 @@ func TestGeneratedFailures(t *testing.T) {
 				t.Logf("%+v; %d senders, a message every %v, restart at %d", x.Failure, len(x.traffic.Senders), x.interval, x.restartAt)
 				x.play()
 				x.checkCost(t)
-				x.hop.Repair()
+				x.hop.ClearFailure()
 				x.checkRecovery(t)
 				x.checkDelays(t)
 			})
@@ -130,7 +130,7 @@ func (x *incident) checkLongOutage(t *testing.T) {
 	x.start(t)
 	t.Logf("%+v", x.Failure)
 	x.node.rules(func(r *Rules) { r.Retry = ruled(t, retry.Options{PerMessage: true}, step) })
-	x.hop.Set(x.Failure)
+	x.hop.SetFailure(x.Failure)
 	for i := range messages {
 		for j := range 5 {
 			x.send(fmt.Sprint("user", i, "-", j))
@@ -138,10 +138,10 @@ func (x *incident) checkLongOutage(t *testing.T) {
 		x.node.fastForward(6 * day / messages)
 	}
 	allowed := outageBudget(6*day) + len(x.sent)*int(1+step.Cutoff/step.Interval)
-	if cost := x.hop.Cost(); cost.Refusals > allowed || cost.Connections > allowed {
+	if cost := x.hop.Cost(); cost.Rejections > allowed || cost.Connections > allowed {
 		t.Errorf("COSTLY: %+v, want at most %d refusals and connections", cost, allowed)
 	}
-	x.hop.Repair()
+	x.hop.ClearFailure()
 	time.Sleep(afterRepair + longWaitSample)
 	if x.Reply == smtptest.Stall {
 		x.node.fastForward(step.Interval + stallTimeout)
@@ -208,7 +208,7 @@ func (x *incident) play() {
 	}
 	time.Sleep(10 * time.Second)
 	x.sent = nil
-	x.hop.Set(x.Failure)
+	x.hop.SetFailure(x.Failure)
 	for i := range x.count {
 		if i == x.restartAt {
 			x.node.restart()
@@ -239,7 +239,7 @@ func (x *incident) checkCost(t *testing.T) {
 		extra += outageBudget(0) / 2 // the interval starts to grow again
 	}
 	switch {
-	case x.isNarrow() && x.Permanent():
+	case x.isNarrow() && x.IsPermanent():
 		first = 2*nodes + 1 // all nodes try it before and after the contrast, and the leader checks for a repair
 	case x.isNarrow():
 		first = nodes
@@ -263,10 +263,10 @@ func (x *incident) checkCost(t *testing.T) {
 	cost := x.hop.Cost()
 	connections := allowed + 2*len(x.sent) // other mail and bounces
 	t.Logf("%+v of %d", cost, allowed)
-	if cost.Refusals > allowed || cost.Connections > connections {
+	if cost.Rejections > allowed || cost.Connections > connections {
 		t.Errorf("COSTLY: %+v, want at most %d refusals and %d connections", cost, allowed, connections)
 	}
-	if x.isNarrow() && x.Permanent() && x.interval < promptly && cost.Transmissions > 3*(allowed-extra)/first+extra {
+	if x.isNarrow() && x.IsPermanent() && x.interval < promptly && cost.Transmissions > 3*(allowed-extra)/first+extra {
 		t.Errorf("COSTLY: %d transmissions, want at most 3 for each rejected message", cost.Transmissions)
 	}
 }
@@ -308,7 +308,7 @@ func (x *incident) checkRecovery(t *testing.T) {
 		limit += longWaitSample
 	}
 	affected := slices.DeleteFunc(slices.Clone(x.sent), func(m sentMessage) bool { return !x.Affects(m.Transaction) })
-	if !x.Permanent() && (x.isNarrow() || len(affected) == 1) {
+	if !x.IsPermanent() && (x.isNarrow() || len(affected) == 1) {
 		limit = afterRepair + x.retryInterval // isolated deferrals follow the retry rules
 	}
 	if x.Reply == smtptest.Stall {
@@ -322,16 +322,16 @@ func (x *incident) checkRecovery(t *testing.T) {
 		t.Errorf("SLOW RECOVERY: the queue was empty %v after the repair, want at most %v", took, limit)
 	}
 	allowed := 0
-	if x.Permanent() && x.interval > loneBounce {
+	if x.IsPermanent() && x.interval > loneBounce {
 		allowed = 1 // the first message looks like a bad one
 		if x.Step == smtptest.StepData || x.Step == smtptest.StepFinalDot {
 			allowed = 4 // so few verdicts on the content are no outage
 		}
 	}
-	if failed := x.missing(); len(failed) > allowed && !(x.isNarrow() && x.Permanent()) {
+	if failed := x.missing(); len(failed) > allowed && !(x.isNarrow() && x.IsPermanent()) {
 		t.Errorf("BOUNCED: %d messages, such as %s: %s", len(failed), failed[0].To, x.node.history(failed[0].id))
 	}
-	if x.Scope == smtptest.OneMessage && x.Permanent() {
+	if x.Scope == smtptest.OneMessage && x.IsPermanent() {
 		x.checkBadMessage(t)
 	}
 	resend := queue.BulkResend{Query: query.RetainedQuery{Only: query.FailedRecipients}, By: "operator"}

@@ -47,8 +47,8 @@ func (r *renamed) LookupHost(ctx context.Context, name string) ([]netip.Addr, dn
 	return r.testNet.LookupHost(ctx, to)
 }
 
-// LookupNamed implements route.Resolver.
-func (r *renamed) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (r *renamed) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := r.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
@@ -142,9 +142,9 @@ func TestOperatorRetryIgnoresBackoff(t *testing.T) {
 					retry := func() {
 						var err error
 						if all {
-							_, err = h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
+							_, err = h.ApplyActionToAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
 						} else {
-							err = h.Operate(t.Context(), queue.ActionRetry, ids[7], "ann", "")
+							err = h.ApplyAction(t.Context(), queue.ActionRetry, ids[7], "ann", "")
 						}
 						if err != nil {
 							t.Fatal(err)
@@ -208,7 +208,7 @@ func TestNewMailIsRoutedAheadOfBacklog(t *testing.T) {
 		time.Sleep(time.Hour)
 		a.change(func(r *remote) { r.reply = nil })
 		names.slow.Store(true)
-		if _, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", ""); err != nil {
+		if _, err := h.ApplyActionToAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", ""); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
@@ -239,14 +239,14 @@ func TestResumedMailIsTried(t *testing.T) {
 		a.refuse = true
 		h.submit(nil, "1@a.example")
 		time.Sleep(time.Hour)
-		h.suspend(suspension.OfSite, "a.example")
+		h.suspend(suspension.SubjectSite, "a.example")
 		a.change(func(r *remote) { r.refuse = false })
 		h.delivery.Retry(map[string]bool{"a.example": true})
 		time.Sleep(5 * time.Second)
 		if len(a.got()) != 0 {
 			t.Fatal("mail was delivered during the suspension")
 		}
-		h.resume(suspension.OfSite, "a.example")
+		h.resume(suspension.SubjectSite, "a.example")
 		start := time.Now()
 		h.waitFor("the mail is there", func() bool { return len(a.got()) == 1 })
 		if elapsed := time.Since(start); elapsed > 10*time.Second {
@@ -258,7 +258,7 @@ func TestResumedMailIsTried(t *testing.T) {
 // smartHostDown queues messages for a smarthost that refuses connections, with a retry interval far longer
 // than the test. The active queue holds 100 of them.
 func smartHostDown(t *testing.T, messages int, takeDown time.Duration) (*testNode, *remote, []mail.MessageID) {
-	h := open(t, func(o *Options) { o.Rules.Retry, o.Limits.Window = every(t, 2*time.Hour, 96*time.Hour), 400 })
+	h := open(t, func(o *Options) { o.Rules.Retry, o.Limits.Jobs = every(t, 2*time.Hour, 96*time.Hour), 400 })
 	h.rules(func(r *Rules) { r.Router = smart(t, h.testNet, "smart.example") })
 	newHost := h.remote("smart.example")
 	newHost.refuse = true
@@ -282,7 +282,7 @@ func TestReleasedMailIsDeliveredToRecoveredHost(t *testing.T) {
 				held := slices.Delete(ids, free, free+1)
 				action := func(a queue.Action) {
 					for _, id := range held {
-						if err := h.Operate(t.Context(), a, id, "ann", ""); err != nil {
+						if err := h.ApplyAction(t.Context(), a, id, "ann", ""); err != nil {
 							t.Fatal(err)
 						}
 					}

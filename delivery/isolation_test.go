@@ -45,7 +45,7 @@ func TestSuspectsAreDeliveredOneAtATime(t *testing.T) {
 					id := h.submit(nil, "a@"+domain)
 					for boot := range c.crashes {
 						events := leader.CrashEvents(id, []uint32{0}, event.Process{Node: "n2", Boot: boot})
-						if err := h.Resolve(t.Context(), queue.Outcome{ID: id, Events: events}); err != nil {
+						if err := h.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: events}); err != nil {
 							t.Fatal(err)
 						}
 					}

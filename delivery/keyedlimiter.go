@@ -26,17 +26,17 @@ const (
 // concurrent use.
 type keyedLimiter struct {
 	perKey int64
-	// unproven holds the slots shared by keys that are not known to be fast.
-	unproven *semaphore.Weighted
+	// sharedSlots holds the slots shared by keys that are not known to be fast.
+	sharedSlots *semaphore.Weighted
 
-	mu   sync.Mutex
-	keys map[string]*keySlots
-	fast map[string]struct{}
-	// stuck is set if a wait for an unproven slot timed out or the last holder was slow. Callers then do not
+	mu       sync.Mutex
+	keys     map[string]*keySlots
+	fastKeys map[string]struct{}
+	// sharedSlotsStuck is set if a wait for an unproven slot timed out or the last holder was slow. Callers then do not
 	// wait for one.
-	stuck bool
-	// noLongWait is the time until which fast keys get only the short wait.
-	noLongWait time.Time
+	sharedSlotsStuck bool
+	// shortWaitUntil is the time until which fast keys get only the short wait.
+	shortWaitUntil time.Time
 }
 
 // keySlots holds the slots of a key that has holders or waiters.
@@ -51,12 +51,12 @@ type keySlots struct {
 // newKeyedLimiter returns a gate with perKey slots for each key and unproven slots shared by all keys not known to be
 // fast.
 func newKeyedLimiter(perKey, unproven int) *keyedLimiter {
-	return &keyedLimiter{perKey: int64(perKey), unproven: semaphore.NewWeighted(int64(unproven)), keys: map[string]*keySlots{}, fast: map[string]struct{}{}}
+	return &keyedLimiter{perKey: int64(perKey), sharedSlots: semaphore.NewWeighted(int64(unproven)), keys: map[string]*keySlots{}, fastKeys: map[string]struct{}{}}
 }
 
-// Enter acquires a slot for key and returns the function that releases it. If none is free it waits briefly,
+// Acquire acquires a slot for key and returns the function that releases it. If none is free it waits briefly,
 // since most keys are fast. After a timeout it fails without waiting until a holder has left.
-func (g *keyedLimiter) Enter(ctx context.Context, key string) (leave func(), ok bool) {
+func (g *keyedLimiter) Acquire(ctx context.Context, key string) (release func(), ok bool) {
 	g.mu.Lock()
 	d := g.keys[key]
 	if d == nil {
@@ -65,34 +65,34 @@ func (g *keyedLimiter) Enter(ctx context.Context, key string) (leave func(), ok 
 	}
 	d.users++
 	slow := d.slow
-	stuck := g.stuck
-	_, fast := g.fast[key]
+	stuck := g.sharedSlotsStuck
+	_, fast := g.fastKeys[key]
 	wait := slotWait
-	if fast && !slow && time.Now().After(g.noLongWait) {
+	if fast && !slow && time.Now().After(g.shortWaitUntil) {
 		wait = fastThreshold
 	}
 	g.mu.Unlock()
 	if !acquireSlot(ctx, d.slots, wait, slow) {
 		if wait == fastThreshold {
 			g.mu.Lock()
-			g.noLongWait = time.Now().Add(longWaitCooldown)
+			g.shortWaitUntil = time.Now().Add(longWaitCooldown)
 			g.mu.Unlock()
 		}
 		g.dropUser(key, true)
 		return nil, false
 	}
-	if !fast && !acquireSlot(ctx, g.unproven, slotWait, stuck) {
+	if !fast && !acquireSlot(ctx, g.sharedSlots, slotWait, stuck) {
 		d.slots.Release(1)
 		g.dropUser(key, slow)
 		g.mu.Lock()
-		g.stuck = true
+		g.sharedSlotsStuck = true
 		g.mu.Unlock()
 		return nil, false
 	}
 	start := time.Now()
 	return func() {
 		if !fast {
-			g.unproven.Release(1)
+			g.sharedSlots.Release(1)
 		}
 		g.recordSpeed(key, !fast, time.Since(start) <= fastThreshold)
 		d.slots.Release(1)
@@ -118,19 +118,19 @@ func (g *keyedLimiter) recordSpeed(key string, unproven, fast bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if unproven {
-		g.stuck = !fast
+		g.sharedSlotsStuck = !fast
 	}
 	if !fast {
-		delete(g.fast, key)
+		delete(g.fastKeys, key)
 		return
 	}
-	if _, known := g.fast[key]; !known && len(g.fast) >= maxFastKeys {
-		for other := range g.fast { // map iteration order is random, so this evicts a random key
-			delete(g.fast, other)
+	if _, known := g.fastKeys[key]; !known && len(g.fastKeys) >= maxFastKeys {
+		for other := range g.fastKeys { // map iteration order is random, so this evicts a random key
+			delete(g.fastKeys, other)
 			break
 		}
 	}
-	g.fast[key] = struct{}{}
+	g.fastKeys[key] = struct{}{}
 }
 
 // dropUser unregisters a holder or waiter of key and sets the key's slow flag.

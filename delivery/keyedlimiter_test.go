@@ -10,7 +10,7 @@ import (
 func TestGate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newKeyedLimiter(2, 100)
-		enter := func(key string) (func(), bool) { return g.Enter(t.Context(), key) }
+		enter := func(key string) (func(), bool) { return g.Acquire(t.Context(), key) }
 		var inside []func()
 		for range 2 {
 			leave, ok := enter("slow")
@@ -54,7 +54,7 @@ func TestGate(t *testing.T) {
 func TestFastKeysAreWaitedFor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newKeyedLimiter(1, 100)
-		enter := func() (func(), bool) { return g.Enter(t.Context(), "fast") }
+		enter := func() (func(), bool) { return g.Acquire(t.Context(), "fast") }
 		leave, _ := enter()
 		leave()
 		leave, _ = enter()
@@ -77,13 +77,13 @@ func TestManyFastKeysBecomeSlow(t *testing.T) {
 		g := newKeyedLimiter(1, 100)
 		const keys = 10
 		for i := range keys {
-			leave, _ := g.Enter(t.Context(), fmt.Sprint(i))
+			leave, _ := g.Acquire(t.Context(), fmt.Sprint(i))
 			leave()
-			g.Enter(t.Context(), fmt.Sprint(i)) // never leaves
+			g.Acquire(t.Context(), fmt.Sprint(i)) // never leaves
 		}
 		start := time.Now()
 		for i := range keys {
-			if _, ok := g.Enter(t.Context(), fmt.Sprint(i)); ok {
+			if _, ok := g.Acquire(t.Context(), fmt.Sprint(i)); ok {
 				t.Fatal("Enter() succeeded although the key's only slot is taken")
 			}
 		}
@@ -97,7 +97,7 @@ func TestManyFastKeysBecomeSlow(t *testing.T) {
 func TestManySlowKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := newKeyedLimiter(2, 10)
-		enter := func(key string) (func(), bool) { return g.Enter(t.Context(), key) }
+		enter := func(key string) (func(), bool) { return g.Acquire(t.Context(), key) }
 		if leave, ok := enter("fast"); ok {
 			leave()
 		}
@@ -143,13 +143,13 @@ func TestManySlowKeys(t *testing.T) {
 func TestFastKeysAreBounded(t *testing.T) {
 	g := newKeyedLimiter(1, 1)
 	for i := range 2 * maxFastKeys {
-		leave, ok := g.Enter(t.Context(), fmt.Sprint(i))
+		leave, ok := g.Acquire(t.Context(), fmt.Sprint(i))
 		if !ok {
 			t.Fatal("Enter() failed on an empty gate")
 		}
 		leave()
 	}
-	if len(g.fast) != maxFastKeys {
-		t.Errorf("%d fast keys are remembered, want maxFastKeys", len(g.fast))
+	if len(g.fastKeys) != maxFastKeys {
+		t.Errorf("%d fast keys are remembered, want maxFastKeys", len(g.fastKeys))
 	}
 }

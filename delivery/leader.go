@@ -19,8 +19,8 @@ import (
 
 // leaderSet holds the active shard leaderships that this node is delivering for.
 type leaderSet struct {
-	mu   sync.Mutex
-	held map[activequeue.Leadership]*leader.Leader
+	mu           sync.Mutex
+	byLeadership map[activequeue.Leadership]*leader.Leader
 	// paused counts the leaderships whose delivery is paused.
 	paused atomic.Int64
 }
@@ -29,31 +29,31 @@ type leaderSet struct {
 func (s *leaderSet) get(leadership activequeue.Leadership) *leader.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.held[leadership]
+	return s.byLeadership[leadership]
 }
 
 // all returns the active leaders in no particular order.
 func (s *leaderSet) all() []*leader.Leader {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Collect(maps.Values(s.held))
+	return slices.Collect(maps.Values(s.byLeadership))
 }
 
 // set registers q as the active leader for leadership.
 func (s *leaderSet) set(leadership activequeue.Leadership, q *leader.Leader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held == nil {
-		s.held = map[activequeue.Leadership]*leader.Leader{}
+	if s.byLeadership == nil {
+		s.byLeadership = map[activequeue.Leadership]*leader.Leader{}
 	}
-	s.held[leadership] = q
+	s.byLeadership[leadership] = q
 }
 
 // remove unregisters the active leader for leadership.
 func (s *leaderSet) remove(leadership activequeue.Leadership) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.held, leadership)
+	delete(s.byLeadership, leadership)
 }
 
 // leasePollInterval is how often a leader checks whether it may deliver.
@@ -85,8 +85,8 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *leader.Leader) {
 	leadership := activequeue.Leadership{Shard: q.Shard(), Term: q.Term()}
 	d.leaders.set(leadership, q)
 	defer d.leaders.remove(leadership)
-	d.window.AddLeadership(leadership)
-	defer d.window.RemoveLeadership(leadership)
+	d.activeQueue.AddLeadership(leadership)
+	defer d.activeQueue.RemoveLeadership(leadership)
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	watchers.Go(func() {
@@ -95,10 +95,10 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *leader.Leader) {
 	})
 	watchers.Go(func() {
 		outcome.RunThaw(ctx, outcome.ThawOptions{
-			Office: q, Trusted: d.o.Queue.ClockTrusted,
+			Leader: q, ClockTrusted: d.o.Queue.IsClockTrusted,
 			Rules:   func() outcome.FreezeRules { return d.rules.Load().Freeze },
 			Release: d.thawMessage,
-			End: func(m *state.Message) {
+			Expire: func(m *state.Message) {
 				if verdicts := outcome.HoldExpiryVerdicts(m); len(verdicts) > 0 {
 					d.workers.NewAttempt(q, m, nil).Record(verdicts)
 				}
@@ -106,15 +106,15 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *leader.Leader) {
 		})
 	})
 	watchers.Go(func() { d.handleOperatorRetries(ctx, q) })
-	watchers.Go(func() { d.surveyLoop(ctx, q) })
+	watchers.Go(func() { d.collectCausesLoop(ctx, q) })
 	scanDueIndex(ctx, scanOptions{
-		Index:  q,
-		Window: d.window,
-		Take: func(ctx context.Context, id mail.MessageID) {
-			d.routeNew(ctx, activequeue.Key{Office: leadership, ID: id})
+		Index:       q,
+		ActiveQueue: d.activeQueue,
+		OnDue: func(ctx context.Context, id mail.MessageID) {
+			d.routeNew(ctx, activequeue.Key{Leadership: leadership, ID: id})
 		},
-		Now:  q.Now,
-		Pace: d.o.Now,
+		ShardNow: q.Now,
+		LocalNow: d.o.Now,
 	})
 	cancel()
 	watchers.Wait()
@@ -122,14 +122,14 @@ func (d *Deliverer) deliverShard(ctx context.Context, q *leader.Leader) {
 
 // thawMessage releases a message that the relay itself has frozen.
 func (d *Deliverer) thawMessage(id mail.MessageID) {
-	if err := d.o.Queue.Thaw(d.records, id, outcome.Holder); err != nil {
-		d.o.Log.WarnContext(d.records, "failed to thaw a held message", "id", id, "error", err)
+	if err := d.o.Queue.Thaw(d.recordCtx, id, outcome.Holder); err != nil {
+		d.o.Log.WarnContext(d.recordCtx, "failed to thaw a held message", "id", id, "error", err)
 	}
 }
 
 // awaitMayDeliver waits until MayDeliver has returned allowed continuously for the duration unbroken, or ctx is
 // canceled.
-func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *leader.Leader, allowed bool, unbroken time.Duration) {
+func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *leader.Leader, allowed bool, minDuration time.Duration) {
 	tick := timeutil.NewAlignedTicker(leasePollInterval)
 	defer tick.Stop()
 	since := d.o.Now()
@@ -137,7 +137,7 @@ func (d *Deliverer) awaitMayDeliver(ctx context.Context, q *leader.Leader, allow
 		now := d.o.Now()
 		if d.MayDeliver(q) != allowed {
 			since = now
-		} else if now.Sub(since) >= unbroken {
+		} else if now.Sub(since) >= minDuration {
 			return
 		}
 		select {
@@ -155,10 +155,10 @@ const (
 	maxStartsPause    = 100 * time.Millisecond
 )
 
-// maxWait returns how long a job may wait for a failing destination. A waiting job cannot expire, so the time is
+// maxJobWait returns how long a job may wait for a failing destination. A waiting job cannot expire, so the time is
 // at most a quarter of any retry rule's last cutoff.
-func (d *Deliverer) maxWait() time.Duration {
-	return min(d.o.Limits.Patience, d.rules.Load().Retry.ShortestCutoff()/4)
+func (d *Deliverer) maxJobWait() time.Duration {
+	return min(d.o.Limits.MaxJobWait, d.rules.Load().Retry.ShortestCutoff()/4)
 }
 
 // dispatch runs the periodic work until ctx is canceled. It starts workers for destination queues that may connect
@@ -171,16 +171,16 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-d.window.WorkerExited():
-		case <-d.o.Queue.Granted():
+		case <-d.activeQueue.WorkerExited():
+		case <-d.o.Queue.PermitGranted():
 		case <-tick.C:
 			d.divertJobs()
 			d.workers.DelegateBacklog()
 			d.startRefill(ctx)
-			for _, j := range d.window.TakeStuck(200, d.maxWait()) {
+			for _, j := range d.activeQueue.TakeStuck(200, d.maxJobWait()) {
 				d.recorders.Go(func() { d.workers.Postpone(j) })
 			}
-			if keys := d.window.TakeDueForRouting(); len(keys) > 0 {
+			if keys := d.activeQueue.TakeDueForRouting(); len(keys) > 0 {
 				d.recorders.Go(func() { // routeAgain blocks while the routing limit is reached
 					for _, key := range keys {
 						d.routeAgain(ctx, key)
@@ -189,7 +189,7 @@ func (d *Deliverer) dispatch(ctx context.Context) {
 			}
 		}
 		start := d.o.Now()
-		for _, dq := range d.window.AcquireWorkers() {
+		for _, dq := range d.activeQueue.AcquireWorkers() {
 			d.workers.Start(dq)
 		}
 		if delay := min(startsPauseFactor*d.o.Now().Sub(start), maxStartsPause); delay > time.Millisecond {

@@ -28,7 +28,7 @@ func sendMailing(h *testNode, n int) (to []string, allocated uint64) {
 // bytes that this allocates. The next hop is slow, so that DSNs wait and retries fall due over a long time.
 func allocatedByMailing(t *testing.T, n int) (allocated uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		h := open(t, func(o *Options) { o.Limits.Recipients = 20 })
+		h := open(t, func(o *Options) { o.Limits.RecipientsPerTransaction = 20 })
 		sender := h.remote("sender.example")
 		hop := h.remote("list.example")
 		start := time.Now()
@@ -69,7 +69,7 @@ func allocatedByMailing(t *testing.T, n int) (allocated uint64) {
 // allocatedByDelegatedMailing is like allocatedByMailing for three nodes, of which the leader has 10% deferred.
 func allocatedByDelegatedMailing(t *testing.T, n int) (allocated uint64) {
 	synctest.Test(t, func(t *testing.T) {
-		c := openReplicas(t, func(o *Options) { o.Limits.Recipients = 20 })
+		c := openReplicas(t, func(o *Options) { o.Limits.RecipientsPerTransaction = 20 })
 		c.useSmarthost()
 		c.leader.remote("hop.example").reply = func(line string) string {
 			if line == "." {

@@ -57,17 +57,17 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key activequeue.Key, q *lead
 	age := q.Now().Sub(m.At)
 	delay := min(max(mergeDelay, age/mergeBackoff), worker.DSNMergePeriod)
 	if age < worker.DSNMergePeriod && d.isBeingTried(q, m.Accepted.Cause) {
-		d.window.Park(key, nil, d.o.Now().Add(min(delay, worker.DSNMergePeriod-age)))
+		d.activeQueue.Park(key, nil, d.o.Now().Add(min(delay, worker.DSNMergePeriod-age)))
 		return false
 	}
 	others, first := d.youngerSiblings(q, key, m)
 	if !first {
-		d.window.Park(key, nil, d.o.Now().Add(delay))
+		d.activeQueue.Park(key, nil, d.o.Now().Add(delay))
 		return false
 	}
 	// Until a merge has removed all of its DSNs, the oldest remaining one would merge them again.
 	if _, busy := d.merging.LoadOrStore(mergeKeyOf(m), true); busy {
-		d.window.Park(key, nil, d.o.Now().Add(mergeDelay))
+		d.activeQueue.Park(key, nil, d.o.Now().Add(mergeDelay))
 		return false
 	}
 	defer d.merging.Delete(mergeKeyOf(m))
@@ -84,7 +84,7 @@ func (d *Deliverer) gatherDSNs(ctx context.Context, key activequeue.Key, q *lead
 	}
 	merged := d.mergeDSNs(ctx, q, append([]*state.Message{m}, others...))
 	for next := range d.siblingDSNs(q, key, m) { // the oldest one that is left has its turn
-		d.window.Park(activeQueueKey(q, next.Accepted.ID), nil, d.o.Now())
+		d.activeQueue.Park(activeQueueKey(q, next.Accepted.ID), nil, d.o.Now())
 		break
 	}
 	return !merged
@@ -139,7 +139,7 @@ func (d *Deliverer) siblingDSNs(q *leader.Leader, key activequeue.Key, m *state.
 				if id == key.ID {
 					continue
 				}
-				if jobs, _ := d.window.Locate(activeQueueKey(q, id)); len(jobs) > 0 {
+				if jobs, _ := d.activeQueue.Locate(activeQueueKey(q, id)); len(jobs) > 0 {
 					continue // already being delivered
 				}
 				other, ok := q.Message(id)
@@ -192,25 +192,25 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *leader.Leader, reports []*
 	if len(texts) < 2 {
 		return false
 	}
-	joint, n, err := d.rules.Load().DSN.Join(accepted, at, first.Envelope.Recipients[0].Address, texts)
-	if err != nil || joint == nil || n < 2 {
+	mergedDSN, n, err := d.rules.Load().DSN.Merge(accepted, at, first.Envelope.Recipients[0].Address, texts)
+	if err != nil || mergedDSN == nil || n < 2 {
 		d.o.Log.WarnContext(ctx, "failed to merge the DSNs for a message; sending them separately", "id", first.Cause, "error", err)
 		return false
 	}
-	end := func(r *state.Message, joint *event.Accepted) queue.Outcome {
+	end := func(r *state.Message, mergedDSN *event.Accepted) queue.Outcome {
 		cause := "merged into a single DSN for " + string(first.Cause)
 		// For the first DSN, the queue replaces MergedInto with the ID of joint.
-		removed := &event.Removed{By: outcome.Holder, Why: cause, MergedInto: first.ID}
-		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{removed}, Report: joint}
+		removed := &event.Removed{By: outcome.Holder, Reason: cause, MergedInto: first.ID}
+		return queue.Outcome{ID: r.Accepted.ID, Events: []event.Event{removed}, Report: mergedDSN}
 	}
-	replaced, err := d.o.Queue.Replace(d.records, end(reports[0], joint))
+	replaced, err := d.o.Queue.CommitReplacement(d.recordCtx, end(reports[0], mergedDSN))
 	if err != nil || !replaced { // the first DSN has completed in the meantime; the others stay queued
 		d.o.Log.DebugContext(ctx, "DSNs were not merged", "id", first.ID, "error", err)
 		return true
 	}
 	var removals errgroup.Group // concurrent events share a log entry
 	for _, r := range reports[1:n] {
-		removals.Go(func() error { return d.o.Queue.Resolve(d.records, end(r, nil)) })
+		removals.Go(func() error { return d.o.Queue.CommitOutcome(d.recordCtx, end(r, nil)) })
 	}
 	if err := removals.Wait(); err != nil {
 		d.o.Log.WarnContext(ctx, "failed to remove a DSN after merging it; the sender may receive it twice", "id", first.Cause, "error", err)
@@ -220,7 +220,7 @@ func (d *Deliverer) mergeDSNs(ctx context.Context, q *leader.Leader, reports []*
 
 // readDSNContent reads the content of a DSN, which always fits in one event.
 func readDSNContent(q *leader.Leader, a *event.Accepted) ([]byte, error) {
-	r, err := q.Open(a)
+	r, err := q.OpenContent(a)
 	if err != nil {
 		return nil, err
 	}

@@ -108,7 +108,7 @@ func TestReportsStayWithoutAJointOne(t *testing.T) {
 		})
 		// Remove the oldest DSN after it has been read, while the merged one is being built.
 		h.delivery.rules.Load().DSN.Now = sync.OnceValue(func() time.Time {
-			if err := h.Operate(t.Context(), queue.ActionRemove, reports[0].Accepted.ID, "op", "test"); err != nil {
+			if err := h.ApplyAction(t.Context(), queue.ActionRemove, reports[0].Accepted.ID, "op", "test"); err != nil {
 				t.Error(err)
 			}
 			return time.Now()

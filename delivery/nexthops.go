@@ -45,7 +45,7 @@ func (d *Deliverer) Locator() query.Locator { return d.newLocator().locate }
 
 // locate implements query.Locator.
 func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.RecipientWait) {
-	if m.Held || m.Suspended || m.Accepted.NotBefore().After(l.o.Queue.Time()) {
+	if m.Held || m.Suspended || m.Accepted.NotBefore().After(l.o.Queue.Now()) {
 		return nil
 	}
 	fields := recipient.HeaderLoader(replicaOpener{l.o.Queue}, &m.Accepted)
@@ -55,7 +55,7 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.R
 		}
 		w := query.RecipientWait{Recipient: uint32(i)}
 		q := recipient.RoutingRequest(m, w.Recipient, fields)
-		q.Hosts = l.suspensions.Hosts(m, w.Recipient)
+		q.OverrideHosts = l.suspensions.OverrideHosts(m, w.Recipient)
 		at := l.router.Locate(ctx, q)
 		w.Hops = at.Hops
 		w.Unrouted = at.Unresolved
@@ -75,19 +75,19 @@ func (l *locator) locate(ctx context.Context, m *state.Message) (waits []query.R
 // replicaOpener reads content from this node's replicas, whichever node leads them.
 type replicaOpener struct{ queue *queue.Queue }
 
-// Open implements recipient.Opener.
-func (o replicaOpener) Open(a *event.Accepted) (io.ReadCloser, error) {
-	replica := o.queue.Follower(a.ID.Shard(), 0)
+// OpenContent implements recipient.Opener.
+func (o replicaOpener) OpenContent(a *event.Accepted) (io.ReadCloser, error) {
+	replica := o.queue.ReadOnlyLeader(a.ID.Shard(), 0)
 	if replica == nil {
 		return nil, intake.ErrUnavailable
 	}
-	return replica.Open(a)
+	return replica.OpenContent(a)
 }
 
 // locateByMX returns the next hop of a recipient that a router sends to its domain's MX hosts. It returns none if the
 // domain has no usable hosts, and sets unknown if the lookup has failed or there was no time for it.
 func (l *locator) locateByMX(ctx context.Context, router string, q route.Request) (hops []string, unknown bool) {
-	origin := site.Origin{Router: router, Domain: q.Facts.Rcpt.Domain}
+	origin := site.Origin{Router: router, Domain: q.Input.Rcpt.Domain}
 	start := l.o.Now()
 	hop, cached := l.mxHops.get(origin, start)
 	if !cached {
@@ -135,7 +135,7 @@ func (l *locator) suspensionOf(hop string) string {
 	}
 	key, known := l.hopSuspensions[hop]
 	if !known {
-		key = l.suspensions.OfHop(hop, l.sitesByHop[hop])
+		key = l.suspensions.HopSuspensionKey(hop, l.sitesByHop[hop])
 		l.hopSuspensions[hop] = key
 	}
 	return key

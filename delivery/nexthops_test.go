@@ -38,7 +38,7 @@ func (h *testNode) routeAllToHop() *remote {
 // expectWaiting checks the number of messages for each next hop, and that a search and a selection find as many.
 func (h *testNode) expectWaiting(want map[string]int) {
 	h.t.Helper()
-	w, err := h.Waiting(h.t.Context())
+	w, err := h.WaitingMail(h.t.Context())
 	got := map[string]int{}
 	for key, hop := range w.Hops {
 		got[key] = hop.Messages
@@ -70,7 +70,7 @@ func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
 		"down":      func(_ *testNode, r *remote) { r.refuse = true },
 		"hanging":   func(_ *testNode, r *remote) { r.reply = func(string) string { return "wait" } },
 		"deferring": func(_ *testNode, r *remote) { r.reply = always("RCPT", "450 4.2.0 later") },
-		"suspended": func(h *testNode, _ *remote) { h.suspend(suspension.OfSite, "hop.example") },
+		"suspended": func(h *testNode, _ *remote) { h.suspend(suspension.SubjectSite, "hop.example") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
 					h.submit(nil, fmt.Sprint(i, "@alpha.example"), fmt.Sprint(i, "@beta.example"))
 				}
 				held := h.submit(nil, "held@alpha.example")
-				if err := h.Operate(t.Context(), queue.ActionHold, held, "op", ""); err != nil {
+				if err := h.ApplyAction(t.Context(), queue.ActionHold, held, "op", ""); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(3 * time.Second)
@@ -93,7 +93,7 @@ func TestWaitingMailIsCountedAndReroutedWhetherTriedOrNot(t *testing.T) {
 				if n, err := rerouteAll(t, h.Queue, h.waitingFor("HOP.example"), "backup.example"); n != 30 || err != nil {
 					t.Fatalf("rerouteAll() = %d, %v, want 30", n, err)
 				}
-				if _, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); err != nil {
+				if _, err := h.ApplyActionToAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(3 * time.Second)
@@ -153,7 +153,7 @@ func TestUnknownNextHopIsNeverOmittedSilently(t *testing.T) {
 			h.submit(nil, "x@a.example")
 			h.submit(nil, "x@"+domain)
 			time.Sleep(time.Second)
-			if w, err := h.Waiting(t.Context()); err != nil || [2]int{w.Unlocated, w.Unrouted} != want {
+			if w, err := h.WaitingMail(t.Context()); err != nil || [2]int{w.Unlocated, w.Unrouted} != want {
 				t.Errorf("%s: Waiting() = %+v, %v, want %v unlocated and unrouted", domain, w, err, want)
 			}
 			unknown := want != [2]int{}
@@ -161,7 +161,7 @@ func TestUnknownNextHopIsNeverOmittedSilently(t *testing.T) {
 			if found, err := h.Search(t.Context(), *s.Query, "", 10); err != nil || (len(found.Missing) > 0) != unknown {
 				t.Errorf("%s: a search lacks %q, %v", domain, found.Missing, err)
 			}
-			if n, err := h.OperateAll(t.Context(), queue.ActionHold, s, "op", ""); n == 0 || errors.Is(err, queue.ErrUnlocated) != unknown {
+			if n, err := h.ApplyActionToAll(t.Context(), queue.ActionHold, s, "op", ""); n == 0 || errors.Is(err, queue.ErrUnlocated) != unknown {
 				t.Errorf("%s: OperateAll() = %d, %v", domain, n, err)
 			}
 		})
@@ -190,7 +190,7 @@ func openWithDueAge(t *testing.T) (*testNode, func() time.Duration) {
 func TestOnlyAForgottenSuspensionIsReported(t *testing.T) {
 	const lifetime = 10 * time.Minute
 	for lasts, forgotten := range map[time.Duration]bool{0: true, 9 * time.Minute: false, time.Hour: true} {
-		for subject, name := range map[suspension.Subject]string{suspension.OfSite: "hop.example:25", suspension.OfDomain: "alpha.example"} {
+		for subject, name := range map[suspension.Subject]string{suspension.SubjectSite: "hop.example:25", suspension.SubjectDomain: "alpha.example"} {
 			synctest.Test(t, func(t *testing.T) {
 				h, dueAge := openWithDueAge(t)
 				h.routeAllToHop()
@@ -199,25 +199,25 @@ func TestOnlyAForgottenSuspensionIsReported(t *testing.T) {
 				if lasts > 0 {
 					note.Until = time.Now().Add(lasts)
 				}
-				if err := h.NoteBy(t.Context(), note); err != nil {
+				if err := h.SetOperatorEntry(t.Context(), note); err != nil {
 					t.Fatal(err)
 				}
 				time.Sleep(time.Second)
-				if _, blocking := h.delivery.SuspendedHops(); (len(blocking) == 1) != (subject == suspension.OfSite) {
+				if _, blocking := h.delivery.SuspendedHops(); (len(blocking) == 1) != (subject == suspension.SubjectSite) {
 					t.Errorf("%s: SuspendedHops() = %v", subject, blocking)
 				}
 				h.submit(nil, "1@alpha.example")
 				time.Sleep(lifetime/2 - 30*time.Second)
-				if got := h.delivery.forgotten(); len(got) > 0 || dueAge() > 0 {
+				if got := h.delivery.overdueSuspensions(); len(got) > 0 || dueAge() > 0 {
 					t.Errorf("%s for %v: forgotten() = %v and the due age is %v, want neither yet", subject, lasts, got, dueAge())
 				}
 				time.Sleep(time.Minute)
-				if _, got := h.delivery.forgotten()[string(subject)+" "+name]; got != forgotten {
+				if _, got := h.delivery.overdueSuspensions()[string(subject)+" "+name]; got != forgotten {
 					t.Errorf("%s for %v: forgotten = %v, want %v", subject, lasts, got, forgotten)
 				}
 				h.resume(subject, name)
 				h.waitEmpty()
-				if got := h.delivery.forgotten(); len(got) > 0 {
+				if got := h.delivery.overdueSuspensions(); len(got) > 0 {
 					t.Errorf("forgotten() = %v after the suspension has ended", got)
 				}
 			})
@@ -234,7 +234,7 @@ func TestMailIsOverdueUnlessItLeavesUnderARateLimit(t *testing.T) {
 		"the hop's limit": {setUp: func(_ *testNode, hop *remote) { hop.reply = acceptEvery(20 * time.Second) }, deferred: true},
 		"a rule's limit": {setUp: func(h *testNode, _ *remote) {
 			h.rules(func(r *Rules) {
-				r.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 2}, nil }
+				r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{MessagesPerMinute: 2}, nil }
 			})
 		}},
 		"a hang": {setUp: func(_ *testNode, hop *remote) { hop.reply = func(string) string { return "wait" } }, overdue: true},
@@ -278,9 +278,9 @@ func acceptEvery(interval time.Duration) func(string) string {
 
 // rerouteAll reroutes the selected messages to host, and returns how many it has changed.
 func rerouteAll(t *testing.T, q *queue.Queue, s query.Selection, host string) (n int, err error) {
-	change := queue.Change{Act: queue.ActionReroute, Hosts: []string{host}, By: "op"}
+	change := queue.Change{Action: queue.ActionReroute, Hosts: []string{host}, By: "op"}
 	err = q.ChangeAll(t.Context(), change, s, func(e queue.Effect) {
-		if e.Skipped == "" && !e.Unknown {
+		if e.SkipReason == "" && !e.OutcomeUnknown {
 			n++
 		}
 	})

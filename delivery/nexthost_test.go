@@ -45,7 +45,7 @@ func TestNextHost(t *testing.T) {
 					h := open(t, nil)
 					r := route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}}
 					if fallback {
-						r.Hosts, r.Find.Fallback = r.Hosts[:1], []string{"second.example"}
+						r.Hosts, r.HostOptions.Fallback = r.Hosts[:1], []string{"second.example"}
 					}
 					h.rules(func(rules *Rules) { rules.Router = table(t, h.testNet, r) })
 					first, second := h.remote("first.example"), h.remote("second.example")
@@ -104,8 +104,8 @@ func TestPatternMatchSkipsNextHost(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "two", Hosts: [][]string{{"first.example"}, {"second.example"}}})
-			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
-				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{{Match: regexp.MustCompile("too fast"), For: time.Hour, Suspend: true}}}, nil
+			r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) {
+				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{{Match: regexp.MustCompile("too fast"), Duration: time.Hour, Suspend: true}}}, nil
 			}
 		})
 		first, second := h.remote("first.example"), h.remote("second.example")

@@ -59,8 +59,8 @@ func (o *outage) LookupHost(ctx context.Context, name string) ([]netip.Addr, dns
 	return o.testNet.LookupHost(ctx, name)
 }
 
-// LookupNamed implements route.Resolver.
-func (o *outage) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (o *outage) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := o.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
@@ -100,7 +100,7 @@ func TestMassOutageDoesNotDelayHealthyHost(t *testing.T) {
 					}
 					x.Rules.Router, x.Rules.Retry = router, every(t, 10*time.Minute, 96*time.Hour)
 					x.Sites.Dial = o.dial
-					x.Limits = Limits{Connections: 32, Routing: 32}
+					x.Limits = Limits{Connections: 32, ConcurrentRoutings: 32}
 				})
 				healthy := o.remote("well.example")
 				sendAlongside := func(phase string, limit time.Duration) {

@@ -67,7 +67,7 @@ func signing(t *testing.T, condition string) (*outgoing.Rules, func(content stri
 		}
 		return found[0].Domain, found[0].Err
 	}
-	return &outgoing.Rules{Sign: []outgoing.Signer{s}}, verify
+	return &outgoing.Rules{Signers: []outgoing.Signer{s}}, verify
 }
 
 // A generated DSN is signed for the domain in its From header. Mail that matches no signer is unchanged.
@@ -102,12 +102,12 @@ func TestMissingSigningKeyDefersMessage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `from.domain == "us.example"`)
 		broken := *rules
-		broken.Sign = []outgoing.Signer{rules.Sign[0]}
+		broken.Signers = []outgoing.Signer{rules.Signers[0]}
 		env, err := policy.NewEnv(nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if broken.Sign[0].Key, err = env.Text(`"/nowhere/key.pem"`); err != nil {
+		if broken.Signers[0].Key, err = env.Text(`"/nowhere/key.pem"`); err != nil {
 			t.Fatal(err)
 		}
 		h := open(t, func(o *Options) { o.Outgoing = &broken })
@@ -141,8 +141,8 @@ func TestMissingSigningKeyDefersMessage(t *testing.T) {
 func TestReturnPaths(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rules, verify := signing(t, `from.domain == "sender.example"`)
-		rewriter := &returnpath.SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
-		rules.Returns = &returnpath.Rules{SRS: rewriter}
+		rewriter := &returnpath.SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, HashLength: 4, MaxAgeDays: 21, Separator: '='}
+		rules.ReturnPaths = &returnpath.Rules{SRS: rewriter}
 		h := open(t, func(o *Options) { o.Outgoing = rules })
 		env, err := policy.NewEnv(nil, nil)
 		if err != nil {
@@ -153,7 +153,7 @@ func TestReturnPaths(t *testing.T) {
 			t.Fatal(err)
 		}
 		list := alias(t, "list", `"ann@a.example, list@a.example"`)
-		list.Say.Add, list.Say.Remove = []*policy.Text{field}, []string{"X-Old"}
+		list.Recipient.Add, list.Recipient.Remove = []*policy.Text{field}, []string{"X-Old"}
 		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, list, internet()) })
 		a := h.remote("a.example")
 		h.submitContent("From: x@sender.example\r\nX-Old: y\r\nSubject: s\r\n\r\ntext\r\n", nil, "list@a.example", "bob@a.example")

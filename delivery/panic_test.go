@@ -26,7 +26,7 @@ type trap struct {
 func (p *trap) Open(context.Context) (transport.Conn, error) { return p, nil }
 func (p *trap) Peer() transport.Peer                         { return transport.Peer{Host: "trap"} }
 func (p *trap) Closed() bool                                 { return false }
-func (p *trap) Leave(context.Context)                        {}
+func (p *trap) Close(context.Context)                        {}
 
 func (p *trap) Send(_ context.Context, m *transport.Message) (transport.Result, error) {
 	if p.checked {

@@ -26,35 +26,35 @@ const (
 
 // activeQueueKey returns the key of a message in the active queue.
 func activeQueueKey(q *leader.Leader, id mail.MessageID) activequeue.Key {
-	return activequeue.Key{Office: activequeue.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
+	return activequeue.Key{Leadership: activequeue.Leadership{Shard: q.Shard(), Term: q.Term()}, ID: id}
 }
 
-// IsPlanned implements queue.Dispatcher.
-func (d *Deliverer) IsPlanned(q *leader.Leader, id mail.MessageID, overdue time.Duration) bool {
+// IsPlannedWait implements queue.Dispatcher.
+func (d *Deliverer) IsPlannedWait(q *leader.Leader, id mail.MessageID, overdue time.Duration) bool {
 	key := activeQueueKey(q, id)
-	if d.window.Parked(key).Suspension != "" {
+	if d.activeQueue.ParkingOf(key).Suspension != "" {
 		return true
 	}
-	jobs, routing := d.window.Locate(key)
+	jobs, routing := d.activeQueue.Locate(key)
 	if len(jobs) == 0 {
 		return routing && d.suspensions.HasSuspensions() // parked messages are routed again every minute
 	}
-	return !slices.ContainsFunc(d.window.SitesOf(jobs), func(s *site.Site) bool {
+	return !slices.ContainsFunc(d.activeQueue.SitesOf(jobs), func(s *site.Site) bool {
 		paced := overdue < maxPlannedWait && s.IsPaced()
-		return !paced && d.suspensions.OfSite(s) == ""
+		return !paced && d.suspensions.SiteSuspensionKey(s) == ""
 	})
 }
 
 // parking describes why recipient n and all other due recipients are suspended.
 func (p *preparation) parking(n uint32) *activequeue.Parking {
-	x := &activequeue.Parking{Site: p.by, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
-	if x.Suspension == "" && p.by != nil {
-		x.Suspension = p.suspensions.OfSite(p.by)
+	x := &activequeue.Parking{Site: p.suspendedSite, Suspension: p.suspensions.SuspendedBy(p.m, n, nil)}
+	if x.Suspension == "" && p.suspendedSite != nil {
+		x.Suspension = p.suspensions.SiteSuspensionKey(p.suspendedSite)
 	}
 	if x.Suspension == "" || p.leader == nil {
 		return x
 	}
-	entry, _ := p.o.Queue.LookupNote(x.Suspension)
+	entry, _ := p.o.Queue.GetEntry(x.Suspension)
 	start := p.m.At
 	if entry.At.After(start) {
 		start = entry.At
@@ -65,9 +65,9 @@ func (p *preparation) parking(n uint32) *activequeue.Parking {
 	}
 	switch {
 	case entry.Until.IsZero():
-		x.Forgotten = start.Add(min(lifetime/2, maxPlannedWait))
+		x.OverdueAt = start.Add(min(lifetime/2, maxPlannedWait))
 	case entry.Until.Sub(start) > lifetime:
-		x.Forgotten = start.Add(lifetime / 2)
+		x.OverdueAt = start.Add(lifetime / 2)
 	}
 	return x
 }
@@ -81,35 +81,35 @@ type overdueSuspensionSet struct {
 // overdueSuspension records since when a suspension has been too long, and when that was last observed.
 type overdueSuspension struct{ since, observed time.Time }
 
-// forgotten returns for how long each suspension has been delaying mail too long, by its subject and name. It reads only
+// overdueSuspensions returns for how long each suspension has been delaying mail too long, by its subject and name. It reads only
 // the due index.
-func (d *Deliverer) forgotten() map[string]time.Duration {
+func (d *Deliverer) overdueSuspensions() map[string]time.Duration {
 	found := map[string]overdueSuspension{}
-	now := d.o.Queue.Time()
+	now := d.o.Queue.Now()
 	for _, q := range d.leaders.all() {
 		if !d.suspensions.HasSuspensions() {
 			break
 		}
 		for _, row := range q.Due(state.DueRow{}, q.Now(), maxCheckedRows) {
-			x := d.window.Parked(activeQueueKey(q, row.ID))
-			if _, known := found[x.Suspension]; !known && !x.Forgotten.IsZero() && now.After(x.Forgotten) {
-				found[x.Suspension] = overdueSuspension{since: x.Forgotten, observed: now}
+			x := d.activeQueue.ParkingOf(activeQueueKey(q, row.ID))
+			if _, known := found[x.Suspension]; !known && !x.OverdueAt.IsZero() && now.After(x.OverdueAt) {
+				found[x.Suspension] = overdueSuspension{since: x.OverdueAt, observed: now}
 			}
 		}
 	}
-	f := &d.forgottenCache
+	f := &d.overdueSuspensionCache
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.byKey, func(key string, old overdueSuspension) bool {
 		_, current := found[key]
-		_, exists := d.o.Queue.LookupNote(key)
+		_, exists := d.o.Queue.GetEntry(key)
 		return current || !exists || now.Sub(old.observed) > overdueSuspensionGrace
 	})
 	maps.Copy(found, f.byKey)
 	f.byKey = found
 	ages := map[string]time.Duration{}
 	for key, x := range found {
-		ages[strings.Replace(strings.TrimPrefix(key, suspension.Suspensions), "/", " ", 1)] = now.Sub(x.since)
+		ages[strings.Replace(strings.TrimPrefix(key, suspension.SuspensionPrefix), "/", " ", 1)] = now.Sub(x.since)
 	}
 	return ages
 }

@@ -443,8 +443,8 @@ func startRelay(t *testing.T, all []*destination) *relayMTA {
 		t.Fatal(err)
 	}
 	return &relayMTA{all: all, testNode: openLogged(t, slog.New(slog.DiscardHandler), func(o *Options) {
-		o.Rules.Router, o.Sites.Dial, o.Limits.Idle = router, nil, time.Millisecond
-		o.Sites.Stagger, o.Sites.Suspend, o.Sites.SuspendMost = time.Minute, time.Nanosecond, time.Nanosecond
+		o.Rules.Router, o.Sites.Dial, o.Limits.IdleTimeout = router, nil, time.Millisecond
+		o.Sites.DialStagger, o.Sites.InitialBackoff, o.Sites.MaxBackoff = time.Minute, time.Nanosecond, time.Nanosecond
 	})}
 }
 
@@ -465,7 +465,7 @@ func (r *relayMTA) attempt(round int, begin func()) map[string]bool {
 			begin()
 			o.Sites.PlaintextAfter = time.Nanosecond // the messages are no longer new
 			before = r.deferrals()
-			if _, err := r.OperateAll(r.t.Context(), queue.ActionRetry, query.Selection{}, "test", ""); err != nil {
+			if _, err := r.ApplyActionToAll(r.t.Context(), queue.ActionRetry, query.Selection{}, "test", ""); err != nil {
 				r.t.Fatal(err)
 			}
 		}

@@ -24,7 +24,7 @@ const (
 	probePause = 500 * time.Millisecond
 	// suspendedPause is the delay before a cause is probed again if all of its destinations are suspended.
 	suspendedPause = 5 * time.Second
-	// After a survey, surveyLoop sleeps for surveyPauseFactor times its duration, and at least minSurveyPause.
+	// After a survey, collectCausesLoop sleeps for surveyPauseFactor times its duration, and at least minSurveyPause.
 	surveyPauseFactor = 19
 	minSurveyPause    = time.Second
 )
@@ -51,9 +51,9 @@ var probeIntervals = map[probeFailure][2]time.Duration{
 	hostThirdParty: {time.Minute, time.Hour},
 }
 
-// PutOff implements worker.Dispatcher. It registers the host or domain that recipient n is waiting for, so
+// OnDeferred implements worker.Dispatcher. It registers the host or domain that recipient n is waiting for, so
 // that it is probed.
-func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool) {
+func (d *Deliverer) OnDeferred(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool) {
 	cause, ok := causeOf(&state.Recipient{Recipient: m.Recipients[n].Recipient, Phase: state.Pending, Error: kind, Host: host})
 	if ok {
 		d.failures.waiting.Add(cause, SampleRecipient{ID: m.Accepted.ID, Recipient: n}, tried, d.o.Now())
@@ -61,13 +61,13 @@ func (d *Deliverer) PutOff(m *state.Message, n uint32, kind event.ErrorKind, hos
 	}
 }
 
-// surveyLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
+// collectCausesLoop collects the causes that the shard's deferred mail is waiting for, until ctx is canceled. It runs
 // when leadership begins and after operator actions, because a host may have recovered while a message was
 // held.
-func (d *Deliverer) surveyLoop(ctx context.Context, q *leader.Leader) {
+func (d *Deliverer) collectCausesLoop(ctx context.Context, q *leader.Leader) {
 	for first := true; ctx.Err() == nil; first = false {
 		start := d.o.Now()
-		d.findCauses(ctx, q, first)
+		d.registerCauses(ctx, q, first)
 		d.adoptRefused(ctx, q)
 		sleepOrWake(ctx, max(minSurveyPause, surveyPauseFactor*d.o.Now().Sub(start)), nil)
 		select {
@@ -77,9 +77,9 @@ func (d *Deliverer) surveyLoop(ctx context.Context, q *leader.Leader) {
 	}
 }
 
-// findCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
+// registerCauses registers the cause that each deferred recipient is waiting for. If learn is set, it also marks
 // the host as failing.
-func (d *Deliverer) findCauses(ctx context.Context, q *leader.Leader, learn bool) {
+func (d *Deliverer) registerCauses(ctx context.Context, q *leader.Leader, learn bool) {
 	forEachDeferred(ctx, q, func(m *state.Message) {
 		for i := range m.Recipients {
 			r := &m.Recipients[i]
@@ -96,7 +96,7 @@ func (d *Deliverer) findCauses(ctx context.Context, q *leader.Leader, learn bool
 }
 
 // Schedule adds a task to the node's probe scheduler, as ProbeScheduler.Schedule does. Tasks run only during Run.
-func (d *Deliverer) Schedule(name string, after time.Duration, run func(context.Context) (again time.Duration)) {
+func (d *Deliverer) Schedule(name string, after time.Duration, run func(context.Context) (nextRun time.Duration)) {
 	d.failures.waiting.Schedule(name, d.o.Now().Add(after), run)
 }
 
@@ -151,27 +151,27 @@ func (d *Deliverer) probe(ctx context.Context, due DueProbe) {
 	q := d.leaderOf(due.ID)
 	var m *state.Message
 	if q != nil {
-		m, _ = d.workers.Read(q, due.ID, []uint32{due.Recipient})
+		m, _ = d.workers.ReadMessage(q, due.ID, []uint32{due.Recipient})
 	}
 	if m == nil || m.Held || m.Recipients[due.Recipient].Phase != state.Pending {
 		d.failures.waiting.Remove(due)
 		return
 	}
-	all := d.routeAll(ctx, q, m, []uint32{due.Recipient})
+	routed := d.routeAll(ctx, q, m, []uint32{due.Recipient})
 	switch {
-	case len(all.Ended) > 0 && all.Ended[0].List[0].Decision.Kind != route.Fail:
+	case len(routed.Unrouted) > 0 && routed.Unrouted[0].List[0].Decision.Kind != route.Fail:
 		d.scheduleProbe(due.WaitCause, noRoute)
-		if x := &all.Ended[0].List[0].Decision; x.DependsOnNode() && !d.rules.Load().Router.UsesMX(x.Router) {
+		if x := &routed.Unrouted[0].List[0].Decision; x.DependsOnNode() && !d.rules.Load().Router.UsesMX(x.Router) {
 			d.retryWithHelpers(ctx, q, due, routingCause(m, due.Recipient))
 		}
 		return
-	case len(all.Groups) == 0: // the recipient now fails permanently or is expanded
+	case len(routed.Groups) == 0: // the recipient now fails permanently or is expanded
 		d.markRecovered(due.WaitCause)
 		return
 	}
-	g := all.Groups[0]
+	g := routed.Groups[0]
 	moved := due.Host == "" || !slices.ContainsFunc(g.Target.Hosts, func(h route.Host) bool { return strings.EqualFold(h.Name, due.Host) })
-	if !g.Target.Named && !due.Asked {
+	if !g.Target.Configured && !due.Requested {
 		if moved {
 			d.markRecovered(due.WaitCause)
 		} else {
@@ -224,7 +224,7 @@ func (d *Deliverer) probeSites(ctx context.Context, due DueProbe, g recipient.Gr
 // RecordReachable records that one of the hosts of a destination has accepted a session outside a delivery. Their mail
 // is then neither deferred nor bounced without an attempt.
 func (d *Deliverer) RecordReachable(hosts []route.Host) {
-	keys := failures.Hosts(hosts)
+	keys := failures.HostKeys(hosts)
 	for _, key := range keys {
 		d.failures.RecordSuccess(key, keys)
 	}

@@ -41,7 +41,7 @@ func TestRetryDoesNotEndThrottling(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		h.delivery.Retry(map[string]bool{"hop.example": true})
 		h.send(1, "app", "v@else.example")
-		if failing := h.delivery.failingSites(); len(failing) != 1 || failing[0].Since < 30*time.Second {
+		if failing := h.delivery.failingSites(); len(failing) != 1 || failing[0].Duration < 30*time.Second {
 			t.Errorf("failing: %+v", failing)
 		}
 	})

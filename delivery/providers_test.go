@@ -88,7 +88,7 @@ func TestYahooGetsTwentyMessagesAConnection(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			h := openWithEgress(t, &egress.Settings{Limits: egress.Limits{Messages: maximum}}, nil)
 			h.rules(func(r *Rules) {
-				r.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "yahoo", Connections: 1}}})
+				r.Profiles, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "yahoo", Connections: 1}}})
 			})
 			r := h.remote(yahoo)
 			sent := map[int]int{} // messages per connection; a connection whose first claim fails carries none
@@ -113,7 +113,7 @@ func TestRepliesAdjustProviderLimits(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
-			o.Known, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "gmail", MessagesPerMinute: 8, GrowsTo: 2}}})
+			o.Profiles, _ = providers.New(providers.Settings{Providers: []providers.Provider{{Name: "gmail", MessagesPerMinute: 8, GrowsTo: 2}}})
 		})
 		r := h.remote(gmail)
 		r.reply = once(".", gmailRate)
@@ -136,14 +136,14 @@ func TestRepliesAdjustProviderLimits(t *testing.T) {
 func TestConfigurationOverridesProviderProfile(t *testing.T) {
 	for name, change := range map[string]func(*testNode, *Rules){
 		"a rule": func(_ *testNode, r *Rules) {
-			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
-				return &limit.Rule{Name: "mine", Patterns: []limit.Pattern{{Match: regexp.MustCompile("4.7.28"), For: time.Second, Connections: 9}}}, nil
+			r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) {
+				return &limit.Rule{Name: "mine", Patterns: []limit.Pattern{{Match: regexp.MustCompile("4.7.28"), Duration: time.Second, Connections: 9}}}, nil
 			}
 		},
 		"named hosts": func(h *testNode, r *Rules) {
 			r.Router = table(h.t, h.testNet, route.Router{Name: "all", Hosts: [][]string{{gmail}}})
 		},
-		"switched off": func(_ *testNode, r *Rules) { r.Known, _ = providers.New(providers.Settings{Use: "general"}) },
+		"switched off": func(_ *testNode, r *Rules) { r.Profiles, _ = providers.New(providers.Settings{Use: "general"}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -153,8 +153,8 @@ func TestConfigurationOverridesProviderProfile(t *testing.T) {
 				start := time.Now()
 				h.submitTo(3, gmail)
 				h.waitEmpty()
-				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute || rule.HasRateLimit() || len(h.Notes(suspension.ThrottlePrefix)) > 0 {
-					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", elapsed, rule, h.Notes(suspension.ThrottlePrefix))
+				if elapsed, rule := time.Since(start), h.limitsOf(gmail); elapsed > 2*time.Minute || rule.HasRateLimit() || len(h.ListEntries(suspension.ThrottlePrefix)) > 0 {
+					t.Errorf("delivery took %v with limits %+v and throttling entries %+v; want at most 2m and no throttling", elapsed, rule, h.ListEntries(suspension.ThrottlePrefix))
 				}
 			})
 		})
@@ -176,14 +176,14 @@ func TestAnotherHostCannotSlowAProvider(t *testing.T) {
 			}
 			h.submit(nil, "1@other.example")
 			time.Sleep(time.Minute)
-			if f, bad := h.delivery.failures.Get(failures.Name(gmail)); bad || other.connections == 0 {
+			if f, bad := h.delivery.failures.Get(failures.NameKey(gmail)); bad || other.connections == 0 {
 				t.Errorf("Gmail's host is marked as failing, or the other host was not tried: %+v", f)
 			}
 			start := time.Now()
 			h.submitTo(3, gmail)
 			h.waitFor("Gmail's mail", func() bool { return len(provider.got()) == 3 })
-			if elapsed := time.Since(start); elapsed > 5*time.Second || len(h.Notes(suspension.ThrottlePrefix)) > 0 {
-				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", elapsed, h.Notes(suspension.ThrottlePrefix))
+			if elapsed := time.Since(start); elapsed > 5*time.Second || len(h.ListEntries(suspension.ThrottlePrefix)) > 0 {
+				t.Errorf("delivery took %v with throttling entries %+v; want at most 5s and none", elapsed, h.ListEntries(suspension.ThrottlePrefix))
 			}
 		})
 	}

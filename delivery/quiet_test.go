@@ -36,8 +36,8 @@ func openQuietCluster(t *testing.T) *quietCluster {
 	tables := map[string]*failures.Table{}
 	for i, name := range names {
 		tables[name] = failures.New(failures.Options{
-			Name: name, Now: c.now, Others: func() []string { return slices.Concat(names[:i], names[i+1:]) },
-			Tell: func(ctx context.Context, to string, b failures.Batch) (failures.Batch, error) {
+			Name: name, Now: c.now, OtherMembers: func() []string { return slices.Concat(names[:i], names[i+1:]) },
+			Send: func(ctx context.Context, to string, b failures.Batch) (failures.Batch, error) {
 				return tables[to].HandleBatch(ctx, b)
 			},
 		})
@@ -47,7 +47,7 @@ func openQuietCluster(t *testing.T) *quietCluster {
 		o.Failures = tables[o.Process.Node]
 		o.Sites.Permit = func(key string, connections int) site.Permit { return o.Queue.Permit(key, connections) }
 		o.Retry, _ = retry.New(nil, retry.Options{})
-		o.Rules.Sites = func(d limit.Destination) (site, address *limit.Rule) {
+		o.Rules.SiteLimits = func(d limit.Destination) (site, address *limit.Rule) {
 			if d.Domain == "limited.example" {
 				site = &limit.Rule{Connections: 1}
 			}
@@ -57,7 +57,7 @@ func openQuietCluster(t *testing.T) *quietCluster {
 	c.change(func(*remote) {}, quietHosts...)
 	relayed := route.Router{Name: "relayed", If: condition(t, `rcpt.domain == "relayed.example"`)}
 	for _, host := range quietHosts[:2] {
-		relayed.Find.WaysOut = append(relayed.Find.WaysOut, route.Upstream{Hosts: [][]string{{host}}})
+		relayed.HostOptions.Upstreams = append(relayed.HostOptions.Upstreams, route.Upstream{Hosts: [][]string{{host}}})
 	}
 	for _, h := range c.all() {
 		h.rules(func(r *Rules) { r.Router = table(t, h.testNet, relayed, internet()) })
@@ -102,7 +102,7 @@ func (c *quietCluster) playDay(t *testing.T) (seen []string) {
 	abandoned := []mail.MessageID{h.submit(nil, "bob@rare.example"), h.submit(nil, "bob@busy.example")}
 	time.Sleep(15 * time.Second)
 	for _, f := range h.delivery.failingSites() {
-		seen = append(seen, fmt.Sprintf("%s has been failing for %v", f.Site, f.Since.Round(time.Minute)))
+		seen = append(seen, fmt.Sprintf("%s has been failing for %v", f.Site, f.Duration.Round(time.Minute)))
 	}
 	slices.Sort(seen)
 	for _, id := range abandoned {
@@ -112,7 +112,7 @@ func (c *quietCluster) playDay(t *testing.T) (seen []string) {
 		}
 		w := waits[0]
 		seen = append(seen, fmt.Sprintf("retry step %s, expires in %v", w.Step, time.Until(w.Expires).Round(time.Hour)))
-		if err := h.Operate(t.Context(), queue.ActionRemove, id, "op", "test"); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionRemove, id, "op", "test"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -145,15 +145,15 @@ func TestOutageKeepsItsStartWhileMailWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
 			o.Retry = every(t, 100*time.Second, 96*time.Hour)
-			o.Limits.Patience = 30 * time.Second
-			o.Sites.SuspendMost = 10 * time.Second
+			o.Limits.MaxJobWait = 30 * time.Second
+			o.Sites.MaxBackoff = 10 * time.Second
 		})
 		h.remote("down.example").refuse = true
 		for range 3 {
 			h.submit(nil, "ann@down.example")
 			time.Sleep(80 * time.Second)
 		}
-		if failing := h.delivery.failingSites(); len(failing) != 1 || failing[0].Since < 230*time.Second {
+		if failing := h.delivery.failingSites(); len(failing) != 1 || failing[0].Duration < 230*time.Second {
 			t.Errorf("failing destinations: %+v, want one for four minutes", failing)
 		}
 	})

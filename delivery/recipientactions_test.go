@@ -16,8 +16,8 @@ import (
 func (h *testNode) changeDomain(c queue.Change, id mail.MessageID, domain string) {
 	h.t.Helper()
 	c.By = "op"
-	if e, err := h.ChangeOne(h.t.Context(), c, id, query.Selection{Domain: domain}); err != nil || e.Skipped != "" {
-		h.t.Fatalf("ChangeOne(%s) = %+v, %v", c.Act, e, err)
+	if e, err := h.ChangeOne(h.t.Context(), c, id, query.Selection{Domain: domain}); err != nil || e.SkipReason != "" {
+		h.t.Fatalf("ChangeOne(%s) = %+v, %v", c.Action, e, err)
 	}
 }
 
@@ -53,7 +53,7 @@ func TestRemovalDuringData(t *testing.T) {
 				}
 				id := h.submit(nil, "1@slow.example", "2@away.example")
 				time.Sleep(10 * time.Second)
-				h.changeDomain(queue.Change{Act: queue.ActionRemove}, id, c.domain)
+				h.changeDomain(queue.Change{Action: queue.ActionRemove}, id, c.domain)
 				if r := h.firstRecipient(id); r.State != "removed" || !r.MayBeDelivered {
 					t.Errorf("during the attempt, the recipient is %+v, want it removed with an unknown outcome", r)
 				}
@@ -89,7 +89,7 @@ func TestHoldOfOneRecipientDuringData(t *testing.T) {
 		if story := h.history(id); h.firstRecipient(id).State != "held" || !strings.HasSuffix(story, "delivered[1]") {
 			t.Fatalf("history = %q, want only the second recipient delivered", story)
 		}
-		h.changeDomain(queue.Change{Act: queue.ActionRelease}, id, "")
+		h.changeDomain(queue.Change{Action: queue.ActionRelease}, id, "")
 		h.waitEmpty()
 	})
 }
@@ -106,14 +106,14 @@ func TestBounceAndRerouteOfSingleRecipients(t *testing.T) {
 		if err := h.delivery.Bounce(t.Context(), id, []uint32{0}, "op", "gone"); err != nil {
 			t.Fatal(err)
 		}
-		h.changeDomain(queue.Change{Act: queue.ActionReroute, Hosts: []string{"standby.example"}}, id, "moved.example")
-		h.changeDomain(queue.Change{Act: queue.ActionRetry}, id, "")
+		h.changeDomain(queue.Change{Action: queue.ActionReroute, Hosts: []string{"standby.example"}}, id, "moved.example")
+		h.changeDomain(queue.Change{Action: queue.ActionRetry}, id, "")
 		h.waitFor("the bounce and the delivery", func() bool { return len(sender.got()) == 1 && len(standby.got()) == 1 })
 		time.Sleep(10 * time.Second)
 		if text := sender.got()[0].content; !strings.Contains(text, "1@gone.example") || strings.Contains(text, "3@busy.example") {
 			t.Errorf("want a bounce for only 1@gone.example, got:\n%s", text)
 		}
-		m, err := h.Queued(t.Context(), id)
+		m, err := h.QueuedMessage(t.Context(), id)
 		if err != nil || m.Held || len(m.QueuedAmong(nil)) != 1 || m.Recipients[2].Tries != 2 {
 			t.Errorf("Queued() = %+v, %v, want the third recipient retried at its own host; history: %s", m, err, h.history(id))
 		}

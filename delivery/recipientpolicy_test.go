@@ -33,21 +33,21 @@ func TestPerRecipientPolicyActions(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := open(t, func(o *Options) {
-					o.Rules.Vars, o.Rules.Freeze = test.vars, outcome.FreezeRules{ThawAfter: time.Minute}
+					o.Rules.TransportUsesVars, o.Rules.Freeze = test.vars, outcome.FreezeRules{ThawAfter: time.Minute}
 				})
 				a := h.remote("a.example")
 				withFolder := func(text string) mail.Handling { return mail.Handling{Vars: mail.Vars{{Name: "folder", Text: text}}} }
 				id := h.submitContent("Subject: test\r\nX-Inside: 1\r\n\r\nx\r\n", func(s *intake.Submission) {
-					s.Treatments = []event.PolicyAction{
+					s.PolicyActions = []event.PolicyAction{
 						{Rule: "in", Handling: withFolder("in"), Recipients: []uint32{0}},
 						{Rule: "junk", Handling: withFolder("junk"), Recipients: []uint32{1, 2}},
 						{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Spam: yes"}, Remove: []string{"X-Inside"}}, Recipients: []uint32{2}},
 						{Rule: "ask", Hold: true, Recipients: []uint32{3}},
 					}
 				}, "1@a.example", "2@a.example", "3@a.example", "4@a.example")
-				held := func() bool { m := h.message(id); return m.Held && m.HeldWhy == "held by rule ask" }
+				held := func() bool { m := h.message(id); return m.Held && m.HoldReason == "held by rule ask" }
 				h.waitFor("only one is left, and held", held)
-				if err := h.Operate(t.Context(), queue.ActionHold, id, outcome.Holder, "damaged"); err != nil {
+				if err := h.ApplyAction(t.Context(), queue.ActionHold, id, outcome.Holder, "damaged"); err != nil {
 					t.Fatal(err)
 				}
 				h.waitFor("the relay lets it go", held)

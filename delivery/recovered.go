@@ -91,31 +91,31 @@ func (d *Deliverer) flushRecovered(ctx context.Context) {
 // flushPause is flushed later instead.
 func (d *Deliverer) flush(ctx context.Context, sites [][]string) {
 	now := hostNames{}
-	later := hostNames{}
+	postponed := hostNames{}
 	for _, hosts := range sites {
 		if d.failures.Begin(hosts[0], d.o.Now()) {
 			now.Add(hosts)
 		} else {
-			later.Add(hosts) // no further notification may arrive
+			postponed.Add(hosts) // no further notification may arrive
 			d.Schedule("flush of "+hosts[0], flushPause, func(context.Context) time.Duration {
 				d.failures.recovered.add(hosts)
 				return 0
 			})
 		}
 	}
-	d.sites.Wake(later, d.o.Now().Add(flushPause))
+	d.sites.EndBackoffBy(postponed, d.o.Now().Add(flushPause))
 	if len(now) == 0 {
 		return
 	}
-	d.sites.Wake(now, d.o.Now())
+	d.sites.EndBackoffBy(now, d.o.Now())
 	d.flushLatest(ctx, now)
 	for _, q := range d.leaders.all() {
 		n, err := d.flushShard(ctx, q, now)
 		if err != nil {
-			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", now.Any(), "hosts", len(now), "error", err)
+			d.o.Log.Warn("failed to reschedule mail for a recovered host; it follows its retry schedule", "host", now.First(), "hosts", len(now), "error", err)
 		}
 		if n > 0 {
-			d.o.Log.Info("host recovered; retrying its deferred mail", "host", now.Any(), "hosts", len(now), "shard", q.Shard(), "messages", n)
+			d.o.Log.Info("host recovered; retrying its deferred mail", "host", now.First(), "hosts", len(now), "shard", q.Shard(), "messages", n)
 		}
 	}
 }

@@ -56,8 +56,8 @@ func TestMassRecoveryBatchesQueueScans(t *testing.T) {
 			r.change(func(r *remote) { r.refuse = false })
 		}
 		for i := range many {
-			key := failures.Host(fmt.Sprintf("h%d.example", i), "192.0.2.1:25")
-			tracker.Failed("", key, event.ErrorRefused, mail.Reply{})
+			key := failures.HostKey(fmt.Sprintf("h%d.example", i), "192.0.2.1:25")
+			tracker.RecordFailure("", key, event.ErrorRefused, mail.Reply{})
 			tracker.RecordSuccess(key, []failures.Key{key})
 		}
 		start := time.Now()

@@ -20,7 +20,7 @@ func (d *Deliverer) startRefill(ctx context.Context) {
 	if d.refilling.Load() {
 		return
 	}
-	gaps := d.window.TakeGaps(refillGaps)
+	gaps := d.activeQueue.TakeGaps(refillGaps)
 	if len(gaps) == 0 {
 		return
 	}
@@ -43,10 +43,10 @@ func (d *Deliverer) refill(ctx context.Context, g activequeue.Gap) {
 	}
 	rows := q.Due(g.After, g.Until, refillRows)
 	for _, row := range rows {
-		d.routeNew(ctx, activequeue.Key{Office: g.Leadership(), ID: row.ID})
+		d.routeNew(ctx, activequeue.Key{Leadership: g.Leadership(), ID: row.ID})
 	}
 	if len(rows) == refillRows {
 		g.After = rows[len(rows)-1]
-		d.window.ReturnGap(g)
+		d.activeQueue.ReturnGap(g)
 	}
 }

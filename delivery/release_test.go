@@ -24,7 +24,7 @@ func TestRelease(t *testing.T) {
 		grey, senders := h.remote("grey.example"), h.remote("sender.example")
 		grey.reply = always("RCPT", "450 4.7.1 greylisted")
 		release := time.Now().Add(20 * time.Minute).UTC().Truncate(time.Millisecond)
-		id := h.submit(func(s *intake.Submission) { s.Release = release }, "1@grey.example")
+		id := h.submit(func(s *intake.Submission) { s.ReleaseAt = release }, "1@grey.example")
 
 		time.Sleep(time.Until(release) - time.Second)
 		synctest.Wait()

@@ -86,8 +86,8 @@ func TestSmallOutageEndsOnAllNodes(t *testing.T) {
 			var tables [2]*failures.Table
 			for i := range tables {
 				tables[i] = failures.New(failures.Options{
-					Name: fmt.Sprint(i), Others: func() []string { return []string{"other"} },
-					Tell: func(ctx context.Context, _ string, b failures.Batch) (failures.Batch, error) {
+					Name: fmt.Sprint(i), OtherMembers: func() []string { return []string{"other"} },
+					Send: func(ctx context.Context, _ string, b failures.Batch) (failures.Batch, error) {
 						return tables[1-i].HandleBatch(ctx, b)
 					},
 				})
@@ -125,7 +125,7 @@ func TestOutageFollowsTheCurrentReply(t *testing.T) {
 			h.send(1, "app", "odd@else.example")
 			time.Sleep(3 * time.Minute)
 			got := h.delivery.refusingSites()
-			if len(got) != 1 || !strings.Contains(got[0].Reply, want) || got[0].Since < 3*time.Minute {
+			if len(got) != 1 || !strings.Contains(got[0].Reply, want) || got[0].Duration < 3*time.Minute {
 				t.Errorf("refusing hops: %+v", got)
 			}
 		})

@@ -36,7 +36,7 @@ func TestRerouteOverridesARunningAttempt(t *testing.T) {
 				time.Sleep(2 * time.Second)
 				err := errors.Join(
 					h.Reroute(t.Context(), id, []string{"other.example"}, "op", ""),
-					h.Operate(t.Context(), queue.ActionRetry, id, "op", ""))
+					h.ApplyAction(t.Context(), queue.ActionRetry, id, "op", ""))
 				close(rerouted)
 				if err != nil {
 					t.Fatal(err)

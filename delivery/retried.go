@@ -23,29 +23,29 @@ func (d *Deliverer) handleOperatorRetries(ctx context.Context, q *leader.Leader)
 		select {
 		case <-ctx.Done():
 			return
-		case <-q.Retrying():
+		case <-q.RetrySignal():
 		}
 		hosts := map[string]bool{}
 		misplaced := map[*activequeue.Job]bool{}
 		l := d.newLocator()
-		retried, complete := q.Retried()
+		retried, complete := q.TakeRetried()
 		for _, id := range retried {
 			if m, ok := q.Message(id); ok {
-				jobs, _ := d.window.Locate(activeQueueKey(q, id))
-				sites := d.window.SitesOf(jobs)
+				jobs, _ := d.activeQueue.Locate(activeQueueKey(q, id))
+				sites := d.activeQueue.SitesOf(jobs)
 				collectHosts(hosts, m, sites)
 				l.collectMisplaced(ctx, misplaced, m, jobs, sites)
 			}
 		}
-		d.window.Withdraw(misplaced)
+		d.activeQueue.Withdraw(misplaced)
 		d.Retry(hosts)
 		if !complete {
-			d.window.Unpark()
+			d.activeQueue.Unpark()
 			continue
 		}
 		// A bulk retry arrives in many batches, so each must leave the other parked messages alone.
 		for _, id := range retried {
-			if key := activeQueueKey(q, id); d.window.UnparkOne(key) {
+			if key := activeQueueKey(q, id); d.activeQueue.UnparkOne(key) {
 				d.routeNew(ctx, key)
 			}
 		}
@@ -64,7 +64,7 @@ func (l *locator) collectMisplaced(ctx context.Context, misplaced map[*activeque
 	for i, j := range jobs {
 		hasLeft := func(n uint32) bool {
 			if j.Ticket != nil { // the job is in the queue of a cause, not of a destination
-				return len(l.suspensions.Hosts(m, n)) > 0
+				return len(l.suspensions.OverrideHosts(m, n)) > 0
 			}
 			return len(hops[n]) > 0 && !slices.Contains(hops[n], netutil.NextHopKey(sites[i].Key()))
 		}
@@ -98,7 +98,7 @@ func (d *Deliverer) Retry(hosts map[string]bool) {
 // RetryPastCutoff is Retry for the hosts whose mail bounces without an attempt. No queued mail may be left to name them.
 func (d *Deliverer) RetryPastCutoff() {
 	hosts := map[string]bool{}
-	for name := range d.failures.PastCutoff() {
+	for name := range d.failures.HostsPastCutoff() {
 		hosts[name] = true
 	}
 	d.Retry(hosts)
@@ -134,13 +134,13 @@ func (d *Deliverer) retryAfterReload() {
 		d.endBackoff(hosts)
 	}
 	expired := map[string]bool{}
-	for name, kind := range d.failures.PastCutoff() {
+	for name, kind := range d.failures.HostsPastCutoff() {
 		if kind != event.ErrorAuth { // a retry would send the old password again
 			expired[name] = true
 		}
 	}
 	d.Retry(expired)
-	d.window.Unpark()
+	d.activeQueue.Unpark()
 }
 
 // addHostNames adds the lowercase host names of a destination to hosts.

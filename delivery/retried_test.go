@@ -18,12 +18,12 @@ func TestRetryDuringSuspensionRoutesOnlyTheRetriedMail(t *testing.T) {
 		a := h.remote("a.example")
 		var routed atomic.Int64
 		h.rules(func(r *Rules) {
-			r.Vars = func(string) bool {
+			r.TransportUsesVars = func(string) bool {
 				routed.Add(1)
 				return false
 			}
 		})
-		h.suspend(suspension.OfSite, siteOf(h, "1@a.example"))
+		h.suspend(suspension.SubjectSite, siteOf(h, "1@a.example"))
 		time.Sleep(time.Second) // of virtual time
 		before := len(a.got())
 		const count = 20
@@ -34,7 +34,7 @@ func TestRetryDuringSuspensionRoutesOnlyTheRetriedMail(t *testing.T) {
 		time.Sleep(time.Second)
 		routed.Store(0)
 		for _, id := range ids {
-			if err := h.Operate(t.Context(), queue.ActionRetry, id, "op", ""); err != nil {
+			if err := h.ApplyAction(t.Context(), queue.ActionRetry, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(100 * time.Millisecond)

@@ -54,10 +54,10 @@ type dueIndex interface {
 	Due(after state.DueRow, until time.Time, limit int) []state.DueRow
 	// Changed returns a channel that is closed when rows may have been added.
 	Changed() <-chan struct{}
-	// Arrivals returns the rows of messages accepted since the last call, which do not trigger Changed. It
-	// reuses into, a slice that it returned earlier. Arrived signals that there are such rows.
-	Arrivals(into []state.DueRow) []state.DueRow
-	Arrived() <-chan struct{}
+	// TakeArrivals returns the rows of messages accepted since the last call, which do not trigger Changed. It
+	// reuses into, a slice that it returned earlier. ArrivalSignal signals that there are such rows.
+	TakeArrivals(into []state.DueRow) []state.DueRow
+	ArrivalSignal() <-chan struct{}
 }
 
 // sweepRequester is the active queue that receives the due messages. It is not called concurrently.
@@ -70,32 +70,32 @@ type sweepRequester interface {
 
 // scanOptions configure scanDueIndex. All fields are required.
 type scanOptions struct {
-	Index  dueIndex
-	Window sweepRequester
-	// Take is called for each due message, possibly more than once. It may block.
-	Take func(context.Context, mail.MessageID)
-	// Now is the shard's clock, against which due times are compared. It may stall or go backward.
-	Now func() time.Time
-	// Pace is the clock that times sweeps and pauses.
-	Pace func() time.Time
+	Index       dueIndex
+	ActiveQueue sweepRequester
+	// OnDue is called for each due message, possibly more than once. It may block.
+	OnDue func(context.Context, mail.MessageID)
+	// ShardNow is the shard's clock, against which due times are compared. It may stall or go backward.
+	ShardNow func() time.Time
+	// LocalNow is the clock that times sweeps and pauses.
+	LocalNow func() time.Time
 }
 
 // dueScanner is the state of scanDueIndex. It belongs to one goroutine.
 type dueScanner struct {
 	scanOptions
 
-	// tail is the due time of the newest row seen. recent records when rows in the overlap were dispatched, so
+	// tailDue is the due time of the newest row seen. recent records when rows in the overlap were dispatched, so
 	// that a row that did not fit is not routed again on every read. Entries last only for overlap, because
 	// the message may change meanwhile, as by a hold and release.
-	tail   time.Time
-	recent map[state.DueRow]time.Time
-	// read is the shard time of the last tail read.
-	read time.Time
+	tailDue time.Time
+	recent  map[state.DueRow]time.Time
+	// tailReadAt is the shard time of the last tail read.
+	tailReadAt time.Time
 	// arrivals is the last batch of new messages, arrived the time of the last non-empty batch, and newest the
 	// latest due time among all batches.
-	arrivals []state.DueRow
-	arrived  time.Time
-	newest   time.Time
+	arrivals         []state.DueRow
+	lastArrivalAt    time.Time
+	newestArrivalDue time.Time
 	// timer is reused by waitForChange.
 	timer *time.Timer
 	sweep sweepState
@@ -104,36 +104,36 @@ type dueScanner struct {
 // sweepState tracks the page-by-page scan of the whole index.
 type sweepState struct {
 	// running is set during a sweep, and at is its position.
-	running bool
-	at      state.DueRow
-	// next is when to read the next page or start the next sweep. served is the number of sweep requests
+	running  bool
+	position state.DueRow
+	// nextAt is when to read the next page or start the next sweep. served is the number of sweep requests
 	// when the last sweep started.
-	next   time.Time
-	served uint64
-	// dropped is the value of Window.Dropped before the last page.
+	nextAt         time.Time
+	servedRequests uint64
+	// dropped is the value of Queue.Dropped before the last page.
 	dropped uint64
-	// ended is when the last sweep ended, and cost the total duration of its pages.
-	ended time.Time
-	cost  time.Duration
-	// recheck is when to check whether a long pause can end early.
-	recheck time.Time
+	// endedAt is when the last sweep ended, and cost the total duration of its pages.
+	endedAt time.Time
+	cost    time.Duration
+	// recheckAt is when to check whether a long pause can end early.
+	recheckAt time.Time
 }
 
 // scanDueIndex passes due messages to o.Take until ctx is canceled.
 func scanDueIndex(ctx context.Context, o scanOptions) {
 	s := dueScanner{
-		scanOptions: o, tail: o.Now().Add(-initialTailLength), recent: map[state.DueRow]time.Time{},
-		timer: time.NewTimer(time.Hour), sweep: sweepState{next: o.Pace()},
+		scanOptions: o, tailDue: o.ShardNow().Add(-initialTailLength), recent: map[state.DueRow]time.Time{},
+		timer: time.NewTimer(time.Hour), sweep: sweepState{nextAt: o.LocalNow()},
 	}
 	defer s.timer.Stop()
 	indexChanged := false // whether the index has changed
 	for ctx.Err() == nil {
 		changed := s.Index.Changed()
-		_, requests := s.Window.Sweeps()
+		_, requests := s.ActiveQueue.Sweeps()
 		s.takeArrivals(ctx)
-		start := s.Pace()
+		start := s.LocalNow()
 		found := s.readTail(ctx)
-		elapsed := s.Pace().Sub(start)
+		elapsed := s.LocalNow().Sub(start)
 		if indexChanged && !found {
 			s.sweepEarly()
 		}
@@ -165,7 +165,7 @@ func (s *dueScanner) waitForChange(ctx context.Context, d time.Duration, changed
 	s.timer.Reset(d)
 	for {
 		select {
-		case <-s.Index.Arrived():
+		case <-s.Index.ArrivalSignal():
 			s.takeArrivals(ctx)
 			continue
 		case <-ctx.Done():
@@ -177,31 +177,31 @@ func (s *dueScanner) waitForChange(ctx context.Context, d time.Duration, changed
 	}
 }
 
-// takeArrivals passes newly accepted messages to Take.
+// takeArrivals passes newly accepted messages to OnDue.
 func (s *dueScanner) takeArrivals(ctx context.Context) {
-	s.arrivals = s.Index.Arrivals(s.arrivals)
-	pace := s.Pace()
+	s.arrivals = s.Index.TakeArrivals(s.arrivals)
+	localNow := s.LocalNow()
 	for _, row := range s.arrivals {
-		s.recordRow(row, pace)
-		s.Take(ctx, row.ID)
-		if row.Due.After(s.newest) {
-			s.newest = row.Due
+		s.recordRow(row, localNow)
+		s.OnDue(ctx, row.ID)
+		if row.Due.After(s.newestArrivalDue) {
+			s.newestArrivalDue = row.Due
 		}
 	}
 	if len(s.arrivals) > 0 {
-		s.arrived = pace
+		s.lastArrivalAt = localNow
 	}
 }
 
-// dispatch passes a message from the index to Take, after any new arrivals. This keeps new mail from waiting
+// dispatch passes a message from the index to OnDue, after any new arrivals. This keeps new mail from waiting
 // behind the backlog after an outage.
 func (s *dueScanner) dispatch(ctx context.Context, id mail.MessageID) {
 	select {
-	case <-s.Index.Arrived():
+	case <-s.Index.ArrivalSignal():
 		s.takeArrivals(ctx)
 	default:
 	}
-	s.Take(ctx, id)
+	s.OnDue(ctx, id)
 }
 
 // recordRow records when row was dispatched, so that readTail skips it.
@@ -213,13 +213,13 @@ func (s *dueScanner) recordRow(row state.DueRow, readAt time.Time) {
 
 // untilNext returns the time until the next row is due or the next sweep step.
 func (s *dueScanner) untilNext() time.Duration {
-	now := s.Now()
-	wait := s.sweep.next.Sub(s.Pace())
+	now := s.ShardNow()
+	wait := s.sweep.nextAt.Sub(s.LocalNow())
 	if !s.sweep.running {
-		wait = min(wait, s.sweep.recheck.Sub(s.Pace()))
+		wait = min(wait, s.sweep.recheckAt.Sub(s.LocalNow()))
 	}
 	// Start where the last tail read ended, since rows may have become due after it.
-	after := state.DueRow{Due: s.read.Add(time.Millisecond)}
+	after := state.DueRow{Due: s.tailReadAt.Add(time.Millisecond)}
 	for {
 		rows := s.Index.Due(after, now.Add(wait), peekRows)
 		for _, row := range rows {
@@ -238,22 +238,22 @@ func (s *dueScanner) untilNext() time.Duration {
 // by the clock, because a row appears only when its entry commits, which may be long after its timestamp. It
 // reports whether it found rows or messages have arrived recently.
 func (s *dueScanner) readTail(ctx context.Context) (found bool) {
-	now := s.Now()
-	pace := s.Pace()
-	if s.tail.After(now) { // a clock that was ahead has been corrected
-		s.tail = now
-		s.newest = now
+	now := s.ShardNow()
+	localNow := s.LocalNow()
+	if s.tailDue.After(now) { // a clock that was ahead has been corrected
+		s.tailDue = now
+		s.newestArrivalDue = now
 	}
-	s.read = now
-	found = !s.arrived.IsZero() && pace.Sub(s.arrived) <= tailOverlap
-	after := state.DueRow{Due: s.tail.Add(-tailOverlap)}
+	s.tailReadAt = now
+	found = !s.lastArrivalAt.IsZero() && localNow.Sub(s.lastArrivalAt) <= tailOverlap
+	after := state.DueRow{Due: s.tailDue.Add(-tailOverlap)}
 	for ctx.Err() == nil {
 		rows := s.Index.Due(after, now, pageRows)
 		for _, row := range rows {
-			if readAt, seen := s.recent[row]; seen && pace.Sub(readAt) <= tailOverlap {
+			if readAt, seen := s.recent[row]; seen && localNow.Sub(readAt) <= tailOverlap {
 				continue
 			}
-			s.recordRow(row, pace)
+			s.recordRow(row, localNow)
 			found = true
 			s.dispatch(ctx, row.ID)
 		}
@@ -264,13 +264,13 @@ func (s *dueScanner) readTail(ctx context.Context) (found bool) {
 			break
 		}
 	}
-	for _, seen := range []time.Time{after.Due, s.newest} {
-		if seen.After(s.tail) && !seen.After(now) {
-			s.tail = seen
+	for _, seen := range []time.Time{after.Due, s.newestArrivalDue} {
+		if seen.After(s.tailDue) && !seen.After(now) {
+			s.tailDue = seen
 		}
 	}
 	maps.DeleteFunc(s.recent, func(row state.DueRow, readAt time.Time) bool {
-		return row.Due.Before(s.tail.Add(-tailOverlap)) || pace.Sub(readAt) > tailOverlap
+		return row.Due.Before(s.tailDue.Add(-tailOverlap)) || localNow.Sub(readAt) > tailOverlap
 	})
 	return found
 }
@@ -279,22 +279,22 @@ func (s *dueScanner) readTail(ctx context.Context) (found bool) {
 // operator released.
 func (s *dueScanner) sweepEarly() {
 	w := &s.sweep
-	earliest := w.ended.Add(max(minSweepPause, w.cost*sweepPauseFactor))
-	if !w.running && earliest.Before(w.next) {
-		w.next = earliest
+	earliest := w.endedAt.Add(max(minSweepPause, w.cost*sweepPauseFactor))
+	if !w.running && earliest.Before(w.nextAt) {
+		w.nextAt = earliest
 	}
 }
 
 // endLongPause starts the next sweep immediately if less than a page is due. The cost of the last sweep is
 // then irrelevant, and the rows that it skipped are waiting.
-func (s *dueScanner) endLongPause(pace time.Time) {
+func (s *dueScanner) endLongPause(localNow time.Time) {
 	w := &s.sweep
-	if w.running || pace.Before(w.recheck) || !pace.Before(w.next) {
+	if w.running || localNow.Before(w.recheckAt) || !localNow.Before(w.nextAt) {
 		return
 	}
-	w.recheck = pace.Add(sweepPause)
-	if len(s.Index.Due(state.DueRow{}, s.Now(), pageRows)) < pageRows {
-		w.next = pace
+	w.recheckAt = localNow.Add(sweepPause)
+	if len(s.Index.Due(state.DueRow{}, s.ShardNow(), pageRows)) < pageRows {
+		w.nextAt = localNow
 	}
 }
 
@@ -302,39 +302,39 @@ func (s *dueScanner) endLongPause(pace time.Time) {
 // whether another page should follow immediately.
 func (s *dueScanner) sweepPage(ctx context.Context) bool {
 	w := &s.sweep
-	start := s.Pace()
-	requests, _ := s.Window.Sweeps()
+	start := s.LocalNow()
+	requests, _ := s.ActiveQueue.Sweeps()
 	s.endLongPause(start)
 	switch {
-	case w.running && start.Before(w.next), !w.running && start.Before(w.next) && requests == w.served:
+	case w.running && start.Before(w.nextAt), !w.running && start.Before(w.nextAt) && requests == w.servedRequests:
 		return false
 	case !w.running:
 		w.running = true
-		w.at = state.DueRow{}
-		w.served = requests
+		w.position = state.DueRow{}
+		w.servedRequests = requests
 		w.cost = 0
 	}
-	before := s.Window.Dropped()
-	wasted := before-w.dropped >= pageRows/2 && !w.ended.IsZero()
-	w.dropped = before
-	rows := s.Index.Due(w.at, s.Now(), pageRows)
+	droppedBefore := s.ActiveQueue.Dropped()
+	wasted := droppedBefore-w.dropped >= pageRows/2 && !w.endedAt.IsZero()
+	w.dropped = droppedBefore
+	rows := s.Index.Due(w.position, s.ShardNow(), pageRows)
 	for _, row := range rows {
 		s.dispatch(ctx, row.ID)
 	}
-	now := s.Pace()
+	now := s.LocalNow()
 	elapsed := now.Sub(start)
 	w.cost += elapsed
 	if len(rows) < pageRows {
 		w.running = false
-		w.ended = now
-		w.next = now.Add(min(max(sweepPause, w.cost*sweepPauseFactor), maxSweepPause))
-		w.recheck = now.Add(sweepPause)
+		w.endedAt = now
+		w.nextAt = now.Add(min(max(sweepPause, w.cost*sweepPauseFactor), maxSweepPause))
+		w.recheckAt = now.Add(sweepPause)
 		return false
 	}
-	w.at = rows[len(rows)-1]
-	w.next = now
+	w.position = rows[len(rows)-1]
+	w.nextAt = now
 	if wasted {
-		w.next = now.Add(elapsed * pagePauseFactor)
+		w.nextAt = now.Add(elapsed * pagePauseFactor)
 	}
 	return !wasted
 }

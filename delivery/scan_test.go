@@ -26,7 +26,7 @@ type index struct {
 	// skew is how far the shard's clock is ahead of ours.
 	skew atomic.Int64
 	seen map[mail.MessageID]time.Time
-	// While full is set, every message taken counts in dropped. cost is the duration of one Take.
+	// While full is set, every message taken counts in dropped. cost is the duration of one OnDue.
 	full    atomic.Bool
 	dropped atomic.Uint64
 	cost    atomic.Int64
@@ -55,9 +55,9 @@ func (x *index) Changed() <-chan struct{} {
 func (x *index) Sweeps() (uint64, <-chan struct{}) { return 0, nil }
 func (x *index) Dropped() uint64                   { return x.dropped.Load() }
 
-func (x *index) Arrived() <-chan struct{} { return x.arrived }
+func (x *index) ArrivalSignal() <-chan struct{} { return x.arrived }
 
-func (x *index) Arrivals([]state.DueRow) []state.DueRow {
+func (x *index) TakeArrivals([]state.DueRow) []state.DueRow {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	defer func() { x.news = nil }()
@@ -120,8 +120,8 @@ func scanned(t *testing.T, f func(x *index)) {
 		defer cancel()
 		run.Go(func() {
 			scanDueIndex(ctx, scanOptions{
-				Index: x, Window: x,
-				Take: func(_ context.Context, id mail.MessageID) {
+				Index: x, ActiveQueue: x,
+				OnDue: func(_ context.Context, id mail.MessageID) {
 					time.Sleep(time.Duration(x.cost.Load()))
 					if x.full.Load() {
 						x.dropped.Add(1)
@@ -132,8 +132,8 @@ func scanned(t *testing.T, f func(x *index)) {
 						x.seen[id] = time.Now()
 					}
 				},
-				Now:  func() time.Time { return time.Now().Add(time.Duration(x.skew.Load())) },
-				Pace: time.Now,
+				ShardNow: func() time.Time { return time.Now().Add(time.Duration(x.skew.Load())) },
+				LocalNow: time.Now,
 			})
 		})
 		time.Sleep(time.Minute) // virtual: the first sweeps are over
@@ -286,7 +286,7 @@ func TestSweepIsThrottledWhileActiveQueueIsFull(t *testing.T) {
 
 func TestArrivalsOvertakeBacklog(t *testing.T) {
 	scanned(t, func(x *index) {
-		const each = time.Millisecond // duration of one Take
+		const each = time.Millisecond // duration of one OnDue
 		for name, due := range map[string]time.Duration{"newest": 0, "swept": -time.Hour} {
 			synctest.Wait() // a sweep at this instant would take the backlog at no cost
 			x.cost.Store(0)
@@ -355,7 +355,7 @@ func TestRecentMailIsFoundBeforeBacklog(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		var taken []mail.MessageID
-		scanDueIndex(ctx, scanOptions{Index: x, Window: x, Now: time.Now, Pace: time.Now, Take: func(_ context.Context, id mail.MessageID) {
+		scanDueIndex(ctx, scanOptions{Index: x, ActiveQueue: x, ShardNow: time.Now, LocalNow: time.Now, OnDue: func(_ context.Context, id mail.MessageID) {
 			taken = append(taken, id)
 			cancel()
 		}})

@@ -23,7 +23,7 @@ import (
 func TestOperationsKeepTheReleaseTime(t *testing.T) {
 	action := func(h *testNode, id mail.MessageID, actions ...queue.Action) (err error) {
 		for _, a := range actions {
-			err = errors.Join(err, h.Operate(h.t.Context(), a, id, "op", ""))
+			err = errors.Join(err, h.ApplyAction(h.t.Context(), a, id, "op", ""))
 		}
 		return err
 	}
@@ -34,7 +34,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 	for name, operate := range map[string]func(*testNode, mail.MessageID) error{
 		"retry": func(h *testNode, id mail.MessageID) error { return action(h, id, queue.ActionRetry) },
 		"retry all": func(h *testNode, _ mail.MessageID) error {
-			n, err := h.OperateAll(h.t.Context(), queue.ActionRetry, query.Selection{}, "op", "")
+			n, err := h.ApplyActionToAll(h.t.Context(), queue.ActionRetry, query.Selection{}, "op", "")
 			if n != 0 {
 				return fmt.Errorf("%d messages were counted as retried", n)
 			}
@@ -60,7 +60,7 @@ func TestOperationsKeepTheReleaseTime(t *testing.T) {
 				h := open(t, nil)
 				dest, senders := h.remote("there.example"), h.remote("sender.example")
 				release := time.Now().Add(2 * time.Minute).UTC().Truncate(time.Millisecond)
-				id := h.submit(func(s *intake.Submission) { s.Release = release }, "1@there.example")
+				id := h.submit(func(s *intake.Submission) { s.ReleaseAt = release }, "1@there.example")
 				if err := operate(h, id); err != nil {
 					t.Error(err)
 				}
@@ -89,11 +89,11 @@ func TestRetrySendsQueueOnlyMail(t *testing.T) {
 		h := open(t, nil)
 		dest := h.remote("there.example")
 		h.submit(func(s *intake.Submission) {
-			s.Release, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnlyMarker}
+			s.ReleaseAt, s.Rules = time.Now().Add(time.Hour), []string{event.QueueOnlyMarker}
 		}, "1@there.example")
 		time.Sleep(time.Minute)
 		eachOnce(t, 0, dest)
-		if n, err := h.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); n != 1 || err != nil {
+		if n, err := h.ApplyActionToAll(t.Context(), queue.ActionRetry, query.Selection{}, "op", ""); n != 1 || err != nil {
 			t.Fatalf("OperateAll(retry) = %d, %v; want 1, nil", n, err)
 		}
 		time.Sleep(time.Second)
@@ -126,7 +126,7 @@ func checkUpstreams(t *testing.T, states ...string) {
 		switch state := states[i]; state {
 		case "suspended":
 			deliverable = 1
-			if err := h.Note(t.Context(), suspension.Key(suspension.OfSite, name), "", time.Now().Add(suspended)); err != nil {
+			if err := h.SetEntry(t.Context(), suspension.Key(suspension.SubjectSite, name), "", time.Now().Add(suspended)); err != nil {
 				t.Fatal(err)
 			}
 		case "down":

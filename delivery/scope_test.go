@@ -103,7 +103,7 @@ func TestUsedUpQuotaPausesTheRoute(t *testing.T) {
 func TestQuotaOfOurLoginPausesTheRoute(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
-		login := egress.Login{User: "me@site.example", Over: egress.OverClear, Optional: true}
+		login := egress.Login{User: "me@site.example", RequiredSecurity: egress.OverClear, Optional: true}
 		h := openWithEgress(t, &egress.Settings{Logins: []egress.Login{login}}, nil)
 		r, refused := h.smarthost(), 0
 		r.toMail = func(string) string {
@@ -190,7 +190,7 @@ func TestMessageWithTooManyRecipientsIsSplit(t *testing.T) {
 				h := open(t, nil)
 				r := h.remote("there.example")
 				h.rules(func(r *Rules) {
-					r.Sites = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
+					r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) { return &limit.Rule{PerNode: 1}, nil }
 				})
 				seen := map[string]bool{}
 				r.reply = func(line string) string {
@@ -283,7 +283,7 @@ func TestMailDoesNotWaitForPausedWarmUpAddress(t *testing.T) {
 				if s.Address() != "new" {
 					continue
 				}
-				if err := p.Note(t.Context(), suspension.Key(suspension.OfSite, s.Key()), "", time.Time{}); err != nil {
+				if err := p.SetEntry(t.Context(), suspension.Key(suspension.SubjectSite, s.Key()), "", time.Time{}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -299,10 +299,10 @@ func TestEveryReplyOfAnAttemptIsMatchedAgainstPatterns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
+			r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "mine", Patterns: []limit.Pattern{
-					{Match: regexp.MustCompile("first"), For: time.Hour, Connections: 2},
-					{Match: regexp.MustCompile("second"), For: time.Hour, Suspend: true},
+					{Match: regexp.MustCompile("first"), Duration: time.Hour, Connections: 2},
+					{Match: regexp.MustCompile("second"), Duration: time.Hour, Suspend: true},
 				}}, nil
 			}
 		})
@@ -311,7 +311,7 @@ func TestEveryReplyOfAnAttemptIsMatchedAgainstPatterns(t *testing.T) {
 		}
 		h.submit(nil, "1@there.example", "2@there.example")
 		time.Sleep(time.Second)
-		notes := h.Notes(suspension.ThrottlePrefix)
+		notes := h.ListEntries(suspension.ThrottlePrefix)
 		if !slices.ContainsFunc(notes, func(n state.Entry) bool { return strings.Contains(n.Value, "second") }) || len(notes) != 2 {
 			t.Errorf("throttling entries = %+v, want one for each pattern", notes)
 		}

@@ -21,7 +21,7 @@ import (
 // suspend adds a suspension and waits until delivery has seen it.
 func (h *testNode) suspend(s suspension.Subject, name string) {
 	h.t.Helper()
-	if err := h.NoteBy(h.t.Context(), state.Entry{Key: suspension.Key(s, name), By: "op", Why: "test"}); err != nil {
+	if err := h.SetOperatorEntry(h.t.Context(), state.Entry{Key: suspension.Key(s, name), By: "op", Reason: "test"}); err != nil {
 		h.t.Fatal(err)
 	}
 	time.Sleep(time.Second) // of virtual time
@@ -29,7 +29,7 @@ func (h *testNode) suspend(s suspension.Subject, name string) {
 
 func (h *testNode) resume(s suspension.Subject, name string) {
 	h.t.Helper()
-	if err := h.Unnote(h.t.Context(), suspension.Key(s, name), "op", "test"); err != nil {
+	if err := h.DeleteEntry(h.t.Context(), suspension.Key(s, name), "op", "test"); err != nil {
 		h.t.Fatal(err)
 	}
 }
@@ -42,20 +42,20 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 		name    string
 		change  func(*intake.Submission)
 	}{
-		{suspension.OfSite, "HOST", nil},
-		{suspension.OfSite, "HOST:25", nil},
-		{suspension.OfSite, "[HOST.]:25", nil},
-		{suspension.OfDomain, "A.example", nil},
-		{suspension.OfSender, "sender@sender.example", nil},
-		{suspension.OfSender, "sender.example", nil},
-		{suspension.OfLogin, "app1", func(s *intake.Submission) { s.Client.Login = "app1" }},
+		{suspension.SubjectSite, "HOST", nil},
+		{suspension.SubjectSite, "HOST:25", nil},
+		{suspension.SubjectSite, "[HOST.]:25", nil},
+		{suspension.SubjectDomain, "A.example", nil},
+		{suspension.SubjectSender, "sender@sender.example", nil},
+		{suspension.SubjectSender, "sender.example", nil},
+		{suspension.SubjectLogin, "app1", func(s *intake.Submission) { s.Client.Login = "app1" }},
 	}
 	for _, tt := range tests {
 		t.Run(string(tt.subject)+" "+tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				h := open(t, nil)
 				a, b := h.remote("a.example"), h.remote("b.example")
-				if tt.subject == suspension.OfSite {
+				if tt.subject == suspension.SubjectSite {
 					tt.name = strings.Replace(tt.name, "HOST", siteOf(h, "1@a.example"), 1)
 				}
 				h.suspend(tt.subject, tt.name)
@@ -68,7 +68,7 @@ func TestSuspendedMailWaitsUntilResumed(t *testing.T) {
 					t.Fatalf("history = %s with %d messages delivered, want no activity during the suspension", story, len(a.got()))
 				}
 				cause, _ := h.delivery.Explain(id)
-				if want := string(tt.subject) + " " + suspension.Name(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 || cause[0].For != explain.ForSuspension || cause[0].Why != want {
+				if want := string(tt.subject) + " " + suspension.CanonicalName(tt.subject, tt.name) + " is suspended by op: test"; len(cause) != 1 || cause[0].For != explain.ForSuspension || cause[0].Reason != want {
 					t.Errorf("Explain() = %+v, want %q", cause, want)
 				}
 				start := time.Now()
@@ -103,10 +103,10 @@ func TestSuspendedRecipientDoesNotDelayOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		a, b := h.remote("a.example"), h.remote("b.example")
-		h.suspend(suspension.OfDomain, "a.example")
+		h.suspend(suspension.SubjectDomain, "a.example")
 		h.submit(nil, "1@a.example", "1@b.example")
 		h.waitFor("the other goes", func() bool { return len(b.got()) == 1 })
-		h.resume(suspension.OfDomain, "a.example")
+		h.resume(suspension.SubjectDomain, "a.example")
 		h.waitEmpty()
 		if len(a.got()) != 1 || len(b.got()) != 1 {
 			t.Errorf("the hosts received %d and %d messages, want one each", len(a.got()), len(b.got()))
@@ -120,9 +120,9 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
+			r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{
-					{Match: regexp.MustCompile(`^421 .*slow down`), For: time.Hour, Suspend: true},
+					{Match: regexp.MustCompile(`^421 .*slow down`), Duration: time.Hour, Suspend: true},
 				}}, nil
 			}
 			r.Retry = every(t, time.Minute, 24*time.Hour)
@@ -131,15 +131,15 @@ func TestMatchingReplySuspendsDestination(t *testing.T) {
 		a.reply = once("MAIL", "421 4.7.0 please slow down")
 		start := time.Now()
 		h.submit(nil, "1@a.example")
-		h.waitFor("it is learnt", func() bool { return len(h.Notes(suspension.ThrottlePrefix)) == 1 })
-		n := h.Notes(suspension.ThrottlePrefix)[0]
+		h.waitFor("it is learnt", func() bool { return len(h.ListEntries(suspension.ThrottlePrefix)) == 1 })
+		n := h.ListEntries(suspension.ThrottlePrefix)[0]
 		if !strings.Contains(n.Value, `"reply":"421 4.7.0 please slow down"`) || !strings.Contains(n.Value, `"rule":"all"`) {
 			t.Errorf("throttling entry = %+v, want the reply and the rule's name", n)
 		}
 		second := h.submit(nil, "2@a.example")
 		h.waitFor("it waits, and is told why", func() bool {
 			cause, _ := h.delivery.Explain(second)
-			return len(cause) == 1 && cause[0].For == explain.ForSuspension && strings.Contains(cause[0].Why, "rule all suspended the site after the reply 421 4.7.0 please slow down")
+			return len(cause) == 1 && cause[0].For == explain.ForSuspension && strings.Contains(cause[0].Reason, "rule all suspended the site after the reply 421 4.7.0 please slow down")
 		})
 		h.waitEmpty()
 		if elapsed := time.Since(start); elapsed < time.Hour || elapsed > 2*time.Hour {
@@ -171,10 +171,10 @@ func TestMatchingReplySwitchesPool(t *testing.T) {
 			"usual": one("usual.us.example"), "reserve": one("reserve.us.example"),
 		}}, nil)
 		h.rules(func(r *Rules) {
-			r.Sites = func(limit.Destination) (site, address *limit.Rule) {
+			r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) {
 				return &limit.Rule{Name: "all", Patterns: []limit.Pattern{
-					{Match: regexp.MustCompile(`^550 .*your address`), For: time.Hour, Pool: "nothing"},
-					{Match: regexp.MustCompile(`^421 .*your address`), For: time.Hour, Pool: "reserve"},
+					{Match: regexp.MustCompile(`^550 .*your address`), Duration: time.Hour, Pool: "nothing"},
+					{Match: regexp.MustCompile(`^421 .*your address`), Duration: time.Hour, Pool: "reserve"},
 				}}, nil
 			}
 			r.Retry = every(t, time.Minute, 24*time.Hour)
@@ -203,7 +203,7 @@ func TestMatchingReplySwitchesPool(t *testing.T) {
 		}
 		h.submit(nil, "1@a.example")
 		h.waitFor("it to leave", func() bool { return len(a.got()) == 1 })
-		if notes := h.Notes(suspension.ThrottlePrefix); len(notes) != 1 || !strings.Contains(notes[0].Value, `"pool":"reserve"`) {
+		if notes := h.ListEntries(suspension.ThrottlePrefix); len(notes) != 1 || !strings.Contains(notes[0].Value, `"pool":"reserve"`) {
 			t.Errorf("throttling entries = %+v, want one for the reserve pool", notes)
 		}
 		h.submit(nil, "2@a.example")

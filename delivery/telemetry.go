@@ -9,16 +9,16 @@ import (
 
 // currentLoad returns the current values of the load gauges.
 func (d *Deliverer) currentLoad() worker.Load {
-	l := d.window.Load()
+	l := d.activeQueue.Load()
 	return worker.Load{
 		Jobs: l.Jobs, Waiting: l.Waiting, Connections: l.Workers, Suspended: l.Suspended,
 		Paused: int(d.leaders.paused.Load()), Failures: d.failures.Len(),
 	}
 }
 
-// Stale reports whether a destination's last failure is irrelevant to the mail that this node delivers. That
+// IsStale reports whether a destination's last failure is irrelevant to the mail that this node delivers. That
 // includes a failure for which this node is to blame, because another one delivers there.
-func (d *Deliverer) Stale(s *site.Site) bool { return s.Stale(d.findRecipient) }
+func (d *Deliverer) IsStale(s *site.Site) bool { return s.IsStale(d.findRecipient) }
 
 // findRecipient implements site.FindRecipient for the shards that this node leads or helps. It loads no message.
 func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient {
@@ -40,13 +40,13 @@ func (d *Deliverer) findRecipient(id mail.MessageID, n uint32) *state.Recipient 
 func (d *Deliverer) failingSites() []worker.FailingSite {
 	var list []worker.FailingSite
 	byKey := map[string]*site.Site{}
-	waiting := d.window.Waiting()
+	waiting := d.activeQueue.WaitingBySite()
 	now := d.o.Now()
 	for _, s := range d.sites.All() {
 		if since, ok := s.FailingSince(); ok {
 			byKey[s.Key()] = s
-			list = append(list, worker.FailingSite{Site: s.Key(), Named: s.HasConfiguredHosts(), Since: now.Sub(since), Waiting: waiting[s.Key()]})
+			list = append(list, worker.FailingSite{Site: s.Key(), Configured: s.HasConfiguredHosts(), Duration: now.Sub(since), Waiting: waiting[s.Key()]})
 		}
 	}
-	return worker.WorstFailing(list, func(key string) bool { return d.Stale(byKey[key]) })
+	return worker.WorstFailing(list, func(key string) bool { return d.IsStale(byKey[key]) })
 }

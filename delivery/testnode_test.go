@@ -347,8 +347,8 @@ func (w *testNet) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.
 	return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})}, dns.Origin{Name: name}, nil
 }
 
-// LookupNamed implements route.Resolver.
-func (w *testNet) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (w *testNet) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := w.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }

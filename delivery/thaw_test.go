@@ -38,22 +38,22 @@ func TestFrozenReports(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
-			o.Rules.Freeze = outcome.FreezeRules{Reports: true, IgnoreAfter: 24 * time.Hour, EndAfter: 2 * time.Hour, ThawAfter: 10 * time.Minute}
+			o.Rules.Freeze = outcome.FreezeRules{FreezeDSNs: true, IgnoreAfter: 24 * time.Hour, ExpireAfter: 2 * time.Hour, ThawAfter: 10 * time.Minute}
 		})
 		a := h.remote("a.example")
 		a.reply = always("RCPT TO:<gone", "550 5.1.1 who?")
 		id := h.submit(noSender, "gone@a.example")
 		held := func() bool { m := h.message(id); return m != nil && m.Held && m.HeldBy == outcome.Freezer }
 		h.waitFor("the report is frozen", held)
-		if m := h.message(id); !strings.Contains(m.HeldWhy, "550 5.1.1 who?") {
-			t.Errorf("HeldWhy = %q, want the server's reply", m.HeldWhy)
+		if m := h.message(id); !strings.Contains(m.HoldReason, "550 5.1.1 who?") {
+			t.Errorf("HeldWhy = %q, want the server's reply", m.HoldReason)
 		}
 		time.Sleep(time.Hour)
 		if !held() {
 			t.Error("the frozen DSN was thawed automatically")
 		}
 		before := strings.Count(h.history(id), "claimed")
-		if err := h.Operate(t.Context(), queue.ActionRelease, id, "me", ""); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionRelease, id, "me", ""); err != nil {
 			t.Fatal(err)
 		}
 		h.waitFor("it is frozen again", func() bool { return held() && strings.Count(h.history(id), "claimed") > before })
@@ -69,13 +69,13 @@ func TestIgnoredReports(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	synctest.Test(t, func(t *testing.T) {
 		h := open(t, func(o *Options) {
-			o.Rules.Freeze = outcome.FreezeRules{Reports: true, IgnoreAfter: 30 * time.Minute, EndAfter: time.Minute, ThawAfter: time.Minute}
+			o.Rules.Freeze = outcome.FreezeRules{FreezeDSNs: true, IgnoreAfter: 30 * time.Minute, ExpireAfter: time.Minute, ThawAfter: time.Minute}
 		})
 		a := h.remote("a.example")
 		a.reply = times(1, "RCPT", "450 4.2.0 later")
 		id := h.submit(noSender, "gone@a.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
-		if err := h.Operate(t.Context(), queue.ActionHold, id, "me", "by hand"); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionHold, id, "me", "by hand"); err != nil {
 			t.Fatal(err)
 		}
 		a.change(func(r *remote) { r.reply = always("RCPT", "550 5.1.1 who?") })
@@ -83,7 +83,7 @@ func TestIgnoredReports(t *testing.T) {
 		if m := h.message(id); m == nil || m.HeldBy != "me" {
 			t.Fatal("the operator's hold was lifted")
 		}
-		if err := h.Operate(t.Context(), queue.ActionRelease, id, "me", ""); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionRelease, id, "me", ""); err != nil {
 			t.Fatal(err)
 		}
 		h.waitEmpty()
@@ -99,7 +99,7 @@ func TestThaw(t *testing.T) {
 		a.refuse = true
 		id := h.submit(nil, "1@a.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred") })
-		if err := h.Operate(t.Context(), queue.ActionHold, id, outcome.Holder, "stored content is damaged"); err != nil {
+		if err := h.ApplyAction(t.Context(), queue.ActionHold, id, outcome.Holder, "stored content is damaged"); err != nil {
 			t.Fatal(err)
 		}
 		a.change(func(r *remote) { r.refuse = false })

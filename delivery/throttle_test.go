@@ -29,7 +29,7 @@ func TestSessionMessageLimitOpensNewSession(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				h := open(t, func(o *Options) { o.Sites.Initial, o.Sites.Concurrency = 1, 1 })
+				h := open(t, func(o *Options) { o.Sites.InitialConcurrency, o.Sites.Concurrency = 1, 1 })
 				a := h.remote("a.example")
 				verb, _, _ := strings.Cut(name, ",")
 				started := 0 // transactions in the current session; there is one session at a time

@@ -18,7 +18,7 @@ import (
 // runAhead sets the clock ahead and waits until the node trusts it.
 func (h *testNode) runAhead(by time.Duration) {
 	h.jumped.Store(int64(by))
-	h.ClockTrusted() // notices the jump
+	h.IsClockTrusted() // notices the jump
 	time.Sleep(11 * time.Minute)
 }
 
@@ -71,14 +71,14 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 	}
 	h.runAhead(ahead)
 	during := h.submit(nil, "during@a.example")
-	if err := h.Note(t.Context(), "suspension", "x", h.now().Add(10*time.Minute)); err != nil {
+	if err := h.SetEntry(t.Context(), "suspension", "x", h.now().Add(10*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
 	time.Sleep(5 * time.Second)
 	h.jumped.Store(0)
 	after, expiring := h.submit(nil, "after@a.example"), h.submit(nil, "expiring@b.example")
 	release := time.Now().Add(20 * time.Minute)
-	h.submit(func(s *intake.Submission) { s.Release = release }, "scheduled@a.example")
+	h.submit(func(s *intake.Submission) { s.ReleaseAt = release }, "scheduled@a.example")
 	time.Sleep(5 * time.Second)
 	h.checkVisible(during)
 	h.checkVisible(after)
@@ -88,11 +88,11 @@ func recoverFromClockError(t *testing.T, ahead time.Duration) {
 
 	a.change(func(r *remote) { r.reply = nil })
 	time.Sleep(3 * time.Minute)
-	if _, noted := h.LookupNote("suspension"); !noted || !a.delivered("during@a.example") || !a.delivered("after@a.example") {
+	if _, noted := h.GetEntry("suspension"); !noted || !a.delivered("during@a.example") || !a.delivered("after@a.example") {
 		t.Fatalf("want the entry to exist (%t) and both deferred messages delivered:\n%s\n%s", noted, h.history(during), h.history(after))
 	}
 	time.Sleep(time.Until(release) - time.Second)
-	if _, noted := h.LookupNote("suspension"); noted || a.delivered("scheduled@a.example") || len(sender.got()) != 0 {
+	if _, noted := h.GetEntry("suspension"); noted || a.delivered("scheduled@a.example") || len(sender.got()) != 0 {
 		t.Fatalf("before the release time: entry exists %t, %d messages, %d bounces; want false, 2, 0", noted, len(a.got()), len(sender.got()))
 	}
 	time.Sleep(10 * time.Second)

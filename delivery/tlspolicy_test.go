@@ -118,8 +118,8 @@ func (n *tlsNet) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.O
 	return []netip.Addr{netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})}, dns.Origin{Name: name, Secure: n.place(name).secure}, nil
 }
 
-// LookupNamed implements route.Resolver.
-func (n *tlsNet) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (n *tlsNet) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := n.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
@@ -242,7 +242,7 @@ func (n *tlsNet) start(ca *testenv.Cert) {
 
 func (n *tlsNet) checker() *tlspolicy.Checker {
 	return &tlspolicy.Checker{
-		Resolver: n, Count: n.count,
+		Resolver: n, RecordSession: n.count,
 		STS: mtasts.New(mtasts.Options{
 			TXT: n.texts, Roots: n.roots, Log: slog.New(slog.DiscardHandler),
 			Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
@@ -341,10 +341,10 @@ func TestTLSRequirementsAreEnforced(t *testing.T) {
 		o.Sites.Dial, o.Sites.TLS = n.dial, &tls.Config{RootCAs: n.roots}
 	})
 	for router, r := range map[string]route.Router{
-		"":        {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOn, STS: true}},
-		"require": {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANERequire, STS: true}},
-		"off":     {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOff}},
-		"verify":  {Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOn, STS: true}, TLS: route.TLSVerify},
+		"":        {TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANEOn, STS: true}},
+		"require": {TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANERequire, STS: true}},
+		"off":     {TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANEOff}},
+		"verify":  {TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANEOn, STS: true}, TLS: route.TLSVerify},
 	} {
 		r.Name, r.MX = "internet", true
 		table, err := route.New(route.Options{Hostname: "us.example", Resolver: n, Routers: []route.Router{r}})
@@ -391,7 +391,7 @@ func (p *tlsCase) checkOutcome(h *testNode, n *tlsNet, name string, id mail.Mess
 	}
 	if p.router == "" {
 		at := netip.AddrPortFrom(netip.AddrFrom4([4]byte{192, 0, 2, byte(slices.Index(n.order, name))}), 25)
-		if f, ok := h.delivery.failures.Get(failures.Host("mx."+name+".example", at.String())); ok {
+		if f, ok := h.delivery.failures.Get(failures.HostKey("mx."+name+".example", at.String())); ok {
 			n.Errorf("%s: what one domain demands is held against the host: %+v", name, f)
 		}
 	}

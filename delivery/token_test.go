@@ -41,7 +41,7 @@ func withTokens(t *testing.T) (*testNode, *remote, *numberedTokens) {
 	tokens := &numberedTokens{}
 	h := open(t, func(o *Options) {
 		o.Sites.Tokens = tokens
-		login := egress.Login{User: "me", OAuth: "out", Over: egress.OverClear}
+		login := egress.Login{User: "me", OAuth: "out", RequiredSecurity: egress.OverClear}
 		o.Transports = map[string]site.Transport{"smtp": {SMTP: smtpclient.Options{Hostname: "us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}}
 	})
 	hop := h.remote("hop.example")

@@ -21,19 +21,19 @@ func (p *preparation) routeTraced(ctx context.Context) recipient.RoutingResult {
 		return p.routeAll(ctx, p.leader, p.m, p.due)
 	}
 	began := time.Now()
-	places := p.routeAll(ctx, p.leader, p.m, p.due)
-	p.traceQueueTime(ctx, began, places.Groups)
-	span.SetAttributes(attribute.Int("quorumta.recipients", len(p.due)), attribute.Int("quorumta.recipients.suspended", p.suspended))
-	if len(places.Groups) > 0 {
-		span.SetAttributes(attribute.String("quorumta.router", places.Groups[0].Router))
+	routed := p.routeAll(ctx, p.leader, p.m, p.due)
+	p.traceQueueTime(ctx, began, routed.Groups)
+	span.SetAttributes(attribute.Int("quorumta.recipients", len(p.due)), attribute.Int("quorumta.recipients.suspended", p.suspendedCount))
+	if len(routed.Groups) > 0 {
+		span.SetAttributes(attribute.String("quorumta.router", routed.Groups[0].Router))
 	}
-	if len(places.Ended) > 0 {
-		d := &places.Ended[0].List[0].Decision
+	if len(routed.Unrouted) > 0 {
+		d := &routed.Unrouted[0].List[0].Decision
 		span.SetAttributes(attribute.String("error.type", "routing"), attribute.String("quorumta.router", d.Router),
 			attribute.String("quorumta.reply", d.Reply.String()))
 		span.SetStatus(codes.Error, d.Reply.Text)
 	}
-	return places
+	return routed
 }
 
 // newAttempt returns an attempt that records outcomes without a delivery, in the trace of the routing.

@@ -97,8 +97,8 @@ func (slowDirectory) Lookup(context.Context, string) ([]string, error) {
 	return []string{"yes"}, nil
 }
 
-func (slowDirectory) Close() error { return nil }
-func (slowDirectory) Waits() bool  { return true }
+func (slowDirectory) Close() error   { return nil }
+func (slowDirectory) MayBlock() bool { return true }
 func (d slowDirectory) Get(ctx context.Context, key string) (string, bool, error) {
 	return d.Find(ctx, key)
 }
@@ -213,7 +213,7 @@ func TestRoutingFailureIsAnErrorInTheTrace(t *testing.T) {
 
 func TestProbesCreateNoTraces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h, spans := openTraced(t, func(o *Options) { o.Limits.Patience = time.Minute })
+		h, spans := openTraced(t, func(o *Options) { o.Limits.MaxJobWait = time.Minute })
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "next", Hosts: [][]string{{"a.example"}}})
 		})

@@ -48,7 +48,7 @@ func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups 
 			continue
 		}
 		// A suspension returns the jobs of its destination from the active queue, and leaves no record of that.
-		if w.For == explain.ForSweep && waited >= minTracedHold && g.WaysOut == nil {
+		if w.For == explain.ForSweep && waited >= minTracedHold && g.Upstreams == nil {
 			if suspended, ok := p.explainSuspension(n, p.siteOf(*g, p.m)); ok {
 				w = suspended
 			}
@@ -58,12 +58,12 @@ func (p *preparation) traceQueueTime(ctx context.Context, end time.Time, groups 
 		}
 	}
 	reported := waited
-	if !p.leader.InTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
+	if !p.leader.IsInAcceptingTrace(p.m) { // hours of waiting would dwarf the rest of a new trace
 		reported = min(max(now.Sub(p.m.Recipients[n].Due), 0), waited, leader.TraceAge)
 	}
 	_, span := p.leader.StartSpan(ctx, p.o.Tracer, p.m, "queue.wait", trace.WithTimestamp(end.Add(-reported)))
 	defer span.End(trace.WithTimestamp(end))
-	w.Describe(span, waited)
+	w.SetAttributes(span, waited)
 	if at, ok := p.leader.FailoverTime(p.m); ok && end.Sub(at) <= waited {
 		span.AddEvent("takeover", trace.WithTimestamp(at), trace.WithAttributes(attribute.Int64("quorumta.term", int64(p.leader.Term()))))
 	}
@@ -98,13 +98,13 @@ func quoteLastError(m *state.Message, r *state.Recipient) string {
 
 // explainHold updates w if a hold of recipient n has ended after the given time.
 func (p *preparation) explainHold(w *worker.Wait, n uint32, after time.Time) {
-	detail := p.m.HoldReason(n)
+	detail := p.m.RecipientHoldReason(n)
 	for _, record := range p.o.Queue.LocalHistory(p.key.ID) {
 		released := false
 		switch e := record.Event.(type) {
 		case *event.Held:
 			if len(e.Recipients) == 0 || slices.Contains(e.Recipients, n) {
-				detail = "held: " + e.Why
+				detail = "held: " + e.Reason
 			}
 		case *event.InDoubt:
 			detail = "held: the delivery is in doubt"
@@ -124,12 +124,12 @@ func (p *preparation) explainHold(w *worker.Wait, n uint32, after time.Time) {
 
 // traceSuspension remembers which suspension blocks one of the recipients, if the message is traced.
 func (p *preparation) traceSuspension(recipients []uint32) {
-	if p.suspended == 0 || !p.span.IsSampled() {
+	if p.suspendedCount == 0 || !p.span.IsSampled() {
 		return
 	}
 	var destination suspension.Site
-	if p.by != nil {
-		destination = p.by
+	if p.suspendedSite != nil {
+		destination = p.suspendedSite
 	}
 	for _, n := range recipients {
 		if w, ok := p.explainSuspension(n, destination); ok {
@@ -146,7 +146,7 @@ func (p *preparation) explainSuspension(n uint32, destination suspension.Site) (
 		return worker.Wait{}, false
 	}
 	detail := "adaptive throttling has suspended the destination" // its reply may quote another message
-	if _, _, byOperator := suspension.Parse(key); byOperator {
+	if _, _, byOperator := suspension.ParseKey(key); byOperator {
 		detail = p.lookupSuspension(key).Describe(key)
 	}
 	return worker.Wait{Reason: "suspended", For: explain.ForSuspension, Detail: detail}, true

@@ -39,7 +39,7 @@ func (x *delayedMail) send(after time.Duration) {
 	x.id = x.submit(func(s *intake.Submission) {
 		sampled(s)
 		if after > 0 {
-			s.Release = time.Now().Add(after)
+			s.ReleaseAt = time.Now().Add(after)
 		}
 	}, "ann@a.example")
 }
@@ -52,7 +52,9 @@ func (x *delayedMail) sendSecond() {
 }
 
 func (x *delayedMail) sendLimited(rule limit.Rule) {
-	x.rules(func(r *Rules) { r.Sites = func(limit.Destination) (site, address *limit.Rule) { return &rule, nil } })
+	x.rules(func(r *Rules) {
+		r.SiteLimits = func(limit.Destination) (site, address *limit.Rule) { return &rule, nil }
+	})
 	x.sendSecond()
 }
 
@@ -63,7 +65,7 @@ func (x *delayedMail) sendSuspended(subject suspension.Subject, name string) {
 }
 
 func (x *delayedMail) operate(action queue.Action) {
-	if err := x.Operate(x.t.Context(), action, x.id, "op", "for review"); err != nil {
+	if err := x.ApplyAction(x.t.Context(), action, x.id, "op", "for review"); err != nil {
 		x.t.Fatal(err)
 	}
 }
@@ -89,8 +91,8 @@ var tracedDelays = []struct {
 		x.hop.reply = func(string) string { time.Sleep(time.Second); return "" }
 		x.sendLimited(limit.Rule{Connections: 1})
 	}},
-	{"suspended", "by op: test", func(x *delayedMail) { x.sendSuspended(suspension.OfDomain, "a.example") }},
-	{"suspended", "by op: test", func(x *delayedMail) { x.sendSuspended(suspension.OfSite, "smarthost.example") }},
+	{"suspended", "by op: test", func(x *delayedMail) { x.sendSuspended(suspension.SubjectDomain, "a.example") }},
+	{"suspended", "by op: test", func(x *delayedMail) { x.sendSuspended(suspension.SubjectSite, "smarthost.example") }},
 	{"scheduled", "", func(x *delayedMail) { x.send(10 * time.Second) }},
 	{"held", "for review", func(x *delayedMail) {
 		x.send(time.Second)
@@ -100,7 +102,7 @@ var tracedDelays = []struct {
 	{"held", "rule review", func(x *delayedMail) {
 		x.id = x.submit(func(s *intake.Submission) {
 			sampled(s)
-			s.Treatments = []event.PolicyAction{{Recipients: []uint32{0}, Rule: "review", Hold: true}}
+			s.PolicyActions = []event.PolicyAction{{Recipients: []uint32{0}, Rule: "review", Hold: true}}
 		}, "ann@a.example")
 		x.undo = func() { x.operate(queue.ActionRelease) }
 	}},
@@ -169,8 +171,8 @@ func TestTraceExplainsDelaysOfABusyNode(t *testing.T) {
 	}{
 		"slow reply":      {Limits{}, nil, "ann@a.example", explain.ForReply, "smtp.dot"},
 		"slow DNS":        {Limits{}, nil, "ann@slow.example", explain.ForRouting, "delivery.route"},
-		"no routing slot": {Limits{Routing: 1}, []string{"bob@slow.example"}, "ann@b.example", explain.ForSweep, "queue.wait"},
-		"full window":     {Limits{Window: 4}, slices.Repeat([]string{"bob@a.example"}, 8), "ann@a.example", explain.ForSweep, "queue.wait"},
+		"no routing slot": {Limits{ConcurrentRoutings: 1}, []string{"bob@slow.example"}, "ann@b.example", explain.ForSweep, "queue.wait"},
+		"full window":     {Limits{Jobs: 4}, slices.Repeat([]string{"bob@a.example"}, 8), "ann@a.example", explain.ForSweep, "queue.wait"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -217,7 +219,7 @@ func TestTraceExplainsASuspensionOfMailInTheActiveQueue(t *testing.T) {
 		x.hop = x.smarthost()
 		x.sendLimited(limit.Rule{Name: "gentle", MessagesPerMinute: 1})
 		time.Sleep(time.Second)
-		x.suspend(suspension.OfSite, "smarthost.example")
+		x.suspend(suspension.SubjectSite, "smarthost.example")
 		time.Sleep(90 * time.Second)
 		x.stop()
 		if got := longestWait(spans); got["quorumta.wait.reason"] != "suspended" {

@@ -111,7 +111,7 @@ func TestOneRecipientAtATime(t *testing.T) {
 		h := open(t, nil)
 		h.rules(func(r *Rules) {
 			r.Router = table(t, h.testNet, route.Router{Name: "nowhere", Accept: "nowhere"})
-			r.Transports = map[string]site.Transport{"nowhere": {Local: transport.Discard{}, Recipients: 1}}
+			r.Transports = map[string]site.Transport{"nowhere": {Local: transport.Discard{}, MaxRecipients: 1}}
 		})
 		h.submit(nil, "0@a.example")
 		h.waitEmpty() // the first delivery waits for the suspensions to load

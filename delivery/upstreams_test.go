@@ -34,9 +34,9 @@ func twoProviders(t *testing.T, weights ...int) (h *testNode, first, second *rem
 		if err != nil {
 			t.Fatal(err)
 		}
-		login := egress.Login{Over: egress.OverClear, Texts: &egress.LoginTemplates{User: word, Password: word}}
+		login := egress.Login{RequiredSecurity: egress.OverClear, Templates: &egress.LoginTemplates{User: word, Password: word}}
 		transports[name] = site.Transport{SMTP: smtpclient.Options{Hostname: name + ".us.example"}, Egress: &egress.Settings{Logins: []egress.Login{login}}}
-		router.Find.WaysOut = append(router.Find.WaysOut, route.Upstream{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
+		router.HostOptions.Upstreams = append(router.HostOptions.Upstreams, route.Upstream{Hosts: [][]string{{name + ".example"}}, Transport: name, Weight: append(weights, 0, 0)[i]})
 		h.remote(name + ".example").ehlo = []string{"PIPELINING", "8BITMIME", "AUTH PLAIN"}
 	}
 	h.rules(func(r *Rules) { r.Transports, r.Router = transports, table(t, h.testNet, router) })
@@ -164,7 +164,7 @@ func TestUnresolvedUpstreamPreventsBounce(t *testing.T) {
 		h.remote("second.example").reply = always("MAIL", "550 5.7.1 no")
 		upstreams := []route.Upstream{{Hosts: [][]string{{"first.example"}}}, {Hosts: [][]string{{"second.example"}}}}
 		h.rules(func(r *Rules) {
-			r.Router = table(t, h.testNet, route.Router{Name: "out", Find: route.HostOptions{WaysOut: upstreams}})
+			r.Router = table(t, h.testNet, route.Router{Name: "out", HostOptions: route.HostOptions{Upstreams: upstreams}})
 		})
 		id := h.submit(nil, "1@there.example")
 		h.waitFor("it is deferred", func() bool { return strings.Contains(h.history(id), "deferred[0] 550") })
@@ -194,7 +194,7 @@ func TestRateLimitedUpstreamOverflowsToNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, first, second := twoProviders(t)
 		h.rules(func(r *Rules) {
-			r.Sites = func(p limit.Destination) (site, address *limit.Rule) {
+			r.SiteLimits = func(p limit.Destination) (site, address *limit.Rule) {
 				if p.Hosts[0] == "first.example" {
 					site = &limit.Rule{Name: "first", MessagesPerMinute: 20}
 				}
@@ -219,7 +219,7 @@ func TestSuspendedProvider(t *testing.T) {
 		h, first, second := twoProviders(t)
 		h.submitMany(0, 1)
 		h.waitEmpty()
-		if err := h.Note(t.Context(), suspension.Key(suspension.OfSite, "first.example"), "", time.Time{}); err != nil {
+		if err := h.SetEntry(t.Context(), suspension.Key(suspension.SubjectSite, "first.example"), "", time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)

@@ -35,9 +35,9 @@ const (
 // causeSchedule is the check schedule of a WaitCause.
 type causeSchedule struct {
 	SampleRecipient
-	// next is when the next check is due, and wait the last interval between checks.
-	next time.Time
-	wait time.Duration
+	// nextAt is when the next check is due, and wait the last interval between checks.
+	nextAt   time.Time
+	interval time.Duration
 	// backoff is the minimum interval, set when the cause seemed resolved but failed again.
 	backoff time.Duration
 	// resolvedAt is when the cause was found resolved, or zero.
@@ -81,7 +81,7 @@ func (l *ProbeScheduler) UntilNextCheck(now time.Time) time.Duration {
 	pause := time.Hour
 	for _, x := range l.causes {
 		if !x.busy && x.resolvedAt.IsZero() {
-			pause = min(pause, max(0, x.next.Sub(now)))
+			pause = min(pause, max(0, x.nextAt.Sub(now)))
 		}
 		if pause == 0 { // thousands may be due
 			return 0
@@ -89,7 +89,7 @@ func (l *ProbeScheduler) UntilNextCheck(now time.Time) time.Duration {
 	}
 	for _, t := range l.tasks {
 		if !t.busy {
-			pause = min(pause, max(0, t.next.Sub(now)))
+			pause = min(pause, max(0, t.nextAt.Sub(now)))
 		}
 	}
 	return pause
@@ -106,18 +106,18 @@ func (l *ProbeScheduler) Add(c WaitCause, x SampleRecipient, tried bool, now tim
 	}
 	switch {
 	case known == nil:
-		l.causes[c] = &causeSchedule{SampleRecipient: x, next: now.Add(firstCheckDelay)}
+		l.causes[c] = &causeSchedule{SampleRecipient: x, nextAt: now.Add(firstCheckDelay)}
 		l.notify()
 	case known.resolvedAt.IsZero():
 		known.SampleRecipient = x
 	default:
 		known.SampleRecipient = x
 		known.resolvedAt = time.Time{}
-		known.wait = 0
+		known.interval = 0
 		if tried {
 			known.backoff = min(max(2*known.backoff, minProbeBackoff), maxProbeBackoff)
 		}
-		known.next = now.Add(max(firstCheckDelay, known.backoff))
+		known.nextAt = now.Add(max(firstCheckDelay, known.backoff))
 		l.notify()
 	}
 }
@@ -126,8 +126,8 @@ func (l *ProbeScheduler) Add(c WaitCause, x SampleRecipient, tried bool, now tim
 type DueProbe struct {
 	WaitCause
 	SampleRecipient
-	// Asked is set if an operator requested the check.
-	Asked bool
+	// Requested is set if an operator requested the check.
+	Requested bool
 }
 
 // TakeDue returns up to n causes whose check is due. Each is not returned again until MarkResolved, MarkBlocked, Postpone or
@@ -144,7 +144,7 @@ func (l *ProbeScheduler) TakeDue(n int, now time.Time) []DueProbe {
 			if now.Sub(x.resolvedAt) > resolvedTTL {
 				delete(l.causes, c)
 			}
-		case !x.busy && !now.Before(x.next):
+		case !x.busy && !now.Before(x.nextAt):
 			x.busy = true
 			list = append(list, DueProbe{c, x.SampleRecipient, x.requested})
 		}
@@ -156,16 +156,16 @@ func (l *ProbeScheduler) TakeDue(n int, now time.Time) []DueProbe {
 // is never below the cause's backoff.
 func (l *ProbeScheduler) MarkBlocked(c WaitCause, shortest, longest time.Duration, now time.Time) {
 	l.finishCheck(c, func(x *causeSchedule) {
-		x.wait = min(max(2*x.wait, shortest), longest)
-		x.next = now.Add(max(x.wait, x.backoff))
+		x.interval = min(max(2*x.interval, shortest), longest)
+		x.nextAt = now.Add(max(x.interval, x.backoff))
 	})
 }
 
 // Postpone reschedules a check that could not be performed.
 func (l *ProbeScheduler) Postpone(d DueProbe, after time.Duration, now time.Time) {
 	l.finishCheck(d.WaitCause, func(x *causeSchedule) {
-		x.next = now.Add(after)
-		x.requested = d.Asked
+		x.nextAt = now.Add(after)
+		x.requested = d.Requested
 	})
 }
 
@@ -202,9 +202,9 @@ func (l *ProbeScheduler) CheckNow(hosts map[string]bool, now time.Time) {
 	defer l.mu.Unlock()
 	for host := range hosts {
 		if x := l.causes[WaitCause{Host: host}]; x != nil && x.resolvedAt.IsZero() {
-			x.next = now
+			x.nextAt = now
 			x.backoff = 0
-			x.wait = 0
+			x.interval = 0
 			x.requested = true
 		}
 	}

@@ -30,7 +30,7 @@ func TestListSchedulesChecksWithBackoff(t *testing.T) {
 	now = now.Add(time.Second)
 	check(0)
 	l.CheckNow(map[string]bool{"mx.example": true}, now)
-	if got := l.TakeDue(10, now); len(got) != 1 || !got[0].Asked || got[0].SampleRecipient != x {
+	if got := l.TakeDue(10, now); len(got) != 1 || !got[0].Requested || got[0].SampleRecipient != x {
 		t.Fatalf("TakeDue() after CheckNow = %+v, want the cause with Asked set", got)
 	}
 	l.MarkResolved(host, now)

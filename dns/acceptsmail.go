@@ -37,17 +37,17 @@ func (r *Resolver) AcceptsMail(ctx context.Context, domain string) (bool, error)
 	case !isNegative(mx.err):
 		return false, fmt.Errorf("MX lookup for %s: %w", domain, mx.err)
 	}
-	var unknown error
+	var lookupErr error
 	for _, qtype := range []uint16{dns.TypeA, dns.TypeAAAA} {
 		a := r.lookupForClient(ctx, question{name, qtype})
 		if len(a.records) > 0 {
 			return true, nil
 		}
 		if a.err != nil && !isNegative(a.err) {
-			unknown = fmt.Errorf("address lookup for %s: %w", domain, a.err)
+			lookupErr = fmt.Errorf("address lookup for %s: %w", domain, a.err)
 		}
 	}
-	return false, unknown
+	return false, lookupErr
 }
 
 // DNSBLs queries DNSBLs about clients and domains (RFC 5782). An unresponsive list is treated as listing nobody
@@ -81,16 +81,16 @@ const (
 	warnInterval    = time.Hour
 )
 
-// Listed looks up key, an address or a domain, in the DNSBL at zone. If key is listed, it returns the list's
+// Lookup looks up key, an address or a domain, in the DNSBL at zone. If key is listed, it returns the list's
 // TXT explanation or else its response address; otherwise it returns "". Responses are ignored if the list
 // refuses our queries, has changed owner or lists everything. A filter after the zone, as in
 // "zen.example=127.0.0.[2..7]", restricts the responses that count.
-func (l *DNSBLs) Listed(ctx context.Context, zone, key string) (string, error) {
-	zone, only, filtered := strings.Cut(zone, "=")
+func (l *DNSBLs) Lookup(ctx context.Context, zone, key string) (string, error) {
+	zone, codeFilter, filtered := strings.Cut(zone, "=")
 	var counts listingCodes
 	if filtered {
 		var err error
-		if counts, err = parseListingCodes(only); err != nil {
+		if counts, err = parseListingCodes(codeFilter); err != nil {
 			return "", fmt.Errorf("DNSBL %s: %w", zone, err)
 		}
 	}
@@ -102,9 +102,9 @@ func (l *DNSBLs) Listed(ctx context.Context, zone, key string) (string, error) {
 	if l.inBackoff(zone) {
 		return "", nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, listTimeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	a := l.Resolver.lookupForClient(bounded, question{name, dns.TypeA})
+	a := l.Resolver.lookupForClient(timeoutCtx, question{name, dns.TypeA})
 	l.recordResult(zone, a.err)
 	code, other := findListingCode(a.records, counts)
 	if code == "" {
@@ -114,11 +114,11 @@ func (l *DNSBLs) Listed(ctx context.Context, zone, key string) (string, error) {
 		return "", nil
 	}
 	neverListed, _ := toFQDN("invalid." + zone) // never listed (RFC 5782, section 5), unless the list matches everything
-	if listsAll, _ := findListingCode(l.Resolver.lookupForClient(bounded, question{neverListed, dns.TypeA}).records, counts); listsAll != "" {
+	if listsAll, _ := findListingCode(l.Resolver.lookupForClient(timeoutCtx, question{neverListed, dns.TypeA}).records, counts); listsAll != "" {
 		l.warn(zone, "ignoring a DNSBL that lists every address; remove it from the configuration", "answer", listsAll)
 		return "", nil
 	}
-	for _, record := range l.Resolver.lookupForClient(bounded, question{name, dns.TypeTXT}).records {
+	for _, record := range l.Resolver.lookupForClient(timeoutCtx, question{name, dns.TypeTXT}).records {
 		if txt, ok := record.(*dns.TXT); ok {
 			if text := strings.TrimSpace(unescape(strings.Join(txt.Txt, ""))); text != "" {
 				return text, nil
@@ -130,15 +130,15 @@ func (l *DNSBLs) Listed(ctx context.Context, zone, key string) (string, error) {
 
 // findListingCode returns the first A record that indicates a listing. If only is non-nil, it selects the
 // addresses that do. Without a filter or a listing, other is an unexpected address from the response, if any.
-func findListingCode(records []dns.RR, only listingCodes) (code, other string) {
+func findListingCode(records []dns.RR, filter listingCodes) (code, other string) {
 	for _, record := range records {
 		a, ok := record.(*dns.A)
 		if !ok {
 			continue
 		}
 		if ip, ok := netip.AddrFromSlice(a.A.To4()); ok {
-			if only != nil {
-				if only.matches(ip) {
+			if filter != nil {
+				if filter.matches(ip) {
 					return ip.String(), ""
 				}
 				continue

@@ -65,16 +65,16 @@ func TestDNSBLLookups(t *testing.T) {
 		{"all.example", "192.0.2.1", ""}, {"all.example", "shop.example", ""},
 		{"dead.example", "192.0.2.5", ""}, {"dead.example", "192.0.2.6", ""}, {"dead.example", "192.0.2.7", ""},
 	} {
-		if got, err := lists.Listed(t.Context(), q.zone, q.key); got != q.want || err != nil {
+		if got, err := lists.Lookup(t.Context(), q.zone, q.key); got != q.want || err != nil {
 			t.Errorf("%s in %s: %q, %v; want %q", q.key, q.zone, got, err, q.want)
 		}
 	}
 	queried := z.queries.Load()
-	if got, err := lists.Listed(t.Context(), "dead.example", "192.0.2.8"); got != "" || err != nil || z.queries.Load() != queried {
+	if got, err := lists.Lookup(t.Context(), "dead.example", "192.0.2.8"); got != "" || err != nil || z.queries.Load() != queried {
 		t.Errorf("Listed() = %q, %v; want no listing and no query during the backoff", got, err)
 	}
 	now = now.Add(2 * listBackoff)
-	if _, err := lists.Listed(t.Context(), "dead.example", "192.0.2.8"); err != nil || z.queries.Load() == queried {
+	if _, err := lists.Lookup(t.Context(), "dead.example", "192.0.2.8"); err != nil || z.queries.Load() == queried {
 		t.Errorf("Listed() after the backoff: error = %v, want nil and a new query", err)
 	}
 	output := log.String()
@@ -86,10 +86,10 @@ func TestDNSBLLookups(t *testing.T) {
 	if strings.Count(output, "\n") != 4 {
 		t.Errorf("want 4 log lines, one per list:\n%s", output)
 	}
-	if _, err := lists.Listed(t.Context(), "bl.example", "no name"); err == nil {
+	if _, err := lists.Lookup(t.Context(), "bl.example", "no name"); err == nil {
 		t.Error("Listed() accepted an invalid name")
 	}
-	if _, err := lists.Listed(t.Context(), "bl.example=127.0.0", "192.0.2.1"); err == nil {
+	if _, err := lists.Lookup(t.Context(), "bl.example=127.0.0", "192.0.2.1"); err == nil {
 		t.Error("Listed() accepted an invalid response filter")
 	}
 }

@@ -41,8 +41,8 @@ type answer struct {
 type entry struct {
 	answer
 	until time.Time
-	// used counts cache hits.
-	used int
+	// hits counts cache hits.
+	hits int
 }
 
 // bytes estimates the memory that the entry for q takes.
@@ -150,7 +150,7 @@ func (c *cache) findOrStart(q question, hasSlot bool) (*answer, *flight) {
 	now := time.Now()
 	switch {
 	case ok && now.Before(e.until):
-		e.used++
+		e.hits++
 		if hasSlot {
 			<-c.slots
 		}
@@ -171,7 +171,7 @@ func (c *cache) findOrStart(q question, hasSlot bool) (*answer, *flight) {
 
 // needsPrefetch reports whether e is a popular positive answer in the last tenth of its TTL.
 func (e *entry) needsPrefetch(now time.Time) bool {
-	return e.err == nil && e.used >= prefetchMinHits && e.until.Sub(now) <= e.ttl/10
+	return e.err == nil && e.hits >= prefetchMinHits && e.until.Sub(now) <= e.ttl/10
 }
 
 // prefetchLocked refreshes an answer that is about to expire, if a prefetch slot is free. Mail to busy domains
@@ -199,13 +199,13 @@ func (c *cache) startLocked(q question, isPrefetch bool) *flight {
 		return f
 	}
 	c.flights[q] = f
-	age := c.generation
+	generation := c.generation
 	c.inFlight.Go(func() {
 		a := c.resolve(c.ctx, q)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		f.answer = a
-		if c.generation == age {
+		if c.generation == generation {
 			delete(c.flights, q)
 			c.storeResultLocked(q, f)
 		}
@@ -260,12 +260,12 @@ func (c *cache) dropLocked(q question) {
 
 // victimLocked picks the entry to evict: the one that expires first among a sample of 8.
 func (c *cache) victimLocked() (victim question, until time.Time) {
-	seen := 0
+	sampled := 0
 	for candidate, old := range c.entries { // map order is random
-		if seen == 0 || old.until.Before(until) {
+		if sampled == 0 || old.until.Before(until) {
 			victim, until = candidate, old.until
 		}
-		if seen++; seen == 8 {
+		if sampled++; sampled == 8 {
 			break
 		}
 	}

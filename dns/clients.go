@@ -18,8 +18,8 @@ import (
 // allows, because SPF macros expand local-parts into names.
 type ClientResolver struct{ r *Resolver }
 
-// Clients returns the lookup methods for names supplied by SMTP clients.
-func (r *Resolver) Clients() ClientResolver { return ClientResolver{r} }
+// ForClients returns the lookup methods for names supplied by SMTP clients.
+func (r *Resolver) ForClients() ClientResolver { return ClientResolver{r} }
 
 // LookupTXT returns the name's TXT records, with the strings of each record concatenated.
 func (c ClientResolver) LookupTXT(ctx context.Context, name string) ([]string, error) {
@@ -43,9 +43,9 @@ func (c ClientResolver) LookupMX(ctx context.Context, name string) ([]string, er
 }
 
 // LookupAddrs returns the name's IPv6 addresses if six is set, and its IPv4 addresses otherwise.
-func (c ClientResolver) LookupAddrs(ctx context.Context, name string, six bool) ([]netip.Addr, error) {
+func (c ClientResolver) LookupAddrs(ctx context.Context, name string, ipv6 bool) ([]netip.Addr, error) {
 	var addrs []netip.Addr
-	if six {
+	if ipv6 {
 		records, err := queryRecords[*dns.AAAA](ctx, c.r, name, dns.TypeAAAA)
 		for _, a := range records {
 			addrs = appendAddr(addrs, a.AAAA.To16())

@@ -2,7 +2,7 @@
 // that describe transport security. Its errors distinguish permanent conditions (NXDOMAIN, null MX) from
 // temporary failures.
 //
-// Names are absolute. Only LookupNamed, which is for names that an operator configured, uses the search list
+// Names are absolute. Only LookupConfigured, which is for names that an operator configured, uses the search list
 // and the hosts file. Address literals and localhost are resolved without a query, and local zone files take
 // precedence over servers.
 //
@@ -78,13 +78,13 @@ type Origin struct {
 	Secure bool
 }
 
-// HostResult is the result of resolving a configured host name with LookupNamed.
+// HostResult is the result of resolving a configured host name with LookupConfigured.
 type HostResult struct {
 	// Name is the resolved name, including any suffix from the search list.
 	Name  string
 	Addrs []netip.Addr
-	// File is set if the addresses come from /etc/hosts.
-	File bool
+	// FromHostsFile is set if the addresses come from /etc/hosts.
+	FromHostsFile bool
 }
 
 // Trust selects the resolvers whose AD (authenticated data) bit is trusted.

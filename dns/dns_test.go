@@ -374,10 +374,10 @@ func TestResolvConf(t *testing.T) {
 	path := t.TempDir() + "/resolv.conf"
 	writeFile(t, path, "search corp.example\nnameserver 192.0.2.53\nnameserver 2001:db8::53\n")
 	var s servers
-	if err := s.open(Options{Config: path}); err != nil {
+	if err := s.open(Options{ResolvConf: path}); err != nil {
 		t.Fatal(err)
 	}
-	now := s.checked
+	now := s.checkedAt
 	expect := func(after time.Duration, want ...string) {
 		t.Helper()
 		now = now.Add(after)
@@ -409,10 +409,10 @@ func TestResolvConf(t *testing.T) {
 	}
 	for _, missing := range []string{path, link} {
 		s = servers{}
-		if err := s.open(Options{Config: missing}); err != nil {
+		if err := s.open(Options{ResolvConf: missing}); err != nil {
 			t.Fatal(err)
 		}
-		now = s.checked
+		now = s.checkedAt
 		expect(resolvConfPoll, "127.0.0.1:53")
 		writeFile(t, path, "nameserver 192.0.2.53\n")
 		expect(resolvConfPoll, "192.0.2.53:53")
@@ -424,7 +424,7 @@ func TestResolvConf(t *testing.T) {
 	if err := os.Symlink(link, path); err != nil { // a loop, which cannot be read
 		t.Fatal(err)
 	}
-	if _, err := LoadSettings(Options{Config: path}); err == nil || !strings.Contains(err.Error(), "dns.servers") {
+	if _, err := LoadSettings(Options{ResolvConf: path}); err == nil || !strings.Contains(err.Error(), "dns.servers") {
 		t.Errorf("got %v, want a hint at dns.servers", err)
 	}
 }

@@ -96,17 +96,17 @@ func (r *Resolver) LookupHost(ctx context.Context, name string) ([]netip.Addr, O
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // stop waiting for the slower family
-	six := make(chan family[*dns.AAAA], 1)
-	four := make(chan family[*dns.A], 1)
-	go func() { six <- findFamily[*dns.AAAA](ctx, r, name, dns.TypeAAAA) }()
-	go func() { four <- findFamily[*dns.A](ctx, r, name, dns.TypeA) }()
+	ipv6Results := make(chan family[*dns.AAAA], 1)
+	ipv4Results := make(chan family[*dns.A], 1)
+	go func() { ipv6Results <- findFamily[*dns.AAAA](ctx, r, name, dns.TypeAAAA) }()
+	go func() { ipv4Results <- findFamily[*dns.A](ctx, r, name, dns.TypeA) }()
 	var v6 family[*dns.AAAA]
 	var v4 family[*dns.A]
 	select {
-	case v6 = <-six:
-		v4 = awaitFamily(four, len(v6.records) > 0)
-	case v4 = <-four:
-		v6 = awaitFamily(six, len(v4.records) > 0)
+	case v6 = <-ipv6Results:
+		v4 = awaitFamily(ipv4Results, len(v6.records) > 0)
+	case v4 = <-ipv4Results:
+		v6 = awaitFamily(ipv6Results, len(v4.records) > 0)
 	}
 	var out []netip.Addr
 	for _, record := range v6.records {

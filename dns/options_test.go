@@ -22,7 +22,7 @@ func TestResolvConfOptions(t *testing.T) {
 		"options\ttimeout:2\trotate\n":                       "2s 2 true",
 	} {
 		writeFile(t, path, "nameserver 192.0.2.53\n"+text)
-		s, err := LoadSettings(Options{Config: path})
+		s, err := LoadSettings(Options{ResolvConf: path})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestResolvConfOptions(t *testing.T) {
 		}
 	}
 	writeFile(t, path, "nameserver 192.0.2.53\noptions timeout:9 attempts:4\n")
-	s, err := LoadSettings(Options{Config: path, Timeout: time.Second, Tries: 1})
+	s, err := LoadSettings(Options{ResolvConf: path, Timeout: time.Second, Tries: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

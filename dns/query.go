@@ -38,7 +38,7 @@ func (r *Resolver) lookup(ctx context.Context, q question) answer {
 // 3.2.3: the AD bit covers all answer records and the proof of nonexistence).
 func (r *Resolver) query(ctx context.Context, q question) answer {
 	s := r.settings.Load()
-	keep, name, secure := maxTTL, q.name, true
+	ttl, name, secure := maxTTL, q.name, true
 	for range maxCNAMEChain {
 		found, err := r.resolveStep(ctx, s, question{name, q.qtype})
 		if isContextError(err) {
@@ -48,17 +48,17 @@ func (r *Resolver) query(ctx context.Context, q question) answer {
 			return answer{err: err, ttl: failureTTL}
 		}
 		secure = secure && found.secure
-		keep = min(keep, found.ttl)
-		if found.end == "" {
+		ttl = min(ttl, found.ttl)
+		if found.lastName == "" {
 			break
 		}
 		if len(found.records) > 0 || found.err != nil {
 			return answer{
-				records: found.records, err: found.err, ttl: max(keep, minTTL), recordBytes: recordBytes(found.records),
-				origin: Origin{Name: Canonical(found.end), Secure: secure},
+				records: found.records, err: found.err, ttl: max(ttl, minTTL), recordBytes: recordBytes(found.records),
+				origin: Origin{Name: Canonical(found.lastName), Secure: secure},
 			}
 		}
-		name = found.end
+		name = found.lastName
 	}
 	return answer{err: fmt.Errorf("%w: the CNAME chain has more than %d records", ErrTemporary, maxCNAMEChain), ttl: failureTTL}
 }
@@ -79,11 +79,11 @@ func recordBytes(records []dns.RR) (bytes int) {
 // step is the response of one local zone or server. It holds the records at the end of a CNAME chain, or a
 // negative answer (ErrNotFound, ErrNoData), or neither, in which case end must be queried next.
 type step struct {
-	records []dns.RR
-	end     string // last name of the CNAME chain; "" if the chain is too long
-	secure  bool
-	ttl     time.Duration
-	err     error
+	records  []dns.RR
+	lastName string // last name of the CNAME chain; "" if the chain is too long
+	secure   bool
+	ttl      time.Duration
+	err      error
 }
 
 // resolveStep answers q from the local zone that contains the name, or else from the servers.
@@ -97,13 +97,13 @@ func (r *Resolver) resolveStep(ctx context.Context, s *Settings, q question) (st
 	}
 	found := step{secure: trusted && message.AuthenticatedData}
 	external := func(name string) bool { return s.zones.containing(name) == nil }
-	found.records, found.end, found.ttl = followCNAMEs(message.Answer, q, external)
-	if len(found.records) > 0 || !external(found.end) {
+	found.records, found.lastName, found.ttl = followCNAMEs(message.Answer, q, external)
+	if len(found.records) > 0 || !external(found.lastName) {
 		return found, nil
 	}
 	// A negative answer applies to a CNAME target only if it carries the SOA record of that name's zone.
 	// Otherwise the target is queried separately.
-	if found.end == q.name || hasEnclosingSOA(message, found.end) {
+	if found.lastName == q.name || hasEnclosingSOA(message, found.lastName) {
 		found.err, found.ttl = ErrNoData, min(found.ttl, negativeTTL(message))
 		if message.Rcode == dns.RcodeNameError {
 			found.err = ErrNotFound

@@ -13,19 +13,19 @@ import (
 
 // Options are the settings of a Resolver.
 type Options struct {
-	// Servers are the recursive resolvers to query. If empty, those in Config are used.
+	// Servers are the recursive resolvers to query. If empty, those in ResolvConf are used.
 	Servers []netip.AddrPort
-	// Config is the path of resolv.conf; "" means /etc/resolv.conf.
-	Config string
-	// Hosts and Switch are the paths that LookupNamed reads; "" means /etc/hosts and /etc/nsswitch.conf.
-	Hosts, Switch string
+	// ResolvConf is the path of resolv.conf; "" means /etc/resolv.conf.
+	ResolvConf string
+	// Hosts and NSSwitch are the paths that LookupConfigured reads; "" means /etc/hosts and /etc/nsswitch.conf.
+	Hosts, NSSwitch string
 	// Trust selects the servers whose AD bit is trusted.
 	Trust Trust
 	// Zones are answered from files.
 	Zones []Zone
-	// Timeout limits one query to one server; 0 means the value in Config, or 5 s.
+	// Timeout limits one query to one server; 0 means the value in ResolvConf, or 5 s.
 	Timeout time.Duration
-	// Tries is the number of attempts per server; 0 means the value in Config, or 2.
+	// Tries is the number of attempts per server; 0 means the value in ResolvConf, or 2.
 	Tries int
 }
 
@@ -63,9 +63,9 @@ func (s *Settings) currentQueryOptions() queryOptions {
 type Resolver struct {
 	settings atomic.Pointer[Settings]
 	cache    *cache
-	// clients is the separate cache for names supplied by SMTP clients.
-	clients *cache
-	metrics metrics
+	// clientCache is the separate cache for names supplied by SMTP clients.
+	clientCache *cache
+	metrics     metrics
 }
 
 const (
@@ -81,13 +81,13 @@ const (
 // limit. A nil meter selects the global provider. The caller must call Close.
 func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 	if size <= 0 {
-		size = int(min(maxCacheBytes, pressure.Limit()/cacheMemoryDivisor))
+		size = int(min(maxCacheBytes, pressure.MemoryLimit()/cacheMemoryDivisor))
 	}
 	r := &Resolver{}
 	r.settings.Store(s)
 	r.cache = newCache(size, r.query, func() { r.metrics.prefetches.Add(r.cache.ctx, 1) })
-	r.clients = newCache(size/clientCacheDivisor, r.query, func() {})
-	r.clients.slots = make(chan struct{}, maxClientQueries)
+	r.clientCache = newCache(size/clientCacheDivisor, r.query, func() {})
+	r.clientCache.slots = make(chan struct{}, maxClientQueries)
 	var err error
 	r.metrics, err = newMetrics(meter, r.cache.size)
 	return r, err
@@ -97,12 +97,12 @@ func New(s *Settings, size int, meter metric.Meter) (*Resolver, error) {
 func (r *Resolver) Apply(s *Settings) {
 	r.settings.Store(s)
 	r.cache.flush()
-	r.clients.flush()
+	r.clientCache.flush()
 }
 
 // Close cancels all queries and waits for them. Later lookups that need a query fail with ErrTemporary.
 func (r *Resolver) Close() {
 	r.cache.close()
-	r.clients.close()
+	r.clientCache.close()
 	r.metrics.close()
 }

@@ -30,7 +30,7 @@ func (r *Resolver) LookupAddr(ctx context.Context, addr netip.Addr) (string, err
 	if a.err != nil {
 		return "", reverseLookupError(addr, a.err)
 	}
-	var unknown error
+	var lookupErr error
 	for _, record := range a.records[:min(len(a.records), maxPTRNames)] {
 		ptr, ok := record.(*dns.PTR)
 		if !ok {
@@ -45,10 +45,10 @@ func (r *Resolver) LookupAddr(ctx context.Context, addr netip.Addr) (string, err
 			return Canonical(name), nil
 		}
 		if err != nil {
-			unknown = err
+			lookupErr = err
 		}
 	}
-	return "", reverseLookupError(addr, unknown)
+	return "", reverseLookupError(addr, lookupErr)
 }
 
 // reverseLookupError wraps a temporary failure of the reverse lookup for addr. It returns nil for success and
@@ -96,7 +96,7 @@ func (r *Resolver) resolvesTo(ctx context.Context, name string, addr netip.Addr)
 // lookupForClient answers q through the cache for client-supplied names.
 func (r *Resolver) lookupForClient(ctx context.Context, q question) answer {
 	start := time.Now()
-	a, hit := r.clients.get(ctx, q)
+	a, hit := r.clientCache.get(ctx, q)
 	traceLookup(ctx, q, a.err, hit, time.Since(start))
 	if isContextError(a.err) && !errors.Is(a.err, ErrTemporary) {
 		a.err = fmt.Errorf("%w: %w", ErrTemporary, a.err)

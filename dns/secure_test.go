@@ -113,7 +113,7 @@ func TestUntrustedServersAreNotAFallback(t *testing.T) {
 		"192.0.2.53:53":              {Servers: []netip.AddrPort{far}},
 		"127.0.0.1:53 192.0.2.53:53": {Servers: []netip.AddrPort{loop, far}, Trust: TrustNone},
 		"192.0.2.53:53 [::1]:53":     {Servers: []netip.AddrPort{far, second}, Trust: TrustAll},
-		"127.0.0.1:53":               {Config: path},
+		"127.0.0.1:53":               {ResolvConf: path},
 	} {
 		s, err := LoadSettings(o)
 		if err != nil {

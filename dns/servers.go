@@ -45,11 +45,11 @@ type servers struct {
 	path  string // resolv.conf; "" for a fixed list
 	trust Trust
 
-	mu      sync.Mutex // guards the fields below
-	list    []server
-	options queryOptions
-	stamp   fileutil.Stamp // of the loaded file
-	checked time.Time
+	mu        sync.Mutex // guards the fields below
+	list      []server
+	options   queryOptions
+	stamp     fileutil.Stamp // of the loaded file
+	checkedAt time.Time
 }
 
 // open initializes the list from o.Servers or, if that is empty, from resolv.conf.
@@ -62,7 +62,7 @@ func (s *servers) open(o Options) error {
 		s.list = preferTrusted(s.list)
 		return nil
 	}
-	s.path = o.Config
+	s.path = o.ResolvConf
 	if s.path == "" {
 		s.path = "/etc/resolv.conf"
 	}
@@ -70,7 +70,7 @@ func (s *servers) open(o Options) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("cannot find the system's DNS servers (%w); list them in dns.servers", err)
 	}
-	s.stamp, s.checked = stamp, time.Now()
+	s.stamp, s.checkedAt = stamp, time.Now()
 	s.list, s.options, err = readServers(s.path, s.trust)
 	return err
 }
@@ -86,9 +86,9 @@ func (s *servers) currentQueryOptions() queryOptions {
 // previous list stays in use.
 func (s *servers) current(now time.Time) []server {
 	s.mu.Lock()
-	list, stale := s.list, s.path != "" && now.Sub(s.checked) >= resolvConfPoll
+	list, stale := s.list, s.path != "" && now.Sub(s.checkedAt) >= resolvConfPoll
 	if stale {
-		s.checked = now // other callers use the old list meanwhile
+		s.checkedAt = now // other callers use the old list meanwhile
 	}
 	s.mu.Unlock()
 	if !stale {

@@ -19,11 +19,11 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// LookupNamed resolves a configured host name as other programs on the machine do, using /etc/hosts and the
+// LookupConfigured resolves a configured host name as other programs on the machine do, using /etc/hosts and the
 // search list in resolv.conf. A name with a trailing dot is resolved as by LookupHost.
 //
 // Do not use it for untrusted names such as MX targets, which could then resolve to internal machines.
-func (r *Resolver) LookupNamed(ctx context.Context, name string) (HostResult, error) {
+func (r *Resolver) LookupConfigured(ctx context.Context, name string) (HostResult, error) {
 	if strings.HasSuffix(name, ".") || literalAddrs(name) != nil {
 		return r.search(ctx, name, []string{name})
 	}
@@ -31,7 +31,7 @@ func (r *Resolver) LookupNamed(ctx context.Context, name string) (HostResult, er
 	order := system.order.current(now)
 	inFile := func() HostResult {
 		key, _ := toFQDN(name)
-		return HostResult{Name: Canonical(name), Addrs: system.hosts.current(now)[key], File: true}
+		return HostResult{Name: Canonical(name), Addrs: system.hosts.current(now)[key], FromHostsFile: true}
 	}
 	if order == fileFirst {
 		if found := inFile(); len(found.Addrs) > 0 {
@@ -50,10 +50,10 @@ func (r *Resolver) LookupNamed(ctx context.Context, name string) (HostResult, er
 // search returns the first of names that has addresses. After a temporary failure it tries only the name as
 // written: the failed candidate may be the intended host, and a later one from the search list could be a
 // different machine.
-func (r *Resolver) search(ctx context.Context, written string, names []string) (HostResult, error) {
-	var unknown, last error
+func (r *Resolver) search(ctx context.Context, configuredName string, names []string) (HostResult, error) {
+	var lookupErr, last error
 	for _, name := range names {
-		if unknown != nil && name != dns.Fqdn(written) {
+		if lookupErr != nil && name != dns.Fqdn(configuredName) {
 			continue
 		}
 		addrs, _, err := r.LookupHost(ctx, name)
@@ -61,10 +61,10 @@ func (r *Resolver) search(ctx context.Context, written string, names []string) (
 			return HostResult{Name: Canonical(name), Addrs: addrs}, nil
 		}
 		if last = err; !isNegative(err) {
-			unknown = cmp.Or(unknown, err)
+			lookupErr = cmp.Or(lookupErr, err)
 		}
 	}
-	return HostResult{}, cmp.Or(unknown, last)
+	return HostResult{}, cmp.Or(lookupErr, last)
 }
 
 // system holds the machine's name resolution files: hosts, resolv.conf and nsswitch.conf.
@@ -78,8 +78,8 @@ type system struct {
 func (s *system) open(o Options) {
 	now := time.Now()
 	s.hosts.open(cmp.Or(o.Hosts, "/etc/hosts"), parseHosts, now)
-	s.search.open(cmp.Or(o.Config, "/etc/resolv.conf"), parseSearchList, now)
-	s.order.open(cmp.Or(o.Switch, "/etc/nsswitch.conf"), parseFileOrder, now)
+	s.search.open(cmp.Or(o.ResolvConf, "/etc/resolv.conf"), parseSearchList, now)
+	s.order.open(cmp.Or(o.NSSwitch, "/etc/nsswitch.conf"), parseFileOrder, now)
 }
 
 // parseHosts parses a hosts(5) file into addresses by FQDN. Like the C library, it skips malformed lines.
@@ -163,22 +163,22 @@ const (
 
 // systemFile is a parsed system file that is reloaded when it changes.
 type systemFile[T any] struct {
-	path string
-	read func(text []byte) T
+	path  string
+	parse func(text []byte) T
 	// reading is held while the file is checked. Other callers use the cached value meanwhile.
 	reading sync.Mutex
 	cached  atomic.Pointer[systemText[T]]
 }
 
 type systemText[T any] struct {
-	value   T
-	stamp   fileutil.Stamp // zero if the file does not exist
-	checked time.Time
+	value     T
+	stamp     fileutil.Stamp // zero if the file does not exist
+	checkedAt time.Time
 }
 
 // open sets the file's path and parser, and loads it.
 func (f *systemFile[T]) open(path string, read func([]byte) T, now time.Time) {
-	f.path, f.read = path, read
+	f.path, f.parse = path, read
 	f.cached.Store(f.load(now))
 }
 
@@ -189,13 +189,13 @@ func (f *systemFile[T]) load(now time.Time) *systemText[T] {
 	if err != nil {
 		text = nil
 	}
-	return &systemText[T]{f.read(text), stamp, now}
+	return &systemText[T]{f.parse(text), stamp, now}
 }
 
 // current returns the parsed file, first reloading it if a check is due and it has changed.
 func (f *systemFile[T]) current(now time.Time) T {
 	known := f.cached.Load()
-	if now.Sub(known.checked) < systemFilePoll || !f.reading.TryLock() {
+	if now.Sub(known.checkedAt) < systemFilePoll || !f.reading.TryLock() {
 		return known.value
 	}
 	defer f.reading.Unlock()

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// LookupNamed uses /etc/hosts and the search list like other programs. LookupHost uses only DNS.
+// LookupConfigured uses /etc/hosts and the search list like other programs. LookupHost uses only DNS.
 func TestLookupNamed(t *testing.T) {
 	z := testZone()
 	for _, text := range []string{
@@ -54,8 +54,8 @@ func TestLookupNamed(t *testing.T) {
 		}
 		writeFile(t, dir+"/resolv.conf", search)
 		writeFile(t, dir+"/switch", switches[test.opts])
-		r := newResolver(t, Options{Servers: servers, Config: dir + "/resolv.conf", Hosts: dir + "/hosts", Switch: dir + "/switch"})
-		found, err := r.LookupNamed(t.Context(), test.name)
+		r := newResolver(t, Options{Servers: servers, ResolvConf: dir + "/resolv.conf", Hosts: dir + "/hosts", NSSwitch: dir + "/switch"})
+		found, err := r.LookupConfigured(t.Context(), test.name)
 		got := strings.Trim(fmt.Sprint(found.Addrs), "[]")
 		if err != nil {
 			got = err.Error()
@@ -64,7 +64,7 @@ func TestLookupNamed(t *testing.T) {
 		if test.host == "" && err == nil {
 			test.host = Canonical(test.name)
 		}
-		if !strings.Contains(got, test.want) || found.Name != test.host || found.File != inFile {
+		if !strings.Contains(got, test.want) || found.Name != test.host || found.FromHostsFile != inFile {
 			t.Errorf("%s %s: got %s, %+v; want %s as %q", test.opts, test.name, got, found, test.want, test.host)
 		}
 		if addrs, _, err := r.LookupHost(t.Context(), "inside"); !errors.Is(err, ErrNotFound) {
@@ -78,7 +78,7 @@ func TestSystemFilesAreReadAgain(t *testing.T) {
 	path := t.TempDir() + "/hosts"
 	now := time.Now()
 	var s system
-	s.open(Options{Hosts: path, Config: path + "none", Switch: path + "none"})
+	s.open(Options{Hosts: path, ResolvConf: path + "none", NSSwitch: path + "none"})
 	expect := func(stage, want string) {
 		t.Helper()
 		if got := fmt.Sprint(s.hosts.current(now)["hub."]); got != want {

@@ -13,18 +13,18 @@ import (
 //
 // A random sibling reveals the wildcard. A random child tells it from a name that has the same records itself,
 // because a wildcard does not apply below an existing name (section 2.2.1).
-func IsFromWildcard(name string, answer func(name string) (string, error)) (bool, error) {
+func IsFromWildcard(name string, lookup func(name string) (string, error)) (bool, error) {
 	_, parent, _ := strings.Cut(name, ".")
 	if !strings.Contains(strings.TrimSuffix(parent, "."), ".") { // a registered domain exists
 		return false, nil
 	}
 	label := strings.ToLower(rand.Text()[:12])
-	synthesized, err := answer(label + "." + parent)
+	synthesized, err := lookup(label + "." + parent)
 	if err != nil || synthesized == "" {
 		return false, err
 	}
 	for _, other := range []string{name, label + "." + name} {
-		if got, err := answer(other); err != nil || got != synthesized {
+		if got, err := lookup(other); err != nil || got != synthesized {
 			return false, err
 		}
 	}

@@ -154,7 +154,7 @@ func (z *zone) delegated(name string) bool {
 
 // find answers q from the zone's records (RFC 1034, section 4.3.2).
 func (z *zone) find(q question) step {
-	found := step{end: q.name, secure: z.secure, ttl: maxTTL}
+	found := step{lastName: q.name, secure: z.secure, ttl: maxTTL}
 	records, exists := z.names[q.name]
 	if !exists {
 		records, exists = z.wildcard(q.name)
@@ -168,13 +168,13 @@ func (z *zone) find(q question) step {
 		if h.Rrtype == q.qtype {
 			found.records = append(found.records, record)
 		} else if alias, ok := record.(*dns.CNAME); ok {
-			found.end = strings.ToLower(alias.Target)
+			found.lastName = strings.ToLower(alias.Target)
 		} else {
 			continue
 		}
 		found.ttl = min(found.ttl, time.Duration(h.Ttl)*time.Second)
 	}
-	if len(found.records) == 0 && found.end == q.name {
+	if len(found.records) == 0 && found.lastName == q.name {
 		found.err = ErrNoData
 	}
 	return found

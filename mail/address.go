@@ -48,13 +48,13 @@ func (a Address) String() string {
 	return quoteLocalPart(a.Local) + "@" + a.Domain
 }
 
-// ASCII reports whether the address can be used without SMTPUTF8.
-func (a Address) ASCII() bool { return isASCII(a.Local) && isASCII(a.Domain) }
+// IsASCII reports whether the address can be used without SMTPUTF8.
+func (a Address) IsASCII() bool { return isASCII(a.Local) && isASCII(a.Domain) }
 
-// InASCII returns the address with its domain converted to A-labels (RFC 5890). It returns the address
+// ToASCII returns the address with its domain converted to A-labels (RFC 5890). It returns the address
 // unchanged if it would still need SMTPUTF8.
-func (a Address) InASCII() Address {
-	if a.ASCII() || !isASCII(a.Local) {
+func (a Address) ToASCII() Address {
+	if a.IsASCII() || !isASCII(a.Local) {
 		return a
 	}
 	if name, err := a.HostName(); err == nil {

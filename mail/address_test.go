@@ -97,8 +97,8 @@ func TestAddressForms(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if a.Key() != tt.key || a.ASCII() != tt.ascii || a.IsNull() {
-			t.Errorf("%q: Key() = %q, ASCII() = %v, want %q, %v", tt.in, a.Key(), a.ASCII(), tt.key, tt.ascii)
+		if a.Key() != tt.key || a.IsASCII() != tt.ascii || a.IsNull() {
+			t.Errorf("%q: Key() = %q, ASCII() = %v, want %q, %v", tt.in, a.Key(), a.IsASCII(), tt.key, tt.ascii)
 		}
 		if host, err := a.HostName(); host != tt.host || (err == nil) == (tt.host == "") {
 			t.Errorf("%q: HostName() = %q, %v, want %q", tt.in, host, err, tt.host)
@@ -116,8 +116,8 @@ func TestInASCII(t *testing.T) {
 		"a@x.org": "a@x.org", "a@b\u00fccher.example": "a@xn--bcher-kva.example",
 		"\u00f6@b\u00fccher.example": "\u00f6@b\u00fccher.example", "a@[192.0.2.1]": "a@[192.0.2.1]",
 	} {
-		if a, err := ParseAddress(in); err != nil || a.InASCII().String() != want {
-			t.Errorf("%s: InASCII() = %s, parse error %v, want %s", in, a.InASCII(), err, want)
+		if a, err := ParseAddress(in); err != nil || a.ToASCII().String() != want {
+			t.Errorf("%s: InASCII() = %s, parse error %v, want %s", in, a.ToASCII(), err, want)
 		}
 	}
 }

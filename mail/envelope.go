@@ -45,8 +45,8 @@ type DeliverBy struct {
 // IsZero reports whether there is no deadline.
 func (d DeliverBy) IsZero() bool { return d.At.IsZero() }
 
-// Passed reports whether there is a deadline and now has reached it.
-func (d DeliverBy) Passed(now time.Time) bool { return !d.At.IsZero() && !now.Before(d.At) }
+// HasPassed reports whether there is a deadline and now has reached it.
+func (d DeliverBy) HasPassed(now time.Time) bool { return !d.At.IsZero() && !now.Before(d.At) }
 
 // Priority orders messages for delivery, from LowestPriority to HighestPriority. The default is 0 (RFC 6710,
 // section 3).
@@ -80,7 +80,7 @@ func (r Recipient) WithAddress(a Address) Recipient {
 	}
 	if r.Original == "" {
 		r.Original = "rfc822;" + r.Address.String()
-		if !r.Address.ASCII() {
+		if !r.Address.IsASCII() {
 			r.Original = "utf-8;" + r.Address.String() // RFC 6533, section 3
 		}
 	}

@@ -14,8 +14,8 @@ func (id MessageID) Exim() string {
 	for i := 12; i < 17; i++ {
 		random = random<<5 | uint64(crockfordValues[id[i]]-1)
 	}
-	ms := id.high() >> 12
-	rest := (ms%1000<<12|id.high()&0xfff)<<25 | random
+	ms := id.timeAndShardBits() >> 12
+	rest := (ms%1000<<12|id.timeAndShardBits()&0xfff)<<25 | random
 	digits := func(n uint64, length int) string {
 		text := make([]byte, length)
 		for i := range text {

@@ -6,9 +6,9 @@ import "strings"
 // (Exim's errors_to, headers_add, headers_remove, address_data and acl_m variables). Recipients that result
 // from alias expansion inherit it.
 type Handling struct {
-	// Errors overrides the outgoing reverse-path, and therefore where bounces go. The null Address suppresses
+	// ErrorsTo overrides the outgoing reverse-path, and therefore where bounces go. The null Address suppresses
 	// bounces, and nil keeps the sender.
-	Errors *Address `json:"Errors"`
+	ErrorsTo *Address `json:"Errors"`
 	// Add lists header fields to add, each as "Name: value" without a final line ending.
 	Add []string `json:"Add"`
 	// Remove lists header fields to remove from the message as it was accepted. A trailing * is a wildcard,
@@ -20,11 +20,11 @@ type Handling struct {
 	Vars Vars `json:"Vars"`
 }
 
-// Merge merges the settings of a later router into h. Its Errors, Data and variables override h's where set, and
+// Merge merges the settings of a later router into h. Its ErrorsTo, Data and variables override h's where set, and
 // its header changes are appended.
 func (h Handling) Merge(later Handling) Handling {
-	if later.Errors != nil {
-		h.Errors = later.Errors
+	if later.ErrorsTo != nil {
+		h.ErrorsTo = later.ErrorsTo
 	}
 	if later.Data != "" {
 		h.Data = later.Data
@@ -45,7 +45,7 @@ func concatLists(a, b []string) []string {
 
 // IsZero reports whether nothing is set.
 func (h Handling) IsZero() bool {
-	return h.Errors == nil && len(h.Add) == 0 && len(h.Remove) == 0 && h.Data == "" && len(h.Vars) == 0
+	return h.ErrorsTo == nil && len(h.Add) == 0 && len(h.Remove) == 0 && h.Data == "" && len(h.Vars) == 0
 }
 
 // Key returns a string that is equal for equal settings, and empty if nothing is set. All recipients of one
@@ -55,8 +55,8 @@ func (h Handling) Key() string {
 		return ""
 	}
 	var b strings.Builder
-	if h.Errors != nil {
-		b.WriteString("<" + h.Errors.String() + ">")
+	if h.ErrorsTo != nil {
+		b.WriteString("<" + h.ErrorsTo.String() + ">")
 	}
 	for _, list := range [][]string{h.Add, h.Remove, {h.Data}} {
 		b.WriteByte(0)
@@ -68,14 +68,14 @@ func (h Handling) Key() string {
 	return b.String()
 }
 
-// ReturnPath returns the outgoing reverse-path: Errors if it is set and the sender is not null, otherwise
+// ReturnPath returns the outgoing reverse-path: ErrorsTo if it is set and the sender is not null, otherwise
 // sender.
 func (h Handling) ReturnPath(sender Address) Address {
-	if h.Errors == nil || sender.IsNull() {
+	if h.ErrorsTo == nil || sender.IsNull() {
 		// A DSN keeps its null reverse-path, so that it never bounces (RFC 5321, section 6.1).
 		return sender
 	}
-	return *h.Errors
+	return *h.ErrorsTo
 }
 
 // TaintBase is the start of the Unicode private-use range used as taint markers. These replace ASCII characters

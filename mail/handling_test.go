@@ -7,17 +7,17 @@ import (
 
 func TestHandlingAndMergesSettings(t *testing.T) {
 	owner := Address{Local: "owner", Domain: "list.example"}
-	list := Handling{Errors: &owner, Add: []string{"List-Id: <a>"}, Remove: []string{"DKIM-Signature"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "1"}}}
+	list := Handling{ErrorsTo: &owner, Add: []string{"List-Id: <a>"}, Remove: []string{"DKIM-Signature"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "1"}}}
 	both := list.Merge(Handling{Add: []string{"X-B: 2"}, Remove: []string{"X-*"}, Vars: Vars{{"b", "2"}}})
-	want := Handling{Errors: &owner, Add: []string{"List-Id: <a>", "X-B: 2"}, Remove: []string{"DKIM-Signature", "X-*"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "2"}}}
+	want := Handling{ErrorsTo: &owner, Add: []string{"List-Id: <a>", "X-B: 2"}, Remove: []string{"DKIM-Signature", "X-*"}, Data: "list", Vars: Vars{{"a", "1"}, {"b", "2"}}}
 	if !reflect.DeepEqual(both, want) {
 		t.Errorf("Merge() = %+v, want %+v", both, want)
 	}
 	if len(list.Add) != 1 {
 		t.Errorf("Merge() modified its receiver: %+v", list)
 	}
-	nobody := list.Merge(Handling{Errors: &Address{}, Data: "new"})
-	if !nobody.Errors.IsNull() || nobody.Data != "new" {
+	nobody := list.Merge(Handling{ErrorsTo: &Address{}, Data: "new"})
+	if !nobody.ErrorsTo.IsNull() || nobody.Data != "new" {
 		t.Errorf("Merge() = %+v, want the later Errors and Data", nobody)
 	}
 }
@@ -26,7 +26,7 @@ func TestHandlingKeys(t *testing.T) {
 	a, same, other := Address{Local: "a"}, Address{Local: "a"}, Address{Local: "b"}
 	keys := map[string]int{}
 	for i, h := range []Handling{
-		{}, {Errors: &a}, {Errors: &other}, {Errors: &Address{}}, {Add: []string{"X: 1"}}, {Remove: []string{"X: 1"}},
+		{}, {ErrorsTo: &a}, {ErrorsTo: &other}, {ErrorsTo: &Address{}}, {Add: []string{"X: 1"}}, {Remove: []string{"X: 1"}},
 		{Add: []string{"X: 1", "Y: 2"}}, {Data: "X: 1"},
 		{Vars: Vars{{"X: 1", ""}}}, {Vars: Vars{{"X", "1"}}}, {Vars: Vars{{"X", "1"}, {"Y", "2"}}}, {Vars: Vars{{"X", ""}}},
 	} {
@@ -35,7 +35,7 @@ func TestHandlingKeys(t *testing.T) {
 		}
 		keys[h.Key()] = i
 	}
-	if (Handling{Errors: &a}).Key() != (Handling{Errors: &same}).Key() {
+	if (Handling{ErrorsTo: &a}).Key() != (Handling{ErrorsTo: &same}).Key() {
 		t.Error("equal settings have different keys")
 	}
 	if (Handling{}).Key() != "" || !(Handling{}).IsZero() {
@@ -50,9 +50,9 @@ func TestReturnPath(t *testing.T) {
 		sender, want Address
 	}{
 		{Handling{}, sender, sender},
-		{Handling{Errors: &owner}, sender, owner},
-		{Handling{Errors: &Address{}}, sender, Address{}},
-		{Handling{Errors: &owner}, Address{}, Address{}},
+		{Handling{ErrorsTo: &owner}, sender, owner},
+		{Handling{ErrorsTo: &Address{}}, sender, Address{}},
+		{Handling{ErrorsTo: &owner}, Address{}, Address{}},
 	} {
 		if got := test.h.ReturnPath(test.sender); got != test.want {
 			t.Errorf("%+v: ReturnPath(%v) = %v, want %v", test.h, test.sender, got, test.want)

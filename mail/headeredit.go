@@ -5,25 +5,25 @@ import "strings"
 // HeaderEdit is a header change decided when a message was accepted. The stored content is left as received,
 // so that it can be written while it arrives. Code that reads or sends the message applies the edits.
 type HeaderEdit struct {
-	// At is the byte offset of the edit in the content. A message's edits are in ascending order and do not
+	// Offset is the byte offset of the edit in the content. A message's edits are in ascending order and do not
 	// overlap.
-	At uint32 `json:"At"`
-	// Cut is the number of bytes to remove. They form one header field, whose name starts with Was. Both are
+	Offset uint32 `json:"At"`
+	// RemoveLength is the number of bytes to remove. They form one header field, whose name starts with RemovePrefix. Both are
 	// zero if nothing is removed.
-	Cut uint32 `json:"Cut"`
-	Was string `json:"Was"`
-	// Put holds complete fields to insert, including their CRLF.
-	Put string `json:"Put"`
+	RemoveLength uint32 `json:"Cut"`
+	RemovePrefix string `json:"Was"`
+	// Insert holds complete fields to insert, including their CRLF.
+	Insert string `json:"Put"`
 }
 
 // Lines describes the edit for display: "-Name" for a removed field, and an unfolded "+Name: value" for each
 // inserted one.
 func (e HeaderEdit) Lines() []string {
 	var lines []string
-	if e.Cut > 0 {
-		lines = append(lines, "-"+e.Was)
+	if e.RemoveLength > 0 {
+		lines = append(lines, "-"+e.RemovePrefix)
 	}
-	for line := range strings.SplitSeq(strings.TrimSuffix(e.Put, "\r\n"), "\r\n") {
+	for line := range strings.SplitSeq(strings.TrimSuffix(e.Insert, "\r\n"), "\r\n") {
 		if line == "" {
 			continue
 		}

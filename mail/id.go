@@ -69,19 +69,19 @@ func ParseMessageID(s string) (MessageID, error) {
 func (id MessageID) LogValue() slog.Value { return slog.StringValue(string(id)) }
 
 // Shard returns the message's shard, or 0 if id is invalid.
-func (id MessageID) Shard() uint16 { return uint16(id.high() & 0xfff) }
+func (id MessageID) Shard() uint16 { return uint16(id.timeAndShardBits() & 0xfff) }
 
 // Time returns when the ID was generated, to the millisecond, or the zero time if id is invalid.
 func (id MessageID) Time() time.Time {
-	hi := id.high()
+	hi := id.timeAndShardBits()
 	if hi == 0 {
 		return time.Time{}
 	}
 	return time.UnixMilli(int64(hi >> 12)).UTC()
 }
 
-// high returns the first 60 bits (timestamp and shard), or 0 if id is invalid.
-func (id MessageID) high() uint64 {
+// timeAndShardBits returns the first 60 bits (timestamp and shard), or 0 if id is invalid.
+func (id MessageID) timeAndShardBits() uint64 {
 	if len(id) != idLength {
 		return 0
 	}

@@ -32,8 +32,8 @@ func CleanLogin(name string) string {
 // unless that is a top-level domain, its parent domain.
 func RelayDomains(hostname string) []string {
 	list := []string{Fold(hostname)}
-	if _, above, _ := strings.Cut(list[0], "."); strings.Contains(above, ".") {
-		list = append(list, above)
+	if _, parentDomain, _ := strings.Cut(list[0], "."); strings.Contains(parentDomain, ".") {
+		list = append(list, parentDomain)
 	}
 	return list
 }

@@ -12,9 +12,9 @@ type MultipartWriter struct {
 	Boundary string
 }
 
-// Part starts a part with the given content type and further header fields. The line break that it writes
+// BeginPart starts a part with the given content type and further header fields. The line break that it writes
 // first belongs to the delimiter, not to the previous part.
-func (w MultipartWriter) Part(contentType string, fields ...string) {
+func (w MultipartWriter) BeginPart(contentType string, fields ...string) {
 	w.Out.WriteString("\r\n--" + w.Boundary + "\r\nContent-Type: " + contentType + "\r\n")
 	for _, field := range fields {
 		w.Out.WriteString(field + "\r\n")
@@ -22,5 +22,5 @@ func (w MultipartWriter) Part(contentType string, fields ...string) {
 	w.Out.WriteString("\r\n")
 }
 
-// End returns the delimiter that follows the last part.
-func (w MultipartWriter) End() []byte { return []byte("\r\n--" + w.Boundary + "--\r\n") }
+// ClosingDelimiter returns the delimiter that follows the last part.
+func (w MultipartWriter) ClosingDelimiter() []byte { return []byte("\r\n--" + w.Boundary + "--\r\n") }

@@ -32,13 +32,13 @@ func isNewlineOrTab(r rune) bool { return r == '\n' || r == '\r' || r == '\t' }
 // NewTerminalWriter returns a writer that escapes its output like Printable, but preserves newlines and tabs. JSON
 // remains valid and keeps its meaning. The writer is safe for concurrent use if each write consists of whole
 // characters.
-func NewTerminalWriter(w io.Writer) io.Writer { return &terminalWriter{to: w} }
+func NewTerminalWriter(w io.Writer) io.Writer { return &terminalWriter{out: w} }
 
 // terminalWriter implements NewTerminalWriter. It buffers an incomplete UTF-8 sequence between writes.
 type terminalWriter struct {
-	to   io.Writer
-	mu   sync.Mutex
-	part []byte
+	out         io.Writer
+	mu          sync.Mutex
+	partialRune []byte
 }
 
 // Write implements io.Writer.
@@ -46,9 +46,9 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	text := p
-	if len(t.part) > 0 {
-		text = append(t.part, p...)
-		t.part = nil
+	if len(t.partialRune) > 0 {
+		text = append(t.partialRune, p...)
+		t.partialRune = nil
 	}
 	if !isPlainASCII(text) {
 		end := len(text)
@@ -60,10 +60,10 @@ func (t *terminalWriter) Write(p []byte) (int, error) {
 				break
 			}
 		}
-		t.part = append([]byte(nil), text[end:]...)
+		t.partialRune = append([]byte(nil), text[end:]...)
 		text = appendPrintable(nil, text[:end])
 	}
-	if _, err := t.to.Write(text); err != nil {
+	if _, err := t.out.Write(text); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -85,9 +85,9 @@ func isPlainASCII[T string | []byte](text T) bool {
 
 // hasSpecialByte reports whether any of eight packed bytes is non-ASCII or a control character.
 func hasSpecialByte(octets uint64) bool {
-	const each, high = 0x0101010101010101, 0x8080808080808080
-	deleted := octets ^ 0x7f*each
-	return (octets|(octets-' '*each)&^octets|(deleted-each)&^deleted)&high != 0
+	const lowBits, highBits = 0x0101010101010101, 0x8080808080808080
+	xorDEL := octets ^ 0x7f*lowBits
+	return (octets|(octets-' '*lowBits)&^octets|(xorDEL-lowBits)&^xorDEL)&highBits != 0
 }
 
 // appendPrintable appends text to b, escaping unsafe characters. Invalid UTF-8, which never occurs in JSON,

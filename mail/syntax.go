@@ -205,12 +205,12 @@ func parseLiteral(s string) (string, error) {
 	}
 	const tag = "ipv6:"
 	inside = strings.ToLower(inside)
-	text, six := strings.CutPrefix(inside, tag)
+	text, isIPv6 := strings.CutPrefix(inside, tag)
 	ip, err := netip.ParseAddr(text)
-	if err != nil || ip.Zone() != "" || six != ip.Is6() {
+	if err != nil || ip.Zone() != "" || isIPv6 != ip.Is6() {
 		return "", badAddress("the address literal is not a valid IP address")
 	}
-	if six {
+	if isIPv6 {
 		return "[" + tag + ip.String() + "]", nil
 	}
 	return "[" + ip.String() + "]", nil

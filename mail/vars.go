@@ -48,6 +48,6 @@ func (v Vars) Merge(later Vars) Vars {
 }
 
 // find returns the index of name, or its insertion point and false.
-func (v Vars) find(name string) (at int, ok bool) {
+func (v Vars) find(name string) (index int, ok bool) {
 	return slices.BinarySearchFunc(v, name, func(v Var, name string) int { return strings.Compare(v.Name, name) })
 }

@@ -27,7 +27,7 @@ func Accounts() (all []Account) {
 // HomeDir returns an expression for the home directory of the recipient's account, and adds the lookup that it
 // needs.
 func (r *Result) HomeDir() Expression {
-	return r.Lookup("accounts", Mapping{}.With("file", passwdPath)).Call("get", Member("rcpt.local")).Call("split", Text(":")).Index(4)
+	return r.AddLookup("accounts", Mapping{}.With("file", passwdPath)).Call("get", Member("rcpt.local")).Call("split", Text(":")).Index(4)
 }
 
 // LocalPartIn returns a condition that matches recipients whose local part is one of names.
@@ -46,10 +46,10 @@ func LocalPartIn(names []string) Expression {
 // file.
 var filterOrCommand = lazyregexp.New(`(?im)\A\s*#\s*(exim|sieve)\s+filter|^(?:[^#\n]*[,\s])?"?[|/]`)
 
-// Forwards returns routers for the .forward files that exist at import time, along with the outcome and
+// ForwardRouters returns routers for the .forward files that exist at import time, along with the outcome and
 // explanation for the report. Mail for an account is deferred if its file is unreadable or contains anything
 // other than addresses.
-func (r *Result) Forwards(name string, cond Expression, domain string, path func(Account) string) (rows []Mapping, outcome Outcome, reason string) {
+func (r *Result) ForwardRouters(name string, cond Expression, domain string, path func(Account) string) (rows []Mapping, outcome Outcome, reason string) {
 	var plain, waiting []string
 	var files []Expression
 	for _, a := range Accounts() {
@@ -66,12 +66,12 @@ func (r *Result) Forwards(name string, cond Expression, domain string, path func
 	outcome, reason = Partial, "no account currently has a forward file; files created later are not read"
 	if len(plain) > 0 {
 		data := "{" + commaSeparated(files) + "}[rcpt.local.lowerAscii()]"
-		rows = append(rows, Mapping{}.With("name", name).Condition(And(cond, LocalPartIn(plain))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
+		rows = append(rows, Mapping{}.With("name", name).WithCondition(And(cond, LocalPartIn(plain))).With("redirect", Mapping{}.With("data", data).With("qualify_domain", domain)))
 		reason = "the forward files of " + strings.Join(plain, ", ") + " are used; files created later are not read"
 	}
 	if len(waiting) > 0 {
 		data := Text(":defer: 451 4.3.5 The recipient's mail filter has not been migrated yet").Text
-		rows = append(rows, Mapping{}.With("name", name+"_waits").Condition(And(cond, LocalPartIn(waiting))).With("redirect", Mapping{}.With("data", data)))
+		rows = append(rows, Mapping{}.With("name", name+"_waits").WithCondition(And(cond, LocalPartIn(waiting))).With("redirect", Mapping{}.With("data", data)))
 		outcome, reason = Stricter, "mail for "+strings.Join(waiting, ", ")+" is deferred (451) until you edit the router "+name+"_waits, because their forward files contain filters or commands, or are unreadable"
 	}
 	return rows, outcome, reason

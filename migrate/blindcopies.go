@@ -9,5 +9,5 @@ func (m Mapping) KeepingBlindCopies() Mapping {
 
 // NoSubmissions returns a submission section that completes the mail of no client.
 func (r *Result) NoSubmissions() Mapping {
-	return Mapping{}.With("from", strings.TrimPrefix(r.Net("nobody", []string{}).Text, "nets."))
+	return Mapping{}.With("from", strings.TrimPrefix(r.AddNet("nobody", []string{}).Text, "nets."))
 }

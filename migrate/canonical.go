@@ -89,11 +89,11 @@ func (n CanonicalNames) NextHopKeys() Expression {
 	return Member("(" + hosts.Call("map", Member("h"), n.Canonical(Member("h"))).Text + " + " + hosts.Text + ")")
 }
 
-// NoteMissingPassword adds the decision about a next hop that has no entry in the password table at path.
-func (r *Result) NoteMissingPassword(path, host string, names CanonicalNames) {
+// ReportMissingPassword adds the decision about a next hop that has no entry in the password table at path.
+func (r *Result) ReportMissingPassword(path, host string, names CanonicalNames) {
 	reason := "the table has no entry for this next hop"
 	if names[host] == "" {
 		reason += ", and its canonical name could not be looked up"
 	}
-	r.Note(ReportEntry{File: path, Option: host, Outcome: Stricter, Reason: reason + ", so its mail is sent without a login; if it needs one, add an entry under this name"})
+	r.AddEntry(ReportEntry{File: path, Option: host, Outcome: Stricter, Reason: reason + ", so its mail is sent without a login; if it needs one, add an entry under this name"})
 }

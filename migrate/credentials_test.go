@@ -20,7 +20,7 @@ func TestMarkedCredentialsNameTheImportedHosts(t *testing.T) {
 	} {
 		auth := Mapping{}.With("user", "any").ForRouterHosts(Mapping{}.With("user", "byhost"))
 		r := Result{Routers: c.routers, Transports: []Mapping{Mapping{}.With("name", "smtp").With("smtp", Mapping{}.With("auth", auth))}}
-		if got := strings.ReplaceAll(r.Print("main.cf", ""), `"`, ""); !strings.Contains(got, c.want) {
+		if got := strings.ReplaceAll(r.Format("main.cf", ""), `"`, ""); !strings.Contains(got, c.want) {
 			t.Errorf("want %s in\n%s", c.want, got)
 		}
 	}

@@ -141,7 +141,7 @@ func (r *Result) ExtractLDAPPasswords(prefix string) map[string]string {
 			if password, ok := k.Value.(string); ok && k.Name == "password" {
 				path := fmt.Sprintf("%s.%s.password", prefix, lookup.Get("name"))
 				files[path], search[i] = password, Key{"password_file", path}
-				r.Note(ReportEntry{File: path, Option: "password", Outcome: Partial, Reason: "the LDAP bind password was written to this file; copy it to every node"})
+				r.AddEntry(ReportEntry{File: path, Option: "password", Outcome: Partial, Reason: "the LDAP bind password was written to this file; copy it to every node"})
 			}
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 // decompress returns a reader for the contents of f and a function that releases it. It detects gzip, bzip2,
 // zstd and xz by their magic numbers.
-func decompress(f *bufio.Reader) (text io.Reader, end func(), err error) {
+func decompress(f *bufio.Reader) (text io.Reader, release func(), err error) {
 	head, _ := f.Peek(6)
-	end = func() {}
+	release = func() {}
 	switch {
 	case bytes.HasPrefix(head, []byte("\x1f\x8b")):
 		text, err = gzip.NewReader(f)
@@ -24,12 +24,12 @@ func decompress(f *bufio.Reader) (text io.Reader, end func(), err error) {
 	case bytes.HasPrefix(head, []byte("\x28\xb5\x2f\xfd")):
 		var d *zstd.Decoder
 		if d, err = zstd.NewReader(f, zstd.WithDecoderConcurrency(1)); err == nil {
-			text, end = d, d.Close
+			text, release = d, d.Close
 		}
 	case bytes.HasPrefix(head, []byte("\xfd7zXZ\x00")):
 		text, err = xz.NewReader(f)
 	default:
 		text = f
 	}
-	return text, end, err
+	return text, release, err
 }

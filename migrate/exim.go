@@ -71,7 +71,7 @@ func (r *logParser) parseExim(text, line string) error {
 		}
 	}
 	d.Discarded = d.To == ":blackhole:"
-	d.Unknown = d.Failed && !strings.Contains(x[3], " T=")
+	d.Unroutable = d.Failed && !strings.Contains(x[3], " T=")
 	return r.emitDelivery(line, m, d)
 }
 

@@ -14,8 +14,8 @@ type Expression struct {
 	precedence precedence
 	// parts holds the operands if the expression is a string concatenation.
 	parts []Expression
-	// choice holds the condition and both branches if the expression is a conditional.
-	choice []Expression
+	// conditional holds the condition and both branches if the expression is a conditional.
+	conditional []Expression
 }
 
 // precedence ranks operators from the loosest binding to the tightest.
@@ -182,7 +182,7 @@ func Conditional(condition, then, otherwise Expression) Expression {
 	}
 	return Expression{
 		Text:       condition.asOperand(bindsOr) + " ? " + then.asOperand(bindsOr) + " : " + otherwise.Text,
-		precedence: bindsConditional, choice: []Expression{condition, then, otherwise},
+		precedence: bindsConditional, conditional: []Expression{condition, then, otherwise},
 	}
 }
 
@@ -195,11 +195,11 @@ func TestString(e Expression, known func(string) bool, build func(Expression) Ex
 		}
 		return Never()
 	}
-	if e.choice == nil {
+	if e.conditional == nil {
 		return build(e)
 	}
-	then, otherwise := TestString(e.choice[1], known, build), TestString(e.choice[2], known, build)
-	return Or(And(e.choice[0], then), And(Not(e.choice[0]), otherwise))
+	then, otherwise := TestString(e.conditional[1], known, build), TestString(e.conditional[2], known, build)
+	return Or(And(e.conditional[0], then), And(Not(e.conditional[0]), otherwise))
 }
 
 // Concat returns the concatenation of string expressions, merging adjacent literals.
@@ -246,27 +246,27 @@ func (e Expression) Template() string {
 	return b.String()
 }
 
-// Texts returns the string literals that e can evaluate to. Branches that are not literals are ignored.
-func (e Expression) Texts() []string {
+// PossibleLiterals returns the string literals that e can evaluate to. Branches that are not literals are ignored.
+func (e Expression) PossibleLiterals() []string {
 	if text, ok := e.Constant(); ok {
 		return []string{text}
 	}
-	if e.choice == nil {
+	if e.conditional == nil {
 		return nil
 	}
-	return append(e.choice[1].Texts(), e.choice[2].Texts()...)
+	return append(e.conditional[1].PossibleLiterals(), e.conditional[2].PossibleLiterals()...)
 }
 
 // Replace returns e with the literal old replaced by the literal by, in e itself or in its conditional
 // branches.
-func (e Expression) Replace(old, by string) Expression {
+func (e Expression) Replace(old, replacement string) Expression {
 	if text, ok := e.Constant(); ok && text == old {
-		return Text(by)
+		return Text(replacement)
 	}
-	if e.choice == nil {
+	if e.conditional == nil {
 		return e
 	}
-	return Conditional(e.choice[0], e.choice[1].Replace(old, by), e.choice[2].Replace(old, by))
+	return Conditional(e.conditional[0], e.conditional[1].Replace(old, replacement), e.conditional[2].Replace(old, replacement))
 }
 
 // EqualFold returns a condition that e equals text, ignoring case.

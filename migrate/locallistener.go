@@ -14,19 +14,19 @@ func FromLocalListener() Expression {
 	return Relation(Member("client.listener"), "==", Text(LocalListener))
 }
 
-// ListenForPrograms adds the local listener on socket, unless socket is empty. The listener qualifies bare
+// AddLocalListener adds the local listener on socket, unless socket is empty. The listener qualifies bare
 // names with domain.
-func (r *Result) ListenForPrograms(socket, domain string) {
+func (r *Result) AddLocalListener(socket, domain string) {
 	if socket != "" {
 		row := Mapping{}.With("name", LocalListener).With("address", socket)
 		r.Listeners = append(r.Listeners, row.With("submission", Mapping{}.With("domain", domain)))
 	}
 }
 
-// AcceptPrograms exempts mail on the local listener, if there is one, from the connect and recipient rules and
+// ExemptLocalListener exempts mail on the local listener, if there is one, from the connect and recipient rules and
 // the rate limits, because other MTAs do not apply them to the sendmail command. The steps in before still run
 // first.
-func (r *Result) AcceptPrograms(before ...Step) {
+func (r *Result) ExemptLocalListener(before ...Step) {
 	if !slices.ContainsFunc(r.Listeners, func(l Mapping) bool { return l.Get("name") == LocalListener }) {
 		return
 	}
@@ -51,7 +51,7 @@ func Restrict(rows []Mapping, additional Expression) []Mapping {
 		if text, ok := row.Get("if").(string); ok {
 			cond = And(cond, Condition(text))
 		}
-		all[i] = append(slices.Clone(row[:1]).Condition(cond), row[1:].without("if")...)
+		all[i] = append(slices.Clone(row[:1]).WithCondition(cond), row[1:].without("if")...)
 	}
 	return all
 }
@@ -61,7 +61,7 @@ func Restrict(rows []Mapping, additional Expression) []Mapping {
 func SetIDProgram(words []string) string {
 	for _, word := range words {
 		path, err := exec.LookPath(word)
-		if info, failed := os.Stat(path); err == nil && failed == nil && info.Mode()&(os.ModeSetuid|os.ModeSetgid) != 0 {
+		if info, statErr := os.Stat(path); err == nil && statErr == nil && info.Mode()&(os.ModeSetuid|os.ModeSetgid) != 0 {
 			return path
 		}
 	}

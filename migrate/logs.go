@@ -33,9 +33,9 @@ type LogRecipient struct {
 	// Failed means that the mail was accepted and delivery failed permanently. Deferred means that it was
 	// deferred.
 	Failed, Deferred bool
-	// Unknown means that delivery failed because the MTA itself could not route the address. Discarded means
+	// Unroutable means that delivery failed because the MTA itself could not route the address. Discarded means
 	// that the mail was deliberately dropped.
-	Unknown, Discarded bool
+	Unroutable, Discarded bool
 	// Host is the name or IP address of the next hop, or empty for a local delivery. Port is empty if it was
 	// not logged.
 	Host, Port string
@@ -77,8 +77,8 @@ type logParser struct {
 	visitor *LogVisitor
 	file    string
 	// mta names the MTA that wrote the current line.
-	mta  string
-	open map[string]*loggedMessage
+	mta        string
+	inProgress map[string]*loggedMessage
 	// tracked counts the messages in open and their recipients.
 	tracked int
 	// entry is the partly read journald entry.
@@ -96,7 +96,7 @@ type loggedMessage struct {
 
 // ReadLogs parses the log files in order and passes their records to v.
 func ReadLogs(paths []string, v *LogVisitor) error {
-	r := &logParser{visitor: v, open: map[string]*loggedMessage{}}
+	r := &logParser{visitor: v, inProgress: map[string]*loggedMessage{}}
 	for _, path := range paths {
 		if err := r.readFile(path); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
@@ -186,14 +186,14 @@ func splitProgram(name string) (dir, last string) {
 
 // trackMessage returns the state of the message with the given ID, creating it if necessary.
 func (r *logParser) trackMessage(id string) *loggedMessage {
-	m := r.open[id]
+	m := r.inProgress[id]
 	if m == nil {
 		if r.tracked >= maxTracked { // assume that these messages never complete in the logs
-			clear(r.open)
+			clear(r.inProgress)
 			r.tracked = 0
 		}
 		m = &loggedMessage{}
-		r.open[id] = m
+		r.inProgress[id] = m
 		r.tracked++
 	}
 	return m
@@ -202,11 +202,11 @@ func (r *logParser) trackMessage(id string) *loggedMessage {
 // finishMessage discards the state of a completed message, and passes it to the visitor if it was logged in
 // full.
 func (r *logParser) finishMessage(id string) error {
-	m := r.open[id]
+	m := r.inProgress[id]
 	if m == nil {
 		return nil
 	}
-	delete(r.open, id)
+	delete(r.inProgress, id)
 	r.tracked -= 1 + len(m.to)
 	if !m.complete || !m.hasSender || len(m.to) == 0 {
 		return nil

@@ -17,8 +17,8 @@ func TestStringsRoundTripThroughYAML(t *testing.T) {
 			} `yaml:"list"`
 		}
 		r := &Result{Sections: Mapping{{"flow", Mapping{{"a", []string{text, "b"}}}}, {"list", []Mapping{{{"text", text}}}}}}
-		if err := yaml.Unmarshal([]byte(r.Print("x", "")), &back); err != nil {
-			t.Errorf("cannot parse the YAML written for %q: %v\n%s", text, err, r.Print("x", ""))
+		if err := yaml.Unmarshal([]byte(r.Format("x", "")), &back); err != nil {
+			t.Errorf("cannot parse the YAML written for %q: %v\n%s", text, err, r.Format("x", ""))
 			continue
 		}
 		if len(back.Flow.A) != 2 || back.Flow.A[0].Value != text || back.List[0].Text.Value != text {
@@ -91,7 +91,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 				{Name: "odd accept", If: Member("odd()"), Action: "accept"},
 				{Name: "rest", Action: "accept"},
 			}, Always(), true)},
-			Rates: []Mapping{Mapping{{"name", "r"}}.From(ReportEntry{Option: "rate"})},
+			Rates: []Mapping{Mapping{{"name", "r"}}.WithSource(ReportEntry{Option: "rate"})},
 		}
 	}
 	check := func(text string) (errs []ValidationError) {
@@ -118,7 +118,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 	} {
 		r := make()
 		r.RemoveUnsupported("", leaveOut, check)
-		if _, got, _ := strings.Cut(r.Print("", ""), "every key.\n"); strings.TrimLeft(got, "\n") != want {
+		if _, got, _ := strings.Cut(r.Format("", ""), "every key.\n"); strings.TrimLeft(got, "\n") != want {
 			t.Errorf("leaveOut=%v: configuration is\n%s\nwant\n%s", leaveOut, got, want)
 		}
 		if n := r.Report.Count(MorePermissive) + r.Report.Count(Stricter); n != 3 {
@@ -131,7 +131,7 @@ func TestUnsupportedRulesAreRemovedOrDeferred(t *testing.T) {
 func TestDroppedPlaceholderIsReportedAsMoreOpen(t *testing.T) {
 	from := ReportEntry{File: "main.cf", Line: 3, Option: "odd"}
 	var r Result
-	r.Rcpt = StepsToRules([]Step{{Name: "odd", Verdict: Member("odd()"), From: from}, {Name: "own", If: Member("own"), Action: "accept", From: from}}, Always(), true)
+	r.Rcpt = StepsToRules([]Step{{Name: "odd", Verdict: Member("odd()"), Source: from}, {Name: "own", If: Member("own"), Action: "accept", Source: from}}, Always(), true)
 	r.RemoveUnsupported("", false, func(text string) []ValidationError {
 		if before, _, found := strings.Cut(text, "odd()"); found {
 			return []ValidationError{{Line: strings.Count(before, "\n") + 1, Message: "unknown"}}

@@ -68,7 +68,7 @@ func (r *logParser) parsePostfix(service, program, text, line string) error {
 	case "smtp", "lmtp", "local", "virtual", "pipe", "error", "discard":
 		if fields["to"] != "" && fields["status"] != "" {
 			_, reason, _ := strings.Cut(text, " (")
-			d := LogRecipient{To: fields["to"], Original: fields["orig_to"], Unknown: program == "error" || strings.Contains(strings.ToLower(reason), "unknown user"), Discarded: program == "discard"}
+			d := LogRecipient{To: fields["to"], Original: fields["orig_to"], Unroutable: program == "error" || strings.Contains(strings.ToLower(reason), "unknown user"), Discarded: program == "discard"}
 			return r.parsePostfixDelivery(r.trackMessage(x[1]), d, fields, reason, line)
 		}
 	}
@@ -94,7 +94,7 @@ func (r *logParser) parsePostfixRejection(service string, x []string, line strin
 // parsePostfixDelivery fills in the status and next hop of a delivery attempt and reports it to the visitor.
 func (r *logParser) parsePostfixDelivery(m *loggedMessage, x LogRecipient, fields map[string]string, reason, line string) error {
 	x.Failed, x.Deferred = fields["status"] == "bounced", fields["status"] == "deferred"
-	x.Unknown = x.Unknown && x.Failed
+	x.Unroutable = x.Unroutable && x.Failed
 	if h := postfixRelay.FindStringSubmatch(fields["relay"]); h != nil {
 		if _, err := netip.ParseAddr(h[2]); err == nil { // otherwise it is a socket path
 			x.Host, x.Port = h[1], h[3]
@@ -102,7 +102,7 @@ func (r *logParser) parsePostfixDelivery(m *loggedMessage, x LogRecipient, field
 	}
 	// A forwarded message has its own queue ID and log lines. A message for which no host was found has no
 	// next hop to report.
-	if strings.HasPrefix(reason, "forwarded as ") || x.Failed && !x.Unknown && fields["relay"] == "none" {
+	if strings.HasPrefix(reason, "forwarded as ") || x.Failed && !x.Unroutable && fields["relay"] == "none" {
 		m.complete = false
 		return nil
 	}

@@ -19,8 +19,8 @@ type ProbeServer interface {
 	// Query returns one answer for each probe, in order. It must not send or deliver mail, or change the server's
 	// queue. It returns an error only if the program cannot be asked at all.
 	Query(ctx context.Context, probes []Probe) ([]ProbeResult, error)
-	// Unobserved lists the changes to outbound mail that Query cannot show.
-	Unobserved() []string
+	// UnobservableChanges lists the changes to outbound mail that Query cannot show.
+	UnobservableChanges() []string
 }
 
 // Probe is a message with one recipient, offered over an unencrypted connection.
@@ -49,8 +49,8 @@ func (p Probe) String() string {
 
 // ProbeResult is what a server does with a probe.
 type ProbeResult struct {
-	// Unknown is the reason why there is no answer. If it is set, the other fields are ignored.
-	Unknown string
+	// UnknownReason is the reason why there is no answer. If it is set, the other fields are ignored.
+	UnknownReason string
 	// Reply is the first 4xx or 5xx reply, or "" if the recipient is accepted.
 	Reply string
 	// Routes lists the final recipients of accepted mail, after rewriting and alias expansion. If it is empty,
@@ -60,18 +60,18 @@ type ProbeResult struct {
 	Reason string
 	// Sender is the envelope sender after rewriting, or "" if it is null or unknown.
 	Sender string
-	// Form is the message as it leaves for a remote host, or nil if that is unknown.
-	Form *OutboundMessage
+	// Outbound is the message as it leaves for a remote host, or nil if that is unknown.
+	Outbound *OutboundMessage
 }
 
-// OutboundMessage is what a remote host receives. An empty field is unknown, except that Whole makes an empty Sender the null
+// OutboundMessage is what a remote host receives. An empty field is unknown, except that Complete makes an empty Sender the null
 // sender.
 type OutboundMessage struct {
 	Sender     string
 	Recipients []string
-	// Header lists header fields as "Name: value", without Received. Unless Whole is set, there may be others.
-	Header []string
-	Whole  bool
+	// Header lists header fields as "Name: value", without Received. Unless Complete is set, there may be others.
+	Header   []string
+	Complete bool
 }
 
 // Author returns the address in the From header of the probe's message.
@@ -98,19 +98,19 @@ func (f *OutboundMessage) Difference(other *OutboundMessage) (before, after stri
 	if f == nil || other == nil {
 		return "", ""
 	}
-	if (f.Sender != "" || f.Whole) && !strings.EqualFold(f.Sender, other.Sender) {
+	if (f.Sender != "" || f.Complete) && !strings.EqualFold(f.Sender, other.Sender) {
 		return "sent from " + cmp.Or(f.Sender, "<>"), "sent from " + cmp.Or(other.Sender, "<>")
 	}
 	if a, b := missingFrom(other.Recipients, f.Recipients), missingFrom(f.Recipients, other.Recipients); f.Recipients != nil && a+b != "" {
 		return "addressed to " + cmp.Or(a, "no other recipient"), "addressed to " + cmp.Or(b, "no other recipient")
 	}
-	if a, b := missingFrom(other.Header, f.Header), missingFrom(f.Header, other.Header); a != "" || f.Whole && b != "" {
-		if name, _, _ := strings.Cut(a, ":"); !f.Whole {
+	if a, b := missingFrom(other.Header, f.Header), missingFrom(f.Header, other.Header); a != "" || f.Complete && b != "" {
+		if name, _, _ := strings.Cut(a, ":"); !f.Complete {
 			b = missingFrom(f.Header, slices.DeleteFunc(slices.Clone(other.Header), func(field string) bool { return !strings.HasPrefix(field, name+":") }))
 		}
 		return "sent with " + cmp.Or(a, "no other header"), "sent with " + cmp.Or(b, "no such header")
 	}
-	if f.Whole && len(f.Header) != len(other.Header) { // one of them repeats a field
+	if f.Complete && len(f.Header) != len(other.Header) { // one of them repeats a field
 		return "sent with " + strings.Join(f.Header, ", "), "sent with " + strings.Join(other.Header, ", ")
 	}
 	return "", ""
@@ -172,8 +172,8 @@ func (a ProbeResult) destinations() []string {
 // String describes the answer in one line.
 func (a ProbeResult) String() string {
 	switch {
-	case a.Unknown != "":
-		return "unknown: " + a.Unknown
+	case a.UnknownReason != "":
+		return "unknown: " + a.UnknownReason
 	case a.Reply != "":
 		return "refused with " + a.Reply
 	case len(a.Routes) == 0:
@@ -205,7 +205,7 @@ const (
 func CompareProbeResults(before, after ProbeResult) ProbeOutcome {
 	class := func(a ProbeResult) string { return a.Reply[:min(1, len(a.Reply))] }
 	switch {
-	case before.Unknown != "" || after.Unknown != "":
+	case before.UnknownReason != "" || after.UnknownReason != "":
 		return ProbeNotCompared
 	case before.Reply == "" && class(after) == "5" && slices.Equal(before.destinations(), []string{HopBounced}):
 		return ProbeSame
@@ -220,7 +220,7 @@ func CompareProbeResults(before, after ProbeResult) ProbeOutcome {
 	case before.Sender != "" && !strings.EqualFold(before.Sender, after.Sender):
 		return SenderDiffers
 	}
-	if difference, _ := before.Form.Difference(after.Form); difference != "" {
+	if difference, _ := before.Outbound.Difference(after.Outbound); difference != "" {
 		return MessageDiffers
 	}
 	return ProbeSame

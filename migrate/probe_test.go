@@ -16,7 +16,7 @@ func TestCompareNeverCountsAMissingAnswerAsAMatch(t *testing.T) {
 		before, after ProbeResult
 		want          ProbeOutcome
 	}{
-		{ProbeResult{Unknown: "no DNS"}, ProbeResult{Unknown: "no DNS"}, ProbeNotCompared},
+		{ProbeResult{UnknownReason: "no DNS"}, ProbeResult{UnknownReason: "no DNS"}, ProbeNotCompared},
 		{ProbeResult{}, to(HopLocal), ProbeNotCompared},
 		{ProbeResult{Reply: "550 a"}, ProbeResult{Reply: "554 b"}, ProbeSame},
 		{ProbeResult{Reply: "450 a"}, ProbeResult{Reply: "550 a"}, ReplyDiffers},
@@ -57,7 +57,7 @@ func TestProbesCoverEachSubjectAndItsNearMisses(t *testing.T) {
 }
 
 func TestWholeFormShowsNullSenderAndRepeatedFields(t *testing.T) {
-	old := &OutboundMessage{Header: []string{"X-Tag: a"}, Whole: true}
+	old := &OutboundMessage{Header: []string{"X-Tag: a"}, Complete: true}
 	for _, other := range []*OutboundMessage{{Sender: "a@b.example", Header: old.Header}, {Header: []string{"X-Tag: a", "X-Tag: a"}}} {
 		if before, _ := old.Difference(other); before == "" {
 			t.Errorf("%+v matches %+v", old, other)

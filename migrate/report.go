@@ -44,8 +44,8 @@ type ReportEntry struct {
 	Outcome Outcome `json:"fate"`
 	// Reason names the generated setting, or explains why the line was omitted and what to do about it.
 	Reason string `json:"why"`
-	// General marks a difference between the two programs that does not depend on the configuration.
-	General bool `json:"general,omitempty"`
+	// IsGeneral marks a difference between the two programs that does not depend on the configuration.
+	IsGeneral bool `json:"general,omitempty"`
 	// Parent names the router, transport or ACL statement that contains the line, if any.
 	Parent string `json:"-"`
 	// PlaceholderCause says why the line could not be converted, if a placeholder rule defers its mail.
@@ -64,8 +64,8 @@ const maskedValue = "(hidden)"
 // secretPattern matches settings that contain passwords. Its groups capture the text before the secret.
 var secretPattern = lazyregexp.New(`^((?:hide )?(?:client_send|client_secret|server_secret|\w+sql_servers)\s*=\s*).*|(_password_maps = .*?\b(?:static|inline):).*|(\bpass=)(?:"[^"]*"|\S+)`)
 
-// Note adds l to the report with its passwords masked, unless the report already has that line.
-func (r *Result) Note(l ReportEntry) {
+// AddEntry adds l to the report with its passwords masked, unless the report already has that line.
+func (r *Result) AddEntry(l ReportEntry) {
 	for _, text := range []*string{&l.Option, &l.Reason, &l.PlaceholderCause} {
 		*text = secretPattern.ReplaceAllString(*text, "$1$2$3"+maskedValue)
 	}
@@ -79,21 +79,21 @@ func (r *Result) Note(l ReportEntry) {
 	r.Report = append(r.Report, l)
 }
 
-// NoteGeneral adds a difference that every import from a program has. path is that program's configuration file.
-func (r *Result) NoteGeneral(path, subject, reason string) {
-	r.Note(ReportEntry{File: path, Option: subject, Outcome: Partial, Reason: reason, General: true})
+// ReportGeneral adds a difference that every import from a program has. path is that program's configuration file.
+func (r *Result) ReportGeneral(path, subject, reason string) {
+	r.AddEntry(ReportEntry{File: path, Option: subject, Outcome: Partial, Reason: reason, IsGeneral: true})
 }
 
-// NoteCommonDifferences adds the general differences from all three programs.
-func (r *Result) NoteCommonDifferences(path string) {
-	r.NoteGeneral(path, "outbound TLS", "DANE and MTA-STS are enforced for domains that publish them; see routers[].dane and routers[].mta_sts")
-	r.NoteGeneral(path, "inbound TLS", "clients need TLS 1.2 or later with ECDHE; TLS 1.0, TLS 1.1, RSA key exchange and 3DES fail unless listeners[].tls.min and "+
+// ReportCommonDifferences adds the general differences from all three programs.
+func (r *Result) ReportCommonDifferences(path string) {
+	r.ReportGeneral(path, "outbound TLS", "DANE and MTA-STS are enforced for domains that publish them; see routers[].dane and routers[].mta_sts")
+	r.ReportGeneral(path, "inbound TLS", "clients need TLS 1.2 or later with ECDHE; TLS 1.0, TLS 1.1, RSA key exchange and 3DES fail unless listeners[].tls.min and "+
 		"listeners[].tls.ciphers allow them, and DHE and anonymous ciphers always fail (see \"Legacy clients\" in docs/security.md)")
-	r.NoteGeneral(path, "AUTH mechanisms", "clients can send a password only with PLAIN or LOGIN; CRAM-MD5, DIGEST-MD5, NTLM, GSSAPI, SCRAM and OAuth are not offered, "+
+	r.ReportGeneral(path, "AUTH mechanisms", "clients can send a password only with PLAIN or LOGIN; CRAM-MD5, DIGEST-MD5, NTLM, GSSAPI, SCRAM and OAuth are not offered, "+
 		"even if Dovecot or Cyrus SASL has them, so look for clients that use them in the old server's log")
-	r.NoteGeneral(path, "letter case", "the domains of envelope addresses are converted to lowercase")
-	r.NoteGeneral(path, "client names", "they are looked up only in DNS, not in /etc/hosts")
-	r.NoteGeneral(path, "generated text", "bounces, SMTP replies, message IDs and the headers that record a delivery, such as Received, are worded differently, and mail loops end at limits.received")
+	r.ReportGeneral(path, "letter case", "the domains of envelope addresses are converted to lowercase")
+	r.ReportGeneral(path, "client names", "they are looked up only in DNS, not in /etc/hosts")
+	r.ReportGeneral(path, "generated text", "bounces, SMTP replies, message IDs and the headers that record a delivery, such as Received, are worded differently, and mail loops end at limits.received")
 }
 
 // The longest option and explanation in a report entry, in bytes.
@@ -153,7 +153,7 @@ func (r Report) Sorted() Report {
 
 // rank returns the position of the line's kind in the report.
 func (l ReportEntry) rank() int {
-	if l.General {
+	if l.IsGeneral {
 		return len(outcomeOrder)
 	}
 	return slices.Index(outcomeOrder, l.Outcome)
@@ -195,8 +195,8 @@ func (r Report) Count(f Outcome) int {
 }
 
 // matching returns the lines that is selects.
-func (r Report) matching(is func(ReportEntry) bool) Report {
-	return slices.DeleteFunc(slices.Clone(r), func(l ReportEntry) bool { return !is(l) })
+func (r Report) matching(selects func(ReportEntry) bool) Report {
+	return slices.DeleteFunc(slices.Clone(r), func(l ReportEntry) bool { return !selects(l) })
 }
 
 // String formats the entry as "file:line: outcome: setting: explanation", without a line that is 0.

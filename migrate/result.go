@@ -47,28 +47,28 @@ cluster:
   tls: {ca: ca.pem, cert: n1.pem, key: n1.key}
 `
 
-// Name reserves and returns an identifier, based on wanted, that no other lookup, list or network set uses.
-func (r *Result) Name(preferred string) string {
+// ReserveName reserves and returns an identifier, based on wanted, that no other lookup, list or network set uses.
+func (r *Result) ReserveName(preferred string) string {
 	if r.names == nil {
 		r.names = NameAllocator{}
 	}
-	return r.names.New(Identifier(preferred))
+	return r.names.Reserve(Identifier(preferred))
 }
 
-// Lookup adds a lookup with the given settings and returns an expression that refers to it. An existing lookup
+// AddLookup adds a lookup with the given settings and returns an expression that refers to it. An existing lookup
 // with identical settings is reused. If the file is missing, the lookup is marked optional and reported.
-func (r *Result) Lookup(preferred string, settings Mapping) Expression {
+func (r *Result) AddLookup(preferred string, settings Mapping) Expression {
 	text := formatFlow(settings)
 	if name, exists := r.lookups[text]; exists {
 		return Member("lookups." + name)
 	}
-	name := r.Name(preferred)
+	name := r.ReserveName(preferred)
 	if r.lookups == nil {
 		r.lookups = map[string]string{}
 	}
 	r.lookups[text] = name
 	if path, ok := settings.Get("file").(string); ok && !FileMayExist(path) {
-		r.Note(ReportEntry{File: path, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists"})
+		r.AddEntry(ReportEntry{File: path, Option: "table", Outcome: Stricter, Reason: "file not found; mail that needs this table is deferred (451) until the file exists"})
 		r.Lookups = append(r.Lookups, append(Mapping{{"name", name}}, append(slices.Clip(settings), Key{"optional", true})...))
 		return Member("lookups." + name)
 	}
@@ -76,25 +76,25 @@ func (r *Result) Lookup(preferred string, settings Mapping) Expression {
 	return Member("lookups." + name)
 }
 
-// FileLookup is like Lookup for a key-value file. It names the lookup after the file.
-func (r *Result) FileLookup(path string, settings ...Key) Expression {
-	return r.Lookup(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(Mapping{{"file", path}}, settings...))
+// AddFileLookup is like AddLookup for a key-value file. It names the lookup after the file.
+func (r *Result) AddFileLookup(path string, settings ...Key) Expression {
+	return r.AddLookup(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(Mapping{{"file", path}}, settings...))
 }
 
-// Net adds a network set, or reuses an identical one, and returns an expression that refers to it.
-func (r *Result) Net(preferred string, value any) Expression {
+// AddNet adds a network set, or reuses an identical one, and returns an expression that refers to it.
+func (r *Result) AddNet(preferred string, value any) Expression {
 	return r.addNamed(&r.Nets, "nets.", preferred, value)
 }
 
-// List adds a string list, or reuses an identical one, and returns an expression that refers to it.
-func (r *Result) List(preferred string, value any) Expression {
+// AddList adds a string list, or reuses an identical one, and returns an expression that refers to it.
+func (r *Result) AddList(preferred string, value any) Expression {
 	return r.addNamed(&r.Lists, "lists.", preferred, value)
 }
 
 // WithPlaintextLogins lets the clients in a network log in to a listener without TLS, as the old program does, and
 // reports the risk. path is the program's configuration file.
 func (r *Result) WithPlaintextLogins(listener Mapping, network Expression, path string) Mapping {
-	r.NoteGeneral(path, "logins without TLS", "as on the old server, the clients in "+network.Text+" may send their passwords unencrypted; "+
+	r.ReportGeneral(path, "logins without TLS", "as on the old server, the clients in "+network.Text+" may send their passwords unencrypted; "+
 		"narrow listeners[].plaintext_logins to the devices that have no TLS, or remove it")
 	return listener.With("plaintext_logins", strings.TrimPrefix(network.Text, "nets."))
 }
@@ -102,13 +102,13 @@ func (r *Result) WithPlaintextLogins(listener Mapping, network Expression, path 
 // WithBareLF makes a listener accept bare line feeds from all clients, as the old program does, and reports what
 // else that tolerates. path is the program's configuration file.
 func (r *Result) WithBareLF(listener Mapping, program, path string) Mapping {
-	r.NoteGeneral(path, "bare line feeds (default)", "as in "+program+", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO "+
+	r.ReportGeneral(path, "bare line feeds (default)", "as in "+program+", all clients may send them, but listeners[].bare_lf also lets all clients omit HELO "+
 		"and send malformed commands, envelopes and content that "+program+" may reject (see \"What listeners tolerate\" in docs/configuration.md); to prevent that, set bare_lf to your own network")
-	return listener.With("bare_lf", strings.TrimPrefix(r.Everyone().Text, "nets."))
+	return listener.With("bare_lf", strings.TrimPrefix(r.AllNetworks().Text, "nets."))
 }
 
-// Everyone returns the network set of all IP addresses.
-func (r *Result) Everyone() Expression { return r.Net("everyone", []string{"0.0.0.0/0", "::/0"}) }
+// AllNetworks returns the network set of all IP addresses.
+func (r *Result) AllNetworks() Expression { return r.AddNet("everyone", []string{"0.0.0.0/0", "::/0"}) }
 
 // IsBounceAuthor returns a condition of rewrites for the address in the From header of the node's own bounces.
 func IsBounceAuthor() Expression {
@@ -119,7 +119,7 @@ func IsBounceAuthor() Expression {
 // Call it before other rewrites are added, so that they see the result.
 func (r *Result) SendBouncesFrom(domain string) {
 	if host, _ := r.Sections.Get("hostname").(string); !strings.EqualFold(domain, host) && !strings.Contains(domain, "$") {
-		r.Rewrites = append(r.Rewrites, Mapping{}.With("name", "bounce author").Condition(IsBounceAuthor()).With("to", Text("@"+domain).Text).With("in", []string{"from"}))
+		r.Rewrites = append(r.Rewrites, Mapping{}.With("name", "bounce author").WithCondition(IsBounceAuthor()).With("to", Text("@"+domain).Text).With("in", []string{"from"}))
 	}
 }
 
@@ -142,7 +142,7 @@ func FileMayExist(path string) bool {
 func (r *Result) addNamed(rows *Mapping, prefix, preferred string, value any) Expression {
 	if row, ok := value.(Mapping); ok {
 		if path, _ := row.Get("file").(string); path != "" && !FileMayExist(path) {
-			r.Note(ReportEntry{File: path, Option: "list", Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
+			r.AddEntry(ReportEntry{File: path, Option: "list", Outcome: Stricter, Reason: "file not found; the list is empty until you set its file in " + strings.TrimSuffix(prefix, ".")})
 			value = []string{}
 		}
 	}
@@ -151,13 +151,13 @@ func (r *Result) addNamed(rows *Mapping, prefix, preferred string, value any) Ex
 			return Member(prefix + k.Name)
 		}
 	}
-	name := r.Name(preferred)
+	name := r.ReserveName(preferred)
 	*rows = append(*rows, Key{name, value})
 	return Member(prefix + name)
 }
 
-// Print returns the generated configuration file, starting with the node section unchanged.
-func (r *Result) Print(source, node string) string {
+// Format returns the generated configuration file, starting with the node section unchanged.
+func (r *Result) Format(source, node string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "# Generated from %s by quorumta import. docs/reference.md describes every key.\n%s", source, node)
 	if !strings.HasSuffix(node, "\n") {

@@ -17,15 +17,15 @@ type Step struct {
 	Reply string
 	// Verdict is an expression that yields the action at run time, such as an access table lookup.
 	Verdict Expression
-	// OK reports whether a verdict of OK ends the list, as accept does.
-	OK bool
-	// Missing marks a placeholder for a restriction that cannot be converted. Later steps are still generated,
+	// OKEndsList reports whether a verdict of OKEndsList ends the list, as accept does.
+	OKEndsList bool
+	// IsPlaceholder marks a placeholder for a restriction that cannot be converted. Later steps are still generated,
 	// and take effect once the placeholder is removed.
-	Missing bool
+	IsPlaceholder bool
 	// Continues marks a step after which evaluation continues, whatever its action.
 	Continues bool
-	// From is the source line of the step.
-	From ReportEntry
+	// Source is the source line of the step.
+	Source ReportEntry
 	// Effects holds additional keys of the rule, such as set, headers_add, delay and dry_run.
 	Effects Mapping
 }
@@ -47,15 +47,15 @@ func StepsToRules(steps []Step, scopeCond Expression, last bool) []Mapping {
 		if cond.IsNever() {
 			continue
 		}
-		row := Mapping{{"name", s.Name}, {"", s.From}}.withIf(cond)
+		row := Mapping{{"name", s.Name}, {"", s.Source}}.withIf(cond)
 		switch {
 		case s.Verdict.Text != "":
 			if canAct(s.Verdict) {
 				rows = append(rows, append(row.With("verdict", s.Verdict.Text), s.Effects...))
 			}
-			if ok := And(s.If, verdictIsOK(s.Verdict)); s.OK && !ok.IsNever() {
+			if ok := And(s.If, verdictIsOK(s.Verdict)); s.OKEndsList && !ok.IsNever() {
 				if last {
-					rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.From}}.withIf(And(scopeCond, And(open, ok))).With("do", "accept"))
+					rows = append(rows, Mapping{{"name", s.Name + " OK"}, {"", s.Source}}.withIf(And(scopeCond, And(open, ok))).With("do", "accept"))
 				} else {
 					open = And(open, Not(ok))
 				}
@@ -67,7 +67,7 @@ func StepsToRules(steps []Step, scopeCond Expression, last bool) []Mapping {
 			open = And(open, Not(s.If))
 		default:
 			rows = append(rows, append(row.With("do", s.Action).With("reply", s.Reply), s.Effects...))
-			if s.Action != "" && s.If.IsAlways() && !s.Missing && !s.Continues {
+			if s.Action != "" && s.If.IsAlways() && !s.IsPlaceholder && !s.Continues {
 				open = Never()
 			}
 		}
@@ -104,13 +104,13 @@ func (m Mapping) withIf(condition Expression) Mapping {
 	return m.With("if", condition.Text)
 }
 
-// Condition returns the row with an "if" key for c, unless c is always true.
-func (m Mapping) Condition(c Expression) Mapping { return m.withIf(c) }
+// WithCondition returns the row with an "if" key for c, unless c is always true.
+func (m Mapping) WithCondition(c Expression) Mapping { return m.withIf(c) }
 
 // PlaceholderStep returns the step that replaces a restriction that cannot be converted. It defers mail that
 // matches when, until an operator has reviewed the rule.
 func PlaceholderStep(name string, cond Expression) Step {
-	return Step{Name: name, If: cond, Action: "defer", Reply: placeholderReply, Missing: true}
+	return Step{Name: name, If: cond, Action: "defer", Reply: placeholderReply, IsPlaceholder: true}
 }
 
 // placeholderReply is the SMTP reply of a placeholder rule. It also serves to recognize such rules.
@@ -119,8 +119,8 @@ const placeholderReply = "451 4.7.1 Try again later"
 // NameAllocator allocates unique names.
 type NameAllocator map[string]int
 
-// New reserves and returns preferred, with a numeric suffix if that name is already taken.
-func (n NameAllocator) New(preferred string) string {
+// Reserve reserves and returns preferred, with a numeric suffix if that name is already taken.
+func (n NameAllocator) Reserve(preferred string) string {
 	name := preferred
 	for i := n[preferred] + 1; n[name] > 0; i++ {
 		name, n[preferred] = fmt.Sprintf("%s%d", preferred, i), i

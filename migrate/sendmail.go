@@ -32,7 +32,7 @@ func (r *logParser) parseSendmail(text, line string) error {
 	fields := parseLogFields(text)
 	if no := sendmailRejection.FindStringSubmatch(text); no != nil {
 		e := LogEnvelope{LogClient: from}
-		if m := r.open[x[1]]; m != nil {
+		if m := r.inProgress[x[1]]; m != nil {
 			e.Sender = m.Sender
 		}
 		switch no[1] {
@@ -56,7 +56,7 @@ func (r *logParser) parseSendmail(text, line string) error {
 	}
 	d := LogRecipient{Deferred: strings.HasPrefix(stat, "Deferred") || strings.HasPrefix(stat, "queued")}
 	d.Failed = !d.Deferred && !strings.HasPrefix(stat, "Sent")
-	d.Unknown = d.Failed && strings.HasPrefix(stat, "User unknown") && fields["mailer"] == "local"
+	d.Unroutable = d.Failed && strings.HasPrefix(stat, "User unknown") && fields["mailer"] == "local"
 	if relay != nil && fields["mailer"] != "local" {
 		d.Host = cmp.Or(strings.TrimSuffix(relay[1], "."), relay[2])
 	}

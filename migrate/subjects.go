@@ -57,7 +57,7 @@ func (s *ProbeSubjects) addNetwork(word string) bool {
 		word += map[int]string{1: ".0.0/16", 2: ".0/24"}[strings.Count(word, ".")]
 	}
 	net, err := netip.ParsePrefix(word)
-	if addr, bad := netip.ParseAddr(word); bad == nil {
+	if addr, parseErr := netip.ParseAddr(word); parseErr == nil {
 		net, err = netip.PrefixFrom(addr, addr.BitLen()), nil
 	}
 	if err == nil && !net.Addr().Is4In6() {

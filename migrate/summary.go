@@ -27,11 +27,11 @@ type CheckResult struct {
 func isDecision(l ReportEntry) bool { return l.Outcome.IsDecision() }
 
 // isMinor reports whether l is about a setting that was not fully converted, but does not affect mail.
-func isMinor(l ReportEntry) bool { return l.Outcome != Converted && !isDecision(l) && !l.General }
+func isMinor(l ReportEntry) bool { return l.Outcome != Converted && !isDecision(l) && !l.IsGeneral }
 
-// opening returns the entries that precede the report: the verdict, the parser and the result of the check.
+// headerEntries returns the entries that precede the report: the verdict, the parser and the result of the check.
 // The verdict has the most urgent outcome in the report.
-func (r *Result) opening(check CheckResult) Report {
+func (r *Result) headerEntries(check CheckResult) Report {
 	lines := r.Report.Sorted()
 	decisions, minor := len(lines.matching(isDecision)), len(lines.matching(isMinor))
 	verdict := ReportEntry{Option: "Verdict", Outcome: Converted, Reason: "ready; every setting was converted, and only the differences in every import remain"}
@@ -53,13 +53,13 @@ func (r *Result) opening(check CheckResult) Report {
 // FullReport returns the verdict, the parser and the result of the check as entries without a file, followed
 // by the sorted report.
 func (r *Result) FullReport(check CheckResult) Report {
-	return append(r.opening(check), r.Report.Sorted()...)
+	return append(r.headerEntries(check), r.Report.Sorted()...)
 }
 
 // PrintReport writes the full report as text, with the decisions first.
 func (r *Result) PrintReport(w io.Writer, check CheckResult) error {
 	var b strings.Builder
-	for _, l := range r.opening(check) {
+	for _, l := range r.headerEntries(check) {
 		lines := strings.Split(l.Reason, "\n")
 		for i := range lines {
 			lines[i] = mail.Printable(shortenMiddle(lines[i], maxOptionBytes+maxReasonBytes))
@@ -72,7 +72,7 @@ func (r *Result) PrintReport(w io.Writer, check CheckResult) error {
 		has   func(ReportEntry) bool
 	}{
 		{"Decisions", isDecision}, {"Converted", func(l ReportEntry) bool { return l.Outcome == Converted }},
-		{"Other differences", isMinor}, {"Differences in every import", func(l ReportEntry) bool { return l.General }},
+		{"Other differences", isMinor}, {"Differences in every import", func(l ReportEntry) bool { return l.IsGeneral }},
 	} {
 		title := "\n" + section.title + ":\n"
 		for _, l := range lines.matching(section.has) {
@@ -87,9 +87,9 @@ func (r *Result) PrintReport(w io.Writer, check CheckResult) error {
 // tableWarning matches a message of check about a line of a file, and captures the file, line and message.
 var tableWarning = lazyregexp.New(`^([^:]+):(\d+)(?::\d+)?: (.*)$`)
 
-// NoteTableWarnings adds the warnings of check about table entries to the report. Those in unusable are decisions.
+// ReportTableWarnings adds the warnings of check about table entries to the report. Those in unusable are decisions.
 // name is what the warnings call the configuration itself.
-func (r *Result) NoteTableWarnings(check CheckResult, unusable []string, name string) {
+func (r *Result) ReportTableWarnings(check CheckResult, unusable []string, name string) {
 	decisions := map[string]bool{}
 	for _, text := range unusable {
 		decisions[text] = true
@@ -103,6 +103,6 @@ func (r *Result) NoteTableWarnings(check CheckResult, unusable []string, name st
 		if l.Line, _ = strconv.Atoi(m[2]); decisions[text] {
 			l.Outcome, l.Reason = Rerouted, l.Reason+"; mail that the entry matched may be accepted, rejected or routed differently"
 		}
-		r.Note(l)
+		r.AddEntry(l)
 	}
 }

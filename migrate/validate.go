@@ -21,19 +21,19 @@ type ValidationError struct {
 	Environment bool
 }
 
-// From returns the row annotated with the source line that it was generated from.
-func (m Mapping) From(l ReportEntry) Mapping { return append(m, Key{"", l}) }
+// WithSource returns the row annotated with the source line that it was generated from.
+func (m Mapping) WithSource(l ReportEntry) Mapping { return append(m, Key{"", l}) }
 
 // RemoveUnsupported validates the generated configuration with check, and removes and reports the policy rules
-// and rate limits that fail. A restriction in policy.rcpt is replaced by a deferral instead, unless leaveOut
+// and rate limits that fail. A restriction in policy.rcpt is replaced by a deferral instead, unless omit
 // is set.
-func (r *Result) RemoveUnsupported(node string, leaveOut bool, check func(text string) []ValidationError) {
+func (r *Result) RemoveUnsupported(node string, omit bool, check func(text string) []ValidationError) {
 	for range 5 { // each pass can reveal errors that earlier ones hid
-		text := r.Print("", node)
+		text := r.Format("", node)
 		changed := false
 		errs := check(text)
 		for _, f := range slices.Backward(errs) { // last first, so that row indexes stay valid
-			changed = r.removeFaultyRow(locateRow(text, f.Line), f, leaveOut) || changed
+			changed = r.removeFaultyRow(locateRow(text, f.Line), f, omit) || changed
 		}
 		if !changed {
 			return
@@ -43,7 +43,7 @@ func (r *Result) RemoveUnsupported(node string, leaveOut bool, check func(text s
 
 // DropPlaceholders removes each placeholder rule that is not needed to prevent open relaying, and updates the
 // report. open reports whether a configuration text is an open relay.
-func (r *Result) DropPlaceholders(node string, open func(text string) bool) {
+func (r *Result) DropPlaceholders(node string, isOpenRelay func(text string) bool) {
 	for i := len(r.Rcpt) - 1; i >= 0; i-- {
 		row := r.Rcpt[i]
 		if row.Get("reply") != placeholderReply {
@@ -51,7 +51,7 @@ func (r *Result) DropPlaceholders(node string, open func(text string) bool) {
 		}
 		all := r.Rcpt
 		r.Rcpt = slices.Delete(slices.Clone(all), i, i+1)
-		if open(r.Print("", node)) {
+		if isOpenRelay(r.Format("", node)) {
 			r.Rcpt = all
 			continue
 		}
@@ -68,11 +68,11 @@ func (r *Result) DropPlaceholders(node string, open func(text string) bool) {
 }
 
 // sourceLine returns the number of the source line that row came from, or otherwise if it is unknown.
-func sourceLine(row Mapping, otherwise int) int {
+func sourceLine(row Mapping, fallback int) int {
 	if line, ok := row.Get("").(ReportEntry); ok && line.Line > 0 {
 		return line.Line
 	}
-	return otherwise
+	return fallback
 }
 
 // rowPosition identifies a row in a section of the generated file. Row -1 means the whole section.
@@ -108,7 +108,7 @@ func locateRow(text string, line int) rowPosition {
 
 // removeFaultyRow removes the rule, rate limit or section at the given position, or replaces the rule with a
 // placeholder. It reports whether it changed anything.
-func (r *Result) removeFaultyRow(at rowPosition, f ValidationError, leaveOut bool) bool {
+func (r *Result) removeFaultyRow(at rowPosition, f ValidationError, omit bool) bool {
 	rows := map[string]*[]Mapping{"connect": &r.Connect, "rcpt": &r.Rcpt, "content": &r.Content, "rates": &r.Rates}[at.section]
 	if rows == nil || f.Environment || at.row >= len(*rows) {
 		return false
@@ -128,14 +128,14 @@ func (r *Result) removeFaultyRow(at rowPosition, f ValidationError, leaveOut boo
 		return false
 	case do == "accept":
 		r.reportRemoved(row, Stricter, cause+"; it is omitted, so later rules decide on the mail that it permitted")
-	case at.section != "rcpt" || leaveOut || do == nil && row.Get("verdict") == nil:
+	case at.section != "rcpt" || omit || do == nil && row.Get("verdict") == nil:
 		r.reportRemoved(row, MorePermissive, cause+"; it is omitted, so mail that it blocked may be accepted")
 	default:
 		extended := Mapping{row[0]}
 		if line, ok := row.Get("").(ReportEntry); ok {
-			extended = extended.From(line)
+			extended = extended.WithSource(line)
 			line.Outcome, line.Reason, line.PlaceholderCause = Stricter, cause+DeferredSuffix+" until you edit the rule", cause
-			r.Note(line)
+			r.AddEntry(line)
 		}
 		if row.Get("reply") != placeholderReply { // a placeholder that still fails must have an invalid condition
 			extended = extended.With("if", row.Get("if"))
@@ -154,5 +154,5 @@ func (r *Result) reportRemoved(row Mapping, outcome Outcome, reason string) {
 		return
 	}
 	line.Outcome, line.Reason = outcome, reason
-	r.Note(line)
+	r.AddEntry(line)
 }

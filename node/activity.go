@@ -21,7 +21,7 @@ type activityRecorder struct{ n *node }
 
 // LoggedIn implements smtp.ActivityObserver.
 func (r activityRecorder) LoggedIn(user string) {
-	r.n.activity.LoggedIn(alert.Login(mail.FoldLogin(user)))
+	r.n.activity.RecordLogin(alert.LoginCredential(mail.FoldLogin(user)))
 }
 
 // Accepted implements smtp.ActivityObserver.
@@ -29,29 +29,29 @@ func (r activityRecorder) Accepted(application mail.Application, client event.Cl
 	var credential alert.Credential
 	switch {
 	case viaAPI:
-		credential = alert.APIClient(client.IP)
+		credential = alert.APIClientCredential(client.IP)
 	case client.Login != "":
-		credential = alert.Login(mail.FoldLogin(client.Login))
+		credential = alert.LoginCredential(mail.FoldLogin(client.Login))
 	}
-	r.n.activity.Accepted(application.String(), credential, client.IP)
+	r.n.activity.RecordAccepted(application.String(), credential, client.IP)
 	// A rate limit that applies before a rule has named the application knows it by its login or address.
 	unnamed := client.Owner()
 	if unnamed == application || viaAPI {
 		return
 	}
 	if client.Login != "" || r.n.isOwnAddress(client.IP) || r.n.expectedApplications()[unnamed.String()] > 0 {
-		r.n.activity.Accepted(unnamed.String(), "", client.IP)
+		r.n.activity.RecordAccepted(unnamed.String(), "", client.IP)
 	}
 }
 
 // Limited implements smtp.ActivityObserver.
-func (r activityRecorder) Limited(application mail.Application, client event.Client, rate string, reply mail.Reply) {
-	f := alert.Failure{Client: client.IP, Rate: rate, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login)}
-	f.Settings = rateChecksum(r.n.running.Load(), rate)
+func (r activityRecorder) Limited(application mail.Application, client event.Client, rateName string, reply mail.Reply) {
+	f := alert.Failure{Client: client.IP, Rate: rateName, LoggedIn: client.Login != "", Login: mail.FoldLogin(client.Login)}
+	f.Settings = rateChecksum(r.n.runningConfig.Load(), rateName)
 	if reply.Code != 0 {
 		f.Reply = reply.String()
 	}
-	r.n.activity.Limited(application.String(), f)
+	r.n.activity.RecordRateLimited(application.String(), f)
 }
 
 // rateChecksum returns a checksum of the settings of a rate limit, or 0 if f does not have it.
@@ -64,15 +64,15 @@ func rateChecksum(f *config.File, name string) uint32 {
 	return 0
 }
 
-// liftChangedQuotas ends the alerts about the rate limits that f changes or removes.
-func (n *node) liftChangedQuotas(f *config.File) {
-	n.activity.Lift(func(_ string, x alert.Failure) bool { return x.Settings != 0 && x.Settings != rateChecksum(f, x.Rate) })
+// clearChangedRateAlerts ends the alerts about the rate limits that f changes or removes.
+func (n *node) clearChangedRateAlerts(f *config.File) {
+	n.activity.ClearQuotaAlerts(func(_ string, x alert.Failure) bool { return x.Settings != 0 && x.Settings != rateChecksum(f, x.Rate) })
 }
 
-// liftResetQuota ends the alerts about a counter that has been reset. Its key can be any expression, so one that names
+// clearResetRateAlerts ends the alerts about a counter that has been reset. Its key can be any expression, so one that names
 // no client ends them only if it was the last at its limit.
-func (n *node) liftResetQuota(counter api.RateCount, last bool) {
-	n.activity.Lift(func(application string, x alert.Failure) bool {
+func (n *node) clearResetRateAlerts(counter api.RateCount, last bool) {
+	n.activity.ClearQuotaAlerts(func(application string, x alert.Failure) bool {
 		return x.Rate == counter.Rate && (last || slices.Contains([]string{application, x.Client, x.Login}, counter.Key))
 	})
 }
@@ -85,22 +85,22 @@ func (n *node) isOwnAddress(ip string) bool {
 
 // expectedApplications returns the current expect_mail settings.
 func (n *node) expectedApplications() map[string]time.Duration {
-	return n.running.Load().ExpectedApplications()
+	return n.runningConfig.Load().ExpectedApplications()
 }
 
 // recordFailedLogin passes a rejection on to the alerts if it is that of a wrong password.
 func (n *node) recordFailedLogin(r *smtp.Rejection) {
 	if r.User != "" && strings.HasPrefix(r.Reply, "5") {
 		f := alert.Failure{Client: r.Client.IP, Reply: r.Reply}
-		n.activity.LoginFailed(alert.Login(mail.FoldLogin(r.User)), f, r.OwnClient || n.isOwnAddress(f.Client))
+		n.activity.RecordLoginFailure(alert.LoginCredential(mail.FoldLogin(r.User)), f, r.OwnClient || n.isOwnAddress(f.Client))
 	}
 }
 
 // recordKeyCheck passes the result of checking a client's API key on to the alerts.
 func (n *node) recordKeyCheck(client string, valid bool) {
 	if valid {
-		n.activity.LoggedIn(alert.APIClient(client))
+		n.activity.RecordLogin(alert.APIClientCredential(client))
 		return
 	}
-	n.activity.LoginFailed(alert.APIClient(client), alert.Failure{Client: client, Reply: "401 The API key is unknown or has been revoked"}, false)
+	n.activity.RecordLoginFailure(alert.APIClientCredential(client), alert.Failure{Client: client, Reply: "401 The API key is unknown or has been revoked"}, false)
 }

@@ -15,7 +15,7 @@ import (
 func advertisedHosts(f *config.File) (hosts []string) {
 	for _, address := range []string{f.Cluster.Members[f.Node], f.Cluster.Listen, f.Admin.Listen} {
 		host, _, err := net.SplitHostPort(address)
-		if ip, unnamed := netip.ParseAddr(host); err == nil && host != "" && !(unnamed == nil && ip.IsUnspecified()) {
+		if ip, hostnameErr := netip.ParseAddr(host); err == nil && host != "" && !(hostnameErr == nil && ip.IsUnspecified()) {
 			hosts = append(hosts, host)
 		}
 	}
@@ -37,8 +37,8 @@ func listenAddressWarnings(f *config.File, lookup lookupFunc) []string {
 		return []string{fmt.Sprintf("%s resolves to %s on this machine (see /etc/hosts), where other nodes cannot reach it; set cluster.listen to %q, and remove the name from admin.listen too",
 			host, debianHostAddress, ":"+port)}
 	}
-	other, second, splitErr := net.SplitHostPort(advertised)
-	if err != nil || splitErr != nil || port == second && hostsOverlap(host, other, lookup) {
+	advertisedHost, advertisedPort, splitErr := net.SplitHostPort(advertised)
+	if err != nil || splitErr != nil || port == advertisedPort && hostsOverlap(host, advertisedHost, lookup) {
 		return nil
 	}
 	return []string{fmt.Sprintf("the node listens on %s (cluster.listen), but other nodes connect to %s (cluster.members.%s) and cannot reach it without port forwarding; use the same address in both, or remove cluster.listen",
@@ -67,8 +67,8 @@ func hostsOverlap(listen, other string, lookup lookupFunc) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
 	listenAddrs, err := lookup(ctx, "ip", listen)
-	advertisedAddrs, unknown := lookup(ctx, "ip", other)
-	return err != nil || unknown != nil ||
+	advertisedAddrs, lookupErr := lookup(ctx, "ip", other)
+	return err != nil || lookupErr != nil ||
 		slices.ContainsFunc(listenAddrs, func(a netip.Addr) bool {
 			return slices.ContainsFunc(advertisedAddrs, func(b netip.Addr) bool { return a.Unmap() == b.Unmap() })
 		})

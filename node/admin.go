@@ -13,8 +13,8 @@ func (n *node) serveAdmin(ctx context.Context, listening func()) error {
 // serveMailq serves the public queue listing socket, if one is configured, until ctx ends. It calls listening once
 // the socket is open.
 func (n *node) serveMailq(ctx context.Context, listening func()) error {
-	if n.file.Admin.Queue == "" {
+	if n.startConfig.Admin.QueueSocket == "" {
 		return nil
 	}
-	return n.admin.ServePublic(ctx, n.file.Admin.Queue, n.connectionGuard(), listening)
+	return n.admin.ServePublic(ctx, n.startConfig.Admin.QueueSocket, n.connectionGuard(), listening)
 }

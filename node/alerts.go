@@ -15,32 +15,32 @@ import (
 // wireNotifier creates the sender of alert notifications.
 func (n *node) wireNotifier() (err error) {
 	n.notifier, err = notify.New(notify.Options{
-		Node: n.file.Node,
+		Node: n.startConfig.Node,
 		Alerts: func() ([]api.Alert, bool) {
 			all, complete := n.webUI.Alerts()
 			return all, complete && !n.draining.Load()
 		},
-		Verdict:     n.admin.CriticalVerdict,
+		Impact:      n.admin.CriticalVerdict,
 		AcceptsMail: func() bool { return n.readiness.Err() == nil },
 		Peers:       n.notifierPeers,
 		Call:        n.cluster.Call,
 		Registry:    n.cluster,
-		File:        filepath.Join(n.file.Data, notify.LedgerFile),
+		File:        filepath.Join(n.startConfig.DataDir, notify.LedgerFile),
 		Log:         n.log,
 		Meter:       n.telemetry.Meter("alert"),
 	})
 	n.admin.SetAlertTester(n.notifier.Test)
-	n.admin.OnRateReset(n.liftResetQuota)
+	n.admin.OnRateReset(n.clearResetRateAlerts)
 	return err
 }
 
 // shortage implements alert.Options.Shortage.
 func (n *node) shortage() alert.Shortage {
-	s := alert.Shortage{Memory: n.memory.Exhausted(), Files: n.files.Exhausted()}
-	if !s.Memory && !s.Files {
+	s := alert.Shortage{Memory: n.memoryGauge.Exhausted(), Descriptors: n.descriptorGauge.Exhausted()}
+	if !s.Memory && !s.Descriptors {
 		return s
 	}
-	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.Quiet || self.Witness { // it has no clients
+	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.AcceptsNoMail || self.Witness { // it has no clients
 		return alert.Shortage{}
 	}
 	s.Withdrawn = n.readiness.Check() != nil
@@ -50,7 +50,7 @@ func (n *node) shortage() alert.Shortage {
 // notifierPeers returns the other members.
 func (n *node) notifierPeers() (peers []notify.Peer) {
 	for _, m := range n.cluster.Nodes() {
-		if m.Name != n.file.Node {
+		if m.Name != n.startConfig.Node {
 			peers = append(peers, notify.Peer{Name: m.Name, Alive: m.Alive, Witness: m.Witness})
 		}
 	}
@@ -60,19 +60,19 @@ func (n *node) notifierPeers() (peers []notify.Peer) {
 // configureNotifier applies f to alerts and their channels. r holds the delivery rules of f.
 func (n *node) configureNotifier(f *config.File, r delivery.Rules) {
 	sender := &notify.DirectSender{
-		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing, Logins: n.loginBudget,
-		Sites: site.Options{SMTP: compile.SMTPClientOptions(n.file), Tokens: n.tokens, Dial: n.machine.nextHopDialer()},
+		Router: r.Router, Transports: r.Transports, TLS: r.TLS, Outgoing: r.Outgoing, LoginBudget: n.loginBudget,
+		Sites: site.Options{SMTP: compile.SMTPClientOptions(n.startConfig), Tokens: n.oauthTokens, Dial: n.machine.nextHopDialer()},
 	}
-	env := notify.Environment{Route: sender.Send, Submit: sender.Submit, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
+	env := notify.Environment{SendRouted: sender.Send, Submit: sender.Submit, MemberAt: n.loopGuard.MemberAt, Start: n.startCommand}
 	if n.machine.network != nil {
 		env.Dial = n.machine.network.Dial
 	}
-	if n.file.Web.Listen != "" {
-		env.WebURL = webURL(n.file)
+	if n.startConfig.Web.Listen != "" {
+		env.WebURL = webURL(n.startConfig)
 	}
-	for _, fault := range notify.CheckFiles(f) {
-		n.log.Error("configuration problem; this node cannot send some alert notifications", "fault", fault.String())
+	for _, configErr := range notify.CheckFiles(f) {
+		n.log.Error("configuration problem; this node cannot send some alert notifications", "fault", configErr.String())
 	}
 	n.notifier.Configure(notify.NewSettings(f, env))
-	n.liftChangedQuotas(f)
+	n.clearChangedRateAlerts(f)
 }

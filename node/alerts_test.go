@@ -60,7 +60,7 @@ func TestAlertMailFollowsTheConfiguration(t *testing.T) {
 		sender := notify.DirectSender{Router: r.Router, Transports: r.Transports, Outgoing: r.Outgoing, Sites: site.Options{SMTP: compile.SMTPClientOptions(f), Dial: dial}}
 		from := mail.Address{Local: "q", Domain: "x.example"}
 		accepted, err := sender.Send(t.Context(), from, mail.Address{Local: "ops", Domain: "x.example"}, []byte("From: q@x.example\r\n\r\nhello\r\n"), limit.Purpose{})
-		received := server.Take()
+		received := server.TakeMessages()
 		if accepted != len(received) || (err == nil) != (c.failure == "") || !strings.Contains(fmt.Sprint(err), c.failure) {
 			t.Errorf("%s: Send() = %d, %v; want %d, %q", c.settings, accepted, err, len(received), c.failure)
 		}

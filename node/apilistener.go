@@ -52,19 +52,19 @@ type apiListenerOptions struct {
 	Connect func(listener string, client smtp.AuthenticatedConn) (net.Conn, error)
 	// Env returns the networks of the current configuration.
 	Env func() *policy.Env
-	// Known returns the current provider profiles.
-	Known func() *providers.Table
+	// Providers returns the current provider profiles.
+	Providers func() *providers.Table
 	// TLS returns the TLS configuration of a listener.
 	TLS   func(*value.Listener) *tls.Config
 	Guard clientlimit.Guard
-	// Guesses tracks the node's failed logins.
-	Guesses    *login.Lockout
+	// Lockouts tracks the node's failed logins.
+	Lockouts   *login.Lockout
 	Log        *slog.Logger
 	Meter      metric.Meter
 	Tracer     trace.Tracer
 	Propagator propagation.TextMapPropagator
-	// KeyChecked, if not nil, is told whether the key that a client address has presented is valid.
-	KeyChecked func(client string, valid bool)
+	// OnKeyChecked, if not nil, is told whether the key that a client address has presented is valid.
+	OnKeyChecked func(client string, valid bool)
 }
 
 // apiListener is the HTTP API listener. A nil apiListener is valid and means that the node has none.
@@ -73,9 +73,9 @@ type apiListener struct {
 	server   *sendapi.Server
 	keys     *keys.File
 	listener net.Listener
-	// requests limits a client's concurrent requests, and bounded the connections.
-	requests *clientlimit.Limit
-	bounded  *clientlimit.Listener
+	// requestLimit limits a client's concurrent requests, and bounded the connections.
+	requestLimit    *clientlimit.Limit
+	limitedListener *clientlimit.Listener
 	// tls is nil for plain HTTP.
 	tls *tls.Config
 }
@@ -87,12 +87,12 @@ func apiSMTPListeners(f *config.File) []smtp.Listener {
 		return nil
 	}
 	l := smtp.Listener{
-		Name: f.API.Listener().Name, Address: inProcessPrefix, TLS: smtp.TLSOff, Hold: sendapi.MaxSendDelay,
+		Name: f.API.Listener().Name, Address: inProcessPrefix, TLS: smtp.TLSOff, MaxHold: sendapi.MaxSendDelay,
 		Submission: &smtp.Submission{Rules: submission.Rules{Domain: f.Hostname, HideClient: true, Remove: submission.BlindCopyFields()}},
-		Own:        smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
+		Options:    smtp.ListenerOptions{PerClient: math.MaxInt}, // the API port applies its own limits
 	}
 	if f.API.Senders != "" {
-		l.Logins = []string{compile.Applications}
+		l.Logins = []string{compile.ApplicationLoginPrefix}
 	}
 	return []smtp.Listener{l}
 }
@@ -108,25 +108,25 @@ func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &apiListener{o: o, keys: keyFile, requests: clientlimit.NewLimit(0)}
+	p := &apiListener{o: o, keys: keyFile, requestLimit: clientlimit.NewLimit(0)}
 	if l := a.Listener(); l.TLSMode() != "off" {
 		if p.tls = o.TLS(l); p.tls == nil {
 			return nil, o.File.ErrorAt("api", "the API port needs a TLS certificate; configure one, or set api.tls to \"off\" if a proxy terminates TLS")
 		}
 	}
 	s := sendapi.Options{
-		Queue: o.Queue, Now: o.Queue.Time, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&webhookElection{node: o.Node}).shouldPost,
-		Hostname: o.File.Hostname, MaxMessage: int64(o.File.Limits.Message), History: o.Queue.HistoryPeriod, Suppress: time.Duration(a.Suppress),
-		ProviderProfiles: o.Known, FailedLogins: o.Guesses, Log: o.Log, Meter: o.Meter, Spool: filepath.Join(o.File.Data, "spool"),
-		KeyChecked: o.KeyChecked,
+		Queue: o.Queue, Now: o.Queue.Now, Application: keyFile.Application, Applications: keyFile.Applications, Connect: p.connect, Search: p.scopedSearch(), DeliversWebhooks: (&webhookElection{node: o.Node}).shouldPost,
+		Hostname: o.File.Hostname, MaxMessageBytes: int64(o.File.Limits.MessageSize), HistoryRetention: o.Queue.HistoryRetention, SuppressionTime: time.Duration(a.Suppress),
+		ProviderProfiles: o.Providers, FailedLogins: o.Lockouts, Log: o.Log, Meter: o.Meter, SpoolDir: filepath.Join(o.File.DataDir, "spool"),
+		KeyChecked: o.OnKeyChecked,
 	}
-	s.Acquire, s.Tracer, s.Propagator = p.requests.Acquire, o.Tracer, o.Propagator
+	s.Acquire, s.Tracer, s.Propagator = p.requestLimit.Acquire, o.Tracer, o.Propagator
 	s.KeyRefused = o.Admin.RecordRefusedKey
 	if net := a.Webhooks.Allow; net != "" {
-		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().In(a, net) }
+		s.Webhooks.Allowed = func(a netip.Addr) bool { return o.Env().InNetwork(a, net) }
 	}
 	if a.Webhooks.CA != "" {
-		if s.Webhooks.Roots, err = textfile.Roots(a.Webhooks.CA); err != nil {
+		if s.Webhooks.Roots, err = textfile.LoadRoots(a.Webhooks.CA); err != nil {
 			return nil, fmt.Errorf("api.webhooks.ca: %w", err)
 		}
 	}
@@ -136,8 +136,8 @@ func openAPIListener(o apiListenerOptions) (*apiListener, error) {
 	if p.listener, err = newSocketOpener(o.File)(a.Listen); err != nil {
 		return nil, fmt.Errorf("cannot listen on the API port: %w", err)
 	}
-	p.bounded = clientlimit.Listen(p.listener, clientlimit.Options{Name: "api", Guard: o.Guard})
-	p.listener = p.bounded
+	p.limitedListener = clientlimit.Listen(p.listener, clientlimit.Options{Name: "api", Guard: o.Guard})
+	p.listener = p.limitedListener
 	p.SetLimits(o.File)
 	return p, nil
 }
@@ -148,14 +148,14 @@ func (p *apiListener) SetLimits(f *config.File) {
 		return
 	}
 	// Half of the total is enough for a busy application, or a load balancer in front of several.
-	each := max(f.Limits.PerClient, f.Limits.Connections/2)
-	p.requests.Set(each)
-	p.server.SetMaxMessage(int64(f.Limits.Message))
+	perClient := max(f.Limits.PerClient, f.Limits.Connections/2)
+	p.requestLimit.Set(perClient)
+	p.server.SetMaxMessageBytes(int64(f.Limits.MessageSize))
 	if p.tls == nil { // all clients arrive through a proxy
-		each = 0
+		perClient = 0
 	}
 	// Allow extra connections, so that a client with too many requests can get an error response.
-	p.bounded.SetLimits(f.Limits.Connections, each+each/2)
+	p.limitedListener.SetLimits(f.Limits.Connections, perClient+perClient/2)
 }
 
 // SetKeyFile makes the port read its keys from another file. It ignores "".
@@ -165,17 +165,17 @@ func (p *apiListener) SetKeyFile(path string) {
 	}
 }
 
-// About returns the status of each application, sorted by name, or nil if there is no port.
-func (p *apiListener) About() []api.Application {
+// Applications returns the status of each application, sorted by name, or nil if there is no port.
+func (p *apiListener) Applications() []api.Application {
 	if p == nil {
 		return nil
 	}
 	all := []api.Application{}
 	counted := p.keys.Count()
 	for _, name := range slices.Sorted(maps.Keys(counted)) {
-		one := p.server.DescribeApplication(name)
-		one.Keys = counted[name]
-		all = append(all, one)
+		status := p.server.DescribeApplication(name)
+		status.Keys = counted[name]
+		all = append(all, status)
 	}
 	return all
 }
@@ -189,7 +189,7 @@ func suppressionChecker(q *queue.Queue) func(application string, a mail.Address)
 // connect opens an in-process SMTP session for an application.
 func (p *apiListener) connect(c sendapi.Client) (net.Conn, error) {
 	if p.o.File.API.Senders != "" {
-		p.o.Logins.Certified([]string{compile.Applications}, c.Name)
+		p.o.Logins.LoginByCertificate([]string{compile.ApplicationLoginPrefix}, c.Name)
 	}
 	return p.o.Connect(p.o.File.API.Listener().Name, smtp.AuthenticatedConn{
 		Account: c.Name, Addr: c.Addr, Application: &smtp.APIClient{Application: c.Application, Fingerprint: c.Fingerprint, Resubmitted: c.Resubmitted, Span: c.Span, TLS: c.TLS},
@@ -228,8 +228,8 @@ func (p *apiListener) Run(ctx context.Context) error {
 		return nil
 	}
 	webhookCtx, stop := context.WithCancel(ctx)
-	ended := make(chan error, 2)
-	go func() { ended <- p.server.Run(webhookCtx) }()
+	done := make(chan error, 2)
+	go func() { done <- p.server.Run(webhookCtx) }()
 	h := &http.Server{
 		Handler: p.server.Handler(), TLSConfig: p.tls, ReadHeaderTimeout: apiHeaderTimeout, ReadTimeout: apiBodyTimeout, WriteTimeout: apiResponseTimeout,
 		IdleTimeout: apiIdleTimeout, MaxHeaderBytes: 64 << 10, HTTP2: &http.HTTP2Config{MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}, ErrorLog: slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
@@ -237,26 +237,26 @@ func (p *apiListener) Run(ctx context.Context) error {
 	h.RegisterOnShutdown(p.server.Close)
 	go func() {
 		if p.tls == nil {
-			ended <- h.Serve(p.listener)
+			done <- h.Serve(p.listener)
 			return
 		}
-		ended <- h.ServeTLS(p.listener, "", "")
+		done <- h.ServeTLS(p.listener, "", "")
 	}()
 	var err error
 	left := 2
 	select {
 	case <-ctx.Done():
-	case err = <-ended:
+	case err = <-done:
 		left--
 	}
 	stop()
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), apiShutdownTimeout)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), apiShutdownTimeout)
 	defer cancel()
-	if h.Shutdown(closing) != nil {
+	if h.Shutdown(shutdownCtx) != nil {
 		_ = h.Close()
 	}
 	for range left {
-		err = errors.Join(err, <-ended)
+		err = errors.Join(err, <-done)
 	}
 	if ctx.Err() != nil {
 		return nil

@@ -42,42 +42,42 @@ const storeMemoryBytes = 192 << 20
 
 // wire creates the node's components in dependency order, without starting them.
 func (n *node) wire() error {
-	n.running.Store(n.file)
+	n.runningConfig.Store(n.startConfig)
 	n.wireKeySource()
 	if err := n.wireCluster(); err != nil {
 		return err
 	}
-	n.env.Store(n.file.Env())
-	n.grace.Store(int64(n.file.DrainGrace))
-	spool := filepath.Join(n.file.Data, "spool")
+	n.env.Store(n.startConfig.Env())
+	n.drainGraceNanos.Store(int64(n.startConfig.DrainGrace))
+	spool := filepath.Join(n.startConfig.DataDir, "spool")
 	if err := os.MkdirAll(spool, 0o700); err != nil {
 		return fmt.Errorf("cannot create the spool directory: %w", err)
 	}
 	n.wireRetention()
 	n.queue = queue.New(n.cluster, queue.Options{
-		SubmitWait:    time.Duration(n.file.SubmitWait),
-		Retention:     n.queueRetention,
-		TrustedClient: n.isOwnAddress,
-		SpoolDir:      spool,
-		Unsettled:     filepath.Join(n.file.Data, unconfirmed.File),
-		IndexDir:      indexDir(n.file),
-		Filter:        compile.Filter(n.env.Load, time.Now),
-		HoldDoubts:    n.file.InDoubt == "hold",
-		Level:         n.formatVersion,
-		Keys:          n.cluster.Keys(),
-		Tell:          n.logOutput.Recorder(),
-		Folded: func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
+		SubmitTimeout:   time.Duration(n.startConfig.SubmitWait),
+		Retention:       n.queueRetention,
+		IsTrustedClient: n.isOwnAddress,
+		SpoolDir:        spool,
+		UnconfirmedFile: filepath.Join(n.startConfig.DataDir, unconfirmed.FileName),
+		IndexDir:        indexDir(n.startConfig),
+		CompileFilter:   compile.MessageFilter(n.env.Load, time.Now),
+		HoldInDoubt:     n.startConfig.InDoubt == "hold",
+		FormatVersion:   n.formatVersion,
+		Keys:            n.cluster.Keys(),
+		OnLeaderRecords: n.logOutput.Recorder(),
+		OnApplied: func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
 			n.records.Stats.OnApplied(shard, index, records, changes)
-			n.pushes.Folded(records)
+			n.pushes.RecordAppliedEntry(records)
 		},
 		Log:    n.log,
 		Tracer: n.telemetry.Tracer("queue"),
 		Meter:  n.telemetry.Meter("queue"),
 	})
 	n.admin = admin.NewServer(n.cluster, n.queue, n.beginDrain)
-	n.archive = backup.NewService(n.cluster)
-	n.archive.FloatingAddresses = n.floatingRouterIDs
-	n.admin.SetCAAndBackup(n.ca, n.writeBackup)
+	n.backups = backup.NewService(n.cluster)
+	n.backups.FloatingAddresses = n.floatingRouterIDs
+	n.admin.SetCAAndBackup(n.caFingerprint, n.writeBackup)
 	n.admin.SetLogger(n.log)
 	n.admin.SetLocalStatus(n.localStatus)
 	n.wireRecords()
@@ -87,7 +87,7 @@ func (n *node) wire() error {
 	if err := errors.Join(n.wireDrift(), n.wireNotifier(), n.wireDelivery(), n.wireFallback()); err != nil {
 		return err
 	}
-	n.logins.Failed = n.pushes.LoginFailed
+	n.logins.OnFailed = n.pushes.RecordLoginFailure
 	n.wireSites()
 	n.wireExplain()
 	n.wireBounce()
@@ -97,16 +97,16 @@ func (n *node) wire() error {
 	if n.readiness, err = readiness.New(n.observeReadiness, n.telemetry.Meter("node")); err != nil {
 		return err
 	}
-	n.telemetry.SetCaughtUp(readiness.NewCatchUp(n.file.Node, n.readiness.Err, n.admin.Replication).Err)
+	n.telemetry.SetCaughtUp(readiness.NewCatchUp(n.startConfig.Node, n.readiness.Err, n.admin.Replication).Err)
 	if err := n.wireSMTP(); err != nil {
 		return err
 	}
 	n.webUI, err = newWebServices(webOptions{
-		File: n.file, Cluster: n.cluster, Admin: n.admin, Shown: n.listenerCerts.Server(n.file.Web.Certificate), Logins: n.logins.Logins,
-		Flow: n.flow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floating,
-		Activity: n.activity, Expected: n.expectedApplications, Meter: n.telemetry.Meter("node"),
-		Ports: n.connectionGuard(), Guesses: &n.lockouts, Bars: func() auth.Bars { return n.loginGuard.Load() },
-		Gather: n.telemetry.Gather, Applications: n.applications.About, Log: n.log,
+		File: n.startConfig, Cluster: n.cluster, Admin: n.admin, TLS: n.listenerCerts.ServerConfig(n.startConfig.Web.Certificate), Logins: n.logins.Logins,
+		Flow: n.mailFlow, DeadLetters: n.listDeadLetters, OldMail: n.newOldMailScanner(), Shortage: n.shortage, Floating: n.floatingAddress,
+		Activity: n.activity, ExpectedApplications: n.expectedApplications, Meter: n.telemetry.Meter("node"),
+		ConnectionGuard: n.connectionGuard(), Lockouts: &n.lockouts, LoginGuard: func() auth.LockoutTracker { return n.loginGuard.Load() },
+		Gather: n.telemetry.Gather, Applications: n.apiListener.Applications, Log: n.log,
 	})
 	return err
 }
@@ -116,24 +116,24 @@ func indexDir(f *config.File) string {
 	if f.Cluster.Witness {
 		return ""
 	}
-	return filepath.Join(f.Data, "index")
+	return filepath.Join(f.DataDir, "index")
 }
 
 // wireDelivery creates the deliverer and its dependencies, including the pressure gauges and callouts.
 func (n *node) wireDelivery() error {
-	f := n.file
+	f := n.startConfig
 	n.loopGuard = route.NewLoopGuard(route.LoopGuardOptions{
 		Name:      f.Node,
 		Listeners: func() []net.Addr { return n.smtp.Addresses() },
 		Members:   n.memberAddresses,
-		Ask: func(ctx context.Context, member string) ([]netip.AddrPort, error) {
+		QueryMember: func(ctx context.Context, member string) ([]netip.AddrPort, error) {
 			return callListeners.Call(ctx, n.cluster.Call, member, struct{}{})
 		},
 	})
 	failures := n.wireFailureTable()
 	callListeners.Handle(n.cluster, func(context.Context, struct{}) ([]netip.AddrPort, error) { return n.loopGuard.LocalAddresses() })
 	var err error
-	if n.security, err = newOutboundTLS(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
+	if n.outboundTLS, err = newOutboundTLS(n.queue, n.log, n.telemetry.Meter("delivery")); err != nil {
 		return err
 	}
 	if err := n.wireTokens(); err != nil {
@@ -145,31 +145,31 @@ func (n *node) wireDelivery() error {
 	}
 	n.memoryOptions.Log = n.log
 	n.memoryOptions.Meter = n.telemetry.Meter("memory")
-	if n.memory, err = pressure.New(n.memoryOptions); err != nil {
+	if n.memoryGauge, err = pressure.NewMemoryMonitor(n.memoryOptions); err != nil {
 		return err
 	}
-	if n.files, err = pressure.NewFiles(n.log, n.telemetry.Meter("files")); err != nil {
+	if n.descriptorGauge, err = pressure.NewFileMonitor(n.log, n.telemetry.Meter("files")); err != nil {
 		return err
 	}
 	n.delivery, err = delivery.New(delivery.Options{
-		Process:    n.queue.Process(),
-		Queue:      n.queue,
-		Domains:    mail.RelayDomains(f.Hostname),
-		Accounts:   func(login string) []string { return n.logins.Accounts(login, mail.RelayDomains(f.Hostname)) },
-		Rules:      first,
-		Peers:      n.cluster,
-		LoopGuard:  n.loopGuard,
-		Failures:   failures,
-		Flow:       n.flow,
-		Sites:      site.Options{SMTP: compile.SMTPClientOptions(f), Permit: n.permit, Tokens: n.tokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
-		Unsuppress: n.endMistakenSuppression,
-		Reserve:    n.counters.Reserve,
-		May:        n.mayDeliver,
-		Configured: n.configured,
-		Pressed:    func() bool { return n.memory.Low() || n.files.Low() },
-		Log:        n.log,
-		Tracer:     n.telemetry.Tracer("delivery"),
-		Meter:      n.telemetry.Meter("delivery"),
+		Process:        n.queue.Process(),
+		Queue:          n.queue,
+		Domains:        mail.RelayDomains(f.Hostname),
+		Accounts:       func(login string) []string { return n.logins.AllAccountNames(login, mail.RelayDomains(f.Hostname)) },
+		Rules:          first,
+		Peers:          n.cluster,
+		LoopGuard:      n.loopGuard,
+		Failures:       failures,
+		Flow:           n.mailFlow,
+		Sites:          site.Options{SMTP: compile.SMTPClientOptions(f), Permit: n.connectionPermit, Tokens: n.oauthTokens, Transcripts: n.admin.Transcripts(), Dial: n.machine.nextHopDialer()},
+		Unsuppress:     n.endMistakenSuppression,
+		ReserveWarmUp:  n.counters.Reserve,
+		MayDeliver:     n.mayDeliver,
+		ConfigLoaded:   n.configured,
+		MemoryPressure: func() bool { return n.memoryGauge.Low() || n.descriptorGauge.Low() },
+		Log:            n.log,
+		Tracer:         n.telemetry.Tracer("delivery"),
+		Meter:          n.telemetry.Meter("delivery"),
 
 		Propagator: n.telemetry.Propagator(),
 	})
@@ -179,8 +179,8 @@ func (n *node) wireDelivery() error {
 	if err := n.wireHopCheck(first); err != nil {
 		return err
 	}
-	hops := n.delivery.Hops()
-	hops.Others = n.counters
+	hops := n.delivery.CalloutOptions()
+	hops.SharedCache = n.counters
 	n.callouts, err = n.newCallouts(f, hops, n.loopGuard.MemberAt)
 	return err
 }
@@ -188,14 +188,14 @@ func (n *node) wireDelivery() error {
 // wireFailureTable creates the table of failing hosts, which the nodes share through callFailures.
 func (n *node) wireFailureTable() *failures.Table {
 	failureTable := failures.New(failures.Options{
-		Name: n.file.Node,
-		Now:  n.queue.Time,
-		Others: func() []string {
+		Name: n.startConfig.Node,
+		Now:  n.queue.Now,
+		OtherMembers: func() []string {
 			others := n.memberAddresses()
-			delete(others, n.file.Node)
+			delete(others, n.startConfig.Node)
 			return slices.Collect(maps.Keys(others))
 		},
-		Tell: func(ctx context.Context, member string, b failures.Batch) (failures.Batch, error) {
+		Send: func(ctx context.Context, member string, b failures.Batch) (failures.Batch, error) {
 			return callFailures.Call(ctx, n.cluster.Call, member, b)
 		},
 	})
@@ -206,8 +206,8 @@ func (n *node) wireFailureTable() *failures.Table {
 // callFailures is the RPC that exchanges host failures and recoveries.
 const callFailures rpc.Method[failures.Batch, failures.Batch] = "delivery.failures"
 
-// permit returns this node's leased share of a cluster-wide connection limit.
-func (n *node) permit(key string, connections int) site.Permit {
+// connectionPermit returns this node's leased share of a cluster-wide connection limit.
+func (n *node) connectionPermit(key string, connections int) site.Permit {
 	return n.queue.Permit(key, connections)
 }
 
@@ -226,52 +226,52 @@ func (n *node) memberAddresses() map[string]string {
 // mayDeliver reports whether the disk is healthy and this node still leads shard in term, with a valid lease
 // and an intact state. A cordoned node leaves the mail to its successor.
 func (n *node) mayDeliver(shard uint16, term uint64) bool {
-	held, ok := n.cluster.Term(shard)
-	return ok && held == term && n.cluster.Healthy() && !n.cluster.Yields(shard)
+	leaderTerm, ok := n.cluster.Term(shard)
+	return ok && leaderTerm == term && n.cluster.Healthy() && !n.cluster.Yields(shard)
 }
 
 // wireSMTP creates the SMTP server, its certificates and the application API port.
 func (n *node) wireSMTP() error {
-	f := n.file
+	f := n.startConfig
 	listeners := n.listeners.Load()
 	rules, err := n.buildInboundPolicy(f, listeners)
 	if err != nil {
 		return err
 	}
-	if n.filters, err = filter.NewMeters(n.telemetry.Meter("filter")); err != nil {
+	if n.filterMeters, err = filter.NewMeters(n.telemetry.Meter("filter")); err != nil {
 		return err
 	}
-	n.filters.Watch(rules.Looks.Filters)
+	n.filterMeters.Watch(rules.Inspection.Filters)
 	rules.Logins = n.installLoginGuard(rules.Rates)
 	n.admin.SetNameResolver(n.resolver.LookupAddr)
 	o := smtp.Options{
-		Fallback:     fallbackStore{n.fallback},
-		Queue:        n.queue,
-		Hostname:     f.Hostname,
-		Limits:       smtpLimits(f),
-		Policy:       rules,
-		Postmaster:   mail.Address(f.Postmaster),
-		Listen:       n.listenerOpener(listeners),
-		Reverse:      n.resolver.LookupAddr,
-		Pressed:      n.memory.Low,
-		Crowded:      n.files.Overloaded,
-		Unready:      n.rejectsConnections,
-		Outage:       n.readiness.Outage,
-		AwaitPolicy:  n.awaitPolicy,
-		Accepted:     n.sampleAccepted,
-		Refused:      n.recordRejection,
-		Failed:       n.recordFailedSession,
-		Discarded:    n.recordDiscard,
-		Transcripts:  n.admin.Transcripts(),
-		PolicyFailed: n.withdrawal.Report,
-		Activity:     activityRecorder{n},
-		Flow:         n.flow,
-		Suppressed:   suppressionChecker(n.queue),
-		Now:          n.queue.Time,
-		Log:          n.log,
-		Tracer:       n.telemetry.Tracer("smtp"),
-		Propagator:   n.telemetry.Propagator(),
-		Meter:        n.telemetry.Meter("smtp"),
+		Fallback:           fallbackStore{n.fallback},
+		Queue:              n.queue,
+		Hostname:           f.Hostname,
+		Limits:             smtpLimits(f),
+		Policy:             rules,
+		Postmaster:         mail.Address(f.Postmaster),
+		Listen:             n.listenerOpener(listeners),
+		LookupReverse:      n.resolver.LookupAddr,
+		MemoryPressure:     n.memoryGauge.Low,
+		DescriptorPressure: n.descriptorGauge.Overloaded,
+		Unready:            n.rejectsConnections,
+		Outage:             n.readiness.OutageWait,
+		AwaitPolicy:        n.awaitPolicy,
+		OnAccepted:         n.sampleAccepted,
+		OnRejected:         n.recordRejection,
+		OnSessionFailed:    n.recordFailedSession,
+		OnDiscarded:        n.recordDiscard,
+		Transcripts:        n.admin.Transcripts(),
+		OnPolicyError:      n.withdrawal.ReportDeferral,
+		Activity:           activityRecorder{n},
+		Flow:               n.mailFlow,
+		IsSuppressed:       suppressionChecker(n.queue),
+		Now:                n.queue.Now,
+		Log:                n.log,
+		Tracer:             n.telemetry.Tracer("smtp"),
+		Propagator:         n.telemetry.Propagator(),
+		Meter:              n.telemetry.Meter("smtp"),
 	}
 	if err := n.wireACME(); err != nil {
 		return err
@@ -286,17 +286,17 @@ func (n *node) wireSMTP() error {
 	if err := n.registerOpenRelayMetric(); err != nil {
 		return err
 	}
-	n.applications, err = openAPIListener(apiListenerOptions{
+	n.apiListener, err = openAPIListener(apiListenerOptions{
 		File: f, Node: n.cluster, Queue: n.queue, Admin: n.admin, Logins: n.logins, Connect: n.smtp.Connect, Env: n.env.Load,
-		Known: n.delivery.ProviderProfiles, TLS: n.listenerCerts.Listener, Guard: n.connectionGuard(), Guesses: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
-		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), KeyChecked: n.recordKeyCheck,
+		Providers: n.delivery.ProviderProfiles, TLS: n.listenerCerts.ListenerConfig, Guard: n.connectionGuard(), Lockouts: &n.lockouts, Log: n.log, Meter: n.telemetry.Meter("api"),
+		Tracer: n.telemetry.Tracer("api"), Propagator: n.telemetry.Propagator(), OnKeyChecked: n.recordKeyCheck,
 	})
 	return err
 }
 
 // connectionGuard returns the overload protection shared by all non-SMTP listeners.
 func (n *node) connectionGuard() clientlimit.Guard {
-	return clientlimit.Guard{Overloaded: n.files.Overloaded, Log: n.log, Meter: n.telemetry.Meter("clients")}
+	return clientlimit.Guard{Overloaded: n.descriptorGauge.Overloaded, Log: n.log, Meter: n.telemetry.Meter("clients")}
 }
 
 // registerNodeExpiryMetric exports the time until the node's cluster certificate expires.

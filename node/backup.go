@@ -14,27 +14,27 @@ import (
 func (n *node) writeBackup(ctx context.Context, w io.Writer, q api.BackupRequest, progress func(api.BackupProgress)) (omitted []string, err error) {
 	s, err := n.captureSettings(q.Secrets)
 	if err != nil {
-		return []string{"this node's settings and files (" + err.Error() + ")"}, n.archive.Write(ctx, w, nil, q.Rate, progress)
+		return []string{"this node's settings and files (" + err.Error() + ")"}, n.backups.Write(ctx, w, nil, q.BytesPerSecond, progress)
 	}
-	return s.Omitted, n.archive.Write(ctx, w, s.Encode(), q.Rate, progress)
+	return s.Omitted, n.backups.Write(ctx, w, s.Encode(), q.BytesPerSecond, progress)
 }
 
 // captureSettings returns a snapshot of the running configuration and its files.
-func (n *node) captureSettings(secrets bool) (*store.Snapshot, error) {
-	if n.file.Cluster.Witness {
+func (n *node) captureSettings(withSecrets bool) (*store.Snapshot, error) {
+	if n.startConfig.Cluster.Witness {
 		return nil, errors.New("it is a witness; make the backup on a full node")
 	}
 	if err := n.cluster.MissingKey(); err != nil {
 		return nil, err
 	}
-	f := n.running.Load()
+	f := n.runningConfig.Load()
 	text, err := n.pushes.LoadedText(f.Digest())
 	if err != nil {
 		return nil, err
 	}
 	m := n.cluster.Map()
 	return store.CaptureSnapshot(store.SnapshotOptions{
-		File: f, Text: text, Needs: compile.Needs(f), Stored: n.pushes.Prescribed(),
-		Members: len(m.Members), Replicas: m.Replication, Secrets: secrets,
+		File: f, Text: text, FileRefs: compile.FileRefs(f), HasStoredVersion: n.pushes.IsManagedByPush(),
+		Members: len(m.Members), Replicas: m.Replication, WithSecrets: withSecrets,
 	})
 }

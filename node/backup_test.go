@@ -21,7 +21,7 @@ func TestBackupRecordsTheFloatingAddress(t *testing.T) {
 		f.must(err)
 		head, _, err := backup.Verify(&file)
 		f.must(err)
-		got, err := store.FloatingAddresses(head.Kept)
+		got, err := store.FloatingAddresses(head.Metadata)
 		if want := map[string]int{stageAddress: 21}; err != nil || !maps.Equal(got, want) {
 			f.t.Errorf("the backup has the floating addresses %v, %v; want %v", got, err, want)
 		}

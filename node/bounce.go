@@ -29,9 +29,9 @@ const (
 // NotFound means that the message is not queued.
 type (
 	bounceRequest struct {
-		ID  mail.MessageID `json:"ID"`
-		By  string         `json:"By"`
-		Why string         `json:"Why"`
+		ID     mail.MessageID `json:"ID"`
+		By     string         `json:"By"`
+		Reason string         `json:"Why"`
 		// Recipients restricts the bounce. It needs a format version that older nodes lack.
 		Recipients []uint32 `json:"recipients,omitempty"`
 		// AcceptsNotLeader permits NotLeader, which an older version would take for a success.
@@ -48,7 +48,7 @@ type (
 // wireBounce registers the bounce RPC and admin action, so that any node can serve the command.
 func (n *node) wireBounce() {
 	callBounce.Handle(n.cluster, func(ctx context.Context, b bounceRequest) (bounceResponse, error) {
-		err := n.delivery.Bounce(ctx, b.ID, b.Recipients, b.By, b.Why)
+		err := n.delivery.Bounce(ctx, b.ID, b.Recipients, b.By, b.Reason)
 		switch {
 		case errors.Is(err, delivery.ErrNotLeader) && b.AcceptsNotLeader:
 			return bounceResponse{NotLeader: true}, nil
@@ -59,14 +59,14 @@ func (n *node) wireBounce() {
 		}
 		return bounceResponse{}, err
 	})
-	n.admin.Bounce(n.bounce)
+	n.admin.SetBouncer(n.bounce)
 }
 
 // bounce returns a message, or only some of its recipients, to its sender. It waits for an election or a leadership transfer to finish.
-func (n *node) bounce(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
+func (n *node) bounce(ctx context.Context, id mail.MessageID, recipients []uint32, actor, reason string) error {
 	deadline := time.Now().Add(bounceLeaderWait)
 	for {
-		err := n.bounceOnLeader(ctx, id, only, by, reason)
+		err := n.bounceOnLeader(ctx, id, recipients, actor, reason)
 		if !errors.Is(err, delivery.ErrNotLeader) {
 			return err
 		}
@@ -78,16 +78,16 @@ func (n *node) bounce(ctx context.Context, id mail.MessageID, only []uint32, by,
 
 // bounceOnLeader bounces a message here or on the shard's leader. It returns delivery.ErrNotLeader if neither is the
 // active leader.
-func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
-	err := n.delivery.Bounce(ctx, id, only, by, reason)
+func (n *node) bounceOnLeader(ctx context.Context, id mail.MessageID, recipients []uint32, actor, reason string) error {
+	err := n.delivery.Bounce(ctx, id, recipients, actor, reason)
 	if !errors.Is(err, delivery.ErrNotLeader) {
 		return err
 	}
 	leader := n.cluster.Leader(id.Shard())
-	if leader == "" || leader == n.file.Node {
+	if leader == "" || leader == n.startConfig.Node {
 		return err
 	}
-	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: by, Why: reason, Recipients: only, AcceptsNotLeader: true})
+	a, err := callBounce.Call(ctx, n.cluster.Call, leader, bounceRequest{ID: id, By: actor, Reason: reason, Recipients: recipients, AcceptsNotLeader: true})
 	switch {
 	case err != nil:
 		return fmt.Errorf("%w: cannot forward the request to %s: %w", intake.ErrUnavailable, leader, err)

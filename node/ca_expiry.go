@@ -13,13 +13,13 @@ import (
 
 // registerCAExpiryMetric exports the time until the cluster CA expires: the newest trusted CA, or the one at
 // path before any rotation.
-func registerCAExpiryMetric(m metric.Meter, exchanged func() [][]byte, path string) error {
+func registerCAExpiryMetric(m metric.Meter, rotatedCAs func() [][]byte, path string) error {
 	first := lastCertificate(path)
 	_, err := m.Int64ObservableGauge("quorumta_raft_authority_expiry", metric.WithUnit("s"),
 		metric.WithDescription("Time until the cluster CA certificate expires"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			ca := first
-			if all := exchanged(); len(all) > 0 {
+			if all := rotatedCAs(); len(all) > 0 {
 				ca, _ = x509.ParseCertificate(all[len(all)-1]) // on error the gauge is omitted
 			}
 			if ca != nil {
@@ -39,8 +39,8 @@ func lastCertificate(path string) (ca *x509.Certificate) {
 		if b, text = pem.Decode(text); b == nil {
 			return ca
 		}
-		if one, err := x509.ParseCertificate(b.Bytes); err == nil {
-			ca = one
+		if cert, err := x509.ParseCertificate(b.Bytes); err == nil {
+			ca = cert
 		}
 	}
 }

@@ -16,16 +16,16 @@ import (
 // callouts holds the clients through which policy rules query other servers. It survives reloads, to keep its
 // caches and connections.
 type callouts struct {
-	hops     *verify.Hops
+	hops     *verify.Verifier
 	services *filter.PolicyClient
 }
 
 // newMXRoutes returns a table that routes any domain to its MX hosts, for verifying senders that no router
 // handles. MX records are untrusted, so it ignores internal addresses.
 func newMXRoutes(f *config.File, o route.Options) (*route.Table, error) {
-	outside := func(a netip.Addr) bool { a = a.Unmap(); return a.IsGlobalUnicast() && !a.IsPrivate() }
+	isPublic := func(a netip.Addr) bool { a = a.Unmap(); return a.IsGlobalUnicast() && !a.IsPrivate() }
 	o.Hostname, o.Routers = f.Hostname, []route.Router{{
-		Name: "exchangers", MX: true, Find: route.HostOptions{Ignore: func(a netip.Addr) bool { return !outside(a) }},
+		Name: "exchangers", MX: true, HostOptions: route.HostOptions{Ignore: func(a netip.Addr) bool { return !isPublic(a) }},
 	}}
 	return route.New(o)
 }
@@ -33,14 +33,14 @@ func newMXRoutes(f *config.File, o route.Options) (*route.Table, error) {
 // addSources makes the callouts available to expressions through s. accepted rewrites the recipient in the
 // facts as acceptance would.
 func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Input) (*policy.Input, error)) {
-	s.Verified = func(ctx context.Context, facts *policy.Input) (bool, error) {
+	s.RcptVerified = func(ctx context.Context, facts *policy.Input) (bool, error) {
 		f, err := accepted(facts)
 		if err != nil {
 			return false, err
 		}
-		return c.hops.Recipient(ctx, f)
+		return c.hops.VerifyRecipient(ctx, f)
 	}
-	s.SenderVerified = c.hops.Sender
+	s.SenderVerified = c.hops.VerifySender
 	s.PolicyService = func(ctx context.Context, address string, facts *policy.Input) (string, error) {
 		return c.services.Query(ctx, address, filter.PolicyAttributes(facts))
 	}
@@ -50,15 +50,15 @@ func (c *callouts) addSources(s *policy.Sources, accepted func(*policy.Input) (*
 func (b *ruleBuilder) newStandaloneCallouts(f *config.File, x *builtRules) (*callouts, error) {
 	sites := site.New(site.Options{SMTP: compile.SMTPClientOptions(f)})
 	sites.SetTransports(x.Transports)
-	return b.newCallouts(f, verify.HopsOptions{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
+	return b.newCallouts(f, verify.Options{Sites: sites, Router: func() *route.Table { return x.Router }}, nil)
 }
 
 // newCallouts returns callouts that use the given delivery state. own identifies the member that listens at an
 // address.
-func (b *ruleBuilder) newCallouts(f *config.File, hops verify.HopsOptions, own func(netip.AddrPort) (string, bool)) (*callouts, error) {
+func (b *ruleBuilder) newCallouts(f *config.File, hops verify.Options, memberAt func(netip.AddrPort) (string, bool)) (*callouts, error) {
 	var err error
-	if hops.Exchangers, err = newMXRoutes(f, route.Options{Resolver: b.resolver, Own: own}); err != nil {
+	if hops.MXRouter, err = newMXRoutes(f, route.Options{Resolver: b.resolver, MemberAt: memberAt}); err != nil {
 		return nil, err
 	}
-	return &callouts{hops: verify.NewHops(hops), services: filter.NewPolicyClient()}, nil
+	return &callouts{hops: verify.New(hops), services: filter.NewPolicyClient()}, nil
 }

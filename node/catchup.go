@@ -56,10 +56,10 @@ func (n *node) awaitConfiguration(ctx context.Context, deadline time.Time) {
 	}
 }
 
-// runApplications runs the HTTP API until ctx ends.
-func (n *node) runApplications(ctx context.Context) error {
+// runSendAPI runs the HTTP API until ctx ends.
+func (n *node) runSendAPI(ctx context.Context) error {
 	n.awaitConfiguration(ctx, time.Now().Add(catchUpTimeout))
-	return n.applications.Run(ctx)
+	return n.apiListener.Run(ctx)
 }
 
 // rejectsConnections reports whether an SMTP client gets 421. A client that arrives between the quorum and the

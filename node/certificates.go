@@ -11,7 +11,7 @@ import (
 
 // mailCertificates returns all certificates that the node presents outside the cluster.
 func (n *node) mailCertificates() []api.Certificate {
-	return append(n.listenerCerts.List(), transportCertificates(n.running.Load())...)
+	return append(n.listenerCerts.List(), transportCertificates(n.runningConfig.Load())...)
 }
 
 // transportCertificates returns the client certificates that transports read from files, for TLS and OAuth. It
@@ -21,7 +21,7 @@ func transportCertificates(f *config.File) (all []api.Certificate) {
 		if certFile == "" {
 			return
 		}
-		pair, err := textfile.KeyPair(certFile, keyFile)
+		pair, err := textfile.LoadKeyPair(certFile, keyFile)
 		if err != nil {
 			return
 		}

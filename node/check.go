@@ -66,8 +66,8 @@ type CheckResult struct {
 	FailingTokens int
 	// NewDefects counts the defects that the node, or the baseline, lacks.
 	NewDefects int
-	// OpenAtFirstStart is set if the node would refuse its first start as an open relay.
-	OpenAtFirstStart bool
+	// OpenRelayAtFirstStart is set if the node would refuse its first start as an open relay.
+	OpenRelayAtFirstStart bool
 }
 
 // Check validates a configuration and writes its warnings and errors to w, one per line. It fails if there are
@@ -87,7 +87,7 @@ func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error
 		return added
 	})
 	r.NewDefects = len(added)
-	r.OpenAtFirstStart = open
+	r.OpenRelayAtFirstStart = open
 	for _, line := range reload.DescribeFindings(added, "") {
 		fmt.Fprintln(out, line)
 		r.Warnings++
@@ -101,7 +101,7 @@ func Check(ctx context.Context, o CheckOptions, w io.Writer) (CheckResult, error
 	if o.NoSecrets {
 		return r, err
 	}
-	p := g.Predict()
+	p := g.PredictStart()
 	for _, reason := range p.Errors {
 		for line := range strings.SplitSeq(reason.Error(), "\n") {
 			if !strings.Contains(printed.String(), line) {
@@ -126,7 +126,7 @@ func newDefects(g *reload.Validator, o CheckOptions, f *config.File, defects []s
 	case len(defects) == 0 && !logsIn: // changeFindings would find nothing, so the other configuration need not be parsed
 		return nil
 	case o.Baseline == "" && !o.NoSecrets && reload.HasAccepted(f):
-		return g.JudgeFile(f, defects)
+		return g.NewDefectsInFile(f, defects)
 	case o.Baseline == "" && isImported(f): // the old server has run with the same tables
 		return slices.DeleteFunc(slices.Clone(defects), func(x strict.Finding) bool { return x.InTable })
 	case o.Baseline == "":
@@ -174,7 +174,7 @@ type defectSelector func(f *config.File, defects []strict.Finding) []strict.Find
 
 // checkFile validates a configuration by itself. Errors are only warnings if the result of running, which may be nil,
 // has them too. It leaves the defects that judge returns to the caller.
-func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, judge defectSelector) (r CheckResult, err error) {
+func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() *config.File, selectDefects defectSelector) (r CheckResult, err error) {
 	f, cleanup, err := loadForCheck(o)
 	defer cleanup()
 	if err != nil {
@@ -187,16 +187,16 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		*count += len(lines)
 	}
 	found := dryRun(f, nil)
-	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), compile.EncodingWarnings(f), passwordWarnings(f), compile.SecurityWarnings(f), compile.CredentialFileWarnings(f), compile.Imported(f), compile.FIPSWarnings(f))...)
+	write(&r.Warnings, slices.Concat(f.Warnings(), nodeDependentRouters(f), found.emptyFiles, found.holdWarnings(f), compile.EncodingWarnings(f), passwordWarnings(f), compile.SecurityWarnings(f), compile.CredentialFileWarnings(f), compile.ImportWarnings(f), compile.FIPSWarnings(f))...)
 	defects, warnings := found.lint(f)
 	write(&r.Warnings, reload.DescribeFindings(warnings, "")...)
-	write(&r.Warnings, reload.DescribeFindings(withoutFindings(defects, judge(f, defects)), " (this defect is not new)")...)
+	write(&r.Warnings, reload.DescribeFindings(withoutFindings(defects, selectDefects(f, defects)), " (this defect is not new)")...)
 	if !o.NoSecrets {
 		if os.Geteuid() == 0 {
-			found.fatal = append(found.fatal, compile.CheckTransportUsers(f, permissionDeniedText)...)
+			found.fatalErrors = append(found.fatalErrors, compile.CheckTransportUsers(f, permissionDeniedText)...)
 		} else {
-			for _, fault := range compile.CheckTransportUsers(f, permissionUncheckedText) {
-				write(&r.Warnings, fault.String())
+			for _, configErr := range compile.CheckTransportUsers(f, permissionUncheckedText) {
+				write(&r.Warnings, configErr.String())
 			}
 		}
 	}
@@ -204,8 +204,8 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		write(&r.Warnings, o.Path+": this configuration accepts no mail: "+reason)
 	}
 	if o.NoSecrets {
-		for _, u := range f.Unchecked() {
-			write(&r.Unchecked, o.Path+": not checked: "+u.Key+": "+u.What)
+		for _, u := range f.UncheckedValues() {
+			write(&r.Unchecked, o.Path+": not checked: "+u.Key+": "+u.Description)
 		}
 		write(&r.Unchecked, o.Path+": not checked: the node's host (file permissions, privileges, addresses and limits)")
 	} else {
@@ -221,16 +221,16 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 		}
 		found.checkHostFiles(f)
 	}
-	faults := slices.Compact(append(found.fatal, found.deferred...).Sorted()) // two checks may report the same error
-	if len(faults) > 0 && !arePreexistingErrors(faults, running()) {
-		return r, printErrors(w, faults)
+	configErrs := slices.Compact(append(found.fatalErrors, found.deferredErrors...).Sorted()) // two checks may report the same error
+	if len(configErrs) > 0 && !arePreexistingErrors(configErrs, running()) {
+		return r, printErrors(w, configErrs)
 	}
-	for _, fault := range faults {
-		write(&r.Warnings, fault.String()+" (this error is not new, and does not block the change)")
+	for _, configErr := range configErrs {
+		write(&r.Warnings, configErr.String()+" (this error is not new, and does not block the change)")
 	}
-	if !o.NoSecrets && len(faults) == 0 {
-		closed, fatal := sandbox.UnusablePaths(ctx, f, compile.Needs(f))
-		if write(&r.Warnings, closed...); fatal {
+	if !o.NoSecrets && len(configErrs) == 0 {
+		unusablePaths, fatal := sandbox.UnusablePaths(ctx, f, compile.FileRefs(f))
+		if write(&r.Warnings, unusablePaths...); fatal {
 			return r, ErrPrinted
 		}
 	}
@@ -241,7 +241,7 @@ func checkFile(ctx context.Context, o CheckOptions, w io.Writer, running func() 
 }
 
 // arePreexistingErrors reports whether the running configuration, which may be nil, has all of the faults too.
-func arePreexistingErrors(faults strict.ConfigErrors, running *config.File) bool {
+func arePreexistingErrors(configErrs strict.ConfigErrors, running *config.File) bool {
 	if running == nil {
 		return false
 	}
@@ -250,7 +250,7 @@ func arePreexistingErrors(faults strict.ConfigErrors, running *config.File) bool
 	for _, x := range slices.Concat(found.Fatal, found.Deferred) {
 		old[config.WithOriginalPaths(x.Message, running.Path())] = true
 	}
-	return !slices.ContainsFunc(faults, func(x strict.ConfigError) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
+	return !slices.ContainsFunc(configErrs, func(x strict.ConfigError) bool { return !old[config.WithOriginalPaths(x.Message, running.Path())] })
 }
 
 // loadForCheck is like Load, but uses stand-ins if o asks for them. cleanup, which is never nil, removes them.
@@ -303,7 +303,7 @@ func printErrors(w io.Writer, err error) error {
 // willBootstrap reports whether the node would bootstrap a cluster from cluster.members. A node that is
 // joining or has already started uses that list only to find the others.
 func willBootstrap(f *config.File) bool {
-	if _, err := os.Stat(filepath.Join(f.Data, setup.FirstStartFile)); err == nil || setup.HasData(f) {
+	if _, err := os.Stat(filepath.Join(f.DataDir, setup.FirstStartFile)); err == nil || setup.HasData(f) {
 		return false
 	}
 	first, err := setup.ReadFirstStart(filepath.Dir(f.Path()), f.Node)

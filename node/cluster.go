@@ -24,62 +24,62 @@ import (
 
 // wireCluster opens the node's storage and cluster membership.
 func (n *node) wireCluster() error {
-	f := n.file
-	if err := recovery.Check(f.Data); err != nil {
+	f := n.startConfig
+	if err := recovery.CheckInterrupted(f.DataDir); err != nil {
 		return err
 	}
-	firstDir := setup.FirstStartDir(f)
-	first, err := setup.LoadFirstStart(f, firstDir)
+	firstStartDir := setup.FirstStartDir(f)
+	first, err := setup.LoadFirstStart(f, firstStartDir)
 	if err != nil {
 		return err
 	}
-	own, err := n.openCredentials()
+	credentials, err := n.openCredentials()
 	if err != nil {
 		return err
 	}
-	registrar := n.newRegistrar(own)
+	registrar := n.newRegistrar(credentials)
 	n.cluster, err = cluster.Open(cluster.Options{
-		Name:          f.Node,
-		Zone:          f.Cluster.Zone,
-		AcrossZones:   f.Cluster.AcrossZones(),
-		Quiet:         len(f.Listeners) == 0 && f.API == (value.API{}),
-		Witness:       f.Cluster.Witness,
-		Listen:        f.Cluster.Listen,
-		Members:       seedAddresses(f.Cluster.Members, first.Members, f.Node),
-		FirstStart:    firstStartOptions(first),
-		ClusterID:     setup.FirstStartClusterID(first, f),
-		Shards:        f.Cluster.Shards,
-		Replication:   f.Cluster.Replicas,
-		Level:         event.NewestVersion,
-		Dir:           f.Data,
-		FS:            n.machine.disk,
-		Network:       n.machine.network,
-		Keys:          n.keySource,
-		TLS:           own.mutual,
-		Join:          registrar.Handle,
-		CA:            own.ca,
-		Heartbeat:     time.Duration(f.Cluster.Heartbeat),
-		FreeDisk:      n.minFreeDiskBytes(),
-		TrailingBytes: int64(f.Cluster.LogKeep),
-		MemoryBytes:   storeMemoryLimit(f),
-		Version:       n.version,
-		Now:           n.agreedTime,
-		Log:           n.log,
-		Tracer:        n.telemetry.Tracer("raft"),
-		Meter:         n.telemetry.Meter("raft"),
-		Fatal:         n.exitOnStorageFailure,
+		Name:             f.Node,
+		Zone:             f.Cluster.Zone,
+		AcrossZones:      f.Cluster.AcknowledgesAcrossZones(),
+		AcceptsNoMail:    len(f.Listeners) == 0 && f.API == (value.API{}),
+		Witness:          f.Cluster.Witness,
+		Listen:           f.Cluster.Listen,
+		Members:          seedAddresses(f.Cluster.Members, first.Members, f.Node),
+		FirstStart:       firstStartOptions(first),
+		ClusterID:        setup.FirstStartClusterID(first, f),
+		Shards:           f.Cluster.Shards,
+		Replication:      f.Cluster.Replicas,
+		MaxFormatVersion: event.NewestVersion,
+		Dir:              f.DataDir,
+		FS:               n.machine.disk,
+		Network:          n.machine.network,
+		Keys:             n.keySource,
+		TLS:              credentials.mutual,
+		Join:             registrar.Handle,
+		CA:               credentials.ca,
+		HeartbeatTimeout: time.Duration(f.Cluster.Heartbeat),
+		MinFreeBytes:     n.minFreeDiskBytes(),
+		TrailingBytes:    int64(f.Cluster.LogKeep),
+		MemoryBytes:      storeMemoryLimit(f),
+		Version:          n.version,
+		Now:              n.agreedTime,
+		Log:              n.log,
+		Tracer:           n.telemetry.Tracer("raft"),
+		Meter:            n.telemetry.Meter("raft"),
+		OnFatal:          n.exitOnStorageFailure,
 	})
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(n.wireAuthority(own), recovery.Tidy(f.Data), setup.RecordDataCA(f.Data, n.ca)); err != nil {
+	if err := errors.Join(n.wireCARotator(credentials), recovery.RemoveLeftovers(f.DataDir), setup.RecordDataCA(f.DataDir, n.caFingerprint)); err != nil {
 		return err
 	}
 	if first.Cluster == "" {
 		return nil
 	}
-	err = setup.MoveFirstStart(firstDir, f.Data)
-	if err != nil && firstDir != filepath.Dir(f.Path()) { // a key directory may be read-only
+	err = setup.MoveFirstStart(firstStartDir, f.DataDir)
+	if err != nil && firstStartDir != filepath.Dir(f.Path()) { // a key directory may be read-only
 		n.log.Warn("cannot remove the first-start file; if this node loses its data, it will start with an empty queue", "error", err)
 		return nil
 	}
@@ -88,7 +88,7 @@ func (n *node) wireCluster() error {
 
 // agreedTime returns the time on which a majority of the members agree, or else this node's. It must not be called
 // before the node is wired.
-func (n *node) agreedTime() time.Time { return n.queue.Time() }
+func (n *node) agreedTime() time.Time { return n.queue.Now() }
 
 // firstStartOptions converts the first-start file. It returns nil if the node has none.
 func firstStartOptions(first setup.FirstStart) *cluster.FirstStart {
@@ -133,7 +133,7 @@ func seedAddresses(configured, joined map[string]string, self string) map[string
 }
 
 // formatVersion returns the newest event format version that the cluster may write.
-func (n *node) formatVersion() int { return max(1, n.cluster.Map().Level) }
+func (n *node) formatVersion() int { return max(1, n.cluster.Map().FormatVersion) }
 
 // bootstrapWait is how long a join request waits for a cluster that is still bootstrapping. The response is
 // due within five seconds.
@@ -149,13 +149,13 @@ func (r enrollMembership) ClusterID() string { return r.cluster.ClusterID() }
 func (r enrollMembership) Members() map[string]string {
 	m := r.cluster.Map()
 	if len(m.Members) == 0 {
-		return maps.Clone(r.file.Cluster.Members)
+		return maps.Clone(r.startConfig.Cluster.Members)
 	}
 	return m.Addresses()
 }
 
-// Redeem implements setup.Membership.
-func (r enrollMembership) Redeem(ctx context.Context, secret []byte, m setup.JoiningMember) error {
+// RedeemToken implements setup.Membership.
+func (r enrollMembership) RedeemToken(ctx context.Context, secret []byte, m setup.JoiningMember) error {
 	if err := r.retryWhileBootstrapping(ctx, func(now control.Map) error { return checkWitnessSupport(now, toControlMember(m)) }); err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (r enrollMembership) retryWhileBootstrapping(ctx context.Context, decide fu
 // checkWitnessSupport rejects a witness while some members may not support witnesses. Such a member could
 // admit it as a full node.
 func checkWitnessSupport(m control.Map, x control.Member) error {
-	if !x.Witness || m.Level >= control.CertifiedLevel {
+	if !x.Witness || m.FormatVersion >= control.CertificatesVersion {
 		return nil
 	}
 	_, err := m.Join(x, func(string) bool { return false })
@@ -198,7 +198,7 @@ func checkWitnessSupport(m control.Map, x control.Member) error {
 
 // toControlMember converts a joining member to its cluster map entry.
 func toControlMember(m setup.JoiningMember) control.Member {
-	return control.Member{Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, Level: m.Level, Certified: m.Certified, Issued: m.Issued, Zone: m.Zone, Witness: m.Witness}
+	return control.Member{Name: m.Name, Incarnation: m.Incarnation, Address: m.Address, Version: m.Version, MaxFormatVersion: m.FormatVersion, CertifiedIncarnation: m.CertIncarnation, Issued: m.CertIssuedUnix, Zone: m.Zone, Witness: m.Witness}
 }
 
 // storeMemoryLimit returns the memory limit of the node's stores. A witness needs less, since it reads nothing
@@ -224,15 +224,15 @@ func joinServices(path, name string) ([]setup.ServiceTemplate, error) {
 	return setup.ServiceTemplates(f, text)
 }
 
-// patternForJoin implements setup.JoinServer.Pattern.
-func (n *node) patternForJoin() (*setup.ConfigTemplate, error) {
+// templateForJoin implements setup.JoinServer.Template.
+func (n *node) templateForJoin() (*setup.ConfigTemplate, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), bootstrapWait)
 	defer cancel()
 	shared, err := n.pushes.TextForJoin(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return joinTemplate(n.file, n.running.Load(), shared)
+	return joinTemplate(n.startConfig, n.runningConfig.Load(), shared)
 }
 
 // joinTemplate returns the configuration template for a node that joins through this one. f is the
@@ -257,7 +257,7 @@ func joinTemplate(f, running *config.File, shared []byte) (_ *setup.ConfigTempla
 	if f.Cluster.Heartbeat != 0 {
 		p.Heartbeat = time.Duration(f.Cluster.Heartbeat).String()
 	}
-	if f.Cluster.AcrossZones() {
+	if f.Cluster.AcknowledgesAcrossZones() {
 		p.Acknowledge = f.Cluster.Acknowledge
 	}
 	if f.Cluster.LogKeep != config.Defaults().Cluster.LogKeep {

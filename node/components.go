@@ -44,11 +44,11 @@ import (
 
 // node holds the components of one node, grouped by subject.
 type node struct {
-	file    *config.File
-	version string
-	machine machine
-	cluster *cluster.Node
-	queue   *queue.Queue
+	startConfig *config.File
+	version     string
+	machine     machine
+	cluster     *cluster.Node
+	queue       *queue.Queue
 
 	// These fields hold the components that accept mail.
 	smtp *smtp.Server
@@ -57,8 +57,8 @@ type node struct {
 	// readiness decides whether the node should be given new mail.
 	readiness  *readiness.Monitor
 	withdrawal *readiness.WithdrawalMonitor
-	// floating observes the floating address.
-	floating *readiness.FloatingMonitor
+	// floatingAddress observes the floating address.
+	floatingAddress *readiness.FloatingMonitor
 	// listeners holds the current listeners. A reload replaces them and signals listenersChanged.
 	listeners        atomic.Pointer[listenerSet]
 	listenersChanged chan struct{}
@@ -66,15 +66,15 @@ type node struct {
 	// ACME.
 	listenerCerts certs.Listeners
 	acmeCerts     *certs.ACMEManager
-	// applications is the HTTP API port, or nil.
-	applications *apiListener
+	// apiListener is the HTTP API port, or nil.
+	apiListener *apiListener
 	// counters are the cluster-wide rate limit counters.
 	counters counters.Shared
 	// lockouts tracks failed logins, and loginGuard applies the failed-login rate limits.
 	lockouts   login.Lockout
-	loginGuard atomic.Pointer[counters.Guard]
-	// filters holds the filter metrics.
-	filters *filter.Meters
+	loginGuard atomic.Pointer[counters.LoginGuard]
+	// filterMeters holds the filter metrics.
+	filterMeters *filter.Meters
 	// routers and callouts verify recipients before they are accepted.
 	routers  atomic.Pointer[route.Table]
 	callouts *callouts
@@ -86,10 +86,10 @@ type node struct {
 	loopGuard *route.LoopGuard
 	// hopCheck tries next hops without sending mail.
 	hopCheck *hopcheck.Checker
-	// security provides the outbound TLS policies.
-	security *outboundTLS
-	// tokens holds the OAuth tokens for next hops.
-	tokens *oauth.Keeper
+	// outboundTLS provides the outbound TLS policies.
+	outboundTLS *outboundTLS
+	// oauthTokens holds the OAuth tokens for next hops.
+	oauthTokens *oauth.Manager
 
 	// These fields hold the components that serve operators.
 	admin        *admin.Server
@@ -98,12 +98,12 @@ type node struct {
 	records      admin.Records
 	// activity records what applications do, for the alerts about them.
 	activity *alert.Activity
-	// flow holds the recent results of mail.
-	flow *mailflow.Record
+	// mailFlow holds the recent results of mail.
+	mailFlow *mailflow.Tracker
 	// retention holds the cluster's limits on how long data is retained.
-	retention *retention.Keeper
-	// archive serves backups.
-	archive *backup.Service
+	retention *retention.Manager
+	// backups serves backups.
+	backups *backup.Service
 	// notifier sends alert notifications.
 	notifier *notify.Notifier
 
@@ -111,36 +111,36 @@ type node struct {
 	//
 	// clusterCert is the node's certificate, which authority renews. ca is the hash of the configured CA
 	// certificate.
-	clusterCert *certs.Certificate
-	ca          [sha256.Size]byte
-	authority   *pki.Rotator
+	clusterCert   *certs.Certificate
+	caFingerprint [sha256.Size]byte
+	caRotator     *pki.Rotator
 	// keySource holds the keys for encryption at rest.
 	keySource *encryption.KeyLoader
 
 	// These fields hold the state that a reload replaces or compares against.
 	//
 	// loaded is the most recently applied configuration. The goroutine that wires and reloads owns it.
-	loaded  *config.File
-	reloads reloadMetrics
+	loadedConfig  *config.File
+	reloadMetrics reloadMetrics
 	// certificatesMatch says whether listenerCerts has the certificates of loaded. It has the same owner.
 	certificatesMatch bool
 	// lastReload is the result of the last successful reload.
 	lastReload atomic.Pointer[api.ReloadResponse]
-	// running is the same configuration for other goroutines. drift compares its files with the other nodes'.
-	running atomic.Pointer[config.File]
-	drift   *rollout.DriftMonitor
+	// runningConfig is the same configuration for other goroutines. drift compares its files with the other nodes'.
+	runningConfig atomic.Pointer[config.File]
+	drift         *rollout.DriftMonitor
 	// tlsKeys caches the result of neededTLSKeys.
 	tlsKeys atomic.Pointer[tlsKeys]
-	// domains checks the DNS records of our domains.
-	domains *domaincheck.Monitor
+	// domainCheck checks the DNS records of our domains.
+	domainCheck *domaincheck.Monitor
 	// pushes handles cluster-wide configuration pushes.
 	pushes pushState
 	// configured is closed once the node may handle mail with its configuration. See watchCatchUp.
 	configured chan struct{}
 	// env holds the networks and lists for expressions. grace is how long /readyz fails before the listeners
 	// close, in nanoseconds.
-	env   atomic.Pointer[policy.Env]
-	grace atomic.Int64
+	env             atomic.Pointer[policy.Env]
+	drainGraceNanos atomic.Int64
 	// minLogLevel is the lowest level that is logged.
 	minLogLevel slog.LevelVar
 
@@ -150,19 +150,19 @@ type node struct {
 	log       *slog.Logger
 
 	// These fields report memory and file descriptor pressure.
-	memory *pressure.Gauge
-	files  *pressure.Files
+	memoryGauge     *pressure.MemoryMonitor
+	descriptorGauge *pressure.FileMonitor
 	// memoryOptions configures memory. Only a node that has its own process steers the collector.
-	memoryOptions pressure.Options
+	memoryOptions pressure.MemoryOptions
 
 	// These fields track the progress of a drain.
 	//
 	// drain receives drain requests. draining makes /readyz fail. inboundStopped is set once the node accepts
 	// no more mail and may leave the cluster.
-	drain           chan struct{}
-	draining        atomic.Bool
-	inboundStopped  atomic.Bool
-	stoppingInbound sync.Mutex // held while the listeners close
+	drainRequested chan struct{}
+	draining       atomic.Bool
+	inboundStopped atomic.Bool
+	stopInboundMu  sync.Mutex // held while the listeners close
 	// memo lets the steps of a configuration change share their parsed tables and expressions.
 	memo memo.Store
 }

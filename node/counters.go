@@ -8,9 +8,9 @@ import (
 
 // wireCounters creates the cluster-wide rate limit counters.
 func (n *node) wireCounters() (err error) {
-	n.counters, err = counters.Of(n.cluster, n.file.Data, n.queue.Time, n.log, n.telemetry.Meter("counters"))
+	n.counters, err = counters.New(n.cluster, n.startConfig.DataDir, n.queue.Now, n.log, n.telemetry.Meter("counters"))
 	if err == nil {
-		n.counters.Offer(n.admin)
+		n.counters.RegisterAdminHandlers(n.admin)
 	}
 	return err
 }
@@ -18,7 +18,7 @@ func (n *node) wireCounters() (err error) {
 // installLoginGuard wraps the node's logins in the failed-login limits of t, and shares the guard with the web
 // UI.
 func (n *node) installLoginGuard(t *rules.RateTable) smtp.Logins {
-	g := counters.NewGuard(n.logins, t, n.counters, &n.lockouts, n.resolver.LookupAddr, n.log)
+	g := counters.NewLoginGuard(n.logins, t, n.counters, &n.lockouts, n.resolver.LookupAddr, n.log)
 	n.loginGuard.Store(g)
 	return g
 }

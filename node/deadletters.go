@@ -20,20 +20,20 @@ import (
 )
 
 // listDeadLetters implements alert.Options.DeadLetters.
-func (n *node) listDeadLetters(ctx context.Context) (letters []alert.DeadLetter, err error) {
+func (n *node) listDeadLetters(ctx context.Context) (deadLetters []alert.DeadLetter, err error) {
 	if n.cluster.Restricted() { // it may learn nothing about mail
 		return nil, nil
 	}
 	err = n.queue.EachRetained(ctx, query.RetainedQuery{Only: query.DeadLetterRecipients}, func(page []query.Retained) error {
 		for i := range page {
-			letters = append(letters, n.describeDeadLetter(&page[i]))
+			deadLetters = append(deadLetters, n.describeDeadLetter(&page[i]))
 		}
 		return nil
 	})
 	if errors.Is(err, leader.ErrTooNew) { // this format version has no dead letters
 		return nil, nil
 	}
-	return letters, err
+	return deadLetters, err
 }
 
 // describeDeadLetter summarizes a dead letter. Of its replies, it prefers one that is not about a wrong address.
@@ -53,12 +53,12 @@ func (n *node) describeDeadLetter(m *query.Retained) alert.DeadLetter {
 	for _, i := range m.Recipients {
 		r := &recipients[i]
 		class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Last.Reply)
-		d.Everyday = mailflow.IsEveryday(r.Last.Reply, class) || mailflow.IsUnknownDomain(r.Last.Reply)
+		d.Routine = mailflow.IsRoutineFailure(r.Last.Reply, class) || mailflow.IsUnknownDomain(r.Last.Reply)
 		d.Reply = r.Last.Reply.String()
-		if r.Error != event.ErrorSender && (r.Error != event.ErrorRecipient || !d.Everyday) {
+		if r.Error != event.ErrorSender && (r.Error != event.ErrorRecipient || !d.Routine) {
 			d.Reply = mailflow.WithoutSubject(r.Last.Reply, accepted.Subject).String()
 		}
-		if !d.Everyday {
+		if !d.Routine {
 			break
 		}
 	}

@@ -19,8 +19,8 @@ func (fd *dryRunResult) lint(f *config.File) (defects, warnings []strict.Finding
 	if f.Cluster.Witness { // it handles no mail
 		return nil, nil
 	}
-	for _, x := range slices.Concat(fd.relayFindings(f), settingFindings(f), tableFindings(f, fd.opened)) {
-		if x.Harmful {
+	for _, x := range slices.Concat(fd.relayFindings(f), settingFindings(f), tableFindings(f, fd.tables)) {
+		if x.IsDefect {
 			defects = append(defects, x)
 		} else {
 			warnings = append(warnings, x)
@@ -37,13 +37,13 @@ func (fd *dryRunResult) relayFindings(f *config.File) (found []strict.Finding) {
 	}
 	analysis := relaycheck.NewAnalysis(f, fd.clients)
 	for _, l := range f.Listeners {
-		mistakes := analysis.Suspicions
-		if warning := fd.openListeners[l.Name]; warning != "" {
-			found = append(found, relaycheck.OpenRelay(f, warning))
-			mistakes = analysis.MistakesBehindOpening
+		mistakes := analysis.LikelyErrors
+		if warning := fd.openRelays[l.Name]; warning != "" {
+			found = append(found, relaycheck.OpenRelayFinding(f, warning))
+			mistakes = analysis.MistypedNetworkFindings
 		}
 		for _, x := range mistakes(&l) {
-			if !slices.ContainsFunc(found, func(other strict.Finding) bool { return other.Key == x.Key && other.Harmful == x.Harmful }) {
+			if !slices.ContainsFunc(found, func(other strict.Finding) bool { return other.Key == x.Key && other.IsDefect == x.IsDefect }) {
 				found = append(found, x)
 			}
 		}
@@ -61,7 +61,7 @@ func listDefects(c *api.Configuration, g *reload.Validator) {
 	c.DefectCount = len(all)
 	for _, x := range all[:min(len(all), maxStatusDefects)] {
 		file, _ := filepath.Abs(cmp.Or(x.File, path)) // the working directory exists
-		file = g.Name(config.WithOriginalPaths(file, path))
+		file = g.RelativeName(config.WithOriginalPaths(file, path))
 		message := config.WithOriginalPaths(x.Message, path)
 		if x.Hint != "" {
 			message += "; " + x.Hint
@@ -70,13 +70,13 @@ func listDefects(c *api.Configuration, g *reload.Validator) {
 	}
 }
 
-// judgeVersion returns a defectSelector that stores in found how a pushed version differs from the running configuration.
+// versionDefectSelector returns a defectSelector that stores in found how a pushed version differs from the running configuration.
 // It returns the open relays too, because the gate reports those that are new, and an alert the others.
-func (n *node) judgeVersion(q rollout.Candidate, found *rollout.Defects) defectSelector {
+func (n *node) versionDefectSelector(q rollout.Candidate, found *rollout.Defects) defectSelector {
 	return func(f *config.File, defects []strict.Finding) []strict.Finding {
 		var added []strict.Finding
 		if !q.Stored {
-			added, found.Known = n.pushes.gate.JudgeVersion(f, defects, q.Authored)
+			added, found.Known = n.pushes.validator.ClassifyVersionDefects(f, defects, q.Authored)
 		}
 		for _, x := range added {
 			found.Added = append(found.Added, rollout.Defect{Key: x.Key, Text: x.String(), InTable: x.InTable})

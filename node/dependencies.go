@@ -25,16 +25,16 @@ import (
 // wireWithdrawal creates the monitor of the services that this node needs to accept mail.
 func (n *node) wireWithdrawal() {
 	n.withdrawal = readiness.NewWithdrawalMonitor(readiness.WithdrawalOptions{
-		Registry: n.cluster,
-		Call:     n.cluster.Call,
-		Peers:    n.servingPeers,
-		Serves:   n.servesClients,
-		Required: n.requiredDependencies,
-		Probe:    n.probeDependency,
-		Try:      n.trySample,
-		Log:      n.log,
+		Registry:      n.cluster,
+		Call:          n.cluster.Call,
+		Peers:         n.servingPeers,
+		ServesClients: n.servesClients,
+		Required:      n.requiredDependencies,
+		Probe:         n.probeDependency,
+		TrySample:     n.trySample,
+		Log:           n.log,
 	})
-	n.logins.Unavailable = n.withdrawal.Report
+	n.logins.OnError = n.withdrawal.ReportDeferral
 }
 
 // servingPeers returns the other full nodes that respond and are not about to stop.
@@ -51,12 +51,12 @@ func (n *node) servingPeers() []string {
 // servesClients reports whether this node has listeners, is ready and accepts connections.
 func (n *node) servesClients() bool {
 	self, _ := n.cluster.Map().Member(n.cluster.Name())
-	return !self.Quiet && n.readiness.Check() == nil && n.checkResources() == nil
+	return !self.AcceptsNoMail && n.readiness.Check() == nil && n.checkResources() == nil
 }
 
 // checkResources returns an error while this node refuses clients for lack of memory or file descriptors.
 func (n *node) checkResources() error {
-	if n.memory.Low() || n.files.Low() {
+	if n.memoryGauge.Low() || n.descriptorGauge.Low() {
 		return errors.New("the node is refusing new clients")
 	}
 	return nil
@@ -64,10 +64,10 @@ func (n *node) checkResources() error {
 
 // exhaustedResources returns the resources that this node has lacked for longer than a brief peak.
 func (n *node) exhaustedResources() (ids []errutil.Dependency) {
-	if n.memory.Exhausted() {
+	if n.memoryGauge.Exhausted() {
 		ids = append(ids, errutil.Dependency{Kind: errutil.DependencyResource, Name: "memory"})
 	}
-	if n.files.Exhausted() {
+	if n.descriptorGauge.Exhausted() {
 		ids = append(ids, errutil.Dependency{Kind: errutil.DependencyResource, Name: "file descriptors"})
 	}
 	return ids
@@ -75,11 +75,11 @@ func (n *node) exhaustedResources() (ids []errutil.Dependency) {
 
 // requiredDependencies returns the exhausted resources, and the filters whose failure defers mail.
 func (n *node) requiredDependencies() []errutil.Dependency {
-	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.Quiet || self.Witness {
+	if self, _ := n.cluster.Map().Member(n.cluster.Name()); self.AcceptsNoMail || self.Witness {
 		return nil
 	}
 	ids := n.exhaustedResources()
-	for _, f := range n.filters.Chain() {
+	for _, f := range n.filterMeters.Chain() {
 		if !f.FailOpen {
 			ids = append(ids, errutil.Dependency{Kind: errutil.DependencyFilter, Name: f.Name})
 		}
@@ -91,7 +91,7 @@ func (n *node) requiredDependencies() []errutil.Dependency {
 func (n *node) probeDependency(ctx context.Context, id errutil.Dependency) error {
 	switch id.Kind {
 	case errutil.DependencyFilter:
-		for _, f := range n.filters.Chain() {
+		for _, f := range n.filterMeters.Chain() {
 			if f.Name == id.Name {
 				return f.Probe(ctx)
 			}
@@ -99,7 +99,7 @@ func (n *node) probeDependency(ctx context.Context, id errutil.Dependency) error
 	case errutil.DependencyResource:
 		return n.checkResources()
 	case errutil.DependencyLookup:
-		return n.directories.Probe(ctx, id.Name)
+		return n.tables.Probe(ctx, id.Name)
 	case errutil.DependencyAuthBackend:
 		return n.logins.Probe(ctx, id.Name)
 	case errutil.DependencyPolicyService:
@@ -113,7 +113,7 @@ func newSample(c event.Client, from, to string) readiness.Sample {
 	return readiness.Sample{Listener: c.Listener, IP: c.IP, Helo: c.Helo, Login: c.Login, TLS: c.TLS != "", From: from, To: to}
 }
 
-// sampleAccepted implements smtp.Options.Accepted.
+// sampleAccepted implements smtp.Options.OnAccepted.
 func (n *node) sampleAccepted(c event.Client, from, to mail.Address) {
 	n.withdrawal.Observe(newSample(c, from.String(), to.String()))
 }
@@ -134,7 +134,7 @@ func (n *node) sampleDeferred(r *smtp.Rejection) {
 // trySample runs a sample through the running configuration. It bypasses the caches of DNS answers and recipient
 // callouts, which would hide a failure.
 func (n *node) trySample(ctx context.Context, s readiness.Sample) readiness.SampleOutcome {
-	f := n.running.Load()
+	f := n.runningConfig.Load()
 	i := slices.IndexFunc(f.Listeners, func(l value.Listener) bool { return l.Name == s.Listener })
 	if i < 0 {
 		return readiness.SampleUnknown
@@ -155,9 +155,9 @@ func (n *node) trySample(ctx context.Context, s readiness.Sample) readiness.Samp
 	}
 	l := toSMTPListener(f, &f.Listeners[i])
 	return runSampleSession(ctx, smtp.Options{
-		Hostname: n.file.Hostname, Postmaster: mail.Address(n.file.Postmaster), Limits: smtpLimits(f), Policy: p,
-		Listeners: []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Submission: l.Submission, Own: l.Own}},
-		Reverse:   resolver.LookupAddr, Log: log,
+		Hostname: n.startConfig.Hostname, Postmaster: mail.Address(n.startConfig.Postmaster), Limits: smtpLimits(f), Policy: p,
+		Listeners:     []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Submission: l.Submission, Options: l.Options}},
+		LookupReverse: resolver.LookupAddr, Log: log,
 	}, f.ProviderProfiles(), s)
 }
 
@@ -167,17 +167,17 @@ func (n *node) buildSamplePolicy(f *config.File, resolver *dns.Resolver, log *sl
 	if err != nil {
 		return p, err
 	}
-	p.Looks, err = buildInspection(f, resolver, n.queue.Time, log)
+	p.Inspection, err = buildInspection(f, resolver, n.queue.Now, log)
 	if err != nil {
 		return p, err
 	}
-	p.Looks.Filters = n.filters.Chain()
-	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
+	p.Inspection.Filters = n.filterMeters.Chain()
+	p.Inspection.Routers = func() smtp.Routers { return n.routers.Load() }
 	p.ClientNames = compile.UsesClientName(f)
-	clients := &callouts{hops: verify.NewHops(n.delivery.Hops()), services: n.callouts.services}
+	clients := &callouts{hops: verify.New(n.delivery.CalloutOptions()), services: n.callouts.services}
 	p.Sources = newPolicySources(resolver, p.Rewrites, n.routers.Load, clients, log)
-	p.Sources.SenderVerified = n.callouts.hops.Sender // the cache spares other organizations' servers
-	p.Sources.Used = func(context.Context, string, *policy.Input) (int64, error) { return 0, nil }
+	p.Sources.SenderVerified = n.callouts.hops.VerifySender // the cache spares other organizations' servers
+	p.Sources.RateUsage = func(context.Context, string, *policy.Input) (int64, error) { return 0, nil }
 	return p, nil
 }
 

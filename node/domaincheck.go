@@ -8,18 +8,18 @@ import (
 
 // wireDomainCheck sets up the check of our domains' DNS records.
 func (n *node) wireDomainCheck() (err error) {
-	n.domains, err = domaincheck.New(domaincheck.Options{
-		Node: n.cluster, Hostname: n.file.Hostname, Listeners: n.listenersWithTLS, Log: n.log, Meter: n.telemetry.Meter("config"),
+	n.domainCheck, err = domaincheck.New(domaincheck.Options{
+		Node: n.cluster, Hostname: n.startConfig.Hostname, Listeners: n.listenersWithTLS, Log: n.log, Meter: n.telemetry.Meter("config"),
 	})
-	n.admin.SetDomains(admin.Domains{Parse: config.ParseDomain, Check: n.domains.Check})
+	n.admin.SetDomains(admin.Domains{Parse: config.ParseDomain, Check: n.domainCheck.Check})
 	return err
 }
 
 // listenersWithTLS returns the running SMTP listeners and their TLS settings.
 func (n *node) listenersWithTLS() (all []domaincheck.Listener) {
-	certs := n.listenerCerts.WithIssued(n.running.Load().ACME)
+	certs := n.listenerCerts.WithACME(n.runningConfig.Load().ACME)
 	for _, l := range n.listeners.Load().configured {
-		all = append(all, domaincheck.Listener{Settings: l, TLS: certs.Listener(&l)})
+		all = append(all, domaincheck.Listener{Settings: l, TLS: certs.ListenerConfig(&l)})
 	}
 	return all
 }

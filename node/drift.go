@@ -12,7 +12,7 @@ import (
 
 // wireDrift sets up the comparison of local files between the nodes.
 func (n *node) wireDrift() (err error) {
-	n.drift, err = rollout.NewDriftMonitor(rollout.DriftOptions{Node: n.cluster, Config: n.running.Load, Needs: originalFileRefs, Pushed: n.pushes.Prescribed, Meter: n.telemetry.Meter("config")})
+	n.drift, err = rollout.NewDriftMonitor(rollout.DriftOptions{Node: n.cluster, Config: n.runningConfig.Load, FileRefs: originalFileRefs, IsManagedByPush: n.pushes.IsManagedByPush, Meter: n.telemetry.Meter("config")})
 	n.admin.SetDrift(func(ctx context.Context) *api.Drift {
 		if n.cluster.Restricted() { // the full nodes would refuse to answer
 			return nil
@@ -27,29 +27,29 @@ func listFiles(f *config.File) rollout.Inventory {
 	return rollout.ListInventory(f, originalFileRefs(f))
 }
 
-// originalFileRefs is like compile.Needs, but names the rejected files instead of their last good copies.
+// originalFileRefs is like compile.FileRefs, but names the rejected files instead of their last good copies.
 func originalFileRefs(f *config.File) []config.FileRef {
-	needs := compile.Needs(f)
-	for i := range needs {
-		needs[i].Path = config.OriginalPath(needs[i].Path)
+	refs := compile.FileRefs(f)
+	for i := range refs {
+		refs[i].Path = config.OriginalPath(refs[i].Path)
 	}
-	return needs
+	return refs
 }
 
 // listPushedFiles returns the inventory of the configuration at path, which is being pushed. A file that the
 // running configuration already lacks does not count as required, so that it cannot block an unrelated change.
 func (n *node) listPushedFiles(path string) rollout.Inventory {
-	f, err := readConfig(path, config.Options{Node: n.file.Node, Memo: &n.memo})
+	f, err := readConfig(path, config.Options{Node: n.startConfig.Node, Memo: &n.memo})
 	if err != nil {
 		return nil // the check has reported it
 	}
-	lacking := map[string]bool{}
-	for _, x := range listFiles(n.running.Load()) {
-		lacking[x.Name] = x.State != rollout.FilePresent && x.Required
+	missing := map[string]bool{}
+	for _, x := range listFiles(n.runningConfig.Load()) {
+		missing[x.Name] = x.State != rollout.FilePresent && x.Required
 	}
 	all := listFiles(f)
 	for i := range all {
-		all[i].Required = all[i].Required && !(lacking[all[i].Name] && all[i].State != rollout.FilePresent)
+		all[i].Required = all[i].Required && !(missing[all[i].Name] && all[i].State != rollout.FilePresent)
 	}
 	return all
 }
@@ -79,5 +79,5 @@ func (n *node) neededFiles(isNew, witness bool) []string {
 	if witness && n.cluster.Map().Encrypted() {
 		return nil // it gets no settings that need files
 	}
-	return listFiles(n.running.Load()).Names(isNew, witness)
+	return listFiles(n.runningConfig.Load()).Names(isNew, witness)
 }

@@ -31,34 +31,34 @@ import (
 
 // dryRunResult are the results of dryRun.
 type dryRunResult struct {
-	// fatal errors prevent the node from starting.
-	fatal strict.ConfigErrors
-	// deferred errors let the node start but make mail fail.
-	deferred strict.ConfigErrors
+	// fatalErrors errors prevent the node from starting.
+	fatalErrors strict.ConfigErrors
+	// deferredErrors errors let the node start but make mail fail.
+	deferredErrors strict.ConfigErrors
 	// emptyFiles has warnings about empty files.
 	emptyFiles []string
-	// openListeners describes the open relays, by the name of the listener.
-	openListeners map[string]string
+	// openRelays describes the open relays, by the name of the listener.
+	openRelays map[string]string
 	// olderOpenings is reload.Findings.OlderOpenings.
 	olderOpenings map[string]map[relaycheck.Version]string
-	// opened holds the tables, and clients the compiled policy. Either is nil after a fatal error.
-	opened  *compile.Opened
+	// tables holds the tables, and clients the compiled policy. Either is nil after a fatal error.
+	tables  *compile.OpenedTables
 	clients *rules.Clients
 }
 
 // dryRun builds from f what a node would build, with the same functions, and discards it. It opens no listener
 // and contacts no server. tables, which may be nil, supplies the tables that are already loaded.
-func dryRun(f *config.File, tables *compile.Directories) dryRunResult {
-	x := dryRunResult{openListeners: map[string]string{}, olderOpenings: map[string]map[relaycheck.Version]string{}}
-	x.fatal = slices.Clone(config.CertificateErrors(f))
+func dryRun(f *config.File, tables *compile.TableCache) dryRunResult {
+	x := dryRunResult{openRelays: map[string]string{}, olderOpenings: map[string]map[relaycheck.Version]string{}}
+	x.fatalErrors = slices.Clone(config.CertificateErrors(f))
 	x.checkRules(f, tables)
 	x.checkClusterTLS(f)
 	x.checkKeyPair(f, "tls", f.TLS.Cert, f.TLS.Key)
 	for i, c := range f.Certificates {
 		x.checkKeyPair(f, "certificates["+strconv.Itoa(i)+"]", c.Cert, c.Key)
 	}
-	x.deferred = append(x.deferred, compile.LazyLoadErrors(f)...)
-	x.deferred = append(x.deferred, notify.CheckFiles(f)...)
+	x.deferredErrors = append(x.deferredErrors, compile.LazyLoadErrors(f)...)
+	x.deferredErrors = append(x.deferredErrors, notify.CheckFiles(f)...)
 	return x
 }
 
@@ -67,26 +67,26 @@ func dryRun(f *config.File, tables *compile.Directories) dryRunResult {
 func (fd *dryRunResult) checkHostFiles(f *config.File) {
 	if f.Encryption.KeyFile != "" {
 		if _, err := sandbox.KeySource(f).Load(context.Background()); err != nil {
-			fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt("encryption.key_file", err.Error()))...)
+			fd.deferredErrors = append(fd.deferredErrors, locateError(f, f.ErrorAt("encryption.key_file", err.Error()))...)
 		}
 	}
-	for _, b := range sandbox.BlockedPaths(f, compile.Needs) {
-		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(b.Key, b.Path+" "+b.Reason))...)
+	for _, b := range sandbox.BlockedPaths(f, compile.FileRefs) {
+		fd.deferredErrors = append(fd.deferredErrors, locateError(f, f.ErrorAt(b.Key, b.Path+" "+b.Reason))...)
 	}
 }
 
 // checkRules compiles the delivery rules and the policy, and checks for an open relay.
-func (fd *dryRunResult) checkRules(f *config.File, tables *compile.Directories) {
-	m := ruleBuilder{directories: tables}
+func (fd *dryRunResult) checkRules(f *config.File, tables *compile.TableCache) {
+	m := ruleBuilder{tables: tables}
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	built, err := m.build(f, env)
 	if err == nil {
 		defer built.discard()
-		fd.opened = built.opened
+		fd.tables = built.tables
 		var p smtp.Policy
 		if p, err = compilePolicy(f); err == nil {
 			p.Clients.Fingerprint = func() (string, bool) {
-				tables, ok := built.opened.Fingerprint()
+				tables, ok := built.tables.Fingerprint()
 				return f.Fingerprint() + tables, ok
 			}
 			fd.checkOpenRelay(f, &p)
@@ -94,7 +94,7 @@ func (fd *dryRunResult) checkRules(f *config.File, tables *compile.Directories) 
 		}
 	}
 	if err != nil {
-		fd.fatal = append(fd.fatal, locateError(f, err)...)
+		fd.fatalErrors = append(fd.fatalErrors, locateError(f, err)...)
 	}
 	if m.resolver != nil {
 		m.resolver.Close()
@@ -104,8 +104,8 @@ func (fd *dryRunResult) checkRules(f *config.File, tables *compile.Directories) 
 // checkOpenRelay records the listeners that are open relays under the policy.
 func (fd *dryRunResult) checkOpenRelay(f *config.File, p *smtp.Policy) {
 	for _, l := range f.Listeners {
-		if warning := relaycheck.Warning(f, p.Clients, &l); warning != "" {
-			fd.openListeners[l.Name] = warning
+		if warning := relaycheck.OpenRelayWarning(f, p.Clients, &l); warning != "" {
+			fd.openRelays[l.Name] = warning
 			fd.olderOpenings[l.Name] = relaycheck.OlderWarnings(f, p.Clients, &l)
 		}
 	}
@@ -127,9 +127,9 @@ func locateError(f *config.File, err error) strict.ConfigErrors {
 		return errs
 	}
 	path := ""
-	if bad, ok := errors.AsType[*route.RouterError](err); ok {
+	if routerErr, ok := errors.AsType[*route.RouterError](err); ok {
 		for i := range f.Routers {
-			if f.Routers[i].Name == bad.Router {
+			if f.Routers[i].Name == routerErr.Router {
 				path = "routers[" + strconv.Itoa(i) + "]"
 			}
 		}
@@ -146,13 +146,13 @@ func (fd *dryRunResult) checkKeyPair(f *config.File, path, cert, key string) (pa
 	if cert == "" || f.HasStandIn(path+".key") || f.HasStandIn(path+".cert") || fd.warnIfEmpty(cert) || fd.warnIfEmpty(key) {
 		return pair, false
 	}
-	pair, err := textfile.KeyPair(cert, key)
+	pair, err := textfile.LoadKeyPair(cert, key)
 	if err != nil {
-		fd.fatal = append(fd.fatal, locateError(f, f.ErrorAt(path+".cert", err.Error()))...)
+		fd.fatalErrors = append(fd.fatalErrors, locateError(f, f.ErrorAt(path+".cert", err.Error()))...)
 		return pair, false
 	}
 	if err := tlsutil.CheckValidity(pair.Leaf, time.Now()); err != nil {
-		fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt(path+".cert", cert+": "+err.Error()))...)
+		fd.deferredErrors = append(fd.deferredErrors, locateError(f, f.ErrorAt(path+".cert", cert+": "+err.Error()))...)
 	}
 	return pair, true
 }
@@ -183,23 +183,23 @@ func (fd *dryRunResult) checkClusterTLS(f *config.File) {
 	if fd.warnIfEmpty(t.CA) {
 		return
 	}
-	roots, err := textfile.Roots(t.CA)
+	roots, err := textfile.LoadRoots(t.CA)
 	if err == nil {
 		_, err = pki.ReadCertificate(t.CA)
 	}
 	if err != nil {
-		fd.fatal = append(fd.fatal, locateError(f, f.ErrorAt("cluster.tls.ca", err.Error()))...)
+		fd.fatalErrors = append(fd.fatalErrors, locateError(f, f.ErrorAt("cluster.tls.ca", err.Error()))...)
 		return
 	}
 	if ok {
 		_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: pair.Leaf.NotAfter})
 		if err != nil {
-			fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt("cluster.tls.cert", fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
+			fd.deferredErrors = append(fd.deferredErrors, locateError(f, f.ErrorAt("cluster.tls.cert", fmt.Sprintf("%s is not signed by the cluster CA %s, so the other members will reject this node", t.Cert, t.CA)))...)
 		}
 	}
 	if t.CAKey != "" && !fd.warnIfEmpty(t.CAKey) {
 		if _, err := pki.LoadAuthority(t.CA, t.CAKey); err != nil {
-			fd.deferred = append(fd.deferred, locateError(f, f.ErrorAt("cluster.tls.ca_key", err.Error()))...)
+			fd.deferredErrors = append(fd.deferredErrors, locateError(f, f.ErrorAt("cluster.tls.ca_key", err.Error()))...)
 		}
 	}
 }

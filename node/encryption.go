@@ -35,7 +35,7 @@ func (n *node) registerEncryptionMetrics() error {
 		},
 		{
 			"quorumta_encryption_witness_has_ca_key", "1 if this node is a witness in a cluster with encryption, and has the key of the cluster's CA",
-			func() bool { return n.cluster.Restricted() && n.authority.Ring.Signs() },
+			func() bool { return n.cluster.Restricted() && n.caRotator.Keyring.HasCAKey() },
 		},
 	} {
 		_, err := n.telemetry.Meter("encryption").Int64ObservableGauge(g.name, metric.WithDescription(g.description),
@@ -80,9 +80,9 @@ func encryptionSection(path string) (string, error) {
 	return string(text), err
 }
 
-// restrictPattern removes from the template for a joining witness the source of the keys, and what else it must not
+// restrictJoinTemplate removes from the template for a joining witness the source of the keys, and what else it must not
 // get while encryption is on.
-func (n *node) restrictPattern(p *setup.ConfigTemplate) error {
+func (n *node) restrictJoinTemplate(p *setup.ConfigTemplate) error {
 	p.Encryption = ""
 	if !n.cluster.Map().Encrypted() {
 		return nil

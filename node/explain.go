@@ -28,7 +28,7 @@ func (n *node) wireExplain() {
 		all, _ := n.delivery.Trace(ctx, id)
 		return all, nil
 	})
-	n.admin.Explain(func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]admin.Explanation {
+	n.admin.SetExplainer(func(ctx context.Context, id mail.MessageID, routes bool) map[uint32]admin.Explanation {
 		out := map[uint32]admin.Explanation{}
 		explained := func(context.Context, mail.MessageID) ([]explain.Waiting, bool) { return n.delivery.Explain(id) }
 		for _, w := range queryShardLeader(ctx, n, id, 2*time.Second, callExplain, explained) {
@@ -52,7 +52,7 @@ func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, ti
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	all, ok := local(ctx, id)
-	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.file.Node {
+	if leader := n.cluster.Leader(id.Shard()); !ok && leader != "" && leader != n.startConfig.Node {
 		var err error
 		if all, err = method.Call(ctx, n.cluster.Call, leader, id); err != nil {
 			n.log.DebugContext(ctx, "failed to ask the shard leader why a message is waiting", "id", id, "leader", leader, "error", err)
@@ -63,7 +63,7 @@ func queryShardLeader[T any](ctx context.Context, n *node, id mail.MessageID, ti
 
 // toAPIWaits converts a wait reason to its API form.
 func toAPIWaits(w explain.Waiting) *api.WaitReason {
-	out := &api.WaitReason{For: w.For, Reason: w.Why, Rule: w.Rule, Step: w.Step}
+	out := &api.WaitReason{Kind: w.For, Reason: w.Reason, Rule: w.Rule, Step: w.Step}
 	if !w.Until.IsZero() {
 		out.Until = &api.Time{Time: w.Until}
 	}
@@ -71,7 +71,7 @@ func toAPIWaits(w explain.Waiting) *api.WaitReason {
 		out.Expires = &api.Time{Time: w.Expires}
 	}
 	if !w.Warns.IsZero() {
-		out.Warns = &api.Time{Time: w.Warns}
+		out.WarnAt = &api.Time{Time: w.Warns}
 	}
 	return out
 }

@@ -27,18 +27,18 @@ const fallbackLinger = 2 * time.Second
 // wireFallback opens the fallback queue. A node has one even if no listener uses it, since it may hold earlier mail.
 func (n *node) wireFallback() (err error) {
 	n.fallback, err = fallback.Open(fallback.Options{
-		FS:           n.dataFS(),
-		Data:         n.file.Data,
-		SpoolDir:     filepath.Join(n.file.Data, "spool"),
-		MinFreeBytes: n.minFreeDiskBytes(),
-		Cluster:      n.queue,
-		Keys:         n.cluster.Keys(),
-		Level:        n.formatVersion,
-		Enabled:      n.usesFallback,
-		Eligible:     n.checkFallbackEligible,
-		InContact:    n.reachesQuorum,
-		NotePrefixes: []string{suspension.Suspensions, suspension.ThrottlePrefix, suspension.Reroutes},
-		Deliver: func(ctx context.Context, r *fallback.Run) bool {
+		FS:            n.dataFS(),
+		DataDir:       n.startConfig.DataDir,
+		SpoolDir:      filepath.Join(n.startConfig.DataDir, "spool"),
+		MinFreeBytes:  n.minFreeDiskBytes(),
+		Cluster:       n.queue,
+		Keys:          n.cluster.Keys(),
+		FormatVersion: n.formatVersion,
+		Enabled:       n.usesFallback,
+		CheckEligible: n.checkFallbackEligible,
+		HasQuorum:     n.reachesQuorum,
+		EntryPrefixes: []string{suspension.SuspensionPrefix, suspension.ThrottlePrefix, suspension.ReroutePrefix},
+		Deliver: func(ctx context.Context, r *fallback.DeliveryRun) bool {
 			return n.delivery.DeliverFallback(ctx, r.Replica, r.Message, r.Recipients, r)
 		},
 		Log:   n.log,
@@ -96,7 +96,7 @@ func (n *node) checkFallbackReady() error {
 	problem, unready := errors.AsType[*readiness.Problem](err)
 	switch {
 	case unready && !n.usesFallback():
-		return n.mentionWaiting(problem)
+		return n.annotateWaitingAllowed(problem)
 	case n.draining.Load(), !n.usesFallback(), unready && problem.Reason == readiness.SlowDisk:
 		return err
 	case unready:
@@ -105,11 +105,11 @@ func (n *node) checkFallbackReady() error {
 	return n.fallback.CheckStorage() // a node stays ready while the disks of the others stall
 }
 
-// mentionWaiting adds to a problem whether clients can wait for its end. The shipped checks of HAProxy and keepalived
+// annotateWaitingAllowed adds to a problem whether clients can wait for its end. The shipped checks of HAProxy and keepalived
 // look for these words. The floating address stays only if no other node can have a quorum, because such a node would
 // take it and cut off the waiting clients.
-func (n *node) mentionWaiting(p *readiness.Problem) error {
-	_, limit := n.readiness.Outage()
+func (n *node) annotateWaitingAllowed(p *readiness.Problem) error {
+	_, limit := n.readiness.OutageWait()
 	isOutage := p.Reason == readiness.NoQuorum || p.Reason == readiness.NoShard || p.Reason == readiness.Starting
 	switch {
 	case limit == 0 || !isOutage:
@@ -148,17 +148,17 @@ func (n *node) lingerForFallback(ctx context.Context) {
 	}
 }
 
-// mentionFallbackMail adds the mail in the fallback queue to an error that says that this node can never run again.
-func (n *node) mentionFallbackMail(err error) error {
+// annotateFallbackMail adds the mail in the fallback queue to an error that says that this node can never run again.
+func (n *node) annotateFallbackMail(err error) error {
 	if !errors.Is(err, cluster.ErrObsolete) {
 		return err
 	}
-	paths, listErr := fallback.Paths(n.dataFS(), n.file.Data)
+	paths, listErr := fallback.ListFiles(n.dataFS(), n.startConfig.DataDir)
 	if len(paths) == 0 {
 		return errors.Join(err, listErr)
 	}
 	return fmt.Errorf("run quorumta queue import on %s before you delete it, because its fallback queue holds mail that the cluster lacks (messages: %d): %w",
-		n.file.Data, len(paths), err)
+		n.startConfig.DataDir, len(paths), err)
 }
 
 // fallbackStore adapts the fallback queue to smtp.Fallback.

@@ -98,7 +98,7 @@ func simulateDevices(t *testing.T, test func(*deviceSim)) {
 
 // simulateDevicesWith is simulateDevices with a function that changes the setup.
 func simulateDevicesWith(t *testing.T, change, test func(*deviceSim)) {
-	var stalls sim.Stalls
+	var stalls sim.StallResolver
 	stalls.InSubprocess(t, func() {
 		synctest.Test(t, func(t *testing.T) {
 			s := &deviceSim{
@@ -190,14 +190,14 @@ func (s *deviceSim) start(name string) {
 	f.Admin = value.Admin{}
 	f.DrainGrace = 0
 	f.Keep.FreeDisk = 16e6 // which keeps the ballast small
-	f.Data = filepath.Join(s.dir, name, "data")
+	f.DataDir = filepath.Join(s.dir, name, "data")
 	f.Log.To = filepath.Join(s.dir, name+".log")
-	s.must(os.MkdirAll(f.Data, 0o700))
+	s.must(os.MkdirAll(f.DataDir, 0o700))
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &deviceProcess{}
 	disk := &steppedDisk{sim: s, process: p}
 	s.locked(func() { disk.Disk = s.disks[name] })
-	p.node = &node{file: f, version: "test", machine: machine{network: stageHost{s.network.Host(name), stageHosts[name]}, disk: disk}}
+	p.node = &node{startConfig: f, version: "test", machine: machine{network: stageHost{s.network.Host(name), stageHosts[name]}, disk: disk}}
 	if s.withoutFallback {
 		p.machine.network = socketHost{stageHost{s.network.Host(name), stageHosts[name]}}
 	}
@@ -342,12 +342,12 @@ func (s *deviceSim) drain() (histories [][]state.Record) {
 		time.Sleep(3 * time.Second)
 		histories = nil
 		empty := true
-		stale, err := q.Histories(s.t.Context(), query.Span{}, func(h *query.History) error {
+		stale, err := q.EachHistory(s.t.Context(), query.Span{}, func(h *query.History) error {
 			histories = append(histories, h.Records)
-			if h.Open {
+			if h.Queued {
 				empty = false
-				_ = q.Operate(s.t.Context(), queue.ActionRelease, h.Records[0].ID, "test", "")
-				_ = q.Operate(s.t.Context(), queue.ActionRetry, h.Records[0].ID, "test", "")
+				_ = q.ApplyAction(s.t.Context(), queue.ActionRelease, h.Records[0].ID, "test", "")
+				_ = q.ApplyAction(s.t.Context(), queue.ActionRetry, h.Records[0].ID, "test", "")
 			}
 			return nil
 		})
@@ -373,7 +373,7 @@ func (s *deviceSim) violations() (found []string) {
 		for _, r := range history {
 			switch e := r.Event.(type) {
 			case *event.Expanded:
-				recipients = append(recipients, e.Into[0].Recipient)
+				recipients = append(recipients, e.Children[0].Recipient)
 			case *event.InDoubt:
 				for _, n := range e.Recipients {
 					doubts[mailCopy{a.Subject, recipients[n].Address.Local}]++

@@ -16,7 +16,7 @@ import (
 func (s *deviceSim) installKeys(text string) {
 	s.must(os.WriteFile(filepath.Join(s.dir, "keys"), []byte(text), 0o600))
 	for _, p := range s.nodes {
-		p.reloadKeys(p.file, new(api.ReloadResponse))
+		p.reloadKeys(p.startConfig, new(api.ReloadResponse))
 	}
 }
 

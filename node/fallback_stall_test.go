@@ -39,7 +39,7 @@ func (s *deviceSim) expectNoClaimOfARefusal() {
 	var text strings.Builder
 	for _, r := range slices.Concat(s.drain()...) {
 		if removed, ok := r.Event.(*event.Removed); ok {
-			fmt.Fprintln(&text, removed.Why)
+			fmt.Fprintln(&text, removed.Reason)
 		}
 	}
 	for name := range s.nodes {
@@ -69,7 +69,7 @@ func (s *deviceSim) hangPeerDisks() {
 
 func (s *deviceSim) repairDisks() {
 	for _, disk := range s.disks {
-		disk.Slow(0)
+		disk.SetSyncDelay(0)
 		disk.Resume()
 	}
 }
@@ -86,8 +86,8 @@ func TestStalledDisksDuplicateOnlyMailInFlight(t *testing.T) {
 			s.hangPeerDisks()
 		},
 		"slow": func(s *deviceSim) {
-			s.disks["n2"].Slow(5 * time.Second)
-			s.disks["n3"].Slow(5 * time.Second)
+			s.disks["n2"].SetSyncDelay(5 * time.Second)
+			s.disks["n3"].SetSyncDelay(5 * time.Second)
 		},
 		"one hung and one unreachable": func(s *deviceSim) {
 			s.must(s.nodes["n1"].cluster.SetCordoned(s.t.Context(), "n3", true))
@@ -139,7 +139,7 @@ func TestHarmlessStallsCauseNoFallback(t *testing.T) {
 		var sending sync.WaitGroup
 		sending.Go(func() { s.sendSeries("false suspicion", time.Second) })
 		for range 50 {
-			s.nodes["n1"].queue.SuspectStall()
+			s.nodes["n1"].queue.RecordSubmitTimeout()
 			time.Sleep(deviceLatency)
 		}
 		sending.Wait()
@@ -162,7 +162,7 @@ func TestUnreachableShardDelaysNoOtherMail(t *testing.T) {
 		s.network.Partition("n1", "n3")
 		s.await("a reachable shard", func() bool { return n1.queue.Ready() == nil })
 		time.Sleep(2 * time.Second)
-		paths, err := fallback.Paths(n1.dataFS(), n1.file.Data)
+		paths, err := fallback.ListFiles(n1.dataFS(), n1.startConfig.DataDir)
 		s.must(err)
 		if len(paths) == 0 || len(paths) == count {
 			s.t.Fatalf("%d of %d messages are left, want those of some shards", len(paths), count)

@@ -208,7 +208,7 @@ func TestFallbackMailBecomesOrdinaryMail(t *testing.T) {
 		s.must(s.send("n1", "mixed", 30_000, "audited", "held", "tracked", "unknown"))
 		s.expectReceivers("mixed", "audited tracked")
 
-		paths, err := fallback.Paths(n1.dataFS(), n1.file.Data)
+		paths, err := fallback.ListFiles(n1.dataFS(), n1.startConfig.DataDir)
 		if err != nil || len(paths) != 2 || len(n1.fallback.KeysInUse()) != 1 {
 			s.t.Fatalf("got the files %q (%v) with the keys %v, want two with one key", paths, err, n1.fallback.KeysInUse())
 		}
@@ -252,8 +252,8 @@ func TestFallbackMailBecomesOrdinaryMail(t *testing.T) {
 
 func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 	simulateDevices(t, func(s *deviceSim) {
-		key := suspension.Key(suspension.OfDomain, "else.example")
-		s.must(s.nodes["n2"].queue.Note(s.t.Context(), key, "", time.Time{}))
+		key := suspension.Key(suspension.SubjectDomain, "else.example")
+		s.must(s.nodes["n2"].queue.SetEntry(s.t.Context(), key, "", time.Time{}))
 		time.Sleep(time.Second)
 		for _, p := range s.nodes {
 			p.cutPower(0)
@@ -261,7 +261,7 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 		s.start("n1")
 		s.must(s.send("n1", "suspended", 1, "pager"))
 		s.expectReceivers("suspended", "")
-		if err := s.nodes["n1"].queue.Unnote(s.t.Context(), key, "ann", ""); !errors.Is(err, kv.ErrLocalOnly) {
+		if err := s.nodes["n1"].queue.DeleteEntry(s.t.Context(), key, "ann", ""); !errors.Is(err, kv.ErrLocalOnly) {
 			s.t.Fatalf("resuming returned %v", err)
 		}
 		s.expectReceivers("suspended", "pager")
@@ -270,9 +270,9 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 			return slices.ContainsFunc(alerts, func(a api.Alert) bool { return a.Name == "QuorumtaFallbackQueueInUse" })
 		})
 
-		s.disks["n1"].Fill(1e6)
+		s.disks["n1"].LimitFreeSpace(1e6)
 		s.expectRefusal(452)
-		s.disks["n1"].Empty()
+		s.disks["n1"].RemoveSpaceLimit()
 
 		s.nodes["n1"].stop()
 		time.Sleep(73 * time.Hour)
@@ -280,7 +280,7 @@ func TestLoneNodeKeepsSuspensionsAndLimits(t *testing.T) {
 		s.expectRefusal(451)
 
 		s.nodes["n1"].stop()
-		s.must(s.disks["n1"].Remove(s.nodes["n1"].file.Data + "/fallback/cluster.json"))
+		s.must(s.disks["n1"].Remove(s.nodes["n1"].startConfig.DataDir + "/fallback/cluster.json"))
 		s.start("n1")
 		s.must(s.send("n1", "unknown suspensions", 1, "pager"))
 		s.expectReceivers("unknown suspensions", "")

@@ -18,8 +18,10 @@ const packagedConfig = defaultConfigDir + "/quorumta.yaml"
 // wireFloating creates the monitor of the floating address.
 func (n *node) wireFloating() {
 	o := readiness.FloatingOptions{
-		Path:        cmp.Or(n.machine.keepalivedFile, keepalived.InstalledPath),
-		Node:        func() readiness.FloatingNode { return describeForKeepalived(n.file, n.listeners.Load().configured) },
+		Path: cmp.Or(n.machine.keepalivedFile, keepalived.InstalledPath),
+		Node: func() readiness.FloatingNode {
+			return describeForKeepalived(n.startConfig, n.listeners.Load().configured)
+		},
 		AcceptsMail: func() bool { return n.checkFallbackReady() == nil },
 		Stopping:    n.draining.Load,
 		Addresses:   keepalived.LocalAddresses,
@@ -33,15 +35,15 @@ func (n *node) wireFloating() {
 	if n.machine.addresses != nil {
 		o.Addresses = n.machine.addresses
 	}
-	n.floating = readiness.NewFloatingMonitor(o)
-	n.telemetry.OnFallbackCheck(n.floating.RecordCheck)
+	n.floatingAddress = readiness.NewFloatingMonitor(o)
+	n.telemetry.OnFallbackCheck(n.floatingAddress.RecordCheck)
 }
 
 // describeForKeepalived returns the settings that decide whether a node can hold a floating address.
 func describeForKeepalived(f *config.File, listeners []value.Listener) readiness.FloatingNode {
-	described := readiness.FloatingNode{Metrics: f.Admin.Metrics}
+	described := readiness.FloatingNode{MetricsAddress: f.Admin.Metrics}
 	if path, err := filepath.Abs(f.Path()); err == nil && path != packagedConfig {
-		described.Config = path
+		described.ConfigPath = path
 	}
 	if f.Cluster.Witness {
 		return described
@@ -63,7 +65,7 @@ func floatingWarnings(f *config.File) []string {
 // floatingRouterIDs implements setup.JoinServer.FloatingAddresses.
 func (n *node) floatingRouterIDs() map[string]int {
 	ids := map[string]int{}
-	for _, a := range n.floating.Status() {
+	for _, a := range n.floatingAddress.Status() {
 		ids[a.Address] = a.RouterID
 	}
 	return ids

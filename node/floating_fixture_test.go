@@ -37,7 +37,7 @@ type floatingStage struct {
 
 // onFloatingStage runs test with a cluster that was set up as in the README.
 func onFloatingStage(t *testing.T, test func(*floatingStage)) {
-	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 		f := &floatingStage{stage: newEmptyStage(t), machines: map[string]*vrrpMachine{}}
 		for name, ip := range stageHosts {
 			f.machines[name] = &vrrpMachine{device: "eth0", subnet: ip + "/24", metrics: "127.0.0.1:9125"}

@@ -14,10 +14,10 @@ func (n *node) minFreeDiskBytes() uint64 {
 	if disk == nil {
 		disk = vfs.Default
 	}
-	for dir := n.file.Data; ; dir = filepath.Dir(dir) {
+	for dir := n.startConfig.DataDir; ; dir = filepath.Dir(dir) {
 		usage, err := disk.GetDiskUsage(dir)
 		if !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
-			return n.file.FreeDiskBytes(usage.TotalBytes)
+			return n.startConfig.FreeDiskBytes(usage.TotalBytes)
 		}
 	}
 }

@@ -107,7 +107,7 @@ func newGuardedDirectory(t *testing.T, text, source string) *guardedDirectory {
 	d.gate = newValidator(d.save(), "", &memo.Store{}, func(f *config.File) reload.Findings { return inspectOnHost(f, nil) })
 	s, err := d.gate.Select()
 	d.must(err)
-	d.gate.Started(s, slog.New(slog.DiscardHandler))
+	d.gate.RecordStart(s, slog.New(slog.DiscardHandler))
 	return d
 }
 
@@ -145,12 +145,12 @@ func (d *guardedDirectory) relaysFor(address, path string) bool {
 		script += "MAIL FROM:<" + sender + ">\nRCPT TO:<bob@far.example>\nDATA\n\nhello\n.\nRSET\n"
 	}
 	return slices.ContainsFunc(f.Listeners, func(l value.Listener) bool {
-		if l.Local() || l.Name == "filtered" {
+		if l.IsUnixSocket() || l.Name == "filtered" {
 			return false
 		}
 		var out strings.Builder
-		s := TestSession{File: f, Listener: &l, Name: "far.example", Client: testsession.Client{Addr: netip.MustParseAddr(address), TLS: true, Written: true}}
-		d.must(s.Play(d.Context(), bufio.NewReader(strings.NewReader(script)), &out))
+		s := TestSession{File: f, Listener: &l, ClientName: "far.example", Client: testsession.Client{Addr: netip.MustParseAddr(address), TLS: true, Written: true}}
+		d.must(s.Run(d.Context(), bufio.NewReader(strings.NewReader(script)), &out))
 		return strings.Contains(out.String(), "accepted: from") && !strings.Contains(out.String(), "on hold")
 	})
 }

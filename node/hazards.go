@@ -14,7 +14,7 @@ import (
 
 // checkHost returns an error if this machine lacks the user or the shared ports of a configuration.
 func (n *node) checkHost(next *config.File) error {
-	open := &config.File{Listeners: n.listeners.Load().all(), Web: n.file.Web, API: n.file.API}
+	open := &config.File{Listeners: n.listeners.Load().all(), Web: n.startConfig.Web, API: n.startConfig.API}
 	return errors.Join(append(reload.CheckNewAddresses(next, open), checkUserExists(next))...)
 }
 
@@ -24,8 +24,8 @@ func directoryWarnings(f *config.File) []string {
 	if f.IsCandidate() {
 		return lines
 	}
-	r := store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path()))).Report()
-	return append(lines, api.NewEdits(r.Unapplied(), r.Saved, r.Ignored).Warnings()...)
+	r := store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path()))).ReportEdits()
+	return append(lines, api.NewEdits(r.EditedNames(), r.Saved, r.Ignored).Warnings()...)
 }
 
 // checkManualReload returns an error if the node is managed by pushes, and would ignore an edit in f or its files.

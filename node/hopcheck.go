@@ -11,37 +11,37 @@ import (
 )
 
 // wireHopCheck sets up "test delivery" and the periodic check of next hops, with delivery's first rules.
-func (n *node) wireHopCheck(first delivery.Rules) error {
-	rewrites, err := compile.Rewrites(n.file)
+func (n *node) wireHopCheck(initialRules delivery.Rules) error {
+	rewrites, err := compile.Rewrites(n.startConfig)
 	if err != nil {
 		return err
 	}
 	n.loginBudget().Share(n.cluster, n.cluster.Call, n.deliveringPeers)
 	_, _, suspensions := n.delivery.Sites()
 	n.hopCheck, err = hopcheck.New(hopcheck.Options{
-		Node: n.cluster, Queue: n.queue, Sites: n.delivery.Hops().Sites, Suspensions: suspensions, Schedule: n.delivery.Schedule,
-		Reached: n.delivery.RecordReachable, Log: n.log, Meter: n.telemetry.Meter("delivery"),
+		Node: n.cluster, Queue: n.queue, Sites: n.delivery.CalloutOptions().Sites, Suspensions: suspensions, Schedule: n.delivery.Schedule,
+		OnReached: n.delivery.RecordReachable, Log: n.log, Meter: n.telemetry.Meter("delivery"),
 	})
 	if err != nil {
 		return err
 	}
-	n.setHopCheckRules(n.file, first, rewrites)
+	n.setHopCheckRules(n.startConfig, initialRules, rewrites)
 	n.admin.SetDeliveryTests(admin.DeliveryTests{Validate: n.hopCheck.Validate, Run: n.hopCheck.Test})
 	return nil
 }
 
 // setHopCheckRules makes tests and checks use the rules that the node applies to mail.
 func (n *node) setHopCheckRules(f *config.File, r delivery.Rules, rewrites rewrite.Rules) {
-	n.hopCheck.Set(hopcheck.Settings{File: f, Router: r.Router, TLS: r.TLS, Outgoing: r.Outgoing, Rewrites: rewrites})
+	n.hopCheck.Configure(hopcheck.Settings{File: f, Router: r.Router, TLS: r.TLS, Outgoing: r.Outgoing, Rewrites: rewrites})
 }
 
 // loginBudget returns the budget of failed logins that delivery, checks and alert mail share.
-func (n *node) loginBudget() *limit.LoginBudget { return n.delivery.Hops().Sites.Logins() }
+func (n *node) loginBudget() *limit.LoginBudget { return n.delivery.CalloutOptions().Sites.Logins() }
 
 // deliveringPeers returns the names of the other running members that are not witnesses.
 func (n *node) deliveringPeers() (names []string) {
 	for _, m := range n.cluster.Nodes() {
-		if m.Name != n.file.Node && m.Alive && !m.Witness {
+		if m.Name != n.startConfig.Node && m.Alive && !m.Witness {
 			names = append(names, m.Name)
 		}
 	}

@@ -54,9 +54,9 @@ func (s *hostnameSet) current() *hostnameSnapshot {
 			return cached
 		}
 	}
-	fresh := &hostnameSnapshot{names: map[string]bool{}, changed: s.queue.NotesChanged()}
-	for _, note := range s.queue.Notes(hostnameKeyPrefix) {
-		fresh.names[mail.Fold(note.Value)] = true
+	fresh := &hostnameSnapshot{names: map[string]bool{}, changed: s.queue.EntriesChanged()}
+	for _, entry := range s.queue.ListEntries(hostnameKeyPrefix) {
+		fresh.names[mail.Fold(entry.Value)] = true
 	}
 	s.cache.Store(fresh)
 	return fresh
@@ -72,19 +72,19 @@ type hostnamePublisher struct {
 // Publish stores the entry unless it is up to date.
 func (p hostnamePublisher) Publish(ctx context.Context) {
 	key := hostnameKeyPrefix + p.Queue.Process().Node
-	until := p.Queue.Time().Add(hostnameTTL)
-	if note, ok := p.Queue.LookupNote(key); ok && note.Value == p.Hostname && until.Sub(note.Until).Abs() < hostnameRenewAfter {
+	expiresAt := p.Queue.Now().Add(hostnameTTL)
+	if entry, ok := p.Queue.GetEntry(key); ok && entry.Value == p.Hostname && expiresAt.Sub(entry.Until).Abs() < hostnameRenewAfter {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, hostnamePublishTimeout)
 	defer cancel()
-	if err := p.Queue.Note(ctx, key, p.Hostname, until); err != nil {
+	if err := p.Queue.SetEntry(ctx, key, p.Hostname, expiresAt); err != nil {
 		p.Log.Info("this node's host name has not reached the other nodes yet; retrying", "error", err)
 	}
 }
 
-// Renew calls Publish periodically until ctx ends.
-func (p hostnamePublisher) Renew(ctx context.Context) {
+// Run calls Publish periodically until ctx ends.
+func (p hostnamePublisher) Run(ctx context.Context) {
 	for timeutil.Sleep(ctx, hostnameCheckInterval) {
 		p.Publish(ctx)
 	}

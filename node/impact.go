@@ -26,7 +26,7 @@ const (
 
 // summarizeImpact replays the latest mail through a configuration that is about to be applied.
 func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.ImpactResponse, error) {
-	deadline := time.Now().Add(time.Duration(q.Milliseconds) * time.Millisecond)
+	deadline := time.Now().Add(time.Duration(q.TimeLimitMS) * time.Millisecond)
 	p, err := n.pushes.Propose(ctx, []byte(q.Text))
 	if err != nil {
 		return nil, err
@@ -41,10 +41,10 @@ func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.I
 	if p.SameSettings && len(p.Local) == 0 {
 		return &api.ImpactResponse{}, nil
 	}
-	if !n.pushes.summarizing.TryLock() {
+	if !n.pushes.summaryMu.TryLock() {
 		return nil, errors.New("the node is still previewing another change")
 	}
-	defer n.pushes.summarizing.Unlock()
+	defer n.pushes.summaryMu.Unlock()
 	summary, err := n.replayLatest(ctx, p, deadline, gaps)
 	if err != nil {
 		return nil, err
@@ -59,8 +59,8 @@ func (n *node) summarizeImpact(ctx context.Context, q api.ImpactRequest) (*api.I
 // is as for preview.Summarize.
 func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline time.Time, gaps []string) (*api.Impact, error) {
 	o := preview.Options{
-		Queue: n.queue, Refusals: n.records.Rejections, Since: n.queue.HistoryBegins(), Until: n.queue.Time(),
-		Tell: func(*api.PreviewPart) error { return nil }, Deadline: deadline, MaxRejections: impactMessages,
+		Queue: n.queue, Rejections: n.records.Rejections, Since: n.queue.HistoryStart(), Until: n.queue.Now(),
+		OnProgress: func(*api.PreviewPart) error { return nil }, Deadline: deadline, MaxRejections: impactMessages,
 	}
 	ids, err := n.queue.NewestIDs(ctx, o.Until, impactMessages)
 	if err != nil {
@@ -75,17 +75,17 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 		return nil, err
 	}
 	o.Changes = slices.Concat(c.Changes, p.Local)
-	if o.Today, err = n.newLimitedPreviewConfig(c.Running, lookup.NewBudget(impactQueries)); err != nil {
+	if o.Current, err = n.newLimitedPreviewConfig(c.Running, lookup.NewBudget(impactQueries)); err != nil {
 		return nil, fmt.Errorf("cannot load the current configuration: %w", err)
 	}
-	defer o.Today.Close()
+	defer o.Current.Close()
 	if time.Now().After(deadline) {
 		return nil, api.ErrImpactTimeout
 	}
-	if o.Tomorrow, err = n.newLimitedPreviewConfig(c.Other, lookup.NewBudget(impactQueries)); err != nil {
+	if o.Proposed, err = n.newLimitedPreviewConfig(c.Other, lookup.NewBudget(impactQueries)); err != nil {
 		return nil, err
 	}
-	defer o.Tomorrow.Close()
+	defer o.Proposed.Close()
 	o.Earlier = n.earlierConfigs(p.Current.Digest, lookup.NewBudget(impactQueries))
 	result, err := preview.Replay(ctx, o)
 	if err != nil {
@@ -96,7 +96,7 @@ func (n *node) replayLatest(ctx context.Context, p *rollout.Proposal, deadline t
 	}
 	gaps = append(gaps, result.Gaps()...)
 	changesVerdicts := func(s compile.Setting) bool { return s.Section() == "policy" || s.Section() == "rates" }
-	if compile.Discards(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
+	if compile.MayDiscard(c.Running) && slices.ContainsFunc(o.Changes, changesVerdicts) {
 		gaps = append(gaps, "mail that the current rules discard cannot be replayed, so the effect on it is unknown")
 	}
 	return preview.Summarize(result.Preview, gaps), nil
@@ -108,8 +108,8 @@ type historyFrom struct {
 	first mail.MessageID
 }
 
-// Histories implements preview.History.
-func (h historyFrom) Histories(ctx context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
+// EachHistory implements preview.History.
+func (h historyFrom) EachHistory(ctx context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
 	s.From = max(s.From, h.first)
-	return h.History.Histories(ctx, s, f)
+	return h.History.EachHistory(ctx, s, f)
 }

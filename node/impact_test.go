@@ -166,11 +166,11 @@ func TestImpactLimitsDatabaseQueries(t *testing.T) {
 	} {
 		result := f.preview(t, table, table+use, func(o *preview.Options) {
 			n := new(node)
-			n.listeners.Store(newListenerSet(o.Tomorrow.File))
-			if o.Tomorrow, err = n.newLimitedPreviewConfig(o.Tomorrow.File, lookup.NewBudget(10)); err != nil {
+			n.listeners.Store(newListenerSet(o.Proposed.File))
+			if o.Proposed, err = n.newLimitedPreviewConfig(o.Proposed.File, lookup.NewBudget(10)); err != nil {
 				t.Fatal(err)
 			}
-			t.Cleanup(o.Tomorrow.Close)
+			t.Cleanup(o.Proposed.Close)
 		})
 		got := preview.Summarize(result.Preview, result.Gaps())
 		if got.Changed != 0 || got.Unknown != 80 || got.Complete || !strings.Contains(got.Lines[0], "partly unknown") {

@@ -22,24 +22,24 @@ import (
 // listenerOptions returns the per-listener settings of l.
 func listenerOptions(f *config.File, l *value.Listener) smtp.ListenerOptions {
 	return smtp.ListenerOptions{
-		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Once: l.Deduplicate, FallbackQueue: l.FallbackQueue, NoWait: l.NoWait,
+		Greeting: l.Greeting(f.Hostname), BareLF: l.BareLF, Deduplicate: l.Deduplicate, FallbackQueue: l.FallbackQueue, NoWait: l.NoWait,
 		Strict: l.Strict, PlaintextLogins: l.PlaintextAuth, NoReverseDNS: l.ReverseDNS != nil && !*l.ReverseDNS,
-		Message: int64(l.Limits.Message), Recipients: l.Limits.Recipients, PerClient: l.Limits.PerClient,
+		MaxMessageBytes: int64(l.Limits.MessageSize), Recipients: l.Limits.Recipients, PerClient: l.Limits.PerClient,
 	}
 }
 
 // toSMTPListener converts a configured listener, without its certificates.
 func toSMTPListener(f *config.File, l *value.Listener) smtp.Listener {
 	x := smtp.Listener{
-		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.TLSMode()), Proxy: l.Proxy, Logins: l.Logins, Own: listenerOptions(f, l),
+		Name: l.Name, Address: l.Address, TLS: smtp.TLSMode(l.TLSMode()), Proxy: l.Proxy, Logins: l.Logins, Options: listenerOptions(f, l),
 		PriorityFrom: l.Priority, Extensions: l.Extensions, Submission: submissionSettings(f, l.Submission),
 		AllowServerAuth: f.TLS.AllowServerAuth,
 	}
 	if r := l.FutureRelease; r != nil {
-		x.Hold, x.HoldFrom = time.Duration(r.Max), r.From
+		x.MaxHold, x.HoldFrom = time.Duration(r.Max), r.From
 	}
 	if r := l.DeliverBy; r != nil {
-		x.DeliverByFrom, x.DeliverByLeast = r.From, time.Duration(r.Min)
+		x.DeliverByFrom, x.MinDeliverBy = r.From, time.Duration(r.Min)
 	}
 	return x
 }
@@ -51,16 +51,16 @@ func (n *node) buildInboundPolicy(f *config.File, listeners *listenerSet) (smtp.
 	if err != nil {
 		return p, err
 	}
-	if err = counters.Bound(&p, f, n.counters); err != nil {
+	if err = counters.AddLimits(&p, f, n.counters); err != nil {
 		return p, err
 	}
 	p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
-	if p.Looks, err = buildInspection(f, n.resolver, n.queue.Time, n.log); err != nil {
+	if p.Inspection, err = buildInspection(f, n.resolver, n.queue.Now, n.log); err != nil {
 		return p, err
 	}
-	p.Looks.Routers = func() smtp.Routers { return n.routers.Load() }
+	p.Inspection.Routers = func() smtp.Routers { return n.routers.Load() }
 	p.ClientNames, p.Sources = compile.UsesClientName(f), newPolicySources(n.resolver, p.Rewrites, n.routers.Load, n.callouts, n.log)
-	p.Sources.Used, p.Sources.Changing = p.Rates.Used, n.directories.Changing
+	p.Sources.RateUsage, p.Sources.TablesChangedSince = p.Rates.CurrentCount, n.tables.MayHaveChangedSince
 	return p, nil
 }
 
@@ -70,16 +70,16 @@ func buildInspection(f *config.File, resolver *dns.Resolver, now func() time.Tim
 	if l.Filters, err = compile.Filters(f, log); err != nil {
 		return l, err
 	}
-	l.Kept = compile.ReferencedHeaders(f)
+	l.StoredFields = compile.ReferencedHeaders(f)
 	wanted := f.Policy.Results
 	if wanted == "" {
 		wanted = "false"
 	}
-	if l.Results, err = f.Env().Condition(wanted, config.AuthResultsVariableGroups()...); err != nil {
+	if l.AddAuthResultsIf, err = f.Env().Condition(wanted, config.AuthResultsVariableGroups()...); err != nil {
 		return l, fmt.Errorf("policy.authentication_results: %w", err)
 	}
 	if f.Policy.Results != "" || compile.UsesSenderAuth(f) {
-		l.Vouch = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname, Now: now})
+		l.SenderAuth = authresults.New(authresults.Options{Resolver: resolver, Hostname: f.Hostname, Now: now})
 	}
 	return l, nil
 }
@@ -90,7 +90,7 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 	lists := &dns.DNSBLs{Resolver: resolver, Log: log}
 	accepted := func(facts *policy.Input) (*policy.Input, error) {
 		f := *facts
-		if rewrites.In(rewrite.EnvelopeTo) {
+		if rewrites.AppliesTo(rewrite.EnvelopeTo) {
 			steps, err := rewrites.Rewrite(facts, f.Rcpt, rewrite.EnvelopeTo, true)
 			if err != nil {
 				return nil, err
@@ -103,17 +103,17 @@ func newPolicySources(resolver *dns.Resolver, rewrites rewrite.Rules, routers fu
 	}
 	s := policy.Sources{
 		AcceptsMail: resolver.AcceptsMail,
-		Listed:      lists.Listed,
+		DNSBL:       lists.Lookup,
 		Rejection: func(ctx context.Context, facts *policy.Input) (string, error) {
 			f, err := accepted(facts)
 			if err != nil {
 				return "", err
 			}
-			return verify.Refusal(ctx, routers(), f)
+			return verify.RoutingRejection(ctx, routers(), f)
 		},
 	}
 	clients.addSources(&s, accepted)
 	s.Rejection = annotateLookupFailures(s.Rejection)
-	s.Verified = annotateLookupFailures(s.Verified)
+	s.RcptVerified = annotateLookupFailures(s.RcptVerified)
 	return s
 }

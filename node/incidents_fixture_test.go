@@ -81,7 +81,7 @@ func newEmptyStage(t *testing.T) *stage {
 }
 
 // newStage starts the nodes, with a pause after each.
-func newStage(t *testing.T, stalls *sim.Stalls, pause time.Duration) *stage {
+func newStage(t *testing.T, stalls *sim.StallResolver, pause time.Duration) *stage {
 	s := newEmptyStage(t)
 	s.pause = pause
 	s.open(stalls)
@@ -89,7 +89,7 @@ func newStage(t *testing.T, stalls *sim.Stalls, pause time.Duration) *stage {
 }
 
 // open configures and starts the nodes and the application.
-func (s *stage) open(stalls *sim.Stalls) {
+func (s *stage) open(stalls *sim.StallResolver) {
 	t := s.t
 	s.edits = stageEdits
 	names := slices.Sorted(maps.Keys(stageHosts))
@@ -110,7 +110,7 @@ func (s *stage) open(stalls *sim.Stalls) {
 }
 
 // startAll starts the servers and the named nodes.
-func (s *stage) startAll(stalls *sim.Stalls, names []string) {
+func (s *stage) startAll(stalls *sim.StallResolver, names []string) {
 	s.must(os.WriteFile(filepath.Join(s.dir, "empty.zone"), []byte(emptyZone), 0o600))
 	s.startServers()
 	s.t.Cleanup(s.close)
@@ -151,14 +151,14 @@ func (s *stage) start(name string) {
 	f.Admin = value.Admin{}
 	f.Keep.FreeDisk = 16e6                                // which keeps the ballast small
 	f.Cluster.Heartbeat = value.Duration(5 * time.Second) // the slowest failover, and the fewest packets to simulate
-	f.Data = filepath.Join(s.dir, name, "data")
+	f.DataDir = filepath.Join(s.dir, name, "data")
 	f.Log.To = filepath.Join(s.dir, name+".log")
-	s.must(os.MkdirAll(f.Data, 0o700))
+	s.must(os.MkdirAll(f.DataDir, 0o700))
 	m := machine{network: stageHost{s.network.Host(name), stageHosts[name]}, disk: s.disks[name]}
 	if s.equip != nil {
 		s.equip(name, &m, f)
 	}
-	n := &node{file: f, version: "test", machine: m}
+	n := &node{startConfig: f, version: "test", machine: m}
 	s.nodes[name] = n
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

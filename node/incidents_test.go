@@ -69,8 +69,8 @@ var incidents = []incident{
 		}
 	}},
 	{name: "FullDisk", alert: "QuorumtaDisk", cause: "disk", begin: func(s *stage) func() {
-		s.disks["n1"].Fill(0)
-		return s.disks["n1"].Empty
+		s.disks["n1"].LimitFreeSpace(0)
+		return s.disks["n1"].RemoveSpaceLimit
 	}},
 	{name: "DeadLetter", alert: "QuorumtaDeadLetters", cause: "dead letter", begin: func(s *stage) func() {
 		s.must(s.submit("n2", "shop@unknown.example", "unknown@else.example"))
@@ -111,7 +111,7 @@ var incidents = []incident{
 
 // onStage runs test with a cluster that has been delivering mail for a while.
 func onStage(t *testing.T, test func(*stage)) {
-	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 		s := newStage(t, stalls, 0)
 		time.Sleep(22 * time.Second)
 		test(s)
@@ -119,11 +119,11 @@ func onStage(t *testing.T, test func(*stage)) {
 }
 
 // inVirtualTime runs a test that can start whole nodes.
-func inVirtualTime(t *testing.T, test func(*testing.T, *sim.Stalls)) {
+func inVirtualTime(t *testing.T, test func(*testing.T, *sim.StallResolver)) {
 	if !*allIncidents && !slices.Contains(stagedByDefault, t.Name()) {
 		t.Skip("run make incidents")
 	}
-	var stalls sim.Stalls
+	var stalls sim.StallResolver
 	stalls.InSubprocess(t, func() {
 		t.Setenv("NO_PROXY", "*")
 		synctest.Test(t, func(t *testing.T) { test(t, &stalls) })
@@ -212,7 +212,7 @@ func TestRoutineEventsAreNotNotified(t *testing.T) {
 }
 
 func TestInstallationIsNotNotified(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 		s := newStage(t, stalls, 3*time.Minute)
 		s.await("silence", time.Now(), 0, func() bool { return len(s.alerts) == 0 })
 		// A cluster that has worked gets no such time.
@@ -225,13 +225,13 @@ func TestInstallationIsNotNotified(t *testing.T) {
 func TestAlertOutlivesTheNodeThatRaisedIt(t *testing.T) {
 	onStage(t, func(s *stage) {
 		has := func(status string) bool { return len(s.received("QuorumtaDiskNearlyFull", "", status)) == 1 }
-		s.disks["n1"].Fill(12e6)
+		s.disks["n1"].LimitFreeSpace(12e6)
 		s.await("the start", time.Now(), 2*time.Minute, func() bool { return has("firing") })
 		time.Sleep(10 * time.Second) // the others would repeat a notification that they have not learned of
 		s.kill("n1")
 		time.Sleep(3 * time.Minute)
 		s.await("no end", time.Now(), 0, func() bool { return !has("resolved") })
-		s.disks["n1"].Empty()
+		s.disks["n1"].RemoveSpaceLimit()
 		s.start("n1")
 		s.await("the end", time.Now(), 6*time.Minute, func() bool { return has("firing") && has("resolved") })
 	})

@@ -60,8 +60,8 @@ func (n *node) storeForJoin(ctx context.Context) error {
 	if err == nil {
 		return nil
 	}
-	if n.running.Load().PushedFiles != "" {
-		return fmt.Errorf("%s cannot pass on its configuration: %w; run quorumta apply there", n.file.Node, err)
+	if n.runningConfig.Load().PushedFiles != "" {
+		return fmt.Errorf("%s cannot pass on its configuration: %w; run quorumta apply there", n.startConfig.Node, err)
 	}
 	n.log.Warn("cannot store this node's files for a joining node", "error", err)
 	return nil
@@ -79,13 +79,13 @@ func tlsForJoin(f *config.File) setup.TLSTemplate {
 
 // clientCAsForJoin implements setup.JoinServer.ClientCAs. It returns nil if there is no usable file.
 func (n *node) clientCAsForJoin() []byte {
-	path := n.running.Load().TLS.Clients
+	path := n.runningConfig.Load().TLS.Clients
 	if path == "" {
 		return nil
 	}
 	content, err := os.ReadFile(path)
 	if err == nil {
-		_, err = textfile.Roots(path)
+		_, err = textfile.LoadRoots(path)
 	}
 	if err != nil {
 		n.log.Warn("cannot pass tls.clients on to a joining node", "error", err)

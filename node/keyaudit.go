@@ -12,13 +12,13 @@ import (
 
 // keysLoadedAuditRecord returns the audit record of a reload that has changed a node's keys.
 func keysLoadedAuditRecord(before, after []encryption.KeyID) audit.Record {
-	return audit.Record{By: audit.System, Action: "encryption keys loaded", Arguments: fmt.Sprintf("keys %v; before %v", after, before)}
+	return audit.Record{By: audit.SystemActor, Action: "encryption keys loaded", Arguments: fmt.Sprintf("keys %v; before %v", after, before)}
 }
 
 // keyChangeRecords returns the audit records of the keys that have been activated or retired between two maps.
 func keyChangeRecords(before, after control.Map) (list []audit.Record) {
 	add := func(action string, id encryption.KeyID, details string) {
-		list = append(list, audit.Record{By: audit.System, Action: action, Arguments: details, Affected: []string{id.String()}, Count: 1})
+		list = append(list, audit.Record{By: audit.SystemActor, Action: action, Arguments: details, Affected: []string{id.String()}, Count: 1})
 	}
 	if after.ActiveKey != before.ActiveKey {
 		if before.Encrypted() {
@@ -43,7 +43,7 @@ func (n *node) runAudit(ctx context.Context) error {
 	for before := n.cluster.Map(); ; {
 		changed := n.cluster.MapChanged()
 		after := n.cluster.Map()
-		if n.cluster.Leader(0) == n.file.Node {
+		if n.cluster.Leader(0) == n.startConfig.Node {
 			for _, r := range keyChangeRecords(before, after) {
 				n.records.Audit.Submit(r)
 			}

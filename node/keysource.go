@@ -18,7 +18,7 @@ import (
 func (n *node) wireKeySource() {
 	n.keySource = encryption.NewKeyLoader(n.log)
 	n.keySource.Needed = n.neededKeys
-	_ = n.keySource.Reload(context.Background(), sandbox.KeySource(n.file)) // logged and retried
+	_ = n.keySource.Reload(context.Background(), sandbox.KeySource(n.startConfig)) // logged and retried
 }
 
 // requiredKeys returns the needed keys that have not been declared lost.
@@ -76,7 +76,7 @@ func encryptionWarnings(ctx context.Context, f *config.File) []string {
 
 // missingKeyWarnings names the keys that ring lacks although the cluster map in the data directory needs them.
 func missingKeyWarnings(f *config.File, ring *encryption.Ring) (warnings []string) {
-	text, _ := identity.ReadMap(f.Data) // a new node has none, and other users cannot read it
+	text, _ := identity.ReadMap(f.DataDir) // a new node has none, and other users cannot read it
 	m, err := control.DecodeMap(text)
 	if err != nil || f.Cluster.Witness {
 		return nil

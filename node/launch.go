@@ -57,9 +57,11 @@ func Reexec() {
 
 // reexecAs re-executes the program as another user, retaining the capabilities in keep. If allowNewPrivs is set, child
 // processes may still gain privileges. It returns only on failure, after which the process must exit.
-func reexecAs(runAs runas.Owner, keep []uintptr, allowNewPrivs bool) error {
+func reexecAs(runAs runas.User, capabilities []uintptr, allowNewPrivs bool) error {
 	signal.Ignore(syscall.SIGHUP) // a handled signal would revert to killing the new program
-	return reexec(func(program string) error { return runAs.Exec(program, os.Args, os.Environ(), keep, allowNewPrivs) })
+	return reexec(func(program string) error {
+		return runAs.Exec(program, os.Args, os.Environ(), capabilities, allowNewPrivs)
+	})
 }
 
 // reexec sets the environment and timer slack, and calls exec to replace the program.

@@ -20,7 +20,7 @@ func settingFindings(f *config.File) []strict.Finding {
 
 // tableFindings is like settingFindings for the entries of tables, lists, networks and alias files. opened, which may be
 // nil, supplies the tables that are already loaded.
-func tableFindings(f *config.File, opened *compile.Opened) []strict.Finding {
+func tableFindings(f *config.File, opened *compile.OpenedTables) []strict.Finding {
 	if f.Cluster.Witness {
 		return nil
 	}

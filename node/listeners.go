@@ -19,8 +19,8 @@ type listenerSet struct {
 	configured []value.Listener
 	// implicit holds the listener that the node adds for local programs, if any.
 	implicit []value.Listener
-	// postponed is set if the configuration has other listeners, which need a restart.
-	postponed bool
+	// needsRestart is set if the configuration has other listeners, which need a restart.
+	needsRestart bool
 }
 
 // all returns the configured listeners, followed by the implicit one.
@@ -34,11 +34,11 @@ func newListenerSet(f *config.File) *listenerSet {
 // listenersAfterReload returns the listeners of f. If they depend on a setting that needs a restart, such as a
 // new certificate file, it returns the current ones instead.
 func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
-	certs := n.listenerCerts.WithIssued(f.ACME)
+	certs := n.listenerCerts.WithACME(f.ACME)
 	lacksCertificate := func(l value.Listener) bool {
-		return smtp.TLSMode(l.TLSMode()) != smtp.TLSOff && certs.Server(l.Certificate) == nil
+		return smtp.TLSMode(l.TLSMode()) != smtp.TLSOff && certs.ServerConfig(l.Certificate) == nil
 	}
-	if f.Cluster.Witness == n.file.Cluster.Witness && !slices.ContainsFunc(f.Listeners, lacksCertificate) {
+	if f.Cluster.Witness == n.startConfig.Cluster.Witness && !slices.ContainsFunc(f.Listeners, lacksCertificate) {
 		return newListenerSet(f), nil
 	}
 	current := *n.listeners.Load()
@@ -47,20 +47,20 @@ func (n *node) listenersAfterReload(f *config.File) (*listenerSet, error) {
 			return nil, fmt.Errorf("listener %d (%s) still uses the network %s for the PROXY protocol, but the new configuration removes that network; restart the node to apply this change", i+1, l.Name, l.Proxy)
 		}
 	}
-	current.postponed = true
+	current.needsRestart = true
 	return &current, nil
 }
 
 // smtpListeners converts the listeners of set, and adds the one behind the HTTP API. f supplies the ACME
 // certificates.
 func (n *node) smtpListeners(f *config.File, set *listenerSet) (all []smtp.Listener) {
-	certs := n.listenerCerts.WithIssued(f.ACME)
+	certs := n.listenerCerts.WithACME(f.ACME)
 	for _, l := range set.all() {
-		listener := toSMTPListener(n.file, &l) // changing the host name needs a restart
-		listener.Config, listener.Clients = certs.Listener(&l), certs.Clients
+		listener := toSMTPListener(n.startConfig, &l) // changing the host name needs a restart
+		listener.TLSConfig, listener.ClientCAs = certs.ListenerConfig(&l), certs.ClientCAs
 		all = append(all, listener)
 	}
-	return append(all, apiSMTPListeners(n.file)...)
+	return append(all, apiSMTPListeners(n.startConfig)...)
 }
 
 // listenerOpener returns the function that opens the listeners of set. If the implicit local socket cannot be
@@ -102,13 +102,13 @@ func (n *node) prepareListeners(f *config.File, set *listenerSet) (*smtp.Listene
 // hasSamePort reports whether two addresses of the form host:port have the same port.
 func hasSamePort(a, b string) bool {
 	_, first, err := net.SplitHostPort(a)
-	_, second, _ := net.SplitHostPort(b) // "" on error
-	return err == nil && first == second
+	_, otherPort, _ := net.SplitHostPort(b) // "" on error
+	return err == nil && first == otherPort
 }
 
-// adoptListeners records that the SMTP server runs the listeners of set, and updates the permissions of their
+// activateListeners records that the SMTP server runs the listeners of set, and updates the permissions of their
 // Unix sockets and the drop directories.
-func (n *node) adoptListeners(set *listenerSet) {
+func (n *node) activateListeners(set *listenerSet) {
 	before := n.listeners.Swap(set).all()
 	for _, l := range set.all() {
 		modeChanged := func(old value.Listener) bool { return old.Address == l.Address && old.SocketMode() != l.SocketMode() }

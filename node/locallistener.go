@@ -57,7 +57,7 @@ func isPrimaryNodeOfHost(f *config.File) bool {
 	if path, err := filepath.Abs(f.Path()); err == nil && filepath.Dir(path) == defaultConfigDir {
 		return true
 	}
-	runAs, err := runas.Lookup(f.User)
+	runAs, err := runas.LookupUser(f.User)
 	return err == nil && runAs.Owns(info)
 }
 
@@ -91,8 +91,8 @@ func (s *listenerSet) acceptLocalPrograms(stage smtp.Stage) smtp.Stage {
 
 // Decide implements smtp.Stage.
 func (a acceptListenerStage) Decide(ctx context.Context, m *smtp.StageInput) (d smtp.Decision, err error) {
-	if m.Facts.Listener == a.listener {
-		d.Do, d.Rule = policy.Accept, a.listener
+	if m.Input.Listener == a.listener {
+		d.Verdict, d.Rule = policy.Accept, a.listener
 		return d, nil
 	}
 	return a.rules.Decide(ctx, m)

@@ -18,17 +18,17 @@ type logOptions struct {
 	File    *config.File
 	Version string
 	Level   slog.Leveler
-	// Past returns a message's history. It is not called before the queue has reported an event.
-	Past func(mail.MessageID) []state.Record
+	// History returns a message's history. It is not called before the queue has reported an event.
+	History func(mail.MessageID) []state.Record
 }
 
 // nodeLog holds a node's log output and telemetry.
 type nodeLog struct {
 	Telemetry *telemetry.Telemetry
 
-	to logsink.Sink // nil means standard error
-	// mail writes the log in Exim or Postfix format. It is nil for the native formats.
-	mail *maillog.Log
+	sink logsink.Sink // nil means standard error
+	// mailLog writes the log in Exim or Postfix format. It is nil for the native formats.
+	mailLog *maillog.Log
 }
 
 // openLog opens the log output and starts telemetry.
@@ -39,20 +39,20 @@ func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 		LogFormat: f.Log.Format, LogLevel: o.Level, LogPriorityPrefix: logsink.NeedsPriority(f.Log.To),
 	}
 	if f.Log.Format == maillog.Exim || f.Log.Format == maillog.Postfix {
-		l.mail = maillog.New(maillog.Options{
-			Format: f.Log.Format, Host: f.Hostname, OmitPrefix: t.LogPriorityPrefix, Level: o.Level, History: o.Past,
+		l.mailLog = maillog.New(maillog.Options{
+			Format: f.Log.Format, Host: f.Hostname, OmitPrefix: t.LogPriorityPrefix, Level: o.Level, History: o.History,
 			OnDropped: func(events int64) { l.Telemetry.CountLostLines(events) },
 		})
 		t.LogHandler = func(emit func(slog.Level, []byte), o *slog.HandlerOptions) slog.Handler {
-			return l.mail.Handler(emit, o)
+			return l.mailLog.Handler(emit, o)
 		}
 	}
 	var err error
-	if l.to, err = logsink.Open(f.Log.To, logsink.Options{Host: f.Hostname, Tagged: l.mail != nil}); err != nil {
+	if l.sink, err = logsink.Open(f.Log.To, logsink.Options{Host: f.Hostname, Tagged: l.mailLog != nil}); err != nil {
 		return nil, err
 	}
-	if l.to != nil {
-		t.LogTo = l.to
+	if l.sink != nil {
+		t.LogTo = l.sink
 	}
 	l.Telemetry, err = telemetry.Start(ctx, t)
 	return l, err
@@ -60,10 +60,10 @@ func openLog(ctx context.Context, o logOptions) (*nodeLog, error) {
 
 // Recorder returns the function that logs mail events; nil if there is no mail log.
 func (l *nodeLog) Recorder() func([]state.Record, []mail.MessageID) {
-	if l.mail == nil {
+	if l.mailLog == nil {
 		return nil
 	}
-	return l.mail.Add
+	return l.mailLog.Add
 }
 
 // Run writes the mail log, if there is one, and follows the name of a syslog server, until ctx ends.
@@ -72,19 +72,19 @@ func (l *nodeLog) Run(ctx context.Context) error {
 	defer following.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	if to, ok := l.to.(logsink.Follower); ok {
+	if to, ok := l.sink.(logsink.Follower); ok {
 		following.Go(func() { to.Follow(ctx) })
 	}
-	if l.mail == nil {
+	if l.mailLog == nil {
 		<-ctx.Done()
 		return nil
 	}
-	return l.mail.Run(ctx)
+	return l.mailLog.Run(ctx)
 }
 
 // Reopen reopens the log file after rotation, or checks the address of a syslog server.
 func (l *nodeLog) Reopen() {
-	if l.to != nil {
-		l.to.Reopen()
+	if l.sink != nil {
+		l.sink.Reopen()
 	}
 }

@@ -22,7 +22,7 @@ func (n *node) runInbound(ctx context.Context) error {
 	deadline := time.Now().Add(catchUpTimeout)
 	n.awaitLeaders(ctx)
 	n.awaitConfiguration(ctx, deadline)
-	name := hostnamePublisher{Queue: n.queue, Hostname: n.file.Hostname, Log: n.log}
+	name := hostnamePublisher{Queue: n.queue, Hostname: n.startConfig.Hostname, Log: n.log}
 	name.Publish(ctx) // before any mail for this name is accepted
 	var drops dropDirectories
 	if err := registerDropWaitMetric(n.telemetry.Meter("smtp"), &drops); err != nil {
@@ -32,7 +32,7 @@ func (n *node) runInbound(ctx context.Context) error {
 	var following sync.WaitGroup
 	defer following.Wait()
 	defer cancel()
-	following.Go(func() { name.Renew(ctx) })
+	following.Go(func() { name.Run(ctx) })
 	following.Go(func() {
 		defer n.forwardDropped(ctx, &drops, nil)
 		select {
@@ -112,7 +112,7 @@ func registerDropWaitMetric(m metric.Meter, drops *dropDirectories) error {
 // UID.
 func (n *node) localSubmitter(listener string) func(uid uint32) *submit.Sender {
 	return func(uid uint32) *submit.Sender {
-		return &submit.Sender{Host: n.file.Hostname, Nodes: []submit.Node{{
+		return &submit.Sender{Host: n.startConfig.Hostname, Nodes: []submit.Node{{
 			Name: "this node",
 			Dial: func(context.Context) (net.Conn, error) {
 				return n.smtp.Connect(listener, smtp.AuthenticatedConn{Account: smtp.AccountName(uid)})

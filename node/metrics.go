@@ -62,24 +62,24 @@ func (n *node) registerMetrics() error {
 	if err := registerExpiryMetrics(n.telemetry.Meter("smtp"), n.mailCertificates); err != nil {
 		return err
 	}
-	if err := registerCAExpiryMetric(n.telemetry.Meter("raft"), n.cluster.Authorities, n.file.Cluster.TLS.CA); err != nil {
+	if err := registerCAExpiryMetric(n.telemetry.Meter("raft"), n.cluster.Authorities, n.startConfig.Cluster.TLS.CA); err != nil {
 		return err
 	}
 	if err := n.records.Audit.RegisterMetrics(n.telemetry.Meter("audit")); err != nil {
 		return err
 	}
 	var err error
-	n.reloads, err = newReloadMetrics(n.telemetry.Meter("config"))
+	n.reloadMetrics, err = newReloadMetrics(n.telemetry.Meter("config"))
 	return err
 }
 
 // reloadAndRecord reloads the configuration and records the result in the metrics.
 func (n *node) reloadAndRecord(q reloadRequest) error {
-	if q.route == reload.TriggerPoll {
-		return n.switchCopies()
+	if q.trigger == reload.TriggerPoll {
+		return n.switchToAcceptedCopies()
 	}
-	err := n.reload(q.route, q.text)
-	n.reloads.recordReload(err == nil)
+	err := n.reload(q.trigger, q.text)
+	n.reloadMetrics.recordReload(err == nil)
 	return err
 }
 
@@ -89,8 +89,8 @@ func registerExpiryMetrics(m metric.Meter, list func() []api.Certificate) error 
 	_, err := m.Int64ObservableGauge("quorumta_smtp_certificate_expiry", metric.WithUnit("s"),
 		metric.WithDescription("Time until a listener or transport certificate expires. The label is its file or name; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			for _, one := range list() {
-				o.Observe(int64(time.Until(one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))
+			for _, cert := range list() {
+				o.Observe(int64(time.Until(cert.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", cert.Name)))
 			}
 			return nil
 		}))
@@ -100,8 +100,8 @@ func registerExpiryMetrics(m metric.Meter, list func() []api.Certificate) error 
 	_, err = m.Int64ObservableGauge("quorumta_smtp_certificate_warning", metric.WithUnit("s"),
 		metric.WithDescription("How long before its expiry a listener or transport certificate raises an alert: a sixth of its lifetime, at most 14 days; by certificate"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			for _, one := range list() {
-				o.Observe(int64(certs.ExpiryWarningPeriod(one.Issued.Time, one.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", one.Name)))
+			for _, cert := range list() {
+				o.Observe(int64(certs.ExpiryWarningPeriod(cert.Issued.Time, cert.Expires.Time).Seconds()), metric.WithAttributes(attribute.String("certificate", cert.Name)))
 			}
 			return nil
 		}))

@@ -44,14 +44,14 @@ const leaderWaitTimeout = 3 * time.Second
 // reload reloads the configuration. It fails if the node cannot start or a component fails. n needs only its
 // file and version.
 func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
-	f := n.file
+	f := n.startConfig
 	n.configured = make(chan struct{})
 	n.listeners.Store(newListenerSet(f))
-	n.listenersChanged, n.drain = make(chan struct{}, 1), make(chan struct{}, 1)
+	n.listenersChanged, n.drainRequested = make(chan struct{}, 1), make(chan struct{}, 1)
 	n.minLogLevel.Set(logLevel(f.Log.Level))
 	var err error
 	n.logOutput, err = openLog(ctx, logOptions{
-		File: f, Version: n.version, Level: &n.minLogLevel, Past: func(id mail.MessageID) []state.Record { return n.queue.LocalHistory(id) },
+		File: f, Version: n.version, Level: &n.minLogLevel, History: func(id mail.MessageID) []state.Record { return n.queue.LocalHistory(id) },
 	})
 	if err != nil {
 		return err
@@ -60,13 +60,13 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 	n.telemetry, n.log = t, t.Log()
 	t.Install()
 	defer func() {
-		bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), telemetryFlushTimeout)
+		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), telemetryFlushTimeout)
 		defer cancel()
-		if err := t.Shutdown(bye); err != nil {
+		if err := t.Shutdown(shutdownCtx); err != nil {
 			t.Log().Warn("failed to export some telemetry before shutdown", "error", err)
 		}
 	}()
-	if err := store.AwaitOwner(ctx, f.Data, n.log); err != nil {
+	if err := store.AwaitUnlocked(ctx, f.DataDir, n.log); err != nil {
 		return err
 	}
 	err = n.wire()
@@ -77,32 +77,32 @@ func runNode(ctx context.Context, n *node, reload <-chan os.Signal) error {
 		if n.cluster != nil {
 			err = errors.Join(err, n.cluster.Close())
 		}
-		return n.mentionFallbackMail(err)
+		return n.annotateFallbackMail(err)
 	}
 	n.cluster.OnLeaving(n.prepareToLeave)
-	err = n.mentionFallbackMail(n.run(ctx, reload))
-	n.archive.Close()
+	err = n.annotateFallbackMail(n.run(ctx, reload))
+	n.backups.Close()
 	return errors.Join(err, n.cluster.Close())
 }
 
 // component is a part of the node that runs in its own goroutine until it is stopped.
 type component struct {
 	cancel context.CancelFunc
-	ended  chan struct{}
+	done   chan struct{}
 	err    error // valid once ended is closed
 }
 
 // startComponent runs f in a goroutine. If f fails before it is stopped, the error is sent to broken, which
 // stops the node.
-func startComponent(ctx context.Context, broken chan<- error, name string, f func(context.Context) error) *component {
+func startComponent(ctx context.Context, failures chan<- error, name string, f func(context.Context) error) *component {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	r := &component{cancel: cancel, ended: make(chan struct{})}
+	r := &component{cancel: cancel, done: make(chan struct{})}
 	go func() {
-		defer close(r.ended)
+		defer close(r.done)
 		r.err = f(ctx)
 		if r.err != nil && ctx.Err() == nil {
 			select {
-			case broken <- fmt.Errorf("the node's %s component failed: %w", name, r.err):
+			case failures <- fmt.Errorf("the node's %s component failed: %w", name, r.err):
 			default: // the first failure is enough
 			}
 		}
@@ -111,12 +111,12 @@ func startComponent(ctx context.Context, broken chan<- error, name string, f fun
 }
 
 // startServer is like startComponent, but waits until serve has called listening or has returned.
-func startServer(ctx context.Context, broken chan<- error, name string, serve func(ctx context.Context, listening func()) error) *component {
-	open := make(chan struct{})
-	c := startComponent(ctx, broken, name, func(ctx context.Context) error { return serve(ctx, func() { close(open) }) })
+func startServer(ctx context.Context, failures chan<- error, name string, serve func(ctx context.Context, listening func()) error) *component {
+	ready := make(chan struct{})
+	c := startComponent(ctx, failures, name, func(ctx context.Context) error { return serve(ctx, func() { close(ready) }) })
 	select {
-	case <-open:
-	case <-c.ended:
+	case <-ready:
+	case <-c.done:
 	}
 	return c
 }
@@ -124,81 +124,81 @@ func startServer(ctx context.Context, broken chan<- error, name string, serve fu
 // stop cancels the component and waits for it to return.
 func (c *component) stop() {
 	c.cancel()
-	<-c.ended
+	<-c.done
 }
 
 // run starts the components in dependency order, waits for a shutdown or failure, and stops them, dependents
 // first.
 func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
-	broken := make(chan error, 1)
+	failures := make(chan error, 1)
 	metrics, err := n.listenMetrics()
 	if err != nil {
 		return err
 	}
-	write := startComponent(ctx, broken, "log", n.logOutput.Run)
-	keys := startComponent(ctx, broken, "encryption keys", n.keySource.Run)
-	cluster := startComponent(ctx, broken, "cluster", n.cluster.Run)
-	queue := startComponent(ctx, broken, "queue", n.queue.Run)
+	logWriter := startComponent(ctx, failures, "log", n.logOutput.Run)
+	keys := startComponent(ctx, failures, "encryption keys", n.keySource.Run)
+	cluster := startComponent(ctx, failures, "cluster", n.cluster.Run)
+	queue := startComponent(ctx, failures, "queue", n.queue.Run)
 	n.awaitMembership(ctx)
-	ready := startComponent(ctx, broken, "readiness", n.readiness.Run)
-	probes := startComponent(ctx, broken, "dependencies", n.withdrawal.Run)
-	stats := startComponent(ctx, broken, "stats", n.records.Stats.Run)
-	rejectLog := startComponent(ctx, broken, "refusals", n.records.Rejections.Run)
-	discardLog := startComponent(ctx, broken, "discards", n.records.Discards.Run)
-	auditLog := startComponent(ctx, broken, "audit", n.runAudit)
-	count := startComponent(ctx, broken, "counters", n.counters.Run)
-	catchUp := startComponent(ctx, broken, "catch-up", n.watchCatchUp)
-	deliver := startComponent(ctx, broken, "delivery", n.delivery.Run)
-	fallback := startComponent(ctx, broken, "fallback queue", n.fallback.Run)
-	hopCheck := startComponent(ctx, broken, "next hop check", n.hopCheck.Run)
-	secure := startComponent(ctx, broken, "tls policies", n.security.Run)
-	tables := startComponent(ctx, broken, "tables", func(ctx context.Context) error { return n.directories.Watch(ctx, n.log) })
-	edits := startComponent(ctx, broken, "edits", n.watchFiles)
-	inherit := setup.NewCarryover(n.cluster, n.file.Data, n.log)
-	take := startComponent(ctx, broken, "inherited", inherit.Run)
-	issue := startComponent(ctx, broken, "acme", inherit.Then(n.acmeCerts.Run))
-	tokens := startComponent(ctx, broken, "oauth", inherit.Then(n.tokens.Run))
-	push := startComponent(ctx, broken, "configuration", inherit.Then(n.pushes.Run))
-	joins := startComponent(ctx, broken, "joins", inherit.Then(n.runJoinPreparation))
-	retain := startComponent(ctx, broken, "retention", inherit.Then(n.retention.Run))
-	compare := startComponent(ctx, broken, "drift", n.drift.Run)
-	domains := startComponent(ctx, broken, "domain check", n.domains.Run)
-	renew := startComponent(ctx, broken, "certificates", n.authority.Keep)
-	adminServer := startServer(ctx, broken, "admin", n.serveAdmin)
-	mailq := startServer(ctx, broken, "mailq", n.serveMailq)
-	sweep := startComponent(ctx, broken, "set aside", n.sweepSetAside)
-	address := startComponent(ctx, broken, "floating address", n.floating.Run)
-	webServer := startServer(ctx, broken, "view", n.webUI.Serve)
-	notifier := startComponent(ctx, broken, "notifications", n.notifier.Run)
-	receive := startComponent(ctx, broken, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
-	serve := startComponent(ctx, broken, "api", n.runApplications)
-	metricsLoop := startComponent(ctx, broken, "metrics", func(ctx context.Context) error {
+	readinessMonitor := startComponent(ctx, failures, "readiness", n.readiness.Run)
+	probes := startComponent(ctx, failures, "dependencies", n.withdrawal.Run)
+	stats := startComponent(ctx, failures, "stats", n.records.Stats.Run)
+	rejectLog := startComponent(ctx, failures, "refusals", n.records.Rejections.Run)
+	discardLog := startComponent(ctx, failures, "discards", n.records.Discards.Run)
+	auditLog := startComponent(ctx, failures, "audit", n.runAudit)
+	counterLoop := startComponent(ctx, failures, "counters", n.counters.Run)
+	catchUp := startComponent(ctx, failures, "catch-up", n.watchCatchUp)
+	deliverer := startComponent(ctx, failures, "delivery", n.delivery.Run)
+	fallback := startComponent(ctx, failures, "fallback queue", n.fallback.Run)
+	hopCheck := startComponent(ctx, failures, "next hop check", n.hopCheck.Run)
+	outboundTLS := startComponent(ctx, failures, "tls policies", n.outboundTLS.Run)
+	tableWatcher := startComponent(ctx, failures, "tables", func(ctx context.Context) error { return n.tables.Watch(ctx, n.log) })
+	fileWatcher := startComponent(ctx, failures, "edits", n.watchFiles)
+	carryover := setup.NewCarryover(n.cluster, n.startConfig.DataDir, n.log)
+	carryoverLoop := startComponent(ctx, failures, "inherited", carryover.Run)
+	acmeManager := startComponent(ctx, failures, "acme", carryover.RunAfter(n.acmeCerts.Run))
+	tokens := startComponent(ctx, failures, "oauth", carryover.RunAfter(n.oauthTokens.Run))
+	rolloutLoop := startComponent(ctx, failures, "configuration", carryover.RunAfter(n.pushes.Run))
+	joins := startComponent(ctx, failures, "joins", carryover.RunAfter(n.runJoinPreparation))
+	retentionManager := startComponent(ctx, failures, "retention", carryover.RunAfter(n.retention.Run))
+	driftMonitor := startComponent(ctx, failures, "drift", n.drift.Run)
+	domains := startComponent(ctx, failures, "domain check", n.domainCheck.Run)
+	certRenewal := startComponent(ctx, failures, "certificates", n.caRotator.RunRenewals)
+	adminServer := startServer(ctx, failures, "admin", n.serveAdmin)
+	mailq := startServer(ctx, failures, "mailq", n.serveMailq)
+	sweeper := startComponent(ctx, failures, "set aside", n.sweepSetAside)
+	floatingMonitor := startComponent(ctx, failures, "floating address", n.floatingAddress.Run)
+	webServer := startServer(ctx, failures, "view", n.webUI.Serve)
+	notifier := startComponent(ctx, failures, "notifications", n.notifier.Run)
+	inbound := startComponent(ctx, failures, "smtp", n.runInbound) // after admin and view, so that both are up once SMTP greets
+	sendAPI := startComponent(ctx, failures, "api", n.runSendAPI)
+	metricsLoop := startComponent(ctx, failures, "metrics", func(ctx context.Context) error {
 		if metrics == nil {
 			<-ctx.Done()
 			return nil
 		}
 		return n.telemetry.Serve(ctx, metrics, n.readiness.Err)
 	})
-	if len(broken) == 0 {
+	if len(failures) == 0 {
 		n.announceStart()
 	}
-	alive := startComponent(ctx, broken, "watchdog", n.runWatchdog)
-	err = n.waitForShutdown(ctx, broken, reload)
+	watchdog := startComponent(ctx, failures, "watchdog", n.runWatchdog)
+	err = n.waitForShutdown(ctx, failures, reload)
 	if err == nil {
-		n.shutDownGracefully(ctx, deliver)
+		n.shutDownGracefully(ctx, deliverer)
 	}
 	hopCheck.stop()
 	notifier.stop()
-	serve.stop()
-	receive.stop()
-	deliver.stop()
-	for _, c := range []*component{fallback, catchUp, secure, edits, tables, renew, domains, compare, retain, joins, push, issue, tokens, take, sweep, auditLog, rejectLog, discardLog, stats, probes, ready, queue, count, cluster, keys, webServer, address, mailq, adminServer} {
+	sendAPI.stop()
+	inbound.stop()
+	deliverer.stop()
+	for _, c := range []*component{fallback, catchUp, outboundTLS, fileWatcher, tableWatcher, certRenewal, domains, driftMonitor, retentionManager, joins, rolloutLoop, acmeManager, tokens, carryoverLoop, sweeper, auditLog, rejectLog, discardLog, stats, probes, readinessMonitor, queue, counterLoop, cluster, keys, webServer, floatingMonitor, mailq, adminServer} {
 		c.stop()
 	}
 	n.resolver.Close()
 	metricsLoop.stop()
-	write.stop()
-	alive.stop()
+	logWriter.stop()
+	watchdog.stop()
 	n.log.Info("node stopped")
 	return err
 }
@@ -206,7 +206,7 @@ func (n *node) run(ctx context.Context, reload <-chan os.Signal) error {
 // announceStart logs the start with the warnings about the configuration, and notifies systemd.
 func (n *node) announceStart() {
 	n.log.Info("node started", "version", n.version, "cluster", n.cluster.ClusterID(), "listeners", fmt.Sprint(n.smtp.Addresses()), "fips140", tlsutil.FIPSMode())
-	for _, w := range append(n.file.Warnings(), hostWarnings(n.file)...) {
+	for _, w := range append(n.startConfig.Warnings(), hostWarnings(n.startConfig)...) {
 		n.log.Warn(w)
 	}
 	n.notifySystemd("READY=1")
@@ -229,14 +229,14 @@ func (n *node) awaitLeaders(ctx context.Context) {
 }
 
 // waitForShutdown handles reloads until the node must stop. It returns nil for a drain, or the fatal error.
-func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload <-chan os.Signal) error {
+func (n *node) waitForShutdown(ctx context.Context, failures <-chan error, reload <-chan os.Signal) error {
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-n.drain:
+		case <-n.drainRequested:
 			return nil
-		case err := <-broken:
+		case err := <-failures:
 			if errors.Is(err, cluster.ErrRemoved) && n.inboundStopped.Load() && n.fallback.Len() == 0 {
 				n.log.Info("this node has been removed from the cluster; shutting down", "reason", err)
 				time.Sleep(removalLinger)
@@ -246,7 +246,7 @@ func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload 
 			return err
 		case <-reload:
 			n.logOutput.Reopen()
-			_ = n.reloadAndRecord(reloadRequest{route: nodereload.TriggerReload}) // already logged
+			_ = n.reloadAndRecord(reloadRequest{trigger: nodereload.TriggerReload}) // already logged
 		case q := <-n.pushes.reloadRequests:
 			n.logOutput.Reopen()
 			q.done <- n.reloadAndRecord(q)
@@ -257,19 +257,19 @@ func (n *node) waitForShutdown(ctx context.Context, broken <-chan error, reload 
 // stopAcceptingMail fails the readiness check, waits for the grace period so that load balancers react, and
 // drains the SMTP sessions. Only a restart undoes it.
 func (n *node) stopAcceptingMail(ctx context.Context) error {
-	n.stoppingInbound.Lock()
-	defer n.stoppingInbound.Unlock()
+	n.stopInboundMu.Lock()
+	defer n.stopInboundMu.Unlock()
 	if n.inboundStopped.Load() {
 		return nil
 	}
 	n.draining.Store(true)
 	if !n.isSoleSurvivor() {
-		time.Sleep(time.Duration(n.grace.Load()))
+		time.Sleep(time.Duration(n.drainGraceNanos.Load()))
 	}
 
-	sessions, cancel := context.WithTimeout(ctx, sessionDrainTimeout)
+	drainCtx, cancel := context.WithTimeout(ctx, sessionDrainTimeout)
 	defer cancel()
-	err := n.smtp.Drain(sessions)
+	err := n.smtp.Drain(drainCtx)
 	n.inboundStopped.Store(true)
 	return err
 }
@@ -282,29 +282,29 @@ func (n *node) isSoleSurvivor() bool {
 
 // shutDownGracefully transfers leadership, then lets sessions and deliveries finish. Leadership goes first, so
 // that killing the node later causes no failover.
-func (n *node) shutDownGracefully(ctx context.Context, deliver *component) {
+func (n *node) shutDownGracefully(ctx context.Context, deliverer *component) {
 	ctx = context.WithoutCancel(ctx)
 	n.notifySystemd("STOPPING=1")
-	n.log.Info("draining", "grace", time.Duration(n.grace.Load()).String())
+	n.log.Info("draining", "grace", time.Duration(n.drainGraceNanos.Load()).String())
 	n.draining.Store(true)
 	n.transferLeadership(ctx)
 	var delivering sync.WaitGroup
 	if needsFallback := n.usesFallback() && !n.queue.CanCommit(0); !n.leadsAnyShard() && !needsFallback {
-		delivering.Go(deliver.stop)
+		delivering.Go(deliverer.stop)
 	}
 	if err := n.stopAcceptingMail(ctx); err != nil {
 		n.log.Warn("closed SMTP sessions that did not finish before shutdown", "error", err)
 	}
 	n.lingerForFallback(ctx)
 	delivering.Wait()
-	deliver.stop()
+	deliverer.stop()
 	n.transferLeadership(ctx) // shards that no other node could take earlier
 }
 
 // leadsAnyShard reports whether this node leads any shard.
 func (n *node) leadsAnyShard() bool {
 	return slices.ContainsFunc(n.cluster.Nodes(), func(x health.NodeStatus) bool {
-		return x.Name == n.cluster.Name() && len(x.Leads) > 0
+		return x.Name == n.cluster.Name() && len(x.LedShards) > 0
 	})
 }
 
@@ -320,17 +320,17 @@ func (n *node) transferLeadership(ctx context.Context) {
 // beginDrain requests a drain and returns immediately.
 func (n *node) beginDrain() {
 	select {
-	case n.drain <- struct{}{}:
+	case n.drainRequested <- struct{}{}:
 	default: // already requested
 	}
 }
 
 // observeReadiness returns the current state on which the node's readiness depends.
 func (n *node) observeReadiness() readiness.Observation {
-	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), Waiting: n.cluster.Waiting(), Queue: n.queue.Ready(), Keys: n.cluster.MissingKey()}
-	o.Dependency = n.withdrawal.Err()
-	o.MaxWait = time.Duration(n.running.Load().OutageWait)
-	if o.Queue != nil {
+	o := readiness.Observation{Draining: n.draining.Load(), SlowDisk: !n.cluster.Healthy(), WaitingErr: n.cluster.Waiting(), QueueErr: n.queue.Ready(), KeysErr: n.cluster.MissingKey()}
+	o.DependencyErr = n.withdrawal.Err()
+	o.MaxWait = time.Duration(n.runningConfig.Load().OutageWait)
+	if o.QueueErr != nil {
 		o.Reachable, o.Members = n.cluster.Reachable()
 		if n.checkResources() != nil {
 			o.MaxWait = 0
@@ -351,25 +351,25 @@ func (n *node) exitOnStorageFailure(err error) {
 		if n.smtp != nil {
 			_ = n.smtp.Drain(canceled)
 		}
-		bye, cancel := context.WithTimeout(context.Background(), time.Second)
+		shutdownCtx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		_ = n.telemetry.Flush(bye)
+		_ = n.telemetry.Flush(shutdownCtx)
 	}()
-	late := time.NewTimer(2 * time.Second)
-	defer late.Stop()
+	exitTimer := time.NewTimer(2 * time.Second)
+	defer exitTimer.Stop()
 	select {
 	case <-done:
-	case <-late.C:
+	case <-exitTimer.C:
 	}
 	os.Exit(1)
 }
 
 // listenMetrics opens the metrics listener. It returns nil if none is configured.
 func (n *node) listenMetrics() (net.Listener, error) {
-	if n.file.Admin.Metrics == "" {
+	if n.startConfig.Admin.Metrics == "" {
 		return nil, nil
 	}
-	l, err := n.machine.listen(n.file.Admin.Metrics)
+	l, err := n.machine.listen(n.startConfig.Admin.Metrics)
 	if err != nil {
 		return nil, fmt.Errorf("cannot listen for /metrics: %w", err)
 	}

@@ -28,11 +28,11 @@ func (n *node) notifySystemd(state string) {
 // runWatchdog pings the systemd watchdog (WatchdogSec=) until ctx ends, so that a deadlocked node is
 // restarted.
 func (n *node) runWatchdog(ctx context.Context) error {
-	every, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
-	if err != nil || every < 3 {
+	intervalMicros, err := strconv.ParseInt(os.Getenv("WATCHDOG_USEC"), 10, 64)
+	if err != nil || intervalMicros < 3 {
 		return nil // no watchdog is configured
 	}
-	tick := time.NewTicker(time.Duration(every) * time.Microsecond / 3)
+	tick := time.NewTicker(time.Duration(intervalMicros) * time.Microsecond / 3)
 	defer tick.Stop()
 	for {
 		select {

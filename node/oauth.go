@@ -16,13 +16,13 @@ import (
 
 // wireTokens creates the manager of the OAuth tokens for next hops.
 func (n *node) wireTokens() (err error) {
-	n.tokens, err = oauth.New(oauth.Options{
-		Cluster: n.cluster, Name: n.file.Node,
-		Alive: func(name string) bool {
+	n.oauthTokens, err = oauth.New(oauth.Options{
+		Cluster: n.cluster, Name: n.startConfig.Node,
+		IsAlive: func(name string) bool {
 			return slices.ContainsFunc(n.cluster.Nodes(), func(x health.NodeStatus) bool { return x.Name == name && x.Alive })
 		},
-		Isolated: func() bool { return n.fallback.Len() > 0 && (!n.reachesQuorum() || !n.queue.CanCommit(0)) },
-		Dir:      filepath.Join(n.file.Data, "oauth"), Now: n.queue.Time, Log: n.log, Meter: n.telemetry.Meter("delivery"),
+		IsIsolated: func() bool { return n.fallback.Len() > 0 && (!n.reachesQuorum() || !n.queue.CanCommit(0)) },
+		Dir:        filepath.Join(n.startConfig.DataDir, "oauth"), Now: n.queue.Now, Log: n.log, Meter: n.telemetry.Meter("delivery"),
 	})
 	return err
 }

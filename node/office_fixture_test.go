@@ -59,9 +59,9 @@ type office struct {
 }
 
 // newOffice starts the named nodes, the servers and the traffic.
-func newOffice(t *testing.T, stalls *sim.Stalls, kind officeKind, names []string, seed uint64) *office {
+func newOffice(t *testing.T, stalls *sim.StallResolver, kind officeKind, names []string, seed uint64) *office {
 	o := &office{stage: newEmptyStage(t), officeKind: kind, names: names}
-	o.hop.Everyday = o.everydayReply
+	o.hop.DefaultReply = o.everydayReply
 	plan := setup.Plan{
 		Dir: o.dir, Nodes: setup.PlanNodesOnHosts(stageHosts, names, 7900), Domain: "corp.example", Now: time.Now(),
 		Trust: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")},

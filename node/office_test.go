@@ -28,7 +28,7 @@ var officeKinds = []officeKind{
 func TestOfficeMistakesAreNotNotified(t *testing.T) {
 	for seed, kind := range officeKinds {
 		t.Run(kind.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+			inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 				names := []string{"n1"}
 				if *allIncidents && kind.interval < time.Minute {
 					names = officeTraffic.Nodes
@@ -65,7 +65,7 @@ func (o *office) restartAtNight() {
 		o.start(name)
 		time.Sleep(20 * time.Second)
 	}
-	_, err := o.nodes["n1"].queue.OperateAll(o.t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
+	_, err := o.nodes["n1"].queue.ApplyActionToAll(o.t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
 	o.must(err)
 	time.Sleep(3 * time.Minute)
 }
@@ -75,7 +75,7 @@ func TestOverlappingOutagesAreNotified(t *testing.T) {
 	for seed := range *officeOutages {
 		kind := officeKinds[seed%2]
 		t.Run(fmt.Sprint(kind.name, seed), func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+			inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 				r := rand.New(rand.NewPCG(uint64(seed), 2))
 				o := newOffice(t, stalls, kind, []string{"n1"}, uint64(seed))
 				o.endureBoth(generateFailure(r, smtptest.OneSender), generateFailure(r, smtptest.WholeHop))
@@ -111,7 +111,7 @@ func (o *office) endureBoth(narrow, wide smtptest.Failure) {
 	}
 	o.await("the application", time.Now(), 0, hasTitle("of application orders"))
 	o.expectNotifications(1)
-	o.hop.Set(wide)
+	o.hop.SetFailure(wide)
 	o.await("the outage", time.Now(), 2*time.Minute, hasTitle("is not|is being accepted|to outside"))
 	o.closed.Store(true)
 	time.Sleep(10 * time.Second)
@@ -127,7 +127,7 @@ func (o *office) endureBoth(narrow, wide smtptest.Failure) {
 }
 
 func TestMailDeferredForADayIsNotified(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 		o := newOffice(t, stalls, officeKinds[2], []string{"n1"}, 0)
 		o.closed.Store(true)
 		o.must(o.submit("n1", "billing@corp.example", "user@typo.example", "full@bank.example"))
@@ -145,7 +145,7 @@ func TestMailDeferredForADayIsNotified(t *testing.T) {
 
 // The printer's address has no mailbox. Neither its single message nor the mail of a sender who is warned is reported.
 func TestDeviceThatKeepsFailingIsNotified(t *testing.T) {
-	inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+	inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 		names := []string{"n1"}
 		if *allIncidents {
 			names = officeTraffic.Nodes
@@ -177,14 +177,14 @@ func TestDeviceThatKeepsFailingIsNotified(t *testing.T) {
 func TestUnspecificDeferralIsNotified(t *testing.T) {
 	for _, kind := range officeKinds[:2] {
 		t.Run(kind.name, func(t *testing.T) {
-			inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) {
+			inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) {
 				o := newOffice(t, stalls, kind, []string{"n1"}, 0)
 				time.Sleep(time.Minute)
-				o.hop.Set(smtptest.Failure{Scope: smtptest.OneDomain, Subject: "big.example", Step: smtptest.StepFinalDot, Reply: "451 4.7.1 Try again later"})
+				o.hop.SetFailure(smtptest.Failure{Scope: smtptest.OneDomain, Subject: "big.example", Step: smtptest.StepFinalDot, Reply: "451 4.7.1 Try again later"})
 				if kind.mx {
 					time.Sleep(3 * time.Minute)
 					o.expectNotifications(0)
-					_, err := o.nodes["n1"].queue.OperateAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
+					_, err := o.nodes["n1"].queue.ApplyActionToAll(t.Context(), queue.ActionRetry, query.Selection{}, "ann", "")
 					o.must(err)
 				}
 				o.await("the alert", time.Now(), 2*time.Minute, func() bool { return len(o.received("", "Mail to big.example", "firing")) > 0 })
@@ -207,7 +207,7 @@ func TestOfficeOutagesAreNotified(t *testing.T) {
 				names = traffic.Nodes
 			}
 			t.Run(fmt.Sprint(kind.name, i), func(t *testing.T) {
-				inVirtualTime(t, func(t *testing.T, stalls *sim.Stalls) { newOffice(t, stalls, kind, names, seed).endure(f) })
+				inVirtualTime(t, func(t *testing.T, stalls *sim.StallResolver) { newOffice(t, stalls, kind, names, seed).endure(f) })
 			})
 		}
 	}
@@ -217,7 +217,7 @@ func TestOfficeOutagesAreNotified(t *testing.T) {
 func (o *office) endure(f smtptest.Failure) {
 	o.t.Logf("failure on %d nodes: %+v", len(o.names), f)
 	time.Sleep(25 * o.interval)
-	o.hop.Set(f)
+	o.hop.SetFailure(f)
 	limit := 60 * o.interval // two minutes on a busy relay
 	if f.Scope == smtptest.OneMessage {
 		o.must(o.submit("n1", officeTraffic.Senders[1], smtptest.BadUser+"@big.example"))
@@ -235,7 +235,7 @@ func (o *office) endure(f smtptest.Failure) {
 			o.t.Errorf("%q names none of %q", summary, o.scopeNames(f))
 		}
 	})
-	o.hop.Repair()
+	o.hop.ClearFailure()
 	o.await("the end", time.Now(), limit+15*time.Minute, func() bool { return len(o.announced("resolved")) > 0 })
 	time.Sleep(max(2*time.Minute, 10*o.interval))
 	o.expectNotifications(2)

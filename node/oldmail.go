@@ -59,16 +59,16 @@ type routineDeferral struct {
 type oldMailScan struct {
 	found []alert.OldMail
 	// seen and applications index found.
-	seen         map[alert.OldMail]bool
-	applications map[string]bool
-	everyday     map[oldEnvelope]*routineDeferral
+	seen             map[alert.OldMail]bool
+	applications     map[string]bool
+	routineDeferrals map[oldEnvelope]*routineDeferral
 
 	// The result is valid for one configuration and one state of each shard that has been read. At expires, another
 	// message or recipient becomes old.
-	config   *config.File
-	led      []uint16
-	versions map[uint16]state.Version
-	expires  time.Time
+	config    *config.File
+	ledShards []uint16
+	versions  map[uint16]state.Version
+	expires   time.Time
 }
 
 // isOld reports whether alert.OldMailAge has passed between since and now. If not, the scan expires when it has.
@@ -89,25 +89,25 @@ func (n *node) newOldMailScanner() func(context.Context) []alert.OldMail {
 // list returns the old mail of the shards that the node leads. It reads the queue only if the result may have changed.
 func (s *oldMailScanner) list(ctx context.Context) []alert.OldMail {
 	n := s.node
-	var led, followed []uint16
-	for _, shard := range n.queue.Hosted() {
-		if n.cluster.Leader(shard) == n.file.Node {
-			led = append(led, shard)
+	var ledShards, followedShards []uint16
+	for _, shard := range n.queue.HostedShards() {
+		if n.cluster.Leader(shard) == n.startConfig.Node {
+			ledShards = append(ledShards, shard)
 		} else {
-			followed = append(followed, shard)
+			followedShards = append(followedShards, shard)
 		}
 	}
-	if !s.isCurrent(led) {
-		s.last = n.scanOldMail(ctx, led, followed)
+	if !s.isCurrent(ledShards) {
+		s.last = n.scanOldMail(ctx, ledShards, followedShards)
 	}
 	s.addUnwarned(ctx, s.last)
 	return slices.Clone(s.last.found)
 }
 
 // isCurrent reports whether another scan would have the result of the last.
-func (s *oldMailScanner) isCurrent(led []uint16) bool {
+func (s *oldMailScanner) isCurrent(ledShards []uint16) bool {
 	n, last := s.node, s.last
-	if last == nil || last.config != n.running.Load() || !slices.Equal(last.led, led) || !n.queue.Time().Before(last.expires) {
+	if last == nil || last.config != n.runningConfig.Load() || !slices.Equal(last.ledShards, ledShards) || !n.queue.Now().Before(last.expires) {
 		return false
 	}
 	for shard, scanned := range last.versions {
@@ -122,32 +122,32 @@ func (s *oldMailScanner) isCurrent(led []uint16) bool {
 
 // scanOldMail finds the old mail of the led shards. It may read the followed ones too, because the messages of one
 // device may be spread over them.
-func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMailScan {
+func (n *node) scanOldMail(ctx context.Context, ledShards, followedShards []uint16) *oldMailScan {
 	scan := &oldMailScan{
-		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, everyday: map[oldEnvelope]*routineDeferral{},
-		config: n.running.Load(), led: led, versions: map[uint16]state.Version{}, expires: n.queue.Time().Add(maxOldMailScanAge),
+		seen: map[alert.OldMail]bool{}, applications: map[string]bool{}, routineDeferrals: map[oldEnvelope]*routineDeferral{},
+		config: n.runningConfig.Load(), ledShards: ledShards, versions: map[uint16]state.Version{}, expires: n.queue.Now().Add(maxOldMailScanAge),
 	}
-	for _, shard := range led {
+	for _, shard := range ledShards {
 		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
 			stuck := n.isStuck(scan, m, r)
 			if stuck && isLeftToSender(m, r) {
-				scan.addEveryday(m, r)
+				scan.addRoutineDeferral(m, r)
 				stuck = false
 			}
-			if !stuck && scan.admit(alert.OldMail{}) {
+			if !stuck && scan.markIfNew(alert.OldMail{}) {
 				scan.found = append(scan.found, alert.OldMail{Since: m.At})
 			}
-			if stuck && scan.admit(alert.OldMail{Application: m.Accepted.Owner().String(), Host: r.Host, Reply: r.Reply.String()}) {
+			if stuck && scan.markIfNew(alert.OldMail{Application: m.Accepted.Owner().String(), Host: r.Host, Reply: r.Reply.String()}) {
 				scan.found = append(scan.found, describeOldMail(m, r))
 			}
 		})
 	}
-	for _, shard := range followed {
-		if len(scan.everyday) == 0 {
+	for _, shard := range followedShards {
+		if len(scan.routineDeferrals) == 0 {
 			break
 		}
 		n.eachOldRecipient(ctx, scan, shard, func(m *state.Message, r *state.Recipient) {
-			if d := scan.everyday[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(scan, m, r) {
+			if d := scan.routineDeferrals[oldEnvelopeOf(m, r)]; d != nil && n.isStuck(scan, m, r) {
 				d.repeated = true
 			}
 		})
@@ -159,10 +159,10 @@ func (n *node) scanOldMail(ctx context.Context, led, followed []uint16) *oldMail
 func (s *oldMailScanner) addUnwarned(ctx context.Context, scan *oldMailScan) {
 	ctx, cancel := context.WithTimeout(ctx, warningLookupTimeout)
 	defer cancel()
-	maps.DeleteFunc(s.warnings, func(e oldEnvelope, _ warningLookup) bool { return scan.everyday[e] == nil })
+	maps.DeleteFunc(s.warnings, func(e oldEnvelope, _ warningLookup) bool { return scan.routineDeferrals[e] == nil })
 	now := time.Now()
 	lookups := 0
-	for e, d := range scan.everyday {
+	for e, d := range scan.routineDeferrals {
 		w := s.warnings[e]
 		due := now.Sub(w.last) >= w.last.Sub(w.first) // the intervals double
 		if d.repeated && !w.failed && due && lookups < maxWarningLookups {
@@ -170,14 +170,14 @@ func (s *oldMailScanner) addUnwarned(ctx context.Context, scan *oldMailScan) {
 			w = warningLookup{failed: s.node.queue.DelayWarningFailed(ctx, d.id), first: cmp.Or(w.first, now), last: now}
 			s.warnings[e] = w
 		}
-		if w.failed && scan.admit(d.old) {
+		if w.failed && scan.markIfNew(d.old) {
 			scan.found = append(scan.found, d.old)
 		}
 	}
 }
 
-// admit reports whether the result needs an entry for old, and if so, records that it has one.
-func (s *oldMailScan) admit(old alert.OldMail) bool {
+// markIfNew reports whether the result needs an entry for old, and if so, records that it has one.
+func (s *oldMailScan) markIfNew(old alert.OldMail) bool {
 	key := alert.OldMail{Application: old.Application, Host: old.Host, Reply: mailflow.ReplyCodes(old.Reply)}
 	if s.seen[key] || (s.applications[key.Application] && len(s.found) >= maxOldMail) {
 		return false
@@ -187,13 +187,13 @@ func (s *oldMailScan) admit(old alert.OldMail) bool {
 	return true
 }
 
-// addEveryday records a recipient that is deferred for an everyday reason.
-func (s *oldMailScan) addEveryday(m *state.Message, r *state.Recipient) {
+// addRoutineDeferral records a recipient that is deferred for an everyday reason.
+func (s *oldMailScan) addRoutineDeferral(m *state.Message, r *state.Recipient) {
 	e := oldEnvelopeOf(m, r)
-	if d := s.everyday[e]; d != nil {
+	if d := s.routineDeferrals[e]; d != nil {
 		d.repeated = d.repeated || d.id != m.Accepted.ID
-	} else if len(s.everyday) < maxOldEnvelopes {
-		s.everyday[e] = &routineDeferral{old: describeOldMail(m, r), id: m.Accepted.ID}
+	} else if len(s.routineDeferrals) < maxOldEnvelopes {
+		s.routineDeferrals[e] = &routineDeferral{old: describeOldMail(m, r), id: m.Accepted.ID}
 	}
 }
 
@@ -218,7 +218,7 @@ func (n *node) eachOldRecipient(ctx context.Context, scan *oldMailScan, shard ui
 	_ = n.queue.View(shard, func(r state.Reader) { // a replica that has just closed has a new leader
 		scan.versions[shard] = state.VersionOf(r)
 		state.EachQueued(r, "", func(id mail.MessageID) bool {
-			if _, at, ok := state.Acceptance(r, id); ok && !scan.isOld(at, n.queue.Time()) {
+			if _, at, ok := state.Acceptance(r, id); ok && !scan.isOld(at, n.queue.Now()) {
 				return false // IDs sort by time
 			}
 			m, ok := state.Load(r, id)
@@ -243,12 +243,12 @@ func (n *node) isStuck(scan *oldMailScan, m *state.Message, r *state.Recipient) 
 	case m.Accepted.Originator() == mail.RelayApplication() || !n.queue.IsOwnMail(&m.Accepted):
 		return false
 	}
-	return scan.isOld(r.FirstFailed, n.queue.Time())
+	return scan.isOld(r.FirstFailed, n.queue.Now())
 }
 
 // isLeftToSender reports whether a recipient has a wrong address or a full mailbox, and its sender is due a bounce.
 func isLeftToSender(m *state.Message, r *state.Recipient) bool {
 	class := providers.Default().Classify(providers.Source{Stage: site.StageOf(r.Error)}, r.Reply)
-	everyday := (mailflow.IsEveryday(r.Reply, class) && class.Meaning != "greylisted") || mailflow.IsUnknownDomain(r.Reply)
-	return everyday && !m.Accepted.Envelope.From.IsNull() && r.Notify.Wants(mail.NotifyFailure)
+	isRoutine := (mailflow.IsRoutineFailure(r.Reply, class) && class.Meaning != "greylisted") || mailflow.IsUnknownDomain(r.Reply)
+	return isRoutine && !m.Accepted.Envelope.From.IsNull() && r.Notify.Wants(mail.NotifyFailure)
 }

@@ -19,10 +19,10 @@ import (
 
 // relayExposure says which untrusted clients can relay through a listener.
 type relayExposure struct {
-	listener string
-	open     bool
-	// mistyped lists the private networks whose public neighbors can.
-	mistyped []netip.Prefix
+	listener    string
+	isOpenRelay bool
+	// mistypedNetworks lists the private networks whose public neighbors can.
+	mistypedNetworks []netip.Prefix
 }
 
 // findExposures evaluates the rules for each listener of f.
@@ -31,10 +31,10 @@ func findExposures(f *config.File, clients *rules.Clients) (all []relayExposure)
 		x := relayExposure{listener: l.Name}
 		// During a reload, the rules and the file are replaced one after the other.
 		if intended, known := clients.Listeners[l.Name]; known && !intended {
-			_, x.open = relaycheck.FindOpening(f, clients, &l)
-			if !x.open {
+			_, x.isOpenRelay = relaycheck.FindOpening(f, clients, &l)
+			if !x.isOpenRelay {
 				for _, network := range relaycheck.MistypedNetworks(f, clients, &l) {
-					x.mistyped = append(x.mistyped, network.Private)
+					x.mistypedNetworks = append(x.mistypedNetworks, network.Private)
 				}
 			}
 		}
@@ -85,24 +85,24 @@ func (c *exposureCache) get(f *config.File, clients *rules.Clients, tables []com
 // running rules and tables, so it does not matter how they were loaded.
 func (n *node) registerOpenRelayMetric() error {
 	meter := n.telemetry.Meter("smtp")
-	openRelay, err1 := meter.Int64ObservableGauge("quorumta_smtp_open_relay",
+	openRelay, openRelayErr := meter.Int64ObservableGauge("quorumta_smtp_open_relay",
 		metric.WithDescription("1 if any client can relay through a listener that does not set open_relay; by listener"))
-	mistyped, err2 := meter.Int64ObservableGauge("quorumta_smtp_mistyped_network",
+	mistyped, mistypedErr := meter.Int64ObservableGauge("quorumta_smtp_mistyped_network",
 		metric.WithDescription("1 if the public addresses on both sides of a private network can relay, as with 172.0.0.0/8; by listener, network"))
 	cache := exposureCache{find: findExposures}
-	_, err3 := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
-		for _, x := range cache.get(n.running.Load(), n.smtp.Clients(), n.directories.Versions(), time.Now()) {
+	_, callbackErr := meter.RegisterCallback(func(_ context.Context, o metric.Observer) error {
+		for _, x := range cache.get(n.runningConfig.Load(), n.smtp.Clients(), n.tables.Versions(), time.Now()) {
 			listener := attribute.String("listener", x.listener)
 			var value int64
-			if x.open {
+			if x.isOpenRelay {
 				value = 1
 			}
 			o.ObserveInt64(openRelay, value, metric.WithAttributes(listener))
-			for _, network := range x.mistyped {
+			for _, network := range x.mistypedNetworks {
 				o.ObserveInt64(mistyped, 1, metric.WithAttributes(listener, attribute.Stringer("network", network)))
 			}
 		}
 		return nil
 	}, openRelay, mistyped)
-	return errors.Join(err1, err2, err3)
+	return errors.Join(openRelayErr, mistypedErr, callbackErr)
 }

@@ -321,7 +321,7 @@ func TestReadinessSaysWhetherAQuorumCanExistElsewhere(t *testing.T) {
 		expect("; clients are kept waiting")
 		s.heal()
 
-		s.nodes["n2"].grace.Store(int64(2 * time.Second))
+		s.nodes["n2"].drainGraceNanos.Store(int64(2 * time.Second))
 		s.nodes["n2"].stop()
 		time.Sleep(5 * time.Second)
 		s.loseQuorum()

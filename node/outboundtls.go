@@ -46,8 +46,8 @@ func newOutboundTLS(q *queue.Queue, log *slog.Logger, meter metric.Meter) (*outb
 	return s, nil
 }
 
-// Set applies the resolver and the TLS report settings of f.
-func (s *outboundTLS) Set(f *config.File, resolver *dns.Resolver) {
+// Configure applies the resolver and the TLS report settings of f.
+func (s *outboundTLS) Configure(f *config.File, resolver *dns.Resolver) {
 	s.resolver.Store(resolver)
 	if f.TLSReports.From == (config.Address{}) {
 		s.reports.Set(tlsrpt.Options{})
@@ -66,7 +66,7 @@ func (s *outboundTLS) Set(f *config.File, resolver *dns.Resolver) {
 
 // Checker returns a TLS policy checker that uses resolver and the shared MTA-STS cache.
 func (s *outboundTLS) Checker(resolver *dns.Resolver) *tlspolicy.Checker {
-	return &tlspolicy.Checker{Resolver: resolver, STS: s.sts, Count: s.countSession}
+	return &tlspolicy.Checker{Resolver: resolver, STS: s.sts, RecordSession: s.countSession}
 }
 
 // countSession records an outbound session in the metrics and TLS reports.
@@ -126,7 +126,7 @@ func (s *outboundTLS) submitReport(ctx context.Context, from, to string, content
 	_, err = upload.Commit(intake.Submission{
 		Envelope: mail.Envelope{
 			From: sender, Recipients: []mail.Recipient{{Address: recipient, Notify: mail.NotifyNever}},
-			TLSOptional: s.queue.MayWish(),
+			TLSOptional: s.queue.SupportsExtendedParameters(),
 		},
 		Subject: "Report Domain",
 	})

@@ -69,7 +69,7 @@ func TestPoliciesAreSharedBetweenNodes(t *testing.T) {
 	if diff := cmp.Diff(want, got); !ok || diff != "" {
 		t.Errorf("cached policy: found = %t, want true; diff (-want +got): %s", ok, diff)
 	}
-	if err := q.Note(t.Context(), "mta-sts/broken.example", "nonsense", time.Time{}); err != nil {
+	if err := q.SetEntry(t.Context(), "mta-sts/broken.example", "nonsense", time.Time{}); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := p.Load(t.Context(), "broken.example"); ok {
@@ -110,7 +110,7 @@ func TestReportsGoThroughTheQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	var found *event.Accepted
-	err = q.Events(t.Context(), "", false, func(r state.Record) bool {
+	err = q.EachRecord(t.Context(), "", false, func(r state.Record) bool {
 		if a, ok := r.Event.(*event.Accepted); ok {
 			found = a
 		}

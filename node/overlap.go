@@ -12,8 +12,8 @@ import (
 // listenOverlapping opens a TCP address whose port is occupied by some of this process's own sockets, as when
 // 127.0.0.1:25 is replaced by :25. Those keep working until the caller closes them, so the port is never
 // closed. It fails if any other socket has the address.
-func listenOverlapping(address string, own []net.Listener) (net.Listener, error) {
-	for _, l := range own {
+func listenOverlapping(address string, ownListeners []net.Listener) (net.Listener, error) {
+	for _, l := range ownListeners {
 		if tcp, ok := l.(*net.TCPListener); ok {
 			if err := sharePort(tcp, 1); err != nil {
 				return nil, err
@@ -43,7 +43,7 @@ func sharePort(l *net.TCPListener, value int) error {
 
 // setReusePort sets SO_REUSEPORT, which lets sockets of one user bind overlapping addresses (socket(7)).
 func setReusePort(raw syscall.RawConn, value int) error {
-	var failed error
-	err := raw.Control(func(fd uintptr) { failed = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, value) })
-	return errors.Join(err, failed)
+	var sockoptErr error
+	err := raw.Control(func(fd uintptr) { sockoptErr = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, value) })
+	return errors.Join(err, sockoptErr)
 }

@@ -29,7 +29,7 @@ func RunAsInitIfPID1() {
 	for s := range signals {
 		switch s {
 		case syscall.SIGCHLD:
-			if status, ended := reapChildren(child.Process.Pid); ended {
+			if status, exited := reapChildren(child.Process.Pid); exited {
 				os.Exit(status)
 			}
 		case syscall.SIGURG: // used by the Go runtime
@@ -40,7 +40,7 @@ func RunAsInitIfPID1() {
 }
 
 // reapChildren collects all exited processes. It reports whether child was among them, and its exit status.
-func reapChildren(child int) (status int, ended bool) {
+func reapChildren(child int) (status int, exited bool) {
 	for {
 		var s syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &s, syscall.WNOHANG, nil)
@@ -49,11 +49,11 @@ func reapChildren(child int) (status int, ended bool) {
 		}
 		switch {
 		case err != nil || pid <= 0:
-			return status, ended
+			return status, exited
 		case pid == child && s.Signaled():
-			status, ended = 128+int(s.Signal()), true
+			status, exited = 128+int(s.Signal()), true
 		case pid == child:
-			status, ended = s.ExitStatus(), true
+			status, exited = s.ExitStatus(), true
 		}
 	}
 }

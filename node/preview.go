@@ -35,11 +35,11 @@ const (
 // previewImpact replays recorded mail through the current and a proposed configuration. Only one such request
 // runs at a time.
 func (n *node) previewImpact(ctx context.Context, q api.PreviewRequest, emit func(*api.PreviewPart) error) (*api.Preview, error) {
-	if !n.pushes.previewing.TryLock() {
+	if !n.pushes.previewMu.TryLock() {
 		return nil, errors.New("this node is already running an impact preview; wait for it to finish or use another node")
 	}
-	defer n.pushes.previewing.Unlock()
-	o := preview.Options{Since: q.Since.Time, Until: n.queue.Time(), Tell: emit, Details: q.Details}
+	defer n.pushes.previewMu.Unlock()
+	o := preview.Options{Since: q.Since.Time, Until: n.queue.Now(), OnProgress: emit, Details: q.Details}
 	if q.Until != nil && q.Until.Before(o.Until) {
 		o.Until = q.Until.Time
 	}
@@ -52,8 +52,8 @@ func (n *node) previewImpact(ctx context.Context, q api.PreviewRequest, emit fun
 
 // previewBeforePush runs a short impact preview of a configuration that is about to be pushed.
 func (n *node) previewBeforePush(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error) {
-	now := n.queue.Time()
-	result, err := n.runPreview(ctx, text, preview.Options{Since: now.Add(-previewWindow), Until: now, Most: previewTimeLimit, Tell: func(*api.PreviewPart) error { return nil }})
+	now := n.queue.Now()
+	result, err := n.runPreview(ctx, text, preview.Options{Since: now.Add(-previewWindow), Until: now, MaxDuration: previewTimeLimit, OnProgress: func(*api.PreviewPart) error { return nil }})
 	if err != nil {
 		return nil, 0, err
 	}
@@ -66,17 +66,17 @@ func (n *node) runPreview(ctx context.Context, text []byte, o preview.Options) (
 	if err != nil {
 		return nil, err
 	}
-	if o.Today, o.Tomorrow, o.Changes, err = n.compileForReplay(text); err != nil {
+	if o.Current, o.Proposed, o.Changes, err = n.compileForReplay(text); err != nil {
 		return nil, err
 	}
-	defer o.Today.Close()
-	defer o.Tomorrow.Close()
-	o.Queue, o.Refusals, o.Earlier = n.queue, n.records.Rejections, n.earlierConfigs(n.pushes.Own().Digest, nil)
+	defer o.Current.Close()
+	defer o.Proposed.Close()
+	o.Queue, o.Rejections, o.Earlier = n.queue, n.records.Rejections, n.earlierConfigs(n.pushes.LocalStatus().Digest, nil)
 	f, err := preview.Replay(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	f.Diff, f.Notes = diff, slices.Concat(f.Notes, omitted, n.previewCaveats(o.Today.File, o.Changes, o.Since))
+	f.Diff, f.Notes = diff, slices.Concat(f.Notes, omitted, n.previewCaveats(o.Current.File, o.Changes, o.Since))
 	return f, nil
 }
 
@@ -110,7 +110,7 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 		return nil, err
 	}
 	if all := n.pushes.List(); len(all) > 0 {
-		a.Pushed = all[len(all)-1].At.Add(time.Second) // the time is truncated to seconds
+		a.PushedAt = all[len(all)-1].At.Add(time.Second) // the time is truncated to seconds
 	}
 	return a, nil
 }
@@ -119,7 +119,7 @@ func (n *node) newAttribution(lastGood []byte) (rollout.Attribution, error) {
 // periods in which they were in effect. They share the budget, which may be nil.
 func (n *node) earlierConfigs(running string, budget *lookup.Budget) (all []preview.EarlierConfig) {
 	var previous api.StoredConfiguration // the zero value stands for the file that the first push replaced
-	for _, next := range append(n.pushes.List(), api.StoredConfiguration{At: api.Time{Time: n.queue.Time()}}) {
+	for _, next := range append(n.pushes.List(), api.StoredConfiguration{At: api.Time{Time: n.queue.Now()}}) {
 		if previous.Number == 0 && next.By == api.BaselineAuthor { // it was in effect before it was stored
 			previous = api.StoredConfiguration{Number: next.Number, Digest: next.Digest}
 			continue
@@ -144,16 +144,16 @@ func (n *node) previewCaveats(current *config.File, changes preview.Changes, sin
 	if slices.ContainsFunc(changes, func(s compile.Setting) bool { return s.Section() == "rates" }) {
 		caveats = append(caveats, "Rate limit counters start at zero in the preview.")
 	}
-	if compile.Discards(current) {
+	if compile.MayDiscard(current) {
 		caveats = append(caveats, "Messages that policy rules discarded for all recipients cannot be replayed and are not included.")
 	}
-	if begins := n.queue.HistoryBegins(); since.Before(begins) {
-		caveats = append(caveats, "The message history is complete only from "+begins.UTC().Format(time.RFC3339)+" onward.")
+	if historyStart := n.queue.HistoryStart(); since.Before(historyStart) {
+		caveats = append(caveats, "The message history is complete only from "+historyStart.UTC().Format(time.RFC3339)+" onward.")
 	}
-	if retention, _ := n.rejectionRetention(); n.queue.Time().Sub(since) > retention {
+	if retention, _ := n.rejectionRetention(); n.queue.Now().Sub(since) > retention {
 		caveats = append(caveats, "Records of rejected mail do not cover the whole period (see keep.refused).")
 	}
-	if n.pushes.Own().ReloadPending {
+	if n.pushes.LocalStatus().ReloadPending {
 		caveats = append(caveats, "This node's configuration file has changed since it was last loaded. The preview compares with the running configuration.")
 	}
 	return caveats
@@ -167,12 +167,12 @@ func (n *node) newPreviewConfig(f *config.File) (*preview.Configuration, error) 
 // newLimitedPreviewConfig is like newPreviewConfig, with a budget for SQL and LDAP queries, which may be nil.
 func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*preview.Configuration, error) {
 	f.Env().BindHostnames(newHostnameSet(n.queue))
-	directories, err := compile.NewDirectories(noop.Meter{})
+	directories, err := compile.NewTableCache(noop.Meter{})
 	if err != nil {
 		return nil, err
 	}
 	directories.Budget = budget
-	m := &ruleBuilder{directories: directories}
+	m := &ruleBuilder{tables: directories}
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
 	built, err := m.build(f, env)
 	if m.resolver != nil {
@@ -183,7 +183,7 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 	}
 	p, err := compilePolicy(f)
 	if err == nil {
-		p.Looks.Filters, err = compile.Filters(f, env.log)
+		p.Inspection.Filters, err = compile.Filters(f, env.log)
 	}
 	if err != nil {
 		built.discard()
@@ -196,15 +196,15 @@ func (n *node) newLimitedPreviewConfig(f *config.File, budget *lookup.Budget) (*
 	for _, l := range listeners.all() {
 		o.Listeners = append(o.Listeners, toSMTPListener(f, &l))
 	}
-	c := &preview.Configuration{File: f, SMTP: o, Tables: built.opened.Tables, Logins: m.logins.Logins, Outgoing: built.Outgoing, Close: built.discard}
+	c := &preview.Configuration{File: f, SMTP: o, Tables: built.tables.Tables, Logins: m.logins.Logins, Outgoing: built.Outgoing, Close: built.discard}
 	c.Budget = budget
 	c.Sources = func(routers *route.Table) policy.Sources {
 		return newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return routers }, &callouts{}, env.log)
 	}
-	c.Bound = func(p *smtp.Policy, now func() time.Time) error {
-		counters, err := nodecounters.Alone(now)
+	c.AddLimits = func(p *smtp.Policy, now func() time.Time) error {
+		counters, err := nodecounters.NewStandalone(now)
 		if err == nil {
-			err = nodecounters.Bound(p, f, counters)
+			err = nodecounters.AddLimits(p, f, counters)
 		}
 		p.Rcpt = listeners.acceptLocalPrograms(p.Rcpt)
 		return err

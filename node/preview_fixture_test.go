@@ -136,7 +136,7 @@ func (f *previewFixture) compile(t *testing.T, settings string) *preview.Configu
 // changesBetween returns the changes between two variants of previewBase.
 func changesBetween(t *testing.T, before, after string) (changed, all preview.Changes) {
 	t.Helper()
-	changed, affected, err := compile.Changes(configText(t, before), configText(t, after))
+	changed, affected, err := compile.ChangedSettings(configText(t, before), configText(t, after))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,15 +147,15 @@ func changesBetween(t *testing.T, before, after string) (changed, all preview.Ch
 func (f *previewFixture) preview(t *testing.T, before, after string, edit func(*preview.Options)) *preview.Result {
 	t.Helper()
 	o := preview.Options{
-		Queue: &f.history, Today: f.compile(t, before), Tomorrow: f.compile(t, after), Since: time.Now().Add(-time.Hour), Until: time.Now(),
-		Tell: func(*api.PreviewPart) error { return nil },
-		Refusals: rejectlog.New(rejectlog.Options{
+		Queue: &f.history, Current: f.compile(t, before), Proposed: f.compile(t, after), Since: time.Now().Add(-time.Hour), Until: time.Now(),
+		OnProgress: func(*api.PreviewPart) error { return nil },
+		Rejections: rejectlog.New(rejectlog.Options{
 			Retention: func() (time.Duration, bool) { return 0, true },
 			Dir:       f.dir, Node: "n1", Peers: func() map[string]bool { return nil }, Now: time.Now, Log: slog.New(slog.DiscardHandler),
 		}),
 	}
-	defer o.Today.Close()
-	defer o.Tomorrow.Close()
+	defer o.Current.Close()
+	defer o.Proposed.Close()
 	if _, o.Changes = changesBetween(t, before, after); edit != nil {
 		edit(&o)
 	}
@@ -175,7 +175,7 @@ type fakeHistory struct {
 	hasContent bool
 }
 
-func (h *fakeHistory) Histories(_ context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
+func (h *fakeHistory) EachHistory(_ context.Context, s query.Span, f func(*query.History) error) ([]uint16, error) {
 	for _, m := range h.messages {
 		if m.Records[0].ID < s.From {
 			continue
@@ -189,11 +189,11 @@ func (h *fakeHistory) Histories(_ context.Context, s query.Span, f func(*query.H
 
 func (h *fakeHistory) HasContent(*query.History) bool { return h.hasContent }
 
-func (h *fakeHistory) Sent(context.Context, *query.History, int64) (io.Reader, error) {
+func (h *fakeHistory) ContentAsSubmitted(context.Context, *query.History, int64) (io.Reader, error) {
 	return strings.NewReader(previewContent), nil
 }
 
-func (h *fakeHistory) Strain() time.Duration { return 0 }
+func (h *fakeHistory) CommitLatency() time.Duration { return 0 }
 
 // add records a message of 200 KB from 192.0.2.1, followed by more events. inputs is appended to its inputs.
 func (h *fakeHistory) add(t *testing.T, from string, to []string, inputs policy.RecordedInput, more ...event.Event) *event.Accepted {
@@ -208,7 +208,7 @@ func (h *fakeHistory) add(t *testing.T, from string, to []string, inputs policy.
 	at := time.Now().Add(-time.Minute)
 	a := &event.Accepted{
 		ID: mail.NewMessageID(at, 1, [5]byte{byte(len(h.messages))}), Client: event.Client{IP: "192.0.2.1", Listener: "mx"},
-		Envelope: mail.Envelope{From: parse(from)}, Size: 200_000, Inputs: string(policy.RecordedInput("size=200000&a=").And(inputs)),
+		Envelope: mail.Envelope{From: parse(from)}, Size: 200_000, Inputs: string(policy.RecordedInput("size=200000&a=").Concat(inputs)),
 	}
 	for _, address := range to {
 		a.Envelope.Recipients = append(a.Envelope.Recipients, mail.Recipient{Address: parse(address)})
@@ -229,7 +229,7 @@ func (f *previewFixture) previewMail(t *testing.T) {
 	h.add(t, "ann@corp.example", bob, "login=people").Client.Login = "ann"
 	h.add(t, "zoe@corp.example", []string{"postmaster@corp.example"}, "to=postmaster")
 	verdict := policy.RecordedInput("").With("f:scan", "1 virus").With("verdict", "scan\nhold\n")
-	h.add(t, "spam@corp.example", bob, verdict).Treatments = []event.PolicyAction{{Hold: true}}
+	h.add(t, "spam@corp.example", bob, verdict).PolicyActions = []event.PolicyAction{{Hold: true}}
 	var many []string
 	for i := range 101 {
 		many = append(many, fmt.Sprint("u", i, "@many.example"))

@@ -67,7 +67,7 @@ func checkEvaluated(t *testing.T, f *previewFixture, key, example string) {
 	before, after := changeMarker.ReplaceAllString(example, "$1"), changeMarker.ReplaceAllString(example, "$2")
 	changed, _ := changesBetween(t, before, after)
 	if stage, ok := strings.CutPrefix(key, "policy."); ok && !strings.Contains(stage, ".") {
-		changed = slices.DeleteFunc(changed, func(s compile.Setting) bool { return s.Within(key) }) // all stages share their rule keys
+		changed = slices.DeleteFunc(changed, func(s compile.Setting) bool { return s.IsWithin(key) }) // all stages share their rule keys
 	}
 	for _, s := range changed {
 		related := strings.HasPrefix(s.Key+".", key+".") || strings.HasPrefix(key, s.Key+".")
@@ -99,13 +99,13 @@ func checkReported(t *testing.T, k *schema.Key, class preview.Coverage) {
 	if local := len(own.Text) > 0; local != (class == preview.NodeSpecific) {
 		t.Fatalf("%s is %s, but exactly the node-specific keys must be local", k.Path, class)
 	}
-	changed, _, err := compile.Changes(nil, append(own.Text, shared.Text...))
+	changed, _, err := compile.ChangedSettings(nil, append(own.Text, shared.Text...))
 	key := strings.ReplaceAll(k.Path, "[]", "")
 	i := slices.IndexFunc(changed, func(s compile.Setting) bool { return s.Key == key })
 	if err != nil || i < 0 {
 		t.Fatalf("rules.Changes() for %s = %v, %v; want a change to %s", text, changed, err, key)
 	}
-	if listed := slices.Contains(preview.Changes(changed).NotEvaluated(), changed[i].Place); listed != (class != preview.Irrelevant) {
+	if listed := slices.Contains(preview.Changes(changed).NotEvaluated(), changed[i].Location); listed != (class != preview.Irrelevant) {
 		t.Errorf("the key is %s, but listing it as not evaluated = %v", class, listed)
 	}
 }

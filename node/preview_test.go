@@ -192,7 +192,7 @@ func TestRejectionsAreAttributed(t *testing.T) {
 		{"the connection of a known client", "", closed, known, "connect", true},
 		{"the connection of an untrusted client", "", closed, untrusted, "connect", false},
 	} {
-		r := rejectlog.Refusal{At: time.Now(), Count: 1, Stage: x.stage, Reply: "550 5.7.1 no", Inputs: "tls=false", Client: x.client, Listener: "mx"}
+		r := rejectlog.Rejection{At: time.Now(), Count: 1, Stage: x.stage, Reply: "550 5.7.1 no", Inputs: "tls=false", Client: x.client, Listener: "mx"}
 		if x.stage != "connect" {
 			r.From = "ann@corp.example"
 		}
@@ -243,7 +243,7 @@ func TestOutsidersCannotCauseRollback(t *testing.T) {
 		}
 		a, counted := f.attribution(t, lastGood, x.trial), 0
 		for range 20 {
-			r := rejectlog.Refusal{
+			r := rejectlog.Rejection{
 				At: time.Now(), Count: 1, Stage: "rcpt", From: "spam@junk.example", To: []string{"old@dest.example"}, Reply: cmp.Or(x.reply, "550 5.7.1 no"),
 				Inputs: "tls=false", Client: spammer, Listener: "mx",
 			}

@@ -49,11 +49,11 @@ type problemGauge struct {
 }
 
 // observe implements metric.Float64Callback. It omits most of the cluster's notices, since there can be one per domain.
-func (g *problemGauge) observe(_ context.Context, to metric.Float64Observer) error {
+func (g *problemGauge) observe(_ context.Context, observer metric.Float64Observer) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	replies := map[string]string{}
-	for _, a := range g.watcher.List() {
+	for _, a := range g.watcher.Problems() {
 		exported := !a.Notice || alert.IsNoticeRule(a.Name)
 		if a.Node != g.node && (a.Node != "" || !exported) {
 			continue
@@ -64,7 +64,7 @@ func (g *problemGauge) observe(_ context.Context, to metric.Float64Observer) err
 		if a.ID == api.SiteProblemID(a.Subject) {
 			site = a.Subject
 		}
-		to.Observe(max(1, time.Since(a.Since.Time).Seconds()), metric.WithAttributes(
+		observer.Observe(max(1, time.Since(a.Since.Time).Seconds()), metric.WithAttributes(
 			attribute.String("alert", a.Name), attribute.String("severity", alert.Severity(a)),
 			attribute.String("subject", a.Subject), attribute.String("site", site), attribute.String("reply", replies[key])))
 	}

@@ -35,13 +35,13 @@ type pushState struct {
 	*rollout.Manager
 	// reloadRequests asks the main goroutine to reload.
 	reloadRequests chan reloadRequest
-	// previewing is held during an operator's impact preview.
-	previewing sync.Mutex
-	// summarizing is held during the brief preview of an apply.
-	summarizing sync.Mutex
-	joins       joinPreparation
-	// gate validates every change. selection is its choice at the start, or nil if the node was given a loaded file.
-	gate      *reload.Validator
+	// previewMu is held during an operator's impact preview.
+	previewMu sync.Mutex
+	// summaryMu is held during the brief preview of an apply.
+	summaryMu sync.Mutex
+	joins     joinPreparation
+	// validator validates every change. selection is its choice at the start, or nil if the node was given a loaded file.
+	validator *reload.Validator
 	selection *reload.Selection
 }
 
@@ -49,33 +49,33 @@ type pushState struct {
 func (n *node) wirePushes() (err error) {
 	n.pushes.reloadRequests = make(chan reloadRequest)
 	n.pushes.joins = joinPreparation{requests: make(chan struct{}), results: make(chan error)}
-	if err := n.wireGate(); err != nil {
+	if err := n.wireValidator(); err != nil {
 		return err
 	}
 	n.pushes.Manager, err = rollout.Open(rollout.Options{
-		Node: n.cluster, File: n.file.Path(), Data: n.file.Data, Hazards: n.pushes.gate.Hazards, Gate: rolloutValidator{n.pushes.gate, n}, Log: n.log,
+		Node: n.cluster, File: n.startConfig.Path(), DataDir: n.startConfig.DataDir, Hazards: n.pushes.validator.Hazards, Validator: rolloutValidator{n.pushes.validator, n}, Log: n.log,
 		Memo:   &n.memo,
 		Check:  n.checkPushedFile,
 		Reload: func(ctx context.Context) error { return n.reloadNow(ctx, reload.TriggerPush, nil) },
-		Now:    n.queue.Time, Preview: n.previewBeforePush, Attribute: n.newAttribution, RolledBack: n.auditRollback, Reloadable: isReloadable,
-		Blocked: n.countBlocked, Unreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.file.Cluster.Witness,
-		Loaded: func() *config.File { return cmp.Or(n.running.Load(), n.file) }, AcceptedCopy: n.pushes.gate.AcceptedCopy,
-		Mode: func() rollout.Mode { return rollout.Mode(n.running.Load().Cluster.ManagedBy) },
-	}, n.file.Digest())
+		Now:    n.queue.Now, Preview: n.previewBeforePush, Attribute: n.newAttribution, OnRollback: n.auditRollback, IsReloadable: isReloadable,
+		CountBlocked: n.countBlocked, CountUnreachable: n.countUnreachable, Inventory: n.listPushedFiles, Witness: n.startConfig.Cluster.Witness,
+		Loaded: func() *config.File { return cmp.Or(n.runningConfig.Load(), n.startConfig) }, AcceptedCopy: n.pushes.validator.AcceptedCopy,
+		Mode: func() rollout.Mode { return rollout.Mode(n.runningConfig.Load().Cluster.ManagedBy) },
+	}, n.startConfig.Digest())
 	if err != nil {
 		return err
 	}
 	n.admin.SetLocalNode(admin.LocalNode{Reload: n.reloadAndReport, SyncMap: n.pushes.SyncMap})
 	n.admin.SetConfigurations(admin.Configurations{
-		Outdated: n.pushes.Outdated, Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
+		Outdated: n.pushes.IsOutdated, Push: n.pushes.Push, Show: n.pushes.Show, Diff: n.pushes.Diff, List: n.pushes.List, Preview: n.previewImpact, Confirm: n.pushes.Confirm, Unconfirmed: n.pushes.Unconfirmed,
 		Stage: n.pushes.Stage, Upload: n.pushes.Upload, Impact: n.summarizeImpact,
 	})
-	n.archive.Attachment = n.pushes.BackUpFiles
+	n.backups.Attachment = n.pushes.BackUpFiles
 	_, err = n.telemetry.Meter("config").Int64ObservableGauge("quorumta_config_differs",
 		metric.WithDescription("1 if the node's configuration or files differ from the cluster's latest configuration, unless that is outdated or the node is managed by its files"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			differs := int64(0)
-			if n.pushes.Differs() || n.pushes.FilesDiffer() {
+			if n.pushes.DiffersFromLatest() || n.pushes.FilesDiffer() {
 				differs = 1
 			}
 			o.Observe(differs)
@@ -84,12 +84,12 @@ func (n *node) wirePushes() (err error) {
 	return err
 }
 
-// countBlocked implements rollout.Options.Blocked.
+// countBlocked implements rollout.Options.CountBlocked.
 func (n *node) countBlocked(hosts []string, since time.Time) int {
 	return n.countWaiting(hosts, since, rejectsSession)
 }
 
-// countUnreachable implements rollout.Options.Unreachable.
+// countUnreachable implements rollout.Options.CountUnreachable.
 func (n *node) countUnreachable(hosts []string, since time.Time) int {
 	return n.countWaiting(hosts, since, func(failure site.Failure) bool {
 		return !rejectsSession(failure) && retry.ClassOf(failure.Kind) == retry.Host
@@ -106,8 +106,8 @@ func rejectsSession(failure site.Failure) bool {
 // of the hosts and for a matching reason.
 func (n *node) countWaiting(hosts []string, since time.Time, matches func(site.Failure) bool) (count int) {
 	all, waiting, _ := n.delivery.Sites()
-	for _, one := range all {
-		if s := one.Status(); matches(s.Why) && !s.Since.Before(since) && slices.Contains(hosts, s.Why.Host) {
+	for _, destination := range all {
+		if s := destination.Status(); matches(s.Failure) && !s.Since.Before(since) && slices.Contains(hosts, s.Failure.Host) {
 			count += waiting[s.Key]
 		}
 	}
@@ -116,7 +116,7 @@ func (n *node) countWaiting(hosts []string, since time.Time, matches func(site.F
 
 // auditRollback records an automatic configuration rollback in the audit log.
 func (n *node) auditRollback(ctx context.Context, number uint64, failure string) {
-	n.admin.Audit(ctx, audit.Record{By: audit.System, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
+	n.admin.Audit(ctx, audit.Record{By: audit.SystemActor, Action: "cluster config back", Reason: failure, Affected: []string{fmt.Sprint("configuration ", number)}, Count: 1})
 }
 
 // explainUnreadableFiles writes a line for each file of the configuration at path that this process may not read. It keeps the
@@ -127,7 +127,7 @@ func explainUnreadableFiles(w io.Writer, path string) {
 	if f == nil {
 		return
 	}
-	for _, need := range f.Needs() {
+	for _, need := range f.FileRefs() {
 		if need.Kind != schema.File && need.Kind != schema.Directory {
 			continue
 		}
@@ -149,9 +149,9 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 	var next *config.File
 	judge := func(f *config.File, found []strict.Finding) []strict.Finding {
 		next = f
-		return n.judgeVersion(q, &defects)(f, found)
+		return n.versionDefectSelector(q, &defects)(f, found)
 	}
-	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.file.Node, Force: true, memo: &n.memo}, &out, n.pushes.gate.LoadRunning, judge)
+	_, err := checkFile(ctx, CheckOptions{Path: path, Node: n.startConfig.Node, Force: true, memo: &n.memo}, &out, n.pushes.validator.LoadRunning, judge)
 	if err == nil {
 		err = n.checkHost(next)
 	}
@@ -161,25 +161,25 @@ func (n *node) checkPushedFile(ctx context.Context, q rollout.Candidate) rollout
 	if err != nil {
 		explainUnreadableFiles(&out, path)
 	}
-	found := rollout.Findings{Said: out.String(), Wrong: err != nil, Defects: defects}
-	if err == nil && compile.NoMailReason(n.running.Load()) == "" { // the file may already have the change
-		found.Stops = compile.NoMailReason(next)
+	found := rollout.Findings{Output: out.String(), Invalid: err != nil, Defects: defects}
+	if err == nil && compile.NoMailReason(n.runningConfig.Load()) == "" { // the file may already have the change
+		found.NoMailReason = compile.NoMailReason(next)
 	}
 	return found
 }
 
 // reloadRequest asks for a reload. text, if not nil, replaces the file, and done receives the result.
 type reloadRequest struct {
-	route reload.Trigger
-	text  []byte
-	done  chan error
+	trigger reload.Trigger
+	text    []byte
+	done    chan error
 }
 
 // reloadNow has the main goroutine reload the configuration, and returns the result.
-func (n *node) reloadNow(ctx context.Context, route reload.Trigger, text []byte) error {
+func (n *node) reloadNow(ctx context.Context, trigger reload.Trigger, text []byte) error {
 	done := make(chan error, 1)
 	select {
-	case n.pushes.reloadRequests <- reloadRequest{route, text, done}:
+	case n.pushes.reloadRequests <- reloadRequest{trigger, text, done}:
 		return <-done
 	case <-ctx.Done():
 		return ctx.Err()

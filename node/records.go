@@ -21,29 +21,29 @@ import (
 
 // wireRecords creates the statistics, the logs of rejections and discards, and the audit log.
 func (n *node) wireRecords() {
-	f := n.file
+	f := n.startConfig
 	n.records = admin.Records{
 		Stats: stats.New(stats.Options{
-			Dir: filepath.Join(f.Data, "stats"), Process: n.cluster.Boot(), Shards: n.queue.Hosted, View: n.queue.View,
-			Leaders: n.shardLeaders, Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Dir: filepath.Join(f.DataDir, "stats"), Process: n.cluster.Boot(), Shards: n.queue.HostedShards, View: n.queue.View,
+			Leaders: n.shardLeaders, Peers: n.livePeers, Call: n.cluster.Call, Now: n.queue.Now, Log: n.log,
 		}),
 		Rejections: rejectlog.New(rejectlog.Options{
-			Dir: filepath.Join(f.Data, "refused"), Node: f.Node, Retention: n.rejectionRetention,
-			Written: func() { n.records.Stats.SaveRefused() }, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Dir: filepath.Join(f.DataDir, "refused"), Node: f.Node, Retention: n.rejectionRetention,
+			OnWritten: func() { n.records.Stats.SaveRejections() }, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Now, Log: n.log,
 		}),
 		Discards: rejectlog.New(rejectlog.Options{
-			Dir: filepath.Join(f.Data, "discarded"), Node: f.Node, Discards: true, Retention: n.rejectionRetention,
-			Written: func() {}, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Time, Log: n.log,
+			Dir: filepath.Join(f.DataDir, "discarded"), Node: f.Node, Discards: true, Retention: n.rejectionRetention,
+			OnWritten: func() {}, Peers: n.peerLiveness, Call: n.cluster.Call, Now: n.queue.Now, Log: n.log,
 		}),
 		Audit: audit.New(audit.Options{
-			Node: f.Node, Queue: n.queue, File: filepath.Join(f.Data, audit.File), Retention: n.auditRetention,
+			Node: f.Node, Queue: n.queue, File: filepath.Join(f.DataDir, audit.PendingFileName), Retention: n.auditRetention,
 			Witnesses: n.liveWitnesses, Call: n.cluster.Call, Log: n.log,
 		}),
 	}
 	rpc.Register(n.cluster, n.records.Stats.Handlers(), n.records.Rejections.Handlers(), n.records.Discards.Handlers(), n.records.Audit.Handlers())
 	n.admin.SetRecords(n.records)
 	n.activity = alert.NewActivity()
-	n.flow = mailflow.NewRecord()
+	n.mailFlow = mailflow.NewTracker()
 }
 
 // auditJoin records that this node has admitted another. credential is what the other has presented.
@@ -59,7 +59,7 @@ func (n *node) auditJoin(m setup.JoiningMember, credential string) {
 func (n *node) peerLiveness() map[string]bool {
 	all := map[string]bool{}
 	for _, m := range n.cluster.Nodes() {
-		if m.Name != n.file.Node {
+		if m.Name != n.startConfig.Node {
 			all[m.Name] = m.Alive
 		}
 	}
@@ -85,18 +85,18 @@ func (n *node) liveWitnesses() []string {
 // recordFailedSession adds a failed session to the rejection log. The statistics count only rejections.
 func (n *node) recordFailedSession(r smtp.Rejection) {
 	c := &r.Client
-	n.records.Rejections.AddFailure(rejectlog.Refusal{
+	n.records.Rejections.AddFailure(rejectlog.Rejection{
 		Stage: r.Stage, From: r.From, To: r.To, Reply: r.Reply,
-		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Assigned: r.Assigned, Listener: c.Listener,
+		Client: c.IP, ClientName: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, AssignedApp: r.Assigned, Listener: c.Listener,
 	})
 }
 
 // recordDiscard adds discarded recipients to the log of discards.
 func (n *node) recordDiscard(d smtp.Discard) {
 	c := &d.Client
-	n.records.Discards.Add(rejectlog.Refusal{
+	n.records.Discards.Add(rejectlog.Rejection{
 		Stage: d.Stage, From: d.From, To: d.To, Rewritten: d.Rewritten, Rule: d.Rule, HeaderID: d.HeaderID, QueueID: string(d.ID),
-		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: d.App, Assigned: d.Assigned, Listener: c.Listener,
+		Client: c.IP, ClientName: c.Name, Helo: c.Helo, Login: c.Login, App: d.App, AssignedApp: d.Assigned, Listener: c.Listener,
 	})
 }
 
@@ -105,28 +105,28 @@ func (n *node) recordRejection(r smtp.Rejection) {
 	n.recordFailedLogin(&r)
 	n.sampleDeferred(&r)
 	c := &r.Client
-	record := rejectlog.Refusal{
+	entry := rejectlog.Rejection{
 		Stage: r.Stage, From: r.From, To: r.To, Rule: r.Rule, Reply: r.Reply, Inputs: string(r.Inputs),
-		Client: c.IP, Name: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, Assigned: r.Assigned, Listener: c.Listener,
+		Client: c.IP, ClientName: c.Name, Helo: c.Helo, Login: c.Login, App: r.App, AssignedApp: r.Assigned, Listener: c.Listener,
 	}
-	n.pushes.Rejected(record)
-	record.Login = cmp.Or(c.Login, r.User)                // only for searches, since it may be unverified
+	n.pushes.RecordRejection(entry)
+	entry.Login = cmp.Or(c.Login, r.User)                 // only for searches, since it may be unverified
 	if r.Stage == "data" && n.cluster.Map().Encrypted() { // the rejection log is not, and these come from the body
-		record.Inputs = string(r.Inputs.Without(policy.PartsInput, policy.AttachedFieldsInput))
+		entry.Inputs = string(r.Inputs.Without(policy.PartsInput, policy.AttachedFieldsInput))
 	}
 	if r.Service != "" {
-		record.Reply += " (" + r.Service + " failed)"
+		entry.Reply += " (" + r.Service + " failed)"
 	}
-	n.records.Rejections.Add(record)
+	n.records.Rejections.Add(entry)
 	names := []stats.Name{stats.NameOf(stats.Client, c.IP), stats.NameOf(stats.Login, c.Login), stats.NameOf(stats.Sender, r.From), stats.NameOf(stats.App, r.App)}
-	names = append(names, stats.NameOf(stats.Owner, record.Owner().String()))
+	names = append(names, stats.NameOf(stats.Owner, entry.Owner().String()))
 	for _, to := range r.To {
 		at := strings.LastIndexByte(to, '@')
 		if domain := stats.NameOf(stats.Domain, to[at+1:]); at >= 0 && !slices.Contains(names, domain) {
 			names = append(names, domain)
 		}
 	}
-	n.records.Stats.Refused(names...)
+	n.records.Stats.CountRejection(names...)
 }
 
 // shardLeaders implements stats.Options.Leaders.

@@ -16,7 +16,7 @@ import (
 )
 
 // reloadableKeys returns the configuration keys that a reload applies.
-func reloadableKeys() []string { return config.Schema().Applied(schema.AtReload) }
+func reloadableKeys() []string { return config.Schema().KeysAppliedAt(schema.AtReload) }
 
 // isReloadable reports whether a reload applies a change to key, which may be nested at any depth.
 func isReloadable(key string) bool {
@@ -26,10 +26,10 @@ func isReloadable(key string) bool {
 // reload loads the configuration again and applies the reloadable keys without interrupting sessions or
 // deliveries. An invalid file changes nothing. Changed keys that need a restart are logged. text, if not nil,
 // replaces the file.
-func (n *node) reload(route reload.Trigger, text []byte) error {
-	previous := n.loaded
-	err := n.pushes.gate.Reload(route, text, func(f *config.File) error {
-		if route != reload.TriggerPush {
+func (n *node) reload(trigger reload.Trigger, text []byte) error {
+	previous := n.loadedConfig
+	err := n.pushes.validator.Reload(trigger, text, func(f *config.File) error {
+		if trigger != reload.TriggerPush {
 			if err := n.checkManualReload(f); err != nil {
 				return err
 			}
@@ -46,20 +46,20 @@ func (n *node) reload(route reload.Trigger, text []byte) error {
 		n.log.Error("configuration reload failed; keeping the previous configuration", "error", err)
 		return err
 	}
-	f := n.loaded
+	f := n.loadedConfig
 	reloadable, _ := splitReloadable(changedKeys(previous, f))
-	_, fixed := splitReloadable(changedKeys(n.file, f)) // since the start, not since the last reload
-	fixed = slices.DeleteFunc(fixed, func(key string) bool { return switchesFile(key, n.file, f) })
+	_, needRestart := splitReloadable(changedKeys(n.startConfig, f)) // since the start, not since the last reload
+	needRestart = slices.DeleteFunc(needRestart, func(key string) bool { return switchesFile(key, n.startConfig, f) })
 	if n.certificatesMatch {
-		fixed = slices.DeleteFunc(fixed, func(key string) bool { return key == "certificates" })
+		needRestart = slices.DeleteFunc(needRestart, func(key string) bool { return key == "certificates" })
 		if !slices.Equal(previous.Certificates, f.Certificates) {
 			reloadable = append(reloadable, "certificates")
 		}
-	} else if !slices.Contains(fixed, "certificates") { // the node could not return to the files that it started with
-		fixed = append(fixed, "certificates")
+	} else if !slices.Contains(needRestart, "certificates") { // the node could not return to the files that it started with
+		needRestart = append(needRestart, "certificates")
 	}
-	if n.listeners.Load().postponed {
-		reloadable, fixed = slices.DeleteFunc(reloadable, func(key string) bool { return key == "listeners" }), append(fixed, "listeners")
+	if n.listeners.Load().needsRestart {
+		reloadable, needRestart = slices.DeleteFunc(reloadable, func(key string) bool { return key == "listeners" }), append(needRestart, "listeners")
 	}
 	level := logLevel(f.Log.Level)
 	n.minLogLevel.Set(min(level, n.minLogLevel.Level())) // so that this reload is still logged
@@ -67,46 +67,46 @@ func (n *node) reload(route reload.Trigger, text []byte) error {
 	for _, w := range append(f.Warnings(), hostWarnings(f)...) {
 		n.log.Warn(w)
 	}
-	if len(fixed) > 0 {
-		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(fixed, " "))
+	if len(needRestart) > 0 {
+		n.log.Warn("some configuration changes require a restart", "keys", strings.Join(needRestart, " "))
 	}
-	result := &api.ReloadResponse{Changed: len(reloadable), Keys: append([]string{}, reloadable...), Restart: append([]string{}, fixed...)}
-	result.UselessLines = reload.DescribeFindings(n.pushes.gate.UselessLines(), "")
+	result := &api.ReloadResponse{Changed: len(reloadable), Keys: append([]string{}, reloadable...), Restart: append([]string{}, needRestart...)}
+	result.UselessLines = reload.DescribeFindings(n.pushes.validator.IneffectiveLines(), "")
 	for _, line := range result.UselessLines {
 		n.log.Warn("a table was loaded with a new line that has no effect", "error", line)
 	}
 	n.reloadKeys(f, result)
 	n.log.Info("configuration reloaded", "changed", strings.Join(result.Keys, " "))
 	n.lastReload.Store(result)
-	n.running.Store(f)
-	n.pushes.Runs(f.Digest(), fixed)
+	n.runningConfig.Store(f)
+	n.pushes.RecordLoaded(f.Digest(), needRestart)
 	return nil
 }
 
-// switchCopies makes the running settings read the last accepted copies of the rejected files, and of no others.
-func (n *node) switchCopies() error {
-	if err := n.pushes.gate.Reload(reload.TriggerPoll, nil, n.applyConfig); err != nil {
+// switchToAcceptedCopies makes the running settings read the last accepted copies of the rejected files, and of no others.
+func (n *node) switchToAcceptedCopies() error {
+	if err := n.pushes.validator.Reload(reload.TriggerPoll, nil, n.applyConfig); err != nil {
 		n.log.Error("failed to switch between an edited file and its last accepted copy; retrying", "error", err)
 		return err
 	}
-	n.running.Store(n.loaded)
+	n.runningConfig.Store(n.loadedConfig)
 	return nil
 }
 
 // reloadAndReport reloads the configuration for an operator.
 func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.ReloadResponse, error) {
-	route := reload.TriggerReload
+	trigger := reload.TriggerReload
 	if q.Force {
-		route = reload.TriggerForce
+		trigger = reload.TriggerForce
 	} else if q.Partial {
-		route = reload.TriggerPartial
+		trigger = reload.TriggerPartial
 	}
-	before := n.running.Load().Digest()
-	if err := n.reloadNow(ctx, route, nil); err != nil {
+	before := n.runningConfig.Load().Digest()
+	if err := n.reloadNow(ctx, trigger, nil); err != nil {
 		return nil, err
 	}
 	result := *n.lastReload.Load()
-	result.Edits = n.pushes.Own().Edits
+	result.Edits = n.pushes.LocalStatus().Edits
 	result.AffectsOtherNodes = n.editsAffectOtherNodes(before, result.Unapplied)
 	if q.Partial {
 		result.Rejected = n.configurationStatus().Rejected
@@ -117,11 +117,11 @@ func (n *node) reloadAndReport(ctx context.Context, q api.ReloadRequest) (*api.R
 // editsAffectOtherNodes reports whether a reload has left this node delivering other nodes' mail with settings that they
 // do not have. before is the digest of the settings before the reload.
 func (n *node) editsAffectOtherNodes(before string, unapplied []string) bool {
-	f := n.running.Load()
+	f := n.runningConfig.Load()
 	if f.Cluster.Witness || f.Cluster.ManagedBy == "files" || len(n.cluster.Map().Members) < 2 {
 		return false
 	}
-	return len(unapplied) > 0 || (!n.pushes.Prescribed() && f.Digest() != before)
+	return len(unapplied) > 0 || (!n.pushes.IsManagedByPush() && f.Digest() != before)
 }
 
 // applyConfig applies the reloadable settings of f, or returns an error.
@@ -138,38 +138,38 @@ func (n *node) applyConfig(f *config.File) error {
 		return err
 	}
 	defer sockets.Discard()
-	accept, err := n.buildInboundPolicy(f, listeners)
+	inboundPolicy, err := n.buildInboundPolicy(f, listeners)
 	if err != nil {
 		return err
 	}
-	if f.StoredFiles() != n.loaded.StoredFiles() {
+	if f.StoredSetID() != n.loadedConfig.StoredSetID() {
 		n.ruleBuilder.keys = nil // for up to a second, the cache would return the keys of the previous version
 	}
 	for _, path := range aliasFiles(f) {
 		n.aliases.Revalidate(path)
 	}
-	deliver, err := n.installDeliveryRules(f)
+	deliveryRules, err := n.installDeliveryRules(f)
 	if err != nil {
 		return err
 	}
-	if err := n.acmeCerts.Want(f.ACME); err != nil {
+	if err := n.acmeCerts.Configure(f.ACME); err != nil {
 		return err
 	}
-	accept.Logins = n.installLoginGuard(accept.Rates)
-	n.filters.Watch(accept.Looks.Filters)
+	inboundPolicy.Logins = n.installLoginGuard(inboundPolicy.Rates)
+	n.filterMeters.Watch(inboundPolicy.Inspection.Filters)
 	n.withdrawal.Reset()
-	n.certificatesMatch = n.listenerCerts.Follow(f.Certificates)
-	sockets.Commit(accept)
-	n.adoptListeners(listeners)
+	n.certificatesMatch = n.listenerCerts.SwitchFiles(f.Certificates)
+	sockets.Commit(inboundPolicy)
+	n.activateListeners(listeners)
 	n.smtp.SetLimits(smtpLimits(f))
-	n.applications.SetLimits(f)
-	n.applications.SetKeyFile(f.API.Keys)
+	n.apiListener.SetLimits(f)
+	n.apiListener.SetKeyFile(f.API.Keys)
 	n.webUI.SetPasswordFile(f.Web.Passwords)
-	n.delivery.SetRules(deliver)
-	n.setHopCheckRules(f, deliver, accept.Rewrites)
-	n.retention.Want(retention.Configured(f))
+	n.delivery.SetRules(deliveryRules)
+	n.setHopCheckRules(f, deliveryRules, inboundPolicy.Rewrites)
+	n.retention.Configure(retention.ConfiguredLimits(f))
 	n.env.Store(f.Env())
-	n.grace.Store(int64(f.DrainGrace))
+	n.drainGraceNanos.Store(int64(f.DrainGrace))
 	return nil
 }
 
@@ -187,15 +187,15 @@ func changedKeys(a, b *config.File) []string {
 
 // diffFields returns the YAML keys of the fields that differ between two structs, prefixed with above. It
 // descends one level into sections that are not reloadable as a whole.
-func diffFields(a, b reflect.Value, above string) []string {
+func diffFields(a, b reflect.Value, prefix string) []string {
 	var keys []string
 	for field, value := range a.Fields() {
 		tag, other := field.Tag.Get("yaml"), b.FieldByIndex(field.Index)
 		if tag == "" || reflect.DeepEqual(value.Interface(), other.Interface()) {
 			continue
 		}
-		key := above + tag
-		if value.Kind() == reflect.Struct && above == "" && !slices.Contains(reloadableKeys(), key) {
+		key := prefix + tag
+		if value.Kind() == reflect.Struct && prefix == "" && !slices.Contains(reloadableKeys(), key) {
 			keys = append(keys, diffFields(value, other, key+".")...)
 			continue
 		}
@@ -206,14 +206,14 @@ func diffFields(a, b reflect.Value, above string) []string {
 
 // splitReloadable separates the keys that a reload applies from those that need a restart. It drops
 // bootstrap-only keys.
-func splitReloadable(keys []string) (reloadable, fixed []string) {
+func splitReloadable(keys []string) (reloadable, needRestart []string) {
 	for _, key := range keys {
 		switch {
 		case slices.Contains(reloadableKeys(), key):
 			reloadable = append(reloadable, key)
-		case !slices.Contains(config.Schema().Applied(schema.AtBootstrap), key):
-			fixed = append(fixed, key)
+		case !slices.Contains(config.Schema().KeysAppliedAt(schema.AtBootstrap), key):
+			needRestart = append(needRestart, key)
 		}
 	}
-	return reloadable, fixed
+	return reloadable, needRestart
 }

@@ -30,12 +30,12 @@ func measureChange(s *stage, n *node, path string) map[string]int64 {
 	s.must(os.WriteFile(path, text, 0o600))
 	return map[string]int64{
 		"check": countAllocations(func() {
-			if found := n.checkPushedFile(s.t.Context(), rollout.Candidate{Path: path}); found.Wrong {
-				s.t.Fatal(found.Said)
+			if found := n.checkPushedFile(s.t.Context(), rollout.Candidate{Path: path}); found.Invalid {
+				s.t.Fatal(found.Output)
 			}
 		}),
 		"inventory": countAllocations(func() { n.listPushedFiles(path) }),
-		"hazards":   countAllocations(func() { n.pushes.gate.Hazards(nil, path) }),
+		"hazards":   countAllocations(func() { n.pushes.validator.Hazards(nil, path) }),
 		"preview": countAllocations(func() {
 			running, other, _, err := n.compileForReplay(text)
 			s.must(err)
@@ -50,7 +50,7 @@ func measureChange(s *stage, n *node, path string) map[string]int64 {
 func TestChangeDoesNotParseUnchangedTable(t *testing.T) {
 	onStage(t, func(s *stage) {
 		t, n := s.t, s.nodes["n1"]
-		path := n.file.Path()
+		path := n.startConfig.Path()
 		text, err := os.ReadFile(path)
 		s.must(err)
 		const next = "    - {name: shop,"

@@ -13,37 +13,37 @@ import (
 // wireRetention sets up the node's part in the cluster's retention limits.
 func (n *node) wireRetention() {
 	n.retention = retention.New(retention.Options{
-		Node:     n.cluster,
-		Name:     n.file.Node,
-		Call:     n.cluster.Call,
-		Standing: n.configurationStanding,
-		SyncMap:  func(ctx context.Context) error { return n.pushes.SyncMap(ctx) },
-		Audit:    n.auditRetentionChange,
-		Now:      func() (time.Time, bool) { return n.queue.Time(), n.queue.ClockTrusted() },
-		Log:      n.log,
-	}, retention.Configured(n.file))
+		Node:      n.cluster,
+		Name:      n.startConfig.Node,
+		Call:      n.cluster.Call,
+		SyncState: n.configurationSyncState,
+		SyncMap:   func(ctx context.Context) error { return n.pushes.SyncMap(ctx) },
+		Audit:     n.auditRetentionChange,
+		Now:       func() (time.Time, bool) { return n.queue.Now(), n.queue.IsClockTrusted() },
+		Log:       n.log,
+	}, retention.ConfiguredLimits(n.startConfig))
 }
 
-// configurationStanding implements retention.Options.Standing.
-func (n *node) configurationStanding() retention.Standing {
+// configurationSyncState implements retention.Options.SyncState.
+func (n *node) configurationSyncState() retention.SyncState {
 	switch {
-	case !n.pushes.CaughtUp(), n.pushes.RunsUnconfirmed(), n.pushes.Differs():
-		return retention.Unsettled
-	case n.pushes.Prescribed():
-		return retention.Prescribed
+	case !n.pushes.CaughtUp(), n.pushes.RunsUnconfirmed(), n.pushes.DiffersFromLatest():
+		return retention.OutOfSync
+	case n.pushes.IsManagedByPush():
+		return retention.ManagedByPush
 	}
-	return retention.OwnFile
+	return retention.ManagedByFile
 }
 
 // auditRetentionChange implements retention.Options.Audit.
 func (n *node) auditRetentionChange(c retention.Change) {
-	n.records.Audit.Submit(audit.Record{By: audit.System, Action: c.Action, Arguments: c.Details, Affected: []string{string(c.Key)}, Count: 1})
+	n.records.Audit.Submit(audit.Record{By: audit.SystemActor, Action: c.Action, Arguments: c.Details, Affected: []string{string(c.Key)}, Count: 1})
 }
 
 // queueRetention implements queue.Options.Retention.
 func (n *node) queueRetention() queue.Retention {
 	return queue.Retention{
-		Provisional: !n.retention.Known(),
+		Provisional: !n.retention.IsKnown(),
 		History:     n.retention.Period(retention.History),
 		Content:     n.retention.Period(retention.Content),
 		Undelivered: n.retention.Period(retention.Undelivered),
@@ -53,7 +53,7 @@ func (n *node) queueRetention() queue.Retention {
 
 // auditRetention returns the limits of the audit log.
 func (n *node) auditRetention() audit.Retention {
-	if !n.retention.Known() {
+	if !n.retention.IsKnown() {
 		return audit.Retention{Period: math.MaxInt64, ClassBytes: math.MaxUint64}
 	}
 	return audit.Retention{Period: n.retention.Period(retention.Audit), ClassBytes: uint64(n.retention.Limit(retention.AuditSize))}
@@ -61,6 +61,6 @@ func (n *node) auditRetention() audit.Retention {
 
 // rejectionRetention implements rejectlog.Options.Retention.
 func (n *node) rejectionRetention() (period time.Duration, known bool) {
-	known = n.retention.Known()
+	known = n.retention.IsKnown()
 	return n.retention.Period(retention.Refused), known
 }

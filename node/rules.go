@@ -28,26 +28,26 @@ import (
 // ruleBuilder compiles delivery rules and holds the resources that survive a reload: the resolver, signing
 // keys, lookup tables, alias files and authentication backends. The zero value is ready to use.
 type ruleBuilder struct {
-	resolver    *dns.Resolver
-	keys        *outgoing.Keys
-	directories *compile.Directories
-	aliases     *aliases.Files
-	logins      *compile.Logins
+	resolver *dns.Resolver
+	keys     *outgoing.Keys
+	tables   *compile.TableCache
+	aliases  *aliases.Files
+	logins   *compile.Logins
 }
 
 // builtRules are compiled delivery rules whose resources await commit or discard.
 type builtRules struct {
 	delivery.Rules
-	names  *dns.Settings
-	opened *compile.Opened
-	logins *compile.OpenedLogins
+	dnsSettings *dns.Settings
+	tables      *compile.OpenedTables
+	logins      *compile.OpenedLogins
 }
 
 // commit makes the newly opened tables and backends replace the previous ones.
-func (r builtRules) commit() { r.opened.Activate(); r.logins.Activate() }
+func (r builtRules) commit() { r.tables.Activate(); r.logins.Activate() }
 
 // discard closes the newly opened tables and backends.
-func (r builtRules) discard() { r.opened.Discard(); r.logins.Discard() }
+func (r builtRules) discard() { r.tables.Discard(); r.logins.Discard() }
 
 // buildEnv provides a ruleBuilder with logging, metrics, and the member that listens at an address.
 type buildEnv struct {
@@ -61,20 +61,20 @@ func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err err
 	if err := compile.CheckFIPS(f); err != nil {
 		return x, err
 	}
-	if x.names, err = compile.DNS(f); err != nil {
+	if x.dnsSettings, err = compile.DNS(f); err != nil {
 		return x, err
 	}
 	if b.resolver == nil {
-		if b.resolver, err = dns.New(x.names, 0, env.meter("dns")); err != nil {
+		if b.resolver, err = dns.New(x.dnsSettings, 0, env.meter("dns")); err != nil {
 			return x, err
 		}
 	}
-	if b.directories == nil {
-		if b.directories, err = compile.NewDirectories(env.meter("lookup")); err != nil {
+	if b.tables == nil {
+		if b.tables, err = compile.NewTableCache(env.meter("lookup")); err != nil {
 			return x, err
 		}
 	}
-	if x.opened, err = b.directories.Open(f); err != nil {
+	if x.tables, err = b.tables.Open(f); err != nil {
 		return x, err
 	}
 	if err = b.compileInto(&x, f, env); err != nil {
@@ -87,7 +87,7 @@ func (b *ruleBuilder) build(f *config.File, env buildEnv) (x builtRules, err err
 // lookup tables must be open.
 func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (err error) {
 	if b.aliases == nil {
-		b.aliases = compile.AliasFiles(env.log, f.Memo())
+		b.aliases = compile.NewAliasFileCache(env.log, f.Memo())
 	}
 	if b.logins == nil {
 		if b.logins, err = compile.NewLogins(env.log, env.meter("login"), smtp.ClientAddr); err != nil {
@@ -97,30 +97,30 @@ func (b *ruleBuilder) compileInto(x *builtRules, f *config.File, env buildEnv) (
 	if x.logins, err = b.logins.Open(f); err != nil {
 		return err
 	}
-	if x.Router, err = compile.Routers(f, route.Options{Resolver: b.resolver, Own: env.memberAt, Files: b.aliases, Changing: b.directories.Changing}, x.opened.Tables, env.log); err != nil {
+	if x.Router, err = compile.Routers(f, route.Options{Resolver: b.resolver, MemberAt: env.memberAt, Files: b.aliases, TablesChangedSince: b.tables.MayHaveChangedSince}, x.tables.Tables, env.log); err != nil {
 		return err
 	}
 	if x.Transports, err = compile.Transports(f); err != nil {
 		return err
 	}
-	x.Vars, x.Known = compile.UsesRuleVariables(f), f.ProviderProfiles()
+	x.TransportUsesVars, x.Profiles = compile.UsesRuleVariables(f), f.ProviderProfiles()
 	if x.Retry, err = compile.Retry(f); err != nil {
 		return err
 	}
-	if x.Sites, err = compile.Sites(f, env.log); err != nil {
+	if x.SiteLimits, err = compile.Sites(f, env.log); err != nil {
 		return err
 	}
 	if b.keys == nil {
-		b.keys = compile.Keys(env.log)
+		b.keys = compile.NewSigningKeyCache(env.log)
 	}
-	if x.Outgoing, err = compile.Outgoing(f, b.keys, compile.Lookup(b.resolver)); err != nil {
+	if x.Outgoing, err = compile.Outgoing(f, b.keys, compile.ARCKeyLookup(b.resolver)); err != nil {
 		return err
 	}
-	x.Warnings, x.Freeze = compile.Warnings(f.DSN.WarnAfter), freezeSettings(f)
-	if x.DSN, err = compile.CompileDSN(f, env.log); err != nil {
+	x.Warnings, x.Freeze = compile.DelayWarnings(f.DSN.WarnAfter), freezeSettings(f)
+	if x.DSN, err = compile.DSN(f, env.log); err != nil {
 		return err
 	}
-	x.DSN.Signs = x.Outgoing.SignsReport
+	x.DSN.IsSigned = x.Outgoing.SignsDSN
 	return nil
 }
 
@@ -132,28 +132,28 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 	if err != nil {
 		return delivery.Rules{}, err
 	}
-	if x.Tried, err = counters.Outcomes(f, n.counters); err != nil {
+	if x.OnResult, err = counters.FailureCounter(f, n.counters); err != nil {
 		x.discard()
 		return delivery.Rules{}, err
 	}
 	n.preloadAliases(f)
 	n.attachClientCertificates(f, x.Transports)
-	x.DSN.Hostname, x.DSN.Postmaster = n.file.Hostname, mail.Address(n.file.Postmaster) // changing these needs a restart
-	x.DSN.Now = n.queue.Time
-	x.TLS = n.security.Checker(n.resolver)
-	n.security.Set(f, n.resolver)
-	n.tokens.Want(compile.OAuthClients(f))
+	x.DSN.Hostname, x.DSN.Postmaster = n.startConfig.Hostname, mail.Address(n.startConfig.Postmaster) // changing these needs a restart
+	x.DSN.Now = n.queue.Now
+	x.TLS = n.outboundTLS.Checker(n.resolver)
+	n.outboundTLS.Configure(f, n.resolver)
+	n.oauthTokens.Configure(compile.OAuthClients(f))
 	n.configureNotifier(f, x.Rules)
-	n.resolver.Apply(x.names)
+	n.resolver.Apply(x.dnsSettings)
 	x.commit()
 	n.routers.Store(x.Router)
-	n.domains.Set(domaincheck.Settings{File: f, Outgoing: x.Outgoing, BounceAuthor: x.DSN.Author})
-	for _, path := range aliasFiles(n.loaded) {
+	n.domainCheck.Configure(domaincheck.Settings{File: f, Outgoing: x.Outgoing, BounceAuthor: x.DSN.Author})
+	for _, path := range aliasFiles(n.loadedConfig) {
 		if !slices.Contains(aliasFiles(f), path) {
 			n.aliases.Evict(path)
 		}
 	}
-	n.loaded = f
+	n.loadedConfig = f
 	for _, failure := range compile.LazyLoadErrors(f) {
 		n.log.Error("configuration problem; mail that depends on this setting will be deferred", "fault", failure.String())
 	}
@@ -164,7 +164,7 @@ func (n *node) installDeliveryRules(f *config.File) (delivery.Rules, error) {
 // while the old rules still handle mail; a starting node does not.
 func (n *node) preloadAliases(f *config.File) {
 	for _, path := range aliasFiles(f) {
-		if n.aliases.Preload(path); n.loaded != nil {
+		if n.aliases.Preload(path); n.loadedConfig != nil {
 			_, _ = n.aliases.Table(path) // lookups report the error
 		}
 	}
@@ -186,8 +186,8 @@ func aliasFiles(f *config.File) (paths []string) {
 // freezeSettings returns the settings of f for frozen messages.
 func freezeSettings(f *config.File) outcome.FreezeRules {
 	return outcome.FreezeRules{
-		Reports: f.DSN.DoubleBounce == "freeze", IgnoreAfter: time.Duration(f.Freeze.IgnoreBounceErrorsAfter),
-		ThawAfter: time.Duration(f.Freeze.AutoThaw), EndAfter: time.Duration(f.Freeze.TimeoutFrozenAfter),
+		FreezeDSNs: f.DSN.DoubleBounce == "freeze", IgnoreAfter: time.Duration(f.Freeze.IgnoreBounceErrorsAfter),
+		ThawAfter: time.Duration(f.Freeze.AutoThaw), ExpireAfter: time.Duration(f.Freeze.TimeoutFrozenAfter),
 	}
 }
 
@@ -195,23 +195,23 @@ func freezeSettings(f *config.File) outcome.FreezeRules {
 func smtpLimits(f *config.File) smtp.Limits {
 	l := f.Limits
 	return smtp.Limits{
-		Message: int64(l.Message), Recipients: l.Recipients,
-		Connections: l.Connections, PerClient: l.PerClient, PerOwnClient: f.PerOwnClient(), Received: l.Received,
+		MaxMessageBytes: int64(l.MessageSize), Recipients: l.Recipients,
+		Connections: l.Connections, PerClient: l.PerClient, PerOwnClient: f.MaxConnectionsPerOwnClient(), MaxReceivedFields: l.ReceivedHeaders,
 	}
 }
 
 // compilePolicy compiles the policy stages, priorities, rewrites and return paths of f.
 func compilePolicy(f *config.File) (smtp.Policy, error) {
-	p := smtp.Policy{Env: f.Env(), Trusted: trustedNetwork(f)}
+	p := smtp.Policy{Env: f.Env(), TrustedTraceNetwork: trustedNetwork(f)}
 	var err error
-	if p.Returns, err = compile.CompileReturnPaths(f); err != nil {
+	if p.ReturnPaths, err = compile.ReturnPaths(f); err != nil {
 		return p, err
 	}
 	if p.Rewrites, err = compile.Rewrites(f); err != nil {
 		return p, err
 	}
 	if f.Keep.Subjects != "" && !f.Cluster.Witness {
-		if p.Subjects, err = f.Env().Condition(f.Keep.Subjects, config.SubjectVariableGroups()...); err != nil {
+		if p.RecordSubjectIf, err = f.Env().Condition(f.Keep.Subjects, config.SubjectVariableGroups()...); err != nil {
 			return p, fmt.Errorf("keep.subjects: %w", err)
 		}
 	}
@@ -239,7 +239,7 @@ func compilePolicy(f *config.File) (smtp.Policy, error) {
 		p.Content = smtp.ContentRules(content)
 	}
 	p.Clients = relaycheck.NewClients(f, connect, rcpt, content)
-	p.Expected = f.ExpectedApplications()
+	p.ExpectedApplications = f.ExpectedApplications()
 	return p, err
 }
 

@@ -106,11 +106,11 @@ func newProbeSender() mail.Address {
 
 // anonymizeClient makes the filters and policy services of p see the probe's identity. Rules still see the client.
 func anonymizeClient(p *smtp.Policy) {
-	chain := slices.Clone(p.Looks.Filters)
+	chain := slices.Clone(p.Inspection.Filters)
 	for i := range chain {
 		chain[i].Filter = anonymousFilter{chain[i].Filter}
 	}
-	p.Looks.Filters = chain
+	p.Inspection.Filters = chain
 	query := p.Sources.PolicyService
 	p.Sources.PolicyService = func(ctx context.Context, address string, f *policy.Input) (string, error) {
 		probe := policy.Input{ClientIP: netip.MustParseAddr(probeIP), ClientName: probeHost, Helo: probeHost, Sender: newProbeSender(), Recipients: f.Recipients}

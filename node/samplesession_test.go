@@ -23,7 +23,7 @@ type fixedVerdict string
 func (s fixedVerdict) verdict(ctx context.Context) (policy.Decision, error) {
 	switch s {
 	case "":
-		return policy.Decision{Do: policy.Accept}, nil
+		return policy.Decision{Verdict: policy.Accept}, nil
 	case "hang":
 		<-ctx.Done()
 	}
@@ -31,7 +31,7 @@ func (s fixedVerdict) verdict(ctx context.Context) (policy.Decision, error) {
 	if !ok {
 		return policy.Decision{}, errors.New(string(s))
 	}
-	return policy.Decision{Do: policy.Reject, Reply: reply}, nil
+	return policy.Decision{Verdict: policy.Reject, Reply: reply}, nil
 }
 
 func (s fixedVerdict) Decide(ctx context.Context, _ *smtp.StageInput) (d smtp.Decision, err error) {
@@ -79,7 +79,7 @@ func TestOutcomeOfASampleSession(t *testing.T) {
 		for _, login := range []string{"", "ann"} {
 			synctest.Test(t, func(t *testing.T) {
 				p := smtp.Policy{Env: new(policy.Env), Connect: tt.connect, Rcpt: tt.rcpt}
-				p.Looks.Filters = filter.Chain{{Name: "scan", Modifies: true, Filter: tt.milter}}
+				p.Inspection.Filters = filter.Chain{{Name: "scan", Modifies: true, Filter: tt.milter}}
 				o := smtp.Options{Hostname: "mx.example", Policy: p, Listeners: []smtp.Listener{{Name: "mx", TLS: smtp.TLSOff}}, Log: slog.New(slog.DiscardHandler)}
 				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 				defer cancel()

@@ -46,7 +46,7 @@ type stsCache struct{ queue *queue.Queue }
 
 // Load implements mtasts.Cache.
 func (c stsCache) Load(_ context.Context, domain string) (r mtasts.CachedPolicy, ok bool) {
-	entry, ok := c.queue.LookupNote("mta-sts/" + domain)
+	entry, ok := c.queue.GetEntry("mta-sts/" + domain)
 	if !ok || decodeSharedValue(entry.Value, &r) != nil {
 		return mtasts.CachedPolicy{}, false
 	}
@@ -56,7 +56,7 @@ func (c stsCache) Load(_ context.Context, domain string) (r mtasts.CachedPolicy,
 // Store implements mtasts.Cache. It ignores errors, since this node has its own cache.
 func (c stsCache) Store(ctx context.Context, domain string, r mtasts.CachedPolicy) {
 	if value, err := encodeSharedValue(r); err == nil {
-		_ = c.queue.Note(ctx, "mta-sts/"+domain, value, r.Until)
+		_ = c.queue.SetEntry(ctx, "mta-sts/"+domain, value, r.Until)
 	}
 }
 
@@ -71,7 +71,7 @@ const (
 // in "tls-rpt-by/DAY".
 type tlsReportLedger struct {
 	queue *queue.Queue
-	self  string // identifies this run of this node
+	runID string // identifies this run of this node
 }
 
 // newTLSReportLedger returns the ledger for this run of the node.
@@ -85,33 +85,33 @@ func tlsReportDayPrefix(day tlsrpt.Day) string { return fmt.Sprintf("tls-rpt/%d/
 
 // Publish implements tlsrpt.Ledger.
 func (l tlsReportLedger) Publish(ctx context.Context, day tlsrpt.Day, domain string, counts tlsrpt.Counts) {
-	key := tlsReportDayPrefix(day) + domain + "/" + l.self
-	if _, known := l.queue.LookupNote(key); !known && len(l.queue.Notes(tlsReportDayPrefix(day))) >= maxTLSReportEntriesPerDay {
+	key := tlsReportDayPrefix(day) + domain + "/" + l.runID
+	if _, known := l.queue.GetEntry(key); !known && len(l.queue.ListEntries(tlsReportDayPrefix(day))) >= maxTLSReportEntriesPerDay {
 		return
 	}
 	if value, err := encodeSharedValue(counts); err == nil {
-		_ = l.queue.Note(ctx, key, value, day.End().Add(tlsReportRetention))
+		_ = l.queue.SetEntry(ctx, key, value, day.End().Add(tlsReportRetention))
 	}
 }
 
 // Collect implements tlsrpt.Ledger. The first node to record its name reports the day. Nodes try at random
 // times within hours; if two coincide, both send the same report with the same ID. A node that cannot record
 // its name reports only its own counts.
-func (l tlsReportLedger) Collect(ctx context.Context, day tlsrpt.Day) (counts map[string]tlsrpt.Counts, all bool) {
+func (l tlsReportLedger) Collect(ctx context.Context, day tlsrpt.Day) (counts map[string]tlsrpt.Counts, complete bool) {
 	key := fmt.Sprintf("tls-rpt-by/%d", day)
-	if by, ok := l.queue.LookupNote(key); ok && by.Value != l.self {
+	if by, ok := l.queue.GetEntry(key); ok && by.Value != l.runID {
 		return nil, true
 	}
-	localOnly := l.queue.Note(ctx, key, l.self, day.End().Add(tlsReportRetention)) != nil
-	if by, ok := l.queue.LookupNote(key); ok && by.Value != l.self {
+	localOnly := l.queue.SetEntry(ctx, key, l.runID, day.End().Add(tlsReportRetention)) != nil
+	if by, ok := l.queue.GetEntry(key); ok && by.Value != l.runID {
 		return nil, true
 	}
 	counts = map[string]tlsrpt.Counts{}
-	for _, entry := range l.queue.Notes(tlsReportDayPrefix(day)) {
+	for _, entry := range l.queue.ListEntries(tlsReportDayPrefix(day)) {
 		domain, node, _ := strings.Cut(strings.TrimPrefix(entry.Key, tlsReportDayPrefix(day)), "/")
-		var one tlsrpt.Counts
-		if (!localOnly || node == l.self) && decodeSharedValue(entry.Value, &one) == nil {
-			counts[domain] = counts[domain].Add(one)
+		var nodeCounts tlsrpt.Counts
+		if (!localOnly || node == l.runID) && decodeSharedValue(entry.Value, &nodeCounts) == nil {
+			counts[domain] = counts[domain].Add(nodeCounts)
 		}
 	}
 	return counts, !localOnly

@@ -21,24 +21,24 @@ func (n *node) wireSites() {
 	n.admin.SetSites(admin.Sites{
 		Key: func(subject, name string) (string, bool) {
 			key := suspension.Key(suspension.Subject(subject), name)
-			_, _, ok := suspension.Parse(key)
+			_, _, ok := suspension.ParseKey(key)
 			// An existing entry may use another spelling.
-			for _, entry := range n.queue.Notes(suspension.Suspensions) {
-				if s, parsedName, ok := suspension.Parse(entry.Key); ok && suspension.Key(s, parsedName) == key {
+			for _, entry := range n.queue.ListEntries(suspension.SuspensionPrefix) {
+				if s, parsedName, ok := suspension.ParseKey(entry.Key); ok && suspension.Key(s, parsedName) == key {
 					return entry.Key, true
 				}
 			}
 			return key, ok
 		},
 		Parse: func(key string) (string, string, bool) {
-			subject, name, ok := suspension.Parse(key)
+			subject, name, ok := suspension.ParseKey(key)
 			return string(subject), name, ok
 		},
-		SuspensionPrefix: suspension.Suspensions, ThrottlePrefix: suspension.ThrottlePrefix,
-		ReroutePrefix: suspension.Reroutes, CheckHost: route.CheckHost,
+		SuspensionPrefix: suspension.SuspensionPrefix, ThrottlePrefix: suspension.ThrottlePrefix,
+		ReroutePrefix: suspension.ReroutePrefix, CheckHost: route.CheckHost,
 		SuspendedHops: n.delivery.SuspendedHops, Lookup: n.lookupSiteName,
-		All:     func() []api.Site { return n.newSiteLister().listAll() },
-		Notable: func(keys []string, limit int) []api.Site { return n.newSiteLister().listNotable(keys, limit) },
+		All:     func() []api.Site { return n.newDestinationLister().listAll() },
+		Notable: func(keys []string, limit int) []api.Site { return n.newDestinationLister().listNotable(keys, limit) },
 		WarmUps: n.listWarmUps, Retry: n.delivery.Retry, RetryPastCutoff: n.delivery.RetryPastCutoff,
 	})
 }
@@ -54,7 +54,7 @@ func (n *node) lookupSiteName(name string) (isHop bool, setting string, hosts []
 		}
 	}
 	slices.Sort(hosts)
-	f := n.running.Load()
+	f := n.runningConfig.Load()
 	switch {
 	case slices.ContainsFunc(f.Routers, func(r config.Router) bool { return strings.EqualFold(r.Name, name) }):
 		setting = "router"
@@ -77,10 +77,10 @@ type destinationLister struct {
 	isSuspended func(suspension.Site) bool
 }
 
-// newSiteLister returns a lister for the current destinations.
-func (n *node) newSiteLister() *destinationLister {
+// newDestinationLister returns a lister for the current destinations.
+func (n *node) newDestinationLister() *destinationLister {
 	all, waiting, suspensions := n.delivery.Sites()
-	l := &destinationLister{all: all, waiting: waiting, listed: map[string]bool{}, isStale: n.delivery.Stale, isSuspended: suspensions.IsSuspended}
+	l := &destinationLister{all: all, waiting: waiting, listed: map[string]bool{}, isStale: n.delivery.IsStale, isSuspended: suspensions.IsSuspended}
 	for _, keys := range n.delivery.Routes() {
 		for _, key := range keys {
 			l.listed[netutil.NextHopKey(key)] = true
@@ -92,8 +92,8 @@ func (n *node) newSiteLister() *destinationLister {
 // listAll returns all destinations, sorted by key.
 func (l *destinationLister) listAll() []api.Site {
 	list := make([]api.Site, 0, len(l.all))
-	for _, one := range l.all {
-		list = append(list, l.describe(one, l.isStale(one)))
+	for _, destination := range l.all {
+		list = append(list, l.describe(destination, l.isStale(destination)))
 	}
 	return sortSites(list)
 }
@@ -112,14 +112,14 @@ func (l *destinationLister) listNotable(keys []string, limit int) (list []api.Si
 		wanted[key] = true
 	}
 	var troubled []candidate
-	for _, one := range l.all {
-		switch t := one.Trouble(); {
-		case t.Configured || wanted[one.Key()]:
-			list = append(list, l.describe(one, l.isStale(one)))
-		case (t.Failing || t.Undelivered >= api.MinConsecutiveFailures) && !l.isSuspended(one):
-			troubled = append(troubled, candidate{one, 1 + l.waiting[one.Key()], t.Hanging})
+	for _, destination := range l.all {
+		switch t := destination.Trouble(); {
+		case t.Configured || wanted[destination.Key()]:
+			list = append(list, l.describe(destination, l.isStale(destination)))
+		case (t.Failing || t.Undelivered >= api.MinConsecutiveFailures) && !l.isSuspended(destination):
+			troubled = append(troubled, candidate{destination, 1 + l.waiting[destination.Key()], t.Hanging})
 		case t.Failing || t.Hanging || t.Undelivered > 0:
-			troubled = append(troubled, candidate{one, 0, t.Hanging})
+			troubled = append(troubled, candidate{destination, 0, t.Hanging})
 		}
 	}
 	slices.SortFunc(troubled, func(a, b candidate) int {
@@ -154,31 +154,31 @@ func sortSites(list []api.Site) []api.Site {
 }
 
 // describe returns the status of one destination.
-func (l *destinationLister) describe(one *site.Site, stale bool) api.Site {
-	s := one.Status()
+func (l *destinationLister) describe(destination *site.Site, stale bool) api.Site {
+	s := destination.Status()
 	x := api.Site{
 		Key: s.Key, Hosts: s.Hosts, Connections: s.Connections, Limit: s.Limit, Waiting: l.waiting[s.Key],
-		Rules: s.Rules, MailSuspended: l.isSuspended(one), Provider: s.Provider,
+		Rules: s.Rules, MailSuspended: l.isSuspended(destination), Provider: s.Provider,
 	}
 	for i := range s.Used {
 		x.Limits = append(x.Limits, s.Used[i].Rule.Describe()...)
 	}
-	if s.Place != s.Key {
-		x.BaseKey = s.Place
+	if s.BaseKey != s.Key {
+		x.BaseKey = s.BaseKey
 	}
 	if s.Shared {
 		x.Share = &s.Share
 	}
-	if !s.Suspended.IsZero() {
-		x.Suspended = &api.Time{Time: s.Suspended}
+	if !s.BackoffUntil.IsZero() {
+		x.BackoffUntil = &api.Time{Time: s.BackoffUntil}
 	}
-	if !s.Suspended.IsZero() || !s.Since.IsZero() {
-		x.Failing, x.Reason = &api.Time{Time: s.Since}, explain.Failure(s.Why.Host, s.Why.Reply)
+	if !s.BackoffUntil.IsZero() || !s.Since.IsZero() {
+		x.FailingSince, x.Reason = &api.Time{Time: s.Since}, explain.FormatFailure(s.Failure.Host, s.Failure.Reply)
 	}
 	x.Recent, x.Hang = toAPIOutcomes(&s), toAPIHang(s.Hangs)
-	x.Recent.Stale, x.Recent.Configured = stale, one.HasConfiguredHosts()
+	x.Recent.Stale, x.Recent.Configured = stale, destination.HasConfiguredHosts()
 	x.Recent.Listed = l.listed[netutil.NextHopKey(s.Key)]
-	_, x.Recent.Refusing = one.Refusal()
+	_, x.Recent.Refusing = destination.Refusal()
 	return x
 }
 
@@ -188,15 +188,15 @@ func toAPIHang(all []site.Hang) *api.SiteHang {
 		return nil
 	}
 	first, last := all[0], all[len(all)-1]
-	return &api.SiteHang{Host: last.Why.Host, Error: last.Why.Kind.String(), Sessions: len(all), Since: api.Time{Time: first.Since}, Noticed: api.Time{Time: last.Noticed}}
+	return &api.SiteHang{Host: last.Failure.Host, Error: last.Failure.Kind.String(), Sessions: len(all), Since: api.Time{Time: first.Since}, NoticedAt: api.Time{Time: last.NoticedAt}}
 }
 
 // toAPIOutcomes converts a destination's recent outcomes to their API form.
 func toAPIOutcomes(s *site.Status) *api.SiteOutcomes {
 	o := &s.Outcomes
-	out := &api.SiteOutcomes{Undelivered: o.Undelivered, Domains: o.Domains, Error: s.Why.Kind.String(), Limited: s.Limited, At: api.Time{Time: time.Now()}}
+	out := &api.SiteOutcomes{Undelivered: o.Undelivered, Domains: o.Domains, Error: s.Failure.Kind.String(), Limited: s.Limited, At: api.Time{Time: time.Now()}}
 	if !o.Delivered.IsZero() {
-		out.Delivered = &api.Time{Time: o.Delivered}
+		out.DeliveredAt = &api.Time{Time: o.Delivered}
 	}
 	if !o.Since.IsZero() {
 		out.Since = &api.Time{Time: o.Since}
@@ -205,12 +205,12 @@ func toAPIOutcomes(s *site.Status) *api.SiteOutcomes {
 		out.Times = append(out.Times, api.Time{Time: at})
 	}
 	for _, u := range o.Replies {
-		r := api.SiteReply{Host: u.Why.Host, Reply: u.Why.Reply.Text, Error: u.Why.Kind.String(), Permanent: u.Permanent, At: api.Time{Time: u.At}, Count: u.Count}
+		r := api.SiteReply{Host: u.Failure.Host, Reply: u.Failure.Reply.Text, Error: u.Failure.Kind.String(), Permanent: u.Permanent, At: api.Time{Time: u.At}, Count: u.Count}
 		r.Summary = u.Summary
 		r.Ordinary = u.Ordinary
-		r.Limit = u.Limit
-		if u.Why.Reply.Code != 0 {
-			r.Reply = u.Why.Reply.String()
+		r.IsRateLimit = u.Limit
+		if u.Failure.Reply.Code != 0 {
+			r.Reply = u.Failure.Reply.String()
 		}
 		out.Replies = append(out.Replies, r)
 	}
@@ -222,7 +222,7 @@ func (n *node) listWarmUps() (list []api.WarmUp) {
 	for _, s := range n.delivery.WarmUps() {
 		list = append(list, api.WarmUp{
 			Address: s.Address, Provider: s.Provider, Date: s.Date, State: s.State(),
-			Limit: s.Limit, Assigned: s.Assigned, Delivered: s.Delivered, Blamed: s.Blamed,
+			Limit: s.Limit, Assigned: s.Assigned, Delivered: s.Delivered, ReputationFailures: s.Blamed,
 		})
 	}
 	return list

@@ -15,7 +15,7 @@ import (
 func TestOnlyNotableSitesAreExamined(t *testing.T) {
 	set := site.New(site.Options{})
 	add := func(key string, named, failing bool) {
-		s := set.Site(route.Target{Key: key, Named: named, Hosts: []route.Host{{Name: key}}}, site.Origin{})
+		s := set.Site(route.Target{Key: key, Configured: named, Hosts: []route.Host{{Name: key}}}, site.Origin{})
 		if failing {
 			s.RecordConnectionFailure(site.Failure{Kind: event.ErrorRefused, Host: key})
 		}

@@ -46,13 +46,13 @@ const inProcessPrefix = "inside:"
 
 // inProcessListener is a placeholder listener whose Accept blocks until it is closed.
 type inProcessListener struct {
-	open  context.Context
+	ctx   context.Context
 	close func()
 }
 
 // Accept implements net.Listener.
 func (l inProcessListener) Accept() (net.Conn, error) {
-	<-l.open.Done()
+	<-l.ctx.Done()
 	return nil, net.ErrClosed
 }
 

@@ -32,12 +32,12 @@ const gcPercent = 200
 
 // tuneMemory requests huge pages, and sets the memory limit and GC percentage unless GOMEMLIMIT or GOGC is
 // set. If neither is, the returned options let the memory gauge steer the collector.
-func tuneMemory() (o pressure.Options) {
+func tuneMemory() (o pressure.MemoryOptions) {
 	_ = adviseHugeHeap(pressure.WorkingSetBytes) // a kernel without huge pages is merely slower
 	hasLimit := os.Getenv("GOMEMLIMIT") != ""
 	hasPercent := os.Getenv("GOGC") != ""
 	if !hasLimit {
-		o.Limit = pressure.DefaultLimit()
+		o.Limit = pressure.DefaultMemoryLimit()
 		debug.SetMemoryLimit(o.Limit)
 	}
 	if !hasPercent {

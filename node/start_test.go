@@ -22,7 +22,7 @@ func TestEnvironmentOverridesTheMemoryLimit(t *testing.T) {
 	if tuneMemory().SetTarget != nil {
 		t.Error("the gauge overrides the environment")
 	}
-	if got := debug.SetMemoryLimit(-1); got != pressure.DefaultLimit() {
-		t.Errorf("without GOMEMLIMIT, the limit is %d, want %d", got, pressure.DefaultLimit())
+	if got := debug.SetMemoryLimit(-1); got != pressure.DefaultMemoryLimit() {
+		t.Errorf("without GOMEMLIMIT, the limit is %d, want %d", got, pressure.DefaultMemoryLimit())
 	}
 }

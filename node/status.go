@@ -15,13 +15,13 @@ import (
 
 // localStatus returns this node's readiness, certificates, tokens and configuration state for the cluster status.
 func (n *node) localStatus() api.LocalStatus {
-	inside := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.authority.Failed()}
-	out := api.LocalStatus{Certificates: []api.Certificate{inside}, Tokens: n.tokens.List(), Configuration: n.configurationStatus()}
+	clusterCert := api.Certificate{Name: api.ClusterCertificate, Expires: api.Time{Time: n.clusterCert.Expires()}, Error: n.caRotator.LastError()}
+	out := api.LocalStatus{Certificates: []api.Certificate{clusterCert}, Tokens: n.oauthTokens.List(), Configuration: n.configurationStatus()}
 	out.Certificates = append(out.Certificates, n.mailCertificates()...)
 	out.Configuration.TLSKeys = n.neededTLSKeys()
 	out.FallbackMessages = n.fallback.Len()
 	out.FallbackError = n.fallbackProblem()
-	out.FloatingAddresses = n.floating.Status()
+	out.FloatingAddresses = n.floatingAddress.Status()
 	if p := n.readiness.Check(); p != nil {
 		out.NotReady = &api.NotReady{Reason: string(p.Reason), Detail: p.Detail}
 		out.FallbackReady = n.usesFallback() && n.checkFallbackReady() == nil
@@ -37,7 +37,7 @@ type tlsKeys struct {
 
 // neededTLSKeys returns api.Configuration.TLSKeys. It is cached, because it takes a pass over all settings.
 func (n *node) neededTLSKeys() map[string]bool {
-	f := n.running.Load()
+	f := n.runningConfig.Load()
 	cached := n.tlsKeys.Load()
 	if cached == nil || cached.file != f {
 		cached = &tlsKeys{f, f.NeededTLSKeys()}
@@ -53,13 +53,13 @@ func (n *node) wireACME() error {
 	if err != nil {
 		return err
 	}
-	n.acmeCerts, err = certs.NewACMEManager(certs.ACMEOptions{Node: n.cluster, Data: n.file.Data, Listen: n.file.TLS.ACME, Log: n.log, Orders: orders, Commands: &certs.Commands{Start: n.startCommand}}, n.file.ACME)
+	n.acmeCerts, err = certs.NewACMEManager(certs.ACMEOptions{Node: n.cluster, DataDir: n.startConfig.DataDir, Listen: n.startConfig.TLS.ACME, Log: n.log, Orders: orders, Commands: &certs.Commands{Start: n.startCommand}}, n.startConfig.ACME)
 	return err
 }
 
 // startCommand starts cmd as the node's user, without its privileges.
 func (n *node) startCommand(cmd *exec.Cmd) error {
-	account, err := sandbox.CommandAccount(n.running.Load(), cmd.Args)
+	account, err := sandbox.CommandAccount(n.runningConfig.Load(), cmd.Args)
 	if err != nil {
 		return err
 	}

@@ -19,9 +19,9 @@ func submissionSettings(f *config.File, s *value.Submission) *smtp.Submission {
 	if !keepsAll {
 		remove = append(submission.BlindCopyFields(), s.HeadersRemove...)
 	}
-	var command submission.Command
+	var command submission.CommandSettings
 	if c := s.Sendmail; c != nil {
-		command = submission.Command{
+		command = submission.CommandSettings{
 			RemoveArguments: c.RemoveArguments, Trusted: c.TrustedUsers, FullName: c.FullName, OwnSender: c.OwnSender,
 			RemoveSender: c.SenderHeader == "remove", AddSender: c.SenderHeader == "replace",
 		}

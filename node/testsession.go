@@ -30,12 +30,12 @@ type TestSession struct {
 	File     *config.File
 	Listener *value.Listener
 	Client   testsession.Client
-	// Name overrides the client's reverse DNS name. If it is empty, DNS is queried.
-	Name string
+	// ClientName overrides the client's reverse DNS name. If it is empty, DNS is queried.
+	ClientName string
 }
 
-// Play runs the commands from in, and writes the replies and the result of each rule to out.
-func (s *TestSession) Play(ctx context.Context, in *bufio.Reader, out io.Writer) error {
+// Run runs the commands from in, and writes the replies and the result of each rule to out.
+func (s *TestSession) Run(ctx context.Context, in *bufio.Reader, out io.Writer) error {
 	f := s.File
 	var m ruleBuilder
 	env := buildEnv{log: slog.New(slog.DiscardHandler), meter: func(string) metric.Meter { return noop.Meter{} }}
@@ -43,23 +43,23 @@ func (s *TestSession) Play(ctx context.Context, in *bufio.Reader, out io.Writer)
 	if err != nil {
 		return err
 	}
-	defer built.opened.Discard()
+	defer built.tables.Discard()
 	defer m.resolver.Close()
 	p, err := compilePolicy(f)
 	if err != nil {
 		return err
 	}
-	counters, err := nodecounters.Alone(time.Now)
+	counters, err := nodecounters.NewStandalone(time.Now)
 	if err != nil {
 		return err
 	}
-	if err := nodecounters.Bound(&p, f, counters); err != nil {
+	if err := nodecounters.AddLimits(&p, f, counters); err != nil {
 		return err
 	}
-	if p.Looks, err = buildInspection(f, m.resolver, time.Now, env.log); err != nil {
+	if p.Inspection, err = buildInspection(f, m.resolver, time.Now, env.log); err != nil {
 		return err
 	}
-	p.Looks.Routers = func() smtp.Routers { return built.Router }
+	p.Inspection.Routers = func() smtp.Routers { return built.Router }
 	printf := func(format string, a ...any) { _, _ = fmt.Fprintf(out, "  "+format+"\n", a...) }
 	p.Explain = func(stage string, s rules.Step) { printf("%s: %s", stage, describeStep(s)) }
 	callouts, err := m.newStandaloneCallouts(f, &built)
@@ -68,18 +68,18 @@ func (s *TestSession) Play(ctx context.Context, in *bufio.Reader, out io.Writer)
 	}
 	defer callouts.services.Close()
 	p.Sources = traceSources(newPolicySources(m.resolver, p.Rewrites, func() *route.Table { return built.Router }, callouts, nil), printf)
-	p.Sources.Used = p.Rates.Used
+	p.Sources.RateUsage = p.Rates.CurrentCount
 	o := smtp.Options{
-		Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Log: env.log, Reverse: m.resolver.LookupAddr,
+		Hostname: f.Hostname, Limits: smtpLimits(f), Policy: p, Log: env.log, LookupReverse: m.resolver.LookupAddr,
 		Postmaster: mail.Address(f.Postmaster),
 	}
-	if s.Name != "" {
-		o.Reverse = func(context.Context, netip.Addr) (string, error) { return strings.ToLower(s.Name), nil }
+	if s.ClientName != "" {
+		o.LookupReverse = func(context.Context, netip.Addr) (string, error) { return strings.ToLower(s.ClientName), nil }
 	}
 	l := s.Listener
 	o.Listeners = []smtp.Listener{{Name: l.Name, TLS: smtp.TLSOff, Extensions: l.Extensions, PriorityFrom: l.Priority, Submission: submissionSettings(f, l.Submission)}}
 	own := listenerOptions(f, l)
-	o.Listeners[0].Own = smtp.ListenerOptions{Strict: own.Strict, PlaintextLogins: own.PlaintextLogins, NoReverseDNS: own.NoReverseDNS}
+	o.Listeners[0].Options = smtp.ListenerOptions{Strict: own.Strict, PlaintextLogins: own.PlaintextLogins, NoReverseDNS: own.NoReverseDNS}
 	return testsession.Play(ctx, o, s.Client, in, out)
 }
 
@@ -92,12 +92,12 @@ func describeStep(s rules.Step) string {
 	switch {
 	case s.Err != nil:
 		return rule + ": evaluation failed: " + s.Err.Error()
-	case !s.Holds:
+	case !s.Matched:
 		return rule + " does not match"
-	case s.Decision.Do == "":
+	case s.Decision.Verdict == "":
 		return rule + " matches, continuing with the next rule"
 	}
-	text := rule + " matches: " + string(s.Decision.Do)
+	text := rule + " matches: " + string(s.Decision.Verdict)
 	if s.Decision.Reply.Code != 0 {
 		text += " " + s.Decision.Reply.String()
 	}
@@ -112,13 +112,13 @@ func traceSources(s policy.Sources, printf func(string, ...any)) policy.Sources 
 		}
 		printf("lookup: %s: %v", desc, resp)
 	}
-	accepts, listed, rejection, service := s.AcceptsMail, s.Listed, s.Rejection, s.PolicyService
+	accepts, listed, rejection, service := s.AcceptsMail, s.DNSBL, s.Rejection, s.PolicyService
 	s.AcceptsMail = func(ctx context.Context, domain string) (bool, error) {
 		accepts, err := accepts(ctx, domain)
 		logLookup("does "+domain+" accept mail", accepts, err)
 		return accepts, err
 	}
-	s.Listed = func(ctx context.Context, zone, key string) (string, error) {
+	s.DNSBL = func(ctx context.Context, zone, key string) (string, error) {
 		reason, err := listed(ctx, zone, key)
 		logLookup("does "+zone+" list "+key, reason, err)
 		return reason, err
@@ -140,7 +140,7 @@ func traceSources(s policy.Sources, printf func(string, ...any)) policy.Sources 
 			return accepts, err
 		}
 	}
-	s.Verified = verified(s.Verified, func(f *policy.Input) mail.Address { return f.Rcpt })
+	s.RcptVerified = verified(s.RcptVerified, func(f *policy.Input) mail.Address { return f.Rcpt })
 	s.SenderVerified = verified(s.SenderVerified, func(f *policy.Input) mail.Address { return f.Sender })
 	return s
 }

@@ -17,9 +17,9 @@ func UpgradeNotes(path, name string) []string {
 	if err != nil || f.Cluster.Witness {
 		return nil
 	}
-	text, _ := identity.ReadMap(f.Data) // a new node has none, and other users cannot read it
+	text, _ := identity.ReadMap(f.DataDir) // a new node has none, and other users cannot read it
 	m, err := control.DecodeMap(text)
-	if err != nil || len(m.Members) == 0 || m.Level >= safeDefaultsVersion {
+	if err != nil || len(m.Members) == 0 || m.FormatVersion >= safeDefaultsVersion {
 		return nil
 	}
 	return compile.UpgradeNotes(f)

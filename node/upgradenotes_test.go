@@ -43,9 +43,9 @@ func storeFormatVersion(t *testing.T, dir string, version int) {
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: dir, Name: "n1", Cluster: "c", Incarnation: identity.NewIncarnation()})
+	id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: dir, Name: "n1", Cluster: "c", Incarnation: identity.NewIncarnation()})
 	if err == nil {
-		err = id.SaveMap(control.Map{Level: version, Members: []control.Member{{Name: "n1"}}}.Encode())
+		err = id.SaveMap(control.Map{FormatVersion: version, Members: []control.Member{{Name: "n1"}}}.Encode())
 	}
 	if err != nil {
 		t.Fatal(err)

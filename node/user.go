@@ -34,7 +34,7 @@ func privilegeWarnings(f *config.File) (warnings []string) {
 		return warnings
 	}
 	warnings = append(warnings, runsAsRootWarning)
-	if names := compile.RootsMailboxes(f); len(names) > 0 {
+	if names := compile.RootMaildirTransports(f); len(names) > 0 {
 		warnings = append(warnings, "mailboxes are never written as root; these transports do not set \"user\" and will write as the owner of the mailbox or its parent directory (or as nobody if root owns it): "+strings.Join(names, ", "))
 	}
 	return warnings
@@ -46,14 +46,14 @@ func switchUser(f *config.File) error {
 	if f.User == "" {
 		return nil
 	}
-	runAs, err := runas.Lookup(f.User)
+	runAs, err := runas.LookupUser(f.User)
 	if err != nil {
 		return f.ErrorAt("user", err.Error())
 	}
-	if runAs.Self() {
+	if runAs.IsCurrent() {
 		return nil
 	}
-	if runAs.Permitted() != nil {
+	if runAs.CheckPermitted() != nil {
 		return f.ErrorAt("user", fmt.Sprintf("cannot switch to %s; start the node as root or as that user", runAs))
 	}
 	if err := chownNodeFiles(f, runAs); err != nil {
@@ -63,11 +63,11 @@ func switchUser(f *config.File) error {
 }
 
 // permissionDeniedText explains why this process may not act as runAs, which must be the case.
-func permissionDeniedText(runAs runas.Owner) string { return runAs.Permitted().Error() }
+func permissionDeniedText(runAs runas.User) string { return runAs.CheckPermitted().Error() }
 
 // permissionUncheckedText is the warning of an unprivileged check that cannot verify whether the node may act
 // as runAs.
-func permissionUncheckedText(runAs runas.Owner) string {
+func permissionUncheckedText(runAs runas.User) string {
 	return fmt.Sprintf("could not check whether the node can act as %s; run the check as root to verify this", runAs)
 }
 
@@ -75,7 +75,7 @@ func permissionUncheckedText(runAs runas.Owner) string {
 const firstUnprivilegedPort = 1024
 
 // requiredCapabilities returns the capabilities needed to bind privileged ports and to deliver as other users.
-func requiredCapabilities(f *config.File, runAs runas.Owner) (keep []uintptr) {
+func requiredCapabilities(f *config.File, runAs runas.User) (capabilities []uintptr) {
 	addresses := []string{f.Cluster.Listen, f.Admin.Listen, f.Admin.Metrics, f.TLS.ACME.HTTP, f.TLS.ACME.TLS}
 	for _, l := range f.Listeners {
 		addresses = append(addresses, l.Address)
@@ -83,15 +83,15 @@ func requiredCapabilities(f *config.File, runAs runas.Owner) (keep []uintptr) {
 	addresses = append(addresses, f.API.Listen, f.Web.Listen)
 	for _, a := range addresses {
 		_, text, err := net.SplitHostPort(a)
-		if port, bad := strconv.Atoi(text); err == nil && bad == nil && port > 0 && port < firstUnprivilegedPort {
-			keep = append(keep, unix.CAP_NET_BIND_SERVICE)
+		if port, parseErr := strconv.Atoi(text); err == nil && parseErr == nil && port > 0 && port < firstUnprivilegedPort {
+			capabilities = append(capabilities, unix.CAP_NET_BIND_SERVICE)
 			break
 		}
 	}
 	if compile.RunsAsOtherUsers(f, runAs) {
-		keep = append(keep, unix.CAP_SETUID, unix.CAP_SETGID)
+		capabilities = append(capabilities, unix.CAP_SETUID, unix.CAP_SETGID)
 	}
-	return keep
+	return capabilities
 }
 
 // allowsSetUID reports whether any pipe transport may gain privileges, which rules out no_new_privs.
@@ -106,11 +106,11 @@ func allowsSetUID(f *config.File) bool {
 
 // chownNodeFiles creates missing directories for runAs, and gives runAs the files that init wrote as root. It
 // changes nothing in a directory that others can write to.
-func chownNodeFiles(f *config.File, runAs runas.Owner) error {
+func chownNodeFiles(f *config.File, runAs runas.User) error {
 	for _, subdir := range []struct {
 		path string
 		mode fs.FileMode
-	}{{filepath.Clean(f.Data), 0o700}, {filepath.Dir(f.Admin.Socket), 0o755}} {
+	}{{filepath.Clean(f.DataDir), 0o700}, {filepath.Dir(f.Admin.Socket), 0o755}} {
 		if _, err := os.Stat(subdir.path); !errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -122,14 +122,14 @@ func chownNodeFiles(f *config.File, runAs runas.Owner) error {
 		}
 	}
 	dir := filepath.Dir(f.Path())
-	for _, target := range []string{dir, f.Data} {
+	for _, target := range []string{dir, f.DataDir} {
 		if _, err := os.Stat(filepath.Join(target, setup.FirstStartFile)); err == nil {
-			if inside, err := filepath.Rel(dir, f.Data); target == dir || err == nil && filepath.IsLocal(inside) {
+			if inside, err := filepath.Rel(dir, f.DataDir); target == dir || err == nil && filepath.IsLocal(inside) {
 				if err := runAs.Chown(dir); err != nil {
 					return err
 				}
 			}
-			return runAs.Chown(f.Data)
+			return runAs.Chown(f.DataDir)
 		}
 	}
 	return nil

@@ -23,12 +23,12 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	runAs, err := runas.Lookup(self.Username)
+	runAs, err := runas.LookupUser(self.Username)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	f := &config.File{Data: filepath.Join(dir, "lib", "data") + "/", Admin: value.Admin{Socket: filepath.Join(dir, "run", "admin.sock")}}
+	f := &config.File{DataDir: filepath.Join(dir, "lib", "data") + "/", Admin: value.Admin{Socket: filepath.Join(dir, "run", "admin.sock")}}
 	if err := chownNodeFiles(f, runAs); err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func TestMissingDirectoriesAreCreated(t *testing.T) {
 func TestPrivilegedPortsKeepBindCapability(t *testing.T) {
 	t.Parallel()
 	for _, f := range []*config.File{{Web: value.Web{Listen: ":443"}}, {API: value.API{Listen: ":443"}}, {Admin: value.Admin{Metrics: ":80"}}} {
-		if keep := requiredCapabilities(f, runas.Owner{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
+		if keep := requiredCapabilities(f, runas.User{}); !slices.Contains(keep, unix.CAP_NET_BIND_SERVICE) {
 			t.Errorf("requiredCapabilities(%+v) = %v, want CAP_NET_BIND_SERVICE", f.Web, keep)
 		}
 	}

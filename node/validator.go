@@ -43,7 +43,7 @@ func newValidator(path, name string, store *memo.Store, examine func(*config.Fil
 
 // selectConfiguration switches to the configured user, and sets the configuration with which the node starts.
 func (n *node) selectConfiguration(ctx context.Context, path, name string) error {
-	g := newValidator(path, name, &n.memo, n.examine)
+	g := newValidator(path, name, &n.memo, n.inspectConfig)
 	if err := prepareStart(ctx, g, path, name, &n.memo); err != nil {
 		return err
 	}
@@ -54,8 +54,8 @@ func (n *node) selectConfiguration(ctx context.Context, path, name string) error
 	if err != nil {
 		return err
 	}
-	n.file = s.File
-	n.pushes.gate = g
+	n.startConfig = s.File
+	n.pushes.validator = g
 	n.pushes.selection = s
 	return switchUser(s.File)
 }
@@ -64,7 +64,7 @@ func (n *node) selectConfiguration(ctx context.Context, path, name string) error
 // The files are validated afterward, with that user's permissions.
 func prepareStart(ctx context.Context, g *reload.Validator, path, name string, store *memo.Store) error {
 	f := g.Preselect(func(source reload.StartSource, text []byte) (*config.File, error) {
-		o := config.Options{Node: name, Stored: source == reload.SourceLastConfirmed, Memo: store}
+		o := config.Options{Node: name, ReadFromStore: source == reload.SourceLastConfirmed, Memo: store}
 		f, err := config.Decode(text, path, o)
 		if err == nil && source == reload.SourceFile && !setup.LacksPushedFiles(f) {
 			f, err = loadText(text, path, o)
@@ -72,8 +72,8 @@ func prepareStart(ctx context.Context, g *reload.Validator, path, name string, s
 		if err != nil {
 			return nil, err
 		}
-		if faults := checkUserPermitted(f); len(faults) > 0 {
-			return nil, faults
+		if configErrs := checkUserPermitted(f); len(configErrs) > 0 {
+			return nil, configErrs
 		}
 		return f, checkUserExists(f)
 	})
@@ -94,10 +94,10 @@ func prepareStart(ctx context.Context, g *reload.Validator, path, name string, s
 }
 
 // inspectOnHost returns what any process on the node's host can find out about f. tables is as for dryRun.
-func inspectOnHost(f *config.File, tables *compile.Directories) reload.Findings {
+func inspectOnHost(f *config.File, tables *compile.TableCache) reload.Findings {
 	x := dryRun(f, tables)
 	x.checkHostFiles(f)
-	found := reload.Findings{Fatal: append(x.fatal, emptyCertificates(f)...), Deferred: x.deferred, Open: x.openListeners, OlderOpenings: x.olderOpenings, NoMail: compile.NoMailReason(f)}
+	found := reload.Findings{Fatal: append(x.fatalErrors, emptyCertificates(f)...), Deferred: x.deferredErrors, OpenRelays: x.openRelays, OlderOpenings: x.olderOpenings, NoMailReason: compile.NoMailReason(f)}
 	found.Defects = func() []strict.Finding {
 		defects, _ := x.lint(f)
 		return defects
@@ -108,20 +108,20 @@ func inspectOnHost(f *config.File, tables *compile.Directories) reload.Findings 
 	return found
 }
 
-// examine is like inspectOnHost, and adds what only a starting or a running node knows.
-func (n *node) examine(f *config.File) reload.Findings {
-	if n.directories != nil { // a running node has given up the privileges that it does not need
-		found := inspectOnHost(f, n.directories.ForDryRun())
-		found.Revoked = n.pushes.RevokedUsers(f)
+// inspectConfig is like inspectOnHost, and adds what only a starting or a running node knows.
+func (n *node) inspectConfig(f *config.File) reload.Findings {
+	if n.tables != nil { // a running node has given up the privileges that it does not need
+		found := inspectOnHost(f, n.tables.ForDryRun())
+		found.RevokedUsers = n.pushes.RevokedUsers(f)
 		return found
 	}
 	found := inspectOnHost(f, nil)
 	if checkUserExists(f) == nil {
 		found.Fatal = slices.Concat(found.Fatal, checkUserPermitted(f), compile.CheckTransportUsers(f, permissionDeniedText))
 	}
-	if len(found.Open) > 0 && setup.WillCreateCluster(f) {
+	if len(found.OpenRelays) > 0 && setup.WillCreateCluster(f) {
 		for i, l := range f.Listeners {
-			if warning := found.Open[l.Name]; warning != "" {
+			if warning := found.OpenRelays[l.Name]; warning != "" {
 				text := strings.TrimPrefix(warning, f.Path()+": ")
 				found.Fatal = append(found.Fatal, locateError(f, f.ErrorAt(fmt.Sprintf("listeners[%d]", i), text))...)
 			}
@@ -131,16 +131,16 @@ func (n *node) examine(f *config.File) reload.Findings {
 }
 
 // emptyCertificates returns a fault for each empty file among the certificates and keys that a start needs.
-func emptyCertificates(f *config.File) (faults strict.ConfigErrors) {
-	for _, n := range f.Needs() {
+func emptyCertificates(f *config.File) (configErrs strict.ConfigErrors) {
+	for _, n := range f.FileRefs() {
 		if !slices.Contains([]string{"tls.cert", "tls.key", "cluster.tls.ca", "cluster.tls.cert", "cluster.tls.key"}, n.Key) && !strings.HasPrefix(n.Key, "certificates[") {
 			continue
 		}
 		if info, err := os.Stat(n.Path); err == nil && info.Size() == 0 {
-			faults = append(faults, locateError(f, f.ErrorAt(n.Key, "cannot load the certificate: "+n.Path+" is empty"))...)
+			configErrs = append(configErrs, locateError(f, f.ErrorAt(n.Key, "cannot load the certificate: "+n.Path+" is empty"))...)
 		}
 	}
-	return faults
+	return configErrs
 }
 
 // checkUserExists returns an error if the machine lacks the account that the key "user" names.
@@ -148,7 +148,7 @@ func checkUserExists(f *config.File) error {
 	if f.User == "" {
 		return nil
 	}
-	if _, err := runas.Lookup(f.User); err != nil {
+	if _, err := runas.LookupUser(f.User); err != nil {
 		return f.ErrorAt("user", err.Error())
 	}
 	return nil
@@ -156,26 +156,26 @@ func checkUserExists(f *config.File) error {
 
 // checkUserPermitted returns a fault if this process cannot become the user of f.
 func checkUserPermitted(f *config.File) strict.ConfigErrors {
-	runAs, err := runas.Lookup(f.User)
-	if f.User == "" || err != nil || runAs.Self() || runAs.Permitted() == nil {
+	runAs, err := runas.LookupUser(f.User)
+	if f.User == "" || err != nil || runAs.IsCurrent() || runAs.CheckPermitted() == nil {
 		return nil
 	}
 	return locateError(f, f.ErrorAt("user", fmt.Sprintf("cannot switch to %s; start the node as root or as that user", runAs)))
 }
 
-// wireGate makes the node's tables and alias files pass the validation, and registers its metrics.
-func (n *node) wireGate() (err error) {
+// wireValidator makes the node's tables and alias files pass the validation, and registers its metrics.
+func (n *node) wireValidator() (err error) {
 	if n.pushes.selection == nil {
-		n.pushes.gate = newValidator(n.file.Path(), n.file.Node, &n.memo, n.examine)
+		n.pushes.validator = newValidator(n.startConfig.Path(), n.startConfig.Node, &n.memo, n.inspectConfig)
 	} else {
-		n.pushes.gate.Started(n.pushes.selection, n.log)
+		n.pushes.validator.RecordStart(n.pushes.selection, n.log)
 	}
-	g := n.pushes.gate
-	if n.directories, err = compile.NewDirectories(n.telemetry.Meter("lookup")); err != nil {
+	g := n.pushes.validator
+	if n.tables, err = compile.NewTableCache(n.telemetry.Meter("lookup")); err != nil {
 		return err
 	}
-	n.directories.Guard(g.Admit, g.RejectsTable)
-	n.aliases = compile.AliasFiles(n.log, &n.memo)
+	n.tables.SetValidator(g.Admit, g.RejectsTable)
+	n.aliases = compile.NewAliasFileCache(n.log, &n.memo)
 	n.aliases.Admit = g.Admit
 	meter := n.telemetry.Meter("config")
 	_, err = meter.Int64ObservableGauge("quorumta_config_rejected",
@@ -183,12 +183,12 @@ func (n *node) wireGate() (err error) {
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			for _, x := range rejectedEdits(g.Status()) {
 				if !slices.ContainsFunc(x.Tables, g.RejectsTable) {
-					o.Observe(1, metric.WithAttributes(attribute.String("file", g.Name(x.Path))))
+					o.Observe(1, metric.WithAttributes(attribute.String("file", g.RelativeName(x.Path))))
 				}
 			}
 			return nil
 		}))
-	_, also := meter.Int64ObservableGauge("quorumta_config_start_blocked",
+	_, secondErr := meter.Int64ObservableGauge("quorumta_config_start_blocked",
 		metric.WithDescription("1 if the node would not start with its present files, keys and certificates"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			blocked := int64(0)
@@ -198,7 +198,7 @@ func (n *node) wireGate() (err error) {
 			o.Observe(blocked)
 			return nil
 		}))
-	return errors.Join(err, also)
+	return errors.Join(err, secondErr)
 }
 
 // maxRejectedEdits limits the rejected edits in the status and the metrics.
@@ -212,18 +212,18 @@ func rejectedEdits(s reload.Status) []reload.Rejection {
 // watchFiles validates edited files and checks whether the node could start again, until ctx ends.
 func (n *node) watchFiles(ctx context.Context) error {
 	if n.pushes.selection != nil {
-		n.pushes.gate.Watch(ctx, func(ctx context.Context) error { return n.reloadNow(ctx, reload.TriggerPoll, nil) })
+		n.pushes.validator.Watch(ctx, func(ctx context.Context) error { return n.reloadNow(ctx, reload.TriggerPoll, nil) })
 	}
 	return nil
 }
 
 // configurationStatus returns this node's configuration state for the cluster status.
 func (n *node) configurationStatus() *api.Configuration {
-	c := n.pushes.Own()
-	g := n.pushes.gate
+	c := n.pushes.LocalStatus()
+	g := n.pushes.validator
 	s := g.Status()
 	for _, x := range rejectedEdits(s) {
-		c.Rejected = append(c.Rejected, api.RejectedEdit{File: g.Name(x.Path), Reason: firstError(x.Reason)})
+		c.Rejected = append(c.Rejected, api.RejectedEdit{File: g.RelativeName(x.Path), Reason: firstError(x.Reason)})
 	}
 	if s.StartError != nil {
 		c.StartError = firstError(s.StartError.Error())

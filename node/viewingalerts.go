@@ -19,8 +19,8 @@ import (
 
 // callProblems returns a member's report. Older versions have only callAlerts, which returns its own alerts.
 const (
-	callProblems rpc.Method[alert.Request, alert.Report] = "problems.report"
-	callAlerts   rpc.Method[struct{}, []api.Alert]       = "alarms"
+	callProblems rpc.Method[alert.ReportRequest, alert.Report] = "problems.report"
+	callAlerts   rpc.Method[struct{}, []api.Alert]             = "alarms"
 )
 
 // newAlertWatcher returns the node's alert watcher, and makes its list available in the admin API and the metrics.
@@ -28,8 +28,8 @@ func newAlertWatcher(o webOptions) *alert.Watcher {
 	c := o.Cluster
 	down := downSince{}
 	w := alert.New(alert.Options{
-		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.Data, alert.File),
-		Activity: o.Activity, Expected: o.Expected, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
+		Node: c.Name(), Gather: o.Gather, Log: o.Log, File: filepath.Join(o.File.DataDir, alert.FileName),
+		Activity: o.Activity, Expected: o.ExpectedApplications, Backlog: o.Admin.Backlog, Flow: o.Flow, DeadLetters: o.DeadLetters, OldMail: o.OldMail,
 		Shortage: o.Shortage, Floating: o.Floating,
 		Cluster: func() alert.Cluster { return observeCluster(c, down) },
 		Sites:   o.Admin.NotableSites,
@@ -37,12 +37,12 @@ func newAlertWatcher(o webOptions) *alert.Watcher {
 			all, _ := o.Admin.SuspendedHops()
 			return all
 		},
-		Fetch: func(ctx context.Context, node string, q alert.Request) (alert.Report, error) {
+		Fetch: func(ctx context.Context, node string, q alert.ReportRequest) (alert.Report, error) {
 			return fetchProblemReport(ctx, c, node, q)
 		},
 	})
-	callProblems.Handle(c, func(_ context.Context, q alert.Request) (alert.Report, error) { return w.Report(q), nil })
-	callAlerts.Handle(c, func(context.Context, struct{}) ([]api.Alert, error) { return w.Local(), nil })
+	callProblems.Handle(c, func(_ context.Context, q alert.ReportRequest) (alert.Report, error) { return w.Report(q), nil })
+	callAlerts.Handle(c, func(context.Context, struct{}) ([]api.Alert, error) { return w.LocalAlerts(), nil })
 	o.Admin.SetProblems(w.FillStatus)
 	if o.Meter != nil {
 		if err := registerProblemMetrics(o.Meter, c, w); err != nil {
@@ -79,7 +79,7 @@ func observeCluster(c *cluster.Node, down downSince) alert.Cluster {
 var errRestrictedWitness = errors.New("a restricted witness may not ask for problems")
 
 // fetchProblemReport returns another node's report. A witness is told nothing, and contributes only what it observes.
-func fetchProblemReport(ctx context.Context, c *cluster.Node, node string, q alert.Request) (alert.Report, error) {
+func fetchProblemReport(ctx context.Context, c *cluster.Node, node string, q alert.ReportRequest) (alert.Report, error) {
 	if c.Restricted() {
 		return alert.Report{}, errRestrictedWitness
 	}
@@ -100,7 +100,7 @@ func fetchProblemReport(ctx context.Context, c *cluster.Node, node string, q ale
 		return alert.Report{}, err
 	}
 	sites, err := callSites.Call(ctx, c.Call, node, "")
-	return alert.OlderReport(alerts, cmp.Or(sites, &api.Sites{}).Sites, q), err
+	return alert.ReportFromOlderVersion(alerts, cmp.Or(sites, &api.Sites{}).Sites, q), err
 }
 
 // restartGrace is how long a node that drained, or has not yet been seen, may be down without an alert. It is
@@ -128,11 +128,11 @@ func (d downSince) alerts(nodes []health.NodeStatus, shards []health.ShardStatus
 		leaving[n.Name] = n.Leaving
 	}
 	maps.DeleteFunc(d, func(name string, _ time.Time) bool { return !slices.Contains(dead, name) })
-	need := (len(dead)+len(alive))/2 + 1
+	quorum := (len(dead)+len(alive))/2 + 1
 	hasLiveLeader := func(s health.ShardStatus) bool { return s.ID != 0 && slices.Contains(alive, s.Leader) }
 	for _, name := range dead {
 		a := api.Alert{Name: "QuorumtaNodeDown", Summary: "Node " + name + " is gone", Subject: name, DocAnchor: "a-node-is-down"}
-		switch spare := len(alive) - need; {
+		switch spare := len(alive) - quorum; {
 		case spare < 0 && slices.ContainsFunc(shards, hasLiveLeader):
 			a.Critical, a.Action = true, "At least half of the nodes are down, but some shards still have a leader. Run quorumta cluster status to see which shards lack one. "+alert.StartAdvice
 		case spare < 0:

@@ -29,9 +29,9 @@ func passwordWarnings(f *config.File) (out []string) {
 			out = append(out, f.ErrorAt(key, key+": "+text).Error())
 		}
 	}
-	for _, n := range f.Needs() {
+	for _, n := range f.FileRefs() {
 		if (passwordFileKey.MatchString(n.Key) || strings.HasSuffix(n.Key, ".url_file")) && hasSeveralLines(n.Path) {
-			out = append(out, f.ErrorAt(n.Key, n.Key+": "+n.Written+" has more than one line, but must have only the secret, on its first line; remove comments, old values and line breaks").Error())
+			out = append(out, f.ErrorAt(n.Key, n.Key+": "+n.ConfiguredPath+" has more than one line, but must have only the secret, on its first line; remove comments, old values and line breaks").Error())
 		}
 		if !passwordFileKey.MatchString(n.Key) {
 			continue
@@ -95,7 +95,7 @@ func nodeDependentRouters(f *config.File) (warnings []string) {
 
 // hasPeers reports whether the node's cluster has other members. The file does not list those that joined later.
 func hasPeers(f *config.File) bool {
-	if text, err := identity.StoredMap(vfs.Default, f.Data); err == nil && text != nil {
+	if text, err := identity.StoredMap(vfs.Default, f.DataDir); err == nil && text != nil {
 		if m, err := control.DecodeMap(text); err == nil {
 			return len(m.Members) > 1
 		}

@@ -45,26 +45,26 @@ type webOptions struct {
 	File    *config.File
 	Cluster *cluster.Node
 	Admin   *admin.Server
-	// Shown is the listener's TLS configuration, or nil if there is no certificate.
-	Shown *tls.Config
+	// TLS is the listener's TLS configuration, or nil if there is no certificate.
+	TLS *tls.Config
 	// Logins holds the configured authentication backends.
 	Logins *login.Logins
-	// Guesses tracks failed logins, and Bars returns the lockout shared with SMTP.
-	Guesses *login.Lockout
-	Bars    func() auth.Bars
-	// Ports is the overload protection shared with other listeners.
-	Ports clientlimit.Guard
+	// Lockouts tracks failed logins, and LoginGuard returns the lockout shared with SMTP.
+	Lockouts   *login.Lockout
+	LoginGuard func() auth.LockoutTracker
+	// ConnectionGuard is the overload protection shared with other listeners.
+	ConnectionGuard clientlimit.Guard
 	// Gather reads the node's metrics.
 	Gather func() ([]*dto.MetricFamily, error)
 	// These fields are optional. All but Meter are those of alert.Options.
-	Flow        *mailflow.Record
-	DeadLetters func(context.Context) ([]alert.DeadLetter, error)
-	OldMail     func(context.Context) []alert.OldMail
-	Shortage    func() alert.Shortage
-	Floating    alert.Floating
-	Activity    *alert.Activity
-	Expected    func() map[string]time.Duration
-	Meter       metric.Meter
+	Flow                 *mailflow.Tracker
+	DeadLetters          func(context.Context) ([]alert.DeadLetter, error)
+	OldMail              func(context.Context) []alert.OldMail
+	Shortage             func() alert.Shortage
+	Floating             alert.Floating
+	Activity             *alert.Activity
+	ExpectedApplications func() map[string]time.Duration
+	Meter                metric.Meter
 	// Applications returns the API applications, or nil if the node has no API port.
 	Applications func() []api.Application
 	Log          *slog.Logger
@@ -75,7 +75,7 @@ type webServices struct {
 	alerts *alert.Watcher
 	webUI  *webui.Server
 	// passwords is nil unless the web UI has a password file.
-	passwords *auth.File
+	passwords *auth.PasswordFile
 }
 
 // SetPasswordFile makes a web UI that has a password file read another one. It ignores "".
@@ -112,7 +112,7 @@ func newWebServices(o webOptions) (*webServices, error) {
 	}
 	var err error
 	if path := o.File.Web.Passwords; path != "" {
-		if r.passwords, err = auth.OpenFile(path); err != nil {
+		if r.passwords, err = auth.OpenPasswordFile(path); err != nil {
 			return nil, o.File.ErrorAt("web.passwords", err.Error())
 		}
 	}
@@ -132,7 +132,7 @@ const (
 )
 
 // newWebServer creates the web UI server and registers the RPCs that only it needs.
-func newWebServer(o webOptions, passwords *auth.File) (*webui.Server, error) {
+func newWebServer(o webOptions, passwords *auth.PasswordFile) (*webui.Server, error) {
 	f := &o.File.Web
 	urls := &peerURLs{cluster: o.Cluster}
 	keys := auth.NewKeys(func(ctx context.Context, local []auth.Key) []auth.Key {
@@ -159,7 +159,7 @@ func newWebServer(o webOptions, passwords *auth.File) (*webui.Server, error) {
 		return struct{}{}, nil
 	})
 	server, err := webui.New(webui.Options{
-		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.Ports, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
+		Node: o.File.Node, Listen: f.Listen, TLS: tlsConfig, Auth: authenticator, Keys: keys, Guard: o.ConnectionGuard, Log: o.Log, PeerURLs: urls.current, Preview: o.Admin.PreviewConfiguration,
 		Sites: siteCollector(o), SourcePositions: config.SourcePositionMapper, Records: o.Admin,
 		Apps: func(ctx context.Context) []api.Application { return clusterApplications(ctx, o) },
 		UpdateForm: func(ctx context.Context, node string, u webui.FormUpdate) (webui.FormState, error) {
@@ -233,14 +233,14 @@ func webTLSConfig(o webOptions) (*tls.Config, error) {
 	switch {
 	case o.File.Web.TLS == "off":
 		return nil, nil
-	case o.Shown == nil:
+	case o.TLS == nil:
 		return nil, o.File.ErrorAt("web", `the web UI has no TLS certificate; configure one, or set web.tls to "off" if a proxy on this host terminates TLS`)
 	}
-	first, err := textfile.Roots(o.File.Cluster.TLS.CA) // used until the CA is rotated
+	first, err := textfile.LoadRoots(o.File.Cluster.TLS.CA) // used until the CA is rotated
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the cluster CA for the web UI: %w", err)
 	}
-	base := o.Shown.Clone()
+	base := o.TLS.Clone()
 	base.ClientAuth, base.ClientCAs = tls.VerifyClientCertIfGiven, first
 	base.NextProtos = []string{"h2", "http/1.1"}
 	config := base.Clone()
@@ -256,18 +256,18 @@ func webTLSConfig(o webOptions) (*tls.Config, error) {
 }
 
 // sessionOptions returns the settings of an authenticator that has no external backend.
-func sessionOptions(o webOptions, keys *auth.Keys, passwords *auth.File) auth.Options {
+func sessionOptions(o webOptions, keys *auth.Keys, passwords *auth.PasswordFile) auth.Options {
 	return auth.Options{
-		Roles: webRoles(&o.File.Web), Keys: keys, Passwords: passwords, Secure: strings.HasPrefix(webURL(o.File), "https:"), Log: o.Log, FailedLogins: o.Guesses, Lockouts: o.Bars,
+		Roles: webRoles(&o.File.Web), Keys: keys, Passwords: passwords, Secure: strings.HasPrefix(webURL(o.File), "https:"), Log: o.Log, FailedLogins: o.Lockouts, Lockouts: o.LoginGuard,
 		PermissionsOf: func(cert *x509.Certificate) api.Permissions { return admin.PermissionsOf(o.Cluster.AccessOf(cert)) },
 		Revoked:       o.Admin.WebRevocation, Record: o.Admin.RecordLogin,
-		Entitled: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
+		HasAccess: func(name string, since time.Time) bool { return hasAccessSince(o.Cluster.Map(), name, since) },
 	}
 }
 
 // newAuthenticator returns the web UI's authentication, with the configured passwords, backends and OpenID
 // provider.
-func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.File) (*auth.Authenticator, error) {
+func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.PasswordFile) (*auth.Authenticator, error) {
 	f := &o.File.Web
 	authenticator := sessionOptions(o, keys, passwords)
 	authenticator.ShareFailure = func(ctx context.Context, client string) {
@@ -279,7 +279,9 @@ func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.File) (*aut
 			return o.Logins.Check(ctx, f.Logins, client, name, password)
 		}
 		authenticator.Fingerprint = func(name string) string { return o.Logins.Proof(f.Logins, name) }
-		authenticator.FingerprintValid = func(ctx context.Context, name, proof string) bool { return o.Logins.Proven(ctx, f.Logins, name, proof) }
+		authenticator.FingerprintValid = func(ctx context.Context, name, proof string) bool {
+			return o.Logins.VerifyProof(ctx, f.Logins, name, proof)
+		}
 	}
 	if f.OpenID != nil {
 		if authenticator.OpenID, err = newOpenIDProvider(f); err != nil {
@@ -293,7 +295,7 @@ func newAuthenticator(o webOptions, keys *auth.Keys, passwords *auth.File) (*aut
 func webRoles(f *value.Web) auth.Roles {
 	roles := auth.Roles{Viewer: f.Roles.Viewer, Operator: f.Roles.Operator, Admin: f.Roles.Admin}
 	for _, t := range f.Teams {
-		roles.Teams = append(roles.Teams, auth.Team{Applications: t.Owners(), Viewer: t.Viewer, Operator: t.Operator, Allow: t.Allow})
+		roles.Teams = append(roles.Teams, auth.Team{Applications: t.ApplicationNames(), Viewer: t.Viewer, Operator: t.Operator, Allow: t.Allow})
 	}
 	return roles
 }
@@ -310,7 +312,7 @@ func newOpenIDProvider(f *value.Web) (*auth.OpenID, error) {
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second, IdleConnTimeout: time.Minute}
 	if f.OpenID.CA != "" {
-		roots, err := textfile.Roots(f.OpenID.CA)
+		roots, err := textfile.LoadRoots(f.OpenID.CA)
 		if err != nil {
 			return nil, fmt.Errorf("cannot load the CA certificates for the OpenID provider: %w", err)
 		}
@@ -325,7 +327,7 @@ type peerURLs struct {
 	cluster *cluster.Node
 
 	mu        sync.Mutex // guards all below
-	known     map[string]string
+	byNode    map[string]string
 	fetchedAt time.Time
 }
 
@@ -335,7 +337,7 @@ func (p *peerURLs) current() map[string]string {
 	peers := len(p.cluster.LivePeers())
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if age := time.Since(p.fetchedAt); age > 30*time.Second || (age > time.Second && len(p.known) < peers) {
+	if age := time.Since(p.fetchedAt); age > 30*time.Second || (age > time.Second && len(p.byNode) < peers) {
 		p.fetchedAt = time.Now()
 		go func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -344,16 +346,16 @@ func (p *peerURLs) current() map[string]string {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			next := map[string]string{}
-			for name, at := range p.known {
+			for name, at := range p.byNode {
 				next[name] = at // an unresponsive node may return
 			}
 			for name, at := range found {
 				next[name] = cmp.Or(at, next[name])
 			}
-			p.known = next
+			p.byNode = next
 		}()
 	}
-	return p.known
+	return p.byNode
 }
 
 // peerTimeout limits a call to the other members whose context has no earlier deadline.
@@ -366,8 +368,8 @@ func callOthers[Q, A any](ctx context.Context, c *cluster.Node, method rpc.Metho
 
 // hasAccessSince reports whether the administrator by, as the admin port names callers, has had access
 // continuously since the given time. Callers on the local socket need no grant.
-func hasAccessSince(m control.Map, by string, since time.Time) bool {
-	kind, name, named := strings.Cut(by, " ")
+func hasAccessSince(m control.Map, administrator string, since time.Time) bool {
+	kind, name, named := strings.Cut(administrator, " ")
 	if kind == "certificate" && m.Restricted(name) {
 		return false
 	}
@@ -375,9 +377,9 @@ func hasAccessSince(m control.Map, by string, since time.Time) bool {
 		return true
 	}
 	if kind == "certificate" && name == control.FirstAdministrator {
-		return m.Initial <= since.Unix()
+		return m.InitialAdminCutoff <= since.Unix()
 	}
 	return slices.ContainsFunc(m.Access, func(a control.Access) bool {
-		return a.Name == name && a.Role == control.RoleAdmin && a.Token == (kind == "token") && a.Given <= since.Unix() && time.Now().Unix() < a.Expires
+		return a.Name == name && a.Role == control.RoleAdmin && a.Token == (kind == "token") && a.GrantedAt <= since.Unix() && time.Now().Unix() < a.Expires
 	})
 }

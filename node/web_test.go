@@ -23,10 +23,10 @@ func TestSessionCookieIsSecureWithHTTPS(t *testing.T) {
 	} {
 		keys := auth.NewKeys(func(context.Context, []auth.Key) []auth.Key { return nil })
 		o := sessionOptions(webOptions{File: &config.File{Hostname: "n1.example", Web: x.Web}, Log: slog.New(slog.DiscardHandler)}, keys, nil)
-		o.Revoked, o.Record, o.Entitled = nil, nil, nil // they need a cluster
+		o.Revoked, o.Record, o.HasAccess = nil, nil, nil // they need a cluster
 		authenticator := auth.New(o)
 		w := httptest.NewRecorder()
-		authenticator.LoginWithLink(w, httptest.NewRequest(http.MethodGet, authenticator.LoginLink("lena", auth.Viewer), nil))
+		authenticator.LoginWithLink(w, httptest.NewRequest(http.MethodGet, authenticator.LoginLink("lena", auth.RoleViewer), nil))
 		if c := w.Result().Cookies(); len(c) != 1 || c[0].Secure != x.secure || !c[0].HttpOnly || c[0].SameSite != http.SameSiteStrictMode {
 			t.Errorf("cookies for %+v = %v, want one HttpOnly, SameSite=Strict cookie, Secure only with HTTPS", x.Web, c)
 		}

@@ -22,7 +22,7 @@ const (
 type webhookElection struct {
 	node      *cluster.Node
 	checkedAt time.Time
-	won       bool
+	isElected bool
 }
 
 // shouldPost reports whether this node posts webhooks: it leads the first shard, or substitutes for that
@@ -37,7 +37,7 @@ func (e *webhookElection) shouldPost() bool {
 		return true
 	}
 	if time.Since(e.checkedAt) < electionTTL {
-		return e.won
+		return e.isElected
 	}
 	var alive []string
 	for _, n := range e.node.Nodes() {
@@ -45,8 +45,8 @@ func (e *webhookElection) shouldPost() bool {
 			alive = append(alive, n.Name)
 		}
 	}
-	e.won, e.checkedAt = substitutesForLeader(e.node.Name(), e.node.Leader(first), alive, e.hasPort), time.Now()
-	return e.won
+	e.isElected, e.checkedAt = substitutesForLeader(e.node.Name(), e.node.Leader(first), alive, e.hasPort), time.Now()
+	return e.isElected
 }
 
 // substitutesForLeader reports whether self posts instead of the first shard's leader. It does if the leader

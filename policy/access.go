@@ -13,20 +13,20 @@ import (
 
 // Action is a parsed access table action.
 type Action struct {
-	// Do is accept, reject, defer, discard or hold. "" means no decision: evaluation continues with the next
+	// Verdict is accept, reject, defer, discard or hold. "" means no decision: evaluation continues with the next
 	// rule.
-	Do string
-	// If, when set to accept or reject, makes Do replace that verdict of a later rule. Otherwise Do applies at
+	Verdict string
+	// IfLaterVerdict, when set to accept or reject, makes Verdict replace that verdict of a later rule. Otherwise Verdict applies at
 	// once.
-	If string
+	IfLaterVerdict string
 	// Reply holds the parts of the SMTP reply that the action specifies.
 	Reply mail.Reply
-	// Field is a header field to prepend, as "Name: value".
-	Field string
-	// To replaces the recipient (REDIRECT), and Copy is an additional one (BCC).
-	To, Copy string
-	// Next overrides the next hop (FILTER), in transport(5) syntax.
-	Next string
+	// PrependField is a header field to prepend, as "Name: value".
+	PrependField string
+	// RedirectTo replaces the recipient (REDIRECT), and Bcc is an additional one (BCC).
+	RedirectTo, Bcc string
+	// NextHop overrides the next hop (FILTER), in transport(5) syntax.
+	NextHop string
 	// LogText is text to log, as a warning if Warn is set.
 	LogText string
 	Warn    bool
@@ -42,17 +42,17 @@ var accessVerdicts = map[string]string{
 
 // argumentActions maps the remaining keywords to functions that store their argument.
 var argumentActions = map[string]func(a *Action, rest string){
-	"prepend":  func(a *Action, rest string) { a.Field = rest },
-	"redirect": func(a *Action, rest string) { a.To = rest },
-	"bcc":      func(a *Action, rest string) { a.Copy = rest },
-	"filter":   func(a *Action, rest string) { a.Next = rest },
+	"prepend":  func(a *Action, rest string) { a.PrependField = rest },
+	"redirect": func(a *Action, rest string) { a.RedirectTo = rest },
+	"bcc":      func(a *Action, rest string) { a.Bcc = rest },
+	"filter":   func(a *Action, rest string) { a.NextHop = rest },
 	"info":     func(a *Action, rest string) { a.LogText = rest },
 	"warn":     func(a *Action, rest string) { a.LogText, a.Warn = rest, true },
 	"defer_if_permit": func(a *Action, rest string) {
-		a.Do, a.If, a.Reply = "defer", "accept", newAccessReply(0, replyClassByVerdict["defer"], rest)
+		a.Verdict, a.IfLaterVerdict, a.Reply = "defer", "accept", newAccessReply(0, replyClassByVerdict["defer"], rest)
 	},
 	"defer_if_reject": func(a *Action, rest string) {
-		a.Do, a.If, a.Reply = "defer", "reject", newAccessReply(0, replyClassByVerdict["defer"], rest)
+		a.Verdict, a.IfLaterVerdict, a.Reply = "defer", "reject", newAccessReply(0, replyClassByVerdict["defer"], rest)
 	},
 }
 
@@ -74,14 +74,14 @@ func parseAccessAction(text string) (a Action, err error) {
 	word, rest, _ := strings.Cut(text, " ")
 	word, rest = strings.ToLower(strings.TrimSuffix(word, ",")), strings.TrimSpace(rest)
 	if do, ok := accessVerdicts[word]; ok {
-		if a.Do = do; do == "reject" || do == "defer" {
+		if a.Verdict = do; do == "reject" || do == "defer" {
 			a.Reply = newAccessReply(0, replyClassByVerdict[do], rest)
 		}
 		return a, nil
 	}
-	if other := argumentActions[word]; other != nil {
+	if setArgument := argumentActions[word]; setArgument != nil {
 		var a Action // this escapes to the heap; using the result variable would allocate on every call
-		if other(&a, rest); rest == "" && a.Do == "" && a.LogText == "" && word != "info" && word != "warn" {
+		if setArgument(&a, rest); rest == "" && a.Verdict == "" && a.LogText == "" && word != "info" && word != "warn" {
 			return Action{}, fmt.Errorf("action %q has a missing or invalid argument: %s", text, actionUsage[word])
 		}
 		return a, nil
@@ -90,15 +90,15 @@ func parseAccessAction(text string) (a Action, err error) {
 		a.Restrictions = strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || r == ',' })
 		return a, nil
 	}
-	refused, code := text, ""
+	replyText, code := text, ""
 	if len(text) > len("error:") && strings.EqualFold(text[:len("error:")], "error:") {
-		refused, code = parseSendmailError(text[len("error:"):])
+		replyText, code = parseSendmailError(text[len("error:"):])
 	}
-	if do, reply, ok := parseRejection(refused); ok {
+	if do, reply, ok := parseRejection(replyText); ok {
 		if code != "" {
 			reply.Enhanced = replyClassByVerdict[do] + code[1:]
 		}
-		return Action{Do: do, Reply: reply}, nil
+		return Action{Verdict: do, Reply: reply}, nil
 	}
 	return a, fmt.Errorf("%q is not a valid action: expected REJECT, DEFER, DISCARD, HOLD, RELAY, OK, DUNNO, another access(5) action or a reply such as 550 5.7.1 text", text)
 }
@@ -114,7 +114,7 @@ var replyClassByVerdict = map[string]string{"reject": "5", "defer": "4"}
 
 // parseSendmailError splits the text after Sendmail's "ERROR:", such as "5.7.1:550 text" or "550 text", into the reply
 // and the enhanced code. The reply may be quoted.
-func parseSendmailError(text string) (refused, code string) {
+func parseSendmailError(text string) (replyText, code string) {
 	if before, after, ok := strings.Cut(text, ":"); ok && enhancedCodePattern.MatchString(strings.TrimSpace(before)) {
 		code, text = strings.TrimSpace(before), after
 	}
@@ -122,16 +122,16 @@ func parseSendmailError(text string) (refused, code string) {
 }
 
 // parseRejection parses a 4xx or 5xx reply. ok is false if text is not one.
-func parseRejection(text string) (do string, reply mail.Reply, ok bool) {
+func parseRejection(text string) (verdict string, reply mail.Reply, ok bool) {
 	m := rejectionPattern.FindStringSubmatch(text)
 	if m == nil {
 		return "", reply, false
 	}
-	if do = "reject"; m[1][0] == '4' {
-		do = "defer"
+	if verdict = "reject"; m[1][0] == '4' {
+		verdict = "defer"
 	}
 	code := int(m[1][0]-'0')*100 + int(m[1][1]-'0')*10 + int(m[1][2]-'0')
-	return do, newAccessReply(code, m[1][:1], strings.TrimSpace(m[2]+" "+m[3])), true
+	return verdict, newAccessReply(code, m[1][:1], strings.TrimSpace(m[2]+" "+m[3])), true
 }
 
 // newAccessReply builds a reply from text that may start with an enhanced code, whose first digit is replaced by

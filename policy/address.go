@@ -12,23 +12,23 @@ import (
 )
 
 // AddressInput holds the variables of address rewriting expressions: address, address.local, address.domain
-// and address.address, plus those of Facts that are the same for all recipients of a message: client, sender,
+// and address.address, plus those of Input that are the same for all recipients of a message: client, sender,
 // message.size, message.report and vars.
 type AddressInput struct {
 	*Input
 	Address mail.Address
-	// quick is the storage that forQuick reuses.
-	quick Input
+	// fastPathInput is the storage that forFastPath reuses.
+	fastPathInput Input
 }
 
-// forQuick returns the facts for the fast path, with the address in Rcpt, where fastStringAccessor expects
+// forFastPath returns the facts for the fast path, with the address in Rcpt, where fastStringAccessor expects
 // it.
-func (f *AddressInput) forQuick() *Input {
-	if f.quick = (Input{}); f.Input != nil {
-		f.quick = *f.Input
+func (f *AddressInput) forFastPath() *Input {
+	if f.fastPathInput = (Input{}); f.Input != nil {
+		f.fastPathInput = *f.Input
 	}
-	f.quick.Rcpt = f.Address
-	return &f.quick
+	f.fastPathInput.Rcpt = f.Address
+	return &f.fastPathInput
 }
 
 // AddressCondition is a compiled condition over AddressInput, safe for
@@ -47,8 +47,8 @@ func (e *Env) AddressCondition(expr string) (*AddressCondition, error) {
 
 // Eval evaluates the condition. Callers must never treat an error as false.
 func (c *AddressCondition) Eval(f *AddressInput) (bool, error) {
-	if quick := c.condition.quick; quick != nil {
-		if matched, ok := quick(f.forQuick()); ok {
+	if quick := c.condition.fastPath; quick != nil {
+		if matched, ok := quick(f.forFastPath()); ok {
 			return matched, nil
 		}
 	}
@@ -76,12 +76,12 @@ func (t *AddressText) Eval(f *AddressInput) (string, error) {
 	return evalString(t.program, t.source, (*addressActivation)(f))
 }
 
-// Marked evaluates the expression with taint markers on untrusted input, like Text.Marked.
-func (t *AddressText) Marked(f *AddressInput) (string, error) {
-	if t.quick != nil && t.quick.isEmpty(f.forQuick()) {
+// EvalMarked evaluates the expression with taint markers on untrusted input, like Text.EvalMarked.
+func (t *AddressText) EvalMarked(f *AddressInput) (string, error) {
+	if t.fastPath != nil && t.fastPath.isEmpty(f.forFastPath()) {
 		return "", nil
 	}
-	return evalString(t.marking, t.source, (*addressActivation)(f))
+	return evalString(t.markingProgram, t.source, (*addressActivation)(f))
 }
 
 // Constant returns the result of an expression that needs no variable or lookup, and false for any other.

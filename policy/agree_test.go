@@ -38,12 +38,12 @@ func (r conditions) header(f *Input) {
 	if r.IntN(5) == 0 {
 		err = io.ErrUnexpectedEOF
 	}
-	f.Header, f.Field, f.Author = nil, nil, nil
+	f.Header, f.HeaderField, f.Author = nil, nil, nil
 	if r.IntN(4) > 0 {
 		f.Header = func() (map[string]string, error) { return all, err }
 		f.Author = func() mail.Address { return mail.Address{Local: "Boss", Domain: "corp.example"} }
 		if r.IntN(2) == 0 {
-			f.Field = func(name string) (string, bool, error) { return all[name], all[name] != "", err }
+			f.HeaderField = func(name string) (string, bool, error) { return all[name], all[name] != "", err }
 		}
 	}
 }
@@ -90,7 +90,7 @@ func (r conditions) condition(depth int) string {
 // evalEagerly evaluates a program after resolving every query that it reaches.
 func evalEagerly(p *program, f *Input) (ref.Val, error) {
 	for {
-		a := resolver{Activation: (*activation)(f), env: p.env, facts: f, queries: f.Queries}
+		a := resolver{Activation: (*activation)(f), env: p.env, input: f, queries: f.Queries}
 		value, _, err := p.cel.Eval(&a)
 		if len(a.pending) == 0 {
 			return value, err
@@ -144,8 +144,8 @@ func TestFastLazyAndEagerEvaluationAgree(t *testing.T) {
 		} else if completed < all {
 			spared++
 		}
-		if c.quick != nil {
-			if _, ok := c.quick(f); ok {
+		if c.fastPath != nil {
+			if _, ok := c.fastPath(f); ok {
 				quick++
 			}
 		}
@@ -184,7 +184,7 @@ func TestTaintSurvivesTablesAndVariables(t *testing.T) {
 			t.Errorf("Text(%s): %v", expr, err)
 			continue
 		}
-		marked, err := text.Marked(w.facts)
+		marked, err := text.EvalMarked(w.facts)
 		if got := strings.Replace(showMarkers(marked), `"a‹,›b"`, "a‹,›b", 1); got != want || err != nil {
 			t.Errorf("%s: Marked() = %s, %v; want %s", expr, got, err, want)
 		}
@@ -207,11 +207,11 @@ func TestFastPathStringsMatchInterpreter(t *testing.T) {
 		r.header(w.facts)
 		w.newTransaction()
 		got, err := text.Eval(w.facts)
-		marked, _ := text.Marked(w.facts) // it fails whenever Eval does
-		if text.quick != nil {
+		marked, _ := text.EvalMarked(w.facts) // it fails whenever Eval does
+		if text.fastPath != nil {
 			quick++
 		}
-		text.quick = nil
+		text.fastPath = nil
 		w.newTransaction()
 		want, werr := text.Eval(w.facts)
 		if got != want || taint.Unmark(marked) != want || (err == nil) != (werr == nil) {
@@ -232,16 +232,16 @@ func TestFastPathAddressesMatchInterpreter(t *testing.T) {
 		for _, expr := range []string{`address`, `address.local`, `address.domain`, `address.address`, `lookups.fast.get(address)`} {
 			text, err := w.env.AddressText(expr)
 			c, cerr := w.env.AddressCondition(expr + `.lowerAscii().contains("a")`)
-			if err != nil || cerr != nil || text.quick == nil || c.condition.quick == nil {
+			if err != nil || cerr != nil || text.fastPath == nil || c.condition.fastPath == nil {
 				t.Fatalf("%s: compile errors %v, %v; want none, and a fast path", expr, err, cerr)
 			}
 			query := func() string {
-				marked, err := text.Marked(f)
+				marked, err := text.EvalMarked(f)
 				matched, cerr := c.Eval(f)
 				return fmt.Sprint(marked, err, matched, cerr)
 			}
 			got := query()
-			text.quick, c.condition.quick = nil, nil
+			text.fastPath, c.condition.fastPath = nil, nil
 			if want := query(); got != want {
 				t.Errorf("%s for %s = %s, want the interpreter's %s", expr, a, got, want)
 			}

@@ -29,8 +29,8 @@ type Analysis struct {
 	Text string
 	// Variables lists the names that the expression reads, in the format of Operand.Name.
 	Variables []string
-	// Results lists the variables whose text can be part of the expression's value.
-	Results []string
+	// ResultVariables lists the variables whose text can be part of the expression's value.
+	ResultVariables []string
 	// ResultTable is the qualified name of a lookup table if the expression is a call of its find or get.
 	ResultTable string
 	// Literals lists the string literals, and Patterns those that are regular expressions.
@@ -47,10 +47,10 @@ type Analysis struct {
 	terms    []*Analysis
 	// set, if not nil, holds the values of one variable for which a test is true.
 	set *valueSet
-	// cases caches the result of assumptions, and compiled the test as a condition on a destination.
-	cases      []assumption
-	compiled   *SiteCondition
-	isCompiled bool
+	// cachedAssumptions caches the result of assumptions, and compiled the test as a condition on a destination.
+	cachedAssumptions []assumption
+	siteCondition     *SiteCondition
+	isCompiled        bool
 }
 
 // Analyze describes an expression. The empty expression is "true".
@@ -90,7 +90,7 @@ func parseWithoutMacros(source string) (*ast.AST, bool) {
 
 // describe analyzes a part of the syntax tree of source.
 func (z *Analyzer) describe(e ast.Expr, info *ast.SourceInfo, source string) *Analysis {
-	a := &Analysis{Text: canonicalText(e, info, source), env: z.env, Results: resultVariables(e), operand: analysisBuilder{}.operand(e)}
+	a := &Analysis{Text: canonicalText(e, info, source), env: z.env, ResultVariables: resultVariables(e), operand: analysisBuilder{}.operand(e)}
 	analysisBuilder{Analysis: a}.walk(e)
 	if table := lookupTable(e); table != "" {
 		a.ResultTable = "lookups." + table
@@ -223,7 +223,7 @@ func unknownTest(*Analysis) Truth { return Unknown }
 
 // EvalSite evaluates a test that reads only inline lists and the known variables of a destination. The result for any
 // other test is Unknown.
-func (a *Analysis) EvalSite(facts *SiteInput, known ...string) Truth {
+func (a *Analysis) EvalSite(input *SiteInput, known ...string) Truth {
 	for _, name := range a.Variables {
 		_, isInline := a.env.inlineList(name)
 		if !isInline && !slices.Contains(known, strings.TrimSuffix(name, "[]")) {
@@ -231,13 +231,13 @@ func (a *Analysis) EvalSite(facts *SiteInput, known ...string) Truth {
 		}
 	}
 	if !a.isCompiled {
-		a.compiled, _ = a.env.SiteCondition(a.Text) // a test of another scope leaves it nil
+		a.siteCondition, _ = a.env.SiteCondition(a.Text) // a test of another scope leaves it nil
 		a.isCompiled = true
 	}
-	if a.compiled == nil || a.compiled.condition.program.hasLookups {
+	if a.siteCondition == nil || a.siteCondition.condition.program.hasLookups {
 		return Unknown
 	}
-	matches, err := a.compiled.Eval(facts)
+	matches, err := a.siteCondition.Eval(input)
 	if err != nil {
 		return Unknown
 	}

@@ -74,9 +74,9 @@ func (u TableUse) KeyUses(names ...string) bool { return usesAny(u.keyVariables,
 // analysisBuilder adds what it finds in a syntax tree to an Analysis.
 type analysisBuilder struct {
 	*Analysis
-	// loops maps the variables of the enclosing macros to the lists that they range over.
-	loops   map[string]ast.Expr
-	negated bool
+	// loopRanges maps the variables of the enclosing macros to the lists that they range over.
+	loopRanges map[string]ast.Expr
+	negated    bool
 }
 
 // walk adds e and its subexpressions.
@@ -113,9 +113,9 @@ func (s analysisBuilder) walkCall(e ast.Expr) {
 	case slices.Contains(loopMacros, function) && len(args) > 2:
 		s.walk(args[0])
 		inner := map[string]ast.Expr{}
-		maps.Copy(inner, s.loops)
+		maps.Copy(inner, s.loopRanges)
 		inner[args[1].AsIdent()] = args[0]
-		s.loops = inner
+		s.loopRanges = inner
 		args = args[2:]
 	case function == operators.LogicalAnd || function == operators.LogicalOr:
 		args = flattenTerms(e, function)
@@ -161,7 +161,7 @@ func (s analysisBuilder) addTableUses(use TableUse, key ast.Expr) {
 	if isListSum(key) {
 		keys = key.AsCall().Args()
 	} else if key.Kind() != ast.ListKind {
-		inner := analysisBuilder{Analysis: &Analysis{}, loops: s.loops}
+		inner := analysisBuilder{Analysis: &Analysis{}, loopRanges: s.loopRanges}
 		inner.walk(key)
 		use.Key = s.operand(key)
 		use.keyVariables = inner.Variables
@@ -280,13 +280,13 @@ func (s analysisBuilder) operand(e ast.Expr) Operand {
 
 // identifier describes a variable, or the element of a list that a macro's variable stands for.
 func (s analysisBuilder) identifier(name string) Operand {
-	list, isLoop := s.loops[name]
+	list, isLoop := s.loopRanges[name]
 	if !isLoop {
 		name = strings.TrimPrefix(name, ".")
 		return Operand{Name: name, Source: name}
 	}
-	s.loops = maps.Clone(s.loops)
-	delete(s.loops, name)
+	s.loopRanges = maps.Clone(s.loopRanges)
+	delete(s.loopRanges, name)
 	if o := s.operand(list); o.Name != "" {
 		return Operand{Name: o.Name + "[]", Source: name}
 	}
@@ -296,7 +296,7 @@ func (s analysisBuilder) identifier(name string) Operand {
 // literals returns the value of a string literal, or those of a macro's variable that ranges over literals.
 func (s analysisBuilder) literals(e ast.Expr) (values []string) {
 	candidates := []ast.Expr{e}
-	if list, ok := s.loops[e.AsIdent()]; ok {
+	if list, ok := s.loopRanges[e.AsIdent()]; ok {
 		candidates = list.AsList().Elements()
 	}
 	for _, x := range candidates {

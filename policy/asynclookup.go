@@ -15,31 +15,31 @@ import (
 
 // Sources holds the functions that answer slow queries. An expression fails if it needs one that is nil.
 type Sources struct {
-	// Name looks up client.name. It returns "" if the client has no name.
-	Name func(context.Context) (string, error)
+	// ClientName looks up client.name. It returns "" if the client has no name.
+	ClientName func(context.Context) (string, error)
 	// Rejection returns the reply with which the routers reject the recipient, such as "550 5.1.1 text", or ""
 	// if they accept it. It serves rcpt.known, rcpt.refusal and sender.known.
 	Rejection func(context.Context, *Input) (reply string, err error)
 	// AcceptsMail reports whether the DNS lists a mail host for the domain.
 	AcceptsMail func(ctx context.Context, domain string) (bool, error)
-	// Listed returns the reason why a DNS blocklist lists an address or a domain, or "" if it does not.
-	Listed func(ctx context.Context, zone, key string) (string, error)
+	// DNSBL returns the reason why a DNS blocklist lists an address or a domain, or "" if it does not.
+	DNSBL func(ctx context.Context, zone, key string) (string, error)
 	// SPF returns the SPF result for the client and sender, such as "pass" or "fail". Content.SPF takes
 	// precedence if it is set.
 	SPF func(context.Context, *Input) (string, error)
-	// Verified reports whether the next hop accepts the recipient.
-	Verified func(context.Context, *Input) (bool, error)
+	// RcptVerified reports whether the next hop accepts the recipient.
+	RcptVerified func(context.Context, *Input) (bool, error)
 	// SenderVerified reports whether the host that would receive DSNs accepts the sender's address.
 	SenderVerified func(context.Context, *Input) (bool, error)
 	// PolicyService returns the action from a Postfix policy service, for ParseVerdict.
 	PolicyService func(ctx context.Context, address string, f *Input) (string, error)
-	// Used returns the current count of the named rate limit for this mail.
-	Used func(ctx context.Context, rate string, f *Input) (int64, error)
-	// Changing reports whether table lookups made since the given time may have missed changes to the table
+	// RateUsage returns the current count of the named rate limit for this mail.
+	RateUsage func(ctx context.Context, rate string, f *Input) (int64, error)
+	// TablesChangedSince reports whether table lookups made since the given time may have missed changes to the table
 	// files. Nil means that no file changes.
-	Changing func(since time.Time) bool
-	// Past, if not nil, answers external queries from recorded inputs during replay.
-	Past *Replay
+	TablesChangedSince func(since time.Time) bool
+	// Replay, if not nil, answers external queries from recorded inputs during replay.
+	Replay *Replay
 }
 
 // defaultLookupTimeout limits a slow query that is made without an Inquiry.
@@ -82,12 +82,12 @@ func NewQueryCache(ctx context.Context, timeout time.Duration, s *Sources) *Quer
 }
 
 // SetContext makes later queries use ctx, and returns the previous context.
-func (qc *QueryCache) SetContext(ctx context.Context) (before context.Context) {
+func (qc *QueryCache) SetContext(ctx context.Context) (previous context.Context) {
 	if qc == nil {
 		return nil
 	}
-	before, qc.ctx = qc.ctx, ctx
-	return before
+	previous, qc.ctx = qc.ctx, ctx
+	return previous
 }
 
 // ID returns a random ID for the transaction, or "" if qc is nil.
@@ -134,7 +134,7 @@ func (qc *QueryCache) resolve(q query, a *resolver) {
 	x := a.executeTraced(ctx, q)
 	elapsed := time.Since(start)
 	completed := CompletedQuery{Query: q.String(), Result: x.text, Err: x.err, Duration: elapsed, key: q}
-	x.err = a.env.outages.wrapError(x.err, sourceKey, elapsed)
+	x.err = a.env.outageWarnings.wrapError(x.err, sourceKey, elapsed)
 	qc.results[q] = x
 	if x.err != nil && sourceKey.source != "" && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		qc.timedOut[sourceKey] = x.err
@@ -142,7 +142,7 @@ func (qc *QueryCache) resolve(q query, a *resolver) {
 	if x.err == nil {
 		switch {
 		case q.kind == queryAcceptsMail:
-			completed.Result = strconv.FormatBool(x.yes)
+			completed.Result = strconv.FormatBool(x.matched)
 		case x.value != nil:
 			completed.Result = formatForTrace(x.value)
 		}

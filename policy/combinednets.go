@@ -29,7 +29,7 @@ func (e *Env) combineNets(items []string) (parts combinedNetSet) {
 // Contains implements NetSet. A part that has not been loaded yet may be an exception, so it ends the search.
 func (parts combinedNetSet) Contains(addr netip.Addr) bool {
 	for _, part := range parts {
-		set := part.set.to.Load()
+		set := part.set.value.Load()
 		if set == nil {
 			return false
 		}

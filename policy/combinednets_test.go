@@ -17,7 +17,7 @@ func TestCombinedNetworkFollowsItsParts(t *testing.T) {
 	for _, content := range []string{"10.0.0.0/8", "10.0.0.0/15"} {
 		e.Bind(map[string]NetSet{"file": newStaticNetSet(nets(content))}, nil, nil)
 		for addr, want := range map[string]bool{"10.1.0.1": true, "10.1.0.2": false, "10.0.0.1": true, "10.2.0.1": content == "10.0.0.0/8"} {
-			if got := e.In(netip.MustParseAddr(addr), "all"); got != want {
+			if got := e.InNetwork(netip.MustParseAddr(addr), "all"); got != want {
 				t.Errorf("with %s in the file, In(%s) = %t, want %t", content, addr, got, want)
 			}
 		}

@@ -30,8 +30,8 @@ const (
 type Condition struct {
 	source  string
 	program *program // nil for the empty expression
-	// quick is the fast path that avoids the interpreter, or nil if the expression has none.
-	quick fastBool
+	// fastPath is the fast path that avoids the interpreter, or nil if the expression has none.
+	fastPath fastBool
 }
 
 // program is a compiled expression.
@@ -72,8 +72,8 @@ func (c *Condition) String() string {
 // Eval evaluates the condition. An error is a run-time failure (451 4.3.5), which callers must never treat as
 // false.
 func (c *Condition) Eval(f *Input) (bool, error) {
-	if c != nil && c.quick != nil {
-		if matched, ok := c.quick(f); ok {
+	if c != nil && c.fastPath != nil {
+		if matched, ok := c.fastPath(f); ok {
 			return matched, nil
 		}
 	}
@@ -112,7 +112,7 @@ func (s scope) compileCondition(expr string, groups []string) (*Condition, error
 	if err != nil {
 		return nil, err
 	}
-	c.quick = s.owner.quickCondition(x.tree.Expr())
+	c.fastPath = s.owner.compileFastCondition(x.tree.Expr())
 	c.program, err = s.compileProgram(x)
 	return c, err
 }

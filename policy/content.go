@@ -64,8 +64,8 @@ type Connection struct {
 	UsedHELO bool
 	// TLS is the protocol version, such as "TLSv1.3", and Cipher the cipher suite. Both are "" without TLS.
 	TLS, Cipher string
-	// Mechanism is the SASL mechanism, or "". Author is the AUTH parameter of MAIL.
-	Mechanism, Author string
+	// Mechanism is the SASL mechanism, or "". AuthParameter is the AUTH parameter of MAIL.
+	Mechanism, AuthParameter string
 	// Issuer is the issuer of the client certificate, if the listener trusts it. Fingerprint and Key are the
 	// SHA-256 hashes of the certificate, trusted or not, and of its public key, as "AB:CD:…".
 	Issuer, Fingerprint, Key string
@@ -90,7 +90,7 @@ func ContentOf(open func() (io.Reader, error)) *Content {
 	return &Content{
 		Fields:      func() ([]string, error) { s, err := read(); return s.Fields, err },
 		Parts:       func() ([]parts.Part, error) { s, err := read(); return s.Parts, err },
-		LongestLine: func() (int, error) { s, err := read(); return s.Longest, err },
+		LongestLine: func() (int, error) { s, err := read(); return s.LongestLineBytes, err },
 
 		AttachedFields: func() ([]string, error) {
 			s, err := read()
@@ -192,7 +192,7 @@ func (r *resolver) variableQuery(name string) query {
 		return query{kind: queryRateUsed, source: strings.TrimSuffix(rate, ".used"), key: r.recipientQuery().key}
 	}
 	if name == queryRcptVerified {
-		return query{kind: queryRcptVerified, source: r.facts.Rcpt.Domain, key: r.recipientQuery().key}
+		return query{kind: queryRcptVerified, source: r.input.Rcpt.Domain, key: r.recipientQuery().key}
 	}
 	return query{kind: name}
 }
@@ -200,11 +200,11 @@ func (r *resolver) variableQuery(name string) query {
 // policyService implements policy_service(address). Results are cached separately before and after the content
 // is received, because they may differ.
 func (r *resolver) policyService(_ string, args ...ref.Val) ref.Val {
-	if r.facts == nil {
+	if r.input == nil {
 		return types.WrapErr(errNoSource)
 	}
 	q := query{kind: queryPolicyService, source: string(args[0].(types.String)), key: r.recipientQuery().key}
-	if r.facts.Content != nil {
+	if r.input.Content != nil {
 		q.key += "\x00content"
 	}
 	return r.value(q, resultValue)
@@ -212,9 +212,9 @@ func (r *resolver) policyService(_ string, args ...ref.Val) ref.Val {
 
 func resultValue(x queryResult) ref.Val { return x.value }
 
-// resolveFact runs a query about the message, its sender or recipient, a policy service or a rate limit.
-func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
-	s, c := &r.queries.sources, r.facts.Content
+// resolveVariable runs a query about the message, its sender or recipient, a policy service or a rate limit.
+func (r *resolver) resolveVariable(ctx context.Context, q query) (ref.Val, error) {
+	s, c := &r.queries.sources, r.input.Content
 	if c == nil {
 		c = &Content{}
 	}
@@ -237,23 +237,23 @@ func (r *resolver) resolveFact(ctx context.Context, q query) (ref.Val, error) {
 	case q.kind == querySPF && c.SPF != nil:
 		return stringValue(c.SPF())
 	case q.kind == querySPF && s.SPF != nil:
-		return stringValue(s.SPF(ctx, r.facts))
+		return stringValue(s.SPF(ctx, r.input))
 	case q.kind == queryDKIM && c.DKIM != nil:
 		return listValueOf(c.DKIM())
 	case q.kind == queryDMARC && c.DMARC != nil:
 		return stringValue(c.DMARC())
 	case q.kind == queryDMARCPolicy && c.DMARCPolicy != nil:
 		return stringValue(c.DMARCPolicy())
-	case q.kind == queryRcptVerified && s.Verified != nil:
-		yes, err := s.Verified(ctx, r.facts)
-		return types.Bool(yes), err
+	case q.kind == queryRcptVerified && s.RcptVerified != nil:
+		verified, err := s.RcptVerified(ctx, r.input)
+		return types.Bool(verified), err
 	case q.kind == querySenderVerified && s.SenderVerified != nil:
-		yes, err := s.SenderVerified(ctx, r.facts)
-		return types.Bool(yes), err
+		verified, err := s.SenderVerified(ctx, r.input)
+		return types.Bool(verified), err
 	case q.kind == queryPolicyService && s.PolicyService != nil:
-		return stringValue(s.PolicyService(ctx, q.source, r.facts))
-	case q.kind == queryRateUsed && s.Used != nil:
-		n, err := s.Used(ctx, q.source, r.facts)
+		return stringValue(s.PolicyService(ctx, q.source, r.input))
+	case q.kind == queryRateUsed && s.RateUsage != nil:
+		n, err := s.RateUsage(ctx, q.source, r.input)
 		return types.Int(n), err
 	}
 	return nil, errNoSource

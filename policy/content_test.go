@@ -31,12 +31,12 @@ func contentWorld(t *testing.T) (env *Env, f *Input, read *int) {
 	f.Content.DKIM = func() ([]string, error) { return []string{"corp.example", "list.example"}, nil }
 	f.Content.DMARC = func() (string, error) { return "fail", nil }
 	f.Queries = NewQueryCache(t.Context(), time.Minute, &Sources{
-		SPF:      func(context.Context, *Input) (string, error) { return "softfail", nil },
-		Verified: func(_ context.Context, f *Input) (bool, error) { return f.Rcpt.Local == "Info", nil },
+		SPF:          func(context.Context, *Input) (string, error) { return "softfail", nil },
+		RcptVerified: func(_ context.Context, f *Input) (bool, error) { return f.Rcpt.Local == "Info", nil },
 		PolicyService: func(_ context.Context, address string, f *Input) (string, error) {
 			return "DEFER " + address, nil
 		},
-		Used: func(_ context.Context, rate string, _ *Input) (int64, error) { return int64(len(rate)), nil },
+		RateUsage: func(_ context.Context, rate string, _ *Input) (int64, error) { return int64(len(rate)), nil },
 	})
 	return env, f, read
 }
@@ -77,7 +77,7 @@ func TestContentIsReadOnceAndOnDemand(t *testing.T) {
 	if got, err := text.Eval(f); got != ", a.EXE. 12.0 corp.example, list.example EICAR/1" || err != nil {
 		t.Errorf("Eval() = %q, %v; want the part names, score, domains and finding", got, err)
 	}
-	if marked, err := text.Marked(f); err != nil || !taint.IsTainted(marked) || taint.Unmark(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
+	if marked, err := text.EvalMarked(f); err != nil || !taint.IsTainted(marked) || taint.Unmark(marked) != ", a.EXE. 12.0 corp.example, list.example EICAR/1" {
 		t.Errorf("Marked() = %q, %v; want the result of Eval with taint markers", marked, err)
 	}
 	var completed []string

@@ -4,12 +4,12 @@ import "quorumta/mail"
 
 // Decision is the verdict of a policy stage and the rule that gave it. Either may be "".
 type Decision struct {
-	Rule string
-	Do   Verdict
+	Rule    string
+	Verdict Verdict
 	// Reply is sent to the client if the verdict rejects or defers.
 	Reply mail.Reply
-	// Limited reports that Rule is a rate limit that has been reached.
-	Limited bool
+	// RateLimited reports that Rule is a rate limit that has been reached.
+	RateLimited bool
 }
 
 // HoldDeniesRelayNote follows the name of a holding rule in Decision.Rule if the mail is refused because no rule accepts it.

@@ -7,8 +7,8 @@ package policy
 type diagnostic struct {
 	Line, Column int
 	Message      string
-	// UnknownName is the dotted name that is not defined, if that is the error. Suggests is set if Message proposes
+	// UnknownName is the dotted name that is not defined, if that is the error. HasSuggestion is set if Message proposes
 	// another.
-	UnknownName string
-	Suggests    bool
+	UnknownName   string
+	HasSuggestion bool
 }

@@ -20,12 +20,12 @@ var typeNameReplacer = strings.NewReplacer(
 )
 
 // describeWrongResultType returns the message for an expression whose result has the wrong type.
-func describeWrongResultType(is, wanted string) string {
-	message := "the expression returns " + typeNameReplacer.Replace(is) + ", but " + typeNameReplacer.Replace(wanted) + " is required"
+func describeWrongResultType(actual, wanted string) string {
+	message := "the expression returns " + typeNameReplacer.Replace(actual) + ", but " + typeNameReplacer.Replace(wanted) + " is required"
 	switch {
-	case is == "lookup":
+	case actual == "lookup":
 		return "the expression returns a lookup table, but " + typeNameReplacer.Replace(wanted) + " is required; query the table with lookups.NAME.find(KEY)"
-	case is == "string" && wanted == "bool":
+	case actual == "string" && wanted == "bool":
 		return message + `; add a comparison, as in … != ""`
 	}
 	return message

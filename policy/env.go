@@ -46,7 +46,7 @@ type Env struct {
 	// and AddressText.
 	conditions, messages, reports, sites, addresses scope
 
-	outages outageWarnings
+	outageWarnings outageWarnings
 	// sets holds the values of the networks and lists, by their names in expressions.
 	sets     map[string]ref.Val
 	retained retainedExpressions
@@ -57,11 +57,11 @@ type scope struct {
 	env   *cel.Env
 	owner *Env
 	names []string
-	// content lists the groups that require the message content. An expression can use them only if it is
+	// contentGroups lists the groups that require the message content. An expression can use them only if it is
 	// compiled with those groups.
-	content []string
-	// elsewhere lists the names of all scopes of the configuration, so that an error can say where one is available.
-	elsewhere []string
+	contentGroups []string
+	// allScopeNames lists the names of all scopes of the configuration, so that an error can say where one is available.
+	allScopeNames []string
 	// declarations is the same for two scopes in which every expression has the same meaning.
 	declarations memo.Digest
 }
@@ -144,11 +144,11 @@ func New(n Names) (*Env, error) {
 		}
 		s.into.declarations = declarationsOf(s.into.names, n)
 	}
-	e.conditions.content = contentGroups
+	e.conditions.contentGroups = contentGroups
 	configured := []*scope{&e.conditions, &e.reports, &e.sites, &e.addresses}
 	all := slices.Concat(e.conditions.names, e.reports.names, e.sites.names, e.addresses.names)
 	for _, s := range configured {
-		s.elsewhere = all
+		s.allScopeNames = all
 	}
 	return e, nil
 }
@@ -216,22 +216,22 @@ func (e *Env) newScope(base *cel.Env, names []string, variables []variable) (sco
 	return s, nil
 }
 
-// In reports whether addr is in the named network. It returns false if the name is not bound.
-func (e *Env) In(addr netip.Addr, net string) bool {
+// InNetwork reports whether addr is in the named network. It returns false if the name is not bound.
+func (e *Env) InNetwork(addr netip.Addr, net string) bool {
 	b := e.nets[net]
 	if b == nil {
 		return false
 	}
-	set := b.to.Load()
+	set := b.value.Load()
 	return set != nil && (*set).Contains(addr)
 }
 
-// Lists reports whether text is in the named list. It returns false if the name is not bound.
-func (e *Env) Lists(text, list string) bool {
+// InList reports whether text is in the named list. It returns false if the name is not bound.
+func (e *Env) InList(text, list string) bool {
 	b := e.lists[list]
 	if b == nil {
 		return false
 	}
-	set := b.to.Load()
+	set := b.value.Load()
 	return set != nil && (*set).Contains(text)
 }

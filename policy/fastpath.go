@@ -19,8 +19,8 @@ import (
 // fastBool evaluates a condition on the fast path. ok is false if the interpreter must decide.
 type fastBool func(*Input) (matched, ok bool)
 
-// quickCondition compiles x for the fast path. It returns nil if x is not supported.
-func (e *Env) quickCondition(x ast.Expr) fastBool {
+// compileFastCondition compiles x for the fast path. It returns nil if x is not supported.
+func (e *Env) compileFastCondition(x ast.Expr) fastBool {
 	if x.Kind() != ast.CallKind {
 		return compileFastBoolVariable(x)
 	}
@@ -28,16 +28,16 @@ func (e *Env) quickCondition(x ast.Expr) fastBool {
 	args := call.Args()
 	switch name := call.FunctionName(); name {
 	case operators.LogicalAnd, operators.LogicalOr:
-		return e.quickJunction(args, name == operators.LogicalOr)
+		return e.compileFastJunction(args, name == operators.LogicalOr)
 	case operators.LogicalNot:
-		if inner := e.quickCondition(args[0]); inner != nil {
+		if inner := e.compileFastCondition(args[0]); inner != nil {
 			return func(f *Input) (bool, bool) {
 				matched, ok := inner(f)
 				return !matched, ok
 			}
 		}
 	case operators.Equals, operators.NotEquals:
-		one, other := e.quickText(args[0]), e.quickText(args[1])
+		one, other := e.compileFastText(args[0]), e.compileFastText(args[1])
 		if one != nil && other != nil {
 			return func(f *Input) (bool, bool) {
 				a, ok1 := one(f)
@@ -45,19 +45,19 @@ func (e *Env) quickCondition(x ast.Expr) fastBool {
 				return (a == b) == (name == operators.Equals), ok1 && ok2
 			}
 		}
-		return e.quickCompare(name, args)
+		return e.compileFastCompare(name, args)
 	case operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals:
-		return e.quickCompare(name, args)
+		return e.compileFastCompare(name, args)
 	case "matches":
-		return e.quickMatch(call)
+		return e.compileFastMatch(call)
 	case operators.In:
-		return e.quickIn(args[0], args[1])
+		return e.compileFastIn(args[0], args[1])
 	case "startsWith":
-		return e.quickSearch(call, strings.HasPrefix)
+		return e.compileFastSearch(call, strings.HasPrefix)
 	case "endsWith":
-		return e.quickSearch(call, strings.HasSuffix)
+		return e.compileFastSearch(call, strings.HasSuffix)
 	case "contains":
-		return e.quickSearch(call, strings.Contains)
+		return e.compileFastSearch(call, strings.Contains)
 	case "containsIP":
 		return compileFastContainsIP(call)
 	}
@@ -70,8 +70,8 @@ func compileFastContainsIP(call ast.CallExpr) fastBool {
 	if net.FunctionName() != "cidr" || call.Args()[0].AsIdent() != "client.ip" {
 		return nil
 	}
-	written, _ := net.Args()[0].AsLiteral().(types.String)
-	prefix, err := netip.ParsePrefix(string(written))
+	cidrText, _ := net.Args()[0].AsLiteral().(types.String)
+	prefix, err := netip.ParsePrefix(string(cidrText))
 	if err != nil || prefix.Addr().Is4In6() {
 		return nil
 	}
@@ -87,18 +87,18 @@ func compileFastBoolVariable(x ast.Expr) fastBool {
 	case "client.tls":
 		return func(f *Input) (bool, bool) { return f.TLS, true }
 	case "message.report":
-		return func(f *Input) (bool, bool) { return f.Report, true }
+		return func(f *Input) (bool, bool) { return f.IsDSN, true }
 	}
 	return nil
 }
 
-// quickJunction compiles && or ||. Any operand with the value decisive (true for ||) determines the result,
+// compileFastJunction compiles && or ||. Any operand with the value decisive (true for ||) determines the result,
 // whatever the others are.
-func (e *Env) quickJunction(args []ast.Expr, shortCircuit bool) fastBool {
+func (e *Env) compileFastJunction(args []ast.Expr, shortCircuit bool) fastBool {
 	var parts []fastBool
 	all := true
 	for _, arg := range args {
-		part := e.quickCondition(arg)
+		part := e.compileFastCondition(arg)
 		if part == nil || !all && readsHeader(arg) { // an earlier operand may make reading it unnecessary
 			all = false
 			continue
@@ -132,10 +132,10 @@ func readsHeader(x ast.Expr) (reads bool) {
 	return reads
 }
 
-// quickCompare compiles a comparison of two integers.
-func (e *Env) quickCompare(operator string, args []ast.Expr) fastBool {
-	one, other := e.quickNumber(args[0]), e.quickNumber(args[1])
-	if one == nil || other == nil {
+// compileFastCompare compiles a comparison of two integers.
+func (e *Env) compileFastCompare(operator string, args []ast.Expr) fastBool {
+	left, right := e.compileFastNumber(args[0]), e.compileFastNumber(args[1])
+	if left == nil || right == nil {
 		return nil
 	}
 	matched := map[string][3]bool{ // the result if the first is less, equal, greater
@@ -143,23 +143,23 @@ func (e *Env) quickCompare(operator string, args []ast.Expr) fastBool {
 		operators.NotEquals: {true, false, true}, operators.GreaterEquals: {false, true, true}, operators.Greater: {false, false, true},
 	}[operator]
 	return func(f *Input) (bool, bool) {
-		a, ok1 := one(f)
-		b, ok2 := other(f)
+		a, ok1 := left(f)
+		b, ok2 := right(f)
 		return matched[1+cmp.Compare(a, b)], ok1 && ok2
 	}
 }
 
-// quickMatch compiles text.matches(pattern) for a literal pattern.
-func (e *Env) quickMatch(call ast.CallExpr) fastBool {
+// compileFastMatch compiles text.matches(pattern) for a literal pattern.
+func (e *Env) compileFastMatch(call ast.CallExpr) fastBool {
 	if !call.IsMemberFunction() || len(call.Args()) != 1 {
 		return nil
 	}
-	text := e.quickText(call.Target())
-	written, ok := call.Args()[0].AsLiteral().(types.String)
-	if text == nil || !ok || len(written) > maxFastPathBytes {
+	text := e.compileFastText(call.Target())
+	patternText, ok := call.Args()[0].AsLiteral().(types.String)
+	if text == nil || !ok || len(patternText) > maxFastPathBytes {
 		return nil
 	}
-	pattern, err := regexp.Compile(string(written))
+	pattern, err := regexp.Compile(string(patternText))
 	if err != nil {
 		return nil
 	}
@@ -170,12 +170,12 @@ func (e *Env) quickMatch(call ast.CallExpr) fastBool {
 	}
 }
 
-// quickSearch compiles startsWith, endsWith or contains, using search as the implementation.
-func (e *Env) quickSearch(call ast.CallExpr, search func(text, substr string) bool) fastBool {
+// compileFastSearch compiles startsWith, endsWith or contains, using search as the implementation.
+func (e *Env) compileFastSearch(call ast.CallExpr, search func(text, substr string) bool) fastBool {
 	if !call.IsMemberFunction() || len(call.Args()) != 1 {
 		return nil
 	}
-	text, substr := e.quickText(call.Target()), e.quickText(call.Args()[0])
+	text, substr := e.compileFastText(call.Target()), e.compileFastText(call.Args()[0])
 	if text == nil || substr == nil {
 		return nil
 	}
@@ -186,22 +186,22 @@ func (e *Env) quickSearch(call ast.CallExpr, search func(text, substr string) bo
 	}
 }
 
-// quickIn compiles the operator in for a network, a list or a table.
-func (e *Env) quickIn(member, of ast.Expr) fastBool {
-	if of.Kind() == ast.ListKind {
-		return e.quickMember(member, of.AsList().Elements())
+// compileFastIn compiles the operator in for a network, a list or a table.
+func (e *Env) compileFastIn(member, container ast.Expr) fastBool {
+	if container.Kind() == ast.ListKind {
+		return e.compileFastInList(member, container.AsList().Elements())
 	}
-	if of.Kind() != ast.IdentKind {
+	if container.Kind() != ast.IdentKind {
 		return nil
 	}
-	group, name, _ := strings.Cut(of.AsIdent(), ".")
+	group, name, _ := strings.Cut(container.AsIdent(), ".")
 	if net := e.nets[name]; group == "nets" && net != nil && member.Kind() == ast.IdentKind && member.AsIdent() == "client.ip" {
 		return func(f *Input) (bool, bool) {
-			set := net.to.Load()
+			set := net.value.Load()
 			return set != nil && (*set).Contains(f.ClientIP.Unmap()), set != nil
 		}
 	}
-	text := e.quickText(member)
+	text := e.compileFastText(member)
 	if text == nil {
 		return nil
 	}
@@ -214,7 +214,7 @@ func (e *Env) quickIn(member, of ast.Expr) fastBool {
 	}
 	if list != nil {
 		return func(f *Input) (bool, bool) {
-			set := list.to.Load()
+			set := list.value.Load()
 			key, ok := text(f)
 			return ok && set != nil && (*set).Contains(key), ok && set != nil
 		}
@@ -222,15 +222,15 @@ func (e *Env) quickIn(member, of ast.Expr) fastBool {
 	if table := e.lookups[name]; group == "lookups" && table != nil {
 		return func(f *Input) (bool, bool) {
 			x, ok := fastLookup(f, table, query{kind: queryFind, source: name}, text)
-			return x.yes, ok
+			return x.matched, ok
 		}
 	}
 	return nil
 }
 
-// quickMember compiles the operator in for a literal list of strings.
-func (e *Env) quickMember(member ast.Expr, elements []ast.Expr) fastBool {
-	text := e.quickText(member)
+// compileFastInList compiles the operator in for a literal list of strings.
+func (e *Env) compileFastInList(member ast.Expr, elements []ast.Expr) fastBool {
+	text := e.compileFastText(member)
 	var texts []string
 	for _, element := range elements {
 		if element.Kind() != ast.LiteralKind || element.AsLiteral().Type() != types.StringType {

@@ -31,8 +31,8 @@ func (t fastText) isEmpty(f *Input) bool {
 	return ok && text == ""
 }
 
-// quickText compiles a string expression for the fast path. It returns nil if x is not supported.
-func (e *Env) quickText(x ast.Expr) fastText {
+// compileFastText compiles a string expression for the fast path. It returns nil if x is not supported.
+func (e *Env) compileFastText(x ast.Expr) fastText {
 	switch x.Kind() {
 	case ast.LiteralKind:
 		if text, ok := x.AsLiteral().(types.String); ok {
@@ -54,7 +54,7 @@ func (e *Env) quickText(x ast.Expr) fastText {
 			return func(f *Input) (string, bool) { return taint.Unmark(f.Vars.Get(name)), true }
 		}
 	case ast.CallKind:
-		return e.quickCall(x.AsCall())
+		return e.compileFastCall(x.AsCall())
 	}
 	return nil
 }
@@ -71,8 +71,8 @@ func fastStringAccessor(name string) func(*Input) string {
 	return stringAccessors[name]
 }
 
-// quickNumber compiles an integer expression for the fast path. It returns nil if x is not supported.
-func (e *Env) quickNumber(x ast.Expr) func(*Input) (n int64, ok bool) {
+// compileFastNumber compiles an integer expression for the fast path. It returns nil if x is not supported.
+func (e *Env) compileFastNumber(x ast.Expr) func(*Input) (n int64, ok bool) {
 	if n, ok := x.AsLiteral().(types.Int); ok {
 		return func(*Input) (int64, bool) { return int64(n), true }
 	}
@@ -84,7 +84,7 @@ func (e *Env) quickNumber(x ast.Expr) func(*Input) (n int64, ok bool) {
 	}
 	switch call := x.AsCall(); {
 	case call.FunctionName() == "size" && len(call.Args()) == 1:
-		if text := e.quickText(call.Args()[0]); text != nil {
+		if text := e.compileFastText(call.Args()[0]); text != nil {
 			return func(f *Input) (int64, bool) {
 				s, ok := text(f)
 				return int64(utf8.RuneCountInString(s)), ok
@@ -101,16 +101,16 @@ func (e *Env) quickNumber(x ast.Expr) func(*Input) (n int64, ok bool) {
 	return nil
 }
 
-// quickCall compiles a call that returns a string, or returns nil if it is not supported.
-func (e *Env) quickCall(call ast.CallExpr) fastText {
+// compileFastCall compiles a call that returns a string, or returns nil if it is not supported.
+func (e *Env) compileFastCall(call ast.CallExpr) fastText {
 	switch name := call.FunctionName(); name {
 	case foldFunction, senderKeyFunction, lowerFunction:
-		inner := e.quickText(call.Args()[0])
-		change := map[string]func(string) string{foldFunction: mail.Fold, senderKeyFunction: addressKey, lowerFunction: strings.ToLower}[name]
+		inner := e.compileFastText(call.Args()[0])
+		transform := map[string]func(string) string{foldFunction: mail.Fold, senderKeyFunction: addressKey, lowerFunction: strings.ToLower}[name]
 		if inner != nil {
 			return func(f *Input) (string, bool) {
 				text, ok := inner(f)
-				return change(text), ok
+				return transform(text), ok
 			}
 		}
 	case operators.Index:
@@ -118,7 +118,7 @@ func (e *Env) quickCall(call ast.CallExpr) fastText {
 			return fastHeaderAccessor(strings.ToLower(string(field)))
 		}
 	case "lowerAscii":
-		if inner := e.quickText(call.Target()); inner != nil {
+		if inner := e.compileFastText(call.Target()); inner != nil {
 			return func(f *Input) (string, bool) {
 				text, ok := inner(f)
 				return strings.ToLower(text), ok && !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
@@ -130,7 +130,7 @@ func (e *Env) quickCall(call ast.CallExpr) fastText {
 			return nil
 		}
 		of := strings.TrimPrefix(target.AsIdent(), "lookups.")
-		table, key := e.lookups[of], e.quickText(call.Args()[0])
+		table, key := e.lookups[of], e.compileFastText(call.Args()[0])
 		if table != nil && key != nil {
 			return func(f *Input) (string, bool) {
 				x, ok := fastLookup(f, table, query{kind: name, source: of}, key)
@@ -146,8 +146,8 @@ func fastHeaderAccessor(name string) fastText {
 	return func(f *Input) (text string, ok bool) {
 		var err error
 		switch {
-		case f.Field != nil:
-			text, _, err = f.Field(name)
+		case f.HeaderField != nil:
+			text, _, err = f.HeaderField(name)
 		case f.Header != nil:
 			var all map[string]string
 			all, err = f.Header()
@@ -160,8 +160,8 @@ func fastHeaderAccessor(name string) fastText {
 // fastLookup queries a table on the fast path. ok is false if the table is slow or unbound, or the lookup
 // fails.
 func fastLookup(f *Input, b *binding[Table], q query, key fastText) (x queryResult, ok bool) {
-	table := b.to.Load()
-	if q.key, ok = key(f); !ok || table == nil || (*table).Waits() {
+	table := b.value.Load()
+	if q.key, ok = key(f); !ok || table == nil || (*table).MayBlock() {
 		return queryResult{}, false
 	}
 	if q.key == "" {
@@ -171,7 +171,7 @@ func fastLookup(f *Input, b *binding[Table], q query, key fastText) (x queryResu
 	if f.Queries != nil {
 		ctx = f.Queries.ctx
 	}
-	q.withoutHolds = f.WithoutHolds
+	q.withoutHolds = f.SkipHoldEntries
 	x = queryTable(ctx, b, q)
 	return x, x.err == nil
 }

@@ -53,10 +53,10 @@ func newFieldMap(fields map[string]string) textMap {
 }
 
 // newVarMap returns a CEL map of the variables that rules have set, with read applied to each value.
-func newVarMap(vars mail.Vars, read func(string) string) textMap {
+func newVarMap(vars mail.Vars, transform func(string) string) textMap {
 	texts := make(map[string]string, len(vars))
 	for _, v := range vars {
-		texts[v.Name] = read(v.Text)
+		texts[v.Name] = transform(v.Text)
 	}
 	return textMap{types.NewStringStringMap(types.DefaultTypeAdapter, texts), func(name string) (string, bool) {
 		text, exists := texts[name]
@@ -67,13 +67,13 @@ func newVarMap(vars mail.Vars, read func(string) string) textMap {
 // lazyHeader is a CEL map that fetches header fields one at a time.
 type lazyHeader struct {
 	traits.Mapper
-	facts *activation
+	input *activation
 }
 
 // field fetches the named header field, ignoring case.
 func (h lazyHeader) field(name ref.Val) (text string, exists bool, err error) {
-	written, _ := name.(types.String) // header has only string keys
-	return h.facts.Field(strings.ToLower(string(written)))
+	fieldName, _ := name.(types.String) // header has only string keys
+	return h.input.HeaderField(strings.ToLower(string(fieldName)))
 }
 
 // Find implements traits.Mapper.
@@ -99,7 +99,7 @@ func (h lazyHeader) Contains(name ref.Val) ref.Val {
 
 // Size implements traits.Mapper.
 func (h lazyHeader) Size() ref.Val {
-	all, err := h.facts.Header()
+	all, err := h.input.Header()
 	if err != nil {
 		return types.WrapErr(err)
 	}
@@ -108,7 +108,7 @@ func (h lazyHeader) Size() ref.Val {
 
 // Iterator implements traits.Mapper. If the header cannot be read, it yields the error as the only key.
 func (h lazyHeader) Iterator() traits.Iterator {
-	all, err := h.facts.Header()
+	all, err := h.input.Header()
 	if err != nil {
 		return types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(err)}).Iterator()
 	}

@@ -71,7 +71,7 @@ func TestHasAgreesWithIn(t *testing.T) {
 	fields := map[string]string{"set": "yes", "empty": ""}
 	vars := mail.Vars{}.With("set", "yes").With("empty", "")
 	whole := &Input{Fields: Fields{Vars: vars, Header: func() (map[string]string, error) { return fields, nil }}}
-	lazy := &Input{Fields: Fields{Vars: vars, Field: func(name string) (string, bool, error) {
+	lazy := &Input{Fields: Fields{Vars: vars, HeaderField: func(name string) (string, bool, error) {
 		text, exists := fields[name]
 		return text, exists, nil
 	}}}
@@ -93,7 +93,7 @@ func TestHasAgreesWithIn(t *testing.T) {
 				if got, err := c.Eval(f); got != want || err != nil {
 					t.Errorf("%s = %v, %v; want %v", expr, got, err, want)
 				}
-				if got, err := text.Marked(f); got != strconv.FormatBool(want) || err != nil {
+				if got, err := text.EvalMarked(f); got != strconv.FormatBool(want) || err != nil {
 					t.Errorf("%s in a string = %q, %v; want %v", expr, got, err, want)
 				}
 			}
@@ -130,7 +130,7 @@ func TestErrorsSayWhereAVariableIsAvailable(t *testing.T) {
 			t.Errorf("%s: error = %v, want %q", x.expr, err, x.want)
 		}
 	}
-	for _, name := range env.sites.elsewhere {
+	for _, name := range env.sites.allScopeNames {
 		if err := inSite("dyn(" + name + ") == 0"); err != nil && strings.HasSuffix(err.Error(), "available in ") {
 			t.Errorf("%s: the error names no place: %v", name, err)
 		}

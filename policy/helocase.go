@@ -147,9 +147,9 @@ func (h *heloFinder) yieldsHelo(e ast.Expr) bool {
 // isHelo reports whether a parsed or checked expression is the variable client.helo.
 func isHelo(e ast.Expr) bool { return e.AsIdent() == "client.helo" || memberOf(e, "client") == "helo" }
 
-// MindsHeloCase reports whether a test in an expression could give another result if it did not ignore the case of the
+// DependsOnHeloCase reports whether a test in an expression could give another result if it did not ignore the case of the
 // HELO name.
-func (e *Env) MindsHeloCase(expr string) bool {
+func (e *Env) DependsOnHeloCase(expr string) bool {
 	tree, ok := PartialEvaluator{Env: e}.parse(expr)
 	if !ok {
 		return false

@@ -62,7 +62,7 @@ func TestTemplateKeepsCaseOfHelo(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, eval := range []func(*Input) (string, error){text.Eval, text.Marked} {
+	for _, eval := range []func(*Input) (string, error){text.Eval, text.EvalMarked} {
 		if got, err := eval(&Input{Helo: "PC1.Lab"}); err != nil || taint.Unmark(got) != "PC1.Lab" {
 			t.Errorf("got %q (%v), want the name as it was sent", got, err)
 		}

@@ -14,5 +14,5 @@ func (s hostnameSet) Contains(name string) bool {
 // BindHostnames adds the names of a cluster's nodes to the list hostnames. cluster may be nil.
 func (e *Env) BindHostnames(cluster NameSet) {
 	var set NameSet = hostnameSet{own: newStaticNameSet([]string{e.hostname, "localhost"}), cluster: cluster}
-	e.hostnames.to.Store(&set)
+	e.hostnames.value.Store(&set)
 }

@@ -25,8 +25,8 @@ type premise struct {
 
 // Implies reports whether wider is certain to be true, or to fail, for all mail for which a is true. It assumes that
 // a variable or a lookup has the same value in both. A result of false proves nothing.
-func (a *Analysis) Implies(wider *Analysis) bool {
-	return a.Text == wider.Text || a.decides(wider, Always)
+func (a *Analysis) Implies(other *Analysis) bool {
+	return a.Text == other.Text || a.decides(other, Always)
 }
 
 // Excludes is like Implies, but reports whether other is certain not to be true.
@@ -46,10 +46,10 @@ func (a *Analysis) decides(other *Analysis, wanted Truth) bool {
 
 // assumptions returns cases of which at least one holds whenever a is true.
 func (a *Analysis) assumptions() []assumption {
-	if a.cases == nil {
-		a.cases = a.expand(true)
+	if a.cachedAssumptions == nil {
+		a.cachedAssumptions = a.expand(true)
 	}
-	return a.cases
+	return a.cachedAssumptions
 }
 
 // expand returns cases of which at least one holds whenever a has the given result.

@@ -34,16 +34,16 @@ type Input struct {
 	Recipients int
 	// RcptCommands is the number of RCPT commands in the transaction so far, accepted or not.
 	RcptCommands int
-	// Report is true if the message is a DSN that we generated.
-	Report bool
-	// Application is the message's application, or zero if it follows from Login or ClientIP. Assigned is set if a
+	// IsDSN is true if the message is a DSN that we generated.
+	IsDSN bool
+	// Application is the message's application, or zero if it follows from Login or ClientIP. ApplicationAssigned is set if a
 	// rule has named it, so that later rules cannot.
-	Application mail.Application
-	Assigned    bool
+	Application         mail.Application
+	ApplicationAssigned bool
 	Fields
 }
 
-// Fields holds the less commonly used parts of Facts. A function is called only if an expression uses its
+// Fields holds the less commonly used parts of Input. A function is called only if an expression uses its
 // result, and is nil if the value is unavailable.
 type Fields struct {
 	// Queries runs and caches slow queries.
@@ -60,8 +60,8 @@ type Fields struct {
 	// Resubmitted says that the message was accepted before under its idempotency key. Rate limits
 	// counted it then, and ignore it now.
 	Resubmitted bool
-	// WithoutHolds makes lookups ignore the entries that say HOLD, so that a broader entry can match.
-	WithoutHolds bool
+	// SkipHoldEntries makes lookups ignore the entries that say HOLD, so that a broader entry can match.
+	SkipHoldEntries bool
 	// Hosts lists the destination's host names, for site.hosts. Only transports set it.
 	Hosts []string
 	// Ancestors lists the addresses that routers expanded into Rcpt, nearest first, for rcpt.history.
@@ -70,16 +70,16 @@ type Fields struct {
 	Vars mail.Vars
 	// Content is nil until the message content has been received.
 	Content *Content
-	// Name looks up the client's host name if ClientName is "". Its error becomes the expression's error.
-	Name func() (string, error)
+	// LookupClientName looks up the client's host name if ClientName is "". Its error becomes the expression's error.
+	LookupClientName func() (string, error)
 	// Author returns the address in the From header, or the null address.
 	Author func() mail.Address
 	// Header returns the unfolded header fields by lowercase name. Repeated fields are joined with ", ". Its
 	// error becomes the expression's error.
 	Header func() (map[string]string, error)
-	// Field, if not nil, returns a single header field, for cases in which reading all of them is too
+	// HeaderField, if not nil, returns a single header field, for cases in which reading all of them is too
 	// expensive.
-	Field func(name string) (text string, exists bool, err error)
+	HeaderField func(name string) (text string, exists bool, err error)
 }
 
 // Ancestor is an expanded recipient and the router that expanded it.
@@ -94,7 +94,7 @@ type variable struct {
 	typ  *cel.Type
 }
 
-// inputVariables lists the variables of Facts. activation.ResolveName resolves them, except for the slow
+// inputVariables lists the variables of Input. activation.ResolveName resolves them, except for the slow
 // queries, which resolver handles.
 var inputVariables = []variable{
 	{"client.ip", ext.IPType},
@@ -154,7 +154,7 @@ var stringAccessors = map[string]func(*Input) string{
 	taint.MarkedDataVariable: func(f *Input) string { return f.Data },
 }
 
-// activation exposes Facts to the interpreter without building a map.
+// activation exposes Input to the interpreter without building a map.
 type activation Input
 
 // ResolveName implements interpreter.Activation.
@@ -173,7 +173,7 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	case "message.rcpt_commands":
 		return types.Int(f.RcptCommands), true
 	case "message.report":
-		return types.Bool(f.Report), true
+		return types.Bool(f.IsDSN), true
 	case "from", "from.local", "from.domain", "from.address":
 		return addressPart((*Input)(f).author(), name), true
 	case "header":
@@ -198,13 +198,13 @@ func (f *activation) ResolveName(name string) (any, bool) {
 	return nil, false
 }
 
-// Assign names the message's application, unless name is "" or a rule has already named it. It reports whether
+// AssignApplication names the message's application, unless name is "" or a rule has already named it. It reports whether
 // it has.
-func (f *Input) Assign(name string) bool {
-	if name == "" || f.Assigned {
+func (f *Input) AssignApplication(name string) bool {
+	if name == "" || f.ApplicationAssigned {
 		return false
 	}
-	f.Application, f.Assigned = mail.NamedApplication(name), true
+	f.Application, f.ApplicationAssigned = mail.NamedApplication(name), true
 	return true
 }
 
@@ -241,7 +241,7 @@ func (f *Input) author() mail.Address {
 
 // header returns the CEL value of the variable header.
 func (f *activation) header() any {
-	if f.Field != nil {
+	if f.HeaderField != nil {
 		return lazyHeader{newFieldMap(nil), f}
 	}
 	fields := map[string]string{}

@@ -9,8 +9,8 @@ import (
 // them, as do the caches derived from it. The timeout applies to each query. If a query fails, its result is assumed.
 func NewLiveLookupCache(ctx context.Context, timeout time.Duration, name func(context.Context) (string, error), known ...*QueryCache) *QueryCache {
 	qc := NewOfflineCache(known...)
-	qc.sources.Name = name
-	qc.offline.live = &liveLookups{ctx: ctx, timeout: timeout, results: map[query]queryResult{}, failed: map[query]bool{}}
+	qc.sources.ClientName = name
+	qc.offline.live = &liveLookups{ctx: ctx, timeout: timeout, results: map[query]queryResult{}, failedSources: map[query]bool{}}
 	return qc
 }
 
@@ -19,8 +19,8 @@ type liveLookups struct {
 	ctx     context.Context
 	timeout time.Duration
 	results map[query]queryResult
-	// failed holds the sources that are not queried again, so that one of them cannot use up the time of the others.
-	failed map[query]bool
+	// failedSources holds the sources that are not queried again, so that one of them cannot use up the time of the others.
+	failedSources map[query]bool
 }
 
 // result returns the real result of q, if l is not nil, q has no side effects and its source responds.
@@ -32,14 +32,14 @@ func (l *liveLookups) result(q query, r *resolver) (queryResult, bool) {
 		return x, true
 	}
 	source := query{source: q.source, withoutHolds: q.withoutHolds}
-	if l.failed[source] || l.ctx.Err() != nil {
+	if l.failedSources[source] || l.ctx.Err() != nil {
 		return queryResult{}, false
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, l.timeout)
 	defer cancel()
 	x := r.execute(ctx, q)
 	if x.err != nil {
-		l.failed[source] = true
+		l.failedSources[source] = true
 		return queryResult{}, false
 	}
 	l.results[q] = x
@@ -48,7 +48,7 @@ func (l *liveLookups) result(q query, r *resolver) (queryResult, bool) {
 
 // LookupFailed reports whether a cache from NewLiveLookupCache has had to assume the result of a query to a table.
 func (qc *QueryCache) LookupFailed() bool {
-	return len(qc.offline.live.failed) > 0 || qc.offline.live.ctx.Err() != nil
+	return len(qc.offline.live.failedSources) > 0 || qc.offline.live.ctx.Err() != nil
 }
 
 // AssumeClientName sets the name that a client has if no other is known or can be looked up. f.Queries must be an

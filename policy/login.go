@@ -40,8 +40,8 @@ func (e *Env) LoginText(expr string) (*LoginText, error) {
 
 // Eval evaluates the expression for Input.Login, which must be lowercase. An error is a temporary failure: it
 // is unknown whether the user may log in.
-func (t *LoginText) Eval(f *Input) (string, error) {
-	return evalString(t.program, t.source, (*loginActivation)(f))
+func (t *LoginText) Eval(input *Input) (string, error) {
+	return evalString(t.program, t.source, (*loginActivation)(input))
 }
 
 type loginActivation Input

@@ -17,7 +17,7 @@ func (t accountTable) Get(_ context.Context, key string) (string, bool, error) {
 	text, ok := t[key]
 	return text, ok, nil
 }
-func (accountTable) Waits() bool { return false }
+func (accountTable) MayBlock() bool { return false }
 
 func TestClientLoginMatchesEveryAccountName(t *testing.T) {
 	env, err := New(Names{Lists: map[string][]string{"long": {"bob@corp.example"}, "short": {"bob"}, "others": {"bob@other.example", "ann"}}, Lookups: []string{"long", "short", "others"}})

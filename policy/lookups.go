@@ -52,13 +52,13 @@ func tableFunctions(table *cel.Type) []cel.EnvOption {
 func asIs(text string) string { return text }
 
 // lookupOrEmpty returns the table's value for key, or "" if there is none.
-func lookupOrEmpty(kind string, read func(string) string, table, key ref.Val) ref.Val {
-	return lookupOrDefault(kind, read, []ref.Val{table, key, types.String("")})
+func lookupOrEmpty(kind string, transform func(string) string, table, key ref.Val) ref.Val {
+	return lookupOrDefault(kind, transform, []ref.Val{table, key, types.String("")})
 }
 
 // lookupOrDefault returns the value of table args[0] for key args[1], or else the default args[2]. The default
 // may be unknown or an error, which matters only if the key is not found.
-func lookupOrDefault(kind string, read func(string) string, args []ref.Val) ref.Val {
+func lookupOrDefault(kind string, transform func(string) string, args []ref.Val) ref.Val {
 	for _, arg := range args[:2] {
 		if types.IsUnknownOrError(arg) {
 			return arg
@@ -70,8 +70,8 @@ func lookupOrDefault(kind string, read func(string) string, args []ref.Val) ref.
 		return unknown
 	case x.err != nil:
 		return types.WrapErr(x.err)
-	case x.yes:
-		return types.String(read(x.text))
+	case x.matched:
+		return types.String(transform(x.text))
 	}
 	return args[2]
 }
@@ -80,18 +80,18 @@ func lookupOrDefault(kind string, read func(string) string, args []ref.Val) ref.
 func (v *tableValue) find(kind string, key ref.Val) (x queryResult, unknown ref.Val) {
 	if list, ok := key.(traits.Lister); ok {
 		for it := list.Iterator(); it.HasNext() == types.True; {
-			if x, unknown = v.find(kind, it.Next()); x.yes || x.err != nil || unknown != nil {
+			if x, unknown = v.find(kind, it.Next()); x.matched || x.err != nil || unknown != nil {
 				break
 			}
 		}
 		return x, unknown
 	}
-	facts := v.resolver.facts
-	q := query{kind: kind, source: v.name, key: keyOf(key), withoutHolds: facts != nil && facts.WithoutHolds}
+	input := v.resolver.input
+	q := query{kind: kind, source: v.name, key: keyOf(key), withoutHolds: input != nil && input.SkipHoldEntries}
 	if q.key == "" {
 		return queryResult{}, nil
 	}
-	if table := v.table.to.Load(); table != nil && (*table).Waits() {
+	if table := v.table.value.Load(); table != nil && (*table).MayBlock() {
 		return v.resolver.cachedResult(q)
 	}
 	ctx := context.Background()
@@ -103,16 +103,16 @@ func (v *tableValue) find(kind string, key ref.Val) (x queryResult, unknown ref.
 
 // queryTable runs q against the table that is currently bound to b.
 func queryTable(ctx context.Context, b *binding[Table], q query) (x queryResult) {
-	table := b.to.Load()
+	table := b.value.Load()
 	if table == nil {
 		return queryResult{err: errUnbound("lookups." + q.source)}
 	}
 	if q.withoutHolds {
-		x.text, x.yes, x.err = lookupWithoutHolds(ctx, *table, q)
+		x.text, x.matched, x.err = lookupWithoutHolds(ctx, *table, q)
 	} else if q.kind == queryGet {
-		x.text, x.yes, x.err = (*table).Get(ctx, q.key)
+		x.text, x.matched, x.err = (*table).Get(ctx, q.key)
 	} else {
-		x.text, x.yes, x.err = (*table).Find(ctx, q.key)
+		x.text, x.matched, x.err = (*table).Find(ctx, q.key)
 	}
 	if x.err != nil {
 		x.err = fmt.Errorf("%s: %w", q, x.err)
@@ -138,5 +138,5 @@ func (v *tableValue) Contains(key ref.Val) ref.Val {
 	case x.err != nil:
 		return types.WrapErr(x.err)
 	}
-	return types.Bool(x.yes)
+	return types.Bool(x.matched)
 }

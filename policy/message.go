@@ -28,9 +28,9 @@ type MessageInput struct {
 	Age time.Duration
 	// State is "due", "deferred", "held" or "in_flight".
 	State string
-	// Tries is the highest number of attempts among the queued recipients.
-	Tries   uint32
-	Subject string
+	// Attempts is the highest number of attempts among the queued recipients.
+	Attempts uint32
+	Subject  string
 }
 
 // MessageCondition is a compiled expression over MessageInput, safe for
@@ -85,7 +85,7 @@ func (f *messageActivation) ResolveName(name string) (any, bool) {
 	case "state":
 		return types.String(f.State), true
 	case "tries":
-		return types.Int(f.Tries), true
+		return types.Int(f.Attempts), true
 	case "subject":
 		return types.String(f.Subject), true
 	}

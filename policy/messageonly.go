@@ -14,10 +14,10 @@ import (
 var configuredRoots = []string{"env", "lookups", "lists", "nets", "hostname", "hostnames", "zone"}
 
 // NonMessageVariableError reports that an expression uses something other than the message.
-type NonMessageVariableError struct{ What string }
+type NonMessageVariableError struct{ Name string }
 
 // Error implements error.
-func (e *NonMessageVariableError) Error() string { return "the expression uses " + e.What }
+func (e *NonMessageVariableError) Error() string { return "the expression uses " + e.Name }
 
 // CheckMessageOnly returns nil if expr is a valid MessageCondition whose result depends only on the message, in
 // whichever Env it is compiled. The error is a *NonMessageVariableError or a CompileErrors. It does not depend on the

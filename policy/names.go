@@ -38,12 +38,12 @@ type Table interface {
 	Find(ctx context.Context, key string) (text string, found bool, err error)
 	// Get looks up only the exact key.
 	Get(ctx context.Context, key string) (text string, found bool, err error)
-	// Waits reports whether lookups may be slow. A slow table is queried only if the result depends on it,
+	// MayBlock reports whether lookups may be slow. A slow table is queried only if the result depends on it,
 	// with a timeout, and once per key and transaction.
-	Waits() bool
+	MayBlock() bool
 }
 
-// SkippingTable is a Table that supports Facts.WithoutHolds.
+// SkippingTable is a Table that supports Facts.SkipHoldEntries.
 type SkippingTable interface {
 	// LookupExcept is like Find, or like Get unless fallbacks is set. It ignores the entries whose value skip selects.
 	LookupExcept(ctx context.Context, key string, fallbacks bool, skip func(value string) bool) (text string, found bool, err error)
@@ -65,13 +65,13 @@ func (e *Env) Bind(nets map[string]NetSet, lists map[string]NameSet, lookups map
 }
 
 // binding holds the current value of a name, which is nil until the name is bound.
-type binding[T any] struct{ to atomic.Pointer[T] }
+type binding[T any] struct{ value atomic.Pointer[T] }
 
 // bindAll stores each value in the binding of the same name, ignoring undeclared names.
-func bindAll[T any](names map[string]*binding[T], to map[string]T) {
-	for name, value := range to {
-		if b := names[name]; b != nil {
-			b.to.Store(&value)
+func bindAll[T any](bindings map[string]*binding[T], values map[string]T) {
+	for name, value := range values {
+		if b := bindings[name]; b != nil {
+			b.value.Store(&value)
 		}
 	}
 }

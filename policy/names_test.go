@@ -21,7 +21,7 @@ func TestNamesCanBeBoundAfterCompilation(t *testing.T) {
 			t.Errorf("%s: Eval() error = %v, want the error for an unbound name", c, err)
 		}
 	}
-	if env.In(testFacts().ClientIP, "office") || env.Lists("example.com", "ours") {
+	if env.InNetwork(testFacts().ClientIP, "office") || env.InList("example.com", "ours") {
 		t.Error("In() or Lists() = true for an unbound name, want false")
 	}
 	for _, entry := range []string{"example.com", "other.example"} {

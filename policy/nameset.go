@@ -7,24 +7,24 @@ import (
 )
 
 // IsHostname reports whether name is in the list hostnames.
-func (e *Env) IsHostname(name string) bool { return (*e.hostnames.to.Load()).Contains(name) }
+func (e *Env) IsHostname(name string) bool { return (*e.hostnames.value.Load()).Contains(name) }
 
 // staticNameSet is a fixed set of strings and domain subtrees.
 type staticNameSet struct {
 	exact map[string]struct{}
-	// below holds example.com for ".example.com" and "*.example.com".
-	below map[string]struct{}
+	// parentDomains holds example.com for ".example.com" and "*.example.com".
+	parentDomains map[string]struct{}
 }
 
 // newStaticNameSet builds a set in which example.com matches itself, and *.example.com or .example.com matches
 // all subdomains.
 func newStaticNameSet(entries []string) staticNameSet {
-	s := staticNameSet{exact: map[string]struct{}{}, below: map[string]struct{}{}}
+	s := staticNameSet{exact: map[string]struct{}{}, parentDomains: map[string]struct{}{}}
 	for _, entry := range entries {
 		entry = strings.TrimSpace(entry)
 		set := s.exact
 		if rest := strings.TrimPrefix(entry, "*"); strings.HasPrefix(rest, ".") {
-			entry, set = rest[1:], s.below
+			entry, set = rest[1:], s.parentDomains
 		}
 		set[mail.Fold(entry)] = struct{}{}
 	}
@@ -37,7 +37,7 @@ func (s staticNameSet) Contains(name string) bool {
 	if _, ok := s.exact[name]; ok {
 		return true
 	}
-	if len(s.below) == 0 {
+	if len(s.parentDomains) == 0 {
 		return false
 	}
 	for {
@@ -46,7 +46,7 @@ func (s staticNameSet) Contains(name string) bool {
 			return false
 		}
 		name = name[dot+1:]
-		if _, ok := s.below[name]; ok {
+		if _, ok := s.parentDomains[name]; ok {
 			return true
 		}
 	}

@@ -11,11 +11,11 @@ import (
 // nothing. A slow query gets its result from the known caches, which may be nil. Otherwise the key is assumed to be in
 // no table and on no blocklist, and to pass every verification. See NewLiveLookupCache for an exception.
 func NewOfflineCache(known ...*QueryCache) *QueryCache {
-	qc := &QueryCache{ctx: context.Background(), offline: &offlineSources{known: known}}
+	qc := &QueryCache{ctx: context.Background(), offline: &offlineSources{knownCaches: known}}
 	for _, k := range known {
 		if k != nil && k.offline != nil && k.offline.live != nil {
 			qc.offline.live = k.offline.live
-			qc.sources.Name = k.sources.Name
+			qc.sources.ClientName = k.sources.ClientName
 		}
 	}
 	return qc
@@ -23,30 +23,32 @@ func NewOfflineCache(known ...*QueryCache) *QueryCache {
 
 // offlineSources answers the queries of an offline cache.
 type offlineSources struct {
-	known []*QueryCache
+	knownCaches []*QueryCache
 	// live is nil unless the cache derives from NewLiveLookupCache.
 	live *liveLookups
 	// clientName is the name from Input.AssumeClientName.
 	clientName string
 	// unroutable makes recipients fail their verification, and forged keeps the sender from passing SPF.
-	unroutable, forged bool
-	// guessed is set once an assumed answer of the routers could have been all that denies relaying.
-	guessed bool
-	// unanswered is set once a table or a policy service has been assumed to say nothing.
-	unanswered bool
+	unroutable, forgedSender bool
+	// assumedRouterAnswer is set once an assumed answer of the routers could have been all that denies relaying.
+	assumedRouterAnswer bool
+	// assumedNoMatch is set once a table or a policy service has been assumed to say nothing.
+	assumedNoMatch bool
 }
 
 // AssumeUnroutable makes an offline cache, and those derived from it, assume that no router accepts the recipient.
 func (qc *QueryCache) AssumeUnroutable() { qc.offline.unroutable = true }
 
 // AssumeForgedSender makes an offline cache, and those derived from it, assume the SPF result "softfail".
-func (qc *QueryCache) AssumeForgedSender() { qc.offline.forged = true }
+func (qc *QueryCache) AssumeForgedSender() { qc.offline.forgedSender = true }
 
-// Guessed reports whether an offline cache has assumed the answer of a table, a policy service or the routers.
-func (qc *QueryCache) Guessed() bool { return qc.offline.guessed || qc.offline.unanswered }
+// HasAssumedAnswer reports whether an offline cache has assumed the answer of a table, a policy service or the routers.
+func (qc *QueryCache) HasAssumedAnswer() bool {
+	return qc.offline.assumedRouterAnswer || qc.offline.assumedNoMatch
+}
 
-// Unanswered is like Guessed, but omits the routers, whose assumed answer favors the mail.
-func (qc *QueryCache) Unanswered() bool { return qc.offline.unanswered }
+// HasAssumedNoMatch is like HasAssumedAnswer, but omits the routers, whose assumed answer favors the mail.
+func (qc *QueryCache) HasAssumedNoMatch() bool { return qc.offline.assumedNoMatch }
 
 // knownResult returns the result of q if it need not be guessed.
 func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
@@ -56,12 +58,12 @@ func (qc *QueryCache) knownResult(q query) (queryResult, bool) {
 	case qc.offline == nil:
 		x, ok := qc.results[q]
 		return x, ok && x.err == nil
-	case qc.offline.forged && q.kind == querySPF:
+	case qc.offline.forgedSender && q.kind == querySPF:
 		return queryResult{value: types.String("softfail")}, true
 	case qc.offline.unroutable && (q.kind == queryRcptRejection || q.kind == queryRcptVerified):
 		return queryResult{text: "550 5.1.1 No route", value: types.False}, true
 	}
-	for _, known := range qc.offline.known {
+	for _, known := range qc.offline.knownCaches {
 		if x, ok := known.knownResult(q); ok {
 			return x, true
 		}
@@ -83,21 +85,21 @@ func (qc *QueryCache) offlineResult(q query, r *resolver) queryResult {
 	}
 	switch q.kind {
 	case queryFind, queryGet:
-		qc.offline.unanswered = true
+		qc.offline.assumedNoMatch = true
 		return queryResult{}
 	case queryRcptRejection:
-		qc.offline.guessed = true
+		qc.offline.assumedRouterAnswer = true
 		return queryResult{}
 	case queryRcptVerified:
-		qc.offline.guessed = true
+		qc.offline.assumedRouterAnswer = true
 		return queryResult{value: types.True}
 	case queryPolicyService:
-		qc.offline.unanswered = true
+		qc.offline.assumedNoMatch = true
 		return queryResult{value: types.String("DUNNO")}
 	case querySenderKnown, queryDNSBL:
 		return queryResult{}
 	case queryAcceptsMail, querySenderVerified:
-		return queryResult{yes: true, value: types.True}
+		return queryResult{matched: true, value: types.True}
 	case querySPF:
 		return queryResult{value: types.String("pass")}
 	case queryRateUsed:

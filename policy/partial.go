@@ -15,10 +15,10 @@ import (
 // A part of an expression that uses another variable, or that fails, may have any result.
 type PartialEvaluator struct {
 	Env   *Env
-	Facts *Input
-	// Known lists the variables whose values in Facts hold for all of the mail, as in "sender.domain", and whole
+	Input *Input
+	// KnownVariables lists the variables whose values in Input hold for all of the mail, as in "sender.domain", and whole
 	// groups, as in "client".
-	Known []string
+	KnownVariables []string
 	// Precise also evaluates macros such as exists, and follows the branches of a condition with "?".
 	Precise bool
 	// Entries, if not nil, lets Text see through a lookup whose key is not known. It returns those of the table's
@@ -29,8 +29,8 @@ type PartialEvaluator struct {
 // configuredNames are the first parts of the names whose values do not depend on the mail.
 var configuredNames = []string{"nets", "lists", "lookups", "env", "hostname", "hostnames", "zone"}
 
-// Condition reports whether a condition can be true, and whether it can be false.
-func (p PartialEvaluator) Condition(expr string) (canMatch, canFail bool) {
+// EvalCondition reports whether a condition can be true, and whether it can be false.
+func (p PartialEvaluator) EvalCondition(expr string) (canBeTrue, canBeFalse bool) {
 	if strings.TrimSpace(expr) == "" {
 		return true, false
 	}
@@ -38,12 +38,12 @@ func (p PartialEvaluator) Condition(expr string) (canMatch, canFail bool) {
 	if !ok {
 		return true, true
 	}
-	return p.condition(tree.Expr(), tree.SourceInfo())
+	return p.evalConditionNode(tree.Expr(), tree.SourceInfo())
 }
 
-// Text returns the distinct values that a string expression can have. complete is false if it can also have
+// EvalText returns the distinct values that a string expression can have. complete is false if it can also have
 // others. The empty expression has the value "".
-func (p PartialEvaluator) Text(expr string) (values []string, complete bool) {
+func (p PartialEvaluator) EvalText(expr string) (values []string, complete bool) {
 	if strings.TrimSpace(expr) == "" {
 		return []string{""}, true
 	}
@@ -51,7 +51,7 @@ func (p PartialEvaluator) Text(expr string) (values []string, complete bool) {
 	if !ok {
 		return nil, false
 	}
-	values, complete = p.text(tree.Expr(), tree.SourceInfo())
+	values, complete = p.evalTextNode(tree.Expr(), tree.SourceInfo())
 	slices.Sort(values)
 	return slices.Compact(values), complete
 }
@@ -84,24 +84,24 @@ func (e *Env) parseWithMacros(expr string) (*ast.AST, bool) {
 	return parsed.NativeRep(), true
 }
 
-// condition implements Condition for a subtree.
-func (p PartialEvaluator) condition(e ast.Expr, info *ast.SourceInfo) (canMatch, canFail bool) {
+// evalConditionNode implements Condition for a subtree.
+func (p PartialEvaluator) evalConditionNode(e ast.Expr, info *ast.SourceInfo) (canBeTrue, canBeFalse bool) {
 	switch function, args := e.AsCall().FunctionName(), e.AsCall().Args(); function {
 	case operators.LogicalNot:
-		canFail, canMatch = p.condition(args[0], info)
-		return canMatch, canFail
+		canBeFalse, canBeTrue = p.evalConditionNode(args[0], info)
+		return canBeTrue, canBeFalse
 	case operators.LogicalAnd, operators.LogicalOr:
-		leftMatch, leftFail := p.condition(args[0], info)
-		rightMatch, rightFail := p.condition(args[1], info)
+		leftMatch, leftFail := p.evalConditionNode(args[0], info)
+		rightMatch, rightFail := p.evalConditionNode(args[1], info)
 		if function == operators.LogicalAnd {
 			return leftMatch && rightMatch, leftFail || rightFail
 		}
 		return leftMatch || rightMatch, leftFail && rightFail
 	case operators.Conditional:
 		if p.Precise {
-			first, second := p.condition(args[0], info)
-			firstMatch, firstFail := p.condition(args[1], info)
-			secondMatch, secondFail := p.condition(args[2], info)
+			first, second := p.evalConditionNode(args[0], info)
+			firstMatch, firstFail := p.evalConditionNode(args[1], info)
+			secondMatch, secondFail := p.evalConditionNode(args[2], info)
 			return (first && firstMatch) || (second && secondMatch), (first && firstFail) || (second && secondFail)
 		}
 	}
@@ -110,7 +110,7 @@ func (p PartialEvaluator) condition(e ast.Expr, info *ast.SourceInfo) (canMatch,
 	}
 	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil {
 		if c, err := p.Env.Condition(source, partialGroups...); err == nil {
-			if matched, err := c.Eval(p.Facts); err == nil {
+			if matched, err := c.Eval(p.Input); err == nil {
 				return matched, !matched
 			}
 		}
@@ -121,21 +121,21 @@ func (p PartialEvaluator) condition(e ast.Expr, info *ast.SourceInfo) (canMatch,
 // partialGroups are the groups of variables that can be known.
 var partialGroups = []string{"client", "sender", "rcpt", "message", "from", "spf", "asked"}
 
-// text implements Text for a subtree.
-func (p PartialEvaluator) text(e ast.Expr, info *ast.SourceInfo) (values []string, complete bool) {
+// evalTextNode implements Text for a subtree.
+func (p PartialEvaluator) evalTextNode(e ast.Expr, info *ast.SourceInfo) (values []string, complete bool) {
 	if args := e.AsCall().Args(); e.AsCall().FunctionName() == operators.Conditional {
-		canMatch, canFail := p.condition(args[0], info)
+		canBeTrue, canBeFalse := p.evalConditionNode(args[0], info)
 		complete = true
-		for i, possible := range []bool{canMatch, canFail} {
+		for i, possible := range []bool{canBeTrue, canBeFalse} {
 			if possible {
-				more, all := p.text(args[1+i], info)
+				more, all := p.evalTextNode(args[1+i], info)
 				values, complete = append(values, more...), complete && all
 			}
 		}
 		return values, complete
 	}
 	if source, err := parser.Unparse(e, info, parser.EscapeIdentifiers(true)); err == nil && p.isKnown(e) {
-		if value, ok := p.evalText(source); ok {
+		if value, ok := p.evalKnownText(source); ok {
 			return []string{value}, true
 		}
 	}
@@ -145,11 +145,11 @@ func (p PartialEvaluator) text(e ast.Expr, info *ast.SourceInfo) (values []strin
 	return nil, false
 }
 
-// evalText returns the value of an expression whose variables are known.
-func (p PartialEvaluator) evalText(source string) (value string, ok bool) {
+// evalKnownText returns the value of an expression whose variables are known.
+func (p PartialEvaluator) evalKnownText(source string) (value string, ok bool) {
 	t, err := p.Env.Text(source, partialGroups...)
 	if err == nil {
-		value, err = t.Eval(p.Facts)
+		value, err = t.Eval(p.Input)
 	}
 	return value, err == nil
 }
@@ -163,7 +163,7 @@ func (p PartialEvaluator) lookupText(table string, call ast.CallExpr, info *ast.
 	}
 	if p.isKnown(args[0]) {
 		var value string
-		if value, complete = p.evalText("lookups.`" + table + "`." + call.FunctionName() + "(" + key + ")"); value != "" {
+		if value, complete = p.evalKnownText("lookups.`" + table + "`." + call.FunctionName() + "(" + key + ")"); value != "" {
 			return []string{value}, true
 		}
 	} else {
@@ -172,7 +172,7 @@ func (p PartialEvaluator) lookupText(table string, call ast.CallExpr, info *ast.
 	if len(args) < 2 {
 		return values, false
 	}
-	defaults, all := p.text(args[1], info)
+	defaults, all := p.evalTextNode(args[1], info)
 	return slices.Concat(values, defaults), complete && all
 }
 
@@ -190,11 +190,11 @@ func lookupTable(e ast.Expr) string {
 
 // ResultTables returns the names of the tables whose values a string expression can return unchanged.
 func (e *Env) ResultTables(expr string) (names []string) {
-	p := PartialEvaluator{Env: e, Facts: &Input{Fields: Fields{Queries: NewOfflineCache()}}, Entries: func(table, _ string) []string {
+	p := PartialEvaluator{Env: e, Input: &Input{Fields: Fields{Queries: NewOfflineCache()}}, Entries: func(table, _ string) []string {
 		names = append(names, table)
 		return nil
 	}}
-	p.Text(expr)
+	p.EvalText(expr)
 	return names
 }
 
@@ -208,16 +208,16 @@ func (p PartialEvaluator) isKnown(e ast.Expr) bool {
 	case ast.LiteralKind:
 		return true
 	case ast.IdentKind:
-		return slices.Contains(configuredNames, e.AsIdent()) || slices.Contains(p.Known, e.AsIdent())
+		return slices.Contains(configuredNames, e.AsIdent()) || slices.Contains(p.KnownVariables, e.AsIdent())
 	case ast.SelectKind:
 		operand := e.AsSelect().Operand()
-		return slices.Contains(p.Known, operand.AsIdent()+"."+e.AsSelect().FieldName()) || p.isKnown(operand)
+		return slices.Contains(p.KnownVariables, operand.AsIdent()+"."+e.AsSelect().FieldName()) || p.isKnown(operand)
 	case ast.CallKind:
 		if parts = slices.Clone(e.AsCall().Args()); e.AsCall().IsMemberFunction() {
 			parts = append(parts, e.AsCall().Target())
 		}
 		if slices.Contains(loopMacros, e.AsCall().FunctionName()) && len(parts) > 0 {
-			p.Known = append(slices.Clone(p.Known), parts[0].AsIdent()) // the loop variable is known if the list is
+			p.KnownVariables = append(slices.Clone(p.KnownVariables), parts[0].AsIdent()) // the loop variable is known if the list is
 		}
 	case ast.ListKind:
 		parts = e.AsList().Elements()

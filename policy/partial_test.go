@@ -13,7 +13,7 @@ func partialFor(t *testing.T) PartialEvaluator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return PartialEvaluator{Env: env, Facts: &Input{Sender: mail.Address{Local: "ann", Domain: "corp.example"}}, Known: []string{"sender.domain", "message"}}
+	return PartialEvaluator{Env: env, Input: &Input{Sender: mail.Address{Local: "ann", Domain: "corp.example"}}, KnownVariables: []string{"sender.domain", "message"}}
 }
 
 func TestPartialCondition(t *testing.T) {
@@ -31,7 +31,7 @@ func TestPartialCondition(t *testing.T) {
 		`!(rcpt.domain == "a" || sender.domain in ["corp.example"])`: no,
 		`1 / message.size == 1`:                                      either,
 	} {
-		if canMatch, canFail := p.Condition(expr); [2]bool{canMatch, canFail} != want {
+		if canMatch, canFail := p.EvalCondition(expr); [2]bool{canMatch, canFail} != want {
 			t.Errorf("Condition(%s) = %v, %v, want %v", expr, canMatch, canFail, want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestPartialText(t *testing.T) {
 		{`sender.domain == "other.example" ? "a" : client.login == "x" ? "b" : "c"`, []string{"b", "c"}, true},
 		{`client.login == "" ? "a" : client.login`, []string{"a"}, false},
 	} {
-		if got, complete := p.Text(c.expr); !slices.Equal(got, c.want) || complete != c.complete {
+		if got, complete := p.EvalText(c.expr); !slices.Equal(got, c.want) || complete != c.complete {
 			t.Errorf("Text(%s) = %q, %v, want %q, %v", c.expr, got, complete, c.want, c.complete)
 		}
 	}

@@ -154,7 +154,7 @@ func TestFromRequiresItsGroupAndIsReadOnDemand(t *testing.T) {
 	if ok, _ := c.Eval(f); ok || completed != 1 {
 		t.Errorf("Eval() = %v after %d reads of From; want false without a second read", ok, completed)
 	}
-	f.Report, f.Author = true, nil
+	f.IsDSN, f.Author = true, nil
 	if ok, _ := c.Eval(f); !ok {
 		t.Error("Eval() = false for a DSN, want true")
 	}
@@ -209,11 +209,11 @@ func TestIn(t *testing.T) {
 		"10.20.0.0": true, "10.20.255.255": true, "10.19.255.255": false, "10.21.0.0": false,
 		"10.20.40.1": true, "2001:db8:ffff::1": true, "2001:db9::": false, "0.0.0.0": false,
 	} {
-		if got := env.In(netip.MustParseAddr(addr), "trusted"); got != want {
+		if got := env.InNetwork(netip.MustParseAddr(addr), "trusted"); got != want {
 			t.Errorf("In(%s): got %v, want %v", addr, got, want)
 		}
 	}
-	if env.In(netip.Addr{}, "trusted") || env.In(netip.MustParseAddr("::1"), "unknown") {
+	if env.InNetwork(netip.Addr{}, "trusted") || env.InNetwork(netip.MustParseAddr("::1"), "unknown") {
 		t.Error("In() = true for an invalid address or an unknown network, want false")
 	}
 }
@@ -223,7 +223,7 @@ func TestMessageCondition(t *testing.T) {
 	facts := &MessageInput{
 		Sender:     mail.Address{Local: "boss", Domain: "corp.example"},
 		Recipients: []mail.Address{{Local: "a", Domain: "x.example"}, {Local: "b", Domain: "x.example"}},
-		Size:       10_000, Age: 5 * time.Hour, State: "deferred", Tries: 4, Subject: "Invoice 7",
+		Size:       10_000, Age: 5 * time.Hour, State: "deferred", Attempts: 4, Subject: "Invoice 7",
 	}
 	for expr, want := range map[string]bool{
 		``: true,
@@ -374,7 +374,7 @@ func TestSiteConditions(t *testing.T) {
 
 func TestListsByName(t *testing.T) {
 	env := testEnv(t)
-	if !env.Lists("a.sub.example", "ours") || env.Lists("sub.example", "ours") || env.Lists("corp.example", "none") {
+	if !env.InList("a.sub.example", "ours") || env.InList("sub.example", "ours") || env.InList("corp.example", "none") {
 		t.Error("Lists() is wrong, want a match only for a.sub.example in ours")
 	}
 }

@@ -67,14 +67,14 @@ func (in RecordedInput) With(name, text string) RecordedInput {
 	if len(in)+len(name)+len(text) > MaxRecordedInputBytes {
 		return in
 	}
-	if more := in.WithAll(name, text); len(more) <= MaxRecordedInputBytes {
+	if more := in.WithUnlimited(name, text); len(more) <= MaxRecordedInputBytes {
 		return more
 	}
 	return in
 }
 
-// WithAll returns in with one more input, ignoring the size limit.
-func (in RecordedInput) WithAll(name, text string) RecordedInput {
+// WithUnlimited returns in with one more input, ignoring the size limit.
+func (in RecordedInput) WithUnlimited(name, text string) RecordedInput {
 	one := RecordedInput(escapeInput(name) + "=" + escapeInput(text))
 	if in == "" {
 		return one
@@ -82,8 +82,8 @@ func (in RecordedInput) WithAll(name, text string) RecordedInput {
 	return in + "&" + one
 }
 
-// And returns the concatenation of in and more.
-func (in RecordedInput) And(more RecordedInput) RecordedInput {
+// Concat returns the concatenation of in and more.
+func (in RecordedInput) Concat(more RecordedInput) RecordedInput {
 	if in == "" || more == "" {
 		return in + more
 	}
@@ -95,7 +95,7 @@ func (in RecordedInput) Without(names ...string) (rest RecordedInput) {
 	for one := range strings.SplitSeq(string(in), "&") {
 		name, _, _ := strings.Cut(one, "=")
 		if !slices.ContainsFunc(names, func(n string) bool { return escapeInput(n) == name }) {
-			rest = rest.And(RecordedInput(one))
+			rest = rest.Concat(RecordedInput(one))
 		}
 	}
 	return rest
@@ -142,7 +142,7 @@ func escapeInput(text string) string {
 	return string(b)
 }
 
-// inputName returns the name under which the result of q is recorded in Inputs.
+// inputName returns the name under which the result of q is recorded in Recorded.
 func (q query) inputName() string { return strings.TrimRight("?"+q.kind+" "+q.source+" "+q.key, " ") }
 
 // isExternal reports whether the DNS, another server or the message content answers q. Tables, routers and
@@ -185,7 +185,7 @@ func (qc *QueryCache) AddResults(in RecordedInput, limit int) RecordedInput {
 		switch value := x.value.(type) {
 		case nil:
 			if q.kind == queryAcceptsMail {
-				text = strconv.FormatBool(x.yes)
+				text = strconv.FormatBool(x.matched)
 			}
 		case types.String:
 			text = string(value)
@@ -203,14 +203,14 @@ func (qc *QueryCache) AddResults(in RecordedInput, limit int) RecordedInput {
 
 // RecordedRejection returns the recorded reply of the routers for the recipient in f.
 func (in RecordedInput) RecordedRejection(f *Input) (reply string, recorded bool) {
-	return in.Get((&resolver{facts: f}).recipientQuery().inputName())
+	return in.Get((&resolver{input: f}).recipientQuery().inputName())
 }
 
 // recordedResult answers q from the recorded inputs. It reports false if the message content must be read
 // instead.
 func (r *resolver) recordedResult(q query) (x queryResult, found bool) {
-	past := r.queries.sources.Past
-	text, recorded := past.Inputs.Get(q.inputName())
+	replay := r.queries.sources.Replay
+	text, recorded := replay.Recorded.Get(q.inputName())
 	if !recorded {
 		if q.readsContent() {
 			return x, false
@@ -219,13 +219,13 @@ func (r *resolver) recordedResult(q query) (x queryResult, found bool) {
 		if q.kind == queryDNSBL || q.kind == queryPolicyService {
 			name += "(" + strconv.Quote(q.source) + ")"
 		}
-		return queryResult{err: past.Miss(name)}, true
+		return queryResult{err: replay.RecordMissing(name)}, true
 	}
 	switch q.kind {
 	case queryDNSBL:
 		x.text = text
 	case queryAcceptsMail:
-		x.yes = text == "true"
+		x.matched = text == "true"
 	case queryRcptVerified, querySenderVerified, queryValidAddresses:
 		x.value = types.Bool(text == "true")
 	case queryLongestLine:
@@ -247,13 +247,13 @@ func (r *resolver) recordedResult(q query) (x queryResult, found bool) {
 
 // Replay holds the recorded inputs of an earlier message, for replaying rules.
 type Replay struct {
-	Inputs RecordedInput
-	// Missed is the last value that a rule needed but that was not recorded, or "".
-	Missed string
+	Recorded RecordedInput
+	// LastMissing is the last value that a rule needed but that was not recorded, or "".
+	LastMissing string
 }
 
-// Miss sets Missed and returns the corresponding NotRecordedError.
-func (p *Replay) Miss(name string) error {
-	p.Missed = name
+// RecordMissing sets LastMissing and returns the corresponding NotRecordedError.
+func (p *Replay) RecordMissing(name string) error {
+	p.LastMissing = name
 	return &NotRecordedError{name}
 }

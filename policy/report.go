@@ -12,7 +12,7 @@ import (
 	"quorumta/policy/taint"
 )
 
-// ReportInput holds the variables of conditions on DSNs: client, sender, rcpt and message.size as in Facts;
+// ReportInput holds the variables of conditions on DSNs: client, sender, rcpt and message.size as in Input;
 // message.age; message.bulk; header, with the original message's fields by lowercase name; report ("failure",
 // "delay" or "success"); error (the name of the error kind); reply.code and reply.text.
 type ReportInput struct {
@@ -26,9 +26,9 @@ type ReportInput struct {
 	Text   string
 }
 
-// Bulk reports whether the message is list, bulk or automatic mail, whose sender needs no delay warning (RFC
+// IsBulk reports whether the message is list, bulk or automatic mail, whose sender needs no delay warning (RFC
 // 3834, section 2; RFC 2369; RFC 2919).
-func (f *ReportInput) Bulk() bool {
+func (f *ReportInput) IsBulk() bool {
 	for _, name := range []string{"list-id", "list-post", "list-help", "list-subscribe", "list-unsubscribe"} {
 		if f.Header[name] != "" {
 			return true
@@ -95,7 +95,7 @@ func (f *reportActivation) ResolveName(name string) (any, bool) {
 	case "message.age":
 		return types.Duration{Duration: f.Age}, true
 	case "message.bulk":
-		return types.Bool((*ReportInput)(f).Bulk()), true
+		return types.Bool((*ReportInput)(f).IsBulk()), true
 	case "header":
 		return types.NewStringStringMap(types.DefaultTypeAdapter, f.Header), true
 	case "report":

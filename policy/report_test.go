@@ -60,7 +60,7 @@ func TestBulk(t *testing.T) {
 	} {
 		name, value, _ := strings.Cut(field, ":")
 		f := &ReportInput{Header: map[string]string{name: strings.TrimSpace(value)}}
-		if got := f.Bulk(); got != want {
+		if got := f.IsBulk(); got != want {
 			t.Errorf("Bulk() with %s = %v, want %v", field, got, want)
 		}
 	}

@@ -45,7 +45,7 @@ var (
 // key.
 type query struct {
 	kind, source, key string
-	// withoutHolds is Facts.WithoutHolds, for a table.
+	// withoutHolds is Facts.SkipHoldEntries, for a table.
 	withoutHolds bool
 }
 
@@ -75,10 +75,10 @@ func (q query) String() string {
 
 // queryResult is the result of a query: a string, a boolean or a CEL value, depending on its kind.
 type queryResult struct {
-	text  string
-	yes   bool
-	value ref.Val
-	err   error
+	text    string
+	matched bool
+	value   ref.Val
+	err     error
 }
 
 // resolver is the CEL activation that adds tables and slow queries to an expression's variables. It lasts for
@@ -86,16 +86,16 @@ type queryResult struct {
 type resolver struct {
 	cel.Activation
 	env *Env
-	// facts is nil if the expression is not about a mail transaction. If facts has no Inquiry, inquiry is nil
+	// input is nil if the expression is not about a mail transaction. If facts has no Inquiry, inquiry is nil
 	// until the first slow query.
-	facts   *Input
+	input   *Input
 	queries *QueryCache
 	// pending lists the unresolved queries that the interpreter has reached. The ID of a CEL unknown is its
 	// position here, counting from 1.
 	pending []query
 }
 
-// inputOf returns the Facts behind an activation, or nil if it has none.
+// inputOf returns the Input behind an activation, or nil if it has none.
 func inputOf(vars cel.Activation) *Input {
 	switch f := vars.(type) {
 	case *activation:
@@ -112,24 +112,24 @@ func inputOf(vars cel.Activation) *Input {
 
 // evalWithLookups runs the program repeatedly, resolving one pending query each time, until it has a result.
 func (p *program) evalWithLookups(vars cel.Activation) (ref.Val, error) {
-	a := resolver{Activation: vars, env: p.env, facts: inputOf(vars)}
-	if a.facts != nil {
-		a.queries = a.facts.Queries
+	a := resolver{Activation: vars, env: p.env, input: inputOf(vars)}
+	if a.input != nil {
+		a.queries = a.input.Queries
 	}
 	for range maxQueries {
 		value, _, err := p.cel.Eval(&a)
-		waits, ok := value.(*types.Unknown)
+		unresolved, ok := value.(*types.Unknown)
 		if !ok || err != nil {
 			return value, err
 		}
 		if a.queries == nil {
 			ctx := context.Background()
-			if a.facts != nil {
-				ctx = tracing.With(ctx, a.facts.Span)
+			if a.input != nil {
+				ctx = tracing.WithSpan(ctx, a.input.Span)
 			}
 			a.queries = NewQueryCache(ctx, defaultLookupTimeout, nil)
 		}
-		a.queries.resolve(a.pending[waits.IDs()[0]-1], &a)
+		a.queries.resolve(a.pending[unresolved.IDs()[0]-1], &a)
 		a.pending = a.pending[:0]
 	}
 	return nil, errTooManyQueries
@@ -164,7 +164,7 @@ func (r *resolver) cachedResult(q query) (known queryResult, unknown ref.Val) {
 }
 
 // value returns the result of q converted to a CEL value, or a CEL unknown or error.
-func (r *resolver) value(q query, of func(queryResult) ref.Val) ref.Val {
+func (r *resolver) value(q query, convert func(queryResult) ref.Val) ref.Val {
 	x, unknown := r.cachedResult(q)
 	switch {
 	case unknown != nil:
@@ -172,11 +172,11 @@ func (r *resolver) value(q query, of func(queryResult) ref.Val) ref.Val {
 	case x.err != nil:
 		return types.WrapErr(x.err)
 	}
-	return of(x)
+	return convert(x)
 }
 
 func resultText(x queryResult) ref.Val    { return types.String(x.text) }
-func resultBool(x queryResult) ref.Val    { return types.Bool(x.yes) }
+func resultBool(x queryResult) ref.Val    { return types.Bool(x.matched) }
 func resultIsEmpty(x queryResult) ref.Val { return types.Bool(x.text == "") }
 
 // ResolveName implements interpreter.Activation.
@@ -186,17 +186,17 @@ func (r *resolver) ResolveName(name string) (any, bool) {
 		if table := r.env.lookups[name[len("lookups."):]]; table != nil {
 			return &tableValue{opaqueValue{name[len("lookups."):], r.env.lookupType}, table, r}, true
 		}
-	case r.facts == nil: // the remaining cases need the policy variables
-	case name == queryClientName && r.facts.ClientName == "" && (r.facts.Name != nil || r.queries != nil && r.queries.sources.Name != nil):
+	case r.input == nil: // the remaining cases need the policy variables
+	case name == queryClientName && r.input.ClientName == "" && (r.input.LookupClientName != nil || r.queries != nil && r.queries.sources.ClientName != nil):
 		return r.value(query{kind: queryClientName}, resultText), true
 	case name == queryRcptKnown:
 		return r.value(r.recipientQuery(), resultIsEmpty), true
 	case name == queryRcptRejection:
 		return r.value(r.recipientQuery(), resultText), true
-	case name == querySenderKnown && r.facts.Sender.IsNull():
+	case name == querySenderKnown && r.input.Sender.IsNull():
 		return types.True, true
 	case name == querySenderKnown:
-		return r.value(query{kind: querySenderKnown, key: r.facts.Sender.String()}, resultIsEmpty), true
+		return r.value(query{kind: querySenderKnown, key: r.input.Sender.String()}, resultIsEmpty), true
 	case isLazyVariable(name):
 		return r.value(r.variableQuery(name), resultValue), true
 	}
@@ -206,8 +206,8 @@ func (r *resolver) ResolveName(name string) (any, bool) {
 // recipientQuery returns the query whether the routers accept the recipient. The key includes the variables
 // that rules have set, because routers can read them.
 func (r *resolver) recipientQuery() query {
-	key := r.facts.Rcpt.String()
-	for _, v := range r.facts.Vars {
+	key := r.input.Rcpt.String()
+	for _, v := range r.input.Vars {
 		key += "\x00" + v.Name + "=" + v.Text
 	}
 	return query{kind: queryRcptRejection, key: key}
@@ -262,31 +262,31 @@ func keyOf(v ref.Val) string {
 // execute runs q against its source or, during replay, reads its recorded result.
 func (r *resolver) execute(ctx context.Context, q query) (x queryResult) {
 	s := &r.queries.sources
-	if s.Past != nil && q.isExternal() {
+	if s.Replay != nil && q.isExternal() {
 		if x, found := r.recordedResult(q); found {
 			return x
 		}
 	}
 	x.err = errNoSource
 	switch {
-	case q.kind == queryClientName && r.facts.Name != nil:
-		x.text, x.err = r.facts.Name()
-	case q.kind == queryClientName && s.Name != nil:
-		x.text, x.err = s.Name(ctx)
+	case q.kind == queryClientName && r.input.LookupClientName != nil:
+		x.text, x.err = r.input.LookupClientName()
+	case q.kind == queryClientName && s.ClientName != nil:
+		x.text, x.err = s.ClientName(ctx)
 	case q.kind == queryRcptRejection && s.Rejection != nil:
-		x.text, x.err = s.Rejection(ctx, r.facts)
+		x.text, x.err = s.Rejection(ctx, r.input)
 	case q.kind == querySenderKnown && s.Rejection != nil:
-		reversed := *r.facts
-		reversed.Sender, reversed.Rcpt = mail.Address{}, r.facts.Sender
+		reversed := *r.input
+		reversed.Sender, reversed.Rcpt = mail.Address{}, r.input.Sender
 		x.text, x.err = s.Rejection(ctx, &reversed)
 	case q.kind == queryAcceptsMail && s.AcceptsMail != nil:
-		x.yes, x.err = s.AcceptsMail(ctx, q.key)
-	case q.kind == queryDNSBL && s.Listed != nil:
-		x.text, x.err = s.Listed(ctx, q.source, q.key)
+		x.matched, x.err = s.AcceptsMail(ctx, q.key)
+	case q.kind == queryDNSBL && s.DNSBL != nil:
+		x.text, x.err = s.DNSBL(ctx, q.source, q.key)
 	case q.kind == queryFind || q.kind == queryGet:
 		return queryTable(ctx, r.env.lookups[q.source], q)
-	case r.facts != nil:
-		x.value, x.err = r.resolveFact(ctx, q)
+	case r.input != nil:
+		x.value, x.err = r.resolveVariable(ctx, q)
 	}
 	if x.err != nil {
 		x.err = fmt.Errorf("%s: %w", q, x.err)

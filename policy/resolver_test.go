@@ -35,7 +35,7 @@ func (t *recordingTable) Find(ctx context.Context, key string) (string, bool, er
 func (t *recordingTable) Get(ctx context.Context, key string) (string, bool, error) {
 	return t.Find(ctx, key)
 }
-func (t *recordingTable) Waits() bool { return t.waits }
+func (t *recordingTable) MayBlock() bool { return t.waits }
 
 // world is a fixture that answers and records all queries of an expression.
 type world struct {
@@ -73,7 +73,7 @@ func (w *world) newTransaction() {
 		return nil
 	}
 	w.facts.Queries = NewQueryCache(context.Background(), time.Minute, &Sources{
-		Name: func(context.Context) (string, error) { return "app1.corp.example", record("name", "") },
+		ClientName: func(context.Context) (string, error) { return "app1.corp.example", record("name", "") },
 		Rejection: func(_ context.Context, f *Input) (string, error) {
 			if f.Rcpt.Local == "Info" {
 				return "", record("refusal", "")
@@ -83,7 +83,7 @@ func (w *world) newTransaction() {
 		AcceptsMail: func(_ context.Context, domain string) (bool, error) {
 			return domain != "gone.example", record("mail "+domain, domain)
 		},
-		Listed: func(_ context.Context, zone, key string) (string, error) {
+		DNSBL: func(_ context.Context, zone, key string) (string, error) {
 			if strings.HasPrefix(zone, "full") {
 				return "listed", record(zone+" "+key, zone)
 			}
@@ -205,7 +205,7 @@ func TestWithoutInquiry(t *testing.T) {
 			t.Errorf("%s: Eval() error = %v, want the lookup to be unavailable", expr, err)
 		}
 	}
-	w.facts.Name = func() (string, error) { return "found.example", nil }
+	w.facts.LookupClientName = func() (string, error) { return "found.example", nil }
 	if matched, err := condition(t, w.env, `client.name == "found.example"`).Eval(w.facts); !matched || err != nil {
 		t.Errorf("client.name: Eval() = %v, %v; want true", matched, err)
 	}
@@ -217,7 +217,7 @@ func TestQueriesAreBounded(t *testing.T) {
 	completed := 0
 	var known *Condition
 	w.facts.Queries = NewQueryCache(context.Background(), time.Millisecond, &Sources{
-		Listed: func(ctx context.Context, zone, key string) (string, error) {
+		DNSBL: func(ctx context.Context, zone, key string) (string, error) {
 			completed++
 			<-ctx.Done()
 			return "", ctx.Err()

@@ -15,70 +15,70 @@ import (
 // nameScope describes the names that an expression may use.
 type nameScope struct {
 	Env *cel.Env
-	// Known lists all names. Content lists the names and groups that require the message content, which are
-	// available only if Groups includes them.
-	Known, Content []string
-	// Groups restricts the expression to these groups, unless it is empty. "asked" allows the queries that are
+	// AllNames lists all names. ContentNames lists the names and groups that require the message content, which are
+	// available only if AllowedGroups includes them.
+	AllNames, ContentNames []string
+	// AllowedGroups restricts the expression to these groups, unless it is empty. "asked" allows the queries that are
 	// reserved for policy rules.
-	Groups []string
-	// Elsewhere lists names that other kinds of expression know, and NeedContent is their Content.
-	Elsewhere, NeedContent []string
+	AllowedGroups []string
+	// OtherScopeNames lists names that other kinds of expression know, and OtherScopeContentNames is their Content.
+	OtherScopeNames, OtherScopeContentNames []string
 }
 
 // Check returns an error for each name that is unknown, unavailable or misused.
 func (n nameScope) Check(parsed *cel.Ast) []diagnostic {
-	w := nameChecker{nameScope: n, info: parsed.NativeRep().SourceInfo(), top: parsed.NativeRep().Expr().ID()}
+	w := nameChecker{nameScope: n, info: parsed.NativeRep().SourceInfo(), rootID: parsed.NativeRep().Expr().ID()}
 	w.walk(parsed.NativeRep().Expr(), nil)
-	return w.found
+	return w.diagnostics
 }
 
 type nameChecker struct {
 	nameScope
-	info  *ast.SourceInfo
-	top   int64 // the whole expression
-	found []diagnostic
+	info        *ast.SourceInfo
+	rootID      int64 // the whole expression
+	diagnostics []diagnostic
 }
 
 // walk checks the names in e recursively. local lists the variables of the enclosing macros.
-func (w *nameChecker) walk(e ast.Expr, local []string) {
+func (w *nameChecker) walk(e ast.Expr, localNames []string) {
 	switch e.Kind() {
 	case ast.CallKind:
-		if w.checkCall(e, local) {
+		if w.checkCall(e, localNames) {
 			return
 		}
 		for _, arg := range e.AsCall().Args() {
-			w.walk(arg, local)
+			w.walk(arg, localNames)
 		}
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			w.walk(element, local)
+			w.walk(element, localNames)
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			w.walk(entry.AsMapEntry().Key(), local)
-			w.walk(entry.AsMapEntry().Value(), local)
+			w.walk(entry.AsMapEntry().Key(), localNames)
+			w.walk(entry.AsMapEntry().Value(), localNames)
 		}
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
-		inner := append(slices.Clone(local), c.IterVar(), c.IterVar2(), c.AccuVar())
-		w.walk(c.IterRange(), local)
-		w.walk(c.AccuInit(), local)
+		inner := append(slices.Clone(localNames), c.IterVar(), c.IterVar2(), c.AccuVar())
+		w.walk(c.IterRange(), localNames)
+		w.walk(c.AccuInit(), localNames)
 		w.walk(c.LoopCondition(), inner)
 		w.walk(c.LoopStep(), inner)
 		w.walk(c.Result(), inner)
 	case ast.IdentKind, ast.SelectKind:
 		path, root := splitDottedName(e)
-		if e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() && len(w.Content) > 0 && slices.Equal(path[:len(path)-1], []string{"header"}) {
+		if e.Kind() == ast.SelectKind && e.AsSelect().IsTestOnly() && len(w.ContentNames) > 0 && slices.Equal(path[:len(path)-1], []string{"header"}) {
 			w.addDiagnostic(root, fmt.Sprintf(`has() cannot test for a header, because a missing header reads as "": write %q in header`, path[1]))
 			return
 		}
 		if root == nil {
-			w.walk(e.AsSelect().Operand(), local)
+			w.walk(e.AsSelect().Operand(), localNames)
 			return
 		}
 		switch name := strings.Join(path, "."); {
-		case slices.Contains(local, path[0]):
-		case e.AsSelect().IsTestOnly() && slices.Contains(w.Known, name):
+		case slices.Contains(localNames, path[0]):
+		case e.AsSelect().IsTestOnly() && slices.Contains(w.AllNames, name):
 			w.addDiagnostic(root, presenceHint(name))
 		default:
 			w.checkName(root, path)
@@ -94,14 +94,14 @@ const policyOnlySuffix = " is available only in policy rules"
 
 // checkCall checks the function and target of a call. It returns true if it reported an error, so that the
 // arguments can be skipped.
-func (w *nameChecker) checkCall(e ast.Expr, local []string) (done bool) {
+func (w *nameChecker) checkCall(e ast.Expr, localNames []string) (done bool) {
 	call := e.AsCall()
 	name, target, message := call.FunctionName(), e, ""
 	switch {
 	case name == operators.Subtract:
 		var path []string
 		path, target = splitDottedName(call.Args()[0])
-		message = dashHint(path, w.Known)
+		message = dashHint(path, w.AllNames)
 	case !call.IsMemberFunction():
 		if (name == "dnsbl" || name == "policy_service") && w.queriesForbidden() {
 			message = name + policyOnlySuffix
@@ -116,11 +116,11 @@ func (w *nameChecker) checkCall(e ast.Expr, local []string) (done bool) {
 		}
 	default:
 		var path []string
-		if path, target = splitDottedName(call.Target()); target != nil && !slices.Contains(local, path[0]) {
-			message = describeCallError(path, name, len(call.Args()), w.Known)
+		if path, target = splitDottedName(call.Target()); target != nil && !slices.Contains(localNames, path[0]) {
+			message = describeCallError(path, name, len(call.Args()), w.AllNames)
 		}
 		if message == "" {
-			w.walk(call.Target(), local)
+			w.walk(call.Target(), localNames)
 		}
 	}
 	if message != "" {
@@ -148,7 +148,7 @@ func checkServiceAddress(args []ast.Expr) string {
 
 // queriesForbidden reports whether the expression may not use the queries that are reserved for policy rules.
 func (w *nameChecker) queriesForbidden() bool {
-	return len(w.Groups) > 0 && !slices.Contains(w.Groups, "asked")
+	return len(w.AllowedGroups) > 0 && !slices.Contains(w.AllowedGroups, "asked")
 }
 
 // isQualifiedCall reports whether call is of a function with a dotted name, such as ip.isCanonical(…).
@@ -174,7 +174,7 @@ func splitDottedName(e ast.Expr) (path []string, root ast.Expr) {
 func (w *nameChecker) checkName(root ast.Expr, path []string) {
 	name := strings.TrimPrefix(strings.Join(path[:min(nameDepth(path[0]), len(path))], "."), ".")
 	group, _, _ := strings.Cut(name, ".")
-	known := slices.Contains(w.Known, name) || slices.Contains(w.Known, group) && (group == "header" || group == "vars")
+	known := slices.Contains(w.AllNames, name) || slices.Contains(w.AllNames, group) && (group == "header" || group == "vars")
 	message := ""
 	switch {
 	case known && (slices.Contains(policyOnlyNames, name) || group == "rates") && w.queriesForbidden():
@@ -184,10 +184,10 @@ func (w *nameChecker) checkName(root ast.Expr, path []string) {
 	case known || w.isTypeName(group):
 		return
 	default:
-		hint, suggests := nameHint(path, w.Known, w.roots(), root.ID() == w.top)
+		hint, suggests := nameHint(path, w.AllNames, w.availableRoots(), root.ID() == w.rootID)
 		d := w.diagnostic(root, "unknown name "+name+hint)
-		d.UnknownName, d.Suggests = name, suggests
-		w.found = append(w.found, d)
+		d.UnknownName, d.HasSuggestion = name, suggests
+		w.diagnostics = append(w.diagnostics, d)
 		return
 	}
 	w.addDiagnostic(root, message)
@@ -198,9 +198,9 @@ func (w *nameChecker) checkName(root ast.Expr, path []string) {
 func (w *nameChecker) isKnownElsewhere(name string) bool {
 	group, _, qualified := strings.Cut(name, ".")
 	if group == "header" || group == "parts" || group == "fields" {
-		return slices.Contains(w.Elsewhere, group) && !slices.Contains(w.Known, group)
+		return slices.Contains(w.OtherScopeNames, group) && !slices.Contains(w.AllNames, group)
 	}
-	return qualified && slices.Contains(w.Elsewhere, name)
+	return qualified && slices.Contains(w.OtherScopeNames, name)
 }
 
 // explainUnavailable says where a variable is available, and what the expression can use instead.
@@ -209,22 +209,22 @@ func (w *nameChecker) explainUnavailable(name string) string {
 	switch {
 	case group == "from" || group == "header":
 		return describeAvailability(name)
-	case slices.Contains(w.NeedContent, group) || slices.Contains(w.NeedContent, name):
+	case slices.Contains(w.OtherScopeContentNames, group) || slices.Contains(w.OtherScopeContentNames, name):
 		return "only policy.content rules can use it, after the message content is received"
-	case len(w.Groups) == 0:
+	case len(w.AllowedGroups) == 0:
 		return describeAvailability(name)
 	}
 	return fmt.Sprintf("you can use only %s, nets and lists; %s", strings.Join(w.variableGroups(), ", "), describeAvailability(name))
 }
 
-// variableGroups returns Groups without the pseudo-group "asked".
+// variableGroups returns AllowedGroups without the pseudo-group "asked".
 func (w *nameChecker) variableGroups() []string {
-	return slices.DeleteFunc(slices.Clone(w.Groups), func(group string) bool { return group == "asked" })
+	return slices.DeleteFunc(slices.Clone(w.AllowedGroups), func(group string) bool { return group == "asked" })
 }
 
 // addDiagnostic records an error at the position of an expression.
 func (w *nameChecker) addDiagnostic(at ast.Expr, message string) {
-	w.found = append(w.found, w.diagnostic(at, message))
+	w.diagnostics = append(w.diagnostics, w.diagnostic(at, message))
 }
 
 // diagnostic returns an error at the position of an expression.
@@ -242,13 +242,13 @@ func (w *nameChecker) isUnavailable(name string) bool {
 	if w.needsContent(name) {
 		return true
 	}
-	return len(w.Groups) > 0 && !slices.Contains(globalGroups, group) && !slices.Contains(w.Groups, group)
+	return len(w.AllowedGroups) > 0 && !slices.Contains(globalGroups, group) && !slices.Contains(w.AllowedGroups, group)
 }
 
 // needsContent reports whether name requires message content that is not available in this context.
 func (w *nameChecker) needsContent(name string) bool {
 	group, _, _ := strings.Cut(name, ".")
-	return slices.ContainsFunc(w.Content, func(of string) bool { return (of == group || of == name) && !slices.Contains(w.Groups, of) })
+	return slices.ContainsFunc(w.ContentNames, func(of string) bool { return (of == group || of == name) && !slices.Contains(w.AllowedGroups, of) })
 }
 
 // isTypeName reports whether CEL itself defines name, as it does for types.
@@ -257,12 +257,12 @@ func (w *nameChecker) isTypeName(name string) bool {
 	return ok
 }
 
-// roots returns the distinct first components of the known names, except for unavailable content groups.
-func (w *nameChecker) roots() []string {
+// availableRoots returns the distinct first components of the known names, except for unavailable content groups.
+func (w *nameChecker) availableRoots() []string {
 	var roots []string
-	for _, known := range w.Known {
+	for _, known := range w.AllNames {
 		root, _, _ := strings.Cut(known, ".")
-		if !slices.Contains(roots, root) && (!slices.Contains(w.Content, root) || slices.Contains(w.Groups, root)) {
+		if !slices.Contains(roots, root) && (!slices.Contains(w.ContentNames, root) || slices.Contains(w.AllowedGroups, root)) {
 			roots = append(roots, root)
 		}
 	}

@@ -7,18 +7,18 @@ import (
 
 // templateSegment is a part of a template: literal text or an expression.
 type templateSegment struct {
-	Text       string
-	Expression bool
-	// At is the byte offset of Text in the template.
-	At int
+	Text         string
+	IsExpression bool
+	// Offset is the byte offset of Text in the template.
+	Offset int
 }
 
 // splitTemplate splits a template into segments. open is the offset of an unclosed ${, or -1.
-func splitTemplate(text string) (parts []templateSegment, open int) {
+func splitTemplate(text string) (parts []templateSegment, unclosedOffset int) {
 	for at := 0; at < len(text); {
 		before, after, found := strings.Cut(text[at:], "${")
 		if before != "" {
-			parts = append(parts, templateSegment{Text: before, At: at})
+			parts = append(parts, templateSegment{Text: before, Offset: at})
 		}
 		if !found {
 			break
@@ -38,7 +38,7 @@ func splitTemplate(text string) (parts []templateSegment, open int) {
 func TemplateExpressions(text string) (sources []string) {
 	segments, _ := splitTemplate(text)
 	for _, s := range segments {
-		if s.Expression {
+		if s.IsExpression {
 			sources = append(sources, s.Text)
 		}
 	}

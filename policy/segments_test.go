@@ -19,10 +19,10 @@ func TestSplitTemplate(t *testing.T) {
 		parts, open := splitTemplate(text)
 		var got []string
 		for _, p := range parts {
-			if !strings.HasPrefix(text[p.At:], p.Text) {
-				t.Errorf("splitTemplate(%s): segment %q is not at its offset %d", text, p.Text, p.At)
+			if !strings.HasPrefix(text[p.Offset:], p.Text) {
+				t.Errorf("splitTemplate(%s): segment %q is not at its offset %d", text, p.Text, p.Offset)
 			}
-			if p.Expression {
+			if p.IsExpression {
 				p.Text = "<" + p.Text + ">"
 			}
 			got = append(got, p.Text)

@@ -21,7 +21,7 @@ func (t plainTable) Get(_ context.Context, key string) (string, bool, error) {
 func (t plainTable) Find(ctx context.Context, key string) (string, bool, error) {
 	return t.Get(ctx, key)
 }
-func (plainTable) Waits() bool { return false }
+func (plainTable) MayBlock() bool { return false }
 
 // largePolicy returns 200 rules with ten tables, of which only the last rule matches.
 func largePolicy(t testing.TB) ([]*Condition, *Input) {
@@ -86,7 +86,7 @@ func BenchmarkPolicy(b *testing.B) {
 func BenchmarkInterpreted(b *testing.B) {
 	rules, f := largePolicy(b)
 	for i := range rules {
-		rules[i].quick = nil
+		rules[i].fastPath = nil
 	}
 	b.ReportAllocs()
 	for b.Loop() {

@@ -13,21 +13,21 @@ import (
 // failed, which is often unhelpful. Most errors are operators and keywords from other languages, so diagnoseSyntax
 // looks for those first.
 func diagnoseSyntax(expr string, line, column int) diagnostic {
-	r := syntaxChecker{expr: expr, failed: byteOffset(expr, line, column)}
+	r := syntaxChecker{expr: expr, errorOffset: byteOffset(expr, line, column)}
 	for _, m := range tokenPattern.FindAllStringSubmatchIndex(expr, -1) {
 		if message := r.checkToken(m); message != "" {
 			return r.diagnosticAt(m[0], message)
 		}
 	}
 	switch {
-	case len(r.open) > 0:
-		at := r.open[len(r.open)-1]
+	case len(r.openBrackets) > 0:
+		at := r.openBrackets[len(r.openBrackets)-1]
 		return r.diagnosticAt(at, "the "+expr[at:at+1]+" is not closed")
-	case strings.TrimSpace(expr[r.failed:]) == "":
-		return r.diagnosticAt(r.failed, "the expression is incomplete: something is missing at the end")
+	case strings.TrimSpace(expr[r.errorOffset:]) == "":
+		return r.diagnosticAt(r.errorOffset, "the expression is incomplete: something is missing at the end")
 	}
-	word := tokenPattern.FindString(expr[r.failed:])
-	return r.diagnosticAt(r.failed, word+" is not expected here")
+	word := tokenPattern.FindString(expr[r.errorOffset:])
+	return r.diagnosticAt(r.errorOffset, word+" is not expected here")
 }
 
 // tokenPattern matches one token. Its groups are: strings; IPv4 addresses and networks; numbers with separators; a
@@ -37,12 +37,12 @@ var tokenPattern = regexp.MustCompile("(?s)`[^`\n]*`|" + `(r?"(?:\\.|[^"\\\n])*"
 // syntaxChecker checks the tokens of an expression in order. failed is the offset at which the parser failed, open
 // holds the offsets of unclosed brackets, and last is the most recent token.
 type syntaxChecker struct {
-	expr   string
-	failed int
-	open   []int
-	last   string
-	// listed reports that the innermost bracket follows "in" and is not [.
-	listed bool
+	expr          string
+	errorOffset   int
+	openBrackets  []int
+	previousToken string
+	// inMalformedList reports that the innermost bracket follows "in" and is not [.
+	inMalformedList bool
 }
 
 // checkToken describes the error in the token with submatch indexes m, or returns "".
@@ -53,16 +53,16 @@ func (s *syntaxChecker) checkToken(m []int) string {
 		}
 		return s.expr[m[2*n]:m[2*n+1]]
 	}
-	before := s.last
-	s.last = s.expr[m[0]:m[1]]
+	before := s.previousToken
+	s.previousToken = s.expr[m[0]:m[1]]
 	switch {
-	case s.last[0] == '`' && len(s.last) > 1 && before != ".":
+	case s.previousToken[0] == '`' && len(s.previousToken) > 1 && before != ".":
 		return straightQuotesHint
 	case group(1) != "":
 		return describeBadEscape(group(1))
 	case group(2) != "":
 		return `write an IP address as ip("` + group(2) + `"), or define a network under nets and test it with client.ip in nets.NAME`
-	case group(3) != "" && s.failed > m[0] && s.failed < m[1]:
+	case group(3) != "" && s.errorOffset > m[0] && s.errorOffset < m[1]:
 		return "numbers cannot contain separators: write " + strings.NewReplacer(",", "", "_", "", "'", "").Replace(group(3))
 	case group(5) != "":
 		if message := unitHint(group(4), group(5)); message != "" {
@@ -96,15 +96,15 @@ var keywordHints = map[string]string{
 
 // checkWord describes the error in the word that ends at offset end, or returns "".
 func (s *syntaxChecker) checkWord(word, before string, end int) string {
-	low := strings.ToLower(word)
+	lowercase := strings.ToLower(word)
 	if before == "." {
-		if low == "in" {
+		if lowercase == "in" {
 			return `"in" is an operator, not a method: write VALUE in LIST`
 		}
 		return ""
 	}
-	if low != "not" {
-		return keywordHints[low]
+	if lowercase != "not" {
+		return keywordHints[lowercase]
 	}
 	if next := strings.Fields(s.expr[end:]); len(next) > 0 && strings.EqualFold(next[0], "in") {
 		return `write "not in" as !(VALUE in LIST)`
@@ -120,15 +120,15 @@ const negationHint = `use ! for "not", as in !(CONDITION)`
 func (s *syntaxChecker) checkPunctuation(sign string, at int, before string) string {
 	switch sign {
 	case "(", "[", "{":
-		s.open = append(s.open, at)
-		s.listed = before == "in" && sign != "["
+		s.openBrackets = append(s.openBrackets, at)
+		s.inMalformedList = before == "in" && sign != "["
 	case ")", "]", "}":
-		if len(s.open) == 0 || strings.IndexByte("([{", s.expr[s.open[len(s.open)-1]]) != strings.Index(")]}", sign) {
+		if len(s.openBrackets) == 0 || strings.IndexByte("([{", s.expr[s.openBrackets[len(s.openBrackets)-1]]) != strings.Index(")]}", sign) {
 			return "the " + sign + " has no matching opening bracket"
 		}
-		s.open, s.listed = s.open[:len(s.open)-1], false
+		s.openBrackets, s.inMalformedList = s.openBrackets[:len(s.openBrackets)-1], false
 	case ",":
-		if s.listed {
+		if s.inMalformedList {
 			return `write a list with square brackets: ["…", "…"]`
 		}
 	case `"`, "'":
@@ -152,21 +152,21 @@ func unitHint(number, unit string) string {
 	if err != nil {
 		return ""
 	}
-	low := strings.ToLower(unit)
+	lowercase := strings.ToLower(unit)
 	thousand := 1000.0
-	if strings.HasSuffix(low, "ib") {
+	if strings.HasSuffix(lowercase, "ib") {
 		thousand = 1024
 	}
-	if power := strings.IndexByte("kmgt", low[0]); power >= 0 && slices.Contains([]string{"", "b", "ib"}, low[1:]) && unit != "m" {
+	if power := strings.IndexByte("kmgt", lowercase[0]); power >= 0 && slices.Contains([]string{"", "b", "ib"}, lowercase[1:]) && unit != "m" {
 		for range power + 1 {
 			n *= thousand
 		}
 		return fmt.Sprintf("numbers cannot have a size unit: write %.0f", n)
 	}
-	if hours := hoursByUnit[low]; hours > 0 {
+	if hours := hoursByUnit[lowercase]; hours > 0 {
 		return fmt.Sprintf(`write a duration as duration("%gh")`, n*hours)
 	}
-	if unit := durationUnits[low]; unit != "" {
+	if unit := durationUnits[lowercase]; unit != "" {
 		return fmt.Sprintf(`write a duration as duration("%g%s")`, n, unit)
 	}
 	return ""

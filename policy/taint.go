@@ -28,13 +28,13 @@ func ParseAddresses(text string) (list []mail.Address, err error) {
 	return list, nil
 }
 
-// Addresses evaluates the template as a list of addresses. Untrusted input cannot add an address to the list.
+// EvalAddresses evaluates the template as a list of addresses. Untrusted input cannot add an address to the list.
 // A nil template returns none.
-func (t *Template) Addresses(f *Input) ([]mail.Address, error) {
+func (t *Template) EvalAddresses(f *Input) ([]mail.Address, error) {
 	if t == nil {
 		return nil, nil
 	}
-	text, err := t.Marked(f)
+	text, err := t.EvalMarked(f)
 	if err != nil {
 		return nil, err
 	}

@@ -62,7 +62,7 @@ func TestOnlyUntrustedInputIsMarked(t *testing.T) {
 			t.Errorf("Text(%s): %v", expr, err)
 			continue
 		}
-		got, err := text.Marked(&f)
+		got, err := text.EvalMarked(&f)
 		if showMarkers(got) != want || err != nil {
 			t.Errorf("%s: Marked() =\n\t%s\nwant\n\t%s\nerror: %v", expr, showMarkers(got), want, err)
 		}
@@ -82,7 +82,7 @@ func TestAddressDataKeepsTaintMarkers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := x.Marked(f)
+		s, err := x.EvalMarked(f)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -174,7 +174,7 @@ func FuzzMarked(f *testing.F) {
 		}, local)
 		text := texts[uint(n)%uint(len(texts))]
 		facts := Input{Rcpt: mail.Address{Local: local, Domain: "x.example"}}
-		with, err := text.Marked(&facts)
+		with, err := text.EvalMarked(&facts)
 		without, errPlain := text.Eval(&facts)
 		if (err == nil) != (errPlain == nil) || taint.Unmark(with) != without {
 			t.Fatalf("%s: Marked() = %q, %v; want it to match Eval() = %q, %v", text, showMarkers(with), err, without, errPlain)
@@ -200,7 +200,7 @@ func TestReplaceMatchesPreservesTaint(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := text.Marked(&Input{Rcpt: mail.Address{Local: "a,b", Domain: "corp.example"}})
+		got, err := text.EvalMarked(&Input{Rcpt: mail.Address{Local: "a,b", Domain: "corp.example"}})
 		if err != nil || got != want {
 			t.Errorf("%s is %q (%v), want %q", expr, got, err, want)
 		}

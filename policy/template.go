@@ -34,22 +34,22 @@ type templatePart struct {
 // formatted.
 func (e *Env) Template(text string, groups ...string) (*Template, error) {
 	t := &Template{source: text}
-	split, open := splitTemplate(text)
+	segments, unclosedOffset := splitTemplate(text)
 	var errs CompileErrors
-	for _, x := range split {
+	for _, x := range segments {
 		p := templatePart{literal: x.Text}
-		if x.Expression {
+		if x.IsExpression {
 			p.literal = ""
 			p.source = x.Text
 			var err error
 			if p.textPrograms, err = e.conditions.compilePrintable(x.Text, groups); err != nil {
-				errs = append(errs, shiftErrors(text[:x.At], err.(CompileErrors))...)
+				errs = append(errs, shiftErrors(text[:x.Offset], err.(CompileErrors))...)
 			}
 		}
 		t.parts = append(t.parts, p)
 	}
-	if open >= 0 {
-		errs = append(errs, shiftErrors(text[:open], CompileErrors{{Line: 1, Column: 1, Message: "${ has no closing }"}})...)
+	if unclosedOffset >= 0 {
+		errs = append(errs, shiftErrors(text[:unclosedOffset], CompileErrors{{Line: 1, Column: 1, Message: "${ has no closing }"}})...)
 	}
 	if len(errs) > 0 {
 		return nil, errs
@@ -83,9 +83,9 @@ func (s scope) checkPrintable(expr string, groups []string) (*cel.Ast, error) {
 
 // shiftErrors converts positions within an expression to positions within its template, given the text that
 // precedes it.
-func shiftErrors(before string, errs CompileErrors) CompileErrors {
-	lines := strings.Count(before, "\n")
-	columns := utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:])
+func shiftErrors(prefix string, errs CompileErrors) CompileErrors {
+	lines := strings.Count(prefix, "\n")
+	columns := utf8.RuneCountInString(prefix[strings.LastIndexByte(prefix, '\n')+1:])
 	for i := range errs {
 		if errs[i].Line == 1 {
 			errs[i].Column += columns
@@ -103,30 +103,30 @@ func (t *Template) String() string {
 	return t.source
 }
 
-// Constant reports whether the template contains no expression.
-func (t *Template) Constant() bool {
+// IsConstant reports whether the template contains no expression.
+func (t *Template) IsConstant() bool {
 	return t == nil || len(t.parts) == 0 || len(t.parts) == 1 && t.parts[0].program == nil
 }
 
 // Eval expands the template, formatting each value on a single line. Errors are as for Text.Eval.
 func (t *Template) Eval(f *Input) (string, error) {
-	return t.Fill(f, func(_, _, value string) (string, error) { return taint.ToOneLine(value), nil })
+	return t.EvalEscaped(f, func(_, _, value string) (string, error) { return taint.ToOneLine(value), nil })
 }
 
-// Fill expands the template and passes each value through escape, which also receives the output so far and
+// EvalEscaped expands the template and passes each value through escape, which also receives the output so far and
 // the expression's source.
-func (t *Template) Fill(f *Input, escape func(before, expr, value string) (string, error)) (string, error) {
-	return t.fill(f, func(p templatePart) *program { return p.program }, escape)
+func (t *Template) EvalEscaped(f *Input, escape func(before, expr, value string) (string, error)) (string, error) {
+	return t.expand(f, func(p templatePart) *program { return p.program }, escape)
 }
 
-// Marked is like Eval, but puts taint markers on untrusted input, like Text.Marked.
-func (t *Template) Marked(f *Input) (string, error) {
-	return t.fill(f, func(p templatePart) *program { return p.marking }, func(_, _, value string) (string, error) { return taint.ToOneLine(value), nil })
+// EvalMarked is like Eval, but puts taint markers on untrusted input, like Text.EvalMarked.
+func (t *Template) EvalMarked(f *Input) (string, error) {
+	return t.expand(f, func(p templatePart) *program { return p.markingProgram }, func(_, _, value string) (string, error) { return taint.ToOneLine(value), nil })
 }
 
-// fill expands the template, using program to select the plain or the marking program of each part.
-func (t *Template) fill(f *Input, program func(templatePart) *program, escape func(before, expr, value string) (string, error)) (string, error) {
-	if t.Constant() {
+// expand expands the template, using program to select the plain or the marking program of each part.
+func (t *Template) expand(f *Input, program func(templatePart) *program, escape func(before, expr, value string) (string, error)) (string, error) {
+	if t.IsConstant() {
 		return t.String(), nil
 	}
 	var b strings.Builder
@@ -149,8 +149,8 @@ func (t *Template) fill(f *Input, program func(templatePart) *program, escape fu
 
 // value runs one of the part's programs and formats the result.
 func (p templatePart) value(f *Input, program *program) (string, error) {
-	if p.quick != nil {
-		if text, ok := p.quick(f); ok && (text == "" || program == p.program) { // no taint markers are needed
+	if p.fastPath != nil {
+		if text, ok := p.fastPath(f); ok && (text == "" || program == p.program) { // no taint markers are needed
 			return text, nil
 		}
 	}
@@ -165,8 +165,8 @@ func (p templatePart) value(f *Input, program *program) (string, error) {
 // section 4.5.3.1.5).
 const maxReplyLineBytes = 500
 
-// Reply is like Eval, but truncates lines to fit an SMTP reply.
-func (t *Template) Reply(f *Input) (string, error) {
+// EvalReply is like Eval, but truncates lines to fit an SMTP reply.
+func (t *Template) EvalReply(f *Input) (string, error) {
 	text, err := t.Eval(f)
 	return truncateLines(text, maxReplyLineBytes), err
 }

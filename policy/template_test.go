@@ -29,10 +29,10 @@ func TestTemplates(t *testing.T) {
 			t.Errorf("Template(%s): %v", text, err)
 			continue
 		}
-		if got, err := template.Eval(w.facts); got != want || err != nil || template.Constant() != !strings.Contains(text, "${") {
+		if got, err := template.Eval(w.facts); got != want || err != nil || template.IsConstant() != !strings.Contains(text, "${") {
 			t.Errorf("%s: Eval() = %q, %v; want %q", text, got, err, want)
 		}
-		if marked, err := template.Marked(w.facts); taint.Unmark(marked) != want || err != nil {
+		if marked, err := template.EvalMarked(w.facts); taint.Unmark(marked) != want || err != nil {
 			t.Errorf("%s: Plain(Marked()) = %q, %v; want %q", text, taint.Unmark(marked), err, want)
 		}
 	}
@@ -41,11 +41,11 @@ func TestTemplates(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.facts.Rcpt.Local = "a,\nb"
-	if marked, err := template.Marked(w.facts); showMarkers(marked) != "to a‹,›‹ ›b, x" || err != nil {
+	if marked, err := template.EvalMarked(w.facts); showMarkers(marked) != "to a‹,›‹ ›b, x" || err != nil {
 		t.Errorf("Marked() = %s, %v; want the comma marked and the newline as a marked space", showMarkers(marked), err)
 	}
 	w.facts.Rcpt.Local = strings.Repeat("ü", 400)
-	if reply, err := template.Reply(w.facts); reply != "to "+strings.Repeat("ü", 248) || err != nil {
+	if reply, err := template.EvalReply(w.facts); reply != "to "+strings.Repeat("ü", 248) || err != nil {
 		t.Errorf("Reply() = %d octets: %s, %v; want 499 octets", len(reply), reply, err)
 	}
 }

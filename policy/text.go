@@ -20,8 +20,8 @@ type Text struct {
 // textPrograms holds the compiled forms of a string expression. program returns the plain string, and marking
 // the string with taint markers. quick is the fast path for the plain string, or nil.
 type textPrograms struct {
-	program, marking *program
-	quick            fastText
+	program, markingProgram *program
+	fastPath                fastText
 }
 
 // compileText compiles an expression that returns a string. The error is a CompileErrors.
@@ -41,16 +41,16 @@ func (s scope) compilePrograms(kind expressionKind, expr string, groups []string
 	if err != nil {
 		return textPrograms{}, err
 	}
-	t := textPrograms{quick: s.owner.quickText(x.tree.Expr())}
+	t := textPrograms{fastPath: s.owner.compileFastText(x.tree.Expr())}
 	if t.program, err = s.compileProgram(x); err == nil {
-		t.marking, err = s.compileProgram(x.marking)
+		t.markingProgram, err = s.compileProgram(x.marking)
 	}
 	return t, err
 }
 
 // detachWithMarking is like detach, and adds the form with taint markers.
 func (s scope) detachWithMarking(expr string, checked *cel.Ast) (*checkedExpression, error) {
-	optimizer, err := cel.NewStaticOptimizer(taint.Optimizer{Address: isWholeAddress})
+	optimizer, err := cel.NewStaticOptimizer(taint.Optimizer{IsAddress: isWholeAddress})
 	if err != nil {
 		return nil, CompileErrors{{Line: 1, Column: 1, Message: err.Error()}}
 	}
@@ -79,7 +79,7 @@ func (e *Env) Text(expr string, groups ...string) (*Text, error) {
 // mistake in YAML.
 func addQuotingHint(expr string, err error) error {
 	errs, ok := err.(CompileErrors)
-	if !ok || strings.ContainsAny(expr, `"'([`) || errs[len(errs)-1].Suggests {
+	if !ok || strings.ContainsAny(expr, `"'([`) || errs[len(errs)-1].HasSuggestion {
 		return err
 	}
 	errs[len(errs)-1].Message += `; a string constant needs its own quotes inside the YAML quotes: '"` + expr + `"'`
@@ -100,21 +100,21 @@ func (t *Text) Eval(f *Input) (string, error) {
 	if t == nil {
 		return "", nil
 	}
-	if t.quick != nil {
-		if text, ok := t.quick(f); ok {
+	if t.fastPath != nil {
+		if text, ok := t.fastPath(f); ok {
 			return text, nil
 		}
 	}
 	return evalString(t.program, t.source, (*activation)(f))
 }
 
-// Marked is like Eval, but puts taint markers on untrusted input so that it is never interpreted as syntax.
+// EvalMarked is like Eval, but puts taint markers on untrusted input so that it is never interpreted as syntax.
 // Use it for results that go to ParseAddress, ParseAddresses, Path or Command.
-func (t *Text) Marked(f *Input) (string, error) {
-	if t == nil || t.quick.isEmpty(f) {
+func (t *Text) EvalMarked(f *Input) (string, error) {
+	if t == nil || t.fastPath.isEmpty(f) {
 		return "", nil
 	}
-	return evalString(t.marking, t.source, (*activation)(f))
+	return evalString(t.markingProgram, t.source, (*activation)(f))
 }
 
 // evalString runs a program that must return a string.

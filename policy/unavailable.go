@@ -41,8 +41,8 @@ func (e *UnavailableError) Level() slog.Level {
 
 // outageWarnings records when a warning was last issued for each failing source. It is safe for concurrent use.
 type outageWarnings struct {
-	mu     sync.Mutex
-	warned map[query]time.Time
+	mu       sync.Mutex
+	warnedAt map[query]time.Time
 }
 
 // warnInterval is the minimum time between warnings about one source.
@@ -67,12 +67,12 @@ func (o *outageWarnings) wrapError(err error, source query, elapsed time.Duratio
 func (o *outageWarnings) shouldWarn(source query, now time.Time) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if at, ok := o.warned[source]; ok && now.Sub(at) < warnInterval {
+	if at, ok := o.warnedAt[source]; ok && now.Sub(at) < warnInterval {
 		return false
 	}
-	if o.warned == nil {
-		o.warned = map[query]time.Time{}
+	if o.warnedAt == nil {
+		o.warnedAt = map[query]time.Time{}
 	}
-	o.warned[source] = now
+	o.warnedAt[source] = now
 	return true
 }

@@ -53,7 +53,7 @@ func (v *netValue) Contains(value ref.Val) ref.Val {
 	if !ok {
 		return types.MaybeNoSuchOverloadErr(value)
 	}
-	set := v.set.to.Load()
+	set := v.set.value.Load()
 	if set == nil {
 		return types.WrapErr(errUnbound("nets." + v.name))
 	}
@@ -72,7 +72,7 @@ func (v *listValue) Contains(value ref.Val) ref.Val {
 	if !ok {
 		return types.MaybeNoSuchOverloadErr(value)
 	}
-	set := v.set.to.Load()
+	set := v.set.value.Load()
 	if set == nil {
 		return types.WrapErr(errUnbound("lists." + v.name))
 	}

@@ -139,7 +139,7 @@ func networkSet(networks staticNetSet) *valueSet {
 // namedSet describes a test that an operand is in a named list or network.
 func (e *Env) namedSet(o Operand, name string) *valueSet {
 	if net, ok := strings.CutPrefix(name, "nets."); ok && o.Name == "client.ip" && e.nets[net] != nil {
-		if set := e.nets[net].to.Load(); set != nil {
+		if set := e.nets[net].value.Load(); set != nil {
 			if networks, isInline := (*set).(staticNetSet); isInline {
 				return networkSet(networks)
 			}
@@ -156,7 +156,7 @@ func (e *Env) namedSet(o Operand, name string) *valueSet {
 	for _, text := range slices.Sorted(maps.Keys(names.exact)) {
 		s.members = append(s.members, setMember{text: text})
 	}
-	for _, domain := range slices.Sorted(maps.Keys(names.below)) {
+	for _, domain := range slices.Sorted(maps.Keys(names.parentDomains)) {
 		s.members = append(s.members, setMember{text: "." + domain, isSuffix: true})
 	}
 	return s
@@ -168,7 +168,7 @@ func (e *Env) inlineList(name string) (names staticNameSet, isInline bool) {
 	if !ok || e.lists[list] == nil {
 		return names, false
 	}
-	if set := e.lists[list].to.Load(); set != nil {
+	if set := e.lists[list].value.Load(); set != nil {
 		names, isInline = (*set).(staticNameSet)
 	}
 	return names, isInline

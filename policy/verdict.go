@@ -43,15 +43,15 @@ const FilterVar = "access_filter"
 // and is a temporary failure.
 func ParseAction(text string) (Action, error) {
 	a, err := parseAccessAction(taint.ToOneLine(text))
-	own := Verdict(a.Do).Reply()
+	defaultReply := Verdict(a.Verdict).Reply()
 	if a.Reply.Code == 0 {
-		a.Reply.Code = own.Code
+		a.Reply.Code = defaultReply.Code
 	}
 	if a.Reply.Enhanced == "" {
-		a.Reply.Enhanced = own.Enhanced
+		a.Reply.Enhanced = defaultReply.Enhanced
 	}
 	if a.Reply.Text == "" {
-		a.Reply.Text = own.Text
+		a.Reply.Text = defaultReply.Text
 	}
 	return a, err
 }
@@ -72,15 +72,15 @@ func IsPlainRejection(text string) bool {
 // isHoldAction reports whether the value of a table's entry is the action HOLD.
 func isHoldAction(value string) bool {
 	a, err := ParseAction(value)
-	return err == nil && Verdict(a.Do) == Hold
+	return err == nil && Verdict(a.Verdict) == Hold
 }
 
 // ParseVerdict is like ParseAction, but returns only the verdict and the reply. DEFER_IF_REJECT decides
 // nothing.
 func ParseVerdict(text string) (Verdict, mail.Reply, error) {
 	a, err := ParseAction(text)
-	if a.If == string(Reject) {
+	if a.IfLaterVerdict == string(Reject) {
 		return "", mail.Reply{}, err
 	}
-	return Verdict(a.Do), a.Reply, err
+	return Verdict(a.Verdict), a.Reply, err
 }

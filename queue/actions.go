@@ -32,8 +32,8 @@ func AgeBounds() []time.Duration { return query.AgeBounds[:] }
 
 // CountSelected counts the selected messages of all shards. Unless by is "", it also counts their queued
 // recipients by age and by "domain", "host" (the last one tried), "sender" or "application".
-func (q *Queue) CountSelected(ctx context.Context, s query.Selection, by string) (query.SelectionCounts, error) {
-	return q.queries.CountSelected(ctx, s, by)
+func (q *Queue) CountSelected(ctx context.Context, s query.Selection, groupBy string) (query.SelectionCounts, error) {
+	return q.queries.CountSelected(ctx, s, groupBy)
 }
 
 // Show returns a message and its history. The message is nil if it has completed. The error is ErrNotFound if
@@ -46,7 +46,7 @@ func (q *Queue) Show(ctx context.Context, id mail.MessageID) (*state.Message, []
 	if err == nil && m == nil && len(history) == 0 {
 		err = fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
-	q.reveal(m, history)
+	q.decryptPrivateFields(m, history)
 	return m, history, err
 }
 
@@ -58,12 +58,12 @@ func (q *Queue) checkShardExists(id mail.MessageID) error {
 	return nil
 }
 
-// Events calls f for each history record of one message, or of all messages if id is "". Within each shard,
+// EachRecord calls f for each history record of one message, or of all messages if id is "". Within each shard,
 // completed messages come first, by day, and then queued ones, each in ID order. With follow it continues with
 // new records, in log order per shard, until ctx ends (it then returns nil) or f returns false. It returns an
 // error if f falls too far behind.
-func (q *Queue) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
-	return q.queries.Events(ctx, id, follow, f)
+func (q *Queue) EachRecord(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
+	return q.queries.EachRecord(ctx, id, follow, f)
 }
 
 // Search returns queued and completed messages that match the query, starting below the cursor ("" for the
@@ -84,9 +84,9 @@ func (q *Queue) Backlog(ctx context.Context) (domains []query.Backlog, asOf time
 	return q.queries.Backlog(ctx)
 }
 
-// Outcomes counts the outcomes of delivery attempts, by hour and by domain.
-func (q *Queue) Outcomes(ctx context.Context, req query.AttemptStatsQuery) (query.AttemptStats, error) {
-	return q.queries.Outcomes(ctx, req)
+// AttemptStats counts the outcomes of delivery attempts, by hour and by domain.
+func (q *Queue) AttemptStats(ctx context.Context, req query.AttemptStatsQuery) (query.AttemptStats, error) {
+	return q.queries.AttemptStats(ctx, req)
 }
 
 // Action is an operation that an operator performs on a message.
@@ -114,12 +114,12 @@ const (
 	operationPageSize = batch.MaxGroups
 )
 
-// Operate performs an operation on a message and records the operator and the reason. An operation that
-// changes nothing, such as holding a held message, succeeds. Operate returns ErrNotFound if the message is not
+// ApplyAction performs an operation on a message and records the operator and the reason. An operation that
+// changes nothing, such as holding a held message, succeeds. ApplyAction returns ErrNotFound if the message is not
 // queued, and ErrUnavailable if the shard does not respond. The error also matches group.ErrUnknownOutcome
 // if the operation was proposed and may still take effect.
-func (q *Queue) Operate(ctx context.Context, action Action, id mail.MessageID, by, reason string) error {
-	events, err := Change{Act: action, By: by, Reason: reason}.events()
+func (q *Queue) ApplyAction(ctx context.Context, action Action, id mail.MessageID, by, reason string) error {
+	events, err := Change{Action: action, By: by, Reason: reason}.events()
 	if err != nil {
 		return err
 	}
@@ -129,24 +129,24 @@ func (q *Queue) Operate(ctx context.Context, action Action, id mail.MessageID, b
 	return q.commitOperation(ctx, event.Group{ID: id, Events: events})
 }
 
-// OperateAll performs an operation on all selected messages and returns how many it changed.
-func (q *Queue) OperateAll(ctx context.Context, action Action, s query.Selection, by, reason string) (int, error) {
-	return q.countChanged(ctx, Change{Act: action, By: by, Reason: reason}, s)
+// ApplyActionToAll performs an operation on all selected messages and returns how many it changed.
+func (q *Queue) ApplyActionToAll(ctx context.Context, action Action, s query.Selection, by, reason string) (int, error) {
+	return q.countChanged(ctx, Change{Action: action, By: by, Reason: reason}, s)
 }
 
 // Reroute sends a message to the given hosts instead of those that the routers choose. An empty list restores
-// normal routing. The errors are those of Operate.
+// normal routing. The errors are those of ApplyAction.
 func (q *Queue) Reroute(ctx context.Context, id mail.MessageID, hosts []string, by, reason string) error {
 	if err := q.checkShardExists(id); err != nil {
 		return err
 	}
-	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Rerouted{By: by, Hosts: hosts, Why: reason}}})
+	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Rerouted{By: by, Hosts: hosts, Reason: reason}}})
 }
 
 // countChanged is ChangeAll for callers that need only the number of changed messages.
 func (q *Queue) countChanged(ctx context.Context, c Change, s query.Selection) (n int, err error) {
 	err = q.ChangeAll(ctx, c, s, func(e Effect) {
-		if e.Skipped == "" && !e.Unknown {
+		if e.SkipReason == "" && !e.OutcomeUnknown {
 			n++
 		}
 	})
@@ -161,20 +161,20 @@ func (q *Queue) commitOperation(ctx context.Context, g event.Group) error {
 
 // commitChange is commitOperation, and also reports whether the message changed. tried means that an earlier
 // proposal by the caller had an unknown outcome.
-func (q *Queue) commitChange(ctx context.Context, g event.Group, tried bool) (changed bool, err error) {
+func (q *Queue) commitChange(ctx context.Context, g event.Group, alreadyProposed bool) (changed bool, err error) {
 	start := q.clock.Now()
 	if err := q.checkFormatVersion(g); err != nil {
 		return false, err
 	}
 	shard := g.ID.Shard()
-	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
-	unknown = unknown || tried
+	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	outcomeUnknown = outcomeUnknown || alreadyProposed
 	switch {
 	case err != nil:
-		return false, markOutcomeUnknown(err, unknown)
+		return false, markOutcomeUnknown(err, outcomeUnknown)
 	case result.OK(), result == state.Stale: // an earlier proposal may be why this one had no effect
-		return result.OK() || unknown, nil
-	case result == state.UnknownMessage && unknown:
+		return result.OK() || outcomeUnknown, nil
+	case result == state.UnknownMessage && outcomeUnknown:
 		err := q.confirmFromHistory(ctx, g.ID, g.Events[0], start)
 		return err == nil, err
 	case result == state.UnknownMessage:
@@ -185,8 +185,8 @@ func (q *Queue) commitChange(ctx context.Context, g event.Group, tried bool) (ch
 
 // markOutcomeUnknown makes an error match group.ErrUnknownOutcome if a proposal may have been committed, or may
 // still be.
-func markOutcomeUnknown(err error, unknown bool) error {
-	if err == nil || !unknown {
+func markOutcomeUnknown(err error, outcomeUnknown bool) error {
+	if err == nil || !outcomeUnknown {
 		return err
 	}
 	return errutil.Mark(err, group.ErrUnknownOutcome)
@@ -194,20 +194,20 @@ func markOutcomeUnknown(err error, unknown bool) error {
 
 // proposeUntilDefinite calls propose, with backoff, until it returns a definite result, operationTimeout
 // passes or the shard stays without a leader. unknown is true if an earlier try may also have been committed.
-func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, unknown bool, err error) {
+func (q *Queue) proposeUntilDefinite(ctx context.Context, shard uint16, propose func(context.Context) batch.Verdict) (result state.Result, outcomeUnknown bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		v := propose(ctx)
-		if v.Definite() {
-			return v.Result, unknown, nil
+		if v.IsDefinite() {
+			return v.Result, outcomeUnknown, nil
 		}
-		unknown = unknown || !v.NotProposed()
+		outcomeUnknown = outcomeUnknown || !v.NotProposed()
 		if !timeutil.Sleep(ctx, wait) {
-			return 0, unknown, fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, shard, v.Error())
+			return 0, outcomeUnknown, fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, shard, v.Error())
 		}
 		if err := q.awaitLeader(ctx, shard); err != nil {
-			return 0, unknown, err
+			return 0, outcomeUnknown, err
 		}
 	}
 }

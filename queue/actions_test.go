@@ -25,10 +25,10 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 	ctx := t.Context()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	for _, action := range []Action{ActionHold, ActionHold, ActionRelease, ActionRetry, ActionRemove} {
-		if err := h.Operate(ctx, action, id, "op", "test"); err != nil {
+		if err := h.ApplyAction(ctx, action, id, "op", "test"); err != nil {
 			t.Errorf("Operate(%s): %v", action, err)
 		}
-		if m, ok := o.Message(id); action == ActionHold && (!ok || !m.Held || m.HeldBy != "op" || m.HeldWhy != "test") {
+		if m, ok := o.Message(id); action == ActionHold && (!ok || !m.Held || m.HeldBy != "op" || m.HoldReason != "test") {
 			t.Errorf("message after hold = %+v, want held by op with reason test", m)
 		}
 	}
@@ -36,13 +36,13 @@ func TestOperatorActionsAreRecorded(t *testing.T) {
 	if k := h.kinds(id); !slices.Equal(k, want) {
 		t.Errorf("history %v, want %v", k, want)
 	}
-	if err := h.Operate(ctx, ActionHold, id, "op", ""); !errors.Is(err, leader.ErrNotFound) {
+	if err := h.ApplyAction(ctx, ActionHold, id, "op", ""); !errors.Is(err, leader.ErrNotFound) {
 		t.Errorf("Operate() on a removed message = %v, want ErrNotFound", err)
 	}
-	if err := h.Operate(ctx, "smash", id, "op", ""); err == nil {
+	if err := h.ApplyAction(ctx, "smash", id, "op", ""); err == nil {
 		t.Error("Operate() with an unknown action succeeded, want an error")
 	}
-	if _, err := h.OperateAll(ctx, "smash", query.Selection{}, "op", ""); err == nil {
+	if _, err := h.ApplyActionToAll(ctx, "smash", query.Selection{}, "op", ""); err == nil {
 		t.Error("OperateAll() with an unknown action succeeded, want an error")
 	}
 }
@@ -60,7 +60,7 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 			return h.Edit(t.Context(), id, RecipientEdit{Add: []mail.Address{{Local: "c", Domain: "d.example"}}}, "op", "")
 		},
 		"all": func(h *testQueue, id mail.MessageID) error {
-			n, err := h.OperateAll(t.Context(), ActionRemove, query.Selection{}, "op", "")
+			n, err := h.ApplyActionToAll(t.Context(), ActionRemove, query.Selection{}, "op", "")
 			if err == nil && n == 0 {
 				return leader.ErrNotFound
 			}
@@ -68,7 +68,7 @@ func TestOperationOnDeliveredMessageFails(t *testing.T) {
 		},
 	}
 	for _, action := range []Action{ActionRemove, ActionHold, ActionRetry} {
-		actions[string(action)] = func(h *testQueue, id mail.MessageID) error { return h.Operate(t.Context(), action, id, "op", "") }
+		actions[string(action)] = func(h *testQueue, id mail.MessageID) error { return h.ApplyAction(t.Context(), action, id, "op", "") }
 	}
 	for name, action := range actions {
 		t.Run(name, func(t *testing.T) {
@@ -115,19 +115,19 @@ func TestOperationWithUnknownOutcomeIsRetried(t *testing.T) {
 			return results, err
 		}
 	})
-	if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", ""); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	h.shards.stopLeading(1)
-	if err := h.Operate(ctx, ActionRemove, id, "op", ""); !errors.Is(err, intake.ErrUnavailable) {
+	if err := h.ApplyAction(ctx, ActionRemove, id, "op", ""); !errors.Is(err, intake.ErrUnavailable) {
 		t.Errorf("Operate() without a leader = %v, want ErrUnavailable", err)
 	}
 }
 
 func TestListsArePagedInOrderOverAllShards(t *testing.T) {
-	h := open(t, 3, Options{Filter: func(expr string) (query.Condition, error) {
+	h := open(t, 3, Options{CompileFilter: func(expr string) (query.Condition, error) {
 		if expr != "big" {
 			return nil, fmt.Errorf("unknown name %q", expr)
 		}
@@ -159,7 +159,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 	if !slices.Equal(got, ids) {
 		t.Errorf("listed %v, want %v", got, ids)
 	}
-	if err := h.Operate(ctx, ActionHold, ids[0], "op", ""); err != nil {
+	if err := h.ApplyAction(ctx, ActionHold, ids[0], "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -185,7 +185,7 @@ func TestListsArePagedInOrderOverAllShards(t *testing.T) {
 			t.Errorf("List(%+v) succeeded, want an error", s)
 		}
 	}
-	n, err := h.OperateAll(ctx, ActionRemove, query.Selection{Domain: "c.example"}, "op", "test")
+	n, err := h.ApplyActionToAll(ctx, ActionRemove, query.Selection{Domain: "c.example"}, "op", "test")
 	if totals, _ := h.Count(ctx); err != nil || n != 15 || totals.Total != 15 || totals.Held+totals.Due != 15 {
 		t.Errorf("OperateAll() removed %d and left %+v, error %v, want 15 removed and 15 left", n, totals, err)
 	}
@@ -220,7 +220,7 @@ func TestFollowingMissesNothing(t *testing.T) {
 		}
 	})
 	seen := map[mail.MessageID]int{}
-	err := h.Events(ctx, "", true, func(r state.Record) bool {
+	err := h.EachRecord(ctx, "", true, func(r state.Record) bool {
 		a, ok := r.Event.(*event.Accepted)
 		if !ok || a.Content != nil || r.At.IsZero() || r.Term == 0 {
 			t.Errorf("record = %+v, want an Accepted event with time and term but no content", r)
@@ -238,11 +238,11 @@ func TestFollowingMissesNothing(t *testing.T) {
 	}
 	submitting.Wait() // followers are notified just before the state is readable
 	n := 0
-	if err := h.Events(ctx, "", false, func(state.Record) bool { n++; return true }); err != nil || n != count {
+	if err := h.EachRecord(ctx, "", false, func(state.Record) bool { n++; return true }); err != nil || n != count {
 		t.Errorf("Events() returned %d records, %v, want %d", n, err, count)
 	}
 	n = 0
-	if err := h.Events(ctx, "", false, func(state.Record) bool { n++; return n < 3 }); err != nil || n != 3 {
+	if err := h.EachRecord(ctx, "", false, func(state.Record) bool { n++; return n < 3 }); err != nil || n != 3 {
 		t.Errorf("Events() stopped after %d records, %v, want 3", n, err)
 	}
 }
@@ -252,11 +252,11 @@ func TestFollowingOneMessage(t *testing.T) {
 	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	var kinds []event.Kind
-	err := h.Events(t.Context(), id, true, func(r state.Record) bool {
+	err := h.EachRecord(t.Context(), id, true, func(r state.Record) bool {
 		kinds = append(kinds, r.Event.Kind())
 		if len(kinds) == 1 {
 			h.submit([]byte("other\r\n"), "a@b.example")
-			if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
+			if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", ""); err != nil {
 				t.Error(err)
 			}
 		}
@@ -267,7 +267,7 @@ func TestFollowingOneMessage(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	if err := h.Events(ctx, id, true, func(state.Record) bool { return true }); err != nil {
+	if err := h.EachRecord(ctx, id, true, func(state.Record) bool { return true }); err != nil {
 		t.Errorf("Events() after cancellation = %v, want nil", err)
 	}
 }

@@ -31,7 +31,7 @@ func TestQuarantineRaisesAlerts(t *testing.T) {
 	fires := func(name, subject string) (found bool) {
 		for _, w := range watchers {
 			w.Evaluate(time.Now())
-			found = found || slices.ContainsFunc(w.All(), func(a api.Alert) bool { return a.Name == name && (subject == "" || a.Subject == subject) })
+			found = found || slices.ContainsFunc(w.Alerts(), func(a api.Alert) bool { return a.Name == name && (subject == "" || a.Subject == subject) })
 		}
 		return found
 	}

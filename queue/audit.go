@@ -21,7 +21,7 @@ const (
 )
 
 // AuditLogEnabled reports whether the cluster's format version has the numbered audit log.
-func (q *Queue) AuditLogEnabled() bool { return q.o.Level() >= event.AuditVersion }
+func (q *Queue) AuditLogEnabled() bool { return q.o.FormatVersion() >= event.AuditVersion }
 
 // AuditEpoch returns the epoch of the records that this cluster appends.
 func (q *Queue) AuditEpoch() uint32 {
@@ -59,14 +59,14 @@ func (q *Queue) AppendAudit(ctx context.Context, records []event.AuditRecord, dr
 
 // ViewAudit calls f with a snapshot of this node's replica of the audit log, and with whether this node is its
 // leader. It fails if the node has no replica.
-func (q *Queue) ViewAudit(f func(r state.Reader, leads bool)) error {
+func (q *Queue) ViewAudit(f func(r state.Reader, isLeader bool)) error {
 	shard, err := q.auditShard()
 	if err != nil {
 		return err
 	}
 	_, leased := q.members.Term(shard)
-	leads := leased && q.members.Led(shard)
-	return q.shards.View(shard, func(r state.Reader) { f(r, leads) })
+	isLeader := leased && q.members.Led(shard)
+	return q.shards.View(shard, func(r state.Reader) { f(r, isLeader) })
 }
 
 // ReadAudit returns a page of the audit log from its leader or, if that does not respond, from another replica.
@@ -75,14 +75,14 @@ func (q *Queue) ReadAudit(ctx context.Context, request state.AuditQuery) (state.
 	if err != nil {
 		return state.AuditPage{}, err
 	}
-	ask := func(node string) (state.AuditPage, error) {
+	queryNode := func(node string) (state.AuditPage, error) {
 		ctx, cancel := context.WithTimeout(ctx, auditReadTimeout)
 		defer cancel()
 		return callAudit.Call(ctx, q.members.Call, node, request)
 	}
-	leader := q.members.Leader(shard)
-	if leader != q.self.Node && q.members.Alive(leader) {
-		if page, err := ask(leader); err == nil {
+	leaderName := q.members.Leader(shard)
+	if leaderName != q.self.Node && q.members.Alive(leaderName) {
+		if page, err := queryNode(leaderName); err == nil {
 			return page, nil
 		}
 	}
@@ -90,7 +90,7 @@ func (q *Queue) ReadAudit(ctx context.Context, request state.AuditQuery) (state.
 		return page, nil
 	}
 	for _, node := range q.members.Holders(shard) {
-		if page, err := ask(node); err == nil {
+		if page, err := queryNode(node); err == nil {
 			return page, nil
 		}
 	}
@@ -99,9 +99,9 @@ func (q *Queue) ReadAudit(ctx context.Context, request state.AuditQuery) (state.
 
 // serveAudit returns a page of this node's replica of the audit log.
 func (q *Queue) serveAudit(_ context.Context, query state.AuditQuery) (page state.AuditPage, err error) {
-	err = q.ViewAudit(func(r state.Reader, leads bool) {
+	err = q.ViewAudit(func(r state.Reader, isLeader bool) {
 		page = state.ReadAuditPage(r, query)
-		page.Current = leads
+		page.FromLeader = isLeader
 	})
 	return page, err
 }

@@ -52,7 +52,7 @@ func followMergedBounce(id mail.MessageID, history func(mail.MessageID) []state.
 			last--
 		}
 		removed, ok := records[last].Event.(*event.Removed)
-		if ok && removed.MergedInto == "" && strings.HasPrefix(removed.Why, bounceMergeReason) {
+		if ok && removed.MergedInto == "" && strings.HasPrefix(removed.Reason, bounceMergeReason) {
 			break
 		}
 		if !ok || removed.MergedInto == "" {
@@ -76,19 +76,19 @@ func readBounceResult(r state.Reader, id mail.MessageID) bounceResult {
 
 // findUnreportedRecipients returns the failed recipients of a message about whom its sender has not been told: those whose bounces
 // have failed, even if no sweep has recorded that yet, and those whose bounces are still queued.
-func findUnreportedRecipients(r state.Reader, id mail.MessageID) (dead, waiting []uint32) {
+func findUnreportedRecipients(r state.Reader, id mail.MessageID) (failedBounces, queuedBounces []uint32) {
 	for _, owed := range state.PendingBounces(r, id) {
 		result := bounceFailed
 		if !owed.Failed {
 			result = readBounceResult(r, owed.ID).State
 		}
 		if result == bounceQueued {
-			waiting = append(waiting, owed.Recipients...)
+			queuedBounces = append(queuedBounces, owed.Recipients...)
 		} else if result != bounceDelivered {
-			dead = append(dead, owed.Recipients...)
+			failedBounces = append(failedBounces, owed.Recipients...)
 		}
 	}
-	return dead, waiting
+	return failedBounces, queuedBounces
 }
 
 // summarizeBounce returns the best result among a bounce's addressee and the recipients that replaced it. The copy

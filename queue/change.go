@@ -21,7 +21,7 @@ import (
 
 // Change is an operator's change to queued messages.
 type Change struct {
-	Act Action
+	Action Action
 	// Hosts are the next hops for ActionReroute. An empty list restores normal routing.
 	Hosts      []string
 	By, Reason string
@@ -33,17 +33,17 @@ type Change struct {
 	Retry bool
 }
 
-// Effect is what a Change did to one message. The message was changed unless Skipped or Unknown is set.
+// Effect is what a Change did to one message. The message was changed unless Skipped or OutcomeUnknown is set.
 type Effect struct {
 	ID mail.MessageID
 	// Message is the message before the change. It is nil if it was named by ID and did not have to be read.
 	Message *state.Message
 	// Recipients lists the changed recipients if the selection has left out others, and is otherwise nil.
 	Recipients []uint32
-	// Skipped is why the message was left as it was.
-	Skipped string
-	// Unknown is set if the change may have been applied, or may still be.
-	Unknown bool
+	// SkipReason is why the message was left as it was.
+	SkipReason string
+	// OutcomeUnknown is set if the change may have been applied, or may still be.
+	OutcomeUnknown bool
 }
 
 // Reasons for skipping a message that apply to every kind of change.
@@ -69,19 +69,19 @@ const SkippedInseparable = "the expression matches the recipients only together,
 func (c Change) effectOf(e Effect, changed bool, err error) Effect {
 	switch {
 	case errors.Is(err, group.ErrUnknownOutcome):
-		e.Unknown = true
+		e.OutcomeUnknown = true
 	case errors.Is(err, leader.ErrNotFound):
-		e.Skipped = SkippedGone
+		e.SkipReason = SkippedGone
 	case err != nil:
-		e.Skipped = SkippedFailed
+		e.SkipReason = SkippedFailed
 	case !changed:
-		e.Skipped = noEffectReasons[c.Act]
+		e.SkipReason = noEffectReasons[c.Action]
 	}
 	return e
 }
 
 // ChangeOne applies a change to the recipients of one message that pass the filters and the scope of s. It returns the
-// same errors as Operate. The effect is valid even with an error.
+// same errors as ApplyAction. The effect is valid even with an error.
 func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s query.Selection) (Effect, error) {
 	e := Effect{ID: id}
 	events, err := c.events()
@@ -92,7 +92,7 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s qu
 		return c.effectOf(e, false, err), err
 	}
 	// The state machine ignores a hold or removal of a whole message that changes nothing.
-	if s == (query.Selection{}) && !c.DryRun && (c.Act == ActionHold || c.Act == ActionRemove) {
+	if s == (query.Selection{}) && !c.DryRun && (c.Action == ActionHold || c.Action == ActionRemove) {
 		changed, err := q.commitChange(ctx, event.Group{ID: id, Events: events}, false)
 		return c.effectOf(e, changed, err), err
 	}
@@ -100,8 +100,8 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s qu
 	if err != nil {
 		return c.effectOf(e, false, err), err
 	}
-	e, g := q.plan(c, t)
-	if e.Skipped != "" || c.DryRun {
+	e, g := q.planChange(c, t)
+	if e.SkipReason != "" || c.DryRun {
 		return e, nil
 	}
 	changed, err := q.commitChange(ctx, g, false)
@@ -117,8 +117,8 @@ func (q *Queue) ChangeOne(ctx context.Context, c Change, id mail.MessageID, s qu
 // retryChanged makes the recipients of a target due after c has changed them. If that fails, they wait for their next
 // scheduled attempt.
 func (q *Queue) retryChanged(ctx context.Context, c Change, t query.Target) {
-	if c.Act == ActionRelease {
-		released, err := q.Queued(ctx, t.Message.Accepted.ID)
+	if c.Action == ActionRelease {
+		released, err := q.QueuedMessage(ctx, t.Message.Accepted.ID)
 		if err != nil {
 			return
 		}
@@ -128,7 +128,7 @@ func (q *Queue) retryChanged(ctx context.Context, c Change, t query.Target) {
 			return // they are due already
 		}
 	}
-	if _, retry := q.plan(Change{Act: ActionRetry, By: c.By}, t); len(retry.Events) > 0 {
+	if _, retry := q.planChange(Change{Action: ActionRetry, By: c.By}, t); len(retry.Events) > 0 {
 		_ = q.commitOperation(ctx, retry)
 	}
 }
@@ -139,17 +139,17 @@ const maxRemovalTries = 10
 // repeatRemoval plans a removal again after it has had no effect. That of single recipients is rejected if one of them
 // has completed, or an alias was expanded, since the message was read. It does nothing for other changes.
 func (q *Queue) repeatRemoval(ctx context.Context, c Change, t query.Target) (changed bool, err error) {
-	if c.Act != ActionRemove {
+	if c.Action != ActionRemove {
 		return false, nil
 	}
 	for range maxRemovalTries {
-		t.Message, err = q.Queued(ctx, t.Message.Accepted.ID)
+		t.Message, err = q.QueuedMessage(ctx, t.Message.Accepted.ID)
 		if err != nil {
 			return false, err
 		}
 		t.Recipients = queuedSuccessors(t.Message, t.Recipients)
-		e, g := q.plan(c, t)
-		if e.Skipped != "" {
+		e, g := q.planChange(c, t)
+		if e.SkipReason != "" {
 			return false, nil
 		}
 		changed, err = q.commitChange(ctx, g, false)
@@ -179,19 +179,19 @@ func queuedSuccessors(m *state.Message, recipients []uint32) (queued []uint32) {
 	return queued
 }
 
-// Queued returns a queued message as its shard's leader has it. It returns ErrNotFound if the message is not
+// QueuedMessage returns a queued message as its shard's leader has it. It returns ErrNotFound if the message is not
 // queued, and ErrUnavailable if no leader responds.
-func (q *Queue) Queued(ctx context.Context, id mail.MessageID) (m *state.Message, err error) {
+func (q *Queue) QueuedMessage(ctx context.Context, id mail.MessageID) (m *state.Message, err error) {
 	if err := q.checkShardExists(id); err != nil {
 		return nil, err
 	}
-	err = q.untilCurrent(ctx, func() (stale []uint16, err error) {
-		var old bool
-		m, old, err = q.queries.Queued(ctx, id)
-		if old {
-			stale = []uint16{id.Shard()}
+	err = q.retryWhileStale(ctx, func() (staleShards []uint16, err error) {
+		var isStale bool
+		m, isStale, err = q.queries.QueuedMessage(ctx, id)
+		if isStale {
+			staleShards = []uint16{id.Shard()}
 		}
-		return stale, err
+		return staleShards, err
 	})
 	if err == nil && m == nil {
 		err = fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
@@ -199,18 +199,18 @@ func (q *Queue) Queued(ctx context.Context, id mail.MessageID) (m *state.Message
 	return m, err
 }
 
-// untilCurrent repeats read while it reports shards whose leaders did not respond, which is long enough for an
+// retryWhileStale repeats read while it reports shards whose leaders did not respond, which is long enough for an
 // election. It returns ErrUnavailable if some remain.
-func (q *Queue) untilCurrent(ctx context.Context, read func() (stale []uint16, err error)) error {
-	waiting, cancel := context.WithTimeout(ctx, leaderTimeout)
+func (q *Queue) retryWhileStale(ctx context.Context, read func() (staleShards []uint16, err error)) error {
+	waitCtx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	for {
-		stale, err := read()
-		if err != nil || len(stale) == 0 {
+		staleShards, err := read()
+		if err != nil || len(staleShards) == 0 {
 			return err
 		}
-		if !timeutil.Sleep(waiting, leaderTimeout/25) {
-			return noLeaderError(stale[0])
+		if !timeutil.Sleep(waitCtx, leaderTimeout/25) {
+			return noLeaderError(staleShards[0])
 		}
 	}
 }
@@ -229,12 +229,12 @@ func (q *Queue) EachSelected(ctx context.Context, s query.Selection, f func(shar
 }
 
 // eachSelected is EachSelected, and also reports whether a page had ShardPage.Unlocated set.
-func (q *Queue) eachSelected(ctx context.Context, s query.Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, failed error) {
+func (q *Queue) eachSelected(ctx context.Context, s query.Selection, f func(shard uint16, page []*state.Message) error) (unlocated bool, failure error) {
 	var after map[uint16]mail.MessageID // nil at first, for all shards
 	for after == nil || len(after) > 0 {
 		pages, err := q.currentPages(ctx, s, after)
 		if err != nil {
-			return unlocated, errors.Join(err, failed)
+			return unlocated, errors.Join(err, failure)
 		}
 		errs := make([]error, len(pages))
 		var shards goroutine.Group
@@ -251,31 +251,31 @@ func (q *Queue) eachSelected(ctx context.Context, s query.Selection, f func(shar
 		after = map[uint16]mail.MessageID{}
 		for i, p := range pages {
 			if errs[i] != nil {
-				failed = errors.Join(failed, errs[i])
+				failure = errors.Join(failure, errs[i])
 			} else if p.More {
 				after[p.Shard] = p.Until
 			}
 		}
 	}
-	return unlocated, failed
+	return unlocated, failure
 }
 
 // currentPages is query.Client.ListShards, repeated for as long as an election may take if a page is stale.
 func (q *Queue) currentPages(ctx context.Context, s query.Selection, after map[uint16]mail.MessageID) (pages []query.ShardPage, err error) {
-	_ = q.untilCurrent(ctx, func() (stale []uint16, _ error) { // the pages say which shards remain stale
+	_ = q.retryWhileStale(ctx, func() (staleShards []uint16, _ error) { // the pages say which shards remain stale
 		pages, err = q.queries.ListShards(ctx, s, after, operationPageSize)
 		for _, p := range pages {
 			if p.Stale {
-				stale = append(stale, p.Shard)
+				staleShards = append(staleShards, p.Shard)
 			}
 		}
-		return stale, err
+		return staleShards, err
 	})
 	return pages, err
 }
 
 // ChangeAll applies a change to all selected recipients, and calls report for each message, one call at a time. If a shard
-// fails, ChangeAll continues with the others and returns the error, which is one of Operate's or EachTarget's.
+// fails, ChangeAll continues with the others and returns the error, which is one of ApplyAction's or EachTarget's.
 func (q *Queue) ChangeAll(ctx context.Context, c Change, s query.Selection, report func(Effect)) error {
 	events, err := c.events()
 	if err == nil {
@@ -284,11 +284,11 @@ func (q *Queue) ChangeAll(ctx context.Context, c Change, s query.Selection, repo
 	if err != nil {
 		return err
 	}
-	var reporting sync.Mutex
+	var reportMu sync.Mutex
 	return q.EachTarget(ctx, s, func(shard uint16, page []query.Target) error {
 		effects, err := q.changePage(ctx, c, shard, page)
-		reporting.Lock()
-		defer reporting.Unlock()
+		reportMu.Lock()
+		defer reportMu.Unlock()
 		for _, e := range effects {
 			report(e)
 		}
@@ -298,13 +298,13 @@ func (q *Queue) ChangeAll(ctx context.Context, c Change, s query.Selection, repo
 
 // changePage applies a change to several messages of one shard. Those with an unknown outcome are retried one by
 // one.
-func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []query.Target) (effects []Effect, failed error) {
+func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []query.Target) (effects []Effect, failure error) {
 	var groups []event.Group
 	var proposed []Effect
 	var targets []query.Target
 	for _, t := range page {
-		e, g := q.plan(c, t)
-		if e.Skipped != "" || c.DryRun {
+		e, g := q.planChange(c, t)
+		if e.SkipReason != "" || c.DryRun {
 			effects = append(effects, e)
 			continue
 		}
@@ -319,27 +319,27 @@ func (q *Queue) changePage(ctx context.Context, c Change, shard uint16, page []q
 		var changed bool
 		var err error
 		switch {
-		case v.Definite() && v.Result == state.UnknownMessage:
+		case v.IsDefinite() && v.Result == state.UnknownMessage:
 			err = leader.ErrNotFound
-		case v.Definite() && (v.Result.OK() || v.Result == state.Stale):
+		case v.IsDefinite() && (v.Result.OK() || v.Result == state.Stale):
 			changed = v.Result.OK()
-		case failed != nil: // retrying the others would time out as well
-			unknown := !v.Definite() && !v.NotProposed()
-			err = markOutcomeUnknown(intake.ErrUnavailable, unknown)
-			failed = markOutcomeUnknown(failed, unknown && !errors.Is(failed, group.ErrUnknownOutcome))
+		case failure != nil: // retrying the others would time out as well
+			outcomeUnknown := !v.IsDefinite() && !v.NotProposed()
+			err = markOutcomeUnknown(intake.ErrUnavailable, outcomeUnknown)
+			failure = markOutcomeUnknown(failure, outcomeUnknown && !errors.Is(failure, group.ErrUnknownOutcome))
 		default:
-			changed, err = q.commitChange(ctx, groups[i], !v.Definite() && !v.NotProposed())
+			changed, err = q.commitChange(ctx, groups[i], !v.IsDefinite() && !v.NotProposed())
 			if !errors.Is(err, leader.ErrNotFound) {
-				failed = err
+				failure = err
 			}
 		}
 		if err == nil && !changed {
 			changed, err = q.repeatRemoval(ctx, c, targets[i])
 			if !errors.Is(err, leader.ErrNotFound) {
-				failed = cmp.Or(failed, err)
+				failure = cmp.Or(failure, err)
 			}
 		}
 		effects = append(effects, c.effectOf(proposed[i], changed, err))
 	}
-	return effects, failed
+	return effects, failure
 }

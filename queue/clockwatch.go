@@ -20,13 +20,13 @@ func (q *Queue) serveClock(context.Context, struct{}) (clockReading, error) {
 	return clockReading{q.o.Now().UnixMilli()}, nil
 }
 
-// newClockWatch creates the monitor that compares this node's clock with those of the other members (PROTOCOL
+// newClockMonitor creates the monitor that compares this node's clock with those of the other members (PROTOCOL
 // 20).
-func (q *Queue) newClockWatch() *clock.Watch {
-	return clock.NewWatch(clock.Options{
-		Now:    q.o.Now,
-		Others: q.members.Others,
-		Ask: func(ctx context.Context, node string) (time.Time, error) {
+func (q *Queue) newClockMonitor() *clock.Monitor {
+	return clock.NewMonitor(clock.Options{
+		Now:          q.o.Now,
+		OtherMembers: q.members.Others,
+		QueryTime: func(ctx context.Context, node string) (time.Time, error) {
 			remote, err := callClock.Call(ctx, q.members.Call, node, struct{}{})
 			return time.UnixMilli(remote.Milliseconds), err
 		},

@@ -15,7 +15,7 @@ import (
 
 // ContentPrefix returns up to maxBytes bytes from the start of a queued message or dead letter, with its header edits
 // applied. whole is true if that is the entire message.
-func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, whole bool, err error) {
+func (q *Queue) ContentPrefix(ctx context.Context, id mail.MessageID, maxBytes int) (text []byte, complete bool, err error) {
 	m, history, err := q.Show(ctx, id)
 	if err != nil {
 		return nil, false, err
@@ -55,7 +55,7 @@ func (q *Queue) readPart(ctx context.Context, a *event.Accepted, n uint32) (part
 	}
 	valid := func(stored []byte) bool {
 		part, err = q.crypter.Decrypt(key, a.ID, n, stored)
-		return err == nil && len(part) > 0 && (a.Parts > 0 || q.digests.Match(part, a.Digest))
+		return err == nil && len(part) > 0 && (a.Parts > 0 || q.digests.Matches(part, a.Digest))
 	}
 	req := leader.EncodeContentRequest(a.ID, n)
 	if b, err := leader.ServeContent(q.shards.View, req); err == nil && valid(b) {

@@ -17,7 +17,7 @@ import (
 
 // UnreportedRecipients returns the failed recipients of a message in a replica whose bounces have failed, and those whose
 // bounces are still queued.
-func UnreportedRecipients(r state.Reader, id mail.MessageID) (dead, waiting []uint32) {
+func UnreportedRecipients(r state.Reader, id mail.MessageID) (bounceFailed, bounceQueued []uint32) {
 	return findUnreportedRecipients(r, id)
 }
 
@@ -34,27 +34,27 @@ func (q *Queue) linkReports(g event.Group) event.Group {
 // newLeaderTask returns the background work of a shard's active leader.
 func (q *Queue) newLeaderTask() func(context.Context, *leader.Leader) {
 	sweeper := newDeadLetterSweeper(sweeperOptions{
-		Replicas:  &q.shards,
-		Clock:     q.clock,
-		Retention: func() time.Duration { return q.expiry().Undelivered },
-		Trusted:   func(ip string) bool { return q.o.TrustedClient == nil || q.o.TrustedClient(ip) },
-		Log:       q.o.Log,
-		Meter:     q.o.Meter,
+		Replicas:        &q.shards,
+		Clock:           q.clock,
+		Retention:       func() time.Duration { return q.expiryAges().Undelivered },
+		IsTrustedClient: func(ip string) bool { return q.o.IsTrustedClient == nil || q.o.IsTrustedClient(ip) },
+		Log:             q.o.Log,
+		Meter:           q.o.Meter,
 	})
 	return func(ctx context.Context, l *leader.Leader) {
-		var sweeping sync.WaitGroup
-		sweeping.Go(func() { sweeper.Run(ctx, l) })
-		sweeping.Go(func() { q.archiveTotalsLoop(ctx, l.Shard()) })
-		sweeping.Go(func() { q.discardFailedLoop(ctx, l) })
+		var tasks sync.WaitGroup
+		tasks.Go(func() { sweeper.Run(ctx, l) })
+		tasks.Go(func() { q.archiveTotalsLoop(ctx, l.Shard()) })
+		tasks.Go(func() { q.discardFailedLoop(ctx, l) })
 		l.Run(ctx)
-		sweeping.Wait()
+		tasks.Wait()
 	}
 }
 
 // IsOwnMail reports whether a message comes from one of our clients or from the relay itself. Older format versions do
 // not record that, so the client's address counts too.
-func (q *Queue) IsOwnMail(a *event.Accepted) bool {
-	return a.OwnClient || a.Client.Login != "" || a.Client.IP == "" || q.o.TrustedClient == nil || q.o.TrustedClient(a.Client.IP)
+func (q *Queue) IsOwnMail(accepted *event.Accepted) bool {
+	return accepted.OwnClient || accepted.Client.Login != "" || accepted.Client.IP == "" || q.o.IsTrustedClient == nil || q.o.IsTrustedClient(accepted.Client.IP)
 }
 
 // DeadLetterExpiry returns when a dead letter is deleted, or the zero time while one of its bounces is queued.
@@ -68,7 +68,7 @@ func (q *Queue) DeadLetterExpiry(u *state.Undelivered) time.Time {
 // Undelivered returns the record of a message that is retained because its sender has not been told about a
 // failure, or nil if it has none.
 func (q *Queue) Undelivered(ctx context.Context, id mail.MessageID) (*state.Undelivered, error) {
-	if q.o.Level() < event.DeadLettersVersion {
+	if q.o.FormatVersion() < event.DeadLettersVersion {
 		return nil, nil
 	}
 	page, _, err := q.queries.Retained(ctx, id.Shard(), query.RetainedQuery{ID: id, Only: query.FailedRecipients}, query.RetainedCursor{})
@@ -85,7 +85,7 @@ func (q *Queue) EachRetained(ctx context.Context, s query.RetainedQuery, f func(
 	switch {
 	case len(shards) == 0:
 		return query.ErrNoMap
-	case q.o.Level() < event.DeadLettersVersion:
+	case q.o.FormatVersion() < event.DeadLettersVersion:
 		return leader.ErrTooNew
 	}
 	var errs []error
@@ -101,12 +101,12 @@ func (q *Queue) EachRetained(ctx context.Context, s query.RetainedQuery, f func(
 func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s query.RetainedQuery, f func([]query.Retained) error) error {
 	for after := new(query.RetainedCursor); after != nil; {
 		var page query.RetainedPage
-		err := q.untilCurrent(ctx, func() ([]uint16, error) {
-			read, stale, err := q.queries.Retained(ctx, shard, s, *after)
-			if stale {
+		err := q.retryWhileStale(ctx, func() ([]uint16, error) {
+			result, isStale, err := q.queries.Retained(ctx, shard, s, *after)
+			if isStale {
 				return []uint16{shard}, err
 			}
-			page = read
+			page = result
 			return nil, err
 		})
 		err = errors.Join(err, ctx.Err())
@@ -122,17 +122,17 @@ func (q *Queue) eachRetainedIn(ctx context.Context, shard uint16, s query.Retain
 }
 
 // Dismiss ends the retention of a dead letter at an operator's request, for all recipients if only is empty. It
-// returns ErrNotFound if the message is not retained as one; the other errors are those of Operate.
-func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
-	g := event.Group{ID: id, Events: []event.Event{&event.Dismissed{By: by, Recorded: true, Why: reason, Recipients: only}}}
+// returns ErrNotFound if the message is not retained as one; the other errors are those of ApplyAction.
+func (q *Queue) Dismiss(ctx context.Context, id mail.MessageID, recipients []uint32, by, reason string) error {
+	g := event.Group{ID: id, Events: []event.Event{&event.Dismissed{By: by, Recorded: true, Reason: reason, Recipients: recipients}}}
 	if err := errors.Join(q.checkShardExists(id), q.checkFormatVersion(g)); err != nil {
 		return err
 	}
-	result, unknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
+	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, id.Shard(), func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, id.Shard(), g) })
 	if err != nil {
-		return markOutcomeUnknown(err, unknown)
+		return markOutcomeUnknown(err, outcomeUnknown)
 	}
-	if !result.OK() && !unknown {
+	if !result.OK() && !outcomeUnknown {
 		return fmt.Errorf("%w among the dead letters: %s", leader.ErrNotFound, id)
 	}
 	q.o.Log.Info("dismissed a dead letter", "id", id, "by", by)

@@ -67,13 +67,13 @@ func newBounce() *event.Accepted {
 // reject fails recipients without a bounce.
 func (h failingQueue) reject(id mail.MessageID, recipients ...uint32) {
 	h.t.Helper()
-	h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}}))
+	h.must(h.CommitOutcome(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}}))
 }
 
 // bounce fails recipients and returns their bounce, or "" if the history does not name it.
 func (h failingQueue) bounce(id mail.MessageID, recipients ...uint32) mail.MessageID {
 	h.t.Helper()
-	h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}, Report: newBounce()}))
+	h.must(h.CommitOutcome(h.t.Context(), Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}, Report: newBounce()}))
 	history := h.LocalHistory(id)
 	notice, _ := event.BounceLinkOf(history[len(history)-1].Event)
 	return mail.MessageID(notice.Bounces)
@@ -166,7 +166,7 @@ func TestFailedMailIsRetainedUntilItsSenderIsTold(t *testing.T) {
 		removed := h.accept(10, "a@b.example", "b@b.example")
 		h.reject(h.bounce(removed, 0), 0)
 		h.expect(removed, "content true, dead [0], bounces failed")
-		h.must(h.Resolve(t.Context(), Outcome{ID: removed, Events: []event.Event{&event.Removed{By: "op"}}}))
+		h.must(h.CommitOutcome(t.Context(), Outcome{ID: removed, Events: []event.Event{&event.Removed{By: "op"}}}))
 		h.expect(removed, "content false, dead [], bounces failed")
 	})
 }
@@ -176,8 +176,8 @@ func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
 		id := h.accept(10, "a@b.example", "b@b.example")
 		first, second := h.bounce(id, 0), h.bounce(id, 1)
 		merged := []event.Event{&event.Removed{MergedInto: first}}
-		h.must(h.Resolve(t.Context(), Outcome{ID: first, Events: merged, Report: newBounce()}))
-		h.must(h.Resolve(t.Context(), Outcome{ID: second, Events: merged}))
+		h.must(h.CommitOutcome(t.Context(), Outcome{ID: first, Events: merged, Report: newBounce()}))
+		h.must(h.CommitOutcome(t.Context(), Outcome{ID: second, Events: merged}))
 		h.expect(id, "content true, dead [], bounces queued")
 		bounces, _ := h.Bounces(t.Context(), h.LocalHistory(id))
 		h.reject(bounces[0].ID, 0)
@@ -186,7 +186,7 @@ func TestMergedBounceDecidesForAllThatItReplaces(t *testing.T) {
 }
 
 func TestNoDeadLettersWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {Retention: retain(Retention{Undelivered: time.Hour}), Level: func() int { return event.DeadLettersVersion - 1 }}} {
+	for _, o := range []Options{{}, {Retention: retain(Retention{Undelivered: time.Hour}), FormatVersion: func() int { return event.DeadLettersVersion - 1 }}} {
 		withFailures(t, o, func(t *testing.T, h failingQueue) {
 			id := h.accept(10, "a@b.example")
 			report := newBounce()
@@ -286,9 +286,9 @@ func TestResendOfFailedAliasMembers(t *testing.T) {
 		for n, members := range [][]string{{"good@c.example", "bad@c.example", "slow@c.example"}, {"typo@c.example"}} {
 			e := &event.Expanded{Recipient: uint32(n), Router: "aliases", Handling: mail.Handling{Data: "list"}}
 			for _, r := range submission(members...).Envelope.Recipients {
-				e.Into = append(e.Into, event.Child{Recipient: r})
+				e.Children = append(e.Children, event.Child{Recipient: r})
 			}
-			h.must(h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{e}}))
+			h.must(h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{e}}))
 		}
 		h.succeed(id, 2)
 		h.reject(h.bounce(id, 3, 5), 0)
@@ -317,11 +317,11 @@ func (l *evictionLog) Write(line []byte) (int, error) {
 func TestFloodOfFailuresIsEvictedAndReported(t *testing.T) {
 	testenv.SkipIfShort(t, "fails 20,000 messages")
 	evictions := new(evictionLog)
-	o := Options{Retention: retain(Retention{Undelivered: time.Hour}), TrustedClient: func(string) bool { return false }, Log: slog.New(slog.NewTextHandler(evictions, nil))}
+	o := Options{Retention: retain(Retention{Undelivered: time.Hour}), IsTrustedClient: func(string) bool { return false }, Log: slog.New(slog.NewTextHandler(evictions, nil))}
 	withFailures(t, o, func(t *testing.T, h failingQueue) {
 		var flood []event.Group
 		for n := range 2 * 10_002 {
-			a := &event.Accepted{ID: h.newMessageID(1), Envelope: submission("a@b.example").Envelope, Assigned: mail.NamedApplication("flood")}
+			a := &event.Accepted{ID: h.newMessageID(1), Envelope: submission("a@b.example").Envelope, AssignedApplication: mail.NamedApplication("flood")}
 			a.Client.IP = "192.0.2.1"
 			a.OwnClient = n%2 == 0
 			bounce := h.completeDSN(Outcome{ID: a.ID, Report: newBounce()})

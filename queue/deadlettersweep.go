@@ -43,19 +43,19 @@ const (
 // sweeperReplicas reads this node's replicas; see query.Replicas.
 type sweeperReplicas interface {
 	View(shard uint16, f func(state.Reader)) error
-	Glance(shard uint16, f func(state.Reader)) error
+	ViewCached(shard uint16, f func(state.Reader)) error
 }
 
 // sweeperOptions holds the dependencies of a deadLetterSweeper. All are required, and must be safe for concurrent use.
 type sweeperOptions struct {
 	Replicas sweeperReplicas
-	Clock    *clock.Watch
+	Clock    *clock.Monitor
 	// Retention returns how long a dead letter is retained.
 	Retention func() time.Duration
-	// Trusted reports whether the relay knows the address of a client that has not authenticated.
-	Trusted func(ip string) bool
-	Log     *slog.Logger
-	Meter   metric.Meter
+	// IsTrustedClient reports whether the relay knows the address of a client that has not authenticated.
+	IsTrustedClient func(ip string) bool
+	Log             *slog.Logger
+	Meter           metric.Meter
 }
 
 // deadLetterSweeper maintains the undelivered messages of the shards that this node leads.
@@ -126,21 +126,21 @@ func (s *deadLetterSweeper) Run(ctx context.Context, l sweptLeader) {
 func (s *deadLetterSweeper) sweep(ctx context.Context, l sweptLeader) {
 	// Without the results of the bounces, mail would be evicted to make space for mail that can go.
 	if s.commit(ctx, l, s.findEndedBounces(l)) {
-		s.commit(ctx, l, s.findExcess(l))
+		s.commit(ctx, l, s.findDismissals(l))
 	}
 }
 
 // count returns the shard's counters, which are zero once the replica is gone.
 func (s *deadLetterSweeper) count(l sweptLeader) (counts state.UndeliveredCounts) {
-	_ = s.o.Replicas.Glance(l.Shard(), func(r state.Reader) { counts = state.CountUndelivered(r) })
+	_ = s.o.Replicas.ViewCached(l.Shard(), func(r state.Reader) { counts = state.CountUndelivered(r) })
 	return counts
 }
 
 // sweepDecision is an event about an undelivered message. report, unless nil, is called if it may have been applied.
 type sweepDecision struct {
-	id     mail.MessageID
-	event  event.Event
-	report func()
+	id        mail.MessageID
+	event     event.Event
+	onApplied func()
 }
 
 // commit proposes the decisions, and reports whether all of them got a result.
@@ -154,11 +154,11 @@ func (s *deadLetterSweeper) commit(ctx context.Context, l sweptLeader, all []swe
 		for i, v := range verdicts {
 			// After an unknown outcome, a second report is better than none.
 			unknown := v.Err != nil && !v.NotProposed()
-			if decisions[i].report != nil && (unknown || v.Result == state.Applied) {
-				decisions[i].report()
+			if decisions[i].onApplied != nil && (unknown || v.Result == state.Applied) {
+				decisions[i].onApplied()
 			}
 		}
-		if slices.ContainsFunc(verdicts, func(v batch.Verdict) bool { return !v.Definite() }) {
+		if slices.ContainsFunc(verdicts, func(v batch.Verdict) bool { return !v.IsDefinite() }) {
 			return false
 		}
 	}
@@ -190,7 +190,7 @@ func (s *deadLetterSweeper) findEndedBounces(l sweptLeader) (decisions []sweepDe
 func (s *deadLetterSweeper) endBounce(u state.Undelivered, owed mail.MessageID, result bounceResult) sweepDecision {
 	d := sweepDecision{id: u.ID, event: &event.BounceCompleted{Bounce: owed, Delivered: result.State == bounceDelivered}}
 	if result.State != bounceDelivered {
-		d.report = func() {
+		d.onApplied = func() {
 			s.o.Log.Warn("the bounce did not reach the sender, so the message is retained as a dead letter",
 				"id", u.ID, "application", u.Owner, "bounce", result.ID, "to", result.To.String(), "state", string(result.State), "reply", result.Reply.Text)
 		}
@@ -198,11 +198,11 @@ func (s *deadLetterSweeper) endBounce(u state.Undelivered, owed mail.MessageID, 
 	return d
 }
 
-// findExcess returns a Dismissed for each message that has expired or must be evicted.
-func (s *deadLetterSweeper) findExcess(l sweptLeader) (decisions []sweepDecision) {
-	// Read the time first, so that Trusted detects any jump that affected it.
+// findDismissals returns a Dismissed for each message that has expired or must be evicted.
+func (s *deadLetterSweeper) findDismissals(l sweptLeader) (decisions []sweepDecision) {
+	// Read the time first, so that IsTrustedClient detects any jump that affected it.
 	now := l.Now()
-	trustedClock := s.o.Clock.Trusted()
+	trustedClock := s.o.Clock.IsTrusted()
 	retention := s.o.Retention()
 	_ = s.o.Replicas.View(l.Shard(), func(r state.Reader) {
 		_, restored := state.ReadSuspension(r) // the operator has not yet reviewed the backup's mail
@@ -211,7 +211,7 @@ func (s *deadLetterSweeper) findExcess(l sweptLeader) (decisions []sweepDecision
 			expired := retention == 0 || (u.Waiting == 0 && now.Sub(u.Since) >= retention)
 			if expired && trustedClock && !restored {
 				decisions = append(decisions, s.dismiss(r, u, reasonExpired))
-			} else if u.Client != "" && !s.o.Trusted(u.Client) {
+			} else if u.Client != "" && !s.o.IsTrustedClient(u.Client) {
 				untrusted = append(untrusted, u)
 			}
 			return true
@@ -229,7 +229,7 @@ func (s *deadLetterSweeper) dismiss(r state.Reader, u state.Undelivered, reason 
 	if u.IsListedAsRetained(r) {
 		text = "the sender of a failed message has not been told; it is not listed as a dead letter, but quorumta queue resend --failed still finds it"
 	}
-	return sweepDecision{id: u.ID, event: &event.Dismissed{}, report: func() {
+	return sweepDecision{id: u.ID, event: &event.Dismissed{}, onApplied: func() {
 		s.countDeleted(reason, 1)
 		s.o.Log.Warn(text, "id", u.ID, "reason", reason, "application", u.Owner, "size", u.Size, "dead_letter", u.IsDeadLetter())
 	}}

@@ -38,9 +38,9 @@ func (q *Queue) BeginDeduplicated(ctx context.Context, f *intake.Fingerprint, w 
 	return q.intake.Begin(ctx, f, w, prefix)
 }
 
-// Find returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
-func (q *Queue) Find(ctx context.Context, f *intake.Fingerprint) (mail.MessageID, error) {
-	return q.owners.Earlier(ctx, f, 0)
+// FindByIdempotencyKey returns the ID of the message that was submitted with an idempotency key, or "" if there is none.
+func (q *Queue) FindByIdempotencyKey(ctx context.Context, f *intake.Fingerprint) (mail.MessageID, error) {
+	return q.owners.FindInFormerOwners(ctx, f, 0)
 }
 
 // ownerShards finds the shard that deduplicates a fingerprint. It implements intake.OwnerShards.
@@ -53,11 +53,11 @@ type ownerShards struct {
 }
 
 // shardOutage records when a shard was first and last found unavailable.
-type shardOutage struct{ since, last time.Time }
+type shardOutage struct{ firstSeenAt, lastSeenAt time.Time }
 
-// Home returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
+// OwnerShard returns the owner shard of a fingerprint and whether it accepts mail now. It returns 0 if no shard can
 // be the owner at present. It implements intake.OwnerShards.
-func (own *ownerShards) Home(f *intake.Fingerprint) (shard uint16, ready bool) {
+func (own *ownerShards) OwnerShard(f *intake.Fingerprint) (shard uint16, ready bool) {
 	var awaited uint16
 	for _, id := range f.RankOwners(own.q.members.Shards()) {
 		err := own.q.members.Accepting(id)
@@ -77,10 +77,10 @@ func (own *ownerShards) Home(f *intake.Fingerprint) (shard uint16, ready bool) {
 	return awaited, false
 }
 
-// Earlier looks for the fingerprint in its former owner shards and returns the first message found, or "".
+// FindInFormerOwners looks for the fingerprint in its former owner shards and returns the first message found, or "".
 // Shards are numbered in order of creation, and each one owned the fingerprints for which it ranked first at
-// the time. A retiring shard is not an owner but still knows its keys. Earlier implements intake.OwnerShards.
-func (own *ownerShards) Earlier(ctx context.Context, f *intake.Fingerprint, owner uint16) (mail.MessageID, error) {
+// the time. A retiring shard is not an owner but still knows its keys. FindInFormerOwners implements intake.OwnerShards.
+func (own *ownerShards) FindInFormerOwners(ctx context.Context, f *intake.Fingerprint, owner uint16) (mail.MessageID, error) {
 	shards := own.q.members.Shards()
 	started := time.Now()
 	if owner != 0 && f.IsKnownAbsent(shards, started) {
@@ -95,7 +95,7 @@ func (own *ownerShards) Earlier(ctx context.Context, f *intake.Fingerprint, owne
 		if id == owner {
 			continue
 		}
-		if first, err := own.First(ctx, id, f.Key()); err != nil || first != "" {
+		if first, err := own.FindOriginal(ctx, id, f.Key()); err != nil || first != "" {
 			return first, err
 		}
 	}
@@ -140,16 +140,16 @@ func (own *ownerShards) shouldWait(shard uint16) bool {
 	}
 	now := time.Now()
 	o, known := own.outages[shard]
-	if !known || now.Sub(o.last) > maxOwnerWait { // a new outage
-		o.since = now
+	if !known || now.Sub(o.lastSeenAt) > maxOwnerWait { // a new outage
+		o.firstSeenAt = now
 	}
-	before := o.last.Sub(o.since) <= maxOwnerWait
-	o.last = now
+	before := o.lastSeenAt.Sub(o.firstSeenAt) <= maxOwnerWait
+	o.lastSeenAt = now
 	if own.outages == nil {
 		own.outages = map[uint16]shardOutage{}
 	}
 	own.outages[shard] = o
-	waits := now.Sub(o.since) <= maxOwnerWait
+	waits := now.Sub(o.firstSeenAt) <= maxOwnerWait
 	if before && !waits {
 		own.q.o.Log.Warn("deduplication is suspended for a shard that has no leader or no second zone; resubmitted messages may be delivered twice", "shard", shard)
 	}
@@ -162,25 +162,25 @@ type dedupRequest struct {
 	Key   []byte `json:"key"`
 }
 
-// First asks the shard's leader for the message with a deduplication key. It implements intake.OwnerShards.
-func (own *ownerShards) First(ctx context.Context, shard uint16, key event.DedupKey) (mail.MessageID, error) {
+// FindOriginal asks the shard's leader for the message with a deduplication key. It implements intake.OwnerShards.
+func (own *ownerShards) FindOriginal(ctx context.Context, shard uint16, key event.DedupKey) (mail.MessageID, error) {
 	req := dedupRequest{shard, key[:]}
-	leader := own.q.members.Leader(shard)
-	if own.q.shards.activeLeader(shard) != nil || leader == "" || leader == own.q.self.Node {
-		return own.serveFirst(ctx, req)
+	leaderName := own.q.members.Leader(shard)
+	if own.q.shards.activeLeader(shard) != nil || leaderName == "" || leaderName == own.q.self.Node {
+		return own.serveFindOriginal(ctx, req)
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	defer own.q.shards.watchLeader(shard, leader, cancel)()
-	return callFindOriginal.Call(ctx, own.q.members.Call, leader, req)
+	defer own.q.shards.watchLeader(shard, leaderName, cancel)()
+	return callFindOriginal.Call(ctx, own.q.members.Call, leaderName, req)
 }
 
-// serveFirst looks up a deduplication key. It fails unless this node is the active leader, because a follower
+// serveFindOriginal looks up a deduplication key. It fails unless this node is the active leader, because a follower
 // may not have applied every entry.
-func (own *ownerShards) serveFirst(_ context.Context, req dedupRequest) (first mail.MessageID, err error) {
+func (own *ownerShards) serveFindOriginal(_ context.Context, req dedupRequest) (originalID mail.MessageID, err error) {
 	if own.q.shards.activeLeader(req.Shard) == nil || len(req.Key) != len(event.DedupKey{}) {
 		return "", batch.ErrNoLeader
 	}
-	err = own.q.shards.View(req.Shard, func(r state.Reader) { first = state.FindByDeduplicationKey(r, event.DedupKey(req.Key)) })
-	return first, err
+	err = own.q.shards.View(req.Shard, func(r state.Reader) { originalID = state.FindByDeduplicationKey(r, event.DedupKey(req.Key)) })
+	return originalID, err
 }

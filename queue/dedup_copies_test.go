@@ -13,7 +13,7 @@ func TestOnlyOwnRecipientsEndDeduplication(t *testing.T) {
 				h.must(err)
 				h.succeed(id, 1-lost)
 				if removed {
-					h.must(h.Operate(t.Context(), ActionRemove, id, "op", ""))
+					h.must(h.ApplyAction(t.Context(), ActionRemove, id, "op", ""))
 				} else {
 					h.reject(id, lost)
 				}

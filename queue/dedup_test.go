@@ -80,7 +80,7 @@ func TestResubmissionGetsOriginalID(t *testing.T) {
 		}
 		_, leader := w.awaitLeader(first["a"].Shard())
 		for _, content := range []string{"b", strings.Repeat("c", 600<<10)} {
-			if err := leader.queue.Operate(t.Context(), queue.ActionRemove, first[content], "op", "test"); err != nil {
+			if err := leader.queue.ApplyAction(t.Context(), queue.ActionRemove, first[content], "op", "test"); err != nil {
 				t.Fatal(err)
 			}
 			id, err := w.submitOnce(w.nodes["n2"], content)

@@ -6,9 +6,9 @@ import (
 	"quorumta/queue/leader"
 )
 
-// Helpers returns the other full replicas of a shard that may deliver its mail for this node, in a stable order.
+// DelegationCandidates returns the other full replicas of a shard that may deliver its mail for this node, in a stable order.
 // missing is true if one more exists but is down or draining. Cordoned nodes and witnesses do not count.
-func (q *Queue) Helpers(shard uint16) (ready []string, missing bool) {
+func (q *Queue) DelegationCandidates(shard uint16) (ready []string, missing bool) {
 	holders := q.node.Holders(shard)
 	if len(holders) == 0 {
 		return nil, false
@@ -29,10 +29,10 @@ func (q *Queue) Helpers(shard uint16) (ready []string, missing bool) {
 	return slices.Concat(ready[first:], ready[:first]), missing
 }
 
-// Follower returns a Leader that only reads this node's replica of a shard that another node leads in term. It
+// ReadOnlyLeader returns a Leader that only reads this node's replica of a shard that another node leads in term. It
 // returns nil if there is no healthy replica.
-func (q *Queue) Follower(shard uint16, term uint64) *leader.Leader {
-	if !q.shards.Here(shard) || !q.node.Healthy() {
+func (q *Queue) ReadOnlyLeader(shard uint16, term uint64) *leader.Leader {
+	if !q.shards.HasReplica(shard) || !q.node.Healthy() {
 		return nil
 	}
 	return leader.NewReadOnly(q.shards.ctx, q.leaderOptions, shard, term)

@@ -14,9 +14,9 @@ import (
 type Dispatcher interface {
 	// Locator returns a Locator for one scan.
 	Locator() query.Locator
-	// IsPlanned reports whether a message that has been due for some time waits only for an operator's suspension,
+	// IsPlannedWait reports whether a message that has been due for some time waits only for an operator's suspension,
 	// or for its turn under a rate limit. It does not read the message.
-	IsPlanned(l *leader.Leader, id mail.MessageID, overdue time.Duration) bool
+	IsPlannedWait(l *leader.Leader, id mail.MessageID, overdue time.Duration) bool
 }
 
 // SetDispatcher registers the component that delivers the mail.
@@ -31,9 +31,9 @@ func (q *Queue) newLocator() query.Locator {
 	return (*d).Locator()
 }
 
-// Waiting returns the mail that waits for each next hop and each suspension.
-func (q *Queue) Waiting(ctx context.Context) (query.WaitingMail, error) {
-	return q.queries.Waiting(ctx)
+// WaitingMail returns the mail that waits for each next hop and each suspension.
+func (q *Queue) WaitingMail(ctx context.Context) (query.WaitingMail, error) {
+	return q.queries.WaitingMail(ctx)
 }
 
 // longestOverdue returns how long the most overdue message of a shard has been due, apart from planned waits.
@@ -41,7 +41,7 @@ func (q *Queue) longestOverdue(l *leader.Leader, r state.Reader, now time.Time) 
 	d := q.dispatcher.Load()
 	row, found := q.overdue.find(l.Shard(), dueIndex{
 		read:      func(after state.DueRow, limit int) []state.DueRow { return state.DueRows(r, after, now, limit) },
-		isPlanned: func(row state.DueRow) bool { return d != nil && (*d).IsPlanned(l, row.ID, now.Sub(row.Due)) },
+		isPlanned: func(row state.DueRow) bool { return d != nil && (*d).IsPlannedWait(l, row.ID, now.Sub(row.Due)) },
 	})
 	if !found {
 		return 0

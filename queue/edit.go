@@ -14,13 +14,13 @@ import (
 )
 
 // CheckEdit returns the message that Edit would change, or the error that it would return.
-func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w RecipientEdit) (*state.Message, error) {
+func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, request RecipientEdit) (*state.Message, error) {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return nil, err
 	}
-	m, err := q.Queued(ctx, id)
+	m, err := q.QueuedMessage(ctx, id)
 	if err == nil {
-		_, err = planEdit(m, &w, 0)
+		_, err = planEdit(m, &request, 0)
 	}
 	return m, err
 }
@@ -28,14 +28,14 @@ func (q *Queue) CheckEdit(ctx context.Context, id mail.MessageID, w RecipientEdi
 // Edit changes the recipients of a message and records the operator and the reason. It returns ErrRefused if
 // the edit does not apply to the message, ErrNotFound if the message is not queued, and ErrUnavailable if the
 // shard does not respond.
-func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w RecipientEdit, by, reason string) error {
+func (q *Queue) Edit(ctx context.Context, id mail.MessageID, request RecipientEdit, by, reason string) error {
 	if err := q.checkFormatVersion(event.Group{ID: id, Events: []event.Event{&event.Edited{}}}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
 	defer cancel()
 	countBefore := 0 // the recipient count before a proposal that may have been committed
-	var tried *event.Edited
+	var lastProposed *event.Edited
 	start := q.clock.Now()
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		m, _, err := q.Show(ctx, id)
@@ -43,27 +43,27 @@ func (q *Queue) Edit(ctx context.Context, id mail.MessageID, w RecipientEdit, by
 		case err != nil:
 			return markOutcomeUnknown(err, countBefore > 0)
 		case m == nil && countBefore > 0:
-			return q.confirmFromHistory(ctx, id, tried, start)
+			return q.confirmFromHistory(ctx, id, lastProposed, start)
 		case m == nil:
 			return fmt.Errorf("%w in the queue: %s", leader.ErrNotFound, id)
 		}
-		edited, err := planEdit(m, &w, countBefore)
+		edited, err := planEdit(m, &request, countBefore)
 		if err != nil || edited == nil {
 			return markOutcomeUnknown(err, countBefore > 0)
 		}
 		edited.By = by
-		edited.Why = reason
+		edited.Reason = reason
 		v := q.shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{edited}})
 		switch {
-		case v.Definite() && v.Result.OK():
+		case v.IsDefinite() && v.Result.OK():
 			return nil
-		case v.Definite() && v.Result != state.Stale && v.Result != state.UnknownMessage:
+		case v.IsDefinite() && v.Result != state.Stale && v.Result != state.UnknownMessage:
 			return fmt.Errorf("cannot edit %s: the queue did not apply the change (result %q); check the message with quorumta queue show, then try again", id, v.Result)
-		case !v.Definite() && !v.NotProposed() && countBefore == 0:
+		case !v.IsDefinite() && !v.NotProposed() && countBefore == 0:
 			countBefore = len(m.Recipients)
-			tried = edited
+			lastProposed = edited
 		}
-		// The recipients changed (Stale), the message left the queue (Unknown), or there was no definite
+		// The recipients changed (Stale), the message left the queue (OutcomeUnknown), or there was no definite
 		// verdict: read the message again.
 		if !timeutil.Sleep(ctx, wait) {
 			return markOutcomeUnknown(fmt.Errorf("%w: shard %d is not responding: %w", intake.ErrUnavailable, id.Shard(), v.Error()), countBefore > 0)

@@ -84,7 +84,7 @@ func TestRecipientsAreEditedOnce(t *testing.T) {
 
 // Editing fails until the upgrade is finalized. Rerouting works without a reason, which older members support.
 func TestEditRequiresFinalizedUpgrade(t *testing.T) {
-	h := open(t, 1, Options{Level: func() int { return 2 }})
+	h := open(t, 1, Options{FormatVersion: func() int { return 2 }})
 	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	if err := h.Edit(t.Context(), id, RecipientEdit{Drop: []mail.Address{recipient("a")}}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
@@ -93,7 +93,7 @@ func TestEditRequiresFinalizedUpgrade(t *testing.T) {
 	if err := h.Reroute(t.Context(), id, []string{"h"}, "op", "a reason"); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Reroute() with a reason = %v, want ErrTooNew", err)
 	}
-	if n, err := h.countChanged(t.Context(), Change{Act: ActionReroute, Hosts: []string{"h"}, By: "op"}, query.Selection{Domain: "b.example"}); err != nil || n != 1 {
+	if n, err := h.countChanged(t.Context(), Change{Action: ActionReroute, Hosts: []string{"h"}, By: "op"}, query.Selection{Domain: "b.example"}); err != nil || n != 1 {
 		t.Errorf("countChanged(reroute) = %d, %v, want 1", n, err)
 	}
 }

@@ -43,7 +43,7 @@ func (req *RecipientEdit) Size() int { return len(req.Drop) + len(req.Add) + len
 // planEdit returns the event that applies the changes to m, or nil if nothing remains to be done. On a retry,
 // since is the recipient count at the first try, so that changes are not repeated; otherwise it is 0. Errors
 // wrap ErrRefused.
-func planEdit(m *state.Message, req *RecipientEdit, since int) (*event.Edited, error) {
+func planEdit(m *state.Message, req *RecipientEdit, countBefore int) (*event.Edited, error) {
 	switch n := req.Size(); {
 	case n == 0:
 		return nil, fmt.Errorf("%w: specify recipients to drop, add or replace", ErrRefused)
@@ -53,15 +53,15 @@ func planEdit(m *state.Message, req *RecipientEdit, since int) (*event.Edited, e
 		return nil, fmt.Errorf("%w: a message can have at most %d recipients", ErrRefused, maxRecipientsAfterEdit)
 	}
 	p := editPlanner{
-		m: m, since: since, queued: map[string][]uint32{}, used: map[uint32]bool{},
-		edited: event.Edited{Count: uint32(len(m.Recipients))},
+		m: m, countBefore: countBefore, queued: map[string][]uint32{}, used: map[uint32]bool{},
+		edited: event.Edited{ExpectedCount: uint32(len(m.Recipients))},
 	}
 	for i := range m.Recipients {
 		if r := &m.Recipients[i]; r.Phase.IsQueued() && r.Item == "" && (!r.Copy || !req.WithoutCopies) {
 			p.queued[r.Address.Key()] = append(p.queued[r.Address.Key()], uint32(i))
 		}
 	}
-	if len(p.queued) == 0 && req.WithoutCopies && since == 0 {
+	if len(p.queued) == 0 && req.WithoutCopies && countBefore == 0 {
 		return nil, fmt.Errorf("%w: the message has no queued recipient", ErrRefused)
 	}
 	for _, a := range req.Drop {
@@ -85,8 +85,8 @@ func planEdit(m *state.Message, req *RecipientEdit, since int) (*event.Edited, e
 
 // editPlanner builds an Edited event.
 type editPlanner struct {
-	m     *state.Message
-	since int
+	m           *state.Message
+	countBefore int
 	// queued indexes the queued recipients by address, which aliases can repeat. used marks those already named.
 	queued map[string][]uint32
 	used   map[uint32]bool
@@ -96,7 +96,7 @@ type editPlanner struct {
 // find returns the queued recipients with an address. Finding none is an error, except on a retry.
 func (p *editPlanner) find(a mail.Address) ([]uint32, error) {
 	found := p.queued[a.Key()]
-	if len(found) == 0 && p.since == 0 {
+	if len(found) == 0 && p.countBefore == 0 {
 		return nil, fmt.Errorf("%w: <%s> is not a queued recipient of this message", ErrRefused, a)
 	}
 	for _, n := range found {
@@ -127,11 +127,11 @@ func (p *editPlanner) replace(r Replacement) error {
 		if p.m.Recipients[n].Phase == state.InFlight {
 			return fmt.Errorf("%w: delivery to <%s> is in progress; hold the message, wait for the attempt to finish, then try again", ErrRefused, r.Old)
 		}
-		if of.Original == "" && of.Address.ASCII() {
+		if of.Original == "" && of.Address.IsASCII() {
 			of.Original = "rfc822;" + of.Address.String()
 		}
 		of.Address = r.New
-		p.edited.Add = append(p.edited.Add, event.Addition{Recipient: of, Instead: n + 1})
+		p.edited.Add = append(p.edited.Add, event.Addition{Recipient: of, Replaces: n + 1})
 	}
 	return nil
 }
@@ -143,7 +143,7 @@ func (p *editPlanner) add(a mail.Address) {
 			return
 		}
 	}
-	for i := p.since; p.since > 0 && i < len(p.m.Recipients); i++ {
+	for i := p.countBefore; p.countBefore > 0 && i < len(p.m.Recipients); i++ {
 		if p.m.Recipients[i].Address.Key() == a.Key() {
 			return
 		}

@@ -39,9 +39,9 @@ func format(e *event.Edited) string {
 	if e == nil {
 		return "nothing"
 	}
-	s := fmt.Sprint("of ", e.Count, ": drop ", e.Drop)
+	s := fmt.Sprint("of ", e.ExpectedCount, ": drop ", e.Drop)
 	for _, a := range e.Add {
-		s += fmt.Sprintf(", <%s> for %d %s %d", a.Address, a.Instead, a.Original, a.Notify)
+		s += fmt.Sprintf(", <%s> for %d %s %d", a.Address, a.Replaces, a.Original, a.Notify)
 	}
 	return s
 }

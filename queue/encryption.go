@@ -33,33 +33,33 @@ func (q *Queue) spansZones() bool {
 	return false
 }
 
-// reveal restores the private fields of a message, which may be nil, and of the Accepted in its history. They stay
+// decryptPrivateFields restores the private fields of a message, which may be nil, and of the Accepted in its history. They stay
 // concealed if this node lacks the key, so that the rest can still be shown.
-func (q *Queue) reveal(m *state.Message, history []state.Record) {
+func (q *Queue) decryptPrivateFields(m *state.Message, history []state.Record) {
 	if m != nil {
 		_, _ = content.DecryptPrivateFields(q.o.Keys.Ring(), &m.Accepted)
 	}
 	if len(history) == 0 {
 		return
 	}
-	if stored, ok := history[0].Event.(*event.Accepted); ok && stored.Concealed() {
+	if stored, ok := history[0].Event.(*event.Accepted); ok && stored.HasEncryptedPrivateFields() {
 		a := *stored
 		_, _ = content.DecryptPrivateFields(q.o.Keys.Ring(), &a)
 		history[0].Event = &a
 	}
 }
 
-// contentKey returns the key of a message that Show or Histories has returned, or nil if it is not encrypted. It
+// contentKey returns the key of a message that Show or EachHistory has returned, or nil if it is not encrypted. It
 // fails with ErrRefused if the key is missing, and with ErrDamaged if the message does not authenticate.
 func (q *Queue) contentKey(a *event.Accepted) (*encryption.Key, error) {
-	if !a.Encrypted() {
+	if !a.IsEncrypted() {
 		return nil, nil
 	}
 	key, err := q.o.Keys.Ring().Key(a.Encryption.Key)
 	switch {
 	case err != nil:
 		return nil, errutil.Mark(fmt.Errorf("cannot decrypt message %s on node %s: %w", a.ID, q.self.Node, err), ErrRefused)
-	case a.Concealed():
+	case a.HasEncryptedPrivateFields():
 		return nil, fmt.Errorf("cannot decrypt message %s: %w", a.ID, leader.ErrDamaged)
 	}
 	return key, nil

@@ -81,7 +81,7 @@ func TestEncryptedContent(t *testing.T) {
 
 		large := h.submit(largeSecret, "a@b.example")
 		s := submission("a@b.example")
-		s.Header, s.Inputs = []mail.HeaderEdit{{Put: "X-Rule: secret\r\n"}}, "h:Subject=secret"
+		s.Header, s.Inputs = []mail.HeaderEdit{{Insert: "X-Rule: secret\r\n"}}, "h:Subject=secret"
 		s.Journal = &intake.Journal{Envelope: s.Envelope, Frame: func(_, _ mail.MessageID) intake.Frame { return intake.Frame{Before: []byte("secret")} }}
 		edited := h.submitAndBounce(s)
 		resent, err := h.Resend(t.Context(), edited, nil, "op", "")
@@ -104,7 +104,7 @@ func TestEncryptedContent(t *testing.T) {
 		})
 		expectContent(t, o, old, smallSecret)
 		expectContent(t, o, resentLarge, largeSecret)
-		if m, _ := o.Message(resent); !slices.Equal(m.Accepted.Header, []mail.HeaderEdit{{At: uint32(len(received(edited))), Put: "X-Rule: secret\r\n"}}) {
+		if m, _ := o.Message(resent); !slices.Equal(m.Accepted.Header, []mail.HeaderEdit{{Offset: uint32(len(received(edited))), Insert: "X-Rule: secret\r\n"}}) {
 			t.Errorf("the leader sees the header edits %+v", m.Accepted.Header)
 		}
 		if text, _, err := h.ContentPrefix(t.Context(), resent, 1000); err != nil || !bytes.Contains(text, []byte("X-Rule: secret\r\nSubject: x")) {
@@ -139,7 +139,7 @@ func TestKeyChangeDuringUpload(t *testing.T) {
 			synctest.Wait()
 			time.Sleep(time.Second) // virtual time, in which the first upload is abandoned
 			h.expectKeysInUse(state.KeyUse{Key: encryption.KeyID(key.Load()), Queued: 1})
-			if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
+			if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(2 * time.Minute) // until its content is discarded
@@ -194,7 +194,7 @@ func TestWrongKeyIsATemporaryFailure(t *testing.T) {
 		}
 		stale, _ := o.Message(id)
 		keys.use(right)
-		if _, err := o.Open(&stale.Accepted); !errors.Is(err, encryption.ErrNoKey) {
+		if _, err := o.OpenContent(&stale.Accepted); !errors.Is(err, encryption.ErrNoKey) {
 			t.Errorf("Open() of a message without its header edits = %v, want ErrNoKey", err)
 		}
 		if kinds := h.kinds(id); !slices.Equal(kinds, []event.Kind{event.KindAccepted}) {
@@ -222,8 +222,8 @@ func TestDeduplicationKeyDoesNotConfirmContent(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if m, _ := o.Message(ids[0]); ids[0] != ids[1] || m.Accepted.Key == guess.Key() {
-			t.Errorf("the submissions got the IDs %v and the key %x, want one ID and another key than %x", ids, m.Accepted.Key, guess.Key())
+		if m, _ := o.Message(ids[0]); ids[0] != ids[1] || m.Accepted.DedupKey == guess.Key() {
+			t.Errorf("the submissions got the IDs %v and the key %x, want one ID and another key than %x", ids, m.Accepted.DedupKey, guess.Key())
 		}
 	})
 }

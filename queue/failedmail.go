@@ -29,7 +29,7 @@ func (q *Queue) discardFailedLoop(ctx context.Context, l *leader.Leader) {
 
 // discardFailed is one sweep of discardFailedLoop. It commits one batch at a time, so that mail can flow in between.
 func (q *Queue) discardFailed(ctx context.Context, l *leader.Leader) {
-	now := l.Now() // first, so that Trusted detects any jump that affected it
+	now := l.Now() // first, so that IsTrustedClient detects any jump that affected it
 	var oldest time.Time
 	var timeline state.Timeline
 	_ = q.shards.View(l.Shard(), func(r state.Reader) { // a replica that is gone retains nothing
@@ -39,9 +39,9 @@ func (q *Queue) discardFailed(ctx context.Context, l *leader.Leader) {
 	if oldest.IsZero() {
 		return
 	}
-	period, evicting := q.failedRetention(l.Shard(), now.Sub(timeline.Wall(oldest)))
-	before := timeline.Stamp(now.Add(-period)).UTC().Truncate(time.Millisecond)
-	if !oldest.Before(before) || (!evicting && !q.clock.Trusted()) {
+	period, evicting := q.failedRetention(l.Shard(), now.Sub(timeline.ToWall(oldest)))
+	before := timeline.ToStamp(now.Add(-period)).UTC().Truncate(time.Millisecond)
+	if !oldest.Before(before) || (!evicting && !q.clock.IsTrusted()) {
 		return
 	}
 	if evicting {
@@ -63,8 +63,8 @@ func (q *Queue) failedRetention(shard uint16, oldest time.Duration) (period time
 	case errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull):
 		return 0, true
 	case q.node.NearlyFull(shard):
-		return max(q.retention().Content, min(q.expiry().Failed, oldest-oldest/evictionDivisor)), true
+		return max(q.retention().Content, min(q.expiryAges().Failed, oldest-oldest/evictionDivisor)), true
 	}
-	periods := q.expiry()
+	periods := q.expiryAges()
 	return max(periods.Content, periods.Failed), false
 }

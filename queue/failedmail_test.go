@@ -67,7 +67,7 @@ func TestAllFailedMailOfOwnClientsIsRetained(t *testing.T) {
 }
 
 func TestNoFailedMailWithoutRetentionOrBeforeTheUpgrade(t *testing.T) {
-	for _, o := range []Options{{}, {Retention: retain(Retention{Failed: time.Hour}), Level: func() int { return 12 }}} {
+	for _, o := range []Options{{}, {Retention: retain(Retention{Failed: time.Hour}), FormatVersion: func() int { return 12 }}} {
 		withFailures(t, o, func(t *testing.T, h failingQueue) {
 			id := h.acceptOwn("a@b.example")
 			h.reject(id, 0)
@@ -124,7 +124,7 @@ func TestFailedMailIsEvictedBeforeNewMailIsRefused(t *testing.T) {
 		const reserve = 8 << 20
 		disk := &gaugedDisk{FS: vfs.NewMem()}
 		disk.free.Store(2 * reserve)
-		h := openFailing(t, cluster.Options{Shards: 1, FS: disk, FreeDisk: reserve})
+		h := openFailing(t, cluster.Options{Shards: 1, FS: disk, MinFreeBytes: reserve})
 		defer h.close()
 		old, dead := h.acceptOwn("old@b.example"), h.acceptOwn("dead@b.example")
 		h.reject(old, 0)

@@ -28,16 +28,16 @@ func (q *Queue) SubmitTo(ctx context.Context, store func(event.Group) error, pre
 	return q.intake.SubmitTo(ctx, store, shards[rand.N(len(shards))], prefix, content, s)
 }
 
-// FollowerOf is like Follower, but reads from view instead of a replica. view must be safe for concurrent use.
-func (q *Queue) FollowerOf(shard uint16, view leader.View) *leader.Leader {
+// ReadOnlyLeaderWithView is like ReadOnlyLeader, but reads from view instead of a replica. view must be safe for concurrent use.
+func (q *Queue) ReadOnlyLeaderWithView(shard uint16, view leader.View) *leader.Leader {
 	o := *q.leaderOptions
 	o.View = func(uint16) leader.View { return view }
 	return leader.NewReadOnly(q.shards.ctx, &o, shard, 0)
 }
 
-// RestoreNotes puts shared entries that an earlier process knew into effect on this node, each until it is superseded
+// RestoreEntries puts shared entries that an earlier process knew into effect on this node, each until it is superseded
 // or its shard's leader has been reached.
-func (q *Queue) RestoreNotes(saved []state.Entry) { q.notes.Restore(saved) }
+func (q *Queue) RestoreEntries(saved []state.Entry) { q.kv.Restore(saved) }
 
 // HandoverID is like ImportID, but also fails if the shard cannot commit the message now.
 func (q *Queue) HandoverID(ctx context.Context, original mail.MessageID) (mail.MessageID, error) {
@@ -69,8 +69,8 @@ func (q *Queue) chooseHandoverID(ctx context.Context, original mail.MessageID) (
 // does not suspend the message. It may modify the events.
 func (q *Queue) HandOver(ctx context.Context, g event.Group) error {
 	for _, e := range g.Events {
-		if doubted, ok := e.(*event.InDoubt); ok {
-			doubted.Hold = q.o.HoldDoubts
+		if inDoubt, ok := e.(*event.InDoubt); ok {
+			inDoubt.Hold = q.o.HoldInDoubt
 		}
 	}
 	result, err := q.proposeImport(ctx, g)

@@ -49,7 +49,7 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 		return false, 0, nil
 	}
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		history, stale, err := q.queries.History(ctx, id)
+		history, isStale, err := q.queries.History(ctx, id)
 		if err != nil {
 			return false, 0, err
 		}
@@ -61,14 +61,14 @@ func (q *Queue) recordFeedback(ctx context.Context, id mail.MessageID, r *feedba
 				g.Events = append(g.Events, e)
 			}
 		}
-		if len(g.Events) == 0 && (len(events) > 0 || !stale) {
+		if len(g.Events) == 0 && (len(events) > 0 || !isStale) {
 			return len(events) > 0, 0, nil
 		}
 		if len(g.Events) > 0 {
 			switch v := q.shards.Propose(ctx, id.Shard(), g); {
-			case v.Definite() && v.Result == state.Applied:
+			case v.IsDefinite() && v.Result == state.Applied:
 				return true, len(g.Events), nil
-			case v.Definite() && v.Result == state.Malformed:
+			case v.IsDefinite() && v.Result == state.Malformed:
 				return false, 0, errors.New("internal error: the queue rejected the bounce or complaint as malformed")
 			}
 		}
@@ -95,7 +95,7 @@ func indexRecipients(history []state.Record, reached []uint32) recipientIndex {
 				all = append(all, event.Child{Recipient: to})
 			}
 		case *event.Expanded:
-			all = append(all, e.Into...)
+			all = append(all, e.Children...)
 		case *event.Edited:
 			for _, to := range e.Add {
 				all = append(all, event.Child{Recipient: to.Recipient})
@@ -172,7 +172,7 @@ func feedbackEvents(r *feedback.Report, source event.FeedbackSource, x recipient
 		case r.Complaint != "":
 			events = append(events, &event.ComplaintReceived{Recipients: []uint32{n}, Type: r.Complaint, Source: source})
 		case forwarded:
-			events = append(events, &event.BounceReceived{Recipient: n, Reply: to.Reply, Final: to.Address.String(), Source: source})
+			events = append(events, &event.BounceReceived{Recipient: n, Reply: to.Reply, FinalAddress: to.Address.String(), Source: source})
 		default:
 			events = append(events, &event.BounceReceived{Recipient: n, Reply: to.Reply, Source: source})
 		}

@@ -27,7 +27,7 @@ func TestLaggingReplicaDoesNotDropBounce(t *testing.T) {
 		id := w.submit(leader, 1)
 		c, err := o.Claim(t.Context(), id, []uint32{0})
 		if err == nil {
-			err = leader.queue.Resolve(t.Context(), delivered(c))
+			err = leader.queue.CommitOutcome(t.Context(), delivered(c))
 		}
 		if err != nil {
 			t.Fatal(err)

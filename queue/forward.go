@@ -24,10 +24,10 @@ func canShareRPC(ctx context.Context, g event.Group) bool {
 
 // forward passes a group to the shard's leader in one RPC with other groups, and returns its verdict.
 func (ss *shards) forward(ctx context.Context, shard uint16, g event.Group) batch.Verdict {
-	settled := make(chan batch.Verdict, 1)
-	ss.forwarder(shard).Add(g, func(v batch.Verdict) { settled <- v })
+	verdictCh := make(chan batch.Verdict, 1)
+	ss.forwarder(shard).Add(g, func(v batch.Verdict) { verdictCh <- v })
 	select {
-	case v := <-settled:
+	case v := <-verdictCh:
 		return v
 	case <-ctx.Done():
 		return batch.Verdict{Err: fmt.Errorf("stopped waiting for the shard's leader to commit the message: %w", ctx.Err())}
@@ -46,7 +46,7 @@ func (ss *shards) forwarder(shard uint16) *batch.Writer {
 				groups[i] = w.Group
 			}
 			for i, v := range ss.proposeAll(ss.ctx, shard, groups) {
-				waiting[i].Settled(v)
+				waiting[i].OnVerdict(v)
 			}
 		})
 	}

@@ -5,9 +5,9 @@ import (
 	"quorumta/queue/event"
 )
 
-// MayEditHeader returns ErrTooNew until the cluster's format version allows Submission.Header. An older member
+// CheckHeaderEdits returns ErrTooNew until the cluster's format version allows Submission.Header. An older member
 // would stop at the event, or send the message without the changes.
-func (q *Queue) MayEditHeader() error {
+func (q *Queue) CheckHeaderEdits() error {
 	edited := &event.Accepted{Header: make([]mail.HeaderEdit, 1)}
 	return q.checkFormatVersion(event.Group{Events: []event.Event{edited}})
 }

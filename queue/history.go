@@ -15,24 +15,24 @@ import (
 	"quorumta/queue/state"
 )
 
-// HistoryBegins returns the start of the retention period. The history of messages that completed earlier may
+// HistoryStart returns the start of the retention period. The history of messages that completed earlier may
 // have been deleted.
-func (q *Queue) HistoryBegins() time.Time { return q.clock.Now().Add(-q.HistoryPeriod()) }
+func (q *Queue) HistoryStart() time.Time { return q.clock.Now().Add(-q.HistoryRetention()) }
 
-// Histories calls f with the history of each message in the span, in ID order. stale lists the shards whose
+// EachHistory calls f with the history of each message in the span, in ID order. stale lists the shards whose
 // newest records may be missing.
-func (q *Queue) Histories(ctx context.Context, s query.Span, f func(*query.History) error) (stale []uint16, err error) {
-	return q.queries.Histories(ctx, s, func(h *query.History) error {
-		q.reveal(nil, h.Records)
+func (q *Queue) EachHistory(ctx context.Context, s query.Span, f func(*query.History) error) (staleShards []uint16, err error) {
+	return q.queries.EachHistory(ctx, s, func(h *query.History) error {
+		q.decryptPrivateFields(nil, h.Records)
 		return f(h)
 	})
 }
 
-// AvailableHistories is like Histories, but continues without a shard that does not respond. missing describes the
+// EachAvailableHistory is like EachHistory, but continues without a shard that does not respond. missing describes the
 // shards that failed or may lack the newest records.
-func (q *Queue) AvailableHistories(ctx context.Context, s query.Span, f func(*query.History) error) (missing []string, err error) {
-	return q.queries.AvailableHistories(ctx, s, func(h *query.History) error {
-		q.reveal(nil, h.Records)
+func (q *Queue) EachAvailableHistory(ctx context.Context, s query.Span, f func(*query.History) error) (missing []string, err error) {
+	return q.queries.EachAvailableHistory(ctx, s, func(h *query.History) error {
+		q.decryptPrivateFields(nil, h.Records)
 		return f(h)
 	})
 }
@@ -41,7 +41,7 @@ func (q *Queue) AvailableHistories(ctx context.Context, s query.Span, f func(*qu
 func (q *Queue) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]state.Record, error) {
 	histories, err := q.queries.HistoriesOf(ctx, ids)
 	for _, records := range histories {
-		q.reveal(nil, records)
+		q.decryptPrivateFields(nil, records)
 	}
 	return histories, err
 }
@@ -66,12 +66,12 @@ func (q *Queue) RecordsAfter(ctx context.Context, cursors map[uint16]query.Histo
 // HasContent reports whether the message's content should still be stored: it is queued, or its content is
 // retained.
 func (q *Queue) HasContent(h *query.History) bool {
-	return h.Open || !q.RetainedUntil(h.Records).IsZero()
+	return h.Queued || !q.RetainedUntil(h.Records).IsZero()
 }
 
-// Sent returns the message as its client sent it, with the header edits applied. size is the number of bytes
+// ContentAsSubmitted returns the message as its client sent it, with the header edits applied. size is the number of bytes
 // that the client sent; anything stored before them is omitted.
-func (q *Queue) Sent(ctx context.Context, h *query.History, size int64) (io.Reader, error) {
+func (q *Queue) ContentAsSubmitted(ctx context.Context, h *query.History, size int64) (io.Reader, error) {
 	a := h.Accepted()
 	var content []byte
 	for n := range max(a.Parts, 1) {
@@ -87,8 +87,8 @@ func (q *Queue) Sent(ctx context.Context, h *query.History, size int64) (io.Read
 	}
 	var edits []mail.HeaderEdit
 	for _, e := range a.Header {
-		if int64(e.At) >= receivedLen {
-			e.At -= uint32(receivedLen)
+		if int64(e.Offset) >= receivedLen {
+			e.Offset -= uint32(receivedLen)
 			edits = append(edits, e)
 		}
 	}

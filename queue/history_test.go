@@ -23,12 +23,12 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 			names := w.running()
 			queried++
 			page, err := w.nodes[names[queried%len(names)]].queue.RecordsAfter(t.Context(), cursors, since, time.Time{})
-			for _, n := range page.List {
+			for _, n := range page.Updates {
 				for i := n.First; i < n.End; i++ {
 					got[fmt.Sprint(n.History.Records[0].ID, i)]++
 				}
 			}
-			return err != nil || page.More || len(page.Silent) > 0
+			return err != nil || page.More || len(page.Unresponsive) > 0
 		}
 		var ids []mail.MessageID
 		submit := func(n int) {
@@ -46,7 +46,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		for round := range 24 {
 			submit(round % 3)
 			if round%2 == 0 {
-				_ = w.nodes["n1"].queue.Operate(t.Context(), []queue.Action{queue.ActionHold, queue.ActionRemove}[round%4/2], ids[round], "op", "test") // a leader may be missing
+				_ = w.nodes["n1"].queue.ApplyAction(t.Context(), []queue.Action{queue.ActionHold, queue.ActionRemove}[round%4/2], ids[round], "op", "test") // a leader may be missing
 			}
 			if round == 8 {
 				w.kill("n2")
@@ -61,7 +61,7 @@ func TestNewsReturnsEachRecordOnce(t *testing.T) {
 		}
 		var listed []mail.MessageID
 		records := 0
-		stale, err := w.nodes["n4"].queue.Histories(t.Context(), query.Span{}, func(h *query.History) error {
+		stale, err := w.nodes["n4"].queue.EachHistory(t.Context(), query.Span{}, func(h *query.History) error {
 			listed, records = append(listed, h.Records[0].ID), records+len(h.Records)
 			for i := range h.Records {
 				if n := got[fmt.Sprint(h.Records[0].ID, i)]; n != 1 {

@@ -22,12 +22,12 @@ func TestIdempotencyKeyStaysWithOwnerShard(t *testing.T) {
 	const full = 1
 	var keys []string // keys that this shard owns
 	for i := 0; len(keys) < 3; i++ {
-		if key := fmt.Sprint(i); intake.NamedFingerprint("shop", key).RankOwners([]uint16{1, 2})[0] == full {
+		if key := fmt.Sprint(i); intake.IdempotencyKeyFingerprint("shop", key).RankOwners([]uint16{1, 2})[0] == full {
 			keys = append(keys, key)
 		}
 	}
 	send := func(key string) (mail.MessageID, error) {
-		u, err := h.BeginDeduplicated(t.Context(), intake.NamedFingerprint("shop", key), nil, received)
+		u, err := h.BeginDeduplicated(t.Context(), intake.IdempotencyKeyFingerprint("shop", key), nil, received)
 		if err != nil {
 			return "", err
 		}
@@ -66,14 +66,14 @@ func TestIdempotencyKeyExpiresInFormerOwner(t *testing.T) {
 	sendAfter := func(d time.Duration) mail.MessageID {
 		for elapsed.Load() < int64(d) { // in steps that do not count as clock jumps
 			elapsed.Add(int64(10 * time.Second))
-			h.Time()
+			h.Now()
 		}
-		u, err := h.BeginDeduplicated(t.Context(), intake.NamedFingerprint("shop", "reminder"), nil, received)
+		u, err := h.BeginDeduplicated(t.Context(), intake.IdempotencyKeyFingerprint("shop", "reminder"), nil, received)
 		if err != nil {
 			t.Fatal(err)
 		}
 		s := submission("a@b.example")
-		s.Application = event.Application{Name: "shop", Known: retention}
+		s.Application = event.Application{Name: "shop", KeyRetention: retention}
 		id, err := u.Commit(s)
 		if err != nil {
 			t.Fatal(err)

@@ -26,7 +26,7 @@ func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.Mes
 	if len(shards) == 0 {
 		return "", query.ErrNoMap
 	}
-	var free mail.MessageID
+	var freeID mail.MessageID
 	for round := 0; ; round++ {
 		canceled := false
 		for _, id := range importCandidates(original, shards, round) {
@@ -38,25 +38,25 @@ func (q *Queue) ImportID(ctx context.Context, original mail.MessageID) (mail.Mes
 				return "", nil
 			case len(history) > 0:
 				canceled = true
-			case free == "" && q.mayImportTo(id.Shard(), id == original):
-				free = id
+			case freeID == "" && q.mayImportTo(id.Shard(), id == original):
+				freeID = id
 			}
 		}
 		if round == 0 || canceled {
 			continue
 		}
-		if free == "" {
+		if freeID == "" {
 			return "", fmt.Errorf("%w: no shard is accepting mail", intake.ErrUnavailable)
 		}
-		return free, nil
+		return freeID, nil
 	}
 }
 
 // mayImportTo reports whether a shard can take an imported message. One that is retiring takes only its own
 // messages, so that they keep their IDs.
-func (q *Queue) mayImportTo(shard uint16, own bool) bool {
+func (q *Queue) mayImportTo(shard uint16, isOriginalShard bool) bool {
 	s, ok := q.node.Map().Shard(shard)
-	return ok && s.Sealed == 0 && (own || !s.Retiring)
+	return ok && s.SealedVersion == 0 && (isOriginalShard || !s.Retiring)
 }
 
 // importCandidates returns the IDs that an imported message may have. Round 0 has the original ID, if its shard
@@ -76,8 +76,8 @@ func (q *Queue) committedHistory(ctx context.Context, id mail.MessageID) ([]stat
 	if err := q.awaitLeader(ctx, id.Shard()); err != nil {
 		return nil, err
 	}
-	history, stale, err := q.queries.History(ctx, id)
-	if err == nil && stale {
+	history, isStale, err := q.queries.History(ctx, id)
+	if err == nil && isStale {
 		err = fmt.Errorf("%w: the leader of shard %d is not responding", intake.ErrUnavailable, id.Shard())
 	}
 	return history, err
@@ -88,7 +88,7 @@ func (q *Queue) committedHistory(ctx context.Context, id mail.MessageID) ([]stat
 func wasCanceled(history []state.Record) bool {
 	removed, ok := history[len(history)-1].Event.(*event.Removed)
 	return history[0].Event.Kind() != event.KindAccepted ||
-		(ok && removed.Recalled && slices.ContainsFunc(history, func(r state.Record) bool { return state.IsImportHold(r.Event) }))
+		(ok && removed.Withdrawn && slices.ContainsFunc(history, func(r state.Record) bool { return state.IsImportHold(r.Event) }))
 }
 
 // ImportPart stores a plaintext part of the content of a message that Import then adds. It can be repeated.
@@ -103,7 +103,7 @@ func (q *Queue) ImportPart(ctx context.Context, id mail.MessageID, part *event.B
 // Import adds a message from another data directory, suspended until an operator resumes it. a must be
 // plaintext and have the ID that ImportID returned. changes are the events that led to its current recipients and route, and hold is
 // its hold, if it has one. Import can be repeated. It returns ErrRefused if the events do not apply; the other
-// errors are those of Operate.
+// errors are those of ApplyAction.
 func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.Event, hold event.Held) error {
 	for _, e := range changes {
 		if !slices.Contains([]event.Kind{event.KindHeld, event.KindReleased, event.KindExpanded, event.KindEdited, event.KindRerouted}, e.Kind()) {
@@ -111,10 +111,10 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 		}
 	}
 	// A deduplication key could make the shard drop the message, and a journal report is imported separately.
-	bare := *a
-	bare.Key = event.DedupKey{}
-	bare.JournalReport = ""
-	events := slices.Concat([]event.Event{&bare}, changes, []event.Event{state.ImportHold(hold.By, hold.Why)})
+	withoutContent := *a
+	withoutContent.DedupKey = event.DedupKey{}
+	withoutContent.JournalReport = ""
+	events := slices.Concat([]event.Event{&withoutContent}, changes, []event.Event{state.ImportHold(hold.By, hold.Reason)})
 	result, err := q.proposeImport(ctx, event.Group{ID: a.ID, Events: events})
 	switch {
 	case err != nil || result.OK():
@@ -126,7 +126,7 @@ func (q *Queue) Import(ctx context.Context, a *event.Accepted, changes []event.E
 }
 
 // ImportChanges applies Expanded and Edited events to a restored message, to match a newer copy of it. It returns
-// ErrRefused if the recipients have changed meanwhile; the other errors are those of Operate.
+// ErrRefused if the recipients have changed meanwhile; the other errors are those of ApplyAction.
 func (q *Queue) ImportChanges(ctx context.Context, id mail.MessageID, changes []event.Event) error {
 	result, err := q.proposeImport(ctx, event.Group{ID: id, Events: changes})
 	if err == nil && !result.OK() {
@@ -144,27 +144,27 @@ func (q *Queue) proposeImport(ctx context.Context, g event.Group) (state.Result,
 	if err := q.members.Accepting(shard); errors.Is(err, cluster.ErrDiskFull) {
 		return 0, fmt.Errorf("%w: %w", intake.ErrDiskFull, err)
 	}
-	result, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
-	return result, markOutcomeUnknown(err, unknown)
+	result, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.shards.Propose(ctx, shard, g) })
+	return result, markOutcomeUnknown(err, outcomeUnknown)
 }
 
 // importHints spares a replica without imported messages from being scanned for each count.
 type importHints struct {
 	// scanned is set once the state has been scanned, and seen once it has had an imported message.
-	scanned, seen atomic.Bool
+	scanned, hasImported atomic.Bool
 }
 
-// countImported implements query.Options.Imported.
+// countImported implements query.Options.CountImported.
 func (ss *shards) countImported(id uint16, r state.Reader) uint64 {
 	ss.mu.Lock()
 	s := ss.byID[id]
 	ss.mu.Unlock()
-	if s == nil || (s.imports.scanned.Load() && !s.imports.seen.Load()) {
+	if s == nil || (s.imports.scanned.Load() && !s.imports.hasImported.Load()) {
 		return 0
 	}
 	found, additional := state.CountImported(r)
 	if found > 0 {
-		s.imports.seen.Store(true)
+		s.imports.hasImported.Store(true)
 	}
 	s.imports.scanned.Store(true)
 	return additional

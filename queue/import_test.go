@@ -19,7 +19,7 @@ func (h *testQueue) importMessage(t *testing.T, original mail.MessageID, hold ev
 	text := []byte("x\r\n")
 	a := &event.Accepted{
 		ID: id, Envelope: submission("a@b.example").Envelope, Content: text, Size: int64(len(text)),
-		Digest: event.Digest{Sum: sha256.Sum256(text), By: event.SHA256},
+		Digest: event.Digest{Sum: sha256.Sum256(text), Algorithm: event.SHA256},
 	}
 	for range 2 {
 		if err := h.Import(t.Context(), a, nil, hold); err != nil {
@@ -38,7 +38,7 @@ func TestImportedMailWaitsLikeRestoredMail(t *testing.T) {
 	plain, held := h.importMessage(t, newID(1), event.Held{}), h.importMessage(t, newID(2), event.Held{By: "lena"})
 	heldLater, released := h.importMessage(t, newID(3), event.Held{}), h.importMessage(t, newID(4), event.Held{By: "lena"})
 	for id, act := range map[mail.MessageID]Action{heldLater: ActionHold, released: ActionRelease} {
-		if err := h.Operate(t.Context(), act, id, "lena", ""); err != nil {
+		if err := h.ApplyAction(t.Context(), act, id, "lena", ""); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,7 +76,7 @@ func TestImportGetsAnotherIDIfItCannotKeepItsOwn(t *testing.T) {
 		if id == original || id.Shard() != 1 {
 			t.Errorf("%s was imported as %s, want a new ID on shard 1", original, id)
 		}
-		if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
+		if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", ""); err != nil {
 			t.Fatal(err)
 		}
 		if again, err := h.ImportID(t.Context(), original); err != nil || again != "" {

@@ -20,7 +20,7 @@ func TestOnlyRemovalsAndBouncesNeedLateReturn(t *testing.T) {
 		"returned":  {&event.Returned{Number: 1, Recipients: first}, false},
 		"delivered": {&event.Delivered{Recipients: first, Attempt: event.Attempt{Number: 1}}, false},
 		"in flight": {&event.Claimed{Number: 2, Recipients: []uint32{1}}, true},
-		"dropped":   {&event.Edited{By: "op", Drop: first, Count: 2}, true},
+		"dropped":   {&event.Edited{By: "op", Drop: first, ExpectedCount: 2}, true},
 		"bounced":   {&event.Bounced{By: "op", Recipients: first}, true},
 		"removed":   {&event.Removed{By: "op"}, true},
 	} {

@@ -13,7 +13,7 @@ import (
 // noteKeys returns the keys of the shared entries that a node knows.
 func noteKeys(m *member) []string {
 	var keys []string
-	for _, n := range m.queue.Notes("") {
+	for _, n := range m.queue.ListEntries("") {
 		keys = append(keys, n.Key)
 	}
 	return keys
@@ -25,8 +25,8 @@ func TestSharedEntriesSurviveFailover(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		keys := []string{"a", "b", "c", "d", "e", "f"} // spread over all three shards
 		for i, key := range keys {
-			err := w.nodes[w.names[i%3]].queue.NoteBy(t.Context(),
-				state.Entry{Key: key, Value: "v" + key, Until: time.Now().Add(10 * time.Second), By: "op", Why: "test"})
+			err := w.nodes[w.names[i%3]].queue.SetOperatorEntry(t.Context(),
+				state.Entry{Key: key, Value: "v" + key, Until: time.Now().Add(10 * time.Second), By: "op", Reason: "test"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -43,16 +43,16 @@ func TestSharedEntriesSurviveFailover(t *testing.T) {
 		for shard := range uint16(3) {
 			w.awaitLeader(shard+1, first.name)
 		}
-		if n, ok := m.queue.LookupNote("c"); !ok || n.Value != "vc" || n.By != "op" || n.Why != "test" {
+		if n, ok := m.queue.GetEntry("c"); !ok || n.Value != "vc" || n.By != "op" || n.Reason != "test" {
 			t.Errorf("LookupNote(\"c\") = %+v, %v, want value vc by op with reason test", n, ok)
 		}
-		changed := m.queue.NotesChanged()
+		changed := m.queue.EntriesChanged()
 		other := w.nodes[w.running()[1]]
-		if err := other.queue.Note(t.Context(), "b", "learnt", time.Now().Add(20*time.Second)); err != nil {
+		if err := other.queue.SetEntry(t.Context(), "b", "learnt", time.Now().Add(20*time.Second)); err != nil {
 			t.Fatal(err)
 		}
 		for _, key := range keys[2:] {
-			if err := other.queue.Unnote(t.Context(), key, "op", "over"); err != nil {
+			if err := other.queue.DeleteEntry(t.Context(), key, "op", "over"); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -83,7 +83,7 @@ func TestSharedEntriesSurviveFailover(t *testing.T) {
 			return empty
 		})
 		var history []string
-		if err := m.queue.Events(t.Context(), "", false, func(r state.Record) bool {
+		if err := m.queue.EachRecord(t.Context(), "", false, func(r state.Record) bool {
 			history = append(history, r.Event.Kind().String())
 			return true
 		}); err != nil {
@@ -101,17 +101,17 @@ func TestSharedEntriesSurviveFailover(t *testing.T) {
 // the shard is back.
 func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		if err := w.nodes["n1"].queue.Note(t.Context(), "old", "x", time.Time{}); err != nil {
+		if err := w.nodes["n1"].queue.SetEntry(t.Context(), "old", "x", time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		w.net.Partition("n1", "n2")
 		w.net.Partition("n1", "n3")
 		time.Sleep(5 * time.Second) // virtual time: let the others take over
 		m := w.nodes["n1"]
-		if err := m.queue.Note(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, kv.ErrLocalOnly) {
+		if err := m.queue.SetEntry(t.Context(), "new", "y", time.Now().Add(time.Hour)); !errors.Is(err, kv.ErrLocalOnly) {
 			t.Errorf("Note() while partitioned = %v, want ErrNoteHere", err)
 		}
-		if err := m.queue.Unnote(t.Context(), "old", "op", ""); !errors.Is(err, kv.ErrLocalOnly) {
+		if err := m.queue.DeleteEntry(t.Context(), "old", "op", ""); !errors.Is(err, kv.ErrLocalOnly) {
 			t.Errorf("Unnote() while partitioned = %v, want ErrNoteHere", err)
 		}
 		if got := noteKeys(m); !slices.Equal(got, []string{"new"}) {
@@ -131,17 +131,17 @@ func TestSharedEntryWaitsForOwnerShard(t *testing.T) {
 func TestSharedEntriesReachNodesWithoutReplica(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 3, func(t *testing.T, w *world) {
 		for _, key := range []string{"a", "b", "c"} {
-			if err := w.nodes["n4"].queue.Note(t.Context(), key, "\xff", time.Now().Add(time.Hour)); err != nil {
+			if err := w.nodes["n4"].queue.SetEntry(t.Context(), key, "\xff", time.Now().Add(time.Hour)); err != nil {
 				t.Fatal(err)
 			}
 		}
 		for _, name := range w.names {
 			w.within(3*time.Second, name+" knows", func() bool {
-				n, ok := w.nodes[name].queue.LookupNote("b")
+				n, ok := w.nodes[name].queue.GetEntry("b")
 				return ok && n.Value == "\xff" && len(noteKeys(w.nodes[name])) == 3
 			})
 		}
-		if err := w.nodes["n5"].queue.Unnote(t.Context(), "b", "", ""); err != nil {
+		if err := w.nodes["n5"].queue.DeleteEntry(t.Context(), "b", "", ""); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range w.names {
@@ -153,18 +153,18 @@ func TestSharedEntriesReachNodesWithoutReplica(t *testing.T) {
 // A node without a replica knows which nodes have one, and learns of changed entries without polling them.
 func TestNodesWithoutReplicaFollowTheLeader(t *testing.T) {
 	inWorldOf(t, []string{"n1", "n2", "n3", "n4", "n5"}, 1, func(t *testing.T, w *world) {
-		nonReplicas := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return len(w.nodes[name].queue.Hosted()) > 0 })
+		nonReplicas := slices.DeleteFunc(slices.Clone(w.names), func(name string) bool { return len(w.nodes[name].queue.HostedShards()) > 0 })
 		m := w.nodes[nonReplicas[0]]
 		w.within(3*time.Second, "the leader reports a checksum", func() bool { return m.node.LeaderChecksum(1) != 0 })
 		if got := m.node.Holders(1); len(got) != 3 || got[0] != m.node.Leader(1) || slices.Contains(got, nonReplicas[1]) {
 			t.Errorf("Holders = %v, want the three replicas, leader first", got)
 		}
 		before := m.node.LeaderChecksum(1)
-		if err := w.nodes[nonReplicas[1]].queue.Note(t.Context(), "key", "x", time.Time{}); err != nil {
+		if err := w.nodes[nonReplicas[1]].queue.SetEntry(t.Context(), "key", "x", time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		w.within(1200*time.Millisecond, "the entry arrives", func() bool {
-			_, ok := m.queue.LookupNote("key")
+			_, ok := m.queue.GetEntry("key")
 			return ok && m.node.LeaderChecksum(1) != before
 		})
 	})

@@ -13,30 +13,30 @@ import (
 func (q *Queue) newLeaderOptions() *leader.Options {
 	guard := &poisonGuard{q: q}
 	o := &leader.Options{
-		Self:          q.self,
-		Shards:        &q.shards,
-		Members:       q.members,
-		Leaders:       q.members,
-		Exclusive:     q.node.AwaitExclusive,
-		Admits:        guard.admits,
-		View:          q.shards.cachedView,
-		Spawn:         q.shards.spawn,
-		Unsettled:     q.unconfirmed,
-		Level:         q.o.Level,
-		Attempts:      q.attempts,
-		Digests:       &q.digests,
-		Keys:          q.o.Keys,
-		Crypter:       q.crypter,
-		SpansZones:    q.spansZones,
-		Clock:         q.clock,
-		SubmitWait:    q.o.SubmitWait,
-		KeepHistory:   func() time.Duration { return q.expiry().History },
-		KeepContent:   q.contentRetention,
-		UploadTimeout: q.o.UploadTimeout,
-		HoldDoubts:    q.o.HoldDoubts,
-		Counters:      q.meters.leaderships,
-		Log:           q.o.Log,
-		Tracer:        q.o.Tracer,
+		Self:             q.self,
+		Shards:           &q.shards,
+		Members:          q.members,
+		Leaders:          q.members,
+		AwaitExclusive:   q.node.AwaitExclusive,
+		Admits:           guard.admits,
+		View:             q.shards.cachedView,
+		Spawn:            q.shards.spawn,
+		Withheld:         q.unconfirmed,
+		FormatVersion:    q.o.FormatVersion,
+		Attempts:         q.attempts,
+		Digests:          &q.digests,
+		Keys:             q.o.Keys,
+		Crypter:          q.crypter,
+		SpansZones:       q.spansZones,
+		Clock:            q.clock,
+		SubmitTimeout:    q.o.SubmitTimeout,
+		HistoryRetention: func() time.Duration { return q.expiryAges().History },
+		ContentRetention: q.contentRetention,
+		UploadTimeout:    q.o.UploadTimeout,
+		HoldInDoubt:      q.o.HoldInDoubt,
+		Counters:         q.meters.leaderships,
+		Log:              q.o.Log,
+		Tracer:           q.o.Tracer,
 	}
 	if q.members.node.AcrossZones() {
 		o.Zones = q.members.node
@@ -58,5 +58,5 @@ func (q *Queue) serveContent(_ context.Context, request rpc.Raw) (rpc.Raw, error
 
 // serveAttempts tells a new leader whether this process may have sent the final dot in the given attempts.
 func (q *Queue) serveAttempts(_ context.Context, req leader.AttemptsRequest) (leader.AttemptsResponse, error) {
-	return q.attempts.Reply(q.self.Boot, req), nil
+	return q.attempts.Respond(q.self.Boot, req), nil
 }

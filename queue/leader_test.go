@@ -108,13 +108,13 @@ func TestFormerLeaderCannotClaimOrSend(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.shards.stopLeading(1)
-	if err := o.MaySend(c); !errors.Is(err, leader.ErrLeadershipLost) {
+	if err := o.CheckFence(c); !errors.Is(err, leader.ErrLeadershipLost) {
 		t.Errorf("MaySend() = %v, want ErrLeadershipLost", err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, leader.ErrLeadershipLost) {
 		t.Errorf("Claim() = %v, want ErrLeadershipLost", err)
 	}
-	if k := h.attempts.Query(c.Key()); k != leader.AttemptUnsent {
+	if k := h.attempts.StatusForNewLeader(c.Key()); k != leader.AttemptUnsent {
 		t.Errorf("attempt state after a refused MaySend() = %d, want Unsent", k)
 	}
 }
@@ -133,19 +133,19 @@ func TestFencingCheckRejectsStaleClaims(t *testing.T) {
 		{ID: id, Number: 1},
 		{ID: "06h0gs1jkg01jze30d67", Number: 1, Recipients: []uint32{0}},
 	} {
-		if err := o.MaySend(stale); !errors.Is(err, leader.ErrStale) {
+		if err := o.CheckFence(stale); !errors.Is(err, leader.ErrStale) {
 			t.Errorf("MaySend(%+v) = %v, want ErrStale", stale, err)
 		}
 	}
 	// This query tells a new leader that nothing was sent, which revokes the attempt.
-	h.attempts.Query(c.Key())
-	if err := o.MaySend(c); !errors.Is(err, leader.ErrStale) {
+	h.attempts.StatusForNewLeader(c.Key())
+	if err := o.CheckFence(c); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("MaySend() of a revoked attempt = %v, want ErrStale", err)
 	}
-	if err := h.Operate(t.Context(), ActionRemove, id, "op", "test"); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", "test"); err != nil {
 		t.Fatal(err)
 	}
-	if err := o.MaySend(c); !errors.Is(err, leader.ErrStale) {
+	if err := o.CheckFence(c); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("MaySend() of a removed message = %v, want ErrStale", err)
 	}
 }
@@ -200,7 +200,7 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 			if node != "n2" || method != leader.AttemptsMethod {
 				return nil, wire.ErrUnreachable
 			}
-			return json.Marshal(leader.AttemptsResponse{Boot: boot, Known: k})
+			return json.Marshal(leader.AttemptsResponse{Boot: boot, Statuses: k})
 		}
 	}
 	for _, c := range []struct {
@@ -217,7 +217,7 @@ func TestLeaderResolvesClaimsOfOtherProcesses(t *testing.T) {
 		{"silence", nil, false, event.KindInDoubt, time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := open(t, 1, Options{HoldDoubts: c.hold})
+			h := open(t, 1, Options{HoldInDoubt: c.hold})
 			o := h.awaitLeader()
 			id := h.submit([]byte("x\r\n"), "a@b.example")
 			h.faults.set(func() { h.faults.call = c.call })
@@ -248,7 +248,7 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 	id := h.submit([]byte("x\r\n"), "a@b.example")
 	h.faults.set(func() {
 		h.faults.call = func(string, string, []byte) ([]byte, error) {
-			return json.Marshal(leader.AttemptsResponse{Boot: 7, Known: []leader.AttemptStatus{leader.AttemptAwaitingOutcome}})
+			return json.Marshal(leader.AttemptsResponse{Boot: 7, Statuses: []leader.AttemptStatus{leader.AttemptAwaitingOutcome}})
 		}
 	})
 	h.claimFor(o, event.Process{Node: "n2", Boot: 7}, id)
@@ -259,7 +259,7 @@ func TestAWaitingProcessIsLeftAlone(t *testing.T) {
 		t.Error("the recipient is no longer in flight")
 	}
 	// The process reports the outcome itself, through the current leader.
-	err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{
+	err := h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{
 		&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: 1}}}})
 	if _, open := o.Message(id); err != nil || open {
 		t.Errorf("Resolve() = %v, want nil and a completed message", err)
@@ -297,14 +297,14 @@ func TestAttemptStatesAreReportedToNewLeader(t *testing.T) {
 	sent, unsent := leader.Claim{ID: "a", Number: 1}, leader.Claim{ID: "a", Number: 2}
 	h.attempts.Begin(sent.Key(), []uint32{0})
 	h.attempts.Begin(unsent.Key(), []uint32{1})
-	h.attempts.Send(sent.Key())
+	h.attempts.RecordFinalDot(sent.Key())
 	req := leader.AttemptsRequest{Boot: h.self.Boot, Attempts: []leader.AttemptRef{{ID: "a", Number: 1}, {ID: "a", Number: 2}, {ID: "b", Number: 1}}}
 	k, err := h.serveAttempts(t.Context(), req)
-	if want := []leader.AttemptStatus{leader.AttemptAwaitingOutcome, leader.AttemptUnsent, leader.AttemptUnsent}; err != nil || !slices.Equal(k.Known, want) {
-		t.Errorf("serveAttempts() = %v, %v, want %v", k.Known, err, want)
+	if want := []leader.AttemptStatus{leader.AttemptAwaitingOutcome, leader.AttemptUnsent, leader.AttemptUnsent}; err != nil || !slices.Equal(k.Statuses, want) {
+		t.Errorf("serveAttempts() = %v, %v, want %v", k.Statuses, err, want)
 	}
 	req.Boot++
-	if k, err = h.serveAttempts(t.Context(), req); err != nil || k.Boot != h.self.Boot || k.Known != nil {
+	if k, err = h.serveAttempts(t.Context(), req); err != nil || k.Boot != h.self.Boot || k.Statuses != nil {
 		t.Errorf("serveAttempts() for another boot = %+v, %v, want this boot and no attempts", k, err)
 	}
 }
@@ -367,10 +367,10 @@ func TestResolveRetriesUntilCommitted(t *testing.T) {
 		}
 	})
 	delivered := Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}}}}
-	if err := h.Resolve(t.Context(), delivered); err != nil {
+	if err := h.CommitOutcome(t.Context(), delivered); err != nil {
 		t.Fatal(err)
 	}
-	if err := h.Resolve(t.Context(), delivered); err != nil {
+	if err := h.CommitOutcome(t.Context(), delivered); err != nil {
 		t.Errorf("repeated Resolve() = %v, want nil", err)
 	}
 	if _, open := o.Message(id); open || h.attempts.Len() != 0 {
@@ -386,7 +386,7 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := o.MaySend(c); err != nil {
+	if err := o.CheckFence(c); err != nil {
 		t.Fatal(err)
 	}
 	h.faults.set(func() {
@@ -396,11 +396,11 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	err = h.Resolve(ctx, Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}}}})
+	err = h.CommitOutcome(ctx, Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}}}})
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Resolve() = %v, want DeadlineExceeded", err)
 	}
-	if k := h.attempts.Query(c.Key()); k != leader.AttemptLost {
+	if k := h.attempts.StatusForNewLeader(c.Key()); k != leader.AttemptLost {
 		t.Errorf("attempt state = %d, want Lost", k)
 	}
 }
@@ -409,9 +409,9 @@ func TestAnOutcomeThatCannotBeRecordedIsLost(t *testing.T) {
 func TestUntrustedClockPreventsExpiry(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.awaitLeader()
-	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
-	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
-	if h.ClockTrusted() {
+	eventually(t, "the clock is compared for the first time", h.clock.Estimator.HasCompared)
+	h.clock.Estimator.Compare([]time.Duration{time.Hour, time.Hour}, 3)
+	if h.IsClockTrusted() {
 		t.Fatal("ClockTrusted() = true, want false")
 	}
 	id := h.submit([]byte("x\r\n"), "a@b.example")
@@ -419,20 +419,20 @@ func TestUntrustedClockPreventsExpiry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{
+	err = h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{
 		&event.Expired{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}, Error: event.ErrorConnect},
 		&event.Warned{Recipients: []uint32{0}, Step: 1},
 	}, Report: &event.Accepted{Envelope: submission("from@a.example").Envelope, Content: []byte("x")}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 || h.total() != 1 {
+	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.WarningCount != 0 || h.total() != 1 {
 		t.Errorf("recipient = %+v, want pending, not warned, and no DSN", r)
 	}
-	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Warned{Recipients: []uint32{0}, Step: 1}}}); err != nil {
+	if err := h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Warned{Recipients: []uint32{0}, Step: 1}}}); err != nil {
 		t.Error(err)
 	}
-	if r := phase(t, o, id, 0); r.Warned != 0 {
+	if r := phase(t, o, id, 0); r.WarningCount != 0 {
 		t.Error("a delay warning was recorded despite the untrusted clock")
 	}
 }
@@ -441,8 +441,8 @@ func TestUntrustedClockPreventsExpiry(t *testing.T) {
 func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 	h := open(t, 1, Options{})
 	o := h.awaitLeader()
-	eventually(t, "the clock is compared for the first time", h.clock.Guard.Compared)
-	h.clock.Guard.Compare([]time.Duration{time.Hour, time.Hour}, 3)
+	eventually(t, "the clock is compared for the first time", h.clock.Estimator.HasCompared)
+	h.clock.Estimator.Compare([]time.Duration{time.Hour, time.Hour}, 3)
 	for reported, want := range map[bool]state.Phase{true: state.Pending, false: state.Failed} {
 		id := h.submit([]byte("x\r\n"), "a@b.example", "b@b.example")
 		c, err := o.Claim(t.Context(), id, []uint32{0, 1})
@@ -456,7 +456,7 @@ func TestUntrustedClockPostponesFailuresWithTheirDSN(t *testing.T) {
 		if reported {
 			outcome.Report = &event.Accepted{Envelope: submission("from@a.example").Envelope, Content: []byte("x")}
 		}
-		if err := h.Resolve(t.Context(), outcome); err != nil {
+		if err := h.CommitOutcome(t.Context(), outcome); err != nil {
 			t.Fatal(err)
 		}
 		if r := phase(t, o, id, 0); r.Phase != want {
@@ -472,11 +472,11 @@ func TestInvalidOutcomesAreRejected(t *testing.T) {
 	h := open(t, 1, Options{})
 	h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{7}}}}); err == nil {
+	if err := h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Delivered{Recipients: []uint32{7}}}}); err == nil {
 		t.Error("Resolve() for a nonexistent recipient succeeded, want an error")
 	}
 	large := &event.Accepted{Content: make([]byte, event.MaxPartBytes+1)}
-	if err := h.Resolve(t.Context(), Outcome{ID: id, Report: large}); err == nil {
+	if err := h.CommitOutcome(t.Context(), Outcome{ID: id, Report: large}); err == nil {
 		t.Error("Resolve() with an oversized DSN succeeded, want an error")
 	}
 }
@@ -504,7 +504,7 @@ func TestUnfinishedUploadsAreSweptAndHistoryPruned(t *testing.T) {
 	}
 
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	if n := pruned(h.clock.Now().Add(time.Minute)); n != 0 {

@@ -177,10 +177,10 @@ func TestMessageLifecycle(t *testing.T) {
 	if want := string(received(id)) + "Subject: x\r\n\r\nhello\r\n"; err != nil || string(b) != want || size != int64(len(want)) {
 		t.Errorf("Content() = %q (size %d), %v, want the Received header and the submitted content", b, size, err)
 	}
-	if err := o.MaySend(c); err != nil {
+	if err := o.CheckFence(c); err != nil {
 		t.Fatal(err)
 	}
-	err = h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{
+	err = h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{
 		&event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}},
 		&event.Deferred{Recipients: []uint32{1}, Attempt: event.Attempt{Number: c.Number}, Error: event.ErrorRecipient, Due: time.Now().Add(time.Minute)},
 	}})
@@ -194,14 +194,14 @@ func TestMessageLifecycle(t *testing.T) {
 	if want := (query.Totals{Total: 1, Deferred: 1, Shards: map[uint16]uint64{1: 1}}); err != nil || !reflect.DeepEqual(totals, want) {
 		t.Errorf("totals %+v, %v; want %+v", totals, err, want)
 	}
-	if err := h.Operate(t.Context(), ActionRetry, id, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRetry, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	waitDue(t, o, 1)
 	if c, err = o.Claim(t.Context(), id, []uint32{1}); err != nil {
 		t.Fatal(err)
 	}
-	err = h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{
+	err = h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{
 		&event.Failed{Recipients: []uint32{1}, Attempt: event.Attempt{Number: c.Number}, Error: event.ErrorRecipient}},
 		Report: &event.Accepted{Envelope: submission("from@a.example").Envelope, Content: []byte("sorry\r\n")},
 	})

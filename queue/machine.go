@@ -19,8 +19,8 @@ type shard struct {
 	q    *Queue
 	id   uint16
 	feed feed.Feed[state.Record]
-	// recent caches the most recently written rows of the state.
-	recent rowcache.Rows
+	// rowCache caches the most recently written rows of the state.
+	rowCache rowcache.Cache
 	// applier is owned by the goroutine that applies the log.
 	applier  state.Applier
 	notifier notifier
@@ -38,21 +38,21 @@ func (s *shard) Apply(view group.View, batch group.Batch, e group.Entry) []group
 		panic(fmt.Sprintf("queue: entry %d of shard %d cannot be decoded: %v; "+
 			"another member may be running a newer version", e.Index, s.id, err))
 	}
-	rows := s.recent.Entry(e.Index, view, batch, false) // the store already holds recent content, without a copy
+	rows := s.rowCache.BeginEntry(e.Index, view, batch, false) // the store already holds recent content, without a copy
 	results := s.applier.Apply(rows, rows, e.Index, e.Term, entry)
 	rows.End()
 	records := s.publish(e.Term, entry.Groups, results)
 	timeline := s.loadTimeline(view)
-	records = timeline.Records(records)
-	if s.q.o.Tell != nil && len(records) > 0 {
+	records = timeline.ConvertRecords(records)
+	if s.q.o.OnLeaderRecords != nil && len(records) > 0 {
 		s.notify(e.Term, records)
 	}
-	if s.q.o.Folded != nil && len(records) > 0 {
+	if s.q.o.OnApplied != nil && len(records) > 0 {
 		changes := slices.Clone(s.applier.Changes())
 		for i := range changes {
-			changes[i].At = timeline.Wall(changes[i].At)
+			changes[i].At = timeline.ToWall(changes[i].At)
 		}
-		s.q.o.Folded(s.id, e.Index, records, changes)
+		s.q.o.OnApplied(s.id, e.Index, records, changes)
 	}
 	return clusterResults(results)
 }
@@ -78,9 +78,9 @@ func (s *shard) publish(term uint64, groups []event.Group, results []state.Resul
 		for _, ev := range g.Events {
 			s.updateTimeline(ev)
 			if state.IsImportHold(ev) {
-				s.imports.seen.Store(true)
+				s.imports.hasImported.Store(true)
 			}
-			s.q.notes.Apply(s.id, g.At, ev)
+			s.q.kv.Apply(s.id, g.At, ev)
 			if r, ok := historyRecord(g, term, ev); ok {
 				records = append(records, r)
 			}
@@ -109,7 +109,7 @@ func historyRecord(g event.Group, term uint64, ev event.Event) (state.Record, bo
 	case *event.Dismissed:
 		return r, ev.Recorded
 	case *event.Resent:
-		r.ID = ev.Of
+		r.ID = ev.OriginalID
 	case *event.EntrySet:
 		return r, ev.By != ""
 	case *event.EntryDeleted:
@@ -118,14 +118,14 @@ func historyRecord(g event.Group, term uint64, ev event.Event) (state.Record, bo
 	return r, g.ID != ""
 }
 
-// Lead makes this node the shard's active leader for the term. It implements cluster.Machine.
-func (s *shard) Lead(term uint64) {
-	s.adoptOrphans(term)
+// LeadershipAcquired makes this node the shard's active leader for the term. It implements cluster.Machine.
+func (s *shard) LeadershipAcquired(term uint64) {
+	s.sendOrphanedNotifications(term)
 	s.q.shards.startLeading(s, term)
 }
 
-// Unlead ends this node's leadership of the shard. It implements cluster.Machine.
-func (s *shard) Unlead() { s.q.shards.stopLeading(s.id) }
+// LeadershipLost ends this node's leadership of the shard. It implements cluster.Machine.
+func (s *shard) LeadershipLost() { s.q.shards.stopLeading(s.id) }
 
 // Publish implements cluster.Machine. It does nothing, because Apply publishes the records.
 func (s *shard) Publish() {}
@@ -134,7 +134,7 @@ func (s *shard) Publish() {}
 // panics. It holds the messages that the entry names and rejects its groups. It accepts arbitrary bytes
 // (PROTOCOL 22).
 func (s *shard) Skipped(view group.View, batch group.Batch, e group.Entry) []group.Result {
-	s.recent.Clear()
+	s.rowCache.Clear()
 	held, results := SkipPoisonEntry(view, batch, s.id, e.Index, e.Term, e.Data)
 	for _, g := range held {
 		s.q.o.Log.Error("a log entry was skipped, so a message that it refers to has been put on hold", "id", g.ID, "shard", s.id, "entry", e.Index)
@@ -151,11 +151,11 @@ func (s *shard) Skipped(view group.View, batch group.Batch, e group.Entry) []gro
 func (s *shard) Restored() {
 	s.timeline.Store(nil)
 	s.imports.scanned.Store(false)
-	s.recent.Clear()
-	s.q.notes.Invalidate(s.id)
-	s.feed.Skip()
+	s.rowCache.Clear()
+	s.q.kv.Invalidate(s.id)
+	s.feed.MarkOverrun()
 	if x := s.q.shards.index; x != nil {
-		x.Missed(s.id)
+		x.MarkRecordsMissed(s.id)
 	}
 }
 
@@ -164,12 +164,12 @@ func (s *shard) Restored() {
 func (s *shard) Empty(view group.View) bool { return state.IsEmpty(view) }
 
 // Checksum returns the checksum of the shard's shared key-value entries. It implements cluster.Machine.
-func (s *shard) Checksum() uint64 { return s.q.notes.Checksum(s.id) }
+func (s *shard) Checksum() uint64 { return s.q.kv.Checksum(s.id) }
 
-// Close is called, after Unlead, when this node no longer has a replica of the shard. It closes the history
+// Close is called, after LeadershipLost, when this node no longer has a replica of the shard. It closes the history
 // feed.
 func (s *shard) Close() {
 	s.q.shards.drop(s)
-	s.q.notes.Invalidate(s.id)
+	s.q.kv.Invalidate(s.id)
 	s.feed.Close()
 }

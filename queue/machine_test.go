@@ -41,7 +41,7 @@ func TestPoisonEntryIsSkipped(t *testing.T) {
 	if rows := waitDue(t, successor, 1); rows[0].ID != other {
 		t.Errorf("Due() = %v, want only the unaffected message", rows)
 	}
-	if err := h.Operate(t.Context(), ActionRelease, id, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRelease, id, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	waitDue(t, successor, 2)
@@ -56,7 +56,7 @@ func TestPoisonEntryIsSkipped(t *testing.T) {
 // Closing a shard's state machine ends its feed, and the shard then gets a new state machine.
 func TestClosingStateMachineEndsFeed(t *testing.T) {
 	h := open(t, 1, Options{})
-	s := h.shards.host(7)
+	s := h.shards.ensureShard(7)
 	follower := h.shards.Follow(7)
 	var view, batch = group.View(&state.MemoryRows{}), group.Batch(&state.MemoryRows{})
 	if !s.Empty(view) || len(s.Skipped(view, batch, group.Entry{Index: 1, Term: 1, Data: []byte("?")})) != 0 {
@@ -66,7 +66,7 @@ func TestClosingStateMachineEndsFeed(t *testing.T) {
 	if _, err := follower.Next(t.Context()); !errors.Is(err, feed.ErrClosed) {
 		t.Errorf("Next() = %v, want ErrClosed", err)
 	}
-	if h.shards.Follow(7) != nil || h.shards.host(7) == s {
+	if h.shards.Follow(7) != nil || h.shards.ensureShard(7) == s {
 		t.Error("the closed state machine is still registered")
 	}
 }

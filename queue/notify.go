@@ -26,10 +26,10 @@ const (
 // term's entries, even after the term has ended. If it crashes before applying the last ones, the next leader
 // reports those that it commits. The crashed leader may have reported them too, so duplicates are possible.
 type notifier struct {
-	// led is the latest term in which this node was the active leader.
-	led atomic.Uint64
-	// former is the last leader other than this node. The goroutine that applies the log owns it.
-	former string
+	// lastLedTerm is the latest term in which this node was the active leader.
+	lastLedTerm atomic.Uint64
+	// formerLeader is the last leader other than this node. The goroutine that applies the log owns it.
+	formerLeader string
 
 	mu      sync.Mutex // guards orphans
 	orphans []orphanedNotification
@@ -37,39 +37,39 @@ type notifier struct {
 
 // orphanedNotification is the pending notification for an entry whose leader may have crashed.
 type orphanedNotification struct {
-	leader  string
-	term    uint64
-	records []state.Record
-	ended   []mail.MessageID
+	leader    string
+	term      uint64
+	records   []state.Record
+	completed []mail.MessageID
 }
 
 // notify passes an entry's records to Options.Tell if this node led its term, or saves them as an orphan if
 // this node is taking over. The goroutine that applies the log calls it.
 func (s *shard) notify(term uint64, records []state.Record) {
 	t := &s.notifier
-	if t.led.Load() == term {
-		s.q.o.Tell(records, s.applier.Completed())
+	if t.lastLedTerm.Load() == term {
+		s.q.o.OnLeaderRecords(records, s.applier.Completed())
 		return
 	}
-	leader := s.q.members.Leader(s.id)
+	leaderName := s.q.members.Leader(s.id)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case leader != s.q.self.Node:
-		if leader != "" {
-			t.former = leader
+	case leaderName != s.q.self.Node:
+		if leaderName != "" {
+			t.formerLeader = leaderName
 		}
 		t.orphans = nil
-	case t.former != "" && s.q.clock.Now().Sub(records[0].At) < maxOrphanAge:
-		t.orphans = append(t.orphans, orphanedNotification{t.former, term, records, slices.Clone(s.applier.Completed())})
+	case t.formerLeader != "" && s.q.clock.Now().Sub(records[0].At) < maxOrphanAge:
+		t.orphans = append(t.orphans, orphanedNotification{t.formerLeader, term, records, slices.Clone(s.applier.Completed())})
 	}
 }
 
-// adoptOrphans records that this node leads the term, and reports in the background the entries that the
+// sendOrphanedNotifications records that this node leads the term, and reports in the background the entries that the
 // former leader can no longer report.
-func (s *shard) adoptOrphans(term uint64) {
+func (s *shard) sendOrphanedNotifications(term uint64) {
 	t := &s.notifier
-	t.led.Store(term)
+	t.lastLedTerm.Store(term)
 	t.mu.Lock()
 	all := t.orphans
 	t.orphans = nil
@@ -81,10 +81,10 @@ func (s *shard) adoptOrphans(term uint64) {
 		notified := map[uint64]bool{}
 		for _, o := range all {
 			if _, known := notified[o.term]; !known {
-				notified[o.term] = s.notifiedBy(ctx, o.leader, o.term)
+				notified[o.term] = s.isNotifiedBy(ctx, o.leader, o.term)
 			}
 			if !notified[o.term] {
-				s.q.o.Tell(o.records, o.ended)
+				s.q.o.OnLeaderRecords(o.records, o.completed)
 			}
 		}
 	})
@@ -96,18 +96,18 @@ type shardTerm struct {
 	Term  uint64 `json:"term"`
 }
 
-// notifiedBy reports whether a node reports a term's entries itself, because the process that led the term is
+// isNotifiedBy reports whether a node reports a term's entries itself, because the process that led the term is
 // still running. A node of an older version is assumed to do so.
-func (s *shard) notifiedBy(ctx context.Context, node string, term uint64) bool {
+func (s *shard) isNotifiedBy(ctx context.Context, node string, term uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, formerLeaderTimeout)
 	defer cancel()
 	wasLeader, err := callLedTerm.Call(ctx, s.q.members.Call, node, shardTerm{s.id, term})
 	return wasLeader || errors.Is(err, rpc.ErrNoMethod)
 }
 
-// serveLedTerm reports whether the given term is the latest in which this process led the shard. notifiedBy
+// serveLedTerm reports whether the given term is the latest in which this process led the shard. isNotifiedBy
 // calls it.
 func (q *Queue) serveLedTerm(_ context.Context, t shardTerm) (bool, error) {
 	s := q.shards.shard(t.Shard)
-	return s != nil && s.notifier.led.Load() == t.Term, nil
+	return s != nil && s.notifier.lastLedTerm.Load() == t.Term, nil
 }

@@ -39,10 +39,10 @@ func TestDeliveryAfter451IsRecordedAsInDoubt(t *testing.T) {
 		}
 		c, err := o.Claim(t.Context(), id, []uint32{0})
 		if err == nil {
-			err = o.MaySend(c)
+			err = o.CheckFence(c)
 		}
 		if err == nil {
-			err = leader.queue.Resolve(t.Context(), delivered(c))
+			err = leader.queue.CommitOutcome(t.Context(), delivered(c))
 		}
 		if err != nil {
 			t.Fatal(err)

@@ -32,7 +32,7 @@ type overdueFinder struct {
 
 // plannedWaitRange records that all rows of a due index up to last were planned waits.
 type plannedWaitRange struct {
-	last    state.DueRow
+	lastRow state.DueRow
 	expires time.Time
 }
 
@@ -52,14 +52,14 @@ func (f *overdueFinder) find(shard uint16, index dueIndex) (row state.DueRow, fo
 	f.mu.Unlock()
 	expired := !start.Before(run.expires)
 	if expired {
-		run.last = last
+		run.lastRow = last
 	}
 	for !found {
-		rows := index.read(run.last, overduePageRows)
+		rows := index.read(run.lastRow, overduePageRows)
 		if len(rows) == 0 {
 			break
 		}
-		row, found = index.firstUnplanned(rows, &run.last)
+		row, found = index.firstUnplanned(rows, &run.lastRow)
 	}
 	if expired {
 		run.expires = time.Now().Add(max(plannedTTL, plannedTTLFactor*time.Since(start)))

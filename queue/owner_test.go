@@ -20,13 +20,13 @@ func TestAHomeIsWaitedFor(t *testing.T) {
 	}
 	e := mail.Envelope{From: address("a@a.example"), Recipients: []mail.Recipient{{Address: address("b@b.example")}}}
 	f := intake.NewFingerprint("login ann", &e, "<1@a.example>")
-	owner, ready := h.owners.Home(f)
+	owner, ready := h.owners.OwnerShard(f)
 	if owner == 0 || !ready {
 		t.Fatalf("Home() = %d, %v, want a ready shard", owner, ready)
 	}
 	for _, err := range []error{group.ErrNotLeader, cluster.ErrOneZone} {
 		h.faults.set(func() { h.faults.accepting = map[uint16]error{owner: fmt.Errorf("%w: shard %d", err, owner)} })
-		if got, ready := h.owners.Home(f); got != owner || ready {
+		if got, ready := h.owners.OwnerShard(f); got != owner || ready {
 			t.Errorf("%v: shard %d, ready %v; want to wait for shard %d", err, got, ready, owner)
 		}
 	}
@@ -43,13 +43,13 @@ func TestOwnerTimeoutsRunConcurrently(t *testing.T) {
 	h.faults.set(func() {
 		h.faults.accepting = map[uint16]error{order[0]: group.ErrNotLeader, order[1]: group.ErrNotLeader}
 	})
-	if got, ready := h.owners.Home(f); got != order[0] || ready {
+	if got, ready := h.owners.OwnerShard(f); got != order[0] || ready {
 		t.Fatalf("Home() = %d, %v, want to wait for shard %d", got, ready, order[0])
 	}
 	for shard, o := range h.owners.outages {
-		h.owners.outages[shard] = shardOutage{since: o.since.Add(-maxOwnerWait - time.Second), last: o.last}
+		h.owners.outages[shard] = shardOutage{firstSeenAt: o.firstSeenAt.Add(-maxOwnerWait - time.Second), lastSeenAt: o.lastSeenAt}
 	}
-	if got, ready := h.owners.Home(f); got != order[2] || !ready {
+	if got, ready := h.owners.OwnerShard(f); got != order[2] || !ready {
 		t.Errorf("Home() after the timeout = %d, %v, want shard %d to be ready", got, ready, order[2])
 	}
 }

@@ -17,9 +17,9 @@ func (q *Queue) newPermits() *permits.Node {
 	})
 }
 
-// Granted returns a channel that is signaled when this node's share of any limit grows, so that waiting
+// PermitGranted returns a channel that is signaled when this node's share of any limit grows, so that waiting
 // messages can proceed. It must have only one reader.
-func (q *Queue) Granted() <-chan struct{} { return q.permits.Granted() }
+func (q *Queue) PermitGranted() <-chan struct{} { return q.permits.Granted() }
 
 // Permit returns this node's share of the cluster-wide limit with the given key. connections is the connection
 // limit for the whole cluster, or 0 for none; rate limits are always shared. Permit does not block: shares are

@@ -19,8 +19,8 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 	shards := q.members.Shards()
 	first := int(q.rotation.Add(1))
 	var lastResort uint16
-	full := 0
-	accepting := len(shards)
+	fullCount := 0
+	acceptingCount := len(shards)
 	ranks := make([]int, len(shards))
 	for i, id := range shards {
 		ranks[i] = q.shardRank(id, avoid)
@@ -45,16 +45,16 @@ func (q *Queue) chooseShard(avoid map[uint16]bool) (uint16, error) {
 			case err == nil:
 				lastResort = cmp.Or(lastResort, id)
 			case errors.Is(err, cluster.ErrDiskFull):
-				full++
+				fullCount++
 			case errors.Is(err, cluster.ErrShardRetiring):
-				accepting-- // regardless of its disk space
+				acceptingCount-- // regardless of its disk space
 			}
 		}
 	}
 	if lastResort != 0 {
 		return lastResort, nil
 	}
-	if full > 0 && full == accepting {
+	if fullCount > 0 && fullCount == acceptingCount {
 		return 0, intake.ErrDiskFull
 	}
 	return 0, fmt.Errorf("%w: no shard is accepting mail", intake.ErrUnavailable)

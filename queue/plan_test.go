@@ -29,7 +29,7 @@ func (h *testQueue) deferTwo() mail.MessageID {
 	for n, name := range []string{"gone", "stay"} {
 		attempt := event.Attempt{Host: "mx." + name + ".example", Reply: mail.Reply{Code: 450, Text: name + " busy"}}
 		deferred := &event.Deferred{Recipients: []uint32{uint32(n)}, Attempt: attempt, Error: event.ErrorRecipient, Due: h.clock.Now().Add(time.Hour)}
-		h.must(h.Resolve(h.t.Context(), Outcome{ID: id, Events: []event.Event{deferred}}))
+		h.must(h.CommitOutcome(h.t.Context(), Outcome{ID: id, Events: []event.Event{deferred}}))
 	}
 	return id
 }
@@ -37,7 +37,7 @@ func (h *testQueue) deferTwo() mail.MessageID {
 // describeRecipients returns the state and the routing override of each recipient of a queued message.
 func (h *testQueue) describeRecipients(id mail.MessageID) string {
 	h.t.Helper()
-	m, err := h.Queued(h.t.Context(), id)
+	m, err := h.QueuedMessage(h.t.Context(), id)
 	h.must(err)
 	var list []string
 	for n := range m.Recipients {
@@ -65,20 +65,20 @@ func (h *testQueue) changeAll(c Change, s query.Selection) (effects []Effect) {
 }
 
 func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
-	reroute := Change{Act: ActionReroute, Hosts: []string{"new"}}
+	reroute := Change{Action: ActionReroute, Hosts: []string{"new"}}
 	for _, level := range []int{13, event.NewestVersion} {
-		h := open(t, 1, Options{Level: func() int { return level }})
+		h := open(t, 1, Options{FormatVersion: func() int { return level }})
 		h.awaitLeader()
 		for _, c := range []struct {
 			whole, change Change // whole is applied to the whole message first
 			before, after string
 		}{
-			{Change{}, Change{Act: ActionRemove}, "", "removed deferred"},
-			{Change{}, Change{Act: ActionHold}, "deferred deferred", "held deferred"},
-			{Change{}, Change{Act: ActionRetry}, "deferred deferred", "pending deferred"},
+			{Change{}, Change{Action: ActionRemove}, "", "removed deferred"},
+			{Change{}, Change{Action: ActionHold}, "deferred deferred", "held deferred"},
+			{Change{}, Change{Action: ActionRetry}, "deferred deferred", "pending deferred"},
 			{Change{}, reroute, "deferred deferred", "deferred>new deferred"},
-			{reroute, Change{Act: ActionReroute}, "deferred>new deferred>new", "deferred deferred>new"},
-			{Change{Act: ActionHold}, Change{Act: ActionRelease}, "held held", "deferred held"},
+			{reroute, Change{Action: ActionReroute}, "deferred>new deferred>new", "deferred deferred>new"},
+			{Change{Action: ActionHold}, Change{Action: ActionRelease}, "held held", "deferred held"},
 		} {
 			for _, selection := range []string{"", "to:a@gone.example", "host:mx.gone.example", `reply:"gone busy"`, "gone.example"} {
 				s := query.Selection{Domain: "gone.example"}
@@ -88,7 +88,7 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 					s = query.Selection{Query: &q}
 				}
 				id := h.deferTwo()
-				if c.whole.Act != "" {
+				if c.whole.Action != "" {
 					h.changeAll(c.whole, query.Selection{})
 				}
 				want, skipped := c.after, ""
@@ -96,11 +96,11 @@ func TestChangeIsRestrictedToSelectedRecipients(t *testing.T) {
 					want, skipped = c.before, SkippedUntilUpgrade
 				}
 				effects := h.changeAll(c.change, s)
-				if got := h.describeRecipients(id); got != want || len(effects) != 1 || effects[0].Skipped != skipped || fmt.Sprint(effects[0].Recipients) != "[0]" {
+				if got := h.describeRecipients(id); got != want || len(effects) != 1 || effects[0].SkipReason != skipped || fmt.Sprint(effects[0].Recipients) != "[0]" {
 					t.Errorf("version %d, %+v for %q: recipients are %q with %+v, want %q", level, c.change, selection, got, effects, want)
 				}
-				h.changeAll(Change{Act: ActionRemove}, query.Selection{Sender: effects[0].Message.Accepted.Envelope.From.String()})
-				if _, err := h.Queued(t.Context(), id); err == nil {
+				h.changeAll(Change{Action: ActionRemove}, query.Selection{Sender: effects[0].Message.Accepted.Envelope.From.String()})
+				if _, err := h.QueuedMessage(t.Context(), id); err == nil {
 					t.Fatal("a removal by sender has left a recipient")
 				}
 			}
@@ -122,7 +122,7 @@ func openWithExpressions(t *testing.T) *testQueue {
 			}[text], nil
 		}, nil
 	}
-	h := open(t, 1, Options{Filter: filter, Retention: retain(Retention{Failed: time.Hour})})
+	h := open(t, 1, Options{CompileFilter: filter, Retention: retain(Retention{Failed: time.Hour})})
 	h.awaitLeader()
 	return h
 }
@@ -134,11 +134,11 @@ func TestExpressionSelectsRecipients(t *testing.T) {
 	for expr, want := range map[string]string{
 		"gone": "held deferred", "several": "held held", "several and gone": "held deferred", "both": unchanged, "fails for one": unchanged,
 	} {
-		effects := h.changeAll(Change{Act: ActionHold}, query.Selection{If: expr})
-		if got := h.describeRecipients(id); got != want || len(effects) != 1 || (effects[0].Skipped == SkippedInseparable) != (want == unchanged) {
+		effects := h.changeAll(Change{Action: ActionHold}, query.Selection{If: expr})
+		if got := h.describeRecipients(id); got != want || len(effects) != 1 || (effects[0].SkipReason == SkippedInseparable) != (want == unchanged) {
 			t.Errorf("after a hold for %q, recipients are %q with the effects %+v, want %q", expr, got, effects, want)
 		}
-		h.must(h.Operate(t.Context(), ActionRemove, id, "op", ""))
+		h.must(h.ApplyAction(t.Context(), ActionRemove, id, "op", ""))
 		id = h.deferTwo()
 	}
 }
@@ -150,12 +150,12 @@ func TestExpressionSelectsRecipientsToResend(t *testing.T) {
 	id, err := h.commit(s)
 	h.must(err)
 	failed := &event.Failed{Recipients: []uint32{0, 1}, Error: event.ErrorRecipient}
-	h.must(h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{failed}}))
+	h.must(h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{failed}}))
 	for expr, want := range map[string]int{"several": 2, "several and gone": 1, "both": 0} {
 		var effects []ResendEffect
 		resend := BulkResend{Query: query.RetainedQuery{ID: id, Selection: query.Selection{If: expr}}, By: "op", DryRun: true}
 		h.must(h.ResendAll(t.Context(), resend, nil, func(e ResendEffect) { effects = append(effects, e) }))
-		if len(effects) != 1 || len(effects[0].Original.Recipients) != want || (effects[0].Skipped == SkippedInseparable) != (want == 0) {
+		if len(effects) != 1 || len(effects[0].Original.Recipients) != want || (effects[0].SkipReason == SkippedInseparable) != (want == 0) {
 			t.Errorf("a resend for %q has the effects %+v, want %d recipients", expr, effects, want)
 		}
 	}
@@ -174,8 +174,8 @@ func TestRestoredMailIsResumedForSelectedRecipients(t *testing.T) {
 		leader := h.awaitLeader()
 		id := h.deferTwo()
 		h.must(leader.ProposeOne(t.Context(), pause(id)).Err)
-		h.changeAll(Change{Act: ActionResume}, query.Selection{Restored: true, Domain: "gone.example"})
-		h.changeAll(Change{Act: ActionRelease}, query.Selection{})
+		h.changeAll(Change{Action: ActionResume}, query.Selection{Restored: true, Domain: "gone.example"})
+		h.changeAll(Change{Action: ActionRelease}, query.Selection{})
 		if got := h.describeRecipients(id); got != "deferred restored" {
 			t.Errorf("%s: recipients are %q, want only the first resumed", name, got)
 		}

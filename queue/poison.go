@@ -20,9 +20,9 @@ const poisonCheckInterval = 250 * time.Millisecond
 // (PROTOCOL 22). Once any entry has failed to apply, leaders apply each submission to a throwaway copy of their
 // state before they propose it. It is safe for concurrent use.
 type poisonGuard struct {
-	q       *Queue
-	armed   atomic.Bool
-	checked atomic.Pointer[time.Time]
+	q         *Queue
+	armed     atomic.Bool
+	checkedAt atomic.Pointer[time.Time]
 }
 
 // admits reports whether a group may enter the log. It implements leader.Options.Admits.
@@ -52,7 +52,7 @@ func (p *poisonGuard) isArmed() bool {
 	if p.armed.Load() {
 		return true
 	}
-	if last := p.checked.Load(); last != nil && time.Since(*last) < poisonCheckInterval {
+	if last := p.checkedAt.Load(); last != nil && time.Since(*last) < poisonCheckInterval {
 		return false
 	}
 	if p.q.node.Poisoned() {
@@ -60,7 +60,7 @@ func (p *poisonGuard) isArmed() bool {
 		return true
 	}
 	now := time.Now()
-	p.checked.Store(&now)
+	p.checkedAt.Store(&now)
 	return false
 }
 

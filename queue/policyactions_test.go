@@ -18,7 +18,7 @@ import (
 // recipient b.
 func treatedSubmission() intake.Submission {
 	s := submission("a@b.example", "b@b.example")
-	s.Treatments = []event.PolicyAction{
+	s.PolicyActions = []event.PolicyAction{
 		{Rule: "junk", Handling: mail.Handling{Vars: mail.Vars{{Name: "folder", Text: "junk"}}}, Recipients: []uint32{0}},
 		{Rule: "ask", Hold: true, Recipients: []uint32{1}},
 	}
@@ -37,7 +37,7 @@ func (h *testQueue) commit(s intake.Submission) (mail.MessageID, error) {
 // upgrade survive a restart.
 func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 	fs := vfs.NewMem()
-	h := openOn(t, fs, 1, Options{Level: func() int { return 6 }})
+	h := openOn(t, fs, 1, Options{FormatVersion: func() int { return 6 }})
 	h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
 	if _, err := h.commit(treatedSubmission()); !errors.Is(err, intake.ErrPolicyActions) {
@@ -57,7 +57,7 @@ func TestTreatmentsAfterUpgradeAndRestart(t *testing.T) {
 		t.Errorf("message from before the upgrade = %+v, want pending with no handling", m)
 	}
 	m, ok := o.Message(id)
-	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.HoldReason(1) != "held by rule ask" {
+	if !ok || m.Held || m.Handling(0).Vars.Get("folder") != "junk" || m.Recipients[1].Phase != state.Held || m.RecipientHoldReason(1) != "held by rule ask" {
 		t.Errorf("message after restart = %+v, want folder=junk for recipient 0 and recipient 1 held by rule", m)
 	}
 }
@@ -69,7 +69,7 @@ func TestReleasingOneRecipient(t *testing.T) {
 	o := h.awaitLeader()
 	s := treatedSubmission()
 	s.Envelope.Recipients = append(s.Envelope.Recipients, mail.Recipient{Address: recipient("c")})
-	s.Treatments[1].Recipients = []uint32{1, 2}
+	s.PolicyActions[1].Recipients = []uint32{1, 2}
 	id, err := h.commit(s)
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestReleasingOneRecipient(t *testing.T) {
 	if _, err := o.Claim(t.Context(), id, []uint32{2}); !errors.Is(err, leader.ErrStale) {
 		t.Errorf("Claim() of the recipient that is still held = %v, want ErrStale", err)
 	}
-	if err := h.Operate(t.Context(), ActionRelease, id, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRelease, id, "op", ""); err != nil {
 		t.Error(err)
 	}
 	if _, err := o.Claim(t.Context(), id, []uint32{2}); err != nil {

@@ -50,24 +50,24 @@ func (ss *shards) proposeAll(ctx context.Context, shard uint16, groups []event.G
 	if o := ss.activeLeader(shard); o != nil {
 		return o.Propose(ctx, groups)
 	}
-	leader := ss.node.Leader(shard)
-	if leader == "" || leader == ss.q.self.Node {
+	leaderName := ss.node.Leader(shard)
+	if leaderName == "" || leaderName == ss.q.self.Node {
 		return repeatVerdict(batch.Verdict{Err: batch.ErrNoLeader}, len(groups))
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	defer ss.watchLeader(shard, leader, cancel)()
+	defer ss.watchLeader(shard, leaderName, cancel)()
 	// Until the upgrade is finished, the leader may run an older version that rejects unknown fields.
-	level := ss.q.o.Level()
+	formatVersion := ss.q.o.FormatVersion()
 	downgraded := slices.Clone(groups)
 	for i, g := range groups {
-		if queueleader.CheckFormatVersion(level, g) == nil { // otherwise the leader reports the error
-			downgraded[i] = event.Downgrade(level, g)
+		if queueleader.CheckFormatVersion(formatVersion, g) == nil { // otherwise the leader reports the error
+			downgraded[i] = event.Downgrade(formatVersion, g)
 		}
 	}
-	reply, err := callPropose.Call(ctx, ss.node.Call, leader, event.Encode(event.Entry{Groups: downgraded}))
+	reply, err := callPropose.Call(ctx, ss.node.Call, leaderName, event.Encode(event.Entry{Groups: downgraded}))
 	if err != nil {
-		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("cannot forward the write to node %s: %w", leader, err)}, len(groups))
+		return repeatVerdict(batch.Verdict{Err: fmt.Errorf("cannot forward the write to node %s: %w", leaderName, err)}, len(groups))
 	}
 	return decodeVerdicts(reply, len(groups))
 }
@@ -94,14 +94,14 @@ const leaderPollInterval = 50 * time.Millisecond
 
 // watchLeader calls replaced if another node becomes the shard's leader before stop is called. This lets a
 // caller abandon a leader that hangs and turn to the new one.
-func (ss *shards) watchLeader(shard uint16, leader string, replaced func()) (stop func()) {
+func (ss *shards) watchLeader(shard uint16, leaderName string, onReplaced func()) (stop func()) {
 	var mu sync.Mutex // guards timer
 	var timer *time.Timer
 	check := func() {
 		mu.Lock()
 		defer mu.Unlock()
-		if now := ss.node.Leader(shard); now != "" && now != leader {
-			replaced()
+		if now := ss.node.Leader(shard); now != "" && now != leaderName {
+			onReplaced()
 			return
 		}
 		timer.Reset(leaderPollInterval)

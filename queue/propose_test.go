@@ -31,13 +31,13 @@ func (d *remoteLeaderTransport) Call(_ context.Context, _, _ string, request []b
 func TestForwardedProposalUsesClusterFormatVersion(t *testing.T) {
 	for _, level := range []int{6, event.NewestVersion} {
 		transport := &remoteLeaderTransport{}
-		all := &shards{q: &Queue{o: Options{Level: func() int { return level }}}, node: transport}
-		removed := &event.Removed{By: "quorumta", Recalled: true}
+		all := &shards{q: &Queue{o: Options{FormatVersion: func() int { return level }}}, node: transport}
+		removed := &event.Removed{By: "quorumta", Withdrawn: true}
 		v := all.Propose(t.Context(), 1, event.Group{ID: mail.NewMessageID(time.Now(), 1, [5]byte{}), Events: []event.Event{removed}})
 		if v.Err != nil || v.Result != state.Applied {
 			t.Fatalf("Propose() = %+v, want Applied", v)
 		}
-		if got := transport.asked.Groups[0].Events[0].(*event.Removed); got.Recalled != (level >= 7) || !removed.Recalled {
+		if got := transport.asked.Groups[0].Events[0].(*event.Removed); got.Withdrawn != (level >= 7) || !removed.Withdrawn {
 			t.Errorf("format version %d: proposed %+v, want Recalled only from version 7 and the original event unchanged", level, got)
 		}
 	}

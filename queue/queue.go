@@ -32,43 +32,43 @@ import (
 
 // Options configures a Queue.
 type Options struct {
-	// SubmitWait is how long a submission with an unknown outcome is retried; 0 means 30 s.
-	SubmitWait time.Duration
+	// SubmitTimeout is how long a submission with an unknown outcome is retried; 0 means 30 s.
+	SubmitTimeout time.Duration
 	// Retention returns the current retention periods. nil means the shortest ones.
 	Retention func() Retention
-	// TrustedClient reports whether the relay knows the address of a client that has not authenticated. The failed
+	// IsTrustedClient reports whether the relay knows the address of a client that has not authenticated. The failed
 	// mail of other clients is evicted first. nil trusts all clients.
-	TrustedClient func(ip string) bool
+	IsTrustedClient func(ip string) bool
 	// UploadTimeout is the time after which an unfinished upload is deleted; 0 means one hour.
 	UploadTimeout time.Duration
-	// HoldDoubts holds messages with recipients in doubt instead of retrying them.
-	HoldDoubts bool
+	// HoldInDoubt holds messages with recipients in doubt instead of retrying them.
+	HoldInDoubt bool
 	// SpoolDir stores the content of large messages until they are acknowledged; "" means the system's
 	// temporary directory.
 	SpoolDir string
-	// Unsettled is the file that lists messages that may be committed although their clients received 451. If
+	// UnconfirmedFile is the file that lists messages that may be committed although their clients received 451. If
 	// it is "", the list is lost on restart.
-	Unsettled string
+	UnconfirmedFile string
 	// IndexDir holds this node's search index. If it is "", searches scan the history.
 	IndexDir string
-	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
-	Filter func(expr string) (query.Condition, error)
-	// Level returns the event format version that the cluster may use. It rises only when every member
+	// CompileFilter compiles the expression of a Selection. If it is nil, expressions are rejected.
+	CompileFilter func(expr string) (query.Condition, error)
+	// FormatVersion returns the event format version that the cluster may use. It rises only when every member
 	// supports it and the upgrade is finished. nil means event.NewestVersion.
-	Level func() int
+	FormatVersion func() int
 	// Keys supplies the keys that encrypt content before it is replicated; nil turns encryption off.
 	Keys encryption.Keys
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
 	// Rand is the source of random IDs and must be safe for concurrent use; nil means crypto/rand.
 	Rand io.Reader
-	// Tell, if set, receives the history records of the shards that this node leads, and the messages that
+	// OnLeaderRecords, if set, receives the history records of the shards that this node leads, and the messages that
 	// they completed. After a leader crashes, its successor reports the last entries, possibly a second time.
-	// Tell must not block. It may retain the records, which are shared and read-only.
-	Tell func(records []state.Record, ended []mail.MessageID)
-	// Folded, if set, receives the records of every entry that is applied to a local replica, and its changes to the
-	// counts of mail. Entries may be repeated after a restart. The rules for Tell apply.
-	Folded func(shard uint16, index uint64, records []state.Record, changes []state.Change)
+	// OnLeaderRecords must not block. It may retain the records, which are shared and read-only.
+	OnLeaderRecords func(records []state.Record, ended []mail.MessageID)
+	// OnApplied, if set, receives the records of every entry that is applied to a local replica, and its changes to the
+	// counts of mail. Entries may be repeated after a restart. The rules for OnLeaderRecords apply.
+	OnApplied func(shard uint16, index uint64, records []state.Record, changes []state.Change)
 	// A nil Log means slog.Default. A nil Tracer or Meter records nothing.
 	Log    *slog.Logger
 	Tracer trace.Tracer
@@ -89,7 +89,7 @@ type Queue struct {
 	attempts      *leader.AttemptTable
 	digests       content.Digests
 	crypter       *content.Crypter
-	clock         *clock.Watch
+	clock         *clock.Monitor
 	meters        meters
 	shards        shards
 	leaderOptions *leader.Options // shared by all active leaders on this node
@@ -99,7 +99,7 @@ type Queue struct {
 	overdue       overdueFinder
 
 	// These fields hold the cluster-wide services: the key-value store, the shared limits and deduplication.
-	notes   *kv.Store
+	kv      *kv.Store
 	permits *permits.Node
 	owners  ownerShards
 
@@ -112,7 +112,7 @@ type Queue struct {
 func New(node *cluster.Node, o Options) *Queue { return newQueue(node, node, o) }
 
 // newQueue is New with a replaceable transport, for tests.
-func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
+func newQueue(node *cluster.Node, transport clusterTransport, o Options) *Queue {
 	o = o.withDefaults()
 	q := &Queue{
 		node:     node,
@@ -122,18 +122,18 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 		crypter:  content.NewCrypter(),
 		stalled:  stalledShards{since: map[uint16]time.Time{}},
 	}
-	q.members = &members{clusterTransport: w, node: node, shards: &q.shards}
-	q.shards.open(q, w)
-	q.clock = q.newClockWatch()
+	q.members = &members{clusterTransport: transport, node: node, shards: &q.shards}
+	q.shards.open(q, transport)
+	q.clock = q.newClockMonitor()
 	q.meters = newMeters(q) // metrics may be collected from here on
-	q.unconfirmed = q.newUnsettled()
+	q.unconfirmed = q.newUnconfirmedList()
 	q.leaderOptions = q.newLeaderOptions()
 	q.intake = q.newIntake()
 	q.queries = q.newQueries()
-	q.notes = q.newNotes()
+	q.kv = q.newKVStore()
 	q.permits = q.newPermits()
 	q.owners = ownerShards{q: q}
-	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.host(id) })
+	node.Host(func(id cluster.ShardID) cluster.Machine { return q.shards.ensureShard(id) })
 	q.registerHandlers()
 	return q
 }
@@ -141,66 +141,66 @@ func newQueue(node *cluster.Node, w clusterTransport, o Options) *Queue {
 // newIntake creates the component that accepts new messages.
 func (q *Queue) newIntake() *intake.Intake {
 	return intake.New(intake.Options{
-		Place:         q.chooseShard,
-		Shards:        &q.shards,
-		Draw:          q.newMessageID,
-		Submitter:     q.nextSubmitter,
-		Spawn:         q.shards.spawnContext,
-		Clients:       q.unconfirmed,
-		Homes:         &q.owners,
-		Digests:       &q.digests,
-		Level:         q.o.Level,
-		ActiveKey:     q.activeKey,
-		SubmitWait:    q.o.SubmitWait,
-		UploadTimeout: q.o.UploadTimeout,
-		SpoolDir:      q.o.SpoolDir,
-		KeepsContent:  q.retainsContent,
-		Log:           q.o.Log,
-		Tracer:        q.o.Tracer,
-		Meter:         q.o.Meter,
+		ChooseShard:    q.chooseShard,
+		Shards:         &q.shards,
+		NewID:          q.newMessageID,
+		NewSubmitter:   q.nextSubmitter,
+		Spawn:          q.shards.spawnContext,
+		Replies:        q.unconfirmed,
+		OwnerShards:    &q.owners,
+		Digests:        &q.digests,
+		FormatVersion:  q.o.FormatVersion,
+		ActiveKey:      q.activeKey,
+		SubmitTimeout:  q.o.SubmitTimeout,
+		UploadTimeout:  q.o.UploadTimeout,
+		SpoolDir:       q.o.SpoolDir,
+		RetainsContent: q.retainsContent,
+		Log:            q.o.Log,
+		Tracer:         q.o.Tracer,
+		Meter:          q.o.Meter,
 	})
 }
 
-// newUnsettled creates the list of messages whose commit outcome is unknown.
-func (q *Queue) newUnsettled() *unconfirmed.List {
+// newUnconfirmedList creates the list of messages whose commit outcome is unknown.
+func (q *Queue) newUnconfirmedList() *unconfirmed.List {
 	return unconfirmed.New(unconfirmed.Options{
-		File:    q.o.Unsettled,
-		Shards:  &q.shards,
-		Gone:    func(id mail.MessageID) bool { return q.checkShardExists(id) != nil },
-		Members: q.members,
-		Freed:   q.offerForDelivery,
-		Wait:    q.o.SubmitWait,
-		Spawn:   q.shards.spawnContext,
-		Log:     q.o.Log,
+		File:          q.o.UnconfirmedFile,
+		Shards:        &q.shards,
+		IsShardGone:   func(id mail.MessageID) bool { return q.checkShardExists(id) != nil },
+		Members:       q.members,
+		OnReleased:    q.offerForDelivery,
+		SubmitTimeout: q.o.SubmitTimeout,
+		Spawn:         q.shards.spawnContext,
+		Log:           q.o.Log,
 	})
 }
 
 // newQueries creates the component that runs read-only queries across shards.
 func (q *Queue) newQueries() *query.Client {
 	return query.New(query.Options{
-		Node:     q.self.Node,
-		Members:  q.members,
-		Leaders:  q.members,
-		Replicas: &q.shards,
-		Spawn:    q.shards.spawnContext,
-		Now:      q.clock.Now,
-		Filter:   q.o.Filter,
-		Locator:  q.newLocator,
-		Imported: q.shards.countImported,
-		Index:    q.shards.index,
+		Node:          q.self.Node,
+		Members:       q.members,
+		Leaders:       q.members,
+		Replicas:      &q.shards,
+		Spawn:         q.shards.spawnContext,
+		Now:           q.clock.Now,
+		CompileFilter: q.o.CompileFilter,
+		Locator:       q.newLocator,
+		CountImported: q.shards.countImported,
+		Index:         q.shards.index,
 	})
 }
 
 // withDefaults returns the options with unset fields replaced by their defaults.
 func (o Options) withDefaults() Options {
-	if o.SubmitWait <= 0 {
-		o.SubmitWait = 30 * time.Second
+	if o.SubmitTimeout <= 0 {
+		o.SubmitTimeout = 30 * time.Second
 	}
 	if o.UploadTimeout <= 0 {
 		o.UploadTimeout = time.Hour
 	}
-	if o.Level == nil {
-		o.Level = func() int { return event.NewestVersion }
+	if o.FormatVersion == nil {
+		o.FormatVersion = func() int { return event.NewestVersion }
 	}
 	if o.Keys == nil {
 		o.Keys = encryption.FixedKeys{}
@@ -233,11 +233,11 @@ func (q *Queue) registerHandlers() {
 	unconfirmed.AwaitedRPC.Handle(q.node, q.unconfirmed.ServeAwaited)
 	callResume.Handle(q.node, q.serveResume)
 	callClock.Handle(q.node, q.serveClock)
-	callFindOriginal.Handle(q.node, q.owners.serveFirst)
+	callFindOriginal.Handle(q.node, q.owners.serveFindOriginal)
 	callChargedKeys.Handle(q.node, q.serveChargedKeys)
 	callAudit.Handle(q.node, q.serveAudit)
 	callLedTerm.Handle(q.node, q.serveLedTerm)
-	rpc.Register(q.node, q.queries.Handlers(), q.notes.Handlers(), q.permits.Handlers())
+	rpc.Register(q.node, q.queries.Handlers(), q.kv.Handlers(), q.permits.Handlers())
 }
 
 // Run performs the queue's background work until ctx ends: it resolves the claims of dead nodes, deletes
@@ -252,7 +252,7 @@ func (q *Queue) Run(ctx context.Context) error {
 	defer cancel()
 	var watchers sync.WaitGroup
 	watchers.Go(func() { q.clock.Run(ctx) })
-	watchers.Go(func() { q.notes.Run(ctx) })
+	watchers.Go(func() { q.kv.Run(ctx) })
 	watchers.Go(func() { q.permits.Run(ctx) })
 	watchers.Go(func() { q.reencryptSecrets(ctx) })
 	if q.shards.index != nil {
@@ -274,22 +274,22 @@ func (q *Queue) Ready() error {
 	return err
 }
 
-// Await is like Ready, but waits briefly if a shard is likely to have a leader soon.
-func (q *Queue) Await(ctx context.Context) error {
+// AwaitReady is like Ready, but waits briefly if a shard is likely to have a leader soon.
+func (q *Queue) AwaitReady(ctx context.Context) error {
 	_, err := q.intake.Ready(ctx)
 	return err
 }
 
-// Strain returns the current commit latency: how long this node's clients wait after sending a message. It is
+// CommitLatency returns the current commit latency: how long this node's clients wait after sending a message. It is
 // 0 if no mail is arriving.
-func (q *Queue) Strain() time.Duration { return q.intake.CommitLatency() }
+func (q *Queue) CommitLatency() time.Duration { return q.intake.CommitLatency() }
 
-// Time returns the current time, corrected for jumps of this node's clock. It is comparable with Leader.Now.
-func (q *Queue) Time() time.Time { return q.clock.Corrected() }
+// Now returns the current time, corrected for jumps of this node's clock. It is comparable with Leader.Now.
+func (q *Queue) Now() time.Time { return q.clock.CorrectedTime() }
 
-// ClockTrusted reports whether this node's clock is reliable enough to expire mail. If it is not, Resolve does
+// IsClockTrusted reports whether this node's clock is reliable enough to expire mail. If it is not, CommitOutcome does
 // not record Expired and Warned events.
-func (q *Queue) ClockTrusted() bool { return q.clock.Trusted() }
+func (q *Queue) IsClockTrusted() bool { return q.clock.IsTrusted() }
 
 // Begin starts a new message. prefix builds the header fields that are stored before the content, given the
 // message's ID. It is called again if the message moves to another shard and gets a new ID. Begin returns
@@ -298,9 +298,9 @@ func (q *Queue) Begin(ctx context.Context, prefix func(mail.MessageID) []byte) (
 	return q.intake.Begin(ctx, nil, nil, prefix)
 }
 
-// MayWish reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)
+// SupportsExtendedParameters reports whether the cluster's format version allows REQUIRETLS (RFC 8689) and priorities (RFC 6710)
 // in an envelope.
-func (q *Queue) MayWish() bool {
+func (q *Queue) SupportsExtendedParameters() bool {
 	probe := &event.Accepted{Envelope: mail.Envelope{RequireTLS: true}}
 	return q.checkFormatVersion(event.Group{Events: []event.Event{probe}}) == nil
 }

@@ -30,7 +30,7 @@ func (m *member) deliver(stop <-chan struct{}, sent func(mail.MessageID)) {
 		for _, o := range leaders {
 			for _, row := range o.Due(state.DueRow{}, time.Now(), 1000) {
 				if c, err := o.BeginClaim(row.ID, []uint32{0}, event.Delegation{}); err == nil {
-					if c, err := c.Wait(o.Context(), 0); err == nil && o.MaySend(c) == nil {
+					if c, err := c.Wait(o.Context(), 0); err == nil && o.CheckFence(c) == nil {
 						sent(row.ID)
 					}
 				}

@@ -11,18 +11,18 @@ import (
 )
 
 // Thaw releases a hold that the relay placed itself. Recipients held by a policy rule or rate limit stay held
-// until an operator releases them. The errors are those of Operate.
+// until an operator releases them. The errors are those of ApplyAction.
 func (q *Queue) Thaw(ctx context.Context, id mail.MessageID, by string) error {
-	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Own: true}}})
+	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, KeepRecipientHolds: true}}})
 }
 
-// Hold holds a message or, if there are any, only the given recipients. The errors are those of Operate.
+// Hold holds a message or, if there are any, only the given recipients. The errors are those of ApplyAction.
 func (q *Queue) Hold(ctx context.Context, id mail.MessageID, recipients []uint32, by, reason string) error {
-	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Held{By: by, Why: reason, Recipients: recipients}}})
+	return q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Held{By: by, Reason: reason, Recipients: recipients}}})
 }
 
 // ReleaseRecipients releases recipients that are held individually and returns their number. It returns
-// ErrRefused if an address matches no held recipient; the other errors are those of Operate.
+// ErrRefused if an address matches no held recipient; the other errors are those of ApplyAction.
 func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []mail.Address, by, reason string) (int, error) {
 	if err := q.checkShardExists(id); err != nil {
 		return 0, err
@@ -38,7 +38,7 @@ func (q *Queue) ReleaseRecipients(ctx context.Context, id mail.MessageID, to []m
 	if err != nil {
 		return 0, err
 	}
-	return len(held), q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Why: reason, Recipients: held}}})
+	return len(held), q.commitOperation(ctx, event.Group{ID: id, Events: []event.Event{&event.Released{By: by, Reason: reason, Recipients: held}}})
 }
 
 // HeldRecipients returns the indexes of the recipients that have the addresses and are held individually. It

@@ -29,12 +29,12 @@ func TestReplaceReportsWhetherDSNWasCommitted(t *testing.T) {
 				}
 			})
 		case "ended":
-			if err := h.Operate(t.Context(), ActionRemove, id, "op", ""); err != nil {
+			if err := h.ApplyAction(t.Context(), ActionRemove, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 		}
 		report := &event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{{Address: address("a@b.example")}}}, Content: []byte(name)}
-		replaced, err := h.Replace(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Removed{By: "quorumta"}}, Report: report})
+		replaced, err := h.CommitReplacement(t.Context(), Outcome{ID: id, Events: []event.Event{&event.Removed{By: "quorumta"}}, Report: report})
 		if err != nil || replaced != want {
 			t.Errorf("%s: Replace() = %v, %v, want %v", name, replaced, err, want)
 		}

@@ -28,13 +28,13 @@ func (q *Queue) contentRetention(shard uint16) time.Duration {
 	if errors.Is(q.members.Accepting(shard), cluster.ErrDiskFull) {
 		return 0
 	}
-	return q.expiry().Content
+	return q.expiryAges().Content
 }
 
 // RetainedUntil returns when the retained content of a completed message expires, given its history. It returns
 // the zero time if the content is not retained.
 func (q *Queue) RetainedUntil(history []state.Record) time.Time {
-	var ended time.Time
+	var completedAt time.Time
 	var period time.Duration
 	ownClient := false
 	periods := q.retention()
@@ -42,19 +42,19 @@ func (q *Queue) RetainedUntil(history []state.Record) time.Time {
 		switch e := r.Event.(type) {
 		case *event.Accepted:
 			ownClient = e.OwnClient
-			if e.Keep {
+			if e.RetainContent {
 				period = periods.Content
 			}
 		case *event.Removed, *event.Abandoned:
 			return time.Time{}
 		case *event.Delivered, *event.Failed, *event.Expired, *event.Bounced, *event.Expanded, *event.Edited:
-			ended = r.At
+			completedAt = r.At
 		}
 		if notice, _ := event.BounceLinkOf(r.Event); notice.KeepFailed && ownClient {
 			period = max(periods.Content, periods.Failed)
 		}
 	}
-	if until := ended.Add(period); period > 0 && !ended.IsZero() && until.After(q.clock.Now()) {
+	if until := completedAt.Add(period); period > 0 && !completedAt.IsZero() && until.After(q.clock.Now()) {
 		return until
 	}
 	return time.Time{}
@@ -62,13 +62,13 @@ func (q *Queue) RetainedUntil(history []state.Record) time.Time {
 
 // Resend queues a copy of a completed message whose content is retained, and returns the new ID. If to is
 // empty, the copy goes to the original recipients. Resend returns ErrNotFound, ErrNotResent if the message is
-// still queued or its content is gone, ErrDiskFull, or an error of Operate.
+// still queued or its content is gone, ErrDiskFull, or an error of ApplyAction.
 func (q *Queue) Resend(ctx context.Context, id mail.MessageID, to []mail.Address, by, reason string) (mail.MessageID, error) {
 	original, err := q.loadResendable(ctx, id)
 	if err != nil {
 		return "", err
 	}
-	return q.queueCopy(ctx, original.Accepted, original.PlanAddresses(to), event.Resent{By: by, Why: reason})
+	return q.queueCopy(ctx, original.Accepted, original.PlanAddresses(to), event.Resent{By: by, Reason: reason})
 }
 
 // CheckResend returns the recipients that Resend would send to, or the error that it would return before it
@@ -83,11 +83,11 @@ func (q *Queue) CheckResend(ctx context.Context, id mail.MessageID, to []mail.Ad
 
 // loadResendable returns a completed message whose content is retained.
 func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*query.ResendOriginal, error) {
-	open, history, err := q.Show(ctx, id)
+	queued, history, err := q.Show(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if search.NewView(nil, open, true).Message != nil { // blind copies that are still queued do not count
+	if search.NewView(nil, queued, true).Message != nil { // blind copies that are still queued do not count
 		return nil, fmt.Errorf("%w: %s is still in the queue; retry it, edit its recipients, or resend only the failed ones", ErrNotResent, id)
 	}
 	if q.RetainedUntil(history).IsZero() {
@@ -104,8 +104,8 @@ func (q *Queue) loadResendable(ctx context.Context, id mail.MessageID) (*query.R
 
 // queueCopy queues a copy of a message and returns its ID. The copy stays in the original's shard, so that one
 // group both creates it and adds record to the original's history. queueCopy completes record.
-func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan query.ResendPlan, record event.Resent) (mail.MessageID, error) {
-	a := q.deriveCopy(original, plan, event.ResendOrigin{By: record.By, Why: record.Why})
+func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan query.ResendPlan, resent event.Resent) (mail.MessageID, error) {
+	a := q.deriveCopy(original, plan, event.ResendOrigin{By: resent.By, Reason: resent.Reason})
 	err := q.eachPart(ctx, original, func(n uint32, part []byte) error {
 		if a.Parts == 0 {
 			a.Content = part
@@ -113,18 +113,18 @@ func (q *Queue) queueCopy(ctx context.Context, original *event.Accepted, plan qu
 		}
 		return q.ImportPart(ctx, a.ID, &event.BodyPart{Submitter: a.Submitter, N: n, Content: part})
 	})
-	if errors.Is(err, ErrNotResent) && record.Once && q.wasResent(ctx, original.ID, plan.Covered) {
+	if errors.Is(err, ErrNotResent) && resent.RejectIfResent && q.wasResent(ctx, original.ID, plan.Covered) {
 		return "", errAlreadyResent // which has ended the retention of its content
 	}
 	if err != nil {
 		return "", err // the parts are swept like those of any unfinished upload
 	}
 	g := event.Group{ID: a.ID}
-	if q.o.Level() >= event.DeadLettersVersion {
-		record.Of = original.ID
-		record.As = a.ID
-		record.Recipients = plan.Covered
-		g.Events = append(g.Events, &record)
+	if q.o.FormatVersion() >= event.DeadLettersVersion {
+		resent.OriginalID = original.ID
+		resent.CopyID = a.ID
+		resent.Recipients = plan.Covered
+		g.Events = append(g.Events, &resent)
 	}
 	g.Events = append(g.Events, a)
 	g.Events = append(g.Events, plan.Expansions...)
@@ -153,10 +153,10 @@ func (q *Queue) wasResent(ctx context.Context, id mail.MessageID, recipients []u
 // deriveCopy returns the Accepted event of a copy, without content.
 func (q *Queue) deriveCopy(original *event.Accepted, plan query.ResendPlan, resent event.ResendOrigin) *event.Accepted {
 	a := original.Derive(event.AsResend, event.Accepted{
-		ID: q.newMessageID(original.ID.Shard()), Submitter: q.nextSubmitter(), Resent: resent, Keep: q.retainsContent(),
+		ID: q.newMessageID(original.ID.Shard()), Submitter: q.nextSubmitter(), Resent: resent, RetainContent: q.retainsContent(),
 		Envelope: original.Envelope, Client: original.Client, HeaderID: original.HeaderID, Subject: original.Subject,
 		Size: original.Size, Digest: original.Digest, Parts: original.Parts,
-		Rules: original.Rules, Header: original.Header, Treatments: plan.Treatments,
+		Rules: original.Rules, Header: original.Header, PolicyActions: plan.PolicyActions,
 	})
 	a.Envelope.Recipients = plan.Envelope
 	a.Envelope.DeliverBy = mail.DeliverBy{} // the original deadline does not apply to a copy
@@ -176,7 +176,7 @@ func (q *Queue) eachPart(ctx context.Context, a *event.Accepted, f func(n uint32
 	if _, err := q.contentKey(a); err != nil {
 		return fmt.Errorf("%w: %v", ErrNotResent, err)
 	}
-	hash := q.digests.New(a.Digest.By)
+	hash := q.digests.NewHash(a.Digest.Algorithm)
 	for n := range max(a.Parts, 1) {
 		part, err := q.readPart(ctx, a, n)
 		if err != nil {

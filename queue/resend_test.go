@@ -74,7 +74,7 @@ func TestRetainedContentExpires(t *testing.T) {
 			if level < event.RetainedContentVersion {
 				keep = time.Hour
 			}
-			h := open(t, 1, Options{Retention: retain(Retention{Content: keep}), UploadTimeout: 400 * time.Millisecond, Level: func() int { return level }})
+			h := open(t, 1, Options{Retention: retain(Retention{Content: keep}), UploadTimeout: 400 * time.Millisecond, FormatVersion: func() int { return level }})
 			h.awaitLeader()
 			id := h.submitAndBounce(submission("a@b.example"))
 			eventually(t, "the content to be gone", func() bool { return !h.hasContent(id) })
@@ -90,7 +90,7 @@ func TestResend(t *testing.T) {
 	h := open(t, 1, Options{Retention: retain(Retention{Content: time.Hour}), UploadTimeout: 400 * time.Millisecond})
 	h.awaitLeader()
 	s := treatedSubmission()
-	s.Header = []mail.HeaderEdit{{Put: "X-Rule: yes\r\n"}}
+	s.Header = []mail.HeaderEdit{{Insert: "X-Rule: yes\r\n"}}
 	id := h.submitAndBounce(s)
 	h.awaitSweep() // which must keep the content
 	for want, to := range map[string][]mail.Address{
@@ -114,7 +114,7 @@ func TestResend(t *testing.T) {
 		for i, r := range m.Recipients {
 			got += fmt.Sprintf("%s %v %t;", r.Address, m.Handling(uint32(i)).Vars, r.Phase == state.Held)
 		}
-		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.ResendOrigin{Of: id, By: "op", Why: "asked for"}) {
+		if got != want || string(text) != string(received(id))+"X-Rule: yes\r\nSubject: x\r\n\r\nx\r\n" || m.Accepted.Resent != (event.ResendOrigin{OriginalID: id, By: "op", Reason: "asked for"}) {
 			t.Errorf("resent recipients = %s, want %s; content %q; Resent %+v", got, want, text, m.Accepted.Resent)
 		}
 		if _, err := h.Resend(t.Context(), created, nil, "op", ""); !errors.Is(err, ErrNotResent) {
@@ -128,13 +128,13 @@ func TestResendKeepsTheReleaseTime(t *testing.T) {
 	h := open(t, 1, Options{Retention: retain(Retention{Content: time.Hour})})
 	h.awaitLeader()
 	s := submission("a@b.example")
-	s.Release, s.Envelope.RequireTLS = time.Now().Add(time.Hour).Truncate(time.Millisecond), true
+	s.ReleaseAt, s.Envelope.RequireTLS = time.Now().Add(time.Hour).Truncate(time.Millisecond), true
 	id, err := h.Resend(t.Context(), h.submitAndBounce(s), nil, "op", "")
 	if err != nil {
 		t.Fatal(err)
 	}
 	m, _, err := h.Show(t.Context(), id)
-	if err != nil || !m.Accepted.NotBefore().Equal(s.Release) || !m.Accepted.Envelope.RequireTLS {
+	if err != nil || !m.Accepted.NotBefore().Equal(s.ReleaseAt) || !m.Accepted.Envelope.RequireTLS {
 		t.Errorf("Show() = %+v, %v, want the original release time and RequireTLS", m, err)
 	}
 }

@@ -59,13 +59,13 @@ type ResendEffect struct {
 // ResendAll resends the selected messages, and calls report for each, one call at a time. It skips recipients that
 // have been resent before, so it can be repeated, even concurrently, and messages that have been resent to another
 // address. A message or shard that fails does not stop the others; the error is one of Resend's.
-// It also skips the recipients who have opted out, unless optOuts is nil.
+// It also skips the recipients who have opted out, unless optOutMatcher is nil.
 func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, report func(ResendEffect)) error {
 	if optOuts == nil {
 		optOuts = noOptOuts
 	}
 	start := query.FirstID(q.clock.Now())
-	var unreadable error
+	var readErr error
 	err := q.EachRetained(ctx, r.Query, func(page []query.Retained) error {
 		page = slices.DeleteFunc(page, func(m query.Retained) bool {
 			a := m.History.Accepted()
@@ -73,48 +73,48 @@ func (q *Queue) ResendAll(ctx context.Context, r BulkResend, optOuts OptOuts, re
 				return true
 			}
 			// A copy that fails at once must not be copied again by the same command.
-			return r.Query.ID == "" && (a.Cause != "" || (a.Resent.Of != "" && a.ID >= start))
+			return r.Query.ID == "" && (a.Cause != "" || (a.Resent.OriginalID != "" && a.ID >= start))
 		})
 		for messages := range slices.Chunk(page, maxConcurrentResends) {
 			effects := make([]ResendEffect, len(messages))
 			errs := make([]error, len(messages))
-			var copying goroutine.Group
+			var copies goroutine.Group
 			for i := range messages {
-				copying.Go(func() { effects[i], errs[i] = q.resendSelected(ctx, r, optOuts, messages[i]) })
+				copies.Go(func() { effects[i], errs[i] = q.resendSelected(ctx, r, optOuts, messages[i]) })
 			}
-			copying.Wait()
-			var failed error
+			copies.Wait()
+			var failure error
 			for i, err := range errs {
 				report(effects[i])
 				switch {
 				case errors.Is(err, ErrNotResent), errors.Is(err, leader.ErrDamaged):
-					unreadable = err
-				case err != nil && !errors.Is(failed, group.ErrUnknownOutcome):
-					failed = err
+					readErr = err
+				case err != nil && !errors.Is(failure, group.ErrUnknownOutcome):
+					failure = err
 				}
 			}
-			if failed != nil {
-				return failed
+			if failure != nil {
+				return failure
 			}
 		}
 		return nil
 	})
-	return errors.Join(err, unreadable)
+	return errors.Join(err, readErr)
 }
 
 // resendSelected resends one message of a BulkResend.
 func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOuts, m query.Retained) (ResendEffect, error) {
-	q.reveal(nil, m.History.Records)
+	q.decryptPrivateFields(nil, m.History.Records)
 	original := query.ParseOriginal(m.History.Records)
 	e := ResendEffect{Effect: Effect{ID: original.Accepted.ID}, Original: m}
 	e.Original.Recipients = nil
 	if m.Inseparable {
-		e.Skipped = SkippedInseparable
+		e.SkipReason = SkippedInseparable
 		return e, nil
 	}
 	optedOut, err := optOuts(m.History.Records)
 	if err != nil {
-		e.Skipped = SkippedFailed
+		e.SkipReason = SkippedFailed
 		return e, err
 	}
 	reason := skippedResent
@@ -126,7 +126,7 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 		switch {
 		case m.Held:
 			reason = skippedHeld
-		case to.ReturnedByOperator(): // it may have been in quarantine, or stopped on purpose
+		case to.IsBouncedByOperator(): // it may have been in quarantine, or stopped on purpose
 			reason = skippedBouncedByOperator
 		case slices.ContainsFunc(original.WithAliases(n), optedOut):
 			reason = skippedOptedOut
@@ -136,31 +136,31 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 		}
 	}
 	if len(e.Original.Recipients) == 0 {
-		e.Skipped = reason
+		e.SkipReason = reason
 		return e, nil
 	}
 	switch redirected, err := q.wasRedirected(ctx, original, m.History.Records); {
 	case err != nil:
-		e.Skipped = SkippedFailed
+		e.SkipReason = SkippedFailed
 		return e, err
 	case redirected:
-		e.Skipped = skippedRedirected
+		e.SkipReason = skippedRedirected
 		return e, nil
 	}
 	if r.DryRun {
 		err = q.checkContent(ctx, original.Accepted)
 	} else {
 		plan := original.PlanRecipients(e.Original.Recipients)
-		e.Copy, err = q.queueCopy(ctx, original.Accepted, plan, event.Resent{Once: true, By: r.By, Why: r.Reason})
+		e.Copy, err = q.queueCopy(ctx, original.Accepted, plan, event.Resent{RejectIfResent: true, By: r.By, Reason: r.Reason})
 	}
 	switch {
 	case errors.Is(err, errAlreadyResent):
-		e.Skipped = skippedResent
+		e.SkipReason = skippedResent
 		return e, nil
 	case errors.Is(err, group.ErrUnknownOutcome):
-		e.Unknown = true
+		e.OutcomeUnknown = true
 	case err != nil:
-		e.Skipped = SkippedFailed
+		e.SkipReason = SkippedFailed
 	}
 	return e, err
 }
@@ -170,15 +170,15 @@ func (q *Queue) resendSelected(ctx context.Context, r BulkResend, optOuts OptOut
 func (q *Queue) wasRedirected(ctx context.Context, original *query.ResendOriginal, history []state.Record) (bool, error) {
 	for _, record := range history {
 		e, ok := record.Event.(*event.Resent)
-		if !ok || e.Once { // a bulk resend adds no address
+		if !ok || e.RejectIfResent { // a bulk resend adds no address
 			continue
 		}
 		if len(e.Recipients) == 0 {
 			return true, nil
 		}
-		_, records, err := q.Show(ctx, e.As)
+		_, records, err := q.Show(ctx, e.CopyID)
 		if err != nil || len(records) == 0 {
-			return false, fmt.Errorf("%w: %s was already resent as %s, whose recipients cannot be read; resend it on its own, by its ID", ErrNotResent, e.Of, e.As)
+			return false, fmt.Errorf("%w: %s was already resent as %s, whose recipients cannot be read; resend it on its own, by its ID", ErrNotResent, e.OriginalID, e.CopyID)
 		}
 		if !original.HasAll(query.ParseOriginal(records).Accepted.Envelope.Recipients) {
 			return true, nil

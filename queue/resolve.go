@@ -29,26 +29,26 @@ type Outcome struct {
 	Report *event.Accepted
 }
 
-// Resolve commits an outcome through the shard's current leader, so a former leader can still report what it
+// CommitOutcome commits an outcome through the shard's current leader, so a former leader can still report what it
 // has learned. It retries until the outcome is committed, or rejected because the recipients have already
 // completed; both return nil. It fails if ctx ends or the events are malformed, and with ErrTooNew if the
 // format version does not allow them. It is safe for concurrent use.
-func (q *Queue) Resolve(ctx context.Context, outcome Outcome) error {
+func (q *Queue) CommitOutcome(ctx context.Context, outcome Outcome) error {
 	g, err := q.outcomeGroup(outcome)
 	if err != nil {
 		return err
 	}
-	return q.commitOutcome(ctx, outcome, g)
+	return q.proposeOutcome(ctx, outcome, g)
 }
 
-// Replace is Resolve for an outcome whose Report replaces the message. It reports whether the replacement was
+// CommitReplacement is CommitOutcome for an outcome whose Report replaces the message. It reports whether the replacement was
 // committed, which is not the case if the message had already completed.
-func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
+func (q *Queue) CommitReplacement(ctx context.Context, outcome Outcome) (bool, error) {
 	g, err := q.outcomeGroup(outcome)
 	if err != nil {
 		return false, err
 	}
-	if err := q.commitOutcome(ctx, outcome, g); err != nil {
+	if err := q.proposeOutcome(ctx, outcome, g); err != nil {
 		return false, err
 	}
 	_, _, err = q.Show(ctx, g.Events[len(g.Events)-1].(*event.Accepted).ID)
@@ -58,9 +58,9 @@ func (q *Queue) Replace(ctx context.Context, outcome Outcome) (bool, error) {
 	return err == nil, err
 }
 
-// commitOutcome proposes an outcome's group until the result is definite. If the DSN's ID is in use, it
+// proposeOutcome proposes an outcome's group until the result is definite. If the DSN's ID is in use, it
 // generates another.
-func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Group) error {
+func (q *Queue) proposeOutcome(ctx context.Context, outcome Outcome, g event.Group) error {
 	if len(g.Events) == 0 {
 		return nil
 	}
@@ -70,13 +70,13 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		v := q.shards.Propose(ctx, g.ID.Shard(), q.linkReports(g))
 		switch {
-		case v.Definite() && v.Result == state.Conflict && outcome.Report != nil:
+		case v.IsDefinite() && v.Result == state.Conflict && outcome.Report != nil:
 			g.Events[len(g.Events)-1] = q.completeDSN(outcome) // with a new ID
 			continue
-		case v.Definite() && v.Result == state.Malformed:
+		case v.IsDefinite() && v.Result == state.Malformed:
 			q.markAttemptsLost(g)
 			return fmt.Errorf("cannot record the delivery outcome of %s: it is inconsistent with the message's state in the queue", g.ID)
-		case v.Definite():
+		case v.IsDefinite():
 			q.endAttempts(g)
 			if v.Result == state.UnknownMessage || v.Result == state.Stale {
 				q.recordInterruption(ctx, g)
@@ -98,14 +98,14 @@ func (q *Queue) commitOutcome(ctx context.Context, outcome Outcome, g event.Grou
 // If an operator has removed its recipients meanwhile, they otherwise count as possibly delivered. That is also the
 // result if the proposal fails, so it is not repeated.
 func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
-	late := &event.Returned{Why: "the attempt ended without a delivery", Late: true}
+	late := &event.Returned{Reason: "the attempt ended without a delivery", Late: true}
 	for _, ev := range g.Events {
 		if number, recipients := attemptOfEvent(ev); number > 0 && ev.Kind() != event.KindDelivered && ev.Kind() != event.KindInDoubt {
 			late.Number = number
 			late.Recipients = append(late.Recipients, recipients...)
 		}
 	}
-	if late.Number == 0 || q.o.Level() < event.RecipientsVersion {
+	if late.Number == 0 || q.o.FormatVersion() < event.RecipientsVersion {
 		return
 	}
 	possible := true // also without a replica
@@ -120,26 +120,26 @@ func (q *Queue) recordInterruption(ctx context.Context, g event.Group) {
 func mayBeInterrupted(r state.Reader, id mail.MessageID, late *event.Returned) bool {
 	return slices.ContainsFunc(late.Recipients, func(n uint32) bool {
 		p, queued := state.LoadProgress(r, id, n)
-		lagging := p.InFlightIn() == late.Number // this replica has yet to learn what ended the attempt
+		lagging := p.InFlightAttempt() == late.Number // this replica has yet to learn what ended the attempt
 		return !queued || lagging || p.Phase == state.Removed || p.Phase == state.Bounced
 	})
 }
 
 // outcomeGroup converts an outcome to the event group that records it.
 func (q *Queue) outcomeGroup(outcome Outcome) (event.Group, error) {
-	if !q.ClockTrusted() {
+	if !q.IsClockTrusted() {
 		outcome = q.withoutTimedEvents(outcome)
 	}
 	g := event.Group{ID: outcome.ID}
 	for _, ev := range outcome.Events {
-		if d, ok := ev.(*event.InDoubt); ok && q.o.HoldDoubts && !d.Hold {
+		if d, ok := ev.(*event.InDoubt); ok && q.o.HoldInDoubt && !d.Hold {
 			held := *d
 			held.Hold = true
 			ev = &held
 		}
-		if d, ok := ev.(*event.Delivered); ok && q.o.Level() >= event.RecipientsVersion {
+		if d, ok := ev.(*event.Delivered); ok && q.o.FormatVersion() >= event.RecipientsVersion {
 			prevailing := *d
-			prevailing.Prevails = true
+			prevailing.OverridesRemoval = true
 			ev = &prevailing
 		}
 		g.Events = append(g.Events, ev)

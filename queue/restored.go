@@ -32,34 +32,34 @@ func (q *Queue) Resume(ctx context.Context, by string) error {
 		return err
 	}
 	shards := q.members.Shards()
-	failed := make(chan error, len(shards))
+	errs := make(chan error, len(shards))
 	for _, shard := range shards {
 		go func() {
-			_, unknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
-			failed <- markOutcomeUnknown(err, unknown)
+			_, outcomeUnknown, err := q.proposeUntilDefinite(ctx, shard, func(ctx context.Context) batch.Verdict { return q.resumeShard(ctx, resumeRequest{shard, by}) })
+			errs <- markOutcomeUnknown(err, outcomeUnknown)
 		}()
 	}
 	var err error
 	for range shards {
-		err = errors.Join(err, <-failed)
+		err = errors.Join(err, <-errs)
 	}
 	// A message of which some recipients have been resumed counts only as held.
-	if totals, unread := q.Count(ctx); unread == nil && totals.Held == 0 && len(totals.Stale) == 0 {
+	if totals, countErr := q.Count(ctx); countErr == nil && totals.Held == 0 && len(totals.Stale) == 0 {
 		return err
 	}
-	_, imported := q.OperateAll(ctx, ActionResume, query.Selection{Restored: true}, by, "")
-	return errors.Join(err, imported)
+	_, importErr := q.ApplyActionToAll(ctx, ActionResume, query.Selection{Restored: true}, by, "")
+	return errors.Join(err, importErr)
 }
 
 // resumeShard asks the shard's leader, on this node or another, to end the suspension.
 func (q *Queue) resumeShard(ctx context.Context, r resumeRequest) batch.Verdict {
-	leader := q.members.Leader(r.Shard)
-	if q.shards.activeLeader(r.Shard) != nil || leader == "" || leader == q.self.Node {
+	leaderName := q.members.Leader(r.Shard)
+	if q.shards.activeLeader(r.Shard) != nil || leaderName == "" || leaderName == q.self.Node {
 		return q.resumeLocalShard(ctx, r)
 	}
 	ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 	defer cancel()
-	a, err := callResume.Call(ctx, q.members.Call, leader, r)
+	a, err := callResume.Call(ctx, q.members.Call, leaderName, r)
 	if err == nil && a.Result == 0 {
 		err = batch.ErrNoLeader
 	}
@@ -86,5 +86,5 @@ func (q *Queue) serveResume(ctx context.Context, r resumeRequest) (resumeRespons
 
 // checkFormatVersion returns ErrTooNew if the cluster's format version does not allow the group's events.
 func (q *Queue) checkFormatVersion(g event.Group) error {
-	return leader.CheckFormatVersion(q.o.Level(), g)
+	return leader.CheckFormatVersion(q.o.FormatVersion(), g)
 }

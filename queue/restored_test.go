@@ -51,11 +51,11 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 		t.Errorf("List(Restored) = %d messages, %v, want 3", len(page.Messages), err)
 	}
 	// Resume one message, then a selection, then all.
-	if err := h.Operate(t.Context(), ActionResume, ids[0], "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionResume, ids[0], "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	waitDue(t, o, 2)
-	if n, err := h.OperateAll(t.Context(), ActionResume, query.Selection{Restored: true, Domain: "c.example"}, "op", ""); n != 0 || err != nil {
+	if n, err := h.ApplyActionToAll(t.Context(), ActionResume, query.Selection{Restored: true, Domain: "c.example"}, "op", ""); n != 0 || err != nil {
 		t.Errorf("OperateAll() with a selection that matches nothing = %d, %v, want 0", n, err)
 	}
 	changed := o.Changed()
@@ -74,20 +74,20 @@ func TestRestoredMailWaitsUntilItIsResumed(t *testing.T) {
 
 // An event that a member may not know is not proposed.
 func TestEventsAboveFormatVersionAreNotProposed(t *testing.T) {
-	h := open(t, 1, Options{Level: func() int { return 1 }})
+	h := open(t, 1, Options{FormatVersion: func() int { return 1 }})
 	o := h.awaitLeader()
 	id := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, leader.ErrTooNew) {
+	if err := h.ApplyAction(t.Context(), ActionResume, id, "op", ""); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Operate() = %v, want ErrTooNew", err)
 	}
-	if _, err := h.OperateAll(t.Context(), ActionResume, query.Selection{}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
+	if _, err := h.ApplyActionToAll(t.Context(), ActionResume, query.Selection{}, "op", ""); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("OperateAll() = %v, want ErrTooNew", err)
 	}
 	if err := h.Resume(t.Context(), "op"); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Resume() = %v, want ErrTooNew", err)
 	}
-	expanded := Outcome{ID: id, Events: []event.Event{&event.Expanded{Into: make([]event.Child, 1), Count: 1}}}
-	if err := h.Resolve(t.Context(), expanded); !errors.Is(err, leader.ErrTooNew) {
+	expanded := Outcome{ID: id, Events: []event.Event{&event.Expanded{Children: make([]event.Child, 1), ExpectedCount: 1}}}
+	if err := h.CommitOutcome(t.Context(), expanded); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Resolve() = %v, want ErrTooNew", err)
 	}
 	v := o.Propose(t.Context(), []event.Group{{ID: id, Events: []event.Event{&event.Resumed{}}}})[0]
@@ -119,21 +119,21 @@ func TestLeaderServesResumeRequests(t *testing.T) {
 func TestSharedEntriesRequireFinalizedUpgrade(t *testing.T) {
 	var level atomic.Int64
 	level.Store(2)
-	h := open(t, 1, Options{Level: func() int { return int(level.Load()) }})
+	h := open(t, 1, Options{FormatVersion: func() int { return int(level.Load()) }})
 	h.awaitLeader()
-	if err := h.Note(t.Context(), "key", "value", time.Time{}); !errors.Is(err, leader.ErrTooNew) {
+	if err := h.SetEntry(t.Context(), "key", "value", time.Time{}); !errors.Is(err, leader.ErrTooNew) {
 		t.Errorf("Note() = %v, want ErrTooNew", err)
 	}
-	if n, ok := h.LookupNote("key"); !ok || n.Value != "value" {
+	if n, ok := h.GetEntry("key"); !ok || n.Value != "value" {
 		t.Errorf("LookupNote() = %+v, %v, want the local value", n, ok)
 	}
 	for _, key := range []string{"", strings.Repeat("k", event.MaxEntryKeyBytes+1)} {
-		if err := h.Note(t.Context(), key, "", time.Time{}); !errors.Is(err, kv.ErrTooLong) {
+		if err := h.SetEntry(t.Context(), key, "", time.Time{}); !errors.Is(err, kv.ErrTooLong) {
 			t.Errorf("Note() with an invalid key = %v, want ErrTooLong", err)
 		}
 	}
 	level.Store(event.NewestVersion)
-	if err := h.Note(t.Context(), "key", "other", time.Time{}); err != nil {
+	if err := h.SetEntry(t.Context(), "key", "other", time.Time{}); err != nil {
 		t.Error(err)
 	}
 }

@@ -30,16 +30,16 @@ func (q *Queue) retention() Retention {
 	return r
 }
 
-// expiry returns the ages at which a leader deletes data.
-func (q *Queue) expiry() Retention {
+// expiryAges returns the ages at which a leader deletes data.
+func (q *Queue) expiryAges() Retention {
 	if r := q.retention(); !r.Provisional {
 		return r
 	}
 	return Retention{History: indefiniteRetention, Content: indefiniteRetention, Undelivered: indefiniteRetention, Failed: indefiniteRetention}
 }
 
-// HistoryPeriod returns how long the history of a completed message is currently retained.
-func (q *Queue) HistoryPeriod() time.Duration { return q.retention().History }
+// HistoryRetention returns how long the history of a completed message is currently retained.
+func (q *Queue) HistoryRetention() time.Duration { return q.retention().History }
 
 // retainsContent reports whether the content of a new message is retained after its completion.
 func (q *Queue) retainsContent() bool { return q.retention().Content > 0 }

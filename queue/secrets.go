@@ -14,15 +14,15 @@ import (
 )
 
 // SecretEntryPrefix starts the keys of the shared entries that hold secrets, which are those of webhooks. Write
-// them with NoteSecret, and read them with RevealNote.
+// them with SetSecretEntry, and read them with DecryptEntry.
 const SecretEntryPrefix = "webhook/"
 
 // reencryptInterval is how often a leader looks for secret entries that do not have the active key.
 const reencryptInterval = 2 * time.Second
 
-// NoteSecret is Note for a secret that does not expire. With encryption on, it is stored encrypted, and not at all
+// SetSecretEntry is SetEntry for a secret that does not expire. With encryption on, it is stored encrypted, and not at all
 // if this node lacks a needed key.
-func (q *Queue) NoteSecret(ctx context.Context, key, value string) error {
+func (q *Queue) SetSecretEntry(ctx context.Context, key, value string) error {
 	active, err := q.o.Keys.Active()
 	if err != nil {
 		return err
@@ -30,17 +30,17 @@ func (q *Queue) NoteSecret(ctx context.Context, key, value string) error {
 	if active != nil {
 		value = encryptEntry(active, key, value)
 	}
-	return q.Note(ctx, key, value, time.Time{})
+	return q.SetEntry(ctx, key, value, time.Time{})
 }
 
 // encryptEntry returns the encrypted value of the entry with the given key.
-func encryptEntry(with *encryption.Key, key, value string) string {
-	return string(with.Seal("note "+key, []byte(value)))
+func encryptEntry(encryptionKey *encryption.Key, key, value string) string {
+	return string(encryptionKey.Seal("note "+key, []byte(value)))
 }
 
-// RevealNote returns the value that NoteSecret has stored in an entry. It fails with encryption.ErrNoKey or
+// DecryptEntry returns the value that SetSecretEntry has stored in an entry. It fails with encryption.ErrNoKey or
 // encryption.ErrCorrupt.
-func (q *Queue) RevealNote(n state.Entry) (string, error) {
+func (q *Queue) DecryptEntry(n state.Entry) (string, error) {
 	if entryKeyID(n) == 0 {
 		return n.Value, nil
 	}
@@ -61,8 +61,8 @@ func (q *Queue) reencryptSecrets(ctx context.Context) {
 		if active == nil {
 			continue
 		}
-		for _, shard := range q.Hosted() {
-			if _, leads := q.members.Term(shard); leads {
+		for _, shard := range q.HostedShards() {
+			if _, isLeader := q.members.Term(shard); isLeader {
 				q.reencryptShard(ctx, shard, active)
 			}
 		}
@@ -81,8 +81,8 @@ func (q *Queue) reencryptShard(ctx context.Context, shard uint16, active *encryp
 		})
 	})
 	for _, n := range outdated {
-		if value, err := q.RevealNote(n); err == nil {
-			q.notes.Rewrite(ctx, shard, n, encryptEntry(active, n.Key, value))
+		if value, err := q.DecryptEntry(n); err == nil {
+			q.kv.Rewrite(ctx, shard, n, encryptEntry(active, n.Key, value))
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (s *shard) CountKeys(view group.View) health.KeyCounts {
 }
 
 // SecretPrefix implements cluster.Machine.
-func (s *shard) SecretPrefix() []byte { return append([]byte{keys.Note}, SecretEntryPrefix...) }
+func (s *shard) SecretPrefix() []byte { return append([]byte{keys.Entry}, SecretEntryPrefix...) }
 
 // rowsPerCount is how many rows a call of CountKeys may scan on average.
 const rowsPerCount = 10_000
@@ -115,20 +115,20 @@ const rowsPerCount = 10_000
 type unencryptedCount struct {
 	mu       sync.Mutex
 	messages uint64
-	// reuses is how many more calls get the cached result.
-	reuses uint64
+	// reusesLeft is how many more calls get the cached result.
+	reusesLeft uint64
 }
 
 // get returns the number of unencrypted messages in r, or in a recent state of the same shard.
 func (c *unencryptedCount) get(r state.Reader) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.reuses > 0 {
-		c.reuses--
+	if c.reusesLeft > 0 {
+		c.reusesLeft--
 		return c.messages
 	}
 	var rows uint64
 	c.messages, rows = state.CountUnencrypted(r)
-	c.reuses = rows / rowsPerCount
+	c.reusesLeft = rows / rowsPerCount
 	return c.messages
 }

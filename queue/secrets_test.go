@@ -15,7 +15,7 @@ func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
 	const name = SecretEntryPrefix + "shop/events"
 	for _, want := range []string{"original", "changed", ""} {
 		withKeys(t, func(t *testing.T, h *testQueue, _ *leader.Leader, keys *changingKeys) {
-			if err := h.NoteSecret(t.Context(), name, "original"); err != nil {
+			if err := h.SetSecretEntry(t.Context(), name, "original"); err != nil {
 				t.Fatal(err)
 			}
 			var read state.Entry
@@ -23,20 +23,20 @@ func TestRotationDoesNotUndoAChangeToASecret(t *testing.T) {
 			var err error
 			switch want {
 			case "changed":
-				err = h.NoteSecret(t.Context(), name, want)
+				err = h.SetSecretEntry(t.Context(), name, want)
 			case "":
-				err = h.Unnote(t.Context(), name, "", "")
+				err = h.DeleteEntry(t.Context(), name, "", "")
 			}
 			if err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second) // virtual time
-			before, _ := h.LookupNote(name)
+			before, _ := h.GetEntry(name)
 			active := keys.use(encryption.GenerateKey())
-			h.notes.Rewrite(t.Context(), 1, read, encryptEntry(keys.Ring().Newest(), name, read.Value))
+			h.kv.Rewrite(t.Context(), 1, read, encryptEntry(keys.Ring().Newest(), name, read.Value))
 			time.Sleep(3 * reencryptInterval)
-			after, exists := h.LookupNote(name)
-			if got, err := h.RevealNote(after); err != nil || got != want || (exists && entryKeyID(after) != active) {
+			after, exists := h.GetEntry(name)
+			if got, err := h.DecryptEntry(after); err != nil || got != want || (exists && entryKeyID(after) != active) {
 				t.Errorf("the secret is %q under key %s (%v), want %q under %s", got, entryKeyID(after), err, want, active)
 			}
 			if !after.At.Equal(before.At) {
@@ -53,7 +53,7 @@ func TestDeadLettersAreCountedByKey(t *testing.T) {
 		keys.use()
 		withFailures(t, Options{Retention: retain(Retention{Undelivered: time.Hour, Content: keep}), Keys: keys}, func(t *testing.T, h failingQueue) {
 			addDeadLetter := func() {
-				h.must(h.Operate(t.Context(), ActionRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", ""))
+				h.must(h.ApplyAction(t.Context(), ActionRemove, h.bounce(h.accept(10, "a@b.example"), 0), "op", ""))
 			}
 			addDeadLetter()
 			key := keys.use(encryption.GenerateKey())

@@ -51,11 +51,11 @@ func (ss *shards) open(q *Queue, node clusterTransport) {
 func (ss *shards) close() {
 	ss.mu.Lock()
 	ss.closed = true
-	left := ss.leaders
+	leaders := ss.leaders
 	ss.leaders = map[uint16]*leader.Leader{}
 	ss.mu.Unlock()
 	ss.cancel()
-	for _, o := range left {
+	for _, o := range leaders {
 		o.End()
 	}
 	ss.running.Wait()
@@ -77,18 +77,18 @@ func (ss *shards) spawnContext(f func(context.Context)) bool {
 	return ss.spawn(func() { f(ss.ctx) })
 }
 
-// host returns the state machine for a local replica of a shard, creating it if necessary.
-func (ss *shards) host(id uint16) *shard {
+// ensureShard returns the state machine for a local replica of a shard, creating it if necessary.
+func (ss *shards) ensureShard(id uint16) *shard {
 	ss.mu.Lock()
 	s := ss.byID[id]
-	begins := s == nil
-	if begins {
+	created := s == nil
+	if created {
 		s = &shard{q: ss.q, id: id}
 		ss.byID[id] = s
 	}
 	ss.mu.Unlock()
-	if begins {
-		ss.q.notes.Invalidate(id)
+	if created {
+		ss.q.kv.Invalidate(id)
 		if ss.index != nil {
 			ss.index.Follow(id, &s.feed)
 		}
@@ -127,12 +127,12 @@ func (ss *shards) activeLeader(id uint16) *leader.Leader {
 func (ss *shards) activeLeaders() ([]*leader.Leader, <-chan struct{}) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	held := make([]*leader.Leader, 0, len(ss.leaders))
+	leaders := make([]*leader.Leader, 0, len(ss.leaders))
 	for _, o := range ss.leaders {
-		held = append(held, o)
+		leaders = append(leaders, o)
 	}
-	slices.SortFunc(held, func(a, b *leader.Leader) int { return int(a.Shard()) - int(b.Shard()) })
-	return held, ss.changed
+	slices.SortFunc(leaders, func(a, b *leader.Leader) int { return int(a.Shard()) - int(b.Shard()) })
+	return leaders, ss.changed
 }
 
 // startLeading makes this node the active leader of the shard for the term.
@@ -164,12 +164,12 @@ func (ss *shards) stopLeading(id uint16) {
 func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *leader.Leader)) error {
 	return q.shards.runForEachLeader(ctx, func(ctx context.Context, o *leader.Leader) {
 		q.unconfirmed.CollectUnconfirmed(ctx, o.Shard())
-		var guard sync.WaitGroup
-		guard.Go(func() { q.unconfirmed.Guard(ctx, o.Shard()) })
+		var guards sync.WaitGroup
+		guards.Go(func() { q.unconfirmed.RecollectAfterPauses(ctx, o.Shard()) })
 		if q.node.AwaitExclusive(ctx, o.Shard(), o.Term()) == nil {
 			f(ctx, o)
 		}
-		guard.Wait() // ctx has ended
+		guards.Wait() // ctx has ended
 	})
 }
 
@@ -177,19 +177,19 @@ func (q *Queue) RunLeaders(ctx context.Context, f func(context.Context, *leader.
 func (ss *shards) runForEachLeader(ctx context.Context, f func(context.Context, *leader.Leader)) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	seen := map[*leader.Leader]bool{}
+	started := map[*leader.Leader]bool{}
 	for {
-		held, changed := ss.activeLeaders()
-		for o := range seen {
-			if !slices.Contains(held, o) {
-				delete(seen, o)
+		leaders, changed := ss.activeLeaders()
+		for o := range started {
+			if !slices.Contains(leaders, o) {
+				delete(started, o)
 			}
 		}
-		for _, o := range held {
-			if seen[o] {
+		for _, o := range leaders {
+			if started[o] {
 				continue
 			}
-			seen[o] = true
+			started[o] = true
 			wg.Go(func() {
 				term, cancel := context.WithCancel(ctx)
 				defer cancel()

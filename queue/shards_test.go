@@ -54,7 +54,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 		defer following.Wait()
 		defer cancel()
 		following.Go(func() {
-			if err := m.queue.Events(ctx, "", true, func(r state.Record) bool {
+			if err := m.queue.EachRecord(ctx, "", true, func(r state.Record) bool {
 				mu.Lock()
 				defer mu.Unlock()
 				reported[r.ID] = append(reported[r.ID], r.Event.Kind())
@@ -64,7 +64,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 			}
 		})
 		id := w.submit(m, shard)
-		if err := m.queue.Operate(t.Context(), queue.ActionHold, id, "op", "test"); err != nil {
+		if err := m.queue.ApplyAction(t.Context(), queue.ActionHold, id, "op", "test"); err != nil {
 			t.Fatal(err)
 		}
 		want := []event.Kind{event.KindAccepted, event.KindHeld}
@@ -81,7 +81,7 @@ func TestANodeUsesShardsThatItDoesNotHave(t *testing.T) {
 			return slices.Equal(reported[id], want)
 		})
 		var history []event.Kind
-		if err := m.queue.Events(t.Context(), id, false, func(r state.Record) bool {
+		if err := m.queue.EachRecord(t.Context(), id, false, func(r state.Record) bool {
 			history = append(history, r.Event.Kind())
 			return true
 		}); err != nil || !slices.Equal(history, want) {
@@ -118,7 +118,7 @@ func TestShardsCanBeAddedAndRetired(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := m.queue.Resolve(t.Context(), delivered(c)); err != nil {
+		if err := m.queue.CommitOutcome(t.Context(), delivered(c)); err != nil {
 			t.Fatal(err)
 		}
 		if k := w.kinds(m, kept); len(k) != 3 {
@@ -151,7 +151,7 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want all messages restored, on 3 shards", n, err)
 		}
 		for _, id := range ids {
-			if err := m.queue.Operate(t.Context(), queue.ActionResume, id, "op", ""); err != nil {
+			if err := m.queue.ApplyAction(t.Context(), queue.ActionResume, id, "op", ""); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -165,7 +165,7 @@ func TestResumingThroughAnyNode(t *testing.T) {
 			t.Errorf("Count() = %+v, %v, want all messages resumed and due", n, err)
 		}
 		foreign := mail.NewMessageID(time.Now(), 9, [5]byte{})
-		if err := m.queue.Operate(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, leader.ErrNotFound) {
+		if err := m.queue.ApplyAction(t.Context(), queue.ActionHold, foreign, "op", ""); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Operate() for a nonexistent shard = %v, want ErrNotFound", err)
 		}
 		if _, _, err := m.queue.Show(t.Context(), foreign); !errors.Is(err, leader.ErrNotFound) {

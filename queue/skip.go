@@ -32,7 +32,7 @@ func SkipPoisonEntry(r state.Reader, w state.Writer, shard uint16, index, term u
 	}
 	slices.Sort(ids)
 	s := entrySkipper{r: r, w: w, index: index, term: term}
-	if !s.try(func() { s.at = state.LastTimestamp(r) }) || s.at.IsZero() {
+	if !s.runRecovering(func() { s.at = state.LastTimestamp(r) }) || s.at.IsZero() {
 		return nil, results // the shard is empty or unreadable
 	}
 	var held []event.Group
@@ -75,8 +75,8 @@ type entrySkipper struct {
 	at          time.Time
 }
 
-// try calls f and reports whether it returned without panicking.
-func (s *entrySkipper) try(f func()) (ended bool) {
+// runRecovering calls f and reports whether it returned without panicking.
+func (s *entrySkipper) runRecovering(f func()) (succeeded bool) {
 	defer func() { _ = recover() }()
 	f()
 	return true
@@ -85,17 +85,17 @@ func (s *entrySkipper) try(f func()) (ended bool) {
 // hold atomically holds a message, if it is queued and not already held.
 func (s *entrySkipper) hold(id mail.MessageID) (event.Group, bool) {
 	reason := fmt.Sprintf("entry %d of the log, which names it, was skipped", s.index)
-	g := event.Group{ID: id, At: s.at, Events: []event.Event{&event.Held{By: "quorumta", Why: reason}}}
-	var late stagedWriter
+	g := event.Group{ID: id, At: s.at, Events: []event.Event{&event.Held{By: "quorumta", Reason: reason}}}
+	var staged stagedWriter
 	applied := false
-	ended := s.try(func() {
+	succeeded := s.runRecovering(func() {
 		e := event.Entry{Term: s.term, Groups: []event.Group{g}}
-		applied = state.Apply(s.r, &late, s.index, s.term, e)[0] == state.Applied
+		applied = state.Apply(s.r, &staged, s.index, s.term, e)[0] == state.Applied
 	})
-	if !ended || !applied {
+	if !succeeded || !applied {
 		return g, false
 	}
-	for _, write := range late {
+	for _, write := range staged {
 		write(s.w)
 	}
 	return g, true

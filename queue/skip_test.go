@@ -54,7 +54,7 @@ func TestSkippedEntryHoldsReferencedMessages(t *testing.T) {
 		t.Fatalf("Entry() = held %v, results %v, want 2 holds and 2 Malformed results", held, results)
 	}
 	for _, id := range ids[:2] {
-		if m, _ := state.Load(s, id); !m.Held || !strings.Contains(m.HeldWhy, "entry 7") {
+		if m, _ := state.Load(s, id); !m.Held || !strings.Contains(m.HoldReason, "entry 7") {
 			t.Errorf("message = %+v, want it held with a reason that names entry 7", m)
 		}
 	}

@@ -63,9 +63,9 @@ func (q *Queue) StaysStalled(ctx context.Context, shard uint16) bool {
 	return false
 }
 
-// SuspectStall records that a submission has timed out. The cause is unknown, so every shard counts as stalled until
+// RecordSubmitTimeout records that a submission has timed out. The cause is unknown, so every shard counts as stalled until
 // it commits a test entry.
-func (q *Queue) SuspectStall() {
+func (q *Queue) RecordSubmitTimeout() {
 	for _, shard := range q.members.Shards() {
 		q.markStalled(shard)
 	}
@@ -110,8 +110,8 @@ func (q *Queue) hasRecovered(ctx context.Context, shard uint16) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stallTimeout)
 	defer cancel()
-	test := event.Group{ID: q.newMessageID(shard), Events: []event.Event{&event.Renewed{Submitter: q.nextSubmitter()}}}
-	return q.shards.Propose(ctx, shard, test).Definite()
+	probe := event.Group{ID: q.newMessageID(shard), Events: []event.Event{&event.Renewed{Submitter: q.nextSubmitter()}}}
+	return q.shards.Propose(ctx, shard, probe).IsDefinite()
 }
 
 // lacksQuorum reports whether every shard is unavailable or known to be stalled.

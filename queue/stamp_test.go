@@ -36,7 +36,7 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 	}})
 	o := h.awaitLeader()
 	old := h.submit([]byte("x\r\n"), "a@b.example")
-	if err := h.Operate(t.Context(), ActionRemove, old, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionRemove, old, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	u, err := h.Begin(t.Context(), received)
@@ -58,18 +58,18 @@ func TestClockJumpDoesNotExpireOrPrune(t *testing.T) {
 		t.Fatal(err)
 	}
 	ahead.Store(int64(30 * 24 * time.Hour))
-	if h.ClockTrusted() {
+	if h.IsClockTrusted() {
 		t.Fatal("ClockTrusted() = true, want false")
 	}
 	for _, ev := range []event.Event{
 		&event.Warned{Recipients: []uint32{0}, Step: 1},
 		&event.Expired{Recipients: []uint32{0}, Attempt: event.Attempt{Number: c.Number}, Error: event.ErrorConnect},
 	} {
-		if err := h.Resolve(t.Context(), Outcome{ID: id, Events: []event.Event{ev}}); err != nil {
+		if err := h.CommitOutcome(t.Context(), Outcome{ID: id, Events: []event.Event{ev}}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.Warned != 0 {
+	if r := phase(t, o, id, 0); r.Phase != state.Pending || r.WarningCount != 0 {
 		t.Errorf("recipient = %+v, want pending and not warned", r)
 	}
 	// By this clock the upload and the history have expired. The sweep runs every second.

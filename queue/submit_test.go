@@ -72,7 +72,7 @@ func TestAnUnknownOutcomeThatCommittedIsASuccess(t *testing.T) {
 
 // PROTOCOL 19: the 451 is true, because Abandoned was committed first.
 func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
-	h := open(t, 1, Options{SubmitWait: 200 * time.Millisecond})
+	h := open(t, 1, Options{SubmitTimeout: 200 * time.Millisecond})
 	h.awaitLeader()
 	var late []byte
 	h.faults.set(func() {
@@ -102,7 +102,7 @@ func TestAnUnknownOutcomeIsAbandonedInTheEnd(t *testing.T) {
 
 // The opposite order: Accepted is committed first, and Abandoned finds it.
 func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
-	h := open(t, 1, Options{SubmitWait: 200 * time.Millisecond})
+	h := open(t, 1, Options{SubmitTimeout: 200 * time.Millisecond})
 	h.awaitLeader()
 	var abandoning atomic.Bool
 	h.faults.set(func() {
@@ -125,7 +125,7 @@ func TestAnAbandonedMessageThatWasAcceptedIsASuccess(t *testing.T) {
 }
 
 func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
-	h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
+	h := open(t, 1, Options{SubmitTimeout: 100 * time.Millisecond})
 	h.awaitLeader()
 	h.faults.set(func() {
 		h.faults.propose = func(uint16, event.Entry, func() ([]group.Result, error)) ([]group.Result, error) {
@@ -141,7 +141,7 @@ func TestPersistentUnknownOutcomeReturnsErrUnsettled(t *testing.T) {
 func TestAnUnsettledMessageIsNeverSent(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	for _, committed := range []bool{true, false} {
-		h := open(t, 1, Options{SubmitWait: 100 * time.Millisecond})
+		h := open(t, 1, Options{SubmitTimeout: 100 * time.Millisecond})
 		o := h.awaitLeader()
 		var lost atomic.Bool
 		lost.Store(true)

@@ -27,7 +27,7 @@ func TestRecipientActionsSurviveFailover(t *testing.T) {
 			}
 			id, err = u.Commit(intake.Submission{
 				Envelope: mail.Envelope{Recipients: []mail.Recipient{to("a"), to("b")}},
-				Treatments: []event.PolicyAction{
+				PolicyActions: []event.PolicyAction{
 					{Rule: "junk", Handling: mail.Handling{Vars: mail.Vars{{Name: "folder", Text: "junk"}}}},
 					{Rule: "ask", Hold: true, Recipients: []uint32{1}},
 				},
@@ -45,7 +45,7 @@ func TestRecipientActionsSurviveFailover(t *testing.T) {
 		if _, err := o.Claim(t.Context(), id, []uint32{1}); !errors.Is(err, leader.ErrStale) {
 			t.Errorf("Claim() of a held recipient = %v, want ErrStale", err)
 		}
-		if err := successor.queue.Operate(t.Context(), queue.ActionRelease, id, "op", ""); err != nil {
+		if err := successor.queue.ApplyAction(t.Context(), queue.ActionRelease, id, "op", ""); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := o.Claim(t.Context(), id, []uint32{0, 1}); err != nil {

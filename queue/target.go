@@ -17,7 +17,7 @@ var ErrUnlocated = errors.New("the command may have missed mail, because routing
 	"for some recipients; repeat it later, or select the mail by domain")
 
 // AllowsRecipientActions reports whether the format version can restrict any action to some recipients of a message.
-func (q *Queue) AllowsRecipientActions() bool { return q.o.Level() >= event.RecipientsVersion }
+func (q *Queue) AllowsRecipientActions() bool { return q.o.FormatVersion() >= event.RecipientsVersion }
 
 // TargetOf returns the recipients of a message that pass the filters and the scope of s. Its errors are those of
 // Queued.
@@ -26,7 +26,7 @@ func (q *Queue) TargetOf(ctx context.Context, id mail.MessageID, s query.Selecti
 	if err != nil {
 		return query.Target{}, err
 	}
-	m, err := q.Queued(ctx, id)
+	m, err := q.QueuedMessage(ctx, id)
 	if err != nil {
 		return query.Target{}, err
 	}
@@ -75,13 +75,13 @@ func (q *Queue) EachTarget(ctx context.Context, s query.Selection, f func(shard 
 
 // currentHistory returns a message's history, which is never nil, as its shard's leader has it.
 func (q *Queue) currentHistory(ctx context.Context, id mail.MessageID) (history []state.Record, err error) {
-	err = q.untilCurrent(ctx, func() (stale []uint16, err error) {
-		var old bool
-		history, old, err = q.queries.History(ctx, id)
-		if old {
-			stale = []uint16{id.Shard()}
+	err = q.retryWhileStale(ctx, func() (staleShards []uint16, err error) {
+		var isStale bool
+		history, isStale, err = q.queries.History(ctx, id)
+		if isStale {
+			staleShards = []uint16{id.Shard()}
 		}
-		return stale, err
+		return staleShards, err
 	})
 	return append([]state.Record{}, history...), err
 }

@@ -42,7 +42,7 @@ func newMeters(q *Queue) meters {
 		outcomes:       outcomeOptions(),
 		leaderships: leader.Counters{
 			Claims:  counter("claims", "Delivery attempts started"),
-			Doubted: counter("in_doubt", "Recipients who may receive a duplicate because the outcome of an attempt is unknown"),
+			InDoubt: counter("in_doubt", "Recipients who may receive a duplicate because the outcome of an attempt is unknown"),
 			Damaged: counter("damaged", "Messages whose content was corrupt on every reachable replica"),
 		},
 	}
@@ -96,8 +96,8 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 				held, _ := state.CountHeld(r)
 				n.Held += held
 				n.InFlight += c.InFlight
-				n.Content += c.Content
-				due += q.queries.Due(o.Shard(), r, now)
+				n.ContentBytes += c.ContentBytes
+				due += q.queries.CountDue(o.Shard(), r, now)
 				waited = max(waited, q.longestOverdue(o, r, now))
 				state.EachQueued(r, "", func(id mail.MessageID) bool { // IDs sort by time
 					if _, at, ok := state.Acceptance(r, id); ok {
@@ -114,7 +114,7 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 		observe("in_flight", n.InFlight)
 		observe("due", due)
 		observe("deferred", n.Messages-min(n.Messages, n.Held+n.InFlight+due))
-		to.ObserveInt64(content, int64(n.Content))
+		to.ObserveInt64(content, int64(n.ContentBytes))
 		to.ObserveFloat64(oldest, waited.Seconds())
 		to.ObserveFloat64(open, age.Seconds())
 		to.ObserveFloat64(corrected, q.recentSkew(leaders, now).Seconds())
@@ -124,13 +124,13 @@ func (q *Queue) newGauges(m metric.Meter) (metric.Registration, error) {
 }
 
 // observeBudgets reports the usage of each budget for shared entries. All nodes report the same values.
-func (q *Queue) observeBudgets(to metric.Observer, gauge metric.Float64Observable) {
-	for _, u := range q.NoteUsage() {
+func (q *Queue) observeBudgets(observer metric.Observer, gauge metric.Float64Observable) {
+	for _, u := range q.EntryUsage() {
 		name := u.Class.Budget().Name
 		if u.Application != "" {
 			name += "/" + u.Application
 		}
-		to.ObserveFloat64(gauge, float64(u.Fullest)/float64(u.Limit()), metric.WithAttributes(attribute.String("budget", name)))
+		observer.ObserveFloat64(gauge, float64(u.MaxShardBytes)/float64(u.Limit()), metric.WithAttributes(attribute.String("budget", name)))
 	}
 }
 

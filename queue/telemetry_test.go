@@ -23,7 +23,7 @@ func TestQueueMetrics(t *testing.T) {
 		h.submit([]byte("x\r\n"), "a@b.example")
 	}
 	rows := waitDue(t, o, 3)
-	if err := h.Operate(t.Context(), ActionHold, rows[0].ID, "op", ""); err != nil {
+	if err := h.ApplyAction(t.Context(), ActionHold, rows[0].ID, "op", ""); err != nil {
 		t.Fatal(err)
 	}
 	c, err := o.Claim(t.Context(), rows[1].ID, []uint32{0})
@@ -31,7 +31,7 @@ func TestQueueMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	inDoubt := &event.InDoubt{Number: c.Number, Recipients: []uint32{0}, By: h.Process(), Term: o.Term()}
-	if err := h.Resolve(t.Context(), Outcome{ID: c.ID, Events: []event.Event{inDoubt}}); err != nil {
+	if err := h.CommitOutcome(t.Context(), Outcome{ID: c.ID, Events: []event.Event{inDoubt}}); err != nil {
 		t.Fatal(err)
 	}
 	var got metricdata.ResourceMetrics
@@ -116,11 +116,11 @@ func TestProposalsFromOtherNodesAreServed(t *testing.T) {
 	if v := decodeVerdicts(reply, 1)[0]; err != nil || !v.NotProposed() {
 		t.Errorf("servePropose() on a non-leader = %+v, %v, want not proposed", v, err)
 	}
-	if v := decodeVerdicts(reply, 2)[1]; v.Definite() || v.NotProposed() {
+	if v := decodeVerdicts(reply, 2)[1]; v.IsDefinite() || v.NotProposed() {
 		t.Errorf("verdict from a reply of the wrong length = %+v, want an unknown outcome", v)
 	}
 	for _, b := range []byte{respUnknown, respDiskFull} {
-		if v := decodeVerdicts([]byte{b}, 1)[0]; v.Definite() || v.NotProposed() != (b == respDiskFull) {
+		if v := decodeVerdicts([]byte{b}, 1)[0]; v.IsDefinite() || v.NotProposed() != (b == respDiskFull) {
 			t.Errorf("decodeVerdicts(%x) = %+v, want an indefinite verdict that is not proposed only for a full disk", b, v)
 		}
 	}
@@ -136,10 +136,10 @@ func TestDeliveryAfter451CountsAsInDoubt(t *testing.T) {
 		t.Fatal(err)
 	}
 	delivered := &event.Delivered{Recipients: c.Recipients, Attempt: event.Attempt{Number: c.Number}}
-	if err := h.Resolve(t.Context(), Outcome{ID: c.ID, Events: []event.Event{delivered}}); err != nil {
+	if err := h.CommitOutcome(t.Context(), Outcome{ID: c.ID, Events: []event.Event{delivered}}); err != nil {
 		t.Fatal(err)
 	}
-	recalled := event.Group{ID: c.ID, Events: []event.Event{&event.InDoubt{Recalled: true}}}
+	recalled := event.Group{ID: c.ID, Events: []event.Event{&event.InDoubt{Withdrawn: true}}}
 	if v := h.shards.Propose(t.Context(), 1, recalled); v.Err != nil || v.Result != state.Applied {
 		t.Fatalf("Propose(Doubted) = %+v, want Applied", v)
 	}

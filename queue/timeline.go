@@ -11,12 +11,12 @@ import (
 // wallClockView is a view of a shard through which times are read as wall-clock time (PROTOCOL 20).
 type wallClockView struct {
 	state.Reader
-	timeline state.Timeline
-	applied  uint64
+	timeline     state.Timeline
+	appliedIndex uint64
 }
 
 // AppliedIndex returns the index of the last entry that the view reflects, for state.VersionOf.
-func (v wallClockView) AppliedIndex() uint64 { return v.applied }
+func (v wallClockView) AppliedIndex() uint64 { return v.appliedIndex }
 
 // Timeline returns the shard's timeline, for state.TimelineOf.
 func (v wallClockView) Timeline() state.Timeline { return v.timeline }
@@ -78,8 +78,8 @@ func (s *shard) updateTimeline(e event.Event) {
 func (q *Queue) recentSkew(leaders []*leader.Leader, now time.Time) (skew time.Duration) {
 	for _, o := range leaders {
 		timeline := q.shards.timeline(o.Shard())
-		if at, _ := timeline.Corrected(); now.Sub(at) < 24*time.Hour {
-			skew = max(skew, timeline.Stamp(now).Sub(now))
+		if at, _ := timeline.LastCorrection(); now.Sub(at) < 24*time.Hour {
+			skew = max(skew, timeline.ToStamp(now).Sub(now))
 		}
 	}
 	return skew

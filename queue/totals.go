@@ -17,7 +17,7 @@ const archiveInterval = 5 * time.Second
 
 // MonthlyTotals returns the cluster's totals of one month. It returns ErrTooNew until the upgrade is finished.
 func (q *Queue) MonthlyTotals(ctx context.Context, query totals.Query) (totals.Summary, error) {
-	if len(q.members.Shards()) > 0 && q.o.Level() < event.TotalsVersion {
+	if len(q.members.Shards()) > 0 && q.o.FormatVersion() < event.TotalsVersion {
 		return totals.Summary{}, leader.ErrTooNew
 	}
 	return q.queries.MonthlyTotals(ctx, query)

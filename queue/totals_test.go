@@ -23,7 +23,7 @@ func (w *world) monthlyTotals(m *member) totals.Summary {
 func TestRetiringShardArchivesItsTotals(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		_, m := w.awaitLeader(3)
-		if err := m.queue.Operate(t.Context(), queue.ActionRemove, w.submit(m, 3), "op", "test"); err != nil {
+		if err := m.queue.ApplyAction(t.Context(), queue.ActionRemove, w.submit(m, 3), "op", "test"); err != nil {
 			t.Fatal(err)
 		}
 		if err := m.node.SetShards(t.Context(), 2); err != nil {

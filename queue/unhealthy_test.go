@@ -16,7 +16,7 @@ import (
 )
 
 // stalls unblocks the simulated disks when virtual time stalls.
-var stalls sim.Stalls
+var stalls sim.StallResolver
 
 // submitDuring submits a message through m every 50 ms while unwell runs, and returns the IDs.
 func (w *world) submitDuring(m *member, unwell func()) (acceptedIDs []mail.MessageID) {
@@ -32,7 +32,7 @@ func (w *world) submitDuring(m *member, unwell func()) (acceptedIDs []mail.Messa
 			}
 			waiting.Go(func() {
 				start := time.Now()
-				err := m.queue.Await(w.t.Context())
+				err := m.queue.AwaitReady(w.t.Context())
 				var id mail.MessageID
 				if err == nil {
 					id, err = w.trySubmit(m, 10)
@@ -56,7 +56,7 @@ func (w *world) submitDuring(m *member, unwell func()) (acceptedIDs []mail.Messa
 func (w *world) checkAcceptedOnce(m *member, acceptedIDs []mail.MessageID) {
 	w.t.Helper()
 	var accepted []mail.MessageID
-	if err := m.queue.Events(w.t.Context(), "", false, func(r state.Record) bool {
+	if err := m.queue.EachRecord(w.t.Context(), "", false, func(r state.Record) bool {
 		accepted = append(accepted, r.ID)
 		return true
 	}); err != nil {
@@ -119,13 +119,13 @@ func TestOperationsFailSoonWithoutQuorum(t *testing.T) {
 		w.kill("n3")
 		q := w.nodes["n1"].queue
 		retryAll := func(s query.Selection) error {
-			_, err := q.OperateAll(t.Context(), queue.ActionRetry, s, "op", "")
+			_, err := q.ApplyActionToAll(t.Context(), queue.ActionRetry, s, "op", "")
 			return err
 		}
 		for i, operate := range []func() error{
 			func() error { return retryAll(query.Selection{}) },
 			func() error { return retryAll(query.Selection{Domain: "none.example"}) },
-			func() error { return q.Operate(t.Context(), queue.ActionHold, id, "op", "") },
+			func() error { return q.ApplyAction(t.Context(), queue.ActionHold, id, "op", "") },
 		} {
 			start := time.Now()
 			if err := operate(); !errors.Is(err, intake.ErrUnavailable) || time.Since(start) > 15*time.Second {

@@ -17,10 +17,10 @@ func TestOperationWithUnknownOutcomeSaysSo(t *testing.T) {
 	added := queue.RecipientEdit{Add: []mail.Address{{Local: "x", Domain: "b.example"}}}
 	for name, operate := range map[string]func(*testing.T, *queue.Queue, mail.MessageID) error{
 		"remove": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {
-			return q.Operate(t.Context(), queue.ActionRemove, id, "op", "")
+			return q.ApplyAction(t.Context(), queue.ActionRemove, id, "op", "")
 		},
 		"remove all": func(t *testing.T, q *queue.Queue, _ mail.MessageID) error {
-			_, err := q.OperateAll(t.Context(), queue.ActionRemove, query.Selection{}, "op", "")
+			_, err := q.ApplyActionToAll(t.Context(), queue.ActionRemove, query.Selection{}, "op", "")
 			return err
 		},
 		"bounce": func(t *testing.T, q *queue.Queue, id mail.MessageID) error {

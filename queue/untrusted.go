@@ -5,7 +5,7 @@ import "quorumta/queue/event"
 // IsKnownUntrusted reports whether a message is certainly not our own. That is never known while the format version does
 // not record our own clients.
 func (q *Queue) IsKnownUntrusted(a *event.Accepted) bool {
-	return q.o.Level() >= ownClientVersion && !q.IsOwnMail(a)
+	return q.o.FormatVersion() >= ownClientVersion && !q.IsOwnMail(a)
 }
 
 // ownClientVersion is the first format version that stores event.Accepted.OwnClient.

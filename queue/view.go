@@ -12,8 +12,8 @@ import (
 	"quorumta/queue/state/rowcache"
 )
 
-// Here reports whether this node has a replica of a shard. It implements kv.Replicas.
-func (ss *shards) Here(shard uint16) bool { return ss.shard(shard) != nil }
+// HasReplica reports whether this node has a replica of a shard. It implements kv.Replicas.
+func (ss *shards) HasReplica(shard uint16) bool { return ss.shard(shard) != nil }
 
 // View calls f with a snapshot of the local replica of a shard. It implements kv.Replicas and
 // query.Replicas.
@@ -24,14 +24,14 @@ func (ss *shards) View(shard uint16, f func(state.Reader)) error {
 	}
 	defer done()
 	applied, _ := v.Applied()
-	f(wallClockView{Reader: v, timeline: ss.timeline(shard), applied: applied})
+	f(wallClockView{Reader: v, timeline: ss.timeline(shard), appliedIndex: applied})
 	return nil
 }
 
-// Glance is like View, but reads from the row cache where possible, so separate reads may see different
+// ViewCached is like View, but reads from the row cache where possible, so separate reads may see different
 // states. It implements query.Replicas.
-func (ss *shards) Glance(shard uint16, f func(state.Reader)) error {
-	if !ss.Here(shard) {
+func (ss *shards) ViewCached(shard uint16, f func(state.Reader)) error {
+	if !ss.HasReplica(shard) {
 		return cluster.ErrNoSuchShard
 	}
 	v := ss.cachedView(shard)
@@ -40,9 +40,9 @@ func (ss *shards) Glance(shard uint16, f func(state.Reader)) error {
 	return nil
 }
 
-// Hosted returns the shards of which this node has a replica.
-func (q *Queue) Hosted() []uint16 {
-	return slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.shards.Here(shard) })
+// HostedShards returns the shards of which this node has a replica.
+func (q *Queue) HostedShards() []uint16 {
+	return slices.DeleteFunc(slices.Clone(q.members.Shards()), func(shard uint16) bool { return !q.shards.HasReplica(shard) })
 }
 
 // View calls f with a snapshot of the local replica of a shard. It fails if this node has no replica.
@@ -70,10 +70,10 @@ func (ss *shards) Follow(shard uint16) *feed.Follower[state.Record] {
 func (ss *shards) cachedView(shard uint16) leader.View {
 	r := &lazyView{node: ss.q.node, shard: shard, timeline: ss.timeline(shard)}
 	if s := ss.shard(shard); s != nil {
-		r.Rows = &s.recent
+		r.Cache = &s.rowCache
 		return r
 	}
-	r.Rows = &rowcache.Rows{}
+	r.Cache = &rowcache.Cache{}
 	r.err = cluster.ErrNoSuchShard
 	return r
 }
@@ -81,22 +81,22 @@ func (ss *shards) cachedView(shard uint16) leader.View {
 // lazyView opens a snapshot of the store only when a read misses the row cache. It is not safe for concurrent
 // use.
 type lazyView struct {
-	*rowcache.Rows // state.RowCache
-	node           *cluster.Node
-	shard          uint16
-	timeline       state.Timeline
-	view           group.View
-	done           func()
+	*rowcache.Cache // state.RowCache
+	node            *cluster.Node
+	shard           uint16
+	timeline        state.Timeline
+	view            group.View
+	release         func()
 	// err is the error from opening the snapshot. If it is set, the view is empty.
 	err error
 }
 
 var _ state.RowCache = (*lazyView)(nil)
 
-// Recall returns rows from the cache, or a single row from the store without opening a snapshot. It implements
+// GetCached returns rows from the cache, or a single row from the store without opening a snapshot. It implements
 // state.RowCache.
-func (v *lazyView) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
-	rows, ok = v.Rows.Recall(keys...)
+func (v *lazyView) GetCached(keys ...[]byte) (rows [][]byte, ok bool) {
+	rows, ok = v.Cache.GetCached(keys...)
 	if ok || len(keys) > 1 || v.err != nil {
 		return rows, ok
 	}
@@ -125,14 +125,14 @@ func (v *lazyView) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 // ensureOpen opens the snapshot on first use and reports whether it is available.
 func (v *lazyView) ensureOpen() bool {
 	if v.view == nil && v.err == nil {
-		v.view, v.done, v.err = v.node.View(v.shard)
+		v.view, v.release, v.err = v.node.View(v.shard)
 	}
 	return v.err == nil
 }
 
 // Close releases the snapshot, if one was opened. It implements leader.View.
 func (v *lazyView) Close() {
-	if v.done != nil {
-		v.done()
+	if v.release != nil {
+		v.release()
 	}
 }

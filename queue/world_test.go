@@ -33,7 +33,7 @@ type world struct {
 	net    *sim.Network
 	names  []string
 	shards int
-	wait   time.Duration // queue.Options.SubmitWait
+	wait   time.Duration // queue.Options.SubmitTimeout
 	// tracer, if set, returns a node's tracer.
 	tracer func(name string) trace.Tracer
 	// meter, if set, returns the meter of a node's queue.
@@ -107,7 +107,7 @@ func (w *world) start(name string) {
 	o := cluster.Options{
 		Name: name, Listen: name + ":7900", Members: map[string]string{}, Incarnations: map[string]string{},
 		ClusterID: "c1", Shards: w.shards, Dir: "data", FS: disk, Network: w.net.Host(name),
-		MemoryBytes: 8 << 20, Level: event.NewestVersion, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
+		MemoryBytes: 8 << 20, MaxFormatVersion: event.NewestVersion, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {},
 	}
 	for _, n := range w.names {
 		o.Members[n], o.Incarnations[n] = n+":7900", "i"+n
@@ -121,9 +121,9 @@ func (w *world) start(name string) {
 	}
 	log := slog.New(slog.NewTextHandler(w.t.Output(), nil)).With("on", name)
 	m := &member{name: name, node: node, disk: disk, leaders: map[uint16]*leader.Leader{}}
-	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitWait: w.wait, Tracer: o.Tracer}
+	options := queue.Options{Log: log, SpoolDir: w.t.TempDir(), SubmitTimeout: w.wait, Tracer: o.Tracer}
 	if w.onRecords != nil {
-		options.Tell = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
+		options.OnLeaderRecords = func(records []state.Record, _ []mail.MessageID) { w.onRecords(name, records) }
 	}
 	if w.meter != nil {
 		options.Meter = w.meter(name)
@@ -278,7 +278,7 @@ func TestSubmittingThroughANodeThatLeadsNothing(t *testing.T) {
 			if b, err := io.ReadAll(r); err != nil || int64(len(b)) != n || len(b) != size+len(id) {
 				t.Errorf("Content() read %d bytes, %v, want the complete message", len(b), err)
 			}
-			if err := m.queue.Operate(t.Context(), queue.ActionHold, id, "op", "test"); err != nil {
+			if err := m.queue.ApplyAction(t.Context(), queue.ActionHold, id, "op", "test"); err != nil {
 				t.Error(err)
 			}
 			if k := w.kinds(m, id); !slices.Equal(k, []event.Kind{event.KindAccepted, event.KindHeld}) {
@@ -305,7 +305,7 @@ func TestMailOfDeadNodeFailsOver(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := o.MaySend(c); err != nil {
+		if err := o.CheckFence(c); err != nil {
 			t.Fatal(err)
 		}
 		w.kill(dead.name)
@@ -345,7 +345,7 @@ func TestLeadershipTransferPutsNothingInDoubt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := o.MaySend(second); err != nil {
+		if err := o.CheckFence(second); err != nil {
 			t.Fatal(err)
 		}
 		to := "n1"
@@ -357,14 +357,14 @@ func TestLeadershipTransferPutsNothingInDoubt(t *testing.T) {
 		w.within(3*time.Second, "the unsent one is returned", func() bool {
 			return slices.Contains(w.kinds(m, unsent), event.KindReturned)
 		})
-		if err := o.MaySend(first); err == nil {
+		if err := o.CheckFence(first); err == nil {
 			t.Error("MaySend() on the former leader succeeded, want an error")
 		}
 		time.Sleep(5 * time.Second) // virtual time: the new leader keeps polling
 		if k := w.kinds(m, sent); !slices.Equal(k, []event.Kind{event.KindAccepted, event.KindClaimed}) {
 			t.Errorf("history = %v, want Accepted and Claimed", k)
 		}
-		if err := old.queue.Resolve(t.Context(), delivered(second)); err != nil {
+		if err := old.queue.CommitOutcome(t.Context(), delivered(second)); err != nil {
 			t.Fatal(err)
 		}
 		w.within(time.Second, "what the deposed leader learnt is on record", func() bool {
@@ -388,7 +388,7 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := o.MaySend(sent); err != nil {
+		if err := o.CheckFence(sent); err != nil {
 			t.Fatal(err)
 		}
 		for _, name := range w.names {
@@ -397,14 +397,14 @@ func TestPartitionedLeaderDoesNotEndData(t *testing.T) {
 			}
 		}
 		successor, m := w.awaitLeader(3, old.name)
-		if err := o.MaySend(held); !errors.Is(err, leader.ErrLeadershipLost) {
+		if err := o.CheckFence(held); !errors.Is(err, leader.ErrLeadershipLost) {
 			t.Errorf("err = %v, want ErrLeadershipLost", err)
 		}
 		w.within(5*time.Second, "both are in doubt", func() bool {
 			return slices.Contains(w.kinds(m, early), event.KindInDoubt) && slices.Contains(w.kinds(m, late), event.KindInDoubt)
 		})
 		resolved := make(chan error, 1)
-		go func() { resolved <- old.queue.Resolve(t.Context(), delivered(sent)) }()
+		go func() { resolved <- old.queue.CommitOutcome(t.Context(), delivered(sent)) }()
 		w.net.Heal()
 		if err := <-resolved; err != nil {
 			t.Fatal(err)
@@ -453,7 +453,7 @@ func TestFollowersOnEveryNodeSeeTheSame(t *testing.T) {
 		for _, name := range w.names {
 			seen[name] = map[mail.MessageID]int{}
 			following.Go(func() {
-				_ = w.nodes[name].queue.Events(ctx, "", true, func(r state.Record) bool {
+				_ = w.nodes[name].queue.EachRecord(ctx, "", true, func(r state.Record) bool {
 					mu.Lock()
 					defer mu.Unlock()
 					seen[name][r.ID]++
@@ -513,7 +513,7 @@ func TestNoNodeSendsMessageThatGot451(t *testing.T) {
 			t.Errorf("%s is due at %s, want nothing due", row.ID, holder.name)
 		}
 		var kinds []event.Kind
-		_ = holder.queue.Events(t.Context(), "", false, func(r state.Record) bool {
+		_ = holder.queue.EachRecord(t.Context(), "", false, func(r state.Record) bool {
 			kinds = append(kinds, r.Event.Kind())
 			return true
 		})

@@ -35,9 +35,9 @@ const (
 // is complete, so a client that announces a large body and stalls reserves none.
 type admission struct {
 	spool *content.SpoolPool
-	// all limits the total bytes in memory. maxRequest is the maximum request size.
-	all        *semaphore.Weighted
-	maxRequest int64
+	// totalMemory limits the total bytes in memory. maxRequestBytes is the maximum request size.
+	totalMemory     *semaphore.Weighted
+	maxRequestBytes int64
 
 	mu   sync.Mutex // guards apps
 	apps map[string]*appQuota
@@ -45,31 +45,31 @@ type admission struct {
 
 // appQuota holds one application's quotas.
 type appQuota struct {
-	users int
+	refCount int
 	// memory is normally half of the total, so that one application cannot starve the others. disk limits its
 	// spooled bytes.
 	memory, disk *semaphore.Weighted
 }
 
-// newAdmission returns an admission that spools to dir and accepts requests of up to maxRequest bytes.
+// newAdmission returns an admission that spools to dir and accepts requests of up to maxRequestBytes bytes.
 func newAdmission(dir string, maxRequest int64) *admission {
-	return &admission{spool: content.NewSpoolPool(dir), all: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequest: maxRequest, apps: map[string]*appQuota{}}
+	return &admission{spool: content.NewSpoolPool(dir), totalMemory: semaphore.NewWeighted(max(memoryBudget, maxRequest)), maxRequestBytes: maxRequest, apps: map[string]*appQuota{}}
 }
 
-// acquireShare returns an application's quotas, which remain valid until cleanup is called.
-func (a *admission) acquireShare(application string) (s *appQuota, cleanup func()) {
+// acquireQuota returns an application's quotas, which remain valid until cleanup is called.
+func (a *admission) acquireQuota(application string) (s *appQuota, cleanup func()) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s = a.apps[application]
 	if s == nil {
-		s = &appQuota{memory: semaphore.NewWeighted(max(memoryBudget/2, a.maxRequest)), disk: semaphore.NewWeighted(maxSpooledRequests * a.maxRequest)}
+		s = &appQuota{memory: semaphore.NewWeighted(max(memoryBudget/2, a.maxRequestBytes)), disk: semaphore.NewWeighted(maxSpooledRequests * a.maxRequestBytes)}
 		a.apps[application] = s
 	}
-	s.users++
+	s.refCount++
 	return s, func() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if s.users--; s.users == 0 {
+		if s.refCount--; s.refCount == 0 {
 			delete(a.apps, application)
 		}
 	}
@@ -90,7 +90,7 @@ func (a *admission) admit(r *http.Request, application string) (cleanup func(), 
 	if !isSendPath(r.URL.Path) || r.ContentLength >= 0 && r.ContentLength <= smallRequestBytes && !isCompressed(r) {
 		return cleanup, nil
 	}
-	s, releaseApp := a.acquireShare(application)
+	s, releaseApp := a.acquireQuota(application)
 	undo = append(undo, releaseApp)
 	body := a.spool.Create()
 	undo = append(undo, func() { _ = body.Close() }) // the content is no longer needed
@@ -112,7 +112,7 @@ func (a *admission) admit(r *http.Request, application string) (cleanup func(), 
 func (a *admission) reservation(r *http.Request) int64 {
 	size := r.ContentLength
 	if isCompressed(r) {
-		size = min(size*maxCompressionRatio, a.maxRequest)
+		size = min(size*maxCompressionRatio, a.maxRequestBytes)
 	}
 	if size <= smallRequestBytes {
 		return 0
@@ -125,12 +125,12 @@ func (a *admission) reserve(ctx context.Context, application string, size int64)
 	if size <= 0 {
 		return func() {}, nil
 	}
-	s, cleanup := a.acquireShare(application)
+	s, cleanup := a.acquireQuota(application)
 	ctx, cancel := context.WithTimeout(ctx, reserveTimeout)
 	defer cancel()
 	if s.memory.Acquire(ctx, size) == nil {
-		if a.all.Acquire(ctx, size) == nil {
-			return func() { a.all.Release(size); s.memory.Release(size); cleanup() }, nil
+		if a.totalMemory.Acquire(ctx, size) == nil {
+			return func() { a.totalMemory.Release(size); s.memory.Release(size); cleanup() }, nil
 		}
 		s.memory.Release(size)
 	}
@@ -153,8 +153,8 @@ func (a *admission) spoolBody(from io.Reader, s *appQuota, to *content.SpoolFile
 		if n += k; err == nil && n < len(part) {
 			continue
 		}
-		if size+int64(n) > a.maxRequest {
-			return size, invalidArgumentf("the request is too large; the limit is %d bytes", a.maxRequest)
+		if size+int64(n) > a.maxRequestBytes {
+			return size, invalidArgumentf("the request is too large; the limit is %d bytes", a.maxRequestBytes)
 		}
 		if !s.disk.TryAcquire(int64(n)) {
 			return size, connect.NewError(connect.CodeResourceExhausted, errBusy)
@@ -169,7 +169,7 @@ func (a *admission) spoolBody(from io.Reader, s *appQuota, to *content.SpoolFile
 		if err != nil {
 			return size, connect.NewError(connect.CodeCanceled, err)
 		}
-		if n = 0; !to.OnDisk() { // the spool has retained the buffer
+		if n = 0; !to.IsOnDisk() { // the spool has retained the buffer
 			part = make([]byte, smallRequestBytes)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func TestSpooledBodyIsIndependentOfReads(t *testing.T) {
 	a := newAdmission(t.TempDir(), 3*smallRequestBytes)
 	spool := func(from io.Reader) (string, error) {
-		s, cleanup := a.acquireShare("shop")
+		s, cleanup := a.acquireQuota("shop")
 		defer cleanup()
 		to := a.spool.Create()
 		defer to.Close()

@@ -34,8 +34,8 @@ type parsedBatch struct {
 	*Batch
 	subject, text, html *template
 	headers             map[string]*template
-	// largest is the approximate size of the largest message, in bytes.
-	largest int64
+	// largestBytes is the approximate size of the largest message, in bytes.
+	largestBytes int64
 }
 
 // parseBatch checks a batch before anything is sent. Sizes are computed before a template is
@@ -94,7 +94,7 @@ func (m *parsedBatch) checkSizes(maxSize int64) error {
 				header += size
 			}
 		}
-		m.largest, total, totalHeader = max(m.largest, header+body), total+header+body, totalHeader+header
+		m.largestBytes, total, totalHeader = max(m.largestBytes, header+body), total+header+body, totalHeader+header
 		switch {
 		case header+body > maxSize:
 			return invalidArgumentf("recipients[%d].values: with these values the message exceeds the size limit", i)
@@ -176,14 +176,14 @@ func CheckBatch(text []byte, hostname string, maxSize int64) error {
 
 // sendBatch handles MessageSendBatch: it validates the batch and then submits one message per recipient.
 func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
-	adm := s.limits.Load().admission
-	m, err := parseBatch(q, s.o.Hostname, adm.maxRequest, s.now())
+	admitter := s.limits.Load().admission
+	batch, err := parseBatch(q, s.o.Hostname, admitter.maxRequestBytes, s.now())
 	if err != nil {
 		return nil, err
 	}
-	parallel := min(max(batchMemory/m.largest, 1), maxBatchParallel, int64(len(q.Recipients)))
-	if mailbox := callerOf(ctx); m.largest > smallRequestBytes { // templates can expand a small request into large messages
-		release, err := adm.reserve(ctx, mailbox.application, min(parallel*m.largest, adm.maxRequest)-mailbox.reserved)
+	parallel := min(max(batchMemory/batch.largestBytes, 1), maxBatchParallel, int64(len(q.Recipients)))
+	if origin := callerOf(ctx); batch.largestBytes > smallRequestBytes { // templates can expand a small request into large messages
+		release, err := admitter.reserve(ctx, origin.application, min(parallel*batch.largestBytes, admitter.maxRequestBytes)-origin.reservedBytes)
 		if err != nil {
 			return nil, err
 		}
@@ -194,7 +194,7 @@ func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 	group.SetLimit(int(parallel))
 	for i := range q.Recipients {
 		group.Go(func() error {
-			sent.Results[i] = s.sendOne(ctx, m, i)
+			sent.Results[i] = s.sendOne(ctx, batch, i)
 			return nil
 		})
 	}
@@ -209,26 +209,26 @@ func (s *Server) sendBatch(ctx context.Context, q *Batch) (*BatchSent, error) {
 
 // sendOne submits the message of the i-th recipient, unless the request has been canceled or the API key
 // revoked.
-func (s *Server) sendOne(ctx context.Context, m *parsedBatch, i int) BatchResult {
-	r := BatchResult{To: m.Recipients[i].To}
+func (s *Server) sendOne(ctx context.Context, batch *parsedBatch, i int) BatchResult {
+	r := BatchResult{To: batch.Recipients[i].To}
 	var sent *Sent
 	var err error
-	if broken := goroutine.CatchPanic(s.o.Log, "a message of a batch", func() {
+	if panicErr := goroutine.CatchPanic(s.o.Log, "a message of a batch", func() {
 		switch {
 		case ctx.Err() != nil:
 			err = ctx.Err()
 		case !callerOf(ctx).keyValid():
 			err = unknownKeyError()
 		default:
-			q := m.message(i)
+			q := batch.message(i)
 			build := q.buildSubmission
-			if m.largest > smallRequestBytes {
+			if batch.largestBytes > smallRequestBytes {
 				build = q.buildLazySubmission
 			}
 			sent, err = s.submit(ctx, q, build)
 		}
-	}); broken != nil {
-		err = broken
+	}); panicErr != nil {
+		err = panicErr
 	}
 	switch {
 	case errors.Is(err, errSuppressed):

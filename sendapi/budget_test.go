@@ -30,7 +30,7 @@ func suppressor(t *testing.T, q *queue.Queue) func(application string, size int)
 	return func(application string, size int) error {
 		n++
 		ctx := context.WithValue(t.Context(), callerKey{}, caller{application: application})
-		_, err := s.suppressionAdd(ctx, &SuppressionAdd{Address: fmt.Sprintf("r%d@x.example", n), Why: strings.Repeat("x", size)})
+		_, err := s.addSuppression(ctx, &SuppressionAdd{Address: fmt.Sprintf("r%d@x.example", n), Reason: strings.Repeat("x", size)})
 		return err
 	}
 }
@@ -48,19 +48,19 @@ func TestUpgradeSeparatesBudgets(t *testing.T) {
 				for suppress("news", size) == nil {
 				}
 			}
-			stored := len(q.Notes(admin.SuppressionKeyPrefix))
-			suspension := state.Entry{Key: "suspend/login/news", By: "op", Why: strings.Repeat("x", 200)}
-			if err := q.NoteBy(t.Context(), suspension); !errors.Is(err, kv.ErrFull) {
+			stored := len(q.ListEntries(admin.SuppressionKeyPrefix))
+			suspension := state.Entry{Key: "suspend/login/news", By: "op", Reason: strings.Repeat("x", 200)}
+			if err := q.SetOperatorEntry(t.Context(), suspension); !errors.Is(err, kv.ErrFull) {
 				t.Fatalf("at format version %d, NoteBy() = %v, want the shared limit to apply", older, err)
 			}
 			level.Store(event.ApplicationsVersion)
-			if err := errors.Join(q.NoteBy(t.Context(), suspension), q.Note(t.Context(), "audit/other/1", "x", time.Time{}), suppress("shop", 200)); err != nil {
+			if err := errors.Join(q.SetOperatorEntry(t.Context(), suspension), q.SetEntry(t.Context(), "audit/other/1", "x", time.Time{}), suppress("shop", 200)); err != nil {
 				t.Errorf("after the upgrade from format version %d: %v", older, err)
 			}
 			if err := suppress("news", 0); !errors.Is(err, kv.ErrFull) || !strings.Contains(err.Error(), "application news has used up its budget for suppressions") {
 				t.Errorf("adding to a list that is over its budget: %v, want an error that names the budget", err)
 			}
-			if got := len(q.Notes(suppressionPrefix("news"))); got != stored {
+			if got := len(q.ListEntries(suppressionPrefix("news"))); got != stored {
 				t.Errorf("%d of %d suppressions are left", got, stored)
 			}
 		})
@@ -74,7 +74,7 @@ func TestSuppressionsAreCountedPerApplication(t *testing.T) {
 		level.Store(event.ApplicationsVersion)
 		q := newQueueAt(t, func() int { return int(level.Load()) })
 		for i := range maxSuppressed - 1 {
-			if err := q.Note(t.Context(), fmt.Sprint(suppressionPrefix("news"), i), "", time.Time{}); err != nil {
+			if err := q.SetEntry(t.Context(), fmt.Sprint(suppressionPrefix("news"), i), "", time.Time{}); err != nil {
 				t.Fatal(err)
 			}
 		}

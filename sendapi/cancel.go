@@ -14,20 +14,20 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// cancel handles MessageCancel: it removes a queued message. It is idempotent.
-func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
-	response, err := s.show(ctx, &Show{ID: q.ID}) // finds only the caller's own messages
+// cancelMessage handles MessageCancel: it removes a queued message. It is idempotent.
+func (s *Server) cancelMessage(ctx context.Context, q *Cancel) (*Cancelled, error) {
+	response, err := s.showMessage(ctx, &Show{ID: q.ID}) // finds only the caller's own messages
 	if err != nil {
 		return nil, err
 	}
 	if response.Message.State != "ended" {
-		removal := queue.Change{Act: queue.ActionRemove, By: "application " + callerOf(ctx).application, Reason: "cancelled"}
+		removal := queue.Change{Action: queue.ActionRemove, By: "application " + callerOf(ctx).application, Reason: "cancelled"}
 		own := query.Selection{Scope: &syntax.Scope{Apps: []string{response.Message.Owner}}} // which spares blind copies
 		_, err = s.o.Queue.ChangeOne(ctx, removal, response.Message.ID, own)
 		if err != nil && !errors.Is(err, leader.ErrNotFound) {
 			return nil, err
 		}
-		if response, err = s.show(ctx, &Show{ID: q.ID}); err != nil {
+		if response, err = s.showMessage(ctx, &Show{ID: q.ID}); err != nil {
 			return nil, err
 		}
 	}
@@ -43,17 +43,17 @@ func (s *Server) cancel(ctx context.Context, q *Cancel) (*Cancelled, error) {
 // possiblyDelivered returns the sorted recipients that received the message or may have, because an attempt is
 // in doubt or unfinished.
 func possiblyDelivered(history []Event) []string {
-	got, inDoubt := map[string]bool{}, map[string]bool{}
+	received, inDoubt := map[string]bool{}, map[string]bool{}
 	for _, e := range history {
 		switch e.Event.Event {
 		case "claimed", "delivered":
-			got[e.Recipient] = true
+			received[e.Recipient] = true
 		case "in_doubt":
 			inDoubt[e.Recipient] = true
 		case "returned", "deferred", "failed", "expired":
-			delete(got, e.Recipient)
+			delete(received, e.Recipient)
 		}
 	}
-	maps.Copy(got, inDoubt)
-	return append([]string{}, slices.Sorted(maps.Keys(got))...)
+	maps.Copy(received, inDoubt)
+	return append([]string{}, slices.Sorted(maps.Keys(received))...)
 }

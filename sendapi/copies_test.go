@@ -32,25 +32,25 @@ func TestApplicationNeitherSeesNorCancelsACopy(t *testing.T) {
 		{Address: mail.Address{Local: "archive", Domain: "vault.example"}, Copy: true}, {Address: mail.Address{Local: "b", Domain: "y.example"}},
 	}}})
 	deferred := func(recipients ...uint32) error {
-		return q.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{Recipients: recipients, Error: event.ErrorConnect}}})
+		return q.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Deferred{Recipients: recipients, Error: event.ErrorConnect}}})
 	}
 	if err := errors.Join(err, deferred(0), deferred(0, 1)); err != nil {
 		t.Fatal(err)
 	}
 	ctx := context.WithValue(t.Context(), callerKey{}, caller{application: "shop", keyValid: func() bool { return true }})
-	if _, err := s.cancel(ctx, &Cancel{ID: id}); err != nil {
+	if _, err := s.cancelMessage(ctx, &Cancel{ID: id}); err != nil {
 		t.Fatal(err)
 	}
-	if m, err := q.Queued(ctx, id); err != nil || !m.Recipients[0].Phase.IsQueued() {
+	if m, err := q.QueuedMessage(ctx, id); err != nil || !m.Recipients[0].Phase.IsQueued() {
 		t.Errorf("Queued() = %+v, %v, want the copy still queued", m, err)
 	}
-	shown, err := s.show(ctx, &Show{ID: id})
+	shown, err := s.showMessage(ctx, &Show{ID: id})
 	if text, _ := json.Marshal(shown); err != nil || strings.Contains(string(text), "vault") || shown.Message.State != "ended" {
 		t.Errorf("show() = %s, %v, want a completed message without the copy", text, err)
 	}
 	got := ""
 	for cursor, more := "", true; more; {
-		page, err := s.events(ctx, &Follow{Cursor: cursor, Limit: 1})
+		page, err := s.listEvents(ctx, &Follow{Cursor: cursor, Limit: 1})
 		if err != nil {
 			t.Fatal(err)
 		}

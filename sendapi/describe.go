@@ -15,17 +15,17 @@ const maxShownSuppressions = 100
 func (s *Server) DescribeApplication(application string) api.Application {
 	out := api.Application{Name: application, Webhooks: []api.ApplicationWebhook{}, Suppressions: []api.Suppression{}}
 	for _, w := range s.webhooksOf(application) {
-		one := api.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.Answered, At: w.At, Accepted: strings.HasPrefix(w.Answered, "2")}
-		one.Waiting = w.Waiting
-		one.Failure = w.Failure
+		webhook := api.ApplicationWebhook{Name: w.Name, Events: w.Events, LastResponse: w.LastResponse, At: w.At, Accepted: strings.HasPrefix(w.LastResponse, "2")}
+		webhook.Waiting = w.Waiting
+		webhook.Failure = w.Failure
 		if u, err := url.Parse(w.URL); err == nil {
-			one.Host = u.Host
+			webhook.Host = u.Host
 		}
-		out.Webhooks = append(out.Webhooks, one)
+		out.Webhooks = append(out.Webhooks, webhook)
 	}
-	for _, n := range s.o.Queue.Notes(suppressionPrefix(application)) {
+	for _, n := range s.o.Queue.ListEntries(suppressionPrefix(application)) {
 		x := toSuppression(n)
-		out.Suppressions = append(out.Suppressions, api.Suppression{Address: x.Address, Reason: x.Why, Since: x.Since, Until: x.Until})
+		out.Suppressions = append(out.Suppressions, api.Suppression{Address: x.Address, Reason: x.Reason, Since: x.Since, Until: x.Until})
 	}
 	out.Suppressed = len(out.Suppressions)
 	slices.SortStableFunc(out.Suppressions, func(a, b api.Suppression) int { return b.Since.Compare(a.Since.Time) })

@@ -23,20 +23,20 @@ func TestWebhookShowsWaitingEvents(t *testing.T) {
 		}
 		send(t, q, "shop")
 		ctx := context.WithValue(t.Context(), callerKey{}, caller{application: "shop"})
-		if _, err := s.webhookSet(ctx, &WebhookSet{Name: "orders", URL: "https://shop.example/"}); err != nil {
+		if _, err := s.setWebhook(ctx, &WebhookSet{Name: "orders", URL: "https://shop.example/"}); err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range []backlog{{Waiting: 5, Failure: "422"}, {}} {
 			stored, _ := json.Marshal(checkpoint{LastResponse: "200 OK", At: time.Now(), backlog: want})
-			if err := q.Note(ctx, checkpointPrefix+"shop/orders", string(stored), time.Time{}); err != nil {
+			if err := q.SetEntry(ctx, checkpointPrefix+"shop/orders", string(stored), time.Time{}); err != nil {
 				t.Fatal(err)
 			}
 			synctest.Wait()
-			list, err := s.webhookList(ctx, nil)
+			list, err := s.listWebhooks(ctx, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if w := list.Webhooks[0]; (backlog{w.Waiting, w.Failure}) != want || w.Answered != "200 OK" {
+			if w := list.Webhooks[0]; (backlog{w.Waiting, w.Failure}) != want || w.LastResponse != "200 OK" {
 				t.Errorf("WebhookList returns %+v, want %+v and the last response", w, want)
 			}
 			if w := s.DescribeApplication("shop").Webhooks[0]; (backlog{w.Waiting, w.Failure}) != want {

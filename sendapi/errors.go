@@ -25,10 +25,10 @@ var httpStatuses = map[connect.Code]int{
 	connect.CodeCanceled: 499, // as Connect has it
 }
 
-// refuse sends an error response without reading the whole request. It then discards up to rest bytes of the
+// rejectRequest sends an error response without reading the whole request. It then discards up to rest bytes of the
 // body, because many clients read the response only after sending everything and would otherwise see just a
 // broken connection.
-func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error, rest int64) {
+func (s *Server) rejectRequest(w http.ResponseWriter, r *http.Request, err error, maxDrainBytes int64) {
 	err = toAPIError(err)
 	s.countRequest(r.Context(), "", err)
 	code := connect.CodeOf(err)
@@ -42,7 +42,7 @@ func (s *Server) refuse(w http.ResponseWriter, r *http.Request, err error, rest 
 	}
 	writeFailure(w, httpStatuses[code], toFailure(err))
 	if c.Flush() == nil && r.Header.Get("Expect") == "" && c.SetReadDeadline(time.Now().Add(lingerTime)) == nil {
-		_, _ = io.CopyN(io.Discard, r.Body, rest)
+		_, _ = io.CopyN(io.Discard, r.Body, maxDrainBytes)
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 // request.
 func TestErrorsAreJSONAndReachTheClient(t *testing.T) {
 	s, err := New(Options{
-		Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Application: func(string) string { return "shop" }, MaxMessageBytes: 3 << 20, SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
 	if err != nil {
 		t.Fatal(err)

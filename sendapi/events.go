@@ -50,10 +50,10 @@ func parseCursor(cursor string) (positions, error) {
 	if cursor == "" {
 		return p, nil
 	}
-	for one := range strings.SplitSeq(cursor, ",") {
+	for part := range strings.SplitSeq(cursor, ",") {
 		var shard uint16
 		var at state.ApplicationCursor
-		if n, err := fmt.Sscanf(one, "%d.%d.%d.%d", &shard, &at.Day, &at.Index, &at.N); n != 4 || err != nil {
+		if n, err := fmt.Sscanf(part, "%d.%d.%d.%d", &shard, &at.Day, &at.Index, &at.N); n != 4 || err != nil {
 			return nil, invalidArgumentf("cursor: invalid value; use the cursor from a previous response")
 		}
 		p[shard] = at
@@ -69,8 +69,8 @@ func pageLimit(limit int) (int, error) {
 	return cmp.Or(limit, defaultPageSize), nil
 }
 
-// events handles MessageEvents: it returns the events after a cursor, optionally waiting for some.
-func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
+// listEvents handles MessageEvents: it returns the events after a cursor, optionally waiting for some.
+func (s *Server) listEvents(ctx context.Context, q *Follow) (*Events, error) {
 	limit, err := pageLimit(q.Limit)
 	if err != nil {
 		return nil, err
@@ -110,7 +110,7 @@ func (s *Server) events(ctx context.Context, q *Follow) (*Events, error) {
 func (s *Server) waitToPoll(ctx context.Context) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.open, cancel)()
+	defer context.AfterFunc(s.lifetime, cancel)()
 	return timeutil.Sleep(ctx, eventPollInterval)
 }
 
@@ -134,31 +134,31 @@ func recordEvents(id string, r state.Record, history []state.Record, to []string
 	var original mail.MessageID
 	if a, ok := history[0].Event.(*event.Accepted); ok {
 		tags = admin.MessageTags(a)
-		original = a.Resent.Of
+		original = a.Resent.OriginalID
 	}
 	var out []Event
 	for k, e := range admin.ToAPIEvents(r, to) {
-		one := Event{EventID: id, Tags: tags, ResentOf: original, Event: e}
+		apiEvent := Event{EventID: id, Tags: tags, ResentOf: original, Event: e}
 		if k > 0 && id != "" {
-			one.EventID += "." + strconv.Itoa(k)
+			apiEvent.EventID += "." + strconv.Itoa(k)
 		}
-		out = append(out, one)
+		out = append(out, apiEvent)
 	}
 	return out
 }
 
-// show handles MessageShow: it returns one of the caller's messages and its history.
-func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
+// showMessage handles MessageShow: it returns one of the caller's messages and its history.
+func (s *Server) showMessage(ctx context.Context, q *Show) (*Shown, error) {
 	id, err := mail.ParseMessageID(string(q.ID))
 	if err != nil {
 		return nil, invalidArgumentf("id: %q: %v", q.ID, err)
 	}
-	open, history, err := s.o.Queue.Show(ctx, id)
+	queued, history, err := s.o.Queue.Show(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	view := search.NewView(history, open, true)
-	open, history = view.Message, view.History
+	view := search.NewView(history, queued, true)
+	queued, history = view.Message, view.History
 	if len(history) == 0 || !isSentBy(history, callerOf(ctx).application) {
 		return nil, fmt.Errorf("%w: %s", leader.ErrNotFound, id)
 	}
@@ -166,8 +166,8 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 	for _, r := range history {
 		response.History = append(response.History, recordEvents("", r, history, to)...)
 	}
-	if open != nil {
-		response.Message = admin.ToAPIMessage(open, s.now())
+	if queued != nil {
+		response.Message = admin.ToAPIMessage(queued, s.now())
 	} else {
 		response.Message = completedMessage(response.History, admin.RecipientStates(history, nil, s.now()))
 	}
@@ -178,7 +178,7 @@ func (s *Server) show(ctx context.Context, q *Show) (*Shown, error) {
 // rule assigned to it.
 func isSentBy(history []state.Record, application string) bool {
 	a, ok := history[0].Event.(*event.Accepted)
-	return ok && a.VisibleTo(application)
+	return ok && a.IsVisibleTo(application)
 }
 
 // completedMessage reconstructs a completed message from its history and the states of its recipients.
@@ -197,8 +197,8 @@ func completedMessage(history []Event, recipients []api.RecipientState) api.Mess
 	return m
 }
 
-// search handles MessageSearch: it searches the caller's messages.
-func (s *Server) search(ctx context.Context, q *Search) (*api.Search, error) {
+// searchMessages handles MessageSearch: it searches the caller's messages.
+func (s *Server) searchMessages(ctx context.Context, q *Search) (*api.Search, error) {
 	limit, err := pageLimit(q.Limit)
 	if err != nil {
 		return nil, err

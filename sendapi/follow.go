@@ -45,7 +45,7 @@ const (
 // succeeds or the event expires. It runs on one node at a time. After a failover, the new node resumes from
 // the last checkpoint and may repeat some events.
 type follower struct {
-	s                 *Server
+	server            *Server
 	application, name string
 	since             time.Time
 	// handle processes an event and returns the endpoint's response, if any.
@@ -61,26 +61,26 @@ type follower struct {
 	longHistory bool
 	readPause   time.Duration
 
-	at positions
-	// lanes holds the pending events by message. lanesSeen counts all lanes ever created.
-	lanes     map[mail.MessageID]*messageQueue
-	lanesSeen uint64
+	readPosition positions
+	// queues holds the pending events by message. queuesCreated counts all lanes ever created.
+	queues        map[mail.MessageID]*messageQueue
+	queuesCreated uint64
 	checkpoint
 	saved checkpoint
 }
 
 // run resumes from the saved checkpoint, and reads and handles events until ctx is canceled.
 func (f *follower) run(ctx context.Context) {
-	f.checkpoint = f.s.loadProgress(f.application, f.name)
+	f.checkpoint = f.server.loadCheckpoint(f.application, f.name)
 	if !f.Since.Equal(f.since) {
 		f.checkpoint = checkpoint{Since: f.since}
 	}
 	f.saved = f.checkpoint
-	f.at, _ = parseCursor(f.Cursor)
-	if f.at == nil {
-		f.at = positions{}
+	f.readPosition, _ = parseCursor(f.Cursor)
+	if f.readPosition == nil {
+		f.readPosition = positions{}
 	}
-	f.lanes = map[mail.MessageID]*messageQueue{}
+	f.queues = map[mail.MessageID]*messageQueue{}
 	// Checkpoint the first events immediately, because this node may not run the follower for long.
 	lastCheckpoint, interval, idle := time.Now().Add(-checkpointInterval), idleCheckpointInterval, webhookPollInterval
 	if f.name == "" {
@@ -88,14 +88,14 @@ func (f *follower) run(ctx context.Context) {
 	}
 	for ctx.Err() == nil {
 		hasEvents := f.read(ctx)
-		if hasEvents || len(f.lanes) > 0 {
+		if hasEvents || len(f.queues) > 0 {
 			interval = checkpointInterval
 		}
 		f.processDue(ctx)
 		f.Cursor = f.resumePosition().String()
 		if f.checkpoint != f.saved && time.Since(lastCheckpoint) >= interval && ctx.Err() == nil {
 			lastCheckpoint = time.Now()
-			if err := f.s.storeJSON(ctx, checkpointPrefix+f.application+"/"+f.name, f.checkpoint); err == nil {
+			if err := f.server.storeJSON(ctx, checkpointPrefix+f.application+"/"+f.name, f.checkpoint); err == nil {
 				f.saved, interval = f.checkpoint, idleCheckpointInterval
 			}
 		}
@@ -110,10 +110,10 @@ func (f *follower) run(ctx context.Context) {
 // resumePosition returns the position from which another node would have to resume, before which all events
 // have been handled.
 func (f *follower) resumePosition() positions {
-	low, first := f.at, f.lanesSeen
-	for _, l := range f.lanes {
+	low, first := f.readPosition, f.queuesCreated
+	for _, l := range f.queues {
 		if l.number < first {
-			low, first = l.from, l.number
+			low, first = l.resumeFrom, l.number
 		}
 	}
 	return low
@@ -122,22 +122,22 @@ func (f *follower) resumePosition() positions {
 // read adds new events to their lanes, and reports whether it made progress.
 func (f *follower) read(ctx context.Context) bool {
 	pending := 0
-	for _, l := range f.lanes {
-		if !l.refused {
+	for _, l := range f.queues {
+		if !l.rejected {
 			pending += len(l.events)
 		}
 	}
 	if pending >= maxPending {
 		return false
 	}
-	from := maps.Clone(f.at)
+	from := maps.Clone(f.readPosition)
 	since := f.since
-	if since.After(f.s.now().Add(time.Minute)) { // set by a clock that was ahead; the cursor marks the start
+	if since.After(f.server.now().Add(time.Minute)) { // set by a clock that was ahead; the cursor marks the start
 		since = time.Time{}
 	}
 	events, err := f.readPage(ctx, since)
 	if errors.Is(err, query.ErrCursorExpired) {
-		f.s.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
+		f.server.o.Log.WarnContext(ctx, "skipping webhook events: they expired from the history before they could be delivered", "application", f.application, "webhook", f.name, "error", err)
 		return true
 	}
 	if f.logReadState(ctx, err); err != nil {
@@ -148,12 +148,12 @@ func (f *follower) read(ctx context.Context) bool {
 			continue
 		}
 		id := t.Event().ID
-		if f.lanes[id] == nil {
+		if f.queues[id] == nil {
 			id = mail.MessageID(strings.Clone(string(id))) // a decoded string retains its neighbors
-			f.lanes[id] = &messageQueue{id: id, from: from, number: f.lanesSeen}
-			f.lanesSeen++
+			f.queues[id] = &messageQueue{id: id, resumeFrom: from, number: f.queuesCreated}
+			f.queuesCreated++
 		}
-		f.lanes[id].events = append(f.lanes[id].events, t)
+		f.queues[id].events = append(f.queues[id].events, t)
 	}
 	return len(events) > 0
 }
@@ -165,7 +165,7 @@ func (f *follower) readPage(ctx context.Context, since time.Time) ([]query.Appli
 		limit = maxPending
 	}
 	start := time.Now()
-	events, err := f.readEvents(ctx, f.application, f.at, since, limit)
+	events, err := f.readEvents(ctx, f.application, f.readPosition, since, limit)
 	f.readPause = 0
 	if len(events) > 0 {
 		f.longHistory = slices.ContainsFunc(events, func(t query.ApplicationEvent) bool { return len(t.History) > pageSize })
@@ -183,9 +183,9 @@ func (f *follower) logReadState(ctx context.Context, err error) {
 	case ctx.Err() != nil:
 		return
 	case err != nil && f.readErr == nil:
-		f.s.o.Log.WarnContext(ctx, "cannot read events; webhook delivery is paused until they can be read", append(attrs, "error", err)...)
+		f.server.o.Log.WarnContext(ctx, "cannot read events; webhook delivery is paused until they can be read", append(attrs, "error", err)...)
 	case err == nil && f.readErr != nil:
-		f.s.o.Log.InfoContext(ctx, "events can be read again; webhook delivery has resumed", attrs...)
+		f.server.o.Log.InfoContext(ctx, "events can be read again; webhook delivery has resumed", attrs...)
 	}
 	f.readErr = err
 }
@@ -209,8 +209,8 @@ func (s *Server) Run(ctx context.Context) error {
 		}
 	}()
 	for {
-		changed := s.o.Queue.NotesChanged()
-		wanted := s.followers()
+		changed := s.o.Queue.EntriesChanged()
+		wanted := s.wantedFollowers()
 		for key, r := range all {
 			if f := wanted[key]; f == nil || f.value != r.value {
 				r.cancel()
@@ -241,24 +241,24 @@ type followerSpec struct {
 	value string
 }
 
-// followers returns the followers that should be running on this node, by key.
-func (s *Server) followers() map[string]*followerSpec {
+// wantedFollowers returns the followers that should be running on this node, by key.
+func (s *Server) wantedFollowers() map[string]*followerSpec {
 	all := map[string]*followerSpec{}
-	if !s.o.DeliversWebhooks() || !s.o.Queue.NotesKnown() {
+	if !s.o.DeliversWebhooks() || !s.o.Queue.EntriesLoaded() {
 		return all
 	}
 	applications := s.o.Applications()
-	for _, n := range activeWebhooks(applications, s.o.Queue.Notes(webhookPrefix)) {
+	for _, n := range activeWebhooks(applications, s.o.Queue.ListEntries(webhookPrefix)) {
 		if f, ok := s.webhookFollower(n); ok {
 			all[n.Key] = &followerSpec{f, n.Value}
 		}
 	}
-	if s.o.Suppress > 0 {
+	if s.o.SuppressionTime > 0 {
 		for _, application := range applications {
 			handle := func(ctx context.Context, t appEvent) (string, error) {
 				return s.autoSuppress(ctx, application, t)
 			}
-			all[application] = &followerSpec{&follower{s: s, application: application, handle: handle, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
+			all[application] = &followerSpec{&follower{server: s, application: application, handle: handle, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ""}
 		}
 	}
 	return all
@@ -288,14 +288,14 @@ func (s *Server) autoSuppress(ctx context.Context, application string, t appEven
 			continue
 		}
 		// A complaint replaces the entry that a bounce has caused, which a resend would ignore.
-		if old, ok := s.o.Queue.LookupNote(suppressionKey(application, a)); ok && (e.FeedbackType == "" || admin.IsOptOut(old)) {
+		if old, ok := s.o.Queue.GetEntry(suppressionKey(application, a)); ok && (e.FeedbackType == "" || admin.IsOptOut(old)) {
 			continue
 		}
 		reason := e.Reply
 		if e.FeedbackType != "" {
 			reason = admin.ComplaintReason + e.FeedbackType
 		}
-		n := state.Entry{Why: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.Suppress)}
+		n := state.Entry{Reason: strings.ToValidUTF8(reason[:min(len(reason), maxReasonLen)], ""), Until: t.Event().At.Add(s.o.SuppressionTime)}
 		if !n.Until.After(s.now()) {
 			continue
 		}

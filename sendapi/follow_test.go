@@ -27,7 +27,7 @@ func TestReadFailureIsLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	var err error
 	f := &follower{
-		s: &Server{o: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}, application: "shop", name: "orders",
+		server: &Server{o: Options{Log: slog.New(slog.NewTextHandler(&log, nil))}}, application: "shop", name: "orders",
 		readEvents: func(context.Context, string, map[uint16]state.ApplicationCursor, time.Time, int) ([]query.ApplicationEvent, error) {
 			return nil, err
 		},
@@ -47,7 +47,7 @@ func newQueue(t *testing.T) *queue.Queue { return newQueueAt(t, nil) }
 
 // newQueueAt is like newQueue, at the format version that level returns.
 func newQueueAt(t *testing.T, level func() int) *queue.Queue {
-	return newQueueWith(t, queue.Options{Level: level})
+	return newQueueWith(t, queue.Options{FormatVersion: level})
 }
 
 // newQueueWith is like newQueue, with further options.
@@ -105,11 +105,11 @@ func TestNewWebhookSkipsEarlierEvents(t *testing.T) {
 		send(t, q, "shop")
 	}
 	ctx := context.WithValue(t.Context(), callerKey{}, caller{application: "shop"})
-	if _, err := s.webhookSet(ctx, &WebhookSet{Name: "orders", URL: "https://shop.example/"}); err != nil {
+	if _, err := s.setWebhook(ctx, &WebhookSet{Name: "orders", URL: "https://shop.example/"}); err != nil {
 		t.Fatal(err)
 	}
 	reads := func() int {
-		at, err := parseCursor(s.loadProgress("shop", "orders").Cursor)
+		at, err := parseCursor(s.loadCheckpoint("shop", "orders").Cursor)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,7 +140,7 @@ func TestShortLivedFollowersDoNotRepeatEvents(t *testing.T) {
 		posted := 0
 		for range turns {
 			send(t, q, "shop")
-			f := &follower{s: s, application: "shop", name: "orders", readEvents: q.ApplicationEvents, show: q.Show}
+			f := &follower{server: s, application: "shop", name: "orders", readEvents: q.ApplicationEvents, show: q.Show}
 			f.handle = func(context.Context, appEvent) (string, error) {
 				posted++
 				return "200 OK", nil

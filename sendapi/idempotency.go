@@ -34,11 +34,11 @@ func (s *Server) findOriginal(ctx context.Context, c *Client) (*event.Accepted, 
 		return nil, nil
 	}
 	for deadline := time.Now().Add(lookupTimeout); ; {
-		id, err := s.o.Queue.Find(ctx, c.Fingerprint)
+		id, err := s.o.Queue.FindByIdempotencyKey(ctx, c.Fingerprint)
 		if err == nil {
 			return s.checkSameContent(ctx, c, id)
 		}
-		if time.Now().After(deadline) || s.o.Queue.Await(ctx) != nil || !timeutil.Sleep(ctx, lookupPause) {
+		if time.Now().After(deadline) || s.o.Queue.AwaitReady(ctx) != nil || !timeutil.Sleep(ctx, lookupPause) {
 			return nil, apiErrorf(connect.CodeUnavailable, "cannot look up the idempotency key (%w); retry the request", err)
 		}
 	}
@@ -59,7 +59,7 @@ func (s *Server) checkSameContent(ctx context.Context, c *Client, id mail.Messag
 	}
 	original, ok := history[0].Event.(*event.Accepted)
 	// The hash of the request is unreadable once its encryption key has been retired. The key then decides alone.
-	if ok && !original.Concealed() && original.Application.Said != c.Said {
+	if ok && !original.HasEncryptedPrivateFields() && original.Application.RequestHash != c.RequestHash {
 		return nil, apiErrorf(connect.CodeAlreadyExists, "this idempotency key was already used for a different message (%s); use a new key", id)
 	}
 	return original, nil
@@ -72,11 +72,11 @@ func (sent *Sent) markRepeated(original *event.Accepted) {
 	if original == nil || len(sent.Suppressed) == 0 {
 		return
 	}
-	got := map[string]bool{}
+	received := map[string]bool{}
 	for _, r := range original.Envelope.Recipients {
-		got[r.Address.String()] = true
+		received[r.Address.String()] = true
 	}
-	sent.Suppressed = slices.DeleteFunc(sent.Suppressed, func(address string) bool { return got[address] })
+	sent.Suppressed = slices.DeleteFunc(sent.Suppressed, func(address string) bool { return received[address] })
 }
 
 // contentHash returns the SHA-256 of the request's JSON without its idempotency key. The hash is

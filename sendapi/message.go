@@ -76,7 +76,7 @@ func headerHasLinks(name string) bool {
 // encoded words in them (RFC 2047, section 5).
 func (f *HeaderField) encodedValue() string {
 	if headerHasLinks(f.Name) {
-		ascii, _ := header.NewField(f.Name, f.Value).ASCII() // only address fields can lose information
+		ascii, _ := header.NewField(f.Name, f.Value).ToASCII() // only address fields can lose information
 		return ascii.Text()
 	}
 	return mime.QEncoding.Encode("utf-8", f.Value)

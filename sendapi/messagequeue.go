@@ -26,15 +26,15 @@ var errEventRejected = errors.New("the webhook endpoint rejected the event")
 type messageQueue struct {
 	id mail.MessageID
 	// events carry their History until the first of them is rejected.
-	events  []query.ApplicationEvent
-	refused bool
+	events   []query.ApplicationEvent
+	rejected bool
 	// visible belongs to the History of the event that was handled last, or is nil.
 	visible *visibleHistory
-	// from is the position to resume from if the lane is lost. number is its sequence number.
-	from    positions
-	number  uint64
-	next    time.Time
-	backoff time.Duration
+	// resumeFrom is the position to resume from if the lane is lost. number is its sequence number.
+	resumeFrom  positions
+	number      uint64
+	nextAttempt time.Time
+	backoff     time.Duration
 	// failure is the response to the last failed attempt.
 	failure string
 }
@@ -44,11 +44,11 @@ type messageQueue struct {
 func (f *follower) processDue(ctx context.Context) {
 	now, refused := time.Now(), 0
 	var fresh, retries []*messageQueue
-	for _, l := range f.lanes {
-		if l.refused {
+	for _, l := range f.queues {
+		if l.rejected {
 			refused++
 		}
-		if l.next.After(now) {
+		if l.nextAttempt.After(now) {
 			continue
 		}
 		if l.backoff == 0 {
@@ -59,24 +59,24 @@ func (f *follower) processDue(ctx context.Context) {
 	}
 	order := func(a, b *messageQueue) int { return cmp.Compare(a.number, b.number) }
 	slices.SortFunc(fresh, order)
-	slices.SortFunc(retries, func(a, b *messageQueue) int { return cmp.Or(a.next.Compare(b.next), order(a, b)) })
+	slices.SortFunc(retries, func(a, b *messageQueue) int { return cmp.Or(a.nextAttempt.Compare(b.nextAttempt), order(a, b)) })
 	for batch := range slices.Chunk(fresh, maxParallelQueues) {
-		f.processLanes(ctx, batch, refused >= maxRejectedEvents)
+		f.processQueues(ctx, batch, refused >= maxRejectedEvents)
 	}
 	for batch := range slices.Chunk(retries, maxParallelQueues) {
 		if time.Since(now) > webhookPollInterval {
 			break // go back to reading new events
 		}
-		f.processLanes(ctx, batch, refused >= maxRejectedEvents)
+		f.processQueues(ctx, batch, refused >= maxRejectedEvents)
 	}
-	maps.DeleteFunc(f.lanes, func(_ mail.MessageID, l *messageQueue) bool { return len(l.events) == 0 })
-	f.backlog = backlogOf(f.lanes)
+	maps.DeleteFunc(f.queues, func(_ mail.MessageID, l *messageQueue) bool { return len(l.events) == 0 })
+	f.backlog = backlogOf(f.queues)
 }
 
 // backlogOf describes the lanes that await a retry.
-func backlogOf(lanes map[mail.MessageID]*messageQueue) (b backlog) {
+func backlogOf(queues map[mail.MessageID]*messageQueue) (b backlog) {
 	var oldest *messageQueue
-	for _, l := range lanes {
+	for _, l := range queues {
 		if l.backoff == 0 {
 			continue
 		}
@@ -89,13 +89,13 @@ func backlogOf(lanes map[mail.MessageID]*messageQueue) (b backlog) {
 	return b
 }
 
-// processLanes handles lanes concurrently and records the latest response.
-func (f *follower) processLanes(ctx context.Context, lanes []*messageQueue, full bool) {
+// processQueues handles lanes concurrently and records the latest response.
+func (f *follower) processQueues(ctx context.Context, queues []*messageQueue, full bool) {
 	var mu sync.Mutex
-	var working sync.WaitGroup
-	for _, l := range lanes {
-		working.Go(func() {
-			response := f.processLane(ctx, l, full)
+	var workers sync.WaitGroup
+	for _, l := range queues {
+		workers.Go(func() {
+			response := f.processQueue(ctx, l, full)
 			mu.Lock()
 			defer mu.Unlock()
 			if response != "" {
@@ -103,12 +103,12 @@ func (f *follower) processLanes(ctx context.Context, lanes []*messageQueue, full
 			}
 		})
 	}
-	working.Wait()
+	workers.Wait()
 }
 
-// processLane handles a lane's events until one fails, and then schedules a retry. It returns the last
+// processQueue handles a lane's events until one fails, and then schedules a retry. It returns the last
 // response. If full is set, newly rejected events are dropped.
-func (f *follower) processLane(ctx context.Context, l *messageQueue, full bool) (response string) {
+func (f *follower) processQueue(ctx context.Context, l *messageQueue, full bool) (response string) {
 	for len(l.events) > 0 && ctx.Err() == nil {
 		t := &l.events[0]
 		lastResponse, err := "", f.reloadHistory(ctx, l)
@@ -124,7 +124,7 @@ func (f *follower) processLane(ctx context.Context, l *messageQueue, full bool) 
 		response = cmp.Or(lastResponse, response)
 		if err == nil {
 			l.removeFirst()
-			l.backoff, l.refused = 0, false
+			l.backoff, l.rejected = 0, false
 			continue
 		}
 		if ctx.Err() != nil {
@@ -132,23 +132,23 @@ func (f *follower) processLane(ctx context.Context, l *messageQueue, full bool) 
 		}
 		refused := errors.Is(err, errEventRejected)
 		attrs := []any{"application", f.application, "webhook", f.name, "id", l.id, "error", err}
-		if full && refused && !l.refused {
-			f.s.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
+		if full && refused && !l.rejected {
+			f.server.o.Log.WarnContext(ctx, "dropping webhook event because too many rejected events are waiting to be retried", attrs...)
 			l.removeFirst()
 			continue
 		}
-		if t.History != nil && f.s.now().Sub(t.Event().At) > f.s.o.History() {
-			f.s.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
+		if t.History != nil && f.server.now().Sub(t.Event().At) > f.server.o.HistoryRetention() {
+			f.server.o.Log.WarnContext(ctx, "dropping webhook event because it could not be delivered within the history retention period", attrs...)
 			l.removeFirst()
 			continue
 		}
 		l.failure = cmp.Or(lastResponse, l.failure)
 		l.backoff = min(max(2*l.backoff, minBackoff), maxBackoff)
-		l.next = time.Now().Add(l.backoff)
-		if l.refused = l.refused || refused; l.refused {
+		l.nextAttempt = time.Now().Add(l.backoff)
+		if l.rejected = l.rejected || refused; l.rejected {
 			l.dropHistory()
 		}
-		f.s.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)
+		f.server.o.Log.InfoContext(ctx, "webhook delivery failed and will be retried", append(attrs, "next", l.backoff.String())...)
 		return response
 	}
 	return response

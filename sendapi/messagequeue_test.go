@@ -61,8 +61,8 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		var mu sync.Mutex
 		accepted, rejecting := map[mail.MessageID]bool{}, true
 		f := &follower{
-			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
-			at: positions{}, lanes: map[mail.MessageID]*messageQueue{}, readEvents: s.events, show: s.show,
+			server: &Server{o: Options{Log: slog.New(slog.DiscardHandler), HistoryRetention: func() time.Duration { return 24 * time.Hour }}}, application: "shop", name: "orders",
+			readPosition: positions{}, queues: map[mail.MessageID]*messageQueue{}, readEvents: s.events, show: s.show,
 			handle: func(_ context.Context, e appEvent) (string, error) {
 				time.Sleep(10 * time.Millisecond)
 				mu.Lock()
@@ -100,8 +100,8 @@ func TestRejectedEventsDoNotBlockOthers(t *testing.T) {
 		}
 		rejecting = false
 		until(10*time.Minute, "those that were refused", func() bool { return len(accepted) == many+2 })
-		if len(f.lanes) != 0 || f.backlog != (backlog{}) {
-			t.Errorf("%d lanes and the backlog %+v are left, want none", len(f.lanes), f.backlog)
+		if len(f.queues) != 0 || f.backlog != (backlog{}) {
+			t.Errorf("%d lanes and the backlog %+v are left, want none", len(f.queues), f.backlog)
 		}
 	})
 }
@@ -111,8 +111,8 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s fakeHistory
 		f := &follower{
-			s: &Server{o: Options{Log: slog.New(slog.DiscardHandler), History: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
-			at: positions{}, lanes: map[mail.MessageID]*messageQueue{}, readEvents: s.events, show: s.show,
+			server: &Server{o: Options{Log: slog.New(slog.DiscardHandler), HistoryRetention: func() time.Duration { return 24 * time.Hour }}}, application: "shop",
+			readPosition: positions{}, queues: map[mail.MessageID]*messageQueue{}, readEvents: s.events, show: s.show,
 			handle: func(context.Context, appEvent) (string, error) {
 				return "", errors.New("connection refused")
 			},
@@ -125,8 +125,8 @@ func TestReadingPausesWhileEndpointIsDown(t *testing.T) {
 			f.processDue(t.Context())
 			time.Sleep(webhookPollInterval)
 		}
-		if len(f.lanes) != maxPending {
-			t.Errorf("%d lanes are pending, want maxPending", len(f.lanes))
+		if len(f.queues) != maxPending {
+			t.Errorf("%d lanes are pending, want maxPending", len(f.queues))
 		}
 	})
 }
@@ -147,13 +147,13 @@ func TestLaneCopiesItsMessageID(t *testing.T) {
 	const decoded = "first, followed by the recipients"
 	var s fakeHistory
 	s.add(decoded[:5])
-	f := &follower{s: &Server{}, at: positions{}, lanes: map[mail.MessageID]*messageQueue{}, readEvents: s.events}
+	f := &follower{server: &Server{}, readPosition: positions{}, queues: map[mail.MessageID]*messageQueue{}, readEvents: s.events}
 	f.read(t.Context())
-	if len(f.lanes) != 1 {
-		t.Fatalf("lanes = %v, want one", f.lanes)
+	if len(f.queues) != 1 {
+		t.Fatalf("lanes = %v, want one", f.queues)
 	}
 	shared := unsafe.StringData(string(s.all[0].ID))
-	for key, l := range f.lanes {
+	for key, l := range f.queues {
 		if unsafe.StringData(string(key)) == shared || unsafe.StringData(string(l.id)) == shared {
 			t.Error("the lane shares its ID with the decoded record")
 		}

@@ -89,7 +89,7 @@ func (o *WebhookOptions) client() *http.Client {
 
 // webhookSender posts events to one webhook.
 type webhookSender struct {
-	s *Server
+	server *Server
 	webhookConfig
 }
 
@@ -111,7 +111,7 @@ func (w *webhookSender) postRecord(ctx context.Context, t appEvent) (response st
 func (w *webhookSender) send(ctx context.Context, e *Event) (response string, err error) {
 	result := "failed"
 	defer func() {
-		w.s.posts.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
+		w.server.posts.Add(ctx, 1, metric.WithAttributes(attribute.String("result", result)))
 	}()
 	body, err := json.Marshal(e)
 	if err != nil {
@@ -121,13 +121,13 @@ func (w *webhookSender) send(ctx context.Context, e *Event) (response string, er
 	if err != nil {
 		return "", err
 	}
-	now := w.s.now()
+	now := w.server.now()
 	at := strconv.FormatInt(now.Unix(), 10)
 	r.Header = http.Header{
 		"Content-Type": {"application/json"}, "User-Agent": {"quorumta"},
 		"Webhook-Id": {e.EventID}, "Webhook-Timestamp": {at}, "Webhook-Signature": {w.sign(now, e.EventID+"."+at+".", body)},
 	}
-	a, err := w.s.client.Do(r)
+	a, err := w.server.client.Do(r)
 	if err != nil {
 		var urlErr *url.Error // url.Error includes the URL, which may contain a secret
 		if errors.As(err, &urlErr) {

@@ -110,7 +110,7 @@ func TestWebhookErrorIsTruncated(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.client.Transport = failingTransport("certificate is valid for \x1b[2J" + strings.Repeat("shop.example, ", 10_000))
-	response, err := (&webhookSender{s: s, webhookConfig: webhookConfig{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
+	response, err := (&webhookSender{server: s, webhookConfig: webhookConfig{URL: "https://shop.example/"}}).send(t.Context(), &Event{})
 	if err == nil || !strings.HasPrefix(response, "no answer: certificate") || strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
 		t.Errorf("send() = %q, %v, want an error and a short, escaped \"no answer\" text", response, err)
 	}
@@ -132,7 +132,7 @@ func TestWebhookResponseIsSanitized(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		p := &webhookSender{s: s, webhookConfig: webhookConfig{URL: server.URL + "/hook?token=hidden"}}
+		p := &webhookSender{server: s, webhookConfig: webhookConfig{URL: server.URL + "/hook?token=hidden"}}
 		response, err := p.send(t.Context(), &Event{})
 		if err == nil || !strings.HasPrefix(response, want) || strings.Contains(response+err.Error(), "hidden") || strings.Contains(response, "\x1b") || len(response) > 2*maxResponseText {
 			t.Errorf("send() = %q, %v, want an error and a short, escaped text that starts with %q, without the token", response, err, want)

@@ -45,11 +45,11 @@ func (r *request[Q]) ReadJSON(text []byte) {
 		r.err = syntaxError(text)
 		return
 	}
-	err := (&jsonChecker{text: text}).value(reflect.TypeFor[Q]())
+	err := (&jsonChecker{text: text}).checkValue(reflect.TypeFor[Q]())
 	if err == nil {
 		if err = fastjson.Unmarshal(text, &r.q); err != nil { // a second pass finds the value that is at fault
-			if located := (&jsonChecker{text: text, decodeLeaves: true}).value(reflect.TypeFor[Q]()); located != nil {
-				err = located
+			if fieldErr := (&jsonChecker{text: text, decodeLeaves: true}).checkValue(reflect.TypeFor[Q]()); fieldErr != nil {
+				err = fieldErr
 			}
 		}
 	}
@@ -88,8 +88,8 @@ type jsonChecker struct {
 	decodeLeaves bool
 }
 
-// value checks the next value against t and moves past it.
-func (c *jsonChecker) value(t reflect.Type) error {
+// checkValue checks the next value against t and moves past it.
+func (c *jsonChecker) checkValue(t reflect.Type) error {
 	if c.values++; c.values > maxValues {
 		return &fieldError{problem: fmt.Sprintf("the request has more than %d values; split it into smaller requests", maxValues)}
 	}
@@ -100,23 +100,23 @@ func (c *jsonChecker) value(t reflect.Type) error {
 	starts, description := expectedJSON(t)
 	switch {
 	case first == 'n': // null is valid for every type
-		c.scalar()
+		c.readScalar()
 		return nil
 	case strings.IndexByte(starts, first) < 0: // the wrong type, which is reported below
 	case first == '[':
-		return c.list(t.Elem())
+		return c.checkList(t.Elem())
 	case first == '{':
-		return c.object(t)
+		return c.checkObject(t)
 	default:
-		if leaf := c.scalar(); !c.decodeLeaves || t.Kind() == reflect.String || json.Unmarshal(leaf, reflect.New(t).Interface()) == nil {
+		if leaf := c.readScalar(); !c.decodeLeaves || t.Kind() == reflect.String || json.Unmarshal(leaf, reflect.New(t).Interface()) == nil {
 			return nil
 		}
 	}
 	return &fieldError{problem: "expected " + description}
 }
 
-// list checks the elements and length of the array at the current position.
-func (c *jsonChecker) list(element reflect.Type) error {
+// checkList checks the elements and length of the array at the current position.
+func (c *jsonChecker) checkList(element reflect.Type) error {
 	limit := maxStrings
 	if element.Kind() == reflect.Struct {
 		limit = maxObjects
@@ -126,7 +126,7 @@ func (c *jsonChecker) list(element reflect.Type) error {
 		if i == limit {
 			return &fieldError{problem: fmt.Sprintf("too many entries; the limit is %d", limit)}
 		}
-		if err := c.value(element); err != nil {
+		if err := c.checkValue(element); err != nil {
 			return prefixPath(fmt.Sprintf("[%d]", i), err)
 		}
 	}
@@ -134,14 +134,14 @@ func (c *jsonChecker) list(element reflect.Type) error {
 	return nil
 }
 
-// object checks the keys and values of the object at the current position against t.
-func (c *jsonChecker) object(t reflect.Type) error {
+// checkObject checks the keys and values of the object at the current position against t.
+func (c *jsonChecker) checkObject(t reflect.Type) error {
 	start := c.pos
 	for c.pos++; c.peek() != '}'; {
-		quoted := c.scalar()
+		quoted := c.readScalar()
 		field, err := fieldType(t, quoted)
 		if err == nil {
-			err = c.value(field)
+			err = c.checkValue(field)
 		}
 		if err != nil {
 			err = prefixPath(fmt.Sprintf(".%.100s", mail.Printable(unquoteKey(quoted))), err)
@@ -163,8 +163,8 @@ func (c *jsonChecker) peek() byte {
 	return c.text[c.pos]
 }
 
-// scalar returns the string, number or literal at the current position and moves past it.
-func (c *jsonChecker) scalar() []byte {
+// readScalar returns the string, number or literal at the current position and moves past it.
+func (c *jsonChecker) readScalar() []byte {
 	start := c.pos
 	if c.text[start] != '"' {
 		for c.pos < len(c.text) && strings.IndexByte(" \t\r\n,]}", c.text[c.pos]) < 0 {
@@ -203,11 +203,11 @@ func unquoteKey(quoted []byte) (key string) {
 func attachmentName(text []byte) (name string) {
 	c := jsonChecker{text: text, pos: 1}
 	for c.peek() != '}' {
-		key := unquoteKey(c.scalar())
+		key := unquoteKey(c.readScalar())
 		if first := c.peek(); first == '{' || first == '[' {
 			return ""
 		}
-		if value := c.scalar(); strings.EqualFold(key, "name") && value[0] == '"' {
+		if value := c.readScalar(); strings.EqualFold(key, "name") && value[0] == '"' {
 			return unquoteKey(value)
 		}
 	}

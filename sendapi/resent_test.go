@@ -22,9 +22,9 @@ func TestApplicationFollowsItsResentMail(t *testing.T) {
 		t.Fatal(err)
 	}
 	original, err := u.Commit(intake.Submission{
-		Envelope:    mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "b", Domain: "y.example"}}}},
-		Application: event.Application{Name: "shop", Tags: mail.Vars{{Name: "order", Text: "77"}}},
-		Assigned:    mail.NamedApplication("billing"), OwnClient: true, Trace: event.Trace{TraceID: [16]byte{1}},
+		Envelope:            mail.Envelope{Recipients: []mail.Recipient{{Address: mail.Address{Local: "b", Domain: "y.example"}}}},
+		Application:         event.Application{Name: "shop", Tags: mail.Vars{{Name: "order", Text: "77"}}},
+		AssignedApplication: mail.NamedApplication("billing"), OwnClient: true, Trace: event.Trace{TraceID: [16]byte{1}},
 	})
 	if err := errors.Join(err, q.Bounce(t.Context(), original, &event.Bounced{By: "op"}, nil)); err != nil {
 		t.Fatal(err)

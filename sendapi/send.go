@@ -38,24 +38,24 @@ const MaxSendDelay = 30 * 24 * time.Hour
 // errSuppressed means that a message has no recipients left after suppression.
 var errSuppressed = errors.New("all recipients are suppressed")
 
-// send handles MessageSend. Size limits are checked first, then the idempotency key, and rate limits last, in
+// sendMessage handles MessageSend. Size limits are checked first, then the idempotency key, and rate limits last, in
 // the SMTP session.
-func (s *Server) send(ctx context.Context, q *Send) (*Sent, error) {
+func (s *Server) sendMessage(ctx context.Context, q *Send) (*Sent, error) {
 	return s.submit(ctx, q, q.buildSubmission)
 }
 
 // submit builds q's message with build, checks the idempotency key, removes suppressed recipients and queues
 // the message.
 func (s *Server) submit(ctx context.Context, q *Send, build func(hostname string, maxSize int64, now time.Time) (*submission, error)) (*Sent, error) {
-	if err := s.o.Queue.MayEditHeader(); err != nil {
+	if err := s.o.Queue.CheckHeaderEdits(); err != nil {
 		return nil, apiErrorf(connect.CodeUnavailable, "the API cannot accept messages until all nodes run a version that supports it: %w", err)
 	}
 	client := callerOf(ctx)
-	p, err := build(s.o.Hostname, s.limits.Load().admission.maxRequest, s.now())
+	p, err := build(s.o.Hostname, s.limits.Load().admission.maxRequestBytes, s.now())
 	if err != nil {
 		return nil, err
 	}
-	c := Client{Addr: client.addr, TLS: client.tls, Application: event.Application{Name: client.application, Known: s.o.History()}}
+	c := Client{Addr: client.addr, TLS: client.tls, Application: event.Application{Name: client.application, KeyRetention: s.o.HistoryRetention()}}
 	if err := q.setMetadata(&c); err != nil {
 		return nil, err
 	}
@@ -118,10 +118,10 @@ func (q *Send) setMetadata(c *Client) error {
 		return nil
 	}
 	var err error
-	if c.Said, err = q.contentHash(); err != nil {
+	if c.RequestHash, err = q.contentHash(); err != nil {
 		return invalidArgumentf("%v", err)
 	}
-	c.Fingerprint = intake.NamedFingerprint("application "+c.Name, q.Key)
+	c.Fingerprint = intake.IdempotencyKeyFingerprint("application "+c.Name, q.Key)
 	return nil
 }
 
@@ -173,7 +173,7 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 		if q.SendAt.Sub(l.At) > MaxSendDelay {
 			return nil, nil, invalidArgumentf("send_at: must be at most %d days in the future", MaxSendDelay/(24*time.Hour))
 		}
-		l.At, p.release = q.SendAt.Time, q.SendAt.Time
+		l.At, p.sendAt = q.SendAt.Time, q.SendAt.Time
 	}
 	for _, list := range []struct {
 		name     string
@@ -182,22 +182,22 @@ func (q *Send) prepare(hostname string, now time.Time) (*submission, *MIMEMessag
 		receives bool
 	}{{"to", q.To, &l.To, true}, {"cc", q.Cc, &l.Cc, true}, {"bcc", q.Bcc, nil, true}, {"reply_to", q.ReplyTo, &l.ReplyTo, false}} {
 		for i, text := range list.client {
-			one, err := parseMailbox(list.name+"["+strconv.Itoa(i)+"]", text)
+			parsed, err := parseMailbox(list.name+"["+strconv.Itoa(i)+"]", text)
 			if err != nil {
 				return nil, nil, err
 			}
 			if list.to != nil {
-				*list.to = append(*list.to, one.header)
+				*list.to = append(*list.to, parsed.header)
 			}
-			if list.receives && !known[one.Address] {
-				p.to, known[one.Address] = append(p.to, one.recipient), true
+			if list.receives && !known[parsed.Address] {
+				p.to, known[parsed.Address] = append(p.to, parsed.recipient), true
 			}
 		}
 	}
 	if len(p.to) == 0 {
 		return nil, nil, invalidArgumentf("to: at least one recipient is required")
 	}
-	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.ASCII() }) || !allASCII(l.ReplyTo)
+	p.utf8 = slices.ContainsFunc(append([]recipient{from.recipient}, p.to...), func(r recipient) bool { return !r.IsASCII() }) || !allASCII(l.ReplyTo)
 	if len(q.Raw) > 0 {
 		p.content = Raw(q.Raw)
 		return p, l, q.checkRawOnly()
@@ -311,6 +311,6 @@ func parseMailbox(path, text string) (mailbox, error) {
 	if err != nil {
 		return mailbox{}, invalidArgumentf("%s: %w", path, err)
 	}
-	address = address.InASCII()
+	address = address.ToASCII()
 	return mailbox{recipient{address, path}, &netmail.Address{Name: parsed.Name, Address: address.String()}}, nil
 }

@@ -51,8 +51,8 @@ type Options struct {
 	FailedLogins *login.Lockout
 	// KeyRefused, if not nil, receives each failed authentication. application is "" unless the key is valid.
 	KeyRefused func(client netip.Addr, application, reason string)
-	// Spool is the directory for incoming requests. If it is empty, the system's temporary directory is used.
-	Spool string
+	// SpoolDir is the directory for incoming requests. If it is empty, the system's temporary directory is used.
+	SpoolDir string
 	// KeyChecked, if not nil, is told whether the key that a client address has presented is valid.
 	KeyChecked func(client string, valid bool)
 	// Connect opens an SMTP session with the relay's internal listener for applications.
@@ -61,15 +61,15 @@ type Options struct {
 	Search func(ctx context.Context, application string, q api.SearchRequest) (*api.Search, error)
 	// DeliversWebhooks reports whether this node is the one that delivers webhooks.
 	DeliversWebhooks func() bool
-	// Hostname appears in Message-ID headers. MaxMessage is the message size limit in bytes, and History the
+	// Hostname appears in Message-ID headers. MaxMessageBytes is the message size limit in bytes, and HistoryRetention the
 	// history retention.
-	Hostname   string
-	MaxMessage int64
-	History    func() time.Duration
-	// Suppress is how long a recipient is suppressed after a hard bounce or complaint. 0 disables automatic
+	Hostname         string
+	MaxMessageBytes  int64
+	HistoryRetention func() time.Duration
+	// SuppressionTime is how long a recipient is suppressed after a hard bounce or complaint. 0 disables automatic
 	// suppression.
-	Suppress time.Duration
-	// ProviderProfiles returns the provider profiles, which classify rejections. It is required if Suppress is set.
+	SuppressionTime time.Duration
+	// ProviderProfiles returns the provider profiles, which classify rejections. It is required if SuppressionTime is set.
 	ProviderProfiles func() *providers.Table
 	Webhooks         WebhookOptions
 	// Applications returns the applications that have keys.
@@ -110,9 +110,9 @@ type Server struct {
 	limits atomic.Pointer[sizeLimits]
 	// client sends webhook requests.
 	client *http.Client
-	// open is canceled by Close.
-	open  context.Context
-	close context.CancelFunc
+	// lifetime is canceled by Close.
+	lifetime context.Context
+	cancel   context.CancelFunc
 }
 
 // sendPath is the URL path of MessageSend.
@@ -124,20 +124,20 @@ func isSendPath(path string) bool { return path == sendPath || path == sendPath+
 // New returns a Server. It fails if its metrics cannot be registered.
 func New(o Options) (*Server, error) {
 	s := &Server{o: o, client: o.Webhooks.client()}
-	s.open, s.close = context.WithCancel(context.Background())
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	var errs [2]error
 	s.requests, errs[0] = o.Meter.Int64Counter("quorumta_api_requests",
 		metric.WithDescription("API requests and their result codes; by method, code"))
 	s.posts, errs[1] = o.Meter.Int64Counter("quorumta_api_posts",
 		metric.WithDescription("Webhook deliveries: taken (2xx), refused (any other status) or failed (no response); by result"))
-	s.SetMaxMessage(o.MaxMessage)
+	s.SetMaxMessageBytes(o.MaxMessageBytes)
 	return s, errors.Join(errs[:]...)
 }
 
-// SetMaxMessage changes the message size limit, in bytes, for later requests.
-func (s *Server) SetMaxMessage(octets int64) {
+// SetMaxMessageBytes changes the message size limit, in bytes, for later requests.
+func (s *Server) SetMaxMessageBytes(octets int64) {
 	maxBytes := octets/3*4 + 1<<20
-	s.limits.Store(&sizeLimits{newAdmission(s.o.Spool, maxBytes), s.methods(maxBytes)})
+	s.limits.Store(&sizeLimits{newAdmission(s.o.SpoolDir, maxBytes), s.methodsHandler(maxBytes)})
 }
 
 // now returns the cluster's wall-clock time.
@@ -149,7 +149,7 @@ func (s *Server) now() time.Time {
 }
 
 // Close ends all long polls for events, in preparation for shutdown.
-func (s *Server) Close() { s.close() }
+func (s *Server) Close() { s.cancel() }
 
 // openAPIDocument describes the API (OpenAPI 3.1).
 //
@@ -169,23 +169,23 @@ func (s *Server) Handler() http.Handler {
 	return outer
 }
 
-// methods returns a handler for all API methods. maxBytes limits the requests that submit messages.
-func (s *Server) methods(maxBytes int64) http.Handler {
+// methodsHandler returns a handler for all API methods. maxBytes limits the requests that submit messages.
+func (s *Server) methodsHandler(maxBytes int64) http.Handler {
 	mux := http.NewServeMux()
-	registerUnary(s, mux, maxBytes, "MessageSend", s.send)
+	registerUnary(s, mux, maxBytes, "MessageSend", s.sendMessage)
 	registerUnary(s, mux, maxBytes, "MessageSendBatch", s.sendBatch)
-	registerUnary(s, mux, maxBytes, "MessageCancel", s.cancel)
-	registerUnary(s, mux, maxBytes, "MessageShow", s.show)
-	registerUnary(s, mux, maxBytes, "MessageSearch", s.search)
+	registerUnary(s, mux, maxBytes, "MessageCancel", s.cancelMessage)
+	registerUnary(s, mux, maxBytes, "MessageShow", s.showMessage)
+	registerUnary(s, mux, maxBytes, "MessageSearch", s.searchMessages)
 	registerUnary(s, mux, maxBytes, "MessageCount", s.countMessages)
-	registerUnary(s, mux, maxBytes, "MessageEvents", s.events)
-	registerUnary(s, mux, maxBytes, "SuppressionList", s.suppressionList)
-	registerUnary(s, mux, maxBytes, "SuppressionAdd", s.suppressionAdd)
-	registerUnary(s, mux, maxBytes, "SuppressionEnd", s.suppressionEnd)
-	registerUnary(s, mux, maxBytes, "WebhookSet", s.webhookSet)
-	registerUnary(s, mux, maxBytes, "WebhookList", s.webhookList)
-	registerUnary(s, mux, maxBytes, "WebhookEnd", s.webhookEnd)
-	registerUnary(s, mux, maxBytes, "WebhookReplay", s.webhookReplay)
+	registerUnary(s, mux, maxBytes, "MessageEvents", s.listEvents)
+	registerUnary(s, mux, maxBytes, "SuppressionList", s.listSuppressions)
+	registerUnary(s, mux, maxBytes, "SuppressionAdd", s.addSuppression)
+	registerUnary(s, mux, maxBytes, "SuppressionEnd", s.deleteSuppression)
+	registerUnary(s, mux, maxBytes, "WebhookSet", s.setWebhook)
+	registerUnary(s, mux, maxBytes, "WebhookList", s.listWebhooks)
+	registerUnary(s, mux, maxBytes, "WebhookEnd", s.deleteWebhook)
+	registerUnary(s, mux, maxBytes, "WebhookReplay", s.replayWebhook)
 	return mux
 }
 
@@ -269,8 +269,8 @@ type caller struct {
 	application string
 	addr        netip.Addr
 	tls         *tls.ConnectionState
-	// reserved is the memory that was reserved for the request, in bytes.
-	reserved int64
+	// reservedBytes is the memory that was reserved for the request, in bytes.
+	reservedBytes int64
 	// body is the result of detachBody.
 	body *io.LimitedReader
 	// keyValid reports whether the API key is still valid.
@@ -298,16 +298,16 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		key, _ := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		key = strings.TrimSpace(key)
 		origin := caller{application: s.o.Application(key)}
-		adm := s.limits.Load().admission
-		rest := lingerFactor * adm.maxRequest
+		admitter := s.limits.Load().admission
+		rest := lingerFactor * admitter.maxRequestBytes
 		origin.keyValid = func() bool { return s.o.Application(key) == origin.application }
 		if at, err := netip.ParseAddrPort(r.RemoteAddr); err == nil {
 			origin.addr = at.Addr().Unmap().WithZone("")
 		}
 		origin.tls = requestTLS(r, origin.addr)
-		if s.lockedOut(clientlimit.RequestAddr(r), key, origin.application) {
+		if s.checkLockout(clientlimit.RequestAddr(r), key, origin.application) {
 			s.reportRefusedKey(r, &origin, true)
-			s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
+			s.rejectRequest(w, r, apiErrorf(connect.CodeResourceExhausted, "too many requests with invalid API keys came from your IP address; try again in a few minutes"), 0)
 			return
 		}
 		if key != "" && s.o.KeyChecked != nil {
@@ -319,7 +319,7 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 			}
 			release, ok := s.o.Acquire(client)
 			if !ok {
-				s.refuse(w, r, apiErrorf(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
+				s.rejectRequest(w, r, apiErrorf(connect.CodeResourceExhausted, "too many concurrent requests; wait for earlier requests to finish, then try again"), 0)
 				return
 			}
 			defer release()
@@ -327,33 +327,33 @@ func (s *Server) authenticate(next http.Handler) http.Handler {
 		if origin.application == "" {
 			s.o.Log.InfoContext(r.Context(), "rejected an API request with a missing or unknown key", "client", origin.addr, "path", r.URL.Path)
 			s.reportRefusedKey(r, &origin, false)
-			s.refuse(w, r, unknownKeyError(), adm.maxRequest)
+			s.rejectRequest(w, r, unknownKeyError(), admitter.maxRequestBytes)
 			return
 		}
 		maxBytes := int64(smallRequestBytes)
 		if isSendPath(r.URL.Path) {
-			maxBytes = adm.maxRequest
+			maxBytes = admitter.maxRequestBytes
 		}
 		if r.ContentLength > maxBytes {
-			s.refuse(w, r, invalidArgumentf("the request is too large (%d bytes); the limit is %d", r.ContentLength, maxBytes), rest)
+			s.rejectRequest(w, r, invalidArgumentf("the request is too large (%d bytes); the limit is %d", r.ContentLength, maxBytes), rest)
 			return
 		}
-		release, err := adm.admit(r, origin.application)
+		release, err := admitter.admit(r, origin.application)
 		defer release()
 		if err != nil {
-			s.refuse(w, r, err, rest)
+			s.rejectRequest(w, r, err, rest)
 			return
 		}
-		origin.reserved = adm.reservation(r)
+		origin.reservedBytes = admitter.reservation(r)
 		origin.body = detachBody(r)
 		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, origin)))
 	})
 }
 
-// lockedOut records an authentication attempt, and reports whether its address has sent too many invalid keys.
+// checkLockout records an authentication attempt, and reports whether its address has sent too many invalid keys.
 // An application that has authenticated from the address before is exempt, so that others cannot lock it out.
 // If a proxy hides the client's address, there is no lockout.
-func (s *Server) lockedOut(from netip.Addr, key, application string) bool {
+func (s *Server) checkLockout(from netip.Addr, key, application string) bool {
 	if s.o.FailedLogins == nil || !from.IsValid() {
 		return false
 	}

@@ -24,7 +24,7 @@ import (
 // Only large or compressed send requests reserve memory, so a long poll for events does not block other
 // applications' messages.
 func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
-	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessage: 3 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessageBytes: 3 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,10 +43,10 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 			if body, err := io.ReadAll(r.Body); err != nil || len(body) != x.size {
 				t.Errorf("%+v: the handler read %d bytes, %v, want the whole body", x, len(body), err)
 			}
-			all := max(memoryBudget, s.limits.Load().admission.maxRequest)
-			free := s.limits.Load().admission.all.TryAcquire(all)
+			all := max(memoryBudget, s.limits.Load().admission.maxRequestBytes)
+			free := s.limits.Load().admission.totalMemory.TryAcquire(all)
 			if free {
-				s.limits.Load().admission.all.Release(all)
+				s.limits.Load().admission.totalMemory.Release(all)
 			}
 			if free == x.accepts {
 				t.Errorf("%+v: memory reserved = %t, want %t", x, !free, x.accepts)
@@ -65,7 +65,7 @@ func TestOnlyLargeRequestsReserveMemory(t *testing.T) {
 
 // Neither stalled uploads nor requests that wait for memory block another application.
 func TestStalledUploadsDoNotBlockOthers(t *testing.T) {
-	s, err := New(Options{Application: func(key string) string { return key }, MaxMessage: 30 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{Application: func(key string) string { return key }, MaxMessageBytes: 30 << 20, SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestStalledUploadsDoNotBlockOthers(t *testing.T) {
 	for range 5 {
 		never, end := io.Pipe()
 		defer end.Close()
-		running.Go(func() { send("till", never, s.limits.Load().admission.maxRequest, reaches) })
+		running.Go(func() { send("till", never, s.limits.Load().admission.maxRequestBytes, reaches) })
 		if _, err := end.Write(make([]byte, 10)); err != nil {
 			t.Fatal(err)
 		}
@@ -212,7 +212,7 @@ func TestRevokingKeyEndsLongPoll(t *testing.T) {
 func TestInvalidKeysCauseLockout(t *testing.T) {
 	owners := map[string]string{"right": "shop", "other": "crm"}
 	s, err := New(Options{
-		Application: func(key string) string { return owners[key] }, FailedLogins: new(login.Lockout), MaxMessage: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Application: func(key string) string { return owners[key] }, FailedLogins: new(login.Lockout), MaxMessageBytes: 1 << 20, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -251,7 +251,7 @@ func TestInvalidKeysCauseLockout(t *testing.T) {
 
 // Raising the size limit takes effect for later requests.
 func TestLongerMessagesAfterAReload(t *testing.T) {
-	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessage: 1 << 20, Spool: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
+	s, err := New(Options{Application: func(string) string { return "shop" }, MaxMessageBytes: 1 << 20, SpoolDir: t.TempDir(), Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -266,7 +266,7 @@ func TestLongerMessagesAfterAReload(t *testing.T) {
 	if lastResponse := send(); !strings.Contains(lastResponse, "is too large") {
 		t.Errorf("response before the change = %s, want a size error", lastResponse)
 	}
-	s.SetMaxMessage(5 << 20)
+	s.SetMaxMessageBytes(5 << 20)
 	if lastResponse := send(); !strings.Contains(lastResponse, "unknown field") { // the whole request was read
 		t.Errorf("response after the change = %s, want an unknown field error", lastResponse)
 	}

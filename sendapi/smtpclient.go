@@ -31,8 +31,8 @@ type submission struct {
 	encode  func() error
 	minSize int
 	utf8    bool
-	// release is the scheduled send time, or zero to send immediately.
-	release time.Time
+	// sendAt is the scheduled send time, or zero to send immediately.
+	sendAt time.Time
 }
 
 // recipient is an envelope recipient and its path in the request, such as "to[1]", for error messages.
@@ -121,9 +121,9 @@ func (s *Server) submitSMTP(c Client, p *submission) (id mail.MessageID, err err
 		return "", err
 	}
 	text, err := d.transact(c.Name, p)
-	var refused rejection
-	if errors.As(err, &refused) {
-		return "", connect.NewError(refused.code(), refused)
+	var rejected rejection
+	if errors.As(err, &rejected) {
+		return "", connect.NewError(rejected.code(), rejected)
 	}
 	if err != nil {
 		return "", err
@@ -150,8 +150,8 @@ func (c smtpClient) transact(name string, p *submission) (string, error) {
 	if p.utf8 {
 		parameters += " SMTPUTF8"
 	}
-	if !p.release.IsZero() {
-		parameters += " HOLDUNTIL=" + p.release.UTC().Format(time.RFC3339Nano)
+	if !p.sendAt.IsZero() {
+		parameters += " HOLDUNTIL=" + p.sendAt.UTC().Format(time.RFC3339Nano)
 	}
 	if _, err := c.exchange("from", 2, "MAIL FROM:<%s>%s", p.from, parameters); err != nil {
 		return "", err

@@ -41,15 +41,15 @@ func suppressionKey(application string, a mail.Address) string {
 func toSuppression(n state.Entry) Suppression {
 	var v admin.SuppressionValue
 	_ = json.Unmarshal([]byte(n.Value), &v) // written by this package
-	out := Suppression{Address: v.Address, EventID: v.EventID, Why: n.Why, Since: api.Time{Time: n.At}}
+	out := Suppression{Address: v.Address, EventID: v.EventID, Reason: n.Reason, Since: api.Time{Time: n.At}}
 	if !n.Until.IsZero() {
 		out.Until = &api.Time{Time: n.Until}
 	}
 	return out
 }
 
-// suppressionList handles SuppressionList: it returns a page of the caller's suppressions.
-func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Suppressions, error) {
+// listSuppressions handles SuppressionList: it returns a page of the caller's suppressions.
+func (s *Server) listSuppressions(ctx context.Context, q *SuppressionList) (*Suppressions, error) {
 	limit, err := pageLimit(q.Limit)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Supp
 	prefix := suppressionPrefix(callerOf(ctx).application)
 	out := &Suppressions{Suppressions: []Suppression{}}
 	last := ""
-	for _, n := range s.o.Queue.Notes(prefix) {
+	for _, n := range s.o.Queue.ListEntries(prefix) {
 		address := strings.TrimPrefix(n.Key, prefix)
 		if address <= q.Cursor {
 			continue
@@ -71,8 +71,8 @@ func (s *Server) suppressionList(ctx context.Context, q *SuppressionList) (*Supp
 	return out, nil
 }
 
-// suppressionAdd handles SuppressionAdd: it suppresses an address for the caller.
-func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppression, error) {
+// addSuppression handles SuppressionAdd: it suppresses an address for the caller.
+func (s *Server) addSuppression(ctx context.Context, q *SuppressionAdd) (*Suppression, error) {
 	mailbox, err := parseMailbox("address", q.Address)
 	if err != nil {
 		return nil, err
@@ -83,13 +83,13 @@ func (s *Server) suppressionAdd(ctx context.Context, q *SuppressionAdd) (*Suppre
 			return nil, invalidArgumentf("until: must be in the future")
 		}
 	}
-	return s.suppress(ctx, callerOf(ctx).application, mailbox.Address, state.Entry{Why: q.Why, Until: until}, "")
+	return s.suppress(ctx, callerOf(ctx).application, mailbox.Address, state.Entry{Reason: q.Reason, Until: until}, "")
 }
 
 // suppress commits a suppression of a for the application. n supplies the reason and expiry.
 func (s *Server) suppress(ctx context.Context, application string, a mail.Address, n state.Entry, eventID string) (*Suppression, error) {
 	n.Key, n.By = suppressionKey(application, a), "application "+application
-	if _, known := s.o.Queue.LookupNote(n.Key); !known {
+	if _, known := s.o.Queue.GetEntry(n.Key); !known {
 		if err := s.checkSuppressionCount(application); err != nil {
 			return nil, err
 		}
@@ -99,7 +99,7 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 		return nil, err
 	}
 	n.Value = string(value)
-	if err := s.o.Queue.NoteBy(ctx, n); err != nil {
+	if err := s.o.Queue.SetOperatorEntry(ctx, n); err != nil {
 		return nil, err
 	}
 	n.At = s.now()
@@ -111,9 +111,9 @@ func (s *Server) suppress(ctx context.Context, application string, a mail.Addres
 func (s *Server) checkSuppressionCount(application string) error {
 	q := s.o.Queue
 	switch {
-	case len(q.Notes(suppressionPrefix(application))) >= maxSuppressed:
+	case len(q.ListEntries(suppressionPrefix(application))) >= maxSuppressed:
 		return fmt.Errorf("%w: application %s has the maximum of %d suppressions; remove some with SuppressionEnd", kv.ErrFull, application, maxSuppressed)
-	case !q.NoteBudgetsApply() && len(q.Notes(admin.SuppressionKeyPrefix)) >= q.NoteCapacity()/suppressedShare:
+	case !q.EntryBudgetsApply() && len(q.ListEntries(admin.SuppressionKeyPrefix)) >= q.EntryCapacity()/suppressedShare:
 		return fmt.Errorf("%w: all applications share one limit until the cluster's upgrade is finished", kv.ErrFull)
 	}
 	return nil
@@ -121,12 +121,12 @@ func (s *Server) checkSuppressionCount(application string) error {
 
 // IsSuppressed reports whether an application has suppressed an address. It reads this node's cache.
 func IsSuppressed(q *queue.Queue, application string, a mail.Address) bool {
-	_, ok := q.LookupNote(suppressionKey(application, a))
+	_, ok := q.GetEntry(suppressionKey(application, a))
 	return ok
 }
 
-// suppressionEnd handles SuppressionEnd: it removes one of the caller's suppressions.
-func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, error) {
+// deleteSuppression handles SuppressionEnd: it removes one of the caller's suppressions.
+func (s *Server) deleteSuppression(ctx context.Context, q *SuppressionEnd) (*Done, error) {
 	application := callerOf(ctx).application
 	return &Done{}, removeSuppression(ctx, s.o.Queue, application, q.Address, "application "+application)
 }
@@ -135,13 +135,13 @@ func (s *Server) suppressionEnd(ctx context.Context, q *SuppressionEnd) (*Done, 
 func removeSuppression(ctx context.Context, q *queue.Queue, application, address, by string) error {
 	// Older versions stored an address with the invisible characters that parseMailbox removes.
 	if exact, err := mail.ParseAddress(address); err == nil && IsSuppressed(q, application, exact) {
-		return q.Unnote(ctx, suppressionKey(application, exact), by, "")
+		return q.DeleteEntry(ctx, suppressionKey(application, exact), by, "")
 	}
 	mailbox, err := parseMailbox("address", address)
 	if err != nil {
 		return err
 	}
-	return q.Unnote(ctx, suppressionKey(application, mailbox.Address), by, "")
+	return q.DeleteEntry(ctx, suppressionKey(application, mailbox.Address), by, "")
 }
 
 // causesSuppression reports whether an event should cause its recipients to be suppressed: it is a complaint, or shows
@@ -159,7 +159,7 @@ func causesSuppression(table *providers.Table, e event.Event) bool {
 			r.Code = 550
 		}
 		// A failure for one member of a list says nothing about the list.
-		return e.Final == "" && missing("", providers.AnyStage, r)
+		return e.FinalAddress == "" && missing("", providers.AnyStage, r)
 	case *event.ComplaintReceived:
 		return true
 	}

@@ -21,9 +21,9 @@ type template struct {
 	// texts holds the literal text before each of the placeholders, and after the last.
 	texts        []string
 	placeholders []placeholder
-	// literal is the length of the literal text, and uses counts equal placeholders.
-	literal int64
-	uses    []placeholderUse
+	// literalBytes is the length of the literal text, and uses counts equal placeholders.
+	literalBytes int64
+	uses         []placeholderUse
 }
 
 // placeholder stands for the named value of a recipient.
@@ -66,12 +66,12 @@ func parseTemplate(field, text string, budget *int) *template {
 			t.uses = append(t.uses, placeholderUse{placeholder: p})
 		}
 		t.uses[index[p]].count++
-		t.texts, t.placeholders, t.literal = append(t.texts, text[from:at]), append(t.placeholders, p), t.literal+int64(at-from)
+		t.texts, t.placeholders, t.literalBytes = append(t.texts, text[from:at]), append(t.placeholders, p), t.literalBytes+int64(at-from)
 		at += length
 		from = at
 		*budget--
 	}
-	t.texts, t.literal = append(t.texts, text[from:]), t.literal+int64(len(text)-from)
+	t.texts, t.literalBytes = append(t.texts, text[from:]), t.literalBytes+int64(len(text)-from)
 	return t
 }
 
@@ -97,7 +97,7 @@ func isNameByte(b byte) bool {
 // size returns the length of what expand would return, in time proportional to the values alone.
 // It fails if a value is missing.
 func (t *template) size(values map[string]string) (int64, error) {
-	size := t.literal
+	size := t.literalBytes
 	for _, use := range t.uses {
 		value, ok := values[use.name]
 		if !ok {

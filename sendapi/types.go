@@ -205,8 +205,8 @@ type Event struct {
 // Suppression is an address that receives no mail from the application.
 type Suppression struct {
 	Address string `json:"address"`
-	// Why is a human-readable reason.
-	Why string `json:"why,omitempty"`
+	// Reason is a human-readable reason.
+	Reason string `json:"why,omitempty"`
 	// EventID identifies the event that caused the suppression, if any.
 	EventID string   `json:"event_id,omitempty"`
 	Since   api.Time `json:"since"`
@@ -231,7 +231,7 @@ type Suppressions struct {
 // SuppressionAdd is a request to stop sending the application's mail to an address.
 type SuppressionAdd struct {
 	Address string    `json:"address"`
-	Why     string    `json:"why,omitempty"`
+	Reason  string    `json:"why,omitempty"`
 	Until   *api.Time `json:"until,omitempty"`
 }
 
@@ -260,9 +260,9 @@ type Webhook struct {
 	Events []string `json:"events"`
 	// Secret is the signing secret (Standard Webhooks). Only WebhookSet returns it.
 	Secret string `json:"secret,omitempty"`
-	// Answered is the endpoint's most recent response, and At is its time.
-	Answered string    `json:"answered,omitempty"`
-	At       *api.Time `json:"at,omitempty"`
+	// LastResponse is the endpoint's most recent response, and At is its time.
+	LastResponse string    `json:"answered,omitempty"`
+	At           *api.Time `json:"at,omitempty"`
 	// Waiting is the number of messages whose events await a retry, even if later events have been accepted.
 	Waiting int `json:"waiting,omitempty"`
 	// Failure is the response to the oldest event that awaits a retry.

@@ -13,9 +13,9 @@ import (
 // caused it. Suppressions that the application added, or that a complaint caused, stay.
 func RemoveMistakenSuppression(ctx context.Context, q *queue.Queue, application string, a mail.Address, age time.Duration) error {
 	const clockTolerance = 5 * time.Second
-	n, ok := q.LookupNote(suppressionKey(application, a))
-	if !ok || admin.IsOptOut(n) || q.Time().Sub(n.At) > age+clockTolerance {
+	n, ok := q.GetEntry(suppressionKey(application, a))
+	if !ok || admin.IsOptOut(n) || q.Now().Sub(n.At) > age+clockTolerance {
 		return nil
 	}
-	return q.Unnote(ctx, n.Key, "circuit breaker", "the next hop was rejecting every recipient")
+	return q.DeleteEntry(ctx, n.Key, "circuit breaker", "the next hop was rejecting every recipient")
 }

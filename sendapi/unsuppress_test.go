@@ -25,7 +25,7 @@ func TestOnlyARecentBounceIsAMistakenSuppression(t *testing.T) {
 			"manual":    {"{}", "unsubscribed", time.Second, true},
 		} {
 			a := mail.Address{Local: name, Domain: "else.example"}
-			if err := q.NoteBy(t.Context(), state.Entry{Key: suppressionKey("news", a), Value: c.value, Why: c.reason}); err != nil {
+			if err := q.SetOperatorEntry(t.Context(), state.Entry{Key: suppressionKey("news", a), Value: c.value, Reason: c.reason}); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(c.age)

@@ -102,8 +102,8 @@ func (q *WebhookSet) check() error {
 	return nil
 }
 
-// webhookSet handles WebhookSet: it creates or updates a webhook, and generates a secret if needed.
-func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error) {
+// setWebhook handles WebhookSet: it creates or updates a webhook, and generates a secret if needed.
+func (s *Server) setWebhook(ctx context.Context, q *WebhookSet) (*Webhook, error) {
 	if err := q.check(); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (s *Server) webhookSet(ctx context.Context, q *WebhookSet) (*Webhook, error
 	if err != nil {
 		return nil, err
 	}
-	if !known && len(s.o.Queue.Notes(webhookPrefix+application+"/")) >= maxWebhooks {
+	if !known && len(s.o.Queue.ListEntries(webhookPrefix+application+"/")) >= maxWebhooks {
 		return nil, apiErrorf(connect.CodeResourceExhausted, "the application already has the maximum of %d webhooks; delete one with WebhookEnd", maxWebhooks)
 	}
 	if !known {
@@ -152,14 +152,14 @@ func (s *Server) storeJSON(ctx context.Context, key string, v any) error {
 	if err != nil {
 		return err
 	}
-	return s.o.Queue.Note(ctx, key, string(text), time.Time{})
+	return s.o.Queue.SetEntry(ctx, key, string(text), time.Time{})
 }
 
 // storeHook stores the configuration of a webhook.
 func (s *Server) storeHook(ctx context.Context, application, name string, h webhookConfig) error {
 	text, err := json.Marshal(h)
 	if err == nil {
-		err = s.o.Queue.NoteSecret(ctx, webhookPrefix+application+"/"+name, string(text))
+		err = s.o.Queue.SetSecretEntry(ctx, webhookPrefix+application+"/"+name, string(text))
 	}
 	if errors.Is(err, encryption.ErrNoKey) {
 		return errNoKey()
@@ -170,11 +170,11 @@ func (s *Server) storeHook(ctx context.Context, application, name string, h webh
 // loadHook returns the stored configuration of a webhook, and whether it exists. It fails if the webhook exists and
 // cannot be decrypted.
 func (s *Server) loadHook(application, name string) (h webhookConfig, ok bool, err error) {
-	n, ok := s.o.Queue.LookupNote(webhookPrefix + application + "/" + name)
+	n, ok := s.o.Queue.GetEntry(webhookPrefix + application + "/" + name)
 	if !ok {
 		return h, false, nil
 	}
-	text, err := s.o.Queue.RevealNote(n)
+	text, err := s.o.Queue.DecryptEntry(n)
 	if err != nil {
 		return h, false, errNoKey()
 	}
@@ -186,11 +186,11 @@ func errNoKey() error {
 	return apiErrorf(connect.CodeUnavailable, "this node lacks the encryption key for webhooks; try again later, or on another node")
 }
 
-// webhookList handles WebhookList: it returns the caller's webhooks.
-func (s *Server) webhookList(ctx context.Context, _ *WebhookList) (*Webhooks, error) {
+// listWebhooks handles WebhookList: it returns the caller's webhooks.
+func (s *Server) listWebhooks(ctx context.Context, _ *WebhookList) (*Webhooks, error) {
 	application := callerOf(ctx).application
-	for _, n := range s.o.Queue.Notes(webhookPrefix + application + "/") {
-		if _, err := s.o.Queue.RevealNote(n); err != nil { // the list would be incomplete
+	for _, n := range s.o.Queue.ListEntries(webhookPrefix + application + "/") {
+		if _, err := s.o.Queue.DecryptEntry(n); err != nil { // the list would be incomplete
 			return nil, errNoKey()
 		}
 	}
@@ -200,40 +200,40 @@ func (s *Server) webhookList(ctx context.Context, _ *WebhookList) (*Webhooks, er
 // webhooksOf returns an application's webhooks, without their secrets.
 func (s *Server) webhooksOf(application string) []Webhook {
 	all := []Webhook{}
-	for _, n := range s.o.Queue.Notes(webhookPrefix + application + "/") {
+	for _, n := range s.o.Queue.ListEntries(webhookPrefix + application + "/") {
 		name := strings.TrimPrefix(n.Key, webhookPrefix+application+"/")
 		h, ok, _ := s.loadHook(application, name)
 		if !ok {
 			continue
 		}
-		p := s.loadProgress(application, name)
-		one := Webhook{Name: name, URL: h.URL, Events: h.Events, Waiting: p.Waiting, Failure: p.Failure}
+		p := s.loadCheckpoint(application, name)
+		webhook := Webhook{Name: name, URL: h.URL, Events: h.Events, Waiting: p.Waiting, Failure: p.Failure}
 		if !p.At.IsZero() {
-			one.Answered, one.At = p.LastResponse, &api.Time{Time: p.At}
+			webhook.LastResponse, webhook.At = p.LastResponse, &api.Time{Time: p.At}
 		}
-		all = append(all, one)
+		all = append(all, webhook)
 	}
 	return all
 }
 
-// loadProgress returns a follower's checkpoint, or the zero value if there is none.
-func (s *Server) loadProgress(application, name string) (p checkpoint) {
-	if n, ok := s.o.Queue.LookupNote(checkpointPrefix + application + "/" + name); ok {
+// loadCheckpoint returns a follower's checkpoint, or the zero value if there is none.
+func (s *Server) loadCheckpoint(application, name string) (p checkpoint) {
+	if n, ok := s.o.Queue.GetEntry(checkpointPrefix + application + "/" + name); ok {
 		_ = json.Unmarshal([]byte(n.Value), &p) // written by this package
 	}
 	return p
 }
 
-// webhookEnd handles WebhookEnd: it deletes a webhook and its checkpoint.
-func (s *Server) webhookEnd(ctx context.Context, q *WebhookEnd) (*Done, error) {
+// deleteWebhook handles WebhookEnd: it deletes a webhook and its checkpoint.
+func (s *Server) deleteWebhook(ctx context.Context, q *WebhookEnd) (*Done, error) {
 	application := callerOf(ctx).application
-	if _, ok := s.o.Queue.LookupNote(webhookPrefix + application + "/" + q.Name); !ok { // needs no key
+	if _, ok := s.o.Queue.GetEntry(webhookPrefix + application + "/" + q.Name); !ok { // needs no key
 		return nil, errNoWebhook(q.Name)
 	}
-	if err := s.o.Queue.Unnote(ctx, webhookPrefix+application+"/"+q.Name, "", ""); err != nil {
+	if err := s.o.Queue.DeleteEntry(ctx, webhookPrefix+application+"/"+q.Name, "", ""); err != nil {
 		return nil, err
 	}
-	return &Done{}, s.o.Queue.Unnote(ctx, checkpointPrefix+application+"/"+q.Name, "", "")
+	return &Done{}, s.o.Queue.DeleteEntry(ctx, checkpointPrefix+application+"/"+q.Name, "", "")
 }
 
 // errNoWebhook returns the not_found error for an unknown webhook.
@@ -241,8 +241,8 @@ func errNoWebhook(name string) error {
 	return apiErrorf(connect.CodeNotFound, "name: no webhook is named %q", name)
 }
 
-// webhookReplay handles WebhookReplay: it restarts a webhook's delivery from a past time.
-func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, error) {
+// replayWebhook handles WebhookReplay: it restarts a webhook's delivery from a past time.
+func (s *Server) replayWebhook(ctx context.Context, q *WebhookReplay) (*Done, error) {
 	application := callerOf(ctx).application
 	h, ok, err := s.loadHook(application, q.Name)
 	if err != nil {
@@ -267,6 +267,6 @@ func (s *Server) webhookReplay(ctx context.Context, q *WebhookReplay) (*Done, er
 func (s *Server) webhookFollower(n state.Entry) (*follower, bool) {
 	application, name, _ := strings.Cut(strings.TrimPrefix(n.Key, webhookPrefix), "/")
 	h, ok, _ := s.loadHook(application, name) // a node without the key hands over its shards, and so the posting
-	p := &webhookSender{s: s, webhookConfig: h}
-	return &follower{s: s, application: application, name: name, since: h.Since, handle: p.postRecord, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
+	p := &webhookSender{server: s, webhookConfig: h}
+	return &follower{server: s, application: application, name: name, since: h.Since, handle: p.postRecord, readEvents: s.o.Queue.ApplicationEvents, show: s.o.Queue.Show}, ok
 }

@@ -37,7 +37,7 @@ func TestWebhookSecretIsEncrypted(t *testing.T) {
 		}
 		send(t, q, "shop")
 		ctx, request := context.WithValue(t.Context(), callerKey{}, caller{application: "shop"}), &WebhookSet{Name: "orders", URL: "https://shop.example/"}
-		first, err := s.webhookSet(ctx, request)
+		first, err := s.setWebhook(ctx, request)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,15 +47,15 @@ func TestWebhookSecretIsEncrypted(t *testing.T) {
 			ring, _ := encryption.ParseRing([]byte(lines))
 			keys.Store(&encryption.FixedKeys{Loaded: ring, ActiveID: ring.Newest().ID()})
 			time.Sleep(10 * time.Second)
-			n, _ := q.LookupNote(webhookPrefix + "shop/orders")
+			n, _ := q.GetEntry(webhookPrefix + "shop/orders")
 			h, _, err := s.loadHook("shop", "orders")
 			if id, _ := encryption.SealingKeyID([]byte(n.Value)); id != ring.Newest().ID() || strings.Contains(n.Value, first.Secret) || h.Secret != first.Secret {
 				t.Fatalf("the webhook is stored as %q and read as %+v, %v; want the same secret under the newest key", n.Value, h, err)
 			}
 		}
 		keys.Store(&encryption.FixedKeys{ActiveID: keys.Load().ActiveID})
-		_, setErr := s.webhookSet(ctx, request)
-		_, listErr := s.webhookList(ctx, nil)
+		_, setErr := s.setWebhook(ctx, request)
+		_, listErr := s.listWebhooks(ctx, nil)
 		if connect.CodeOf(setErr) != connect.CodeUnavailable || connect.CodeOf(listErr) != connect.CodeUnavailable {
 			t.Errorf("without the key, WebhookSet = %v and WebhookList = %v, want unavailable", setErr, listErr)
 		}

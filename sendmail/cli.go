@@ -40,9 +40,9 @@ version   Print the version.`
 
 // program holds the standard streams and the configuration of one invocation.
 type program struct {
-	in       io.Reader
-	out, err io.Writer
-	conf     *clientConfig
+	stdin          io.Reader
+	stdout, stderr io.Writer
+	conf           *clientConfig
 }
 
 // IsCommandName reports whether the base name of path is a sendmail-compatible command name that Run handles, such as
@@ -53,7 +53,7 @@ func IsCommandName(path string) bool { return slices.Contains(commandNames, file
 func Run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return run(ctx, args, &program{in: os.Stdin, out: os.Stdout, err: mail.NewTerminalWriter(os.Stderr)})
+	return run(ctx, args, &program{stdin: os.Stdin, stdout: os.Stdout, stderr: mail.NewTerminalWriter(os.Stderr)})
 }
 
 // run is Run with the standard streams taken from p.
@@ -69,7 +69,7 @@ func run(ctx context.Context, args []string, p *program) int {
 	if err == nil {
 		return 0
 	}
-	fmt.Fprintf(p.err, "%s: %v\n", name, err)
+	fmt.Fprintf(p.stderr, "%s: %v\n", name, err)
 	if f, ok := errors.AsType[*exitError](err); ok {
 		return int(f.Status)
 	}
@@ -83,7 +83,7 @@ var commandNames = []string{"sendmail", "mailq", "newaliases", "rmail", "runq", 
 // mode.
 func (p *program) dispatch(ctx context.Context, name string, args []string) (err error) {
 	if name == "version" || name == "--version" {
-		_, err = fmt.Fprintln(p.out, "quorumta-client", version.String())
+		_, err = fmt.Fprintln(p.stdout, "quorumta-client", version.String())
 		return err
 	}
 	if name != "forward" && name != "postfix" && !slices.Contains(commandNames, name) {
@@ -99,10 +99,10 @@ func (p *program) dispatch(ctx context.Context, name string, args []string) (err
 	case ModeAliases: // nodes reload alias files automatically
 		return nil
 	case ModeIgnore:
-		_, err = fmt.Fprintln(p.err, "delivery bypassed by -N option")
+		_, err = fmt.Fprintln(p.stderr, "delivery bypassed by -N option")
 		return err
 	case ModeVersion:
-		_, err = fmt.Fprintln(p.out, "Exim version 4.96 (emulated by quorumta-client)")
+		_, err = fmt.Fprintln(p.stdout, "Exim version 4.96 (emulated by quorumta-client)")
 		return err
 	}
 	if p.conf, err = readConfig(); err != nil {
@@ -150,8 +150,8 @@ func (p *program) forward(ctx context.Context) error {
 		return &exitError{Status: exitConfig, Err: err}
 	}
 	f := submit.Forwarder{
-		Dir: submit.DropDir(p.conf.Drop), Sender: func(uint32) *submit.Sender { return s },
-		Log: slog.New(slog.NewTextHandler(p.err, nil)),
+		Dir: submit.DropDir(p.conf.DropDir), Sender: func(uint32) *submit.Sender { return s },
+		Log: slog.New(slog.NewTextHandler(p.stderr, nil)),
 	}
 	f.Run(ctx)
 	return nil

@@ -47,7 +47,7 @@ func (h *host) configure(text string) {
 // call runs a command line and returns its exit status and output.
 func (h *host) call(line, in string) (status int, out, err string) {
 	var stdout, stderr bytes.Buffer
-	status = run(h.t.Context(), strings.Fields(line), &program{in: strings.NewReader(in), out: &stdout, err: &stderr})
+	status = run(h.t.Context(), strings.Fields(line), &program{stdin: strings.NewReader(in), stdout: &stdout, stderr: &stderr})
 	return status, stdout.String(), stderr.String()
 }
 
@@ -88,7 +88,7 @@ func TestCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, m := range node.Mails() {
+	for _, m := range node.Messages() {
 		got = append(got, strings.Fields(m.From)[0]+strings.Join(m.To, ","))
 	}
 	want := strings.ReplaceAll("<ME><bob@x.example> <ME><bob@x.example> <><ME> <ME><bob@x.example> <a@x><c@x.example>", "ME", me.Username)
@@ -256,7 +256,7 @@ func TestAllRemoteNodesAreTried(t *testing.T) {
 			t.Fatalf("sendmail: exit %d, stderr %q; want success", status, response)
 		}
 	}
-	if all := node.Mails(); len(all) != 8 || !strings.Contains(all[0].Text, "From: ann@web1.corp.example\n") {
+	if all := node.Messages(); len(all) != 8 || !strings.Contains(all[0].Text, "From: ann@web1.corp.example\n") {
 		t.Errorf("the node received %+v, want 8 messages from ann@web1.corp.example", all)
 	}
 }

@@ -32,11 +32,11 @@ type CommandLine struct {
 	RecipientsFromHeader bool
 	// IgnoreDots is true if a line with a single dot does not end the message (-i).
 	IgnoreDots bool
-	// Sender is the value of -f, or nil to use the calling account. Name is the display name (-F).
-	Sender *string
-	Name   string
-	// Queued is true if the message should be queued without immediate delivery (-odq).
-	Queued bool
+	// Sender is the value of -f, or nil to use the calling account. FullName is the display name (-F).
+	Sender   *string
+	FullName string
+	// QueueOnly is true if the message should be queued without immediate delivery (-odq).
+	QueueOnly bool
 	// Notify, Return and EnvelopeID are the DSN parameters, as in submit.Message.
 	Notify, Return, EnvelopeID string
 	Verbose                    bool
@@ -44,8 +44,8 @@ type CommandLine struct {
 	exim, uucp bool
 }
 
-// Exim reports whether the program was invoked as exim and should imitate its output.
-func (c *CommandLine) Exim() bool { return c.exim }
+// isExim reports whether the program was invoked as exim and should imitate its output.
+func (c *CommandLine) isExim() bool { return c.exim }
 
 // ParseCommandLine parses a command line. name is the name under which the program was invoked, such as sendmail or
 // mailq.
@@ -135,7 +135,7 @@ func (c *CommandLine) setFlag(option byte) {
 	}
 }
 
-// eximOptionsWithArgument lists the values of Exim's -o that consume the next argument. -oB is handled
+// eximOptionsWithArgument lists the values of isExim's -o that consume the next argument. -oB is handled
 // separately, because its numeric argument is optional.
 var eximOptionsWithArgument = map[string]bool{"A": true, "r": true, "s": true, "Ma": true, "Mai": true, "Mas": true, "Mi": true, "Mm": true, "Mr": true, "Ms": true, "Mt": true, "P": true, "X": true}
 
@@ -155,7 +155,7 @@ func (c *CommandLine) setOption(option byte, value string) error {
 	case 'b':
 		return c.setMode(value)
 	case 'F':
-		c.Name = strings.Trim(value, `"`)
+		c.FullName = strings.Trim(value, `"`)
 	case 'f', 'r':
 		c.Sender = &value
 	case 'o':
@@ -163,7 +163,7 @@ func (c *CommandLine) setOption(option byte, value string) error {
 			c.IgnoreDots = on == "" || !strings.ContainsAny(on[:1], "FfNn0")
 		}
 		if strings.HasPrefix(value, "d") {
-			c.Queued = value == "dq"
+			c.QueueOnly = value == "dq"
 		}
 	case 'O':
 		name, on, _ := strings.Cut(value, "=")

@@ -47,11 +47,11 @@ type clientConfig struct {
 	Nodes []string `yaml:"nodes"`
 	// Domain is appended to unqualified addresses in mail sent to nodes on other hosts.
 	Domain string `yaml:"domain"`
-	// Drop is the spool directory for mail that no node accepts at the moment.
-	Drop string `yaml:"drop"`
-	// Queue and Admin are the local node's sockets for listing the queue and for administrative actions.
-	Queue string `yaml:"queue"`
-	Admin string `yaml:"admin"`
+	// DropDir is the spool directory for mail that no node accepts at the moment.
+	DropDir string `yaml:"drop"`
+	// QueueSocket and AdminSocket are the local node's sockets for listing the queue and for administrative actions.
+	QueueSocket string `yaml:"queue"`
+	AdminSocket string `yaml:"admin"`
 	// TLS is off, try, require or verify, as for routers. CA is the file of trusted CA certificates.
 	TLS string `yaml:"tls"`
 	CA  string `yaml:"ca"`
@@ -76,8 +76,8 @@ func readConfig() (*clientConfig, error) {
 			return nil, err
 		}
 	}
-	if own := os.Getenv(nodeConfigEnvVar); own != "" && len(c.Nodes) == 0 {
-		if err := c.readNodeSockets(own); err != nil {
+	if nodeConfigPath := os.Getenv(nodeConfigEnvVar); nodeConfigPath != "" && len(c.Nodes) == 0 {
+		if err := c.readNodeSockets(nodeConfigPath); err != nil {
 			return nil, err
 		}
 	}
@@ -87,8 +87,8 @@ func readConfig() (*clientConfig, error) {
 	if c.TLS == "" && c.CA != "" {
 		c.TLS = "verify"
 	}
-	c.Drop = cmp.Or(c.Drop, value.DropDir)
-	c.Queue, c.Admin = cmp.Or(c.Queue, queueSocket), cmp.Or(c.Admin, adminSocket)
+	c.DropDir = cmp.Or(c.DropDir, value.DropDir)
+	c.QueueSocket, c.AdminSocket = cmp.Or(c.QueueSocket, queueSocket), cmp.Or(c.AdminSocket, adminSocket)
 	c.Domain = cmp.Or(c.Domain, mailHostname())
 	return c, nil
 }
@@ -99,7 +99,7 @@ func (c *clientConfig) expectsLocalNode() bool {
 	dir := filepath.Dir(cmp.Or(os.Getenv(configEnvVar), configFile))
 	_, err := os.Stat(cmp.Or(os.Getenv(nodeConfigEnvVar), filepath.Join(dir, "quorumta.yaml")))
 	isSocket := func(node string) bool { return strings.Contains(node, "/") }
-	return err == nil || c.Queue != queueSocket || slices.ContainsFunc(c.Nodes, isSocket)
+	return err == nil || c.QueueSocket != queueSocket || slices.ContainsFunc(c.Nodes, isSocket)
 }
 
 // checkOwnership returns an error if the file is world-writable or is owned by anyone but root or the current
@@ -170,7 +170,7 @@ func (c *clientConfig) readNodeSockets(path string) error {
 		}
 		return filepath.Join(filepath.Dir(path), socket)
 	}
-	c.Admin, c.Queue = cmp.Or(c.Admin, in(node.Admin.Socket)), cmp.Or(c.Queue, in(node.Admin.Queue))
+	c.AdminSocket, c.QueueSocket = cmp.Or(c.AdminSocket, in(node.Admin.Socket)), cmp.Or(c.QueueSocket, in(node.Admin.Queue))
 	for _, l := range node.Listeners {
 		if l.Submission != nil && strings.Contains(l.Address, "/") {
 			c.Nodes = append(c.Nodes, in(l.Address))
@@ -204,7 +204,7 @@ func (c *clientConfig) decode(path string, text []byte) error {
 	if c.Domain != "" && !isDomain(c.Domain) {
 		d.AddErrorAt("domain", c.Domain+" is not a valid domain name", "")
 	}
-	for _, p := range []*string{&c.Drop, &c.Queue, &c.Admin, &c.CA} {
+	for _, p := range []*string{&c.DropDir, &c.QueueSocket, &c.AdminSocket, &c.CA} {
 		if *p != "" && !filepath.IsAbs(*p) {
 			*p = filepath.Join(filepath.Dir(path), *p)
 		}
@@ -237,7 +237,7 @@ func isDomain(name string) bool {
 // newSender returns a sender that tries local sockets first, then the remote nodes in random order to spread
 // the load.
 func (c *clientConfig) newSender() (*submit.Sender, error) {
-	security, err := c.tlsConfig()
+	tlsConfig, err := c.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -254,8 +254,8 @@ func (c *clientConfig) newSender() (*submit.Sender, error) {
 			name = net.JoinHostPort(host, "25")
 		}
 		n := submit.Node{Name: name, Dial: dialer("tcp", name), Domain: c.Domain, RequireTLS: c.TLS == "require" || c.TLS == "verify"}
-		if security != nil {
-			n.TLS = security.Clone()
+		if tlsConfig != nil {
+			n.TLS = tlsConfig.Clone()
 			n.TLS.ServerName = host
 		}
 		others = append(others, n)
@@ -278,7 +278,7 @@ func (c *clientConfig) tlsConfig() (*tls.Config, error) {
 	}
 	t := &tls.Config{InsecureSkipVerify: c.TLS != "verify"}
 	if c.CA != "" && c.TLS == "verify" {
-		roots, err := textfile.Roots(c.CA)
+		roots, err := textfile.LoadRoots(c.CA)
 		if err != nil {
 			return nil, err
 		}

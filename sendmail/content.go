@@ -9,7 +9,7 @@ import (
 	"quorumta/mail"
 )
 
-// printContent prints a message's header (vh), body (vb) or both (vc), like Exim's -M options.
+// printContent prints a message's header (vh), body (vb) or both (vc), like isExim's -M options.
 func (p *program) printContent(ctx context.Context, id, part string) error {
 	var response struct {
 		Text  []byte `json:"text"`
@@ -19,12 +19,12 @@ func (p *program) printContent(ctx context.Context, id, part string) error {
 		ID string `json:"id"`
 		By string `json:"by"`
 	}{id, currentAccount().Name}
-	if err := callAPI(ctx, p.conf.Admin, "QueueContent", q, &response); err != nil {
+	if err := callAPI(ctx, p.conf.AdminSocket, "QueueContent", q, &response); err != nil {
 		return err
 	}
 	text := bytes.ReplaceAll(response.Text, []byte("\r\n"), []byte("\n"))
 	header, body, _ := bytes.Cut(text, []byte("\n\n"))
-	out := mail.NewTerminalWriter(p.out)
+	out := mail.NewTerminalWriter(p.stdout)
 	var err error
 	switch part {
 	case "vh":
@@ -35,12 +35,12 @@ func (p *program) printContent(ctx context.Context, id, part string) error {
 		_, err = out.Write(text)
 	}
 	if err == nil && !response.Whole && part != "vh" {
-		_, err = fmt.Fprintln(p.err, "output truncated: only the first 1 MiB of the message is shown")
+		_, err = fmt.Fprintln(p.stderr, "output truncated: only the first 1 MiB of the message is shown")
 	}
 	return err
 }
 
-// formatEximHeader prefixes each header field with its length, as in Exim's spool files.
+// formatEximHeader prefixes each header field with its length, as in isExim's spool files.
 func formatEximHeader(header string) string {
 	var b strings.Builder
 	field := ""

@@ -19,7 +19,7 @@ import (
 // deliver reads a message from standard input and submits it to a node. Recipients that fail temporarily are
 // spooled on this host. If only some recipients are rejected, the sender gets a bounce.
 func (p *program) deliver(ctx context.Context, c *CommandLine) error {
-	m, err := c.ReadMessage(p.in, currentAccount(), time.Now())
+	m, err := c.ReadMessage(p.stdin, currentAccount(), time.Now())
 	if err != nil {
 		return err
 	}
@@ -34,18 +34,18 @@ func (p *program) deliver(ctx context.Context, c *CommandLine) error {
 	if r.Removed == len(m.To) {
 		return exitErrorf(exitDataErr, "no recipients remain, because -t removes the addresses given as arguments")
 	}
-	if len(r.Refused)+r.Removed == len(m.To) {
-		return rejectionError(r.Refused)
+	if len(r.Rejected)+r.Removed == len(m.To) {
+		return rejectionError(r.Rejected)
 	}
 	if c.Verbose {
-		fmt.Fprintf(p.out, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Accepted), len(r.Refused), len(r.Remaining))
+		fmt.Fprintf(p.stdout, "%d recipients accepted by a node, %d rejected, %d spooled on this host\n", len(r.Accepted), len(r.Rejected), len(r.Remaining))
 	}
-	if len(r.Refused) == 0 {
+	if len(r.Rejected) == 0 {
 		return nil
 	}
 	// A caller that sees a failure would resend to all recipients, so partial rejections are reported with a
 	// DSN.
-	report := m.NewBounce(r.Refused, strings.ToLower(rand.Text()), s.Host, time.Now())
+	report := m.NewBounce(r.Rejected, strings.ToLower(rand.Text()), s.Host, time.Now())
 	if report == nil {
 		return nil
 	}
@@ -59,23 +59,23 @@ const greetingTimeout = 7 * time.Second
 // submitOrSpool submits a message, and spools it for the recipients that remain. If that fails, it waits for the nodes
 // whose greetings were late.
 func (p *program) submitOrSpool(ctx context.Context, s submit.Sender, m *submit.Message) (submit.Result, error) {
-	s.GreetingLimit = greetingTimeout
+	s.GreetingTimeout = greetingTimeout
 	r, err := s.Send(ctx, m)
 	if err != nil {
 		return r, submissionFailure(err)
 	}
-	if err := p.spoolRemaining(m, r); err == nil || !r.Late {
+	if err := p.spoolRemaining(m, r); err == nil || !r.GreetingTimedOut {
 		return r, err
 	}
-	s.GreetingLimit = 0
-	again, err := s.Send(ctx, m.Rest(r))
+	s.GreetingTimeout = 0
+	retryResult, err := s.Send(ctx, m.Remainder(r))
 	if err != nil {
 		return r, submissionFailure(err)
 	}
-	again.Accepted = append(r.Accepted, again.Accepted...)
-	again.Refused = append(r.Refused, again.Refused...)
-	again.Removed += r.Removed
-	return again, p.spoolRemaining(m, again)
+	retryResult.Accepted = append(r.Accepted, retryResult.Accepted...)
+	retryResult.Rejected = append(r.Rejected, retryResult.Rejected...)
+	retryResult.Removed += r.Removed
+	return retryResult, p.spoolRemaining(m, retryResult)
 }
 
 // submissionFailure adds the exit status to an error from Sender.Send.
@@ -109,18 +109,18 @@ func (p *program) spoolRemaining(m *submit.Message, r submit.Result) error {
 	if len(r.Remaining) == 0 {
 		return nil
 	}
-	if err := submit.DropDir(p.conf.Drop).Put(m.Rest(r)); err != nil {
+	if err := submit.DropDir(p.conf.DropDir).Put(m.Remainder(r)); err != nil {
 		return &exitError{Status: exitTempFail, Err: fmt.Errorf("no node accepted the message: %w; spooling it on this host also failed: %w", r.Err, err)}
 	}
 	if log, err := syslog.New(syslog.LOG_MAIL|syslog.LOG_WARNING, "quorumta-client"); err == nil {
 		_ = log.Warning(fmt.Sprintf("no node is accepting mail; message spooled on this host without replication: id=%s from=%s recipients=%d folder=%s reason=%q",
-			m.ID, mail.Printable(m.From), len(r.Remaining), p.conf.Drop, r.Err))
+			m.ID, mail.Printable(m.From), len(r.Remaining), p.conf.DropDir, r.Err))
 		_ = log.Close() // the mail is spooled even if logging fails
 	}
 	return nil
 }
 
-// The exit statuses of -bv, as in Exim.
+// The exit statuses of -bv, as in isExim.
 const (
 	exitUnverified = 1
 	exitRejected   = 2
@@ -149,7 +149,7 @@ func (p *program) verify(ctx context.Context, c *CommandLine) error {
 		case !r.Positive():
 			text, worst = "cannot be verified now: "+r.String(), max(worst, exitUnverified)
 		}
-		if _, err := fmt.Fprintf(p.out, "%s %s\n", mail.Printable(list[i]), mail.Printable(text)); err != nil {
+		if _, err := fmt.Fprintf(p.stdout, "%s %s\n", mail.Printable(list[i]), mail.Printable(text)); err != nil {
 			return err
 		}
 	}
@@ -168,17 +168,17 @@ func (p *program) proxySMTP(ctx context.Context) error {
 	}
 	conn, greeting, err := s.Connect(ctx)
 	if err != nil {
-		_, _ = fmt.Fprint(p.out, "421 4.3.2 No node is accepting mail, try again later\r\n")
+		_, _ = fmt.Fprint(p.stdout, "421 4.3.2 No node is accepting mail, try again later\r\n")
 		return &exitError{Status: exitTempFail, Err: err}
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	go func() {
-		_, _ = io.Copy(conn, p.in) // the node ends the session
-		if half, ok := conn.(interface{ CloseWrite() error }); ok {
-			_ = half.CloseWrite()
+		_, _ = io.Copy(conn, p.stdin) // the node ends the session
+		if halfCloser, ok := conn.(interface{ CloseWrite() error }); ok {
+			_ = halfCloser.CloseWrite()
 		}
 	}()
-	_, err = io.Copy(p.out, io.MultiReader(bytes.NewReader(greeting), conn))
+	_, err = io.Copy(p.stdout, io.MultiReader(bytes.NewReader(greeting), conn))
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		return &exitError{Status: exitIOErr, Err: err}
 	}

@@ -35,13 +35,13 @@ func TestLateGreeting(t *testing.T) {
 			}}}}
 			content := strings.NewReader("Subject: x\r\n\r\nx\r\n")
 			m := &submit.Message{ID: "x1", At: start, From: "ann", To: []string{"bob"}, Content: io.NewSectionReader(content, 0, content.Size())}
-			p := &program{conf: &clientConfig{Drop: filepath.Join(dir, x.drop)}}
+			p := &program{conf: &clientConfig{DropDir: filepath.Join(dir, x.drop)}}
 			r, err := p.submitOrSpool(t.Context(), sender, m)
 			took := time.Since(start)
 			time.Sleep(time.Minute)
 			spooled, _ := submit.DropDir(dir).Names()
-			if err != nil || took != x.took || len(spooled) != x.spooled || len(r.Accepted) != 1-x.spooled || len(node.Mails()) != 1-x.spooled {
-				t.Errorf("%s: got %+v, %v after %v; spooled: %d, sent: %d", name, r, err, took, len(spooled), len(node.Mails()))
+			if err != nil || took != x.took || len(spooled) != x.spooled || len(r.Accepted) != 1-x.spooled || len(node.Messages()) != 1-x.spooled {
+				t.Errorf("%s: got %+v, %v after %v; spooled: %d, sent: %d", name, r, err, took, len(spooled), len(node.Messages()))
 			}
 		})
 	}

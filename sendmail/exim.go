@@ -12,12 +12,12 @@ import (
 	"quorumta/mail"
 )
 
-// writeEximEntry writes a queue listing entry in the format of Exim's -bp.
+// writeEximEntry writes a queue listing entry in the format of isExim's -bp.
 func (m *queuedMessage) writeEximEntry(b *bytes.Buffer, to, _ []string) {
 	frozen := map[string]string{"held": " *** frozen ***"}[m.State]
 	fmt.Fprintf(b, "%3s %5d %s <%s>%s\n", formatAge(time.Since(m.At)), m.Size, m.eximID(), mail.Printable(m.From), frozen)
-	for _, one := range to {
-		fmt.Fprintf(b, "          %s\n", mail.Printable(one))
+	for _, address := range to {
+		fmt.Fprintf(b, "          %s\n", mail.Printable(address))
 	}
 	b.WriteByte('\n')
 }
@@ -33,8 +33,8 @@ func formatAge(d time.Duration) string {
 	return fmt.Sprintf("%dd", int(d.Hours()/24))
 }
 
-// eximID returns the message ID in Exim's format, as it appears in the log with log.format exim. A locally
-// spooled message has a different kind of ID, so its Exim ID is derived from a hash.
+// eximID returns the message ID in isExim's format, as it appears in the log with log.format exim. A locally
+// spooled message has a different kind of ID, so its isExim ID is derived from a hash.
 func (m *queuedMessage) eximID() string {
 	if id := mail.MessageID(m.ID).Exim(); id != "" {
 		return id
@@ -43,7 +43,7 @@ func (m *queuedMessage) eximID() string {
 	return mail.NewMessageID(m.At, 0, [5]byte(sum[:5])).Exim()
 }
 
-// eximActions maps the letters after Exim's -M option to the queue action and the confirmation to print.
+// eximActions maps the letters after isExim's -M option to the queue action and the confirmation to print.
 var eximActions = map[string]struct{ action, pastTense string }{
 	"":   {"retry", "is being retried"},
 	"f":  {"hold", "is now frozen"},
@@ -56,7 +56,7 @@ var eximActions = map[string]struct{ action, pastTense string }{
 	"vc": {"", ""},
 }
 
-// runEximAction implements Exim's -M options, which hosting control panels use to view and manage messages.
+// runEximAction implements isExim's -M options, which hosting control panels use to view and manage messages.
 func (p *program) runEximAction(ctx context.Context, c *CommandLine) error {
 	action, known := eximActions[c.Detail]
 	if !known {
@@ -85,10 +85,10 @@ func (p *program) runEximAction(ctx context.Context, c *CommandLine) error {
 		if action.action == "" {
 			method = "QueueBounce"
 		}
-		if err := callAPI(ctx, p.conf.Admin, method, q, &struct{}{}); err != nil {
+		if err := callAPI(ctx, p.conf.AdminSocket, method, q, &struct{}{}); err != nil {
 			return err
 		}
-		if _, err := fmt.Fprintf(p.out, "Message %s %s\n", mail.Printable(name), action.pastTense); err != nil {
+		if _, err := fmt.Fprintf(p.stdout, "Message %s %s\n", mail.Printable(name), action.pastTense); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (p *program) viewMessage(ctx context.Context, id, part string) error {
 	return p.printContent(ctx, id, part)
 }
 
-// resolveMessageID converts a message ID in quorumta's or Exim's format to quorumta's. For Exim's format, it
+// resolveMessageID converts a message ID in quorumta's or isExim's format to quorumta's. For isExim's format, it
 // searches the queue.
 func (p *program) resolveMessageID(ctx context.Context, name string) (string, error) {
 	if id, err := mail.ParseMessageID(name); err == nil {
@@ -123,7 +123,7 @@ func (p *program) resolveMessageID(ctx context.Context, name string) (string, er
 	return found, nil
 }
 
-// printHistory prints a message's events, like Exim's -Mvl.
+// printHistory prints a message's events, like isExim's -Mvl.
 func (p *program) printHistory(ctx context.Context, id string) error {
 	var response struct {
 		History []struct {
@@ -140,7 +140,7 @@ func (p *program) printHistory(ctx context.Context, id string) error {
 	q := struct {
 		ID string `json:"id"`
 	}{id}
-	if err := callAPI(ctx, p.conf.Admin, "QueueShow", q, &response); err != nil {
+	if err := callAPI(ctx, p.conf.AdminSocket, "QueueShow", q, &response); err != nil {
 		return err
 	}
 	for _, e := range response.History {
@@ -151,7 +151,7 @@ func (p *program) printHistory(ctx context.Context, id string) error {
 		case "claimed":
 			continue
 		}
-		if _, err := fmt.Fprintf(p.out, "%s %s\n", e.At.Local().Format(time.DateTime), mail.Printable(line)); err != nil {
+		if _, err := fmt.Fprintf(p.stdout, "%s %s\n", e.At.Local().Format(time.DateTime), mail.Printable(line)); err != nil {
 			return err
 		}
 	}

@@ -31,8 +31,8 @@ func (c *CommandLine) ReadMessage(r io.Reader, caller Account, now time.Time) (*
 		return nil, exitErrorf(exitUsage, "no recipients: list them after the options, or use -t to read them from the header")
 	}
 	m := &submit.Message{
-		ID: strings.ToLower(rand.Text()), At: now, Name: c.Name,
-		Notify: c.Notify, Return: c.Return, EnvelopeID: c.EnvelopeID, Queued: c.Queued,
+		ID: strings.ToLower(rand.Text()), At: now, Name: c.FullName,
+		Notify: c.Notify, Return: c.Return, EnvelopeID: c.EnvelopeID, QueueOnly: c.QueueOnly,
 	}
 	in := &messageReader{r: bufio.NewReaderSize(r, maxHeaderLine), ignoreDots: c.IgnoreDots}
 	h, err := in.readHeader()

@@ -38,16 +38,16 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 			dirs = append(dirs, filepath.Join(dir, name))
 		}
 	}
-	sent, left := 0, 0
+	sent, remaining := 0, 0
 	for _, dir := range dirs {
 		receives := slices.Contains([]string{"maildrop", "incoming"}, filepath.Base(dir))
 		err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 			if err != nil || ctx.Err() != nil || !e.Type().IsRegular() {
 				return errors.Join(err, ctx.Err())
 			}
-			switch info, failed := e.Info(); {
-			case failed != nil:
-				return failed
+			switch info, submitErr := e.Info(); {
+			case submitErr != nil:
+				return submitErr
 			case info.Mode()&0o100 != 0:
 				err = p.submitQueueFile(ctx, path)
 			case receives: // incomplete file, never acknowledged to the client
@@ -56,8 +56,8 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 				err = errQueueFile
 			}
 			if err != nil {
-				left++
-				fmt.Fprintf(p.err, "%s was not sent: %v\n", path, err)
+				remaining++
+				fmt.Fprintf(p.stderr, "%s was not sent: %v\n", path, err)
 				return nil
 			}
 			sent++
@@ -67,11 +67,11 @@ func (p *program) importPostfixQueue(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	fmt.Fprintf(p.out, "%d messages sent, %d remain in %s\n", sent, left, dir)
+	fmt.Fprintf(p.stdout, "%d messages sent, %d remain in %s\n", sent, remaining, dir)
 	if hold := filepath.Join(dir, "hold"); len(dirs) > 1 && containsFiles(hold) {
-		fmt.Fprintf(p.out, "Held mail also remains; to send it, run: quorumta-client postfix %s\n", hold)
+		fmt.Fprintf(p.stdout, "Held mail also remains; to send it, run: quorumta-client postfix %s\n", hold)
 	}
-	if left > 0 {
+	if remaining > 0 {
 		return exitErrorf(exitTempFail, "some messages were not sent; fix the errors above and run the command again")
 	}
 	return nil
@@ -101,9 +101,9 @@ func (p *program) submitQueueFile(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	one := *p
-	one.in = l
-	return one.deliver(ctx, c)
+	fileProgram := *p
+	fileProgram.stdin = l
+	return fileProgram.deliver(ctx, c)
 }
 
 // queueFile reads a Postfix queue file. Each record consists of a type byte, a length in 7-bit groups with the

@@ -62,7 +62,7 @@ func TestPostfixQueueIsImported(t *testing.T) {
 	if status == 0 || !strings.Contains(out, "2 messages sent, 1 remain") || !strings.Contains(response, "damaged was not sent: incomplete or invalid") {
 		t.Errorf("exit %d: %s%s; want a failure with 2 messages sent and the corrupt one reported", status, out, response)
 	}
-	mails := node.Mails()
+	mails := node.Messages()
 	if len(mails) != 2 {
 		t.Fatalf("the node received %+v, want 2 messages", mails)
 	}

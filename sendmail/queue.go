@@ -84,7 +84,7 @@ func (p *program) forEachQueued(ctx context.Context, f func(*queuedMessage)) err
 			Messages []queuedMessage `json:"messages"`
 			Cursor   string          `json:"cursor"`
 		}
-		if err := callAPI(ctx, p.conf.Queue, "QueueList", q, &page); err != nil {
+		if err := callAPI(ctx, p.conf.QueueSocket, "QueueList", q, &page); err != nil {
 			return err
 		}
 		for i := range page.Messages {
@@ -97,11 +97,11 @@ func (p *program) forEachQueued(ctx context.Context, f func(*queuedMessage)) err
 }
 
 // listQueue prints the cluster's queue and the local spool, as far as the user may read them. It uses the
-// format of Postfix's mailq, or Exim's when invoked as exim.
+// format of Postfix's mailq, or isExim's when invoked as exim.
 func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 	var b bytes.Buffer
 	write := (*queuedMessage).writePostfixEntry
-	if c.Exim() {
+	if c.isExim() {
 		write = (*queuedMessage).writeEximEntry
 	}
 	count, size := 0, int64(0)
@@ -114,23 +114,23 @@ func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 	queryErr := p.forEachQueued(ctx, show)
 	if err := p.forEachSpooled(show); queryErr != nil && (err != nil || p.conf.expectsLocalNode()) {
 		if c.Detail != "c" { // print no total, which monitoring would take for the size of the queue
-			_, _ = b.WriteTo(p.out)
+			_, _ = b.WriteTo(p.stdout)
 		}
-		return &exitError{Status: exitUnavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.Queue, queryErr)}
+		return &exitError{Status: exitUnavailable, Err: fmt.Errorf("cannot reach a node at %s; check that it is running and that admin.queue is set in its configuration: %w", p.conf.QueueSocket, queryErr)}
 	}
 	if queryErr != nil {
-		fmt.Fprintln(p.err, "cannot reach a node; showing only the mail spooled on this host")
+		fmt.Fprintln(p.stderr, "cannot reach a node; showing only the mail spooled on this host")
 	}
 	var err error
 	switch {
 	case c.Detail == "c":
-		_, err = fmt.Fprintln(p.out, count)
-	case c.Exim():
-		_, err = b.WriteTo(p.out)
+		_, err = fmt.Fprintln(p.stdout, count)
+	case c.isExim():
+		_, err = b.WriteTo(p.stdout)
 	case count == 0:
-		_, err = fmt.Fprintln(p.out, "Mail queue is empty")
+		_, err = fmt.Fprintln(p.stdout, "Mail queue is empty")
 	default:
-		_, err = fmt.Fprintf(p.out, "-Queue ID-  --Size-- ----Arrival Time---- -Sender/Recipient-------\n%s-- %d Kbytes in %d Request%s.\n",
+		_, err = fmt.Fprintf(p.stdout, "-Queue ID-  --Size-- ----Arrival Time---- -Sender/Recipient-------\n%s-- %d Kbytes in %d Request%s.\n",
 			b.Bytes(), (size+1023)/1024, count, map[bool]string{true: "s"}[count > 1])
 	}
 	return err
@@ -138,7 +138,7 @@ func (p *program) listQueue(ctx context.Context, c *CommandLine) error {
 
 // forEachSpooled calls f for each message in this host's spool directory.
 func (p *program) forEachSpooled(f func(*queuedMessage)) error {
-	dir := submit.DropDir(p.conf.Drop)
+	dir := submit.DropDir(p.conf.DropDir)
 	names, err := dir.Names()
 	if err != nil {
 		return err
@@ -184,7 +184,7 @@ func (p *program) flush(ctx context.Context, c *CommandLine) error {
 		Sender string `json:"sender,omitempty"`
 		Domain string `json:"domain,omitempty"`
 	}{Act: "retry", By: currentAccount().Name, All: true}
-	options := strings.TrimLeft(c.Detail, "qifl")  // ignore Exim's queue run modifiers
+	options := strings.TrimLeft(c.Detail, "qifl")  // ignore isExim's queue run modifiers
 	if len(options) == 1 && len(c.Arguments) > 0 { // exim -R example.com
 		options += c.Arguments[0]
 	}
@@ -198,5 +198,5 @@ func (p *program) flush(ctx context.Context, c *CommandLine) error {
 			return exitErrorf(exitUsage, "option -q%s is not supported; nodes retry automatically according to the \"retry\" section of their configuration", c.Detail)
 		}
 	}
-	return callAPI(ctx, p.conf.Admin, "QueueAct", q, &struct{}{})
+	return callAPI(ctx, p.conf.AdminSocket, "QueueAct", q, &struct{}{})
 }

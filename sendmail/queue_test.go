@@ -95,7 +95,7 @@ func TestMailqFailsWhileTheLocalNodeIsDown(t *testing.T) {
 		t.Errorf("mailq: exit %d, stdout %q; want 69 and the spooled message without a total", status, out)
 	}
 	for node, want := range map[string]bool{"relay.example:25": false, submitSocket: true} {
-		c := clientConfig{Nodes: []string{node}, Queue: queueSocket}
+		c := clientConfig{Nodes: []string{node}, QueueSocket: queueSocket}
 		if got := c.expectsLocalNode(); got != want {
 			t.Errorf("expectsLocalNode() with the node %s = %t, want %t", node, got, want)
 		}

@@ -55,8 +55,8 @@ func TestOptionSpellingsAreEquivalent(t *testing.T) {
 		"exim -E1tYzaB-0000Qx-1C c": "from ann to c", "exim -bnq -i c": "dots from ann to c",
 	} {
 		c := parsed(t, line)
-		c.Name = strings.TrimSpace(c.Name)
-		m := &submit.Message{Name: c.Name}
+		c.FullName = strings.TrimSpace(c.FullName)
+		m := &submit.Message{Name: c.FullName}
 		if err := c.setSender(m, "", ann); err != nil || c.Mode != ModeDeliver {
 			t.Errorf("%s: mode %v, error %v; want Deliver and no error", line, c.Mode, err)
 		}
@@ -71,8 +71,8 @@ func TestOptionSpellingsAreEquivalent(t *testing.T) {
 		if to := c.Recipients(); len(to) > 0 {
 			got = append(got, "to "+strings.Join(to, ","))
 		}
-		if c.Name != "" {
-			got = append(got, "name "+c.Name)
+		if c.FullName != "" {
+			got = append(got, "name "+c.FullName)
 		}
 		for _, s := range []string{c.Notify, c.Return, c.EnvelopeID} {
 			if s != "" {

@@ -19,17 +19,17 @@ type ActivityObserver interface {
 	Limited(application mail.Application, client event.Client, rate string, reply mail.Reply)
 }
 
-// isWatched reports whether Activity is told about a transaction. Unknown clients must not be able to raise alerts.
-func (s *session) isWatched(t *transaction, application mail.Application) bool {
-	expected := t.policy.Expected
+// isObserved reports whether Activity is told about a transaction. Unknown clients must not be able to raise alerts.
+func (s *session) isObserved(t *transaction, application mail.Application) bool {
+	expected := t.policy.ExpectedApplications
 	return t.policy.Clients == nil || s.IsOwnClient() || expected[application.String()] > 0 || expected[s.client.Owner().String()] > 0
 }
 
 // reportLimited reports a decision if it is that of a rate limit. assigned is the application that the same stage has
 // named, if any.
 func (s *session) reportLimited(d *policy.Decision, assigned string) {
-	s.state.rejectedByLimit = d.Limited && (d.Do == policy.Reject || d.Do == policy.Defer)
-	if !d.Limited || s.tx == nil || s.server.o.Activity == nil {
+	s.state.rejectedByLimit = d.RateLimited && (d.Verdict == policy.Reject || d.Verdict == policy.Defer)
+	if !d.RateLimited || s.tx == nil || s.server.o.Activity == nil {
 		return
 	}
 	s.tx.limited = true
@@ -37,11 +37,11 @@ func (s *session) reportLimited(d *policy.Decision, assigned string) {
 	if name := cmp.Or(s.tx.application, assigned); name != "" {
 		application = mail.NamedApplication(name)
 	}
-	if !s.isWatched(s.tx, application) {
+	if !s.isObserved(s.tx, application) {
 		return
 	}
 	var reply mail.Reply
-	if d.Do != policy.Hold && d.Do != policy.Discard {
+	if d.Verdict != policy.Hold && d.Verdict != policy.Discard {
 		reply = d.Reply
 	}
 	s.server.o.Activity.Limited(application, s.client, d.Rule, reply)
@@ -53,11 +53,11 @@ func (s *session) reportAccepted(t *transaction) {
 	if !t.accepted {
 		return
 	}
-	s.recordAcceptance(t)
-	if to := t.recorded.givenRecipients; len(to) > 0 && s.server.o.Accepted != nil {
-		s.server.o.Accepted(s.client, t.originalSender, to[0])
+	s.recordFlowAcceptance(t)
+	if to := t.recorded.givenRecipients; len(to) > 0 && s.server.o.OnAccepted != nil {
+		s.server.o.OnAccepted(s.client, t.originalSender, to[0])
 	}
-	if !t.limited && s.server.o.Activity != nil && s.isWatched(t, s.owner(t)) {
+	if !t.limited && s.server.o.Activity != nil && s.isObserved(t, s.owner(t)) {
 		s.server.o.Activity.Accepted(s.owner(t), s.client, s.state.app != nil)
 	}
 }

@@ -14,14 +14,14 @@ const suppressionRule = "(suppressed)"
 
 // assignedName returns the first application name that the decision's rules assigned, or "".
 func (d *Decision) assignedName() string {
-	if d.Judged != nil {
-		return d.Judged.Application
+	if d.ContentResult != nil {
+		return d.ContentResult.Application
 	}
-	return rules.FirstApplication(d.Said)
+	return rules.FirstApplication(d.Effects)
 }
 
-// assigned returns the application that a rule has named, or the zero value.
-func (t *transaction) assigned() mail.Application {
+// assignedApplication returns the application that a rule has named, or the zero value.
+func (t *transaction) assignedApplication() mail.Application {
 	if t.application == "" {
 		return mail.Application{}
 	}
@@ -30,23 +30,23 @@ func (t *transaction) assigned() mail.Application {
 
 // owner returns the application that the transaction's message belongs to.
 func (s *session) owner(t *transaction) mail.Application {
-	return (&event.Accepted{Client: s.client, Application: s.state.app.Event(), Assigned: t.assigned()}).Owner()
+	return (&event.Accepted{Client: s.client, Application: s.state.app.Event(), AssignedApplication: t.assignedApplication()}).Owner()
 }
 
 // isSuppressed reports whether the application that a rule has named has suppressed a recipient. The API has
 // already applied the list of its own key, and repeats an accepted request unchanged.
 func (s *session) isSuppressed(application string, to mail.Address) bool {
 	api := s.state.app
-	if application == "" || s.server.o.Suppressed == nil || (api != nil && (api.Name == application || api.Resubmitted)) {
+	if application == "" || s.server.o.IsSuppressed == nil || (api != nil && (api.Name == application || api.Resubmitted)) {
 		return false
 	}
-	return s.server.o.Suppressed(application, to)
+	return s.server.o.IsSuppressed(application, to)
 }
 
 // rejectSuppressed logs and returns the rejection of mail to suppressed recipients.
 func (s *session) rejectSuppressed(stage, application, to string) *rejection {
-	s.state.rejectedAs = application
-	return s.rejectByRule(stage, &policy.Decision{Rule: suppressionRule, Do: policy.Reject, Reply: mail.Reply{
+	s.state.rejectedApplication = application
+	return s.rejectByRule(stage, &policy.Decision{Rule: suppressionRule, Verdict: policy.Reject, Reply: mail.Reply{
 		Code: 550, Enhanced: "5.7.1", Text: "The recipient is on the suppression list of application " + application,
 	}}, to)
 }
@@ -58,9 +58,9 @@ func (s *session) checkSuppressed(d *Decision, to mail.Address) error {
 	if !s.isSuppressed(application, to) {
 		return nil
 	}
-	refused := s.rejectSuppressed(stageRcpt, application, to.String())
-	s.server.metrics.Refused(s.conn.Context(), refused.reason)
-	return refused.SMTPError
+	rejected := s.rejectSuppressed(stageRcpt, application, to.String())
+	s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+	return rejected.SMTPError
 }
 
 // assignApplication names the message's application, unless an earlier rule has.
@@ -93,8 +93,8 @@ func (s *session) dropSuppressed(t *transaction) error {
 		s.logDiscardedRecipient(to, suppressionRule)
 		t.discards.drop(to, suppressionRule)
 	}
-	m := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(suppressed, nil)
+	m := rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}.WithRecipientChanges(suppressed, nil)
 	t.envelope.Recipients = m.Recipients
-	t.actions.List = m.Treatments
+	t.actions.List = m.PolicyActions
 	return nil
 }

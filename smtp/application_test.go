@@ -26,9 +26,9 @@ func withNames(t *testing.T, connect, rcpt, content string, refused chan<- smtp.
 		}
 		o.Policy.Connect, o.Policy.Content = smtp.Rules(naming(connect)), smtp.ContentRules(naming(content))
 		o.Policy.Rcpt = smtp.Rules(slices.Concat(naming(rcpt), o.Policy.Rcpt.(smtp.Rules)))
-		o.Suppressed = func(application string, to mail.Address) bool { return application == "shop" && to.Local == "gone" }
+		o.IsSuppressed = func(application string, to mail.Address) bool { return application == "shop" && to.Local == "gone" }
 		if refused != nil {
-			o.Refused = func(r smtp.Rejection) { refused <- r }
+			o.OnRejected = func(r smtp.Rejection) { refused <- r }
 		}
 	}
 }
@@ -105,7 +105,7 @@ func TestRulesSeeTheApplication(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		reject := rules.Rule{Name: "report", Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1"}, Words: report}
+		reject := rules.Rule{Name: "report", Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1"}, ReplyText: report}
 		o.Policy.Content = append(o.Policy.Content.(smtp.ContentRules), reject)
 		reject.If = probe
 		o.Policy.Rcpt = slices.Insert(o.Policy.Rcpt.(smtp.Rules), 1, reject)

@@ -27,12 +27,12 @@ func (s *session) clientName() (string, error) {
 
 // resolveClientName sets s.client.Name, unless the session has already resolved it.
 func (s *session) resolveClientName(timeout time.Duration) error {
-	if s.nameResolved || s.port.Own.NoReverseDNS {
+	if s.nameResolved || s.endpoint.Options.NoReverseDNS {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.tracedContext(), timeout)
 	defer cancel()
-	name, err := s.server.o.Reverse(ctx, s.state.addr)
+	name, err := s.server.o.LookupReverse(ctx, s.state.addr)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (s *session) requireClientName() error {
 	}
 	if _, err := s.clientName(); err != nil {
 		s.server.o.Log.Warn("reverse DNS lookup of the client failed", "client", s.client.IP, "error", err)
-		s.server.metrics.Refused(s.conn.Context(), "policy_error")
+		s.server.metrics.countRejection(s.conn.Context(), "policy_error")
 		return rejectPolicyFailed.reply()
 	}
 	return nil

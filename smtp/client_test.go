@@ -35,7 +35,7 @@ func TestClientNameIsResolvedOnDemand(t *testing.T) {
 			h := open(t, func(o *smtp.Options) {
 				o.Policy = testPolicy(t, test.rule)
 				o.Policy.ClientNames = test.later
-				o.Reverse = func(ctx context.Context, addr netip.Addr) (string, error) {
+				o.LookupReverse = func(ctx context.Context, addr netip.Addr) (string, error) {
 					queried.Add(1)
 					if until, ok := ctx.Deadline(); !ok || time.Until(until) > 10*time.Second || !addr.IsLoopback() {
 						t.Errorf("looked up %s with the deadline %v, want a loopback address and at most 10s", addr, until)

@@ -27,7 +27,7 @@ func TestLocalAccountSendsAsItself(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "s")
 		h := open(t, func(o *smtp.Options) {
 			o.Listeners = []smtp.Listener{{Name: "local", Address: path, Submission: &smtp.Submission{
-				Rules: submission.Rules{Domain: "x.example"}, Command: submission.Command{Trusted: []string{c.trusted}, OwnSender: true, AddSender: true},
+				Rules: submission.Rules{Domain: "x.example"}, Command: submission.CommandSettings{Trusted: []string{c.trusted}, OwnSender: true, AddSender: true},
 			}}}
 			o.Listen = func(address string) (net.Listener, error) { return net.Listen("unix", address) }
 			o.Policy = testPolicy(t, `client.login != ""`)
@@ -58,7 +58,7 @@ func TestAddressesBeforeCompletion(t *testing.T) {
 		h := open(t, func(o *smtp.Options) {
 			o.Listeners[0].Submission = &smtp.Submission{From: "nobody", HeadersFrom: "loopback", UnqualifiedFor: []string{domain}, Rules: submission.Rules{Domain: "x.example"}}
 			o.Policy.Content = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-				if valid, err := m.Facts.Content.ValidAddresses(); valid || err != nil {
+				if valid, err := m.Input.Content.ValidAddresses(); valid || err != nil {
 					t.Errorf("ValidAddresses() = %t, %v; want false", valid, err)
 				}
 				return smtp.Decision{}, nil

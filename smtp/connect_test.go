@@ -18,8 +18,8 @@ func openWithConnectRule(t *testing.T, d smtp.Decision, err error) *testServer {
 	t.Helper()
 	return open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-			if m.Facts.ClientIP.String() != "127.0.0.1" || m.Facts.Listener != "mx" {
-				t.Errorf("the rule saw client %s at listener %s, want 127.0.0.1 at mx", m.Facts.ClientIP, m.Facts.Listener)
+			if m.Input.ClientIP.String() != "127.0.0.1" || m.Input.Listener != "mx" {
+				t.Errorf("the rule saw client %s at listener %s, want 127.0.0.1 at mx", m.Input.ClientIP, m.Input.Listener)
 			}
 			return d, err
 		})
@@ -27,11 +27,11 @@ func openWithConnectRule(t *testing.T, d smtp.Decision, err error) *testServer {
 }
 
 func TestConnectionsAreRefused(t *testing.T) {
-	refused := policy.Decision{Rule: "listed", Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "You are listed"}}
+	refused := policy.Decision{Rule: "listed", Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "You are listed"}}
 	for want, d := range map[string]policy.Decision{
 		"554 5.7.1 You are listed":       refused,
-		"421 4.7.1 Deferred by policy, ": {Rule: "later", Do: policy.Defer},
-		"220 relay1.example.com":         {Rule: "friends", Do: policy.Accept},
+		"421 4.7.1 Deferred by policy, ": {Rule: "later", Verdict: policy.Defer},
+		"220 relay1.example.com":         {Rule: "friends", Verdict: policy.Accept},
 	} {
 		h := openWithConnectRule(t, smtp.Decision{Decision: d}, nil)
 		c := h.dial()
@@ -69,15 +69,15 @@ func TestEarlyTalkersAreRejected(t *testing.T) {
 func TestRulesRedirectRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
-			effects := rules.EvaluatedEffects{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Facts.Rcpt.Local}}}
-			switch m.Facts.Rcpt.Local {
+			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Verdict: policy.Accept}}
+			effects := rules.EvaluatedEffects{Rule: "service", Handling: mail.Handling{Add: []string{"X-For: " + m.Input.Rcpt.Local}}}
+			switch m.Input.Rcpt.Local {
 			case "old":
 				effects.To = []mail.Address{{Local: "new", Domain: "example.org"}}
 			case "seen":
 				effects.Copies = []mail.Address{{Local: "archive", Domain: "example.org"}}
 			}
-			d.Said = []rules.EvaluatedEffects{effects}
+			d.Effects = []rules.EvaluatedEffects{effects}
 			return d, nil
 		})
 	})
@@ -93,7 +93,7 @@ func TestRulesRedirectRecipients(t *testing.T) {
 	var got []string
 	for i, r := range a.Envelope.Recipients {
 		got = append(got, r.Address.Local)
-		for _, x := range a.Treatments {
+		for _, x := range a.PolicyActions {
 			if x.AppliesTo(uint32(i)) {
 				got = append(got, x.Handling.Add...)
 			}
@@ -109,20 +109,20 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Connect = stage(func(context.Context, *smtp.StageInput) (smtp.Decision, error) {
 			vars := mail.Vars{{Name: "from", Text: "outside"}}
-			return smtp.Decision{Vars: vars, Said: []rules.EvaluatedEffects{{Rule: "outside", Handling: mail.Handling{Vars: vars}}}}, nil
+			return smtp.Decision{Vars: vars, Effects: []rules.EvaluatedEffects{{Rule: "outside", Handling: mail.Handling{Vars: vars}}}}, nil
 		})
 		o.Policy.Rcpt = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-			if got := m.Facts.Vars.Get("from"); got != "outside" {
+			if got := m.Input.Vars.Get("from"); got != "outside" {
 				t.Errorf("vars.from = %q, want outside", got)
 			}
-			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Do: policy.Accept}}
-			switch local, _, _ := strings.Cut(m.Facts.Rcpt.Local, "-"); local {
+			d := smtp.Decision{Decision: policy.Decision{Rule: "all", Verdict: policy.Accept}}
+			switch local, _, _ := strings.Cut(m.Input.Rcpt.Local, "-"); local {
 			case "marked":
-				d.Said = []rules.EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Marked: yes"}}}}
+				d.Effects = []rules.EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Add: []string{"X-Marked: yes"}}}}
 			case "held":
-				d.Decision = policy.Decision{Rule: "look", Do: policy.Hold}
+				d.Decision = policy.Decision{Rule: "look", Verdict: policy.Hold}
 			case "gone":
-				d.Decision = policy.Decision{Rule: "forget", Do: policy.Discard}
+				d.Decision = policy.Decision{Rule: "forget", Verdict: policy.Discard}
 			}
 			return d, nil
 		})
@@ -139,13 +139,13 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 	if len(a.Envelope.Recipients) != 4 || !slices.Equal(a.Rules, []string{"all", "forget", "look"}) {
 		t.Errorf("recipients = %+v by rules %v, want 4 by all, forget and look", a.Envelope.Recipients, a.Rules)
 	}
-	if len(a.Treatments) != 3 {
-		t.Fatalf("Treatments = %+v, want 3", a.Treatments)
+	if len(a.PolicyActions) != 3 {
+		t.Fatalf("Treatments = %+v, want 3", a.PolicyActions)
 	}
-	outside, mark, held := a.Treatments[0], a.Treatments[1], a.Treatments[2]
+	outside, mark, held := a.PolicyActions[0], a.PolicyActions[1], a.PolicyActions[2]
 	if len(outside.Recipients) != 0 || outside.Handling.Vars.Get("from") != "outside" ||
 		!slices.Equal(mark.Recipients, []uint32{1, 3}) || mark.Rule != "mark" || !slices.Equal(held.Recipients, []uint32{2}) || !held.Hold {
-		t.Errorf("Treatments = %+v, want one for all, mark for recipients 1 and 3, and a hold for 2", a.Treatments)
+		t.Errorf("Treatments = %+v, want one for all, mark for recipients 1 and 3, and a hold for 2", a.PolicyActions)
 	}
 
 	// With no recipient left, nothing is stored and the reply has no ID.
@@ -165,7 +165,7 @@ func TestRuleEffectsAreRecorded(t *testing.T) {
 
 // The client gets the usual rejections, so it cannot tell that its mail is discarded.
 func TestAllMailOfAClientIsDiscarded(t *testing.T) {
-	h := openWithConnectRule(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Do: policy.Discard}}, nil)
+	h := openWithConnectRule(t, smtp.Decision{Decision: policy.Decision{Rule: "trap", Verdict: policy.Discard}}, nil)
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")

@@ -33,9 +33,9 @@ type connState struct {
 	// server is the local address of the connection.
 	server  netip.AddrPort
 	filters filter.Session
-	// rejectedBy is the rule behind the rejection that is about to be sent, and rejectedAs the application name
+	// rejectedBy is the rule behind the rejection that is about to be sent, and rejectedApplication the application name
 	// that its stage assigned.
-	rejectedBy, rejectedAs string
+	rejectedBy, rejectedApplication string
 	// rejectedByLimit is set if that rule is a rate limit.
 	rejectedByLimit bool
 	// certificateIgnored is set once an invalid client certificate has been logged.
@@ -47,8 +47,8 @@ type connState struct {
 	// inputs holds the inputs of the connect stage.
 	inputs policy.RecordedInput
 	// lookups holds the lookups of the connect stage, or is nil.
-	lookups *policy.QueryCache
-	class   classification
+	lookups        *policy.QueryCache
+	classification classification
 	// onClose holds the functions to call when the connection closes.
 	onClose []func()
 }

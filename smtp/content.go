@@ -17,11 +17,11 @@ import (
 // inspectContent runs header completion, filters and content rules, in that order, on a fully received
 // message. It returns the header edits.
 func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.HeaderEdit, error) {
-	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !s.mayEditHeader() && s.client.Login == "" && len(t.policy.Looks.Kept) == 0 {
+	if t.policy.Content == nil && a.Filters == nil && t.senderAuth == nil && !s.mayEditHeader() && s.client.Login == "" && len(t.policy.Inspection.StoredFields) == 0 {
 		return nil, nil // nothing inspects the content
 	}
 	defer s.cancelOnDisconnect(t)()
-	m := &StageInput{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
+	m := &StageInput{Input: s.policyVariables(mail.Address{}), Envelope: &t.envelope, upload: a, ctx: t.trace.ctx}
 	defer s.recordHeaderInputs(t, m)
 	if err := s.completeHeader(m); err != nil {
 		return nil, s.stageFailure(stageContent, err)
@@ -29,14 +29,14 @@ func (s *session) inspectContent(t *transaction, a *inboundStream) ([]mail.Heade
 	if err := s.authorizeAuthors(m); err != nil {
 		return nil, err
 	}
-	unread := s.addContentVariables(t, m)
+	readError := s.addContentVariables(t, m)
 	if err := s.finishFilters(t, a, m); err != nil {
 		return nil, err
 	}
 	if err := s.runContentStage(t, m); err != nil {
 		return nil, err
 	}
-	err := unread()
+	err := readError()
 	if err == nil {
 		err = s.addAuthResults(t, m)
 	}
@@ -56,47 +56,47 @@ func (s *session) cancelOnDisconnect(t *transaction) (end func()) {
 	t.cancels = append(t.cancels, cancel)
 	watchCtx, stop := s.conn.WatchDisconnect(parent)
 	t.trace.ctx = watchCtx
-	before := t.lookups.SetContext(watchCtx)
+	previousCtx := t.lookups.SetContext(watchCtx)
 	return func() {
 		stop()
 		t.trace.ctx = ctx
-		t.lookups.SetContext(before)
+		t.lookups.SetContext(previousCtx)
 	}
 }
 
 // addContentVariables adds lazily computed policy variables about the content to m.Facts. The returned function
 // gives the header error, if any, that made the author fact empty.
-func (s *session) addContentVariables(t *transaction, m *StageInput) (unread func() error) {
-	f := m.Facts
-	failed := error(nil)
+func (s *session) addContentVariables(t *transaction, m *StageInput) (readError func() error) {
+	f := m.Input
+	readErr := error(nil)
 	f.Header = sync.OnceValues(func() (map[string]string, error) {
 		h, err := m.Header()
 		return header.ValuesByName(h.Bytes()), err
 	})
 	f.Author = sync.OnceValue(func() mail.Address {
 		h, err := m.Header()
-		failed = err
+		readErr = err
 		if err != nil {
 			return mail.Address{}
 		}
 		return firstAuthor(h)
 	})
 	f.Content = policy.ContentOf(m.Content)
-	if t.policy.Subjects != nil {
+	if t.policy.RecordSubjectIf != nil {
 		f.Content.Subject = t.capturingSubject(f.Content.Subject)
 	}
-	if len(t.completed) > 0 { // completing the header repairs its addresses
+	if len(t.submissionEdits) > 0 { // completing the header repairs its addresses
 		f.Content.ValidAddresses = func() (bool, error) { return policy.ContentOf(m.unedited().Content).ValidAddresses() }
 	}
 	if v := t.senderAuth; v != nil {
 		original := m.unedited()
-		v.Arrived(t.trace.ctx, original.Content)
+		v.SetContent(t.trace.ctx, original.Content)
 		f.Content.SPF = func() (string, error) { return v.SPF(t.trace.ctx), nil }
-		f.Content.DKIM = v.Domains
+		f.Content.DKIM = v.DKIMDomains
 		f.Content.DMARC = v.DMARC
-		f.Content.DMARCPolicy = v.Wanted
+		f.Content.DMARCPolicy = v.DMARCPolicy
 	}
-	return func() error { return failed }
+	return func() error { return readErr }
 }
 
 // runContentStage runs the content stage and applies its decision to the transaction.
@@ -104,12 +104,12 @@ func (s *session) runContentStage(t *transaction, m *StageInput) error {
 	if t.policy.Content == nil {
 		return nil
 	}
-	m.Facts.Size = t.size
-	m.Facts.Recipients = len(t.envelope.Recipients)
+	m.Input.Size = t.size
+	m.Input.Recipients = len(t.envelope.Recipients)
 	m.actions = t.actions.List
-	d, refused := s.runStage(stageContent, t.policy.Content, m)
-	if refused != nil {
-		return refused
+	d, rejected := s.runStage(stageContent, t.policy.Content, m)
+	if rejected != nil {
+		return rejected
 	}
 	if err := s.applyContentDecision(t, &d); err != nil {
 		return err
@@ -137,30 +137,30 @@ func (s *session) applyContentDecision(t *transaction, d *Decision) error {
 	if d.Rule != "" {
 		t.addRule(d.Rule)
 	}
-	for _, effect := range d.Said {
+	for _, effect := range d.Effects {
 		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: effect.Rule, Handling: effect.Handling})
 	}
-	if result := d.Judged; result != nil {
+	if result := d.ContentResult; result != nil {
 		t.archives = append(t.archives, result.Archives...)
 		for _, rule := range result.CopyRules {
 			t.addCopyRule(rule)
 		}
-		for _, rule := range result.By {
+		for _, rule := range result.Rules {
 			t.addRule(rule)
 		}
-		for _, removed := range result.Gone {
+		for _, removed := range result.Discarded {
 			t.discards.drop(removed.Rcpt, removed.Rule)
 		}
-		if d.Do != policy.Discard { // otherwise one log line lists them all
-			for _, removed := range result.Gone {
+		if d.Verdict != policy.Discard { // otherwise one log line lists them all
+			for _, removed := range result.Discarded {
 				s.logDiscardedRecipient(removed.Rcpt, removed.Rule)
 				t.recorded.lastRemovingRule = removed.Rule
 			}
-			t.envelope.Recipients = result.Letter.Recipients
-			t.actions.List = result.Letter.Treatments
+			t.envelope.Recipients = result.Message.Recipients
+			t.actions.List = result.Message.PolicyActions
 		}
 	}
-	switch d.Do {
+	switch d.Verdict {
 	case policy.Discard:
 		t.discards.rule = d.Rule
 		return errDiscarded
@@ -176,7 +176,7 @@ func (s *session) addAuthResults(t *transaction, m *StageInput) error {
 	if t.senderAuth == nil {
 		return nil
 	}
-	wanted, err := t.policy.Looks.Results.Eval(m.Facts)
+	wanted, err := t.policy.Inspection.AddAuthResultsIf.Eval(m.Input)
 	if err != nil {
 		return err
 	}
@@ -184,7 +184,7 @@ func (s *session) addAuthResults(t *transaction, m *StageInput) error {
 	if err != nil {
 		return err
 	}
-	if wanted || t.senderAuth.Asked() {
+	if wanted || t.senderAuth.HasResults() {
 		r, err := t.senderAuth.Results()
 		if err != nil {
 			return err
@@ -192,7 +192,7 @@ func (s *session) addAuthResults(t *transaction, m *StageInput) error {
 		return s.rewriteHeader(m, r.Stamp(h))
 	}
 	original := len(h)
-	h = slices.DeleteFunc(h, func(f header.Field) bool { return authresults.Forged(f, s.server.o.Hostname) })
+	h = slices.DeleteFunc(h, func(f header.Field) bool { return authresults.IsForged(f, s.server.o.Hostname) })
 	if len(h) == original {
 		return nil
 	}
@@ -213,16 +213,16 @@ func (s *session) rewriteHeader(m *StageInput, to header.Header) error {
 }
 
 // splitTopEdits separates the fields that go above our Received header from the remaining edits.
-func (t *transaction) splitTopEdits(edits []mail.HeaderEdit) (above string, rest []mail.HeaderEdit) {
-	if t.topmost == "" || len(edits) == 0 || edits[0].At > 0 || !strings.HasPrefix(edits[0].Put, t.topmost) {
+func (t *transaction) splitTopEdits(edits []mail.HeaderEdit) (fieldsAbove string, rest []mail.HeaderEdit) {
+	if t.fieldsAboveReceived == "" || len(edits) == 0 || edits[0].Offset > 0 || !strings.HasPrefix(edits[0].Insert, t.fieldsAboveReceived) {
 		return "", edits
 	}
 	rest = slices.Clone(edits)
-	rest[0].Put = rest[0].Put[len(t.topmost):]
-	if rest[0].Put == "" && rest[0].Cut == 0 {
+	rest[0].Insert = rest[0].Insert[len(t.fieldsAboveReceived):]
+	if rest[0].Insert == "" && rest[0].RemoveLength == 0 {
 		rest = rest[1:]
 	}
-	return t.topmost, rest
+	return t.fieldsAboveReceived, rest
 }
 
 // diffHeader returns the edits that turn from into to. It fails if they exceed the limits or the cluster
@@ -238,15 +238,15 @@ func (s *session) diffHeader(from, to header.Header) ([]mail.HeaderEdit, error) 
 	}
 	added := 0
 	for _, x := range edits {
-		added += len(x.Put)
-		e.EightBit = e.EightBit || hasEightBit([]byte(x.Put))
+		added += len(x.Insert)
+		e.EightBit = e.EightBit || hasEightBit([]byte(x.Insert))
 	}
 	if added > maxAddedBytes {
 		return nil, fmt.Errorf("cannot add %d bytes to the header; the limit is %d", added, maxAddedBytes)
 	}
 	// Defer the message until every member supports header edits. Otherwise it would be delivered without
 	// them.
-	if err := s.server.o.Store.MayEditHeader(); err != nil {
+	if err := s.server.o.Store.CheckHeaderEdits(); err != nil {
 		return nil, fmt.Errorf("the header cannot be changed: %w", err)
 	}
 	return edits, nil

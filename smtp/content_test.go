@@ -45,10 +45,10 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 			t.Fatal(err)
 		}
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict" && `+isSpam), Own: true, Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"}},
-			{Name: "drop", If: contentCondition(t, env, `rcpt.local == "drop" && `+isSpam), Own: true, Do: policy.Discard},
-			{Name: "junk", If: contentCondition(t, env, isSpam), Own: true, Effects: rules.Effects{Set: []rules.Assignment{{Name: "folder", To: folder}}}},
-			{Name: "look", If: contentCondition(t, env, `rcpt.local == "hold" && `+isSpam), Own: true, Do: policy.Hold},
+			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict" && `+isSpam), PerRecipient: true, Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "No spam"}},
+			{Name: "drop", If: contentCondition(t, env, `rcpt.local == "drop" && `+isSpam), PerRecipient: true, Verdict: policy.Discard},
+			{Name: "junk", If: contentCondition(t, env, isSpam), PerRecipient: true, Effects: rules.Effects{Set: []rules.Assignment{{Name: "folder", Value: folder}}}},
+			{Name: "look", If: contentCondition(t, env, `rcpt.local == "hold" && `+isSpam), PerRecipient: true, Verdict: policy.Hold},
 		}
 	})
 	c := h.dial()
@@ -64,21 +64,21 @@ func TestContentRulesRunPerRecipient(t *testing.T) {
 		t.Errorf("accepted for %v by %q, want 2 recipients by inbound, drop and look", a.Envelope.Recipients, a.Rules)
 	}
 	byRule := map[string]event.PolicyAction{}
-	for _, x := range a.Treatments {
+	for _, x := range a.PolicyActions {
 		byRule[x.Rule+x.Handling.Vars.Get("folder")] = x
 	}
 	if x, ok := byRule["junkjunk of free"]; !ok || !x.AppliesTo(1) || x.AppliesTo(0) {
-		t.Errorf("treatments = %+v, want the junk marking for recipient 1 only", a.Treatments)
+		t.Errorf("treatments = %+v, want the junk marking for recipient 1 only", a.PolicyActions)
 	}
 	if x := byRule["look"]; !x.Hold || !x.AppliesTo(0) || x.AppliesTo(1) {
-		t.Errorf("treatments = %+v, want a hold for recipient 0 only", a.Treatments)
+		t.Errorf("treatments = %+v, want a hold for recipient 0 only", a.PolicyActions)
 	}
 	if !strings.Contains(h.log.String(), "msg=discarded client=127.0.0.1 helo=x from=a@example.net to=drop@example.org rule=drop") {
 		t.Error("the log does not name the discarded recipient")
 	}
 	for _, content := range []string{"Subject: x\r\n\r\nham\r\n", "no header at all\r\n"} {
-		if a := h.accepted(idOf(t, c.sendTo(content, "250", "strict", "drop"))); len(a.Treatments) != 0 || len(a.Envelope.Recipients) != 2 {
-			t.Errorf("treatments of a clean message = %+v, want none and 2 recipients", a.Treatments)
+		if a := h.accepted(idOf(t, c.sendTo(content, "250", "strict", "drop"))); len(a.PolicyActions) != 0 || len(a.Envelope.Recipients) != 2 {
+			t.Errorf("treatments of a clean message = %+v, want none and 2 recipients", a.PolicyActions)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 			}
 			return created
 		}
-		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Assignment{{Name: "team", To: text("${rcpt.local}s")}}}, Do: policy.Accept}}
+		o.Policy.Rcpt = smtp.Rules{{Name: "team", Effects: rules.Effects{Set: []rules.Assignment{{Name: "team", Value: text("${rcpt.local}s")}}}, Verdict: policy.Accept}}
 		o.Policy.Content = smtp.ContentRules{
 			{Name: "sales", If: contentCondition(t, env, `vars.team == "sales"`), Effects: rules.Effects{To: text("till@example.org"), Copy: text("archive@example.org")}},
 		}
@@ -106,7 +106,7 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 	var got []string
 	for i, r := range a.Envelope.Recipients {
 		text := r.Address.Local + " " + r.Original
-		for _, x := range a.Treatments {
+		for _, x := range a.PolicyActions {
 			if x.AppliesTo(uint32(i)) {
 				text += " " + x.Handling.Vars.Get("team")
 			}
@@ -124,7 +124,7 @@ func TestContentRulesSeeEarlierVariables(t *testing.T) {
 // An unparsable header is rejected permanently, even if a rule needs only From.
 func TestLongHeaderIsRefused(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Content = smtp.ContentRules{{Name: "author", If: contentCondition(t, o.Policy.Env, `from.domain == "example.com"`), Do: policy.Reject}}
+		o.Policy.Content = smtp.ContentRules{{Name: "author", If: contentCondition(t, o.Policy.Env, `from.domain == "example.com"`), Verdict: policy.Reject}}
 	})
 	c := h.dial()
 	c.expectReply("220")
@@ -141,7 +141,7 @@ func TestUnreadableContentPassesNoRule(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			o.Policy.Content = smtp.ContentRules{{Name: "programs", If: programs, Do: do, Skip: true}}
+			o.Policy.Content = smtp.ContentRules{{Name: "programs", If: programs, Verdict: do, SkipOnError: true}}
 		})
 		c := h.dial()
 		c.expectReply("220")

@@ -71,17 +71,17 @@ func (s *session) Data(r io.Reader) error {
 	if err != nil {
 		return s.rejectMessage(t, err)
 	}
-	if h.Received > s.server.limits.Load().Received {
+	if h.ReceivedCount > s.server.limits.Load().MaxReceivedFields {
 		return s.rejectMessage(t, rejectLoop.reply())
 	}
 	if len(t.envelope.Recipients) == 0 { // rules discarded every recipient
 		return s.discardContent(t, r, head, *buf.bytes, &h)
 	}
-	if h.Over {
+	if h.Done {
 		t.recordAuthor(head)
 	}
 	t.applyRedirects()
-	if err := s.completeHeaderEarly(t, head, h.Over); err != nil {
+	if err := s.completeHeaderEarly(t, head, h.Done); err != nil {
 		return s.rejectMessage(t, err)
 	}
 	if err := s.rewriteSender(rewrite.EnvelopeFrom); err != nil {
@@ -107,7 +107,7 @@ const chunkPause = 250 * time.Millisecond
 
 // throttle pauses a session for chunkPause if memory is low.
 func (s *Server) throttle(ctx context.Context) {
-	if !s.o.Pressed() {
+	if !s.o.MemoryPressure() {
 		return
 	}
 	timer := time.NewTimer(chunkPause)
@@ -121,7 +121,7 @@ func (s *Server) throttle(ctx context.Context) {
 // readHead reads into buf until the header ends, the content ends or buf is full, and returns the bytes read.
 func readHead(r io.Reader, buf []byte, h *HeaderScanner) ([]byte, error) {
 	n := 0
-	for !h.Over && len(buf)-n >= 2 {
+	for !h.Done && len(buf)-n >= 2 {
 		m, err := r.Read(buf[n:])
 		h.Scan(buf[n : n+m])
 		n += m
@@ -171,7 +171,7 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 		}
 		p = (*buf.bytes)[:n]
 		h.Scan(p)
-		if h.Received > s.server.limits.Load().Received {
+		if h.ReceivedCount > s.server.limits.Load().MaxReceivedFields {
 			upload.Abort()
 			return "", rejectLoop.reply()
 		}
@@ -189,10 +189,10 @@ func (s *session) store(t *transaction, head []byte, r io.Reader, buf *pooledBuf
 // prepareSubmission runs every step between the last byte of a message and its commit, and returns the
 // metadata to store with the content.
 func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *HeaderScanner) (intake.Submission, error) {
-	t.recorded.whole = true
+	t.recorded.contentComplete = true
 	t.recorded.size = t.size
 	// RFC 8689, section 4.1: the TLS-Required header is ignored if REQUIRETLS was given.
-	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.MayWish()
+	t.envelope.TLSOptional = !t.envelope.RequireTLS && h.TLSOptional() && s.server.o.Store.SupportsExtendedParameters()
 	if err := s.countActualSize(t); err != nil {
 		return intake.Submission{}, err
 	}
@@ -218,22 +218,22 @@ func (s *session) prepareSubmission(t *transaction, upload *inboundStream, h *He
 	}
 	above, below := t.splitTopEdits(edits)
 	submission := intake.Submission{
-		Envelope: t.envelope,
-		Client:   s.client,
-		HeaderID: headerID,
-		Subject:  subject,
-		Trace:    t.trace.eventTrace(),
-		Rules:    append(slices.Clip(t.rules), t.copyRules...),
-		Release:  t.release,
-		Header:   below,
-		Above:    above,
+		Envelope:            t.envelope,
+		Client:              s.client,
+		HeaderID:            headerID,
+		Subject:             subject,
+		Trace:               t.trace.eventTrace(),
+		Rules:               append(slices.Clip(t.rules), t.copyRules...),
+		ReleaseAt:           t.releaseAt,
+		Header:              below,
+		FieldsAboveReceived: above,
 
-		Treatments: t.actions.List, Application: s.state.app.Event(), Assigned: t.assigned(), Inputs: string(s.acceptedInputs(t, withSubject)),
+		PolicyActions: t.actions.List, Application: s.state.app.Event(), AssignedApplication: t.assignedApplication(), Inputs: string(s.acceptedInputs(t, withSubject)),
 		OwnClient: s.IsOwnClient(),
 	}
 	omitted := t.omittedRecipients()
 	submission.Omitted = omitted.listed
-	submission.MoreOmitted = omitted.more
+	submission.MoreOmitted = omitted.unlistedCount
 	submission.Journal, err = s.buildJournalReport(t, &submission, upload, edits)
 	if err != nil {
 		return intake.Submission{}, s.stageFailure(stageJournal, err)
@@ -252,8 +252,8 @@ func (s *session) beginUpload(t *transaction, head []byte, fingerprint *intake.F
 	chain, err := s.filterChain(t)
 	if err == nil && len(chain) > 0 {
 		a.Filters, err = chain.Begin(t.trace.receiveContext(), s.filterMail(t), s.policyVariables(mail.Address{}))
-		a.First = t.withCompletedHeader(head)
-		a.Late = s.submission != nil && t.completed == nil
+		a.FirstChunkForFilters = t.withCompletedHeader(head)
+		a.DelayFilters = s.submission != nil && t.submissionEdits == nil
 	}
 	if err != nil {
 		return nil, s.stageFailure(stageFilters, err)
@@ -298,7 +298,7 @@ func (s *session) rejectMessage(t *transaction, err error) error {
 		t.trace.span.RecordError(err)
 	}
 	t.trace.span.SetStatus(codes.Error, s.redactSubject(reply.Message))
-	s.server.metrics.Refused(t.trace.ctx, reason)
+	s.server.metrics.countRejection(t.trace.ctx, reason)
 	return reply
 }
 
@@ -338,8 +338,8 @@ func (s *session) recordAccepted(t *transaction, id mail.MessageID) {
 		attrs = append(attrs, slog.String("from_given", t.originalSender.String()))
 		t.trace.span.SetAttributes(attribute.String("smtp.from.given", t.originalSender.String()))
 	}
-	if !t.release.IsZero() {
-		attrs = append(attrs, slog.Time("release", t.release.UTC()))
+	if !t.releaseAt.IsZero() {
+		attrs = append(attrs, slog.Time("release", t.releaseAt.UTC()))
 	}
 	if by := t.envelope.DeliverBy; !by.IsZero() {
 		attrs = append(attrs, slog.Time("deliver_by", by.At))

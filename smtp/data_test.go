@@ -39,8 +39,8 @@ func TestContentIsIndependentOfReads(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := open(t, func(o *smtp.Options) {
-				o.Limits.Received = 3
-				o.Listeners[0].Own.Once = "loopback"
+				o.Limits.MaxReceivedFields = 3
+				o.Listeners[0].Options.Deduplicate = "loopback"
 			})
 			c := h.dialWrapped(wrap)
 			for _, lines := range []int{0, 5000} {

@@ -23,7 +23,7 @@ func TestDeliverBy(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.Policy.Env = env
-			o.Listeners[0].DeliverByFrom, o.Listeners[0].DeliverByLeast = "inside", time.Minute
+			o.Listeners[0].DeliverByFrom, o.Listeners[0].MinDeliverBy = "inside", time.Minute
 		})
 	}
 	h := run("127.0.0.0/8")

@@ -51,39 +51,39 @@ func (s *session) runStage(name string, stage Stage, m *StageInput) (Decision, *
 	start := time.Now()
 	d, span, err := s.decideTraced(ctx, name, stage, m)
 	if err == nil {
-		instead := d.IfTaken
+		conditional := d.IfAccepted
 		if name == stageRcpt { // a recipient that no rule accepts is rejected
-			instead = d.IfRefused
+			conditional = d.IfRejected
 		}
-		if d.Do == "" && instead.Do != "" {
-			d.Decision = instead
+		if d.Verdict == "" && conditional.Verdict != "" {
+			d.Decision = conditional
 		}
 		err = normalizeDecision(name, &d.Decision)
 	}
-	if changing := t.policy.Sources.Changing; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(start) {
+	if changing := t.policy.Sources.TablesChangedSince; err == nil && d.Reply.Code/100 == 5 && changing != nil && changing(start) {
 		// An address that was just added to a table must not be rejected permanently.
-		d.Do = policy.Defer
+		d.Verdict = policy.Defer
 		d.Reply = mail.Reply{Code: 451, Enhanced: "4.3.0", Text: "a table is being updated, try again later: " + d.Reply.Text}
 	}
 	endStageSpan(span, &d, s.redactError(err))
 	if err != nil {
 		return Decision{}, s.stageFailure(name, err)
 	}
-	s.server.metrics.Decided(ctx, name, d.Do)
-	s.classifyMail(name, m.Facts, &d)
+	s.server.metrics.countVerdict(ctx, name, d.Verdict)
+	s.classifyMail(name, m.Input, &d)
 	s.countLimitedLogin(ctx, &d.Decision)
 	s.reportLimited(&d.Decision, d.assignedName())
-	s.logNotes(ctx, name, d.Notes)
+	s.logRuleEntries(ctx, name, d.LogEntries)
 	s.delay(ctx, d.Delay)
-	switch d.Do {
+	switch d.Verdict {
 	case "", policy.Accept, policy.Discard, policy.Hold:
 		return d, nil
 	}
-	to := m.Facts.Rcpt.String()
+	to := m.Input.Rcpt.String()
 	if m.upload != nil {
 		to = formatRecipients(m.Envelope.Recipients)
 	}
-	s.state.rejectedAs = d.assignedName()
+	s.state.rejectedApplication = d.assignedName()
 	return Decision{}, s.rejectByRule(name, &d.Decision, to)
 }
 
@@ -92,15 +92,15 @@ func (s *session) rejectByRule(name string, d *policy.Decision, to string) *reje
 	s.state.rejectedBy = d.Rule
 	s.server.o.Log.InfoContext(s.conn.Context(), "refused", "stage", name, "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to, "rule", d.Rule, "reply", s.redactSubject(d.Reply.String()))
-	if d.Limited {
+	if d.RateLimited {
 		return &rejection{toSMTPError(d.Reply), "rate"}
 	}
 	return &rejection{toSMTPError(d.Reply), "policy"}
 }
 
-// logNotes logs the messages of rules, the reasons why rules were skipped, and the verdicts of trial rules.
-func (s *session) logNotes(ctx context.Context, name string, notes []rules.LogEntry) {
-	for _, n := range notes {
+// logRuleEntries logs the messages of rules, the reasons why rules were skipped, and the verdicts of trial rules.
+func (s *session) logRuleEntries(ctx context.Context, name string, logEntries []rules.LogEntry) {
+	for _, n := range logEntries {
 		if n.Text != "" {
 			level := slog.LevelInfo
 			if n.Warn {
@@ -116,19 +116,19 @@ func (s *session) logNotes(ctx context.Context, name string, notes []rules.LogEn
 			continue
 		}
 		s.server.o.Log.InfoContext(ctx, "trial rule matched", "stage", name, "rule", n.Rule, "client", s.client.IP,
-			"from", s.tx.envelope.From.String(), "verdict", string(n.Would.Do), "reply", s.redactSubject(n.Would.Reply.String()))
+			"from", s.tx.envelope.From.String(), "verdict", string(n.DryRunDecision.Verdict), "reply", s.redactSubject(n.DryRunDecision.Reply.String()))
 	}
 }
 
 // delay waits before the reply. The total delay of a transaction is capped at rules.MaxDelay, so that the
 // client does not time out.
 func (s *session) delay(ctx context.Context, limit time.Duration) {
-	limit = min(limit, rules.MaxDelay-s.tx.delayed)
+	limit = min(limit, rules.MaxDelay-s.tx.totalDelay)
 	if limit <= 0 {
 		return
 	}
-	s.tx.delayed += limit
-	defer tracing.Waited(ctx, "policy.delay", time.Now())
+	s.tx.totalDelay += limit
+	defer tracing.RecordWait(ctx, "policy.delay", time.Now())
 	timer := time.NewTimer(limit)
 	defer timer.Stop()
 	select {
@@ -137,7 +137,7 @@ func (s *session) delay(ctx context.Context, limit time.Duration) {
 	}
 }
 
-// decideWithTimeout calls stage.Decide with the StageTime timeout. Built-in rules and replays run without it:
+// decideWithTimeout calls stage.Decide with the StageTimeout timeout. Built-in rules and replays run without it:
 // rules block only on lookups, which have their own timeouts.
 func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *StageInput) (Decision, error) {
 	switch stage.(type) {
@@ -147,7 +147,7 @@ func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *StageIn
 	if s.state.replayed {
 		return stage.Decide(ctx, m)
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.tx.policy.StageTime)
+	ctx, cancel := context.WithTimeout(ctx, s.tx.policy.StageTimeout)
 	defer cancel()
 	return stage.Decide(ctx, m)
 }
@@ -155,18 +155,18 @@ func (s *session) decideWithTimeout(ctx context.Context, stage Stage, m *StageIn
 // normalizeDecision validates a verdict and fills in its default reply. A rejection must have a 4xx or 5xx
 // reply, or the client would believe that its message was accepted.
 func normalizeDecision(name string, d *policy.Decision) error {
-	if d.Do == "" && name == stageRcpt { // relaying is denied by default
-		*d = policy.Decision{Do: policy.Reject, Reply: mail.RelayingDenied()}
+	if d.Verdict == "" && name == stageRcpt { // relaying is denied by default
+		*d = policy.Decision{Verdict: policy.Reject, Reply: mail.RelayingDenied()}
 	}
-	switch d.Do {
+	switch d.Verdict {
 	case "", policy.Accept, policy.Discard, policy.Hold:
 		return nil
 	case policy.Reject, policy.Defer: // the reply is checked below
 	default:
-		return fmt.Errorf("rule %s: %q is not a valid verdict", d.Rule, d.Do)
+		return fmt.Errorf("rule %s: %q is not a valid verdict", d.Rule, d.Verdict)
 	}
 	if d.Reply == (mail.Reply{}) {
-		d.Reply = d.Do.Reply()
+		d.Reply = d.Verdict.Reply()
 	}
 	if class := d.Reply.Code / 100; class != 4 && class != 5 {
 		return fmt.Errorf("rule %s: the reply %q must have a 4xx or 5xx code", d.Rule, d.Reply)
@@ -205,9 +205,9 @@ func malformedReply(err error) *gosmtp.SMTPError {
 	return &reply
 }
 
-// deferForError passes a policy error to Options.PolicyFailed, and returns the temporary rejection for it.
+// deferForError passes a policy error to Options.OnPolicyError, and returns the temporary rejection for it.
 func (s *session) deferForError(err error) *rejection {
-	if report := s.server.o.PolicyFailed; report != nil && !s.state.replayed {
+	if report := s.server.o.OnPolicyError; report != nil && !s.state.replayed {
 		report(err)
 	}
 	return &rejection{rejectPolicyFailed.reply(), "policy_error"}
@@ -215,12 +215,12 @@ func (s *session) deferForError(err error) *rejection {
 
 // logLevelFor returns the log level and operator advice for a rule error. An unresponsive service causes an
 // occasional warning with advice, not one per deferred message.
-func logLevelFor(err error, otherwise slog.Level) (level slog.Level, advice string) {
-	var unanswered *policy.UnavailableError
-	if !errors.As(err, &unanswered) {
-		return otherwise, ""
+func logLevelFor(err error, defaultLevel slog.Level) (level slog.Level, advice string) {
+	var unavailableErr *policy.UnavailableError
+	if !errors.As(err, &unavailableErr) {
+		return defaultLevel, ""
 	}
-	level = unanswered.Level()
+	level = unavailableErr.Level()
 	if level == slog.LevelWarn {
 		advice = ": mail is being deferred. Check that the service the rule queries is reachable, or set on_error: skip on the rule"
 	}
@@ -229,19 +229,19 @@ func logLevelFor(err error, otherwise slog.Level) (level slog.Level, advice stri
 
 // runRcptStage runs the rcpt stage for a recipient. It returns the decision, or the SMTP reply as an error if
 // the recipient is rejected.
-func (s *session) runRcptStage(facts *policy.Input) (Decision, error) {
+func (s *session) runRcptStage(input *policy.Input) (Decision, error) {
 	stage := s.tx.policy.Rcpt
 	if stage == nil {
 		stage = Rules(nil)
 	}
-	d, refused := s.runStage(stageRcpt, stage, &StageInput{Facts: facts, Envelope: &s.tx.envelope})
-	if refused != nil {
-		s.server.metrics.Refused(s.conn.Context(), refused.reason)
-		return d, refused.SMTPError
+	d, rejected := s.runStage(stageRcpt, stage, &StageInput{Input: input, Envelope: &s.tx.envelope})
+	if rejected != nil {
+		s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+		return d, rejected.SMTPError
 	}
-	if s.state.connectDecision.Do == policy.Discard {
+	if s.state.connectDecision.Verdict == policy.Discard {
 		d.Decision = s.state.connectDecision
-	} else if s.tx.overLimit.Do == policy.Discard {
+	} else if s.tx.overLimit.Verdict == policy.Discard {
 		d.Decision = s.tx.overLimit
 	}
 	return d, nil

@@ -23,9 +23,9 @@ func TestResubmissionIsDeduplicated(t *testing.T) {
 	local, off := filepath.Join(dir, "a"), filepath.Join(dir, "b")
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners = append(o.Listeners,
-			smtp.Listener{Name: "inside", Address: "127.0.0.1:0", Own: smtp.ListenerOptions{Once: "loopback"}},
+			smtp.Listener{Name: "inside", Address: "127.0.0.1:0", Options: smtp.ListenerOptions{Deduplicate: "loopback"}},
 			smtp.Listener{Name: "local", Address: local},
-			smtp.Listener{Name: "off", Address: off, Own: smtp.ListenerOptions{Once: "off"}})
+			smtp.Listener{Name: "off", Address: off, Options: smtp.ListenerOptions{Deduplicate: "off"}})
 		o.Listen = func(address string) (net.Listener, error) {
 			if strings.HasPrefix(address, "/") {
 				return net.Listen("unix", address)
@@ -75,13 +75,13 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 	f := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
 		body := fmt.Sprintf("body %d\r\n%s", checks.Add(1), strings.Repeat("of a milter\r\n", 10_000))
 		return filter.Finding{
-			Edits: []filter.Edit{{Do: filter.EditAdd, Name: "X-Seen", Value: "yes"}},
+			Edits: []filter.Edit{{Kind: filter.EditAdd, Name: "X-Seen", Value: "yes"}},
 			Body:  func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(body)), nil },
 		}, nil
 	}}
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Looks.Filters = filter.Chain{{Name: "look", Modifies: true, Filter: f}}
-		o.Listeners[0].Own.Once = "loopback"
+		o.Policy.Inspection.Filters = filter.Chain{{Name: "look", Modifies: true, Filter: f}}
+		o.Listeners[0].Options.Deduplicate = "loopback"
 	})
 	send := func(content string) mail.MessageID {
 		t.Helper()
@@ -110,7 +110,7 @@ func TestResubmissionThroughMilterIsDeduplicated(t *testing.T) {
 
 // A message is not deduplicated against one that has failed for any recipient, however often that happens.
 func TestMessageIsAcceptedAgainAfterAFailure(t *testing.T) {
-	h := open(t, func(o *smtp.Options) { o.Listeners[0].Own.Once = "loopback" })
+	h := open(t, func(o *smtp.Options) { o.Listeners[0].Options.Deduplicate = "loopback" })
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")
@@ -128,7 +128,7 @@ func TestMessageIsAcceptedAgainAfterAFailure(t *testing.T) {
 		if round < 3 && send() != id {
 			t.Errorf("round %d: the resubmission of a queued message is a new one", round)
 		}
-		if err := h.queue.Resolve(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{1}}}}); err != nil {
+		if err := h.queue.CommitOutcome(t.Context(), queue.Outcome{ID: id, Events: []event.Event{&event.Failed{Recipients: []uint32{1}}}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -143,7 +143,7 @@ func queueIDOf(reply string) mail.MessageID {
 // The token and the recipients alone identify a retry of the sendmail command, even for a client in "deduplicate".
 func TestRetryTokenIdentifiesASubmission(t *testing.T) {
 	for _, once := range []string{"", "loopback"} {
-		h := open(t, func(o *smtp.Options) { o.Listeners[0].Own.Once = once })
+		h := open(t, func(o *smtp.Options) { o.Listeners[0].Options.Deduplicate = once })
 		c := h.dial()
 		c.expectReply("220")
 		c.command("EHLO x", "250")

@@ -19,7 +19,7 @@ import (
 func withPlaintextLogins(t *testing.T, network string, mode smtp.TLSMode) *testServer {
 	return open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
-		o.Listeners = []smtp.Listener{{Name: "devices", Address: "127.0.0.1:0", TLS: mode, Logins: []string{"staff"}, Own: smtp.ListenerOptions{PlaintextLogins: network}}}
+		o.Listeners = []smtp.Listener{{Name: "devices", Address: "127.0.0.1:0", TLS: mode, Logins: []string{"staff"}, Options: smtp.ListenerOptions{PlaintextLogins: network}}}
 		o.Policy = testPolicy(t, `client.login != ""`)
 		o.Policy.Logins = fakeLogins{}
 	})
@@ -78,10 +78,10 @@ func TestFiltersWaitBrieflyForClientName(t *testing.T) {
 			return filter.Finding{}, nil
 		}}
 		c := open(t, func(o *smtp.Options) {
-			o.Listeners[0].Own.NoReverseDNS = test.off
+			o.Listeners[0].Options.NoReverseDNS = test.off
 			o.Policy.ClientNames = test.required
-			o.Policy.Looks.Filters = filter.Chain{{Name: "scan", IgnoresClient: test.ignoresClient, Filter: f}}
-			o.Reverse = func(ctx context.Context, _ netip.Addr) (string, error) {
+			o.Policy.Inspection.Filters = filter.Chain{{Name: "scan", IgnoresClient: test.ignoresClient, Filter: f}}
+			o.LookupReverse = func(ctx context.Context, _ netip.Addr) (string, error) {
 				lookups.Add(1)
 				if deadline, _ := ctx.Deadline(); test.slow && time.Until(deadline) <= 2*time.Second {
 					return "", errors.New("timeout")

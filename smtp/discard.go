@@ -48,8 +48,8 @@ type discardList struct {
 	rule string
 }
 
-// noteReplacements records what becomes of a recipient that was rewritten to address, given the effects of its rules.
-func (l *discardList) noteReplacements(given, address mail.Address, effects []rules.EvaluatedEffects) {
+// recordReplacements records what becomes of a recipient that was rewritten to address, given the effects of its rules.
+func (l *discardList) recordReplacements(given, address mail.Address, effects []rules.EvaluatedEffects) {
 	var to []mail.Address
 	if address != given {
 		to = []mail.Address{address}
@@ -78,16 +78,16 @@ func (l *discardList) drop(address mail.Address, rule string) {
 
 // dropFiltered records the recipients that filters have removed.
 func (l *discardList) dropFiltered(found *filter.Findings) {
-	if len(found.All.RemoveRcpt) == 0 {
+	if len(found.Combined.RemoveRcpt) == 0 {
 		return
 	}
 	remover := map[mail.Address]string{}
-	for _, name := range slices.Sorted(maps.Keys(found.By)) {
-		for _, address := range found.By[name].RemoveRcpt {
+	for _, name := range slices.Sorted(maps.Keys(found.ByFilter)) {
+		for _, address := range found.ByFilter[name].RemoveRcpt {
 			remover[address] = name
 		}
 	}
-	for _, address := range found.All.RemoveRcpt {
+	for _, address := range found.Combined.RemoveRcpt {
 		l.drop(address, remover[address])
 	}
 }
@@ -101,9 +101,9 @@ func (t *transaction) discardMessage(rule string) error {
 
 // discardedRecipients returns the recipients that the client gave and that have been discarded, or all of them if the
 // whole message has. Copies that rules have added are left out, since the sender's team must not learn of them.
-func (t *transaction) discardedRecipients(whole bool) []discardedRecipient {
+func (t *transaction) discardedRecipients(wholeMessage bool) []discardedRecipient {
 	l := &t.discards
-	if !whole && len(l.dropped) == 0 {
+	if !wholeMessage && len(l.dropped) == 0 {
 		return l.recipients
 	}
 	all := slices.Clone(l.recipients)
@@ -123,7 +123,7 @@ func (t *transaction) discardedRecipients(whole bool) []discardedRecipient {
 		for _, address := range addresses {
 			if rule, dropped := l.dropped[address]; dropped {
 				all = append(all, discardedRecipient{given, address, discardCause{"data", rule}})
-			} else if whole {
+			} else if wholeMessage {
 				all = append(all, discardedRecipient{given, address, discardCause{"data", l.rule}})
 			}
 		}
@@ -131,10 +131,10 @@ func (t *transaction) discardedRecipients(whole bool) []discardedRecipient {
 	return all
 }
 
-// reportDiscards passes the discarded recipients of an acknowledged message to Options.Discarded. id is "" if the
+// reportDiscards passes the discarded recipients of an acknowledged message to Options.OnDiscarded. id is "" if the
 // message was not queued.
 func (s *session) reportDiscards(t *transaction, headerID string, id mail.MessageID) {
-	if s.server.o.Discarded == nil {
+	if s.server.o.OnDiscarded == nil {
 		return
 	}
 	var causes []discardCause
@@ -158,7 +158,7 @@ func (s *session) reportDiscards(t *transaction, headerID string, id mail.Messag
 				}
 			}
 			d.To = slices.Compact(d.To)
-			s.server.o.Discarded(d)
+			s.server.o.OnDiscarded(d)
 		}
 	}
 }

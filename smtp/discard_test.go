@@ -19,7 +19,7 @@ func TestDiscardsAreReportedOnceAcknowledged(t *testing.T) {
 	var got []string
 	milter := &fakeFilter{find: func(_ *filter.Mail, content string) (f filter.Finding, _ error) {
 		if strings.Contains(content, "virus") {
-			f.Decision.Do = policy.Discard
+			f.Decision.Verdict = policy.Discard
 		}
 		f.RemoveRecipient(mail.Address{Local: "removed", Domain: "example.org"})
 		return f, nil
@@ -27,15 +27,15 @@ func TestDiscardsAreReportedOnceAcknowledged(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		env := o.Policy.Env
 		o.Policy.Rcpt = smtp.Rules{
-			{Name: "staging", If: contentCondition(t, env, `rcpt.local == "early"`), Do: policy.Discard},
-			{Name: "all", If: contentCondition(t, env, "true"), Do: policy.Accept},
+			{Name: "staging", If: contentCondition(t, env, `rcpt.local == "early"`), Verdict: policy.Discard},
+			{Name: "all", If: contentCondition(t, env, "true"), Verdict: policy.Accept},
 		}
 		o.Policy.Content = smtp.ContentRules{
-			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict"`), Own: true, Do: policy.Reject},
-			{Name: "junk", If: contentCondition(t, env, `rcpt.local.startsWith("late")`), Own: true, Do: policy.Discard},
+			{Name: "strict", If: contentCondition(t, env, `rcpt.local == "strict"`), PerRecipient: true, Verdict: policy.Reject},
+			{Name: "junk", If: contentCondition(t, env, `rcpt.local.startsWith("late")`), PerRecipient: true, Verdict: policy.Discard},
 		}
-		o.Policy.Looks.Filters = filter.Chain{{Name: "milter", Modifies: true, Filter: milter}}
-		o.Discarded = func(d smtp.Discard) {
+		o.Policy.Inspection.Filters = filter.Chain{{Name: "milter", Modifies: true, Filter: milter}}
+		o.OnDiscarded = func(d smtp.Discard) {
 			mu.Lock()
 			defer mu.Unlock()
 			if d.From != "a@example.net" || d.HeaderID != "<1@a>" {
@@ -79,7 +79,7 @@ func TestDiscardsAreReportedOnceAcknowledged(t *testing.T) {
 
 func TestMessageRecordsItsRejectedAndDiscardedRecipients(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Content = smtp.ContentRules{{Name: "junk", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), Own: true, Do: policy.Discard}}
+		o.Policy.Content = smtp.ContentRules{{Name: "junk", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), PerRecipient: true, Verdict: policy.Discard}}
 	})
 	c := h.dial()
 	c.expectReply("220")

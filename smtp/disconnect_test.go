@@ -21,7 +21,7 @@ func TestDisconnectCancelsWork(t *testing.T) {
 			ended := make(chan [2]error, 1)
 			h := open(t, func(o *smtp.Options) {
 				o.TLS, o.Listeners[0].TLS = serverTLS(t), smtp.TLSOffer
-				o.Policy.StageTime = time.Hour
+				o.Policy.StageTimeout = time.Hour
 				o.Policy.Content = stage(func(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 					<-ctx.Done()
 					_, err := m.Header()

@@ -22,7 +22,7 @@ func (c *connState) policyActions() []event.PolicyAction {
 	for _, effects := range c.effects {
 		list = append(list, event.PolicyAction{Rule: effects.Rule, Handling: effects.Handling})
 	}
-	if c.connectDecision.Do == policy.Hold {
+	if c.connectDecision.Verdict == policy.Hold {
 		list = append(list, event.PolicyAction{Rule: c.connectDecision.Rule, Hold: true})
 	}
 	return list
@@ -31,9 +31,9 @@ func (c *connState) policyActions() []event.PolicyAction {
 // addRecipient appends a recipient to the envelope and records the effects of its rules.
 func (t *transaction) addRecipient(to mail.Recipient, v *connState, d *Decision) {
 	t.assignApplication(d)
-	t.actions.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Said: d.Said})
+	t.actions.Add(uint32(len(t.envelope.Recipients)), &rules.Outcome{Decision: d.Decision, Effects: d.Effects})
 	t.envelope.Recipients = append(t.envelope.Recipients, to)
-	effects := slices.Concat(v.effects, d.Said)
+	effects := slices.Concat(v.effects, d.Effects)
 	t.effects = append(t.effects, effects)
 	for i := range effects {
 		t.archives = append(t.archives, effects[i].Archives...)
@@ -54,9 +54,9 @@ func (t *transaction) addCopyRule(name string) {
 // applyRedirects applies the redirects and copies that rules requested to the envelope.
 func (t *transaction) applyRedirects() {
 	if t.redirected {
-		m := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRedirects(t.effects)
+		m := rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}.WithRedirects(t.effects)
 		t.envelope.Recipients = m.Recipients
-		t.actions.List = m.Treatments
+		t.actions.List = m.PolicyActions
 		t.redirected = false
 	}
 }
@@ -74,7 +74,7 @@ var errDiscarded = errors.New("the message was discarded by a policy rule")
 func (s *session) discardContent(t *transaction, r io.Reader, head, buf []byte, h *HeaderScanner) error {
 	var first bytes.Buffer // a discarded bounce is still recorded as feedback
 	if mayBeFeedback(t, h) {
-		if _, err := first.ReadFrom(io.MultiReader(bytes.NewReader(head), io.LimitReader(r, feedback.MaxRead))); err != nil {
+		if _, err := first.ReadFrom(io.MultiReader(bytes.NewReader(head), io.LimitReader(r, feedback.MaxParsedBytes))); err != nil {
 			return s.rejectMessage(t, wrapReadError(err))
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // WrapContent makes the sessions of later connections read their content through wrap.
 func (s *Server) WrapContent(wrap func(io.Reader) io.Reader) {
 	for _, k := range *s.sockets.Load() {
-		p := k.port.Load()
+		p := k.endpoint.Load()
 		p.applyLimits(s.limits.Load()) // open connections keep the previous options
 		p.wire.Load().Backend = wrappingBackend{p, wrap}
 	}
@@ -41,5 +41,5 @@ func (s wrappingSession) Data(r io.Reader) error { return s.session.Data(s.wrap(
 func (s *Server) Waiting() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.waiting
+	return s.waitingClients
 }

@@ -16,7 +16,7 @@ func TestFailedHandshakesAreExplained(t *testing.T) {
 	failures := make(chan smtp.Rejection, 20)
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
-		o.Failed = func(r smtp.Rejection) { failures <- r }
+		o.OnSessionFailed = func(r smtp.Rejection) { failures <- r }
 		o.Listeners = []smtp.Listener{
 			{Name: "mx", Address: "127.0.0.1:0", TLS: smtp.TLSOffer},
 			{Name: "implicit", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit},

@@ -81,7 +81,7 @@ func TestTraceContextOfTrustedClientsIsContinued(t *testing.T) {
 	for _, trusted := range []string{"loopback", "nobody", ""} {
 		spans := tracetest.NewSpanRecorder()
 		h := open(t, func(o *smtp.Options) {
-			o.Policy.Trusted = trusted
+			o.Policy.TrustedTraceNetwork = trusted
 			o.Tracer = sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")
 		})
 		c := h.dial()

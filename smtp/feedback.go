@@ -48,7 +48,7 @@ func (s *session) recordFeedback(t *transaction, h *HeaderScanner, content func(
 	case added == 0:
 		result = "repeated"
 	}
-	s.server.metrics.Feedback(t.trace.ctx, kind, result)
+	s.server.metrics.countFeedback(t.trace.ctx, kind, result)
 	s.server.o.Log.InfoContext(t.trace.ctx, kind+" received", "about", id, "result", result, "recipients", added, "client", s.client.IP)
 	return nil
 }

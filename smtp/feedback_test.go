@@ -24,7 +24,7 @@ func (h *testServer) submitAndDeliver(c *client, first int, to ...string) mail.M
 	claim, err := o.Claim(h.t.Context(), id, []uint32{0, 1, 2}[:first])
 	if err == nil {
 		e := &event.Delivered{Recipients: claim.Recipients, Attempt: event.Attempt{Number: claim.Number}}
-		err = h.queue.Resolve(h.t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}})
+		err = h.queue.CommitOutcome(h.t.Context(), queue.Outcome{ID: id, Events: []event.Event{e}})
 	}
 	if err != nil {
 		h.t.Fatal(err)
@@ -43,7 +43,7 @@ func (h *testServer) feedbackOf(id mail.MessageID) string {
 	for _, r := range history {
 		switch e := r.Event.(type) {
 		case *event.BounceReceived:
-			all = append(all, strings.TrimSpace(fmt.Sprintf("bounce %d %s %s", e.Recipient, e.Reply.Enhanced, e.Final)))
+			all = append(all, strings.TrimSpace(fmt.Sprintf("bounce %d %s %s", e.Recipient, e.Reply.Enhanced, e.FinalAddress)))
 		case *event.ComplaintReceived:
 			all = append(all, fmt.Sprintf("%s %v", e.Type, e.Recipients))
 		}
@@ -114,9 +114,9 @@ func TestForgedFeedbackIsIgnored(t *testing.T) {
 func TestSignedReturnPathIdentifiesMessage(t *testing.T) {
 	tagger := &returnpath.BATVTagger{Keys: map[int][]byte{1: []byte("secret")}, Key: 1, Days: 7, WithID: true}
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Returns = &returnpath.Rules{BATV: tagger}
-		o.Policy.Rcpt = smtp.Rules{{Name: "early", If: contentCondition(t, o.Policy.Env, `rcpt.local == "early"`), Do: policy.Discard}, {Name: "all", Do: policy.Accept}}
-		o.Policy.Content = smtp.ContentRules{{Name: "late", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), Own: true, Do: policy.Discard}}
+		o.Policy.ReturnPaths = &returnpath.Rules{BATV: tagger}
+		o.Policy.Rcpt = smtp.Rules{{Name: "early", If: contentCondition(t, o.Policy.Env, `rcpt.local == "early"`), Verdict: policy.Discard}, {Name: "all", Verdict: policy.Accept}}
+		o.Policy.Content = smtp.ContentRules{{Name: "late", If: contentCondition(t, o.Policy.Env, `rcpt.local == "late"`), PerRecipient: true, Verdict: policy.Discard}}
 	})
 	c := h.dialAndGreet()
 	const text = "From: MAILER-DAEMON@example.org\r\nSubject: failure notice\r\n\r\n<ann@example.org>: 550 5.1.1 no\r\n"

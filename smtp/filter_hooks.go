@@ -13,35 +13,35 @@ import (
 
 // filterRecipient passes a recipient to the filters that check recipients at RCPT. It returns the SMTP reply
 // if one rejects it or fails.
-func (s *session) filterRecipient(to mail.Recipient, facts *policy.Input) error {
+func (s *session) filterRecipient(to mail.Recipient, input *policy.Input) error {
 	var d policy.Decision
 	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
-		d, err = chain.Rcpt(s.tracedContext(), s.filterMail(s.tx), facts, to)
+		d, err = chain.Rcpt(s.tracedContext(), s.filterMail(s.tx), input, to)
 	}
-	if err == nil && d.Do != "" {
+	if err == nil && d.Verdict != "" {
 		err = normalizeDecision(stageRcpt, &d)
 	}
-	var refused *rejection
+	var rejected *rejection
 	switch {
 	case err != nil:
-		refused = s.stageFailure(stageFilters, err)
-	case d.Do == "":
+		rejected = s.stageFailure(stageFilters, err)
+	case d.Verdict == "":
 		return nil
 	default:
-		refused = s.rejectByRule(stageFilters, &d, to.Address.String())
+		rejected = s.rejectByRule(stageFilters, &d, to.Address.String())
 	}
-	s.server.metrics.Refused(s.conn.Context(), refused.reason)
-	return refused.SMTPError
+	s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+	return rejected.SMTPError
 }
 
 // notifyFiltersOfRejection reports a rejected recipient to the filters that subscribe to rejections. Their
 // response is ignored.
-func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Input, cause error) {
+func (s *session) notifyFiltersOfRejection(to mail.Recipient, input *policy.Input, cause error) {
 	reply, ok := cause.(*gosmtp.SMTPError)
 	chain, err := s.filterChain(s.tx)
 	if err == nil && ok && len(chain) > 0 {
-		err = chain.Refused(s.tracedContext(), s.filterMail(s.tx), facts, to, fromSMTPError(reply))
+		err = chain.NotifyRejected(s.tracedContext(), s.filterMail(s.tx), input, to, fromSMTPError(reply))
 	}
 	if err != nil {
 		s.server.o.Log.Debug("failed to notify a filter of a rejected recipient", "client", s.client.IP, "error", err)
@@ -52,22 +52,22 @@ func (s *session) notifyFiltersOfRejection(to mail.Recipient, facts *policy.Inpu
 // client gets the default reply.
 func (s *session) Unknown(command string) error {
 	if s.tx == nil {
-		s.tx = &transaction{policy: s.port.policy()}
-		s.tx.lookups = s.newInquiry(s.tx.policy)
+		s.tx = &transaction{policy: s.endpoint.policy()}
+		s.tx.lookups = s.newQueryCache(s.tx.policy)
 		defer func() { s.tx = nil }()
 	}
 	var d policy.Decision
 	chain, err := s.filterChain(s.tx)
 	if err == nil && len(chain) > 0 {
-		d, err = chain.Unknown(s.conn.Context(), s.filterMail(s.tx), s.policyVariables(mail.Address{}), command)
+		d, err = chain.UnknownCommand(s.conn.Context(), s.filterMail(s.tx), s.policyVariables(mail.Address{}), command)
 	}
-	if err == nil && d.Do != "" {
+	if err == nil && d.Verdict != "" {
 		err = normalizeDecision(stageFilters, &d)
 	}
 	if err != nil {
 		s.server.o.Log.Debug("failed to notify a filter of an unknown command", "client", s.client.IP, "error", err)
 	}
-	if err != nil || d.Do == "" {
+	if err != nil || d.Verdict == "" {
 		return nil
 	}
 	defer func() { s.state.rejectedBy = "" }() // this reply rejects no mail
@@ -79,9 +79,9 @@ func (s *session) addedRecipients(f *filter.Finding) []mail.Recipient {
 	list := make([]mail.Recipient, len(f.AddRcpt))
 	for i, a := range f.AddRcpt {
 		list[i].Address = a
-		opts, refused := wire.ParseRcptParameters(f.Parameters.Rcpt[a], wire.Offers{})
-		if refused != nil {
-			s.logInvalidParameters(f.Parameters.Rcpt[a], refused)
+		opts, rejected := wire.ParseRcptParameters(f.Parameters.Rcpt[a], wire.Offers{})
+		if rejected != nil {
+			s.logInvalidParameters(f.Parameters.Rcpt[a], rejected)
 			continue
 		}
 		list[i] = newRecipient(a, opts)
@@ -92,9 +92,9 @@ func (s *session) addedRecipients(f *filter.Finding) []mail.Recipient {
 // replaceSender applies the sender and the MAIL parameters that a filter requested.
 func (s *session) replaceSender(t *transaction, f *filter.Finding) {
 	t.envelope.From = *f.Sender
-	opts, _, refused := wire.ParseMailParameters(f.Parameters.Mail, wire.Offers{}, s.server.o.Now())
-	if refused != nil {
-		s.logInvalidParameters(f.Parameters.Mail, refused)
+	opts, _, rejected := wire.ParseMailParameters(f.Parameters.Mail, wire.Offers{}, s.server.o.Now())
+	if rejected != nil {
+		s.logInvalidParameters(f.Parameters.Mail, rejected)
 		return
 	}
 	if opts.Return != "" {

@@ -18,18 +18,18 @@ func (s *session) filterChain(t *transaction) (filter.Chain, error) {
 	if t.filters != nil {
 		return t.filters, nil
 	}
-	s.state.filters.Retain(t.policy.Looks.Filters)
-	if len(t.policy.Looks.Filters) == 0 {
+	s.state.filters.Retain(t.policy.Inspection.Filters)
+	if len(t.policy.Inspection.Filters) == 0 {
 		return nil, nil
 	}
 	chosen := filter.Chain{}
-	facts := s.policyVariables(mail.Address{})
-	for _, f := range t.policy.Looks.Filters {
-		if f.ByRcpt { // its condition is evaluated per recipient
+	input := s.policyVariables(mail.Address{})
+	for _, f := range t.policy.Inspection.Filters {
+		if f.PerRecipient { // its condition is evaluated per recipient
 			chosen = append(chosen, f)
 			continue
 		}
-		matches, err := f.If.Eval(facts)
+		matches, err := f.If.Eval(input)
 		if err != nil && !f.FailOpen {
 			return nil, fmt.Errorf("filter %s: %w", f.Name, err)
 		}
@@ -53,7 +53,7 @@ func (s *session) filterMail(t *transaction) *filter.Mail {
 				TLS: c.TLS, Cipher: c.Cipher, Mechanism: c.Mechanism, Certificate: s.certificate, Issuer: c.Issuer, Hostname: s.server.o.Hostname,
 				NameFailed: failed,
 			},
-			ID: strings.ToLower(rand.Text()[:16]), Author: c.Author, Session: &s.state.filters,
+			ID: strings.ToLower(rand.Text()[:16]), AuthParameter: c.AuthParameter, Session: &s.state.filters,
 		}
 	}
 	t.mail.Envelope = t.envelope
@@ -68,14 +68,14 @@ func (s *session) connectionInfo() policy.Connection {
 		c.Mechanism = s.conn.Mechanism()
 	}
 	if s.tx != nil {
-		c.Author = s.conn.ExtraMailOptions().Author
+		c.AuthParameter = s.conn.ExtraMailOptions().Author
 	}
 	if state := s.conn.TLS(); state != nil && len(state.PeerCertificates) > 0 {
-		own := state.PeerCertificates[0]
-		c.Fingerprint = certificateFingerprint(own.Raw)
-		c.Key = certificateFingerprint(own.RawSubjectPublicKeyInfo)
+		leaf := state.PeerCertificates[0]
+		c.Fingerprint = certificateFingerprint(leaf.Raw)
+		c.Key = certificateFingerprint(leaf.RawSubjectPublicKeyInfo)
 		if s.certificate != "" {
-			c.Issuer = own.Issuer.CommonName
+			c.Issuer = leaf.Issuer.CommonName
 		}
 	}
 	return c
@@ -87,7 +87,7 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *StageInput)
 	if a.Filters == nil {
 		return nil
 	}
-	if a.Late {
+	if a.DelayFilters {
 		content, err := m.Content()
 		if err == nil {
 			_, err = io.Copy(a.Filters, struct{ io.Reader }{content})
@@ -104,17 +104,17 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *StageInput)
 		s.server.o.Log.WarnContext(t.trace.ctx, "filter failed and was skipped", "filter", name, "client", s.client.IP, "error", err)
 	}
 	s.recordFilterInputs(t, found)
-	m.Facts.Content.Filters = map[string]policy.FilterResult{}
-	for name, f := range found.By {
-		m.Facts.Content.Filters[name] = policy.FilterResult{Score: f.Score, Found: f.Found}
+	m.Input.Content.Filters = map[string]policy.FilterResult{}
+	for name, f := range found.ByFilter {
+		m.Input.Content.Filters[name] = policy.FilterResult{Score: f.Score, Found: f.Found}
 		if f.Score != 0 || f.Found != "" {
 			t.found = append(t.found, strings.TrimSpace(fmt.Sprintf("%s: %.1f %s", name, f.Score, f.Found)))
 		}
 	}
-	if err := s.applyFilterVerdict(t, m, &found.All.Decision); err != nil {
+	if err := s.applyFilterVerdict(t, m, &found.Combined.Decision); err != nil {
 		return err
 	}
-	if err := s.applyFilterChanges(t, a, m, &found.All); err != nil {
+	if err := s.applyFilterChanges(t, a, m, &found.Combined); err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
 	t.discards.dropFiltered(found)
@@ -127,14 +127,14 @@ func (s *session) finishFilters(t *transaction, a *inboundStream, m *StageInput)
 // applyFilterVerdict applies a filter's decision. It returns a rejection, errDiscarded, or nil if the message
 // proceeds.
 func (s *session) applyFilterVerdict(t *transaction, m *StageInput, d *policy.Decision) error {
-	if d.Do == "" {
+	if d.Verdict == "" {
 		return nil
 	}
 	if err := normalizeDecision(stageContent, d); err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
-	s.server.metrics.Decided(t.trace.ctx, stageFilters, d.Do)
-	switch d.Do {
+	s.server.metrics.countVerdict(t.trace.ctx, stageFilters, d.Verdict)
+	switch d.Verdict {
 	case policy.Reject, policy.Defer:
 		return s.rejectByRule(stageFilters, d, formatRecipients(t.envelope.Recipients))
 	case policy.Discard:
@@ -150,12 +150,12 @@ func (s *session) applyFilterVerdict(t *transaction, m *StageInput, d *policy.De
 func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *StageInput, f *filter.Finding) error {
 	if f.Sender != nil {
 		s.replaceSender(t, f)
-		m.Facts.Sender = *f.Sender
+		m.Input.Sender = *f.Sender
 	}
 	if len(f.RemoveRcpt)+len(f.AddRcpt) > 0 {
-		msg := rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}.WithRecipientChanges(f.RemoveRcpt, s.addedRecipients(f))
+		msg := rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}.WithRecipientChanges(f.RemoveRcpt, s.addedRecipients(f))
 		t.envelope.Recipients = msg.Recipients
-		t.actions.List = msg.Treatments
+		t.actions.List = msg.PolicyActions
 	}
 	if len(f.Edits) > 0 {
 		h, err := m.Header()
@@ -164,7 +164,7 @@ func (s *session) applyFilterChanges(t *transaction, a *inboundStream, m *StageI
 		}
 		h, above := filter.ApplyEdits(h, f.Edits)
 		for _, field := range h[:above] {
-			t.topmost += string(field)
+			t.fieldsAboveReceived += string(field)
 		}
 		err = s.rewriteHeader(m, h)
 		if err != nil {

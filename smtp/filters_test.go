@@ -49,7 +49,7 @@ func (s *fakeScan) Close() error {
 // openWithFilter starts a server with one modifying filter and the given content rules.
 func openWithFilter(t *testing.T, f *fakeFilter, skip bool, rules string) *testServer {
 	return open(t, func(o *smtp.Options) {
-		o.Policy.Looks.Filters = filter.Chain{{Name: "look", FailOpen: skip, Modifies: true, Filter: f}}
+		o.Policy.Inspection.Filters = filter.Chain{{Name: "look", FailOpen: skip, Modifies: true, Filter: f}}
 		if rules != "" {
 			env, err := policy.New(policy.Names{Filters: []string{"look"}})
 			if err != nil {
@@ -59,7 +59,7 @@ func openWithFilter(t *testing.T, f *fakeFilter, skip bool, rules string) *testS
 			if err != nil {
 				t.Fatal(err)
 			}
-			o.Policy.Content = smtp.ContentRules{{Name: "spam", If: c, Do: policy.Reject}}
+			o.Policy.Content = smtp.ContentRules{{Name: "spam", If: c, Verdict: policy.Reject}}
 		}
 	})
 }
@@ -101,13 +101,13 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 	other := mail.Address{Local: "other", Domain: "example.org"}
 	b := mail.Address{Local: "b", Domain: "example.org"}
 	asks := map[string]filter.Finding{
-		"reject": {Decision: policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "A virus"}}},
-		"later":  {Decision: policy.Decision{Do: policy.Defer}},
-		"drop":   {Decision: policy.Decision{Do: policy.Discard}},
+		"reject": {Decision: policy.Decision{Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "A virus"}}},
+		"later":  {Decision: policy.Decision{Verdict: policy.Defer}},
+		"drop":   {Decision: policy.Decision{Verdict: policy.Discard}},
 		"nobody": {RemoveRcpt: []mail.Address{b, {Local: "c", Domain: "example.org"}}},
-		"hold":   {Decision: policy.Decision{Do: policy.Hold}},
+		"hold":   {Decision: policy.Decision{Verdict: policy.Hold}},
 		"change": {
-			Edits:  []filter.Edit{{Do: filter.EditAdd, Name: "X-Seen", Value: "  ü\n\t yes"}, {Do: filter.EditReplace, At: 1, Name: "Subject", Value: " changed"}, {Do: filter.EditInsert, Name: "X-Top", Value: " 1"}},
+			Edits:  []filter.Edit{{Kind: filter.EditAdd, Name: "X-Seen", Value: "  ü\n\t yes"}, {Kind: filter.EditReplace, Index: 1, Name: "Subject", Value: " changed"}, {Kind: filter.EditInsert, Name: "X-Top", Value: " 1"}},
 			Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{b},
 			Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("another\r\n")), nil },
 		},
@@ -130,8 +130,8 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 	if h.count() != 0 {
 		t.Errorf("%d messages queued, want 0", h.count())
 	}
-	if a := h.accepted(idOf(t, c.sendTo("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.Treatments) != 1 || !a.Treatments[0].Hold || a.Treatments[0].Rule != "look" {
-		t.Errorf("treatments = %+v, want one hold by the filter", a.Treatments)
+	if a := h.accepted(idOf(t, c.sendTo("Subject: hold\r\n\r\nx\r\n", "250", "b"))); len(a.PolicyActions) != 1 || !a.PolicyActions[0].Hold || a.PolicyActions[0].Rule != "look" {
+		t.Errorf("treatments = %+v, want one hold by the filter", a.PolicyActions)
 	}
 	id := idOf(t, c.sendTo("Subject: change\r\nX-Old: 1\r\n\r\nx\r\n", "250", "b", "c"))
 	a := h.accepted(id)
@@ -145,7 +145,7 @@ func TestMilterVerdictsAndChangesAreApplied(t *testing.T) {
 	for _, e := range a.Header {
 		edits = append(edits, e.Lines()...)
 	}
-	if strings.Join(edits, " ") != "+X-Top: 1 -Subject +Subject: changed +X-Seen:  ü yes" || a.Header[0].At != 0 || a.Header[2].Put != "X-Seen:  ü\r\n\t yes\r\n" {
+	if strings.Join(edits, " ") != "+X-Top: 1 -Subject +Subject: changed +X-Seen:  ü yes" || a.Header[0].Offset != 0 || a.Header[2].Insert != "X-Seen:  ü\r\n\t yes\r\n" {
 		t.Errorf("header edits = %q, want X-Top inserted, Subject replaced and X-Seen added", edits)
 	}
 }
@@ -202,7 +202,7 @@ func TestReloadClosesConnectionsOfReplacedFilters(t *testing.T) {
 			m.Session.Put(f, fakeFilterConn{&closes})
 			return filter.Finding{}, nil
 		}
-		p.Looks.Filters = filter.Chain{{Name: "milter", Modifies: true, Filter: f}}
+		p.Inspection.Filters = filter.Chain{{Name: "milter", Modifies: true, Filter: f}}
 		h.server.SetPolicy(p)
 		for range 2 {
 			c.sendTo("Subject: x\r\n\r\ntext\r\n", "250", "b")
@@ -211,7 +211,7 @@ func TestReloadClosesConnectionsOfReplacedFilters(t *testing.T) {
 			t.Fatalf("%d filter connections were opened and %d closed, want %d and %d", dials.Load(), closes.Load(), i+1, i)
 		}
 	}
-	p.Looks.Filters = nil
+	p.Inspection.Filters = nil
 	h.server.SetPolicy(p)
 	c.sendTo("Subject: x\r\n\r\ntext\r\n", "250", "b")
 	if got := closes.Load(); got != reloads {

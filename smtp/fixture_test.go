@@ -102,7 +102,7 @@ func (h *testServer) openQueue(level func() int) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.queue = queue.New(node, queue.Options{Log: quiet, SpoolDir: h.t.TempDir(), Level: level})
+	h.queue = queue.New(node, queue.Options{Log: quiet, SpoolDir: h.t.TempDir(), FormatVersion: level})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 3)
 	go func() { done <- node.Run(ctx) }()
@@ -192,7 +192,7 @@ func testPolicy(t testing.TB, accept string) smtp.Policy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "inbound", If: condition, Do: policy.Accept}}}
+	return smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "inbound", If: condition, Verdict: policy.Accept}}}
 }
 
 // client is a raw SMTP client.

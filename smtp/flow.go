@@ -31,15 +31,15 @@ func (s *session) newFlowResult(t *transaction, application mail.Application, se
 	}
 }
 
-// recordAcceptance adds an accepted message to Options.Flow. That outweighs any of its recipients that were refused.
-func (s *session) recordAcceptance(t *transaction) {
+// recordFlowAcceptance adds an accepted message to Options.Flow. That outweighs any of its recipients that were refused.
+func (s *session) recordFlowAcceptance(t *transaction) {
 	if flow := s.server.o.Flow; flow != nil {
 		flow.Add(s.newFlowResult(t, s.owner(t), t.originalSender.String()), time.Now())
 	}
 }
 
-// recordRefusal adds a refusal to Options.Flow, unless it is an everyday event or has its own alert.
-func (s *session) recordRefusal(r *Rejection) {
+// recordFlowRejection adds a refusal to Options.Flow, unless it is an everyday event or has its own alert.
+func (s *session) recordFlowRejection(r *Rejection) {
 	flow := s.server.o.Flow
 	if flow == nil || !s.isUnexpected(r) {
 		return

@@ -19,34 +19,34 @@ import (
 // move on. Our own clients first wait for a brief outage to end. Local programs and the API have no other node to
 // try, and get the error in reply to MAIL.
 func (p *endpoint) chooseGreeting(c *wire.Conn) wire.Greeting {
-	if p.refusesConnection(connStateFrom(c.Context())) && !p.awaitReadiness(c) {
-		p.server.metrics.Refused(c.Context(), "unavailable")
-		return wire.Greeting{Refuse: &gosmtp.SMTPError{
+	if p.rejectsConnection(connStateFrom(c.Context())) && !p.awaitReadiness(c) {
+		p.server.metrics.countRejection(c.Context(), "unavailable")
+		return wire.Greeting{Rejection: &gosmtp.SMTPError{
 			Code: 421, EnhancedCode: gosmtp.EnhancedCode{4, 3, 2}, Message: p.server.o.Hostname + " cannot accept mail now, try another server",
 		}}
 	}
 	if p.policy().Connect == nil {
 		return wire.Greeting{}
 	}
-	silence, refused := newSession(p, c, connStateFrom(c.Context())).runConnectStage()
-	if refused != nil {
-		p.server.metrics.Refused(c.Context(), refused.reason)
-		return wire.Greeting{Refuse: refused.SMTPError}
+	greetingDelay, rejected := newSession(p, c, connStateFrom(c.Context())).runConnectStage()
+	if rejected != nil {
+		p.server.metrics.countRejection(c.Context(), rejected.reason)
+		return wire.Greeting{Rejection: rejected.SMTPError}
 	}
-	return wire.Greeting{Silence: silence}
+	return wire.Greeting{Delay: greetingDelay}
 }
 
 // awaitReadiness lets a new client wait, and reports whether this node can then accept its mail. The client has seen no
 // greeting meanwhile, so a health check fails and a client with a list of servers can move on.
 func (p *endpoint) awaitReadiness(c *wire.Conn) bool {
 	v := connStateFrom(c.Context())
-	w := &outageWait{port: p, conn: c, stage: stageConnect, isOwn: func() bool {
+	w := &outageWait{endpoint: p, conn: c, stage: stageConnect, isOwn: func() bool {
 		return p.expectsLogin(v) || p.isOwnConnection(v, p.verifyCertificate(c.TLS(), v))
 	}}
 	defer w.finish()
 	v.greetingWait = w
 	for w.Wait(time.Time{}) {
-		if !p.refusesConnection(v) {
+		if !p.rejectsConnection(v) {
 			return true
 		}
 	}
@@ -62,33 +62,33 @@ func (p *endpoint) expectsLogin(v *connState) bool {
 // runConnectStage runs the connect stage, stores its effects in the connection state and returns the greeting
 // delay.
 func (s *session) runConnectStage() (time.Duration, *rejection) {
-	p := s.port.policy()
+	p := s.endpoint.policy()
 	v := s.state
 	if p.Connect == nil {
 		return 0, nil
 	}
 	// The delay is applied before the greeting, so runStage must not wait.
-	s.tx = &transaction{policy: p, delayed: rules.MaxDelay, lookups: s.newInquiry(p)}
-	d, refused := s.runStage(stageConnect, p.Connect, &StageInput{Facts: s.policyVariables(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
+	s.tx = &transaction{policy: p, totalDelay: rules.MaxDelay, lookups: s.newQueryCache(p)}
+	d, rejected := s.runStage(stageConnect, p.Connect, &StageInput{Input: s.policyVariables(mail.Address{}), Envelope: &s.tx.envelope, conn: v})
 	v.inputs = s.tx.lookups.AddResults("", maxLookups)
 	if s.nameResolved {
 		v.inputs = v.inputs.With(inputClientName, s.client.Name)
 	}
 	v.lookups = s.tx.lookups
-	v.class = classification{} // the lookups may change it
-	v.effects = d.Said
+	v.classification = classification{} // the lookups may change it
+	v.effects = d.Effects
 	v.vars = d.Vars
 	v.connectDecision = d.Decision
-	return d.Delay, refused
+	return d.Delay, rejected
 }
 
-// newInquiry returns a cache for the lookups of rule conditions. The client may have to wait for several, so
+// newQueryCache returns a cache for the lookups of rule conditions. The client may have to wait for several, so
 // each is limited to reverseTimeout at most.
-func (s *session) newInquiry(p *Policy) *policy.QueryCache {
+func (s *session) newQueryCache(p *Policy) *policy.QueryCache {
 	sources := p.Sources
-	sources.Name = func(context.Context) (string, error) { return s.clientName() }
+	sources.ClientName = func(context.Context) (string, error) { return s.clientName() }
 	if s.tx != nil && s.tx.senderAuth != nil {
 		sources.SPF = func(ctx context.Context, _ *policy.Input) (string, error) { return s.tx.senderAuth.SPF(ctx), nil }
 	}
-	return policy.NewQueryCache(s.tracedContext(), min(p.StageTime, reverseTimeout), &sources)
+	return policy.NewQueryCache(s.tracedContext(), min(p.StageTimeout, reverseTimeout), &sources)
 }

@@ -22,7 +22,7 @@ func TestUnexpectedProxyHeaderEndsTheConnection(t *testing.T) {
 	const version2 = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x0c\xcb\x00\x71\x09\x7f\x00\x00\x01\x0f\xa0\x00\x19"
 	failed := make(chan smtp.Rejection, 1)
 	listeners := []smtp.Listener{
-		{Name: "plain"}, {Name: "other", Proxy: "nobody"}, {Name: "tolerant", Own: smtp.ListenerOptions{BareLF: "loopback"}},
+		{Name: "plain"}, {Name: "other", Proxy: "nobody"}, {Name: "tolerant", Options: smtp.ListenerOptions{BareLF: "loopback"}},
 		{Name: "implicit", TLS: smtp.TLSImplicit}, {Name: "pausing"}, {Name: "listed", Proxy: "loopback"},
 	}
 	for i := range listeners {
@@ -31,7 +31,7 @@ func TestUnexpectedProxyHeaderEndsTheConnection(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.TLS = serverTLS(t)
 		o.Listeners = listeners
-		o.Failed = func(r smtp.Rejection) { failed <- r }
+		o.OnSessionFailed = func(r smtp.Rejection) { failed <- r }
 		pause, _ := o.Policy.Env.Template(`${client.listener == "pausing" ? "30s" : ""}`)
 		o.Policy.Connect = smtp.Rules{{Name: "pause", Effects: rules.Effects{Delay: pause}}}
 	})
@@ -84,7 +84,7 @@ func TestOwnClientsMayOpenMoreConnections(t *testing.T) {
 		h := open(t, func(o *smtp.Options) {
 			o.Policy = trusting(t, test.network)
 			o.Limits = smtp.Limits{PerClient: 2, PerOwnClient: 5}
-			o.Listeners[0].Own.PerClient = test.listenerLimit
+			o.Listeners[0].Options.PerClient = test.listenerLimit
 		})
 		for range test.want {
 			h.dial().expectReply("220")
@@ -98,7 +98,7 @@ func TestOwnClientsLearnThatTheirMessageIsTooLarge(t *testing.T) {
 	for _, network := range []string{"loopback", "nobody"} {
 		h := open(t, func(o *smtp.Options) {
 			o.Policy = trusting(t, network)
-			o.Limits.Message = 1000
+			o.Limits.MaxMessageBytes = 1000
 		})
 		for _, chunked := range []bool{false, true} {
 			c := h.dial()

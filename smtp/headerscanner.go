@@ -20,11 +20,11 @@ const (
 
 // HeaderScanner counts Received fields and keeps the unfolded start of a few others. The zero value is ready to use.
 type HeaderScanner struct {
-	Received    int
-	MessageID   string
-	Traceparent string
-	// Over is set once the end of the header has been seen.
-	Over bool
+	ReceivedCount int
+	MessageID     string
+	Traceparent   string
+	// Done is set once the end of the header has been seen.
+	Done bool
 
 	subject     string
 	tlsRequired string
@@ -34,12 +34,12 @@ type HeaderScanner struct {
 	autoSubmitted      string
 	inReply, responder bool
 	line               []byte // current line without its terminator, truncated to maxScannedLineBytes
-	field              *string
+	currentField       *string
 }
 
 // Scan scans the next bytes of the content.
 func (h *HeaderScanner) Scan(p []byte) {
-	for !h.Over && len(p) > 0 {
+	for !h.Done && len(p) > 0 {
 		i := bytes.IndexByte(p, '\n')
 		if i < 0 {
 			h.bufferLine(p)
@@ -61,9 +61,9 @@ func (h *HeaderScanner) bufferLine(p []byte) {
 func (h *HeaderScanner) scanLine(line []byte) {
 	switch {
 	case len(line) == 0:
-		h.Over = true
+		h.Done = true
 		h.line = nil
-		h.field = nil
+		h.currentField = nil
 	case line[0] == ' ' || line[0] == '\t':
 		h.appendValue(line)
 	default:
@@ -73,27 +73,27 @@ func (h *HeaderScanner) scanLine(line []byte) {
 
 // beginField processes the first line of a field. Only the first field of each name is kept.
 func (h *HeaderScanner) beginField(line []byte) {
-	h.field = nil
+	h.currentField = nil
 	name, value, ok := bytes.Cut(line, []byte(":"))
 	if !ok {
 		return
 	}
 	switch strings.ToLower(string(bytes.TrimRight(name, " \t"))) {
 	case "received":
-		h.Received++
+		h.ReceivedCount++
 		return
 	case "message-id":
-		h.field = &h.MessageID
+		h.currentField = &h.MessageID
 	case "subject":
-		h.field = &h.subject
+		h.currentField = &h.subject
 	case "traceparent":
-		h.field = &h.Traceparent
+		h.currentField = &h.Traceparent
 	case "content-type":
-		h.field = &h.contentType
+		h.currentField = &h.contentType
 	case "tls-required":
-		h.field = &h.tlsRequired
+		h.currentField = &h.tlsRequired
 	case "auto-submitted":
-		h.field = &h.autoSubmitted
+		h.currentField = &h.autoSubmitted
 	case "in-reply-to", "references":
 		h.inReply = true
 		return
@@ -103,8 +103,8 @@ func (h *HeaderScanner) beginField(line []byte) {
 	default:
 		return
 	}
-	if *h.field != "" {
-		h.field = nil
+	if *h.currentField != "" {
+		h.currentField = nil
 		return
 	}
 	h.appendValue(value)
@@ -112,26 +112,26 @@ func (h *HeaderScanner) beginField(line []byte) {
 
 // appendValue appends to the field that is being kept, if any.
 func (h *HeaderScanner) appendValue(value []byte) {
-	if h.field == nil {
+	if h.currentField == nil {
 		return
 	}
-	if h.field == &h.subject {
+	if h.currentField == &h.subject {
 		h.subject = strings.TrimLeft(h.subject+string(value), " \t")
 		if len(h.subject) > maxScannedLineBytes {
 			h.subject = h.subject[:maxScannedLineBytes]
-			h.field = nil
+			h.currentField = nil
 		}
 		return
 	}
-	text := *h.field + strings.ToValidUTF8(string(value), "\uFFFD")
+	text := *h.currentField + strings.ToValidUTF8(string(value), "\uFFFD")
 	text = strings.TrimLeft(text, " \t")
 	if len(text) > maxScannedFieldBytes {
 		text = strings.ToValidUTF8(text[:maxScannedFieldBytes], "")
-		*h.field = text
-		h.field = nil
+		*h.currentField = text
+		h.currentField = nil
 		return
 	}
-	*h.field = text
+	*h.currentField = text
 }
 
 // Subject returns the start of the subject in UTF-8. Encoded words are decoded only if it would otherwise be
@@ -155,9 +155,9 @@ func (h *HeaderScanner) IsReport() bool {
 	return strings.EqualFold(strings.TrimSpace(kind), "multipart/report")
 }
 
-// AutomaticResponse reports whether the header marks the message as a report or an automatic reply (RFC 3834,
+// IsAutomaticResponse reports whether the header marks the message as a report or an automatic reply (RFC 3834,
 // section 5). Some responders write "auto-generated", which counts if they refer to another message.
-func (h *HeaderScanner) AutomaticResponse() bool {
+func (h *HeaderScanner) IsAutomaticResponse() bool {
 	kind := strings.ToLower(h.autoSubmitted)
 	return h.IsReport() || h.responder || strings.Contains(kind, "auto-replied") || (h.inReply && strings.Contains(kind, "auto-"))
 }

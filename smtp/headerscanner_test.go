@@ -17,7 +17,7 @@ func TestHeaderFieldsAreExtracted(t *testing.T) {
 			h.Scan([]byte(rest[:n]))
 			rest = rest[n:]
 		}
-		if h.Received != 2 || h.Subject() != "a\tb" || h.Traceparent != "00-x" || !h.Over {
+		if h.ReceivedCount != 2 || h.Subject() != "a\tb" || h.Traceparent != "00-x" || !h.Done {
 			t.Errorf("step %d: header = %+v, want a complete one with 2 Received fields, the subject and the traceparent", step, h)
 		}
 		if want := ("<" + long)[:255]; h.MessageID != want {

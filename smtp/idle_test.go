@@ -131,12 +131,12 @@ type slowStore struct {
 	test    context.Context
 }
 
-func (slowStore) Await(context.Context) error { return nil }
-func (slowStore) MayWish() bool               { return true }
-func (slowStore) MayEditHeader() error        { return nil }
-func (slowStore) Write(p []byte) (int, error) { return len(p), nil }
-func (slowStore) Content() (io.Reader, error) { return nil, io.ErrUnexpectedEOF }
-func (slowStore) Abort()                      {}
+func (slowStore) AwaitReady(context.Context) error { return nil }
+func (slowStore) SupportsExtendedParameters() bool { return true }
+func (slowStore) CheckHeaderEdits() error          { return nil }
+func (slowStore) Write(p []byte) (int, error)      { return len(p), nil }
+func (slowStore) Content() (io.Reader, error)      { return nil, io.ErrUnexpectedEOF }
+func (slowStore) Abort()                           {}
 
 func (s slowStore) Begin(context.Context, *intake.Fingerprint, intake.OutageWaiter, func(mail.MessageID) []byte) (smtp.Upload, error) {
 	return s, nil

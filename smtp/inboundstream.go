@@ -27,21 +27,21 @@ type inboundStream struct {
 	Begin func() (Upload, error)
 	// Filters are the running filters, or nil if there are none.
 	Filters *filter.Scans
-	// First, if not nil, is sent to the filters instead of the first chunk.
-	First []byte
-	// Late withholds the content from the filters until the header has been completed.
-	Late bool
+	// FirstChunkForFilters, if not nil, is sent to the filters instead of the first chunk.
+	FirstChunkForFilters []byte
+	// DelayFilters withholds the content from the filters until the header has been completed.
+	DelayFilters bool
 }
 
 // Write implements io.Writer.
 func (a *inboundStream) Write(p []byte) (int, error) {
-	if a.Filters != nil && !a.Late {
-		seen := p
-		if a.First != nil {
-			seen = a.First
-			a.First = nil
+	if a.Filters != nil && !a.DelayFilters {
+		forFilters := p
+		if a.FirstChunkForFilters != nil {
+			forFilters = a.FirstChunkForFilters
+			a.FirstChunkForFilters = nil
 		}
-		_, _ = a.Filters.Write(seen) // never fails
+		_, _ = a.Filters.Write(forFilters) // never fails
 	}
 	return a.Upload.Write(p)
 }
@@ -57,34 +57,34 @@ func (a *inboundStream) stopFilters() {
 // the content has 8-bit bytes.
 func (a *inboundStream) Replace(head header.Header, body io.ReadCloser) (size int64, eightBit bool, err error) {
 	defer body.Close()
-	other, err := a.Begin()
+	replacement, err := a.Begin()
 	if err != nil {
 		return 0, false, err
 	}
-	to := &countingWriter{to: other}
+	to := &countingWriter{out: replacement}
 	_, err = to.Write(head.Bytes())
 	if err == nil {
 		_, err = io.Copy(to, body)
 	}
 	if err != nil {
-		other.Abort()
+		replacement.Abort()
 		return 0, false, fmt.Errorf("cannot store the replacement body: %w", err)
 	}
 	a.Upload.Abort()
-	a.Upload = other
+	a.Upload = replacement
 	return to.n, to.eightBit, nil
 }
 
 // countingWriter counts the bytes written and records whether any is above 127.
 type countingWriter struct {
-	to       io.Writer
+	out      io.Writer
 	n        int64
 	eightBit bool
 }
 
 // Write implements io.Writer.
 func (c *countingWriter) Write(p []byte) (int, error) {
-	n, err := c.to.Write(p)
+	n, err := c.out.Write(p)
 	c.n += int64(n)
 	c.eightBit = c.eightBit || hasEightBit(p)
 	return n, err

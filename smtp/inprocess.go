@@ -10,7 +10,7 @@ import (
 // returns the client's end. It fails if the server would reject the connection.
 func (s *Server) Connect(listener string, peer AuthenticatedConn) (net.Conn, error) {
 	for _, k := range *s.sockets.Load() {
-		p := k.port.Load()
+		p := k.endpoint.Load()
 		if p.Name != listener {
 			continue
 		}

@@ -55,16 +55,16 @@ type inputRecording struct {
 	contentInputs policy.RecordedInput
 	// author is the input for the From header as it arrived. It is used unless noted has one.
 	author policy.RecordedInput
-	// subject and head are the subject and the header as they arrived, if Policy.Subjects needs them.
+	// subject and head are the subject and the header as they arrived, if Policy.RecordSubjectIf needs them.
 	subject string
 	head    []byte
 	// readSubject is message.subject, if a rule has read it and it may be private.
 	readSubject *textutil.ExcerptSource
-	// scanner scans the header, if Policy.Subjects needs it.
+	// scanner scans the header, if Policy.RecordSubjectIf needs it.
 	scanner *HeaderScanner
-	// whole is set once all content, of size bytes, has been received.
-	whole bool
-	size  int64
+	// contentComplete is set once all content, of size bytes, has been received.
+	contentComplete bool
+	size            int64
 	// number is assigned when the first recipient is rejected.
 	number uint64
 	// The remaining fields are for replays. before counts accepted recipients that are not replayed. rule
@@ -84,29 +84,29 @@ func (s *session) collectInputs(lookups int) policy.RecordedInput {
 	if s.nameResolved {
 		in = in.With(inputClientName, "")
 	}
-	if logins := s.port.policy().Logins; logins != nil && s.client.Login != "" {
-		if origin := logins.LoginOrigin(s.port.Logins, s.client.Login); origin != "" {
+	if logins := s.endpoint.policy().Logins; logins != nil && s.client.Login != "" {
+		if origin := logins.LoginOrigin(s.endpoint.Logins, s.client.Login); origin != "" {
 			in = in.With(inputLogin, origin)
 		}
 	}
 	if t == nil {
 		return in
 	}
-	in = t.lookups.AddResults(in.And(t.recorded.contentInputs), lookups)
+	in = t.lookups.AddResults(in.Concat(t.recorded.contentInputs), lookups)
 	if _, recorded := t.recorded.contentInputs.Get(inputAuthors); !recorded && len(in)+len(t.recorded.author) < policy.MaxRecordedInputBytes {
-		in = in.And(t.recorded.author)
+		in = in.Concat(t.recorded.author)
 	}
-	if t.recorded.whole {
-		in = in.WithAll(inputSize, strconv.FormatInt(t.recorded.size, 10))
+	if t.recorded.contentComplete {
+		in = in.WithUnlimited(inputSize, strconv.FormatInt(t.recorded.size, 10))
 	}
 	if t.declaredSize > 0 {
-		in = in.WithAll(inputAnnouncedSize, strconv.FormatInt(t.declaredSize, 10))
+		in = in.WithUnlimited(inputAnnouncedSize, strconv.FormatInt(t.declaredSize, 10))
 	}
 	if t.recorded.number > 0 {
-		in = in.WithAll(inputTransactionNumber, strconv.FormatUint(t.recorded.number, 36))
+		in = in.WithUnlimited(inputTransactionNumber, strconv.FormatUint(t.recorded.number, 36))
 	}
 	if t.envelope.UTF8 {
-		in = in.WithAll(inputUTF8, "")
+		in = in.WithUnlimited(inputUTF8, "")
 	}
 	return in
 }
@@ -118,10 +118,10 @@ func (s *session) acceptedInputs(t *transaction, withSubject bool) policy.Record
 		in = in.Without(subjectInputs...)
 	}
 	if t.originalSender != t.envelope.From {
-		in = in.WithAll(policy.InputGivenSender, t.originalSender.String())
+		in = in.WithUnlimited(policy.InputGivenSender, t.originalSender.String())
 	}
 	if t.recorded.checkedSender != t.originalSender {
-		in = in.WithAll(policy.InputCheckedSender, t.recorded.checkedSender.String())
+		in = in.WithUnlimited(policy.InputCheckedSender, t.recorded.checkedSender.String())
 	}
 	return t.withGivenRecipients(in, len(t.envelope.Recipients))
 }
@@ -137,12 +137,12 @@ func (t *transaction) withGivenRecipients(in policy.RecordedInput, recorded int)
 	for i, a := range t.recorded.givenRecipients {
 		lines[i] = a.String()
 	}
-	return in.WithAll(inputTo, strings.Join(lines, "\n"))
+	return in.WithUnlimited(inputTo, strings.Join(lines, "\n"))
 }
 
-// refusedInputs returns the inputs to store with a rejection. It returns none if no configuration could change
+// rejectionInputs returns the inputs to store with a rejection. It returns none if no configuration could change
 // the reply.
-func (s *session) refusedInputs(rejected *wire.Rejection, rule string) policy.RecordedInput {
+func (s *session) rejectionInputs(rejected *wire.Rejection, rule string) policy.RecordedInput {
 	code, _, _ := strings.Cut(rejected.Reply, " ")
 	switch {
 	case slices.Contains([]string{"ehlo", "auth", "tls", "session"}, rejected.Stage), rule == suppressionRule:
@@ -154,33 +154,33 @@ func (s *session) refusedInputs(rejected *wire.Rejection, rule string) policy.Re
 	}
 	t := s.tx
 	if t != nil && rejected.Stage == "rcpt" && t.recorded.number == 0 {
-		t.recorded.number = s.port.transactions.Add(1)
+		t.recorded.number = s.endpoint.transactions.Add(1)
 	}
 	lookups := maxLookups
 	if rejected.Stage == "rcpt" {
 		lookups = maxRejectionLookups
 	}
-	in := s.collectInputs(lookups).WithAll(inputTLS, strconv.FormatBool(s.client.TLS != ""))
+	in := s.collectInputs(lookups).WithUnlimited(inputTLS, strconv.FormatBool(s.client.TLS != ""))
 	if t == nil {
 		if rejected.Size > 0 {
-			in = in.WithAll(inputAnnouncedSize, strconv.FormatInt(rejected.Size, 10))
+			in = in.WithUnlimited(inputAnnouncedSize, strconv.FormatInt(rejected.Size, 10))
 		}
 		return in
 	}
 	switch rejected.Stage {
 	case "rcpt":
 		if n := len(t.recorded.givenRecipients); n > 0 {
-			in = in.WithAll(inputAcceptedCount, strconv.Itoa(n))
+			in = in.WithUnlimited(inputAcceptedCount, strconv.Itoa(n))
 		}
 		if n := t.recorded.rcptCommands - len(t.recorded.givenRecipients) - 1; n > 0 {
-			in = in.WithAll(inputRejectedCount, strconv.Itoa(n))
+			in = in.WithUnlimited(inputRejectedCount, strconv.Itoa(n))
 		}
 	case "data":
 		if !s.recordsSubject(t) {
 			in = in.Without(subjectInputs...)
 		}
 		if rejected.Size > 0 {
-			in = in.WithAll(inputExceededLimit, strconv.FormatInt(rejected.Size, 10))
+			in = in.WithUnlimited(inputExceededLimit, strconv.FormatInt(rejected.Size, 10))
 		}
 		in = t.withGivenRecipients(in, loggedRecipients)
 	}
@@ -221,9 +221,9 @@ func (t *transaction) recordAuthor(head []byte) {
 
 // recordHeaderInputs records the header fields that the configuration reads.
 func (s *session) recordHeaderInputs(t *transaction, m *StageInput) {
-	stored := t.policy.Looks.Kept
+	stored := t.policy.Inspection.StoredFields
 	mayDiffer := s.submission != nil || len(t.filters) > 0 // from what recordAuthor saw
-	if (mayDiffer || (s.client.Login != "" && len(s.port.Logins) > 0)) && !slices.Contains(stored, policy.InputAuthors) {
+	if (mayDiffer || (s.client.Login != "" && len(s.endpoint.Logins) > 0)) && !slices.Contains(stored, policy.InputAuthors) {
 		stored = append(slices.Clip(stored), policy.InputAuthors)
 	}
 	if len(stored) == 0 {
@@ -249,15 +249,15 @@ func (s *session) recordHeaderInputs(t *transaction, m *StageInput) {
 // recordFilterInputs records the results of filters. It records nothing if they changed the envelope or body,
 // which a replay cannot reproduce.
 func (s *session) recordFilterInputs(t *transaction, found *filter.Findings) {
-	if f := &found.All; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
+	if f := &found.Combined; f.Sender != nil || len(f.AddRcpt)+len(f.RemoveRcpt) > 0 || f.Body != nil {
 		return
 	}
 	for _, applied := range t.filters {
-		if f, responded := found.By[applied.Name]; responded {
+		if f, responded := found.ByFilter[applied.Name]; responded {
 			t.recorded.contentInputs = t.recorded.contentInputs.With(inputFilterPrefix+applied.Name, strconv.FormatFloat(f.Score, 'g', -1, 64)+" "+f.Found)
 		}
 	}
-	if d := &found.All.Decision; d.Do != "" {
-		t.recorded.contentInputs = t.recorded.contentInputs.WithAll(inputVerdict, d.Rule+"\n"+string(d.Do)+"\n"+s.redactSubject(d.Reply.String()))
+	if d := &found.Combined.Decision; d.Verdict != "" {
+		t.recorded.contentInputs = t.recorded.contentInputs.WithUnlimited(inputVerdict, d.Rule+"\n"+string(d.Verdict)+"\n"+s.redactSubject(d.Reply.String()))
 	}
 }

@@ -31,8 +31,8 @@ const routerHeaderLimit = 64 << 10
 // edits. It returns nil if no rule or router requests one (PROTOCOL 53).
 func (s *session) buildJournalReport(t *transaction, x *intake.Submission, upload Upload, edits []mail.HeaderEdit) (*intake.Journal, error) {
 	var routers Routers
-	if t.policy.Looks.Routers != nil {
-		routers = t.policy.Looks.Routers()
+	if t.policy.Inspection.Routers != nil {
+		routers = t.policy.Inspection.Routers()
 	}
 	if len(t.archives) == 0 && (routers == nil || !routers.Journals()) {
 		return nil, nil
@@ -66,7 +66,7 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *StageInput)
 	if routers == nil {
 		return members, nil
 	}
-	ctx, cancel := context.WithTimeout(t.trace.ctx, t.policy.StageTime)
+	ctx, cancel := context.WithTimeout(t.trace.ctx, t.policy.StageTimeout)
 	defer cancel()
 	header := sync.OnceValues(func() (map[string]string, error) {
 		content, err := m.Content()
@@ -76,7 +76,7 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *StageInput)
 		text, err := io.ReadAll(io.LimitReader(content, routerHeaderLimit))
 		return header.ValuesByName(text), err
 	})
-	msg := rules.Message{Treatments: t.actions.List}
+	msg := rules.Message{PolicyActions: t.actions.List}
 	for i, r := range t.envelope.Recipients {
 		f := s.policyVariables(r.Address)
 		f.Size = t.size
@@ -96,9 +96,9 @@ func (s *session) previewRouting(t *transaction, routers Routers, m *StageInput)
 func uniqueAddresses(list []mail.Address) []mail.Address {
 	seen := map[string]bool{}
 	return slices.DeleteFunc(list, func(a mail.Address) bool {
-		again := seen[a.Key()]
+		duplicate := seen[a.Key()]
 		seen[a.Key()] = true
-		return again
+		return duplicate
 	})
 }
 

@@ -44,7 +44,7 @@ func journaling(t *testing.T, routers smtp.Routers) func(*smtp.Options) {
 		}
 		o.Postmaster = mail.Address{Local: "admin", Domain: "example.org"}
 		o.Policy.Content = smtp.ContentRules{{Name: "all", Effects: rules.Effects{Journal: archive}}}
-		o.Policy.Looks.Routers = func() smtp.Routers { return routers }
+		o.Policy.Inspection.Routers = func() smtp.Routers { return routers }
 	}
 }
 

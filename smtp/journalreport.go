@@ -45,12 +45,12 @@ type journalReport struct {
 // build returns the report for the queue. Its sender is the postmaster, who gets the full report back if an
 // archive bounces it after a next hop accepted it.
 func (r *journalReport) build() *intake.Journal {
-	e := mail.Envelope{From: r.postmaster.InASCII(), Return: mail.ReturnFull, EightBit: r.message.Envelope.EightBit}
-	e.UTF8 = !e.From.ASCII()
+	e := mail.Envelope{From: r.postmaster.ToASCII(), Return: mail.ReturnFull, EightBit: r.message.Envelope.EightBit}
+	e.UTF8 = !e.From.IsASCII()
 	for _, a := range r.archives {
-		a = a.InASCII()
+		a = a.ToASCII()
 		e.Recipients = append(e.Recipients, mail.Recipient{Address: a, Notify: mail.NotifyFailure})
-		e.UTF8 = e.UTF8 || !a.ASCII()
+		e.UTF8 = e.UTF8 || !a.IsASCII()
 	}
 	e.EightBit = e.EightBit || e.UTF8
 	return &intake.Journal{Envelope: e, Subject: r.message.Subject, Frame: func(report, message mail.MessageID) intake.Frame {
@@ -91,19 +91,19 @@ func (r *journalReport) frame(e *mail.Envelope, report, message mail.MessageID) 
 	b.WriteString("X-MS-Journal-Report:\r\n")
 	parts := mail.MultipartWriter{Out: &b, Boundary: boundary}
 	writeTextPart(parts, r.envelopePart(subject, message))
-	parts.Part("message/rfc822", "Content-Transfer-Encoding: "+encoding)
-	return intake.Frame{HeaderID: id, Before: b.Bytes(), After: parts.End()}
+	parts.BeginPart("message/rfc822", "Content-Transfer-Encoding: "+encoding)
+	return intake.Frame{HeaderID: id, Before: b.Bytes(), After: parts.ClosingDelimiter()}
 }
 
 // writeTextPart writes a text/plain part. It encodes only 8-bit text, because some archives do not decode the
 // part.
 func writeTextPart(parts mail.MultipartWriter, text []byte) {
 	if !hasEightBit(text) {
-		parts.Part("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
+		parts.BeginPart("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
 		parts.Out.Write(text)
 		return
 	}
-	parts.Part("text/plain; charset=utf-8", "Content-Transfer-Encoding: quoted-printable")
+	parts.BeginPart("text/plain; charset=utf-8", "Content-Transfer-Encoding: quoted-printable")
 	w := quotedprintable.NewWriter(parts.Out)
 	_, _ = w.Write(text) // writes to memory
 	_ = w.Close()

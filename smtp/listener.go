@@ -33,40 +33,40 @@ const localHoldLimit = time.Hour
 type endpoint struct {
 	Listener
 	*listenerState
-	server *Server
-	local  bool // the socket is a Unix socket
-	wire   atomic.Pointer[wire.Options]
+	server       *Server
+	isUnixSocket bool // the socket is a Unix socket
+	wire         atomic.Pointer[wire.Options]
 }
 
 // applyLimits rebuilds the wire options that new connections use.
 func (p *endpoint) applyLimits(l *Limits) {
 	s := p.server
 	o := &wire.Options{
-		Hostname:      s.o.Hostname,
-		Backend:       p,
-		RequireTLS:    p.TLS == TLSRequire,
-		MayRequireTLS: s.o.Store.MayWish,
-		Offers:        p.offers,
-		Meet:          p.chooseGreeting,
-		Now:           s.o.Now,
-		Greeting:      p.Own.Greeting,
-		MaxMessage:    cmp.Or(p.Own.Message, l.Message),
-		MaxRecipients: cmp.Or(p.Own.Recipients, l.Recipients),
-		MaxCommand:    l.CommandLine,
-		MaxLine:       l.LineIn,
-		MaxErrors:     l.Errors,
-		Idle:          l.Idle,
-		Observe:       s.metrics.Reply,
-		Refused:       p.reportRejection,
-		Failed:        p.reportFailure,
-		Log:           s.o.Log.With("listener", p.Name),
+		Hostname:        s.o.Hostname,
+		Backend:         p,
+		RequireTLS:      p.TLS == TLSRequire,
+		MayRequireTLS:   s.o.Store.SupportsExtendedParameters,
+		Offers:          p.offers,
+		Greet:           p.chooseGreeting,
+		Now:             s.o.Now,
+		Greeting:        p.Options.Greeting,
+		MaxMessageBytes: cmp.Or(p.Options.MaxMessageBytes, l.MaxMessageBytes),
+		MaxRecipients:   cmp.Or(p.Options.Recipients, l.Recipients),
+		MaxCommandBytes: l.MaxCommandBytes,
+		MaxLineBytes:    l.MaxLineBytes,
+		MaxErrors:       l.MaxErrors,
+		IdleTimeout:     l.IdleTimeout,
+		OnReply:         s.metrics.countReply,
+		OnRejected:      p.reportRejection,
+		OnFailed:        p.reportFailure,
+		Log:             s.o.Log.With("listener", p.Name),
 	}
 	if p.TLS == TLSOffer || p.TLS == TLSRequire {
-		o.TLS = p.Config
+		o.TLS = p.TLSConfig
 	}
 	if len(p.Logins) > 0 {
 		o.Login = p.checkPassword
-		o.Certified = p.certificateLogin
+		o.CertificateLogin = p.certificateLogin
 	}
 	p.wire.Store(o)
 }
@@ -100,7 +100,7 @@ func (p *endpoint) backOffIfTemporary(err error) bool {
 // block. If a TLS handshake or PROXY header must come first, one of a limited number of goroutines does it, or
 // the connection is just closed.
 func (p *endpoint) rejectConnection(conn net.Conn, cause error, headerRead bool) {
-	p.server.metrics.Connection(p.Name, resultLabel(cause))
+	p.server.metrics.countConnection(p.Name, resultLabel(cause))
 	if p.TLS != TLSImplicit && (headerRead || p.Proxy == "") {
 		p.sendConnectionRejection(conn, cause)
 		return
@@ -130,7 +130,7 @@ func (p *endpoint) handshakeAndReject(conn net.Conn, cause error, headerRead boo
 		conn = proxied
 	}
 	if p.TLS == TLSImplicit {
-		conn = tls.Server(conn, p.Config)
+		conn = tls.Server(conn, p.TLSConfig)
 	}
 	p.sendConnectionRejection(conn, cause)
 }
@@ -153,7 +153,7 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	conn, err := p.readProxyHeader(transport)
 	if err != nil {
 		if !errors.Is(err, errHealthCheck) {
-			p.server.metrics.Connection(p.Name, resultLabel(err))
+			p.server.metrics.countConnection(p.Name, resultLabel(err))
 			p.reportMissingProxyHeader(conn)
 			p.server.o.Log.Warn("missing or invalid PROXY header from a load balancer", "listener", p.Name, "client", conn.RemoteAddr().String(), "error", err)
 		}
@@ -163,7 +163,7 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	addr := clientAddr(conn)
 	stream := conn
 	if p.TLS == TLSImplicit {
-		stream = wire.WrapTLS(conn, p.Config)
+		stream = wire.WrapTLS(conn, p.TLSConfig)
 	}
 	v := &connState{addr: addr, app: apiClientOf(conn), account: peerAccount(conn), transport: transport}
 	if tcp, ok := conn.RemoteAddr().(*net.TCPAddr); ok {
@@ -174,24 +174,24 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 	}
 	ctx := transcript.NewContext(withConnState(p.server.abortCtx, v), p.openTranscript(addr))
 	c = wire.NewConn(ctx, stream, p.wire.Load())
-	c.Identify(v.account)
+	c.SetLogin(v.account)
 	if state := proxyTLSState(conn); state != nil {
 		c.AssumeTLS(state)
 	}
 	if v.app != nil && v.app.TLS != nil {
 		c.AssumeTLS(v.app.TLS)
 	}
-	if p.isInNetwork(addr, p.Own.PlaintextLogins) {
+	if p.isInNetwork(addr, p.Options.PlaintextLogins) {
 		c.AllowPlaintextAuth()
 	}
-	bareLF := p.isInNetwork(addr, p.Own.BareLF) && !p.isInNetwork(addr, p.Own.Strict)
+	bareLF := p.isInNetwork(addr, p.Options.BareLF) && !p.isInNetwork(addr, p.Options.Strict)
 	if bareLF {
 		c.AllowBareLF()
 	}
 	if bareLF || p.submissionRules(addr) != nil {
-		c.Tolerate()
+		c.TolerateMalformedCommands()
 	}
-	if c.Tolerant() && v.app == nil { // the API rejects content rather than alter it
+	if c.IsTolerant() && v.app == nil { // the API rejects content rather than alter it
 		c.RepairContent()
 	}
 	client, err := p.admitClient(c, v)
@@ -199,10 +199,10 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 		p.rejectConnection(conn, err, true)
 		return nil, nil
 	}
-	p.server.metrics.Connection(p.Name, "served")
-	p.server.metrics.Connected(1)
+	p.server.metrics.countConnection(p.Name, "served")
+	p.server.metrics.addOpenConnections(1)
 	return c, func() {
-		p.server.metrics.Connected(-1)
+		p.server.metrics.addOpenConnections(-1)
 		p.server.unregisterClient(c, client)
 		v.close()
 	}
@@ -211,9 +211,9 @@ func (p *endpoint) openConnection(transport net.Conn) (c *wire.Conn, done func()
 // admitClient counts a connection against the limit for its client, and returns the key for unregisterClient.
 func (p *endpoint) admitClient(c *wire.Conn, v *connState) (clientKey, error) {
 	client := clientKey{Net: clientPrefix(v.addr), Account: v.account}
-	if p.Own.PerClient > 0 {
-		client.Port = p.Name
-		return client, p.server.registerClient(c, client, p.Own.PerClient)
+	if p.Options.PerClient > 0 {
+		client.Listener = p.Name
+		return client, p.server.registerClient(c, client, p.Options.PerClient)
 	}
 	limits := p.server.limits.Load()
 	err := p.server.registerClient(c, client, limits.PerClient)
@@ -225,7 +225,7 @@ func (p *endpoint) admitClient(c *wire.Conn, v *connState) (clientKey, error) {
 
 // isInNetwork reports whether a client is in the named network. No client is in the network "".
 func (p *endpoint) isInNetwork(client netip.Addr, name string) bool {
-	return name != "" && p.policy().Env.In(client, name)
+	return name != "" && p.policy().Env.InNetwork(client, name)
 }
 
 // openTranscript returns the transcript of a new connection from addr.
@@ -236,7 +236,7 @@ func (p *endpoint) openTranscript(addr netip.Addr) *transcript.Session {
 // readProxyHeader reads the PROXY header if conn comes from a trusted load balancer. It returns a usable
 // connection even on error.
 func (p *endpoint) readProxyHeader(conn net.Conn) (net.Conn, error) {
-	if p.Proxy == "" || !p.policy().Env.In(clientAddr(conn), p.Proxy) {
+	if p.Proxy == "" || !p.policy().Env.InNetwork(clientAddr(conn), p.Proxy) {
 		return conn, nil
 	}
 	stop := context.AfterFunc(p.server.abortCtx, func() { _ = conn.Close() })
@@ -252,22 +252,22 @@ func ClientAddr(ctx context.Context) netip.Addr { return connStateFrom(ctx).addr
 func (p *endpoint) offers(ctx context.Context) wire.Offers {
 	addr := connStateFrom(ctx).addr
 	env := p.policy().Env
-	o := wire.Offers{Private: p.commandSettings(connStateFrom(ctx)).Extension(), RetryToken: p.Own.Once != deduplicateOff}
+	o := wire.Offers{PrivateExtension: p.commandSettings(connStateFrom(ctx)).Extension(), RetryToken: p.Options.Deduplicate != deduplicateOff}
 	for keyword, net := range p.Extensions {
-		if !env.In(addr, net) {
+		if !env.InNetwork(addr, net) {
 			o.Withheld = append(o.Withheld, keyword)
 		}
 	}
 	switch {
-	case p.Hold > 0 && (p.HoldFrom == "" || env.In(addr, p.HoldFrom)):
-		o.Hold = p.Hold
-	case p.Hold == 0 && p.local:
-		o.Hold = localHoldLimit
+	case p.MaxHold > 0 && (p.HoldFrom == "" || env.InNetwork(addr, p.HoldFrom)):
+		o.MaxHold = p.MaxHold
+	case p.MaxHold == 0 && p.isUnixSocket:
+		o.MaxHold = localHoldLimit
 	}
-	supported := p.server.o.Store.MayWish()
-	o.Priority = p.PriorityFrom != "" && env.In(addr, p.PriorityFrom) && supported
-	o.DeliverBy = p.DeliverByFrom != "" && env.In(addr, p.DeliverByFrom) && supported
-	o.Least = p.DeliverByLeast
+	supported := p.server.o.Store.SupportsExtendedParameters()
+	o.Priority = p.PriorityFrom != "" && env.InNetwork(addr, p.PriorityFrom) && supported
+	o.DeliverBy = p.DeliverByFrom != "" && env.InNetwork(addr, p.DeliverByFrom) && supported
+	o.MinDeliverBy = p.MinDeliverBy
 	return o
 }
 

@@ -22,18 +22,18 @@ type Logins interface {
 	// logins lists the listener's backends in order. An error is a temporary failure: the client gets 454 and
 	// keeps its password. Check itself must log rejections and errors.
 	Check(ctx context.Context, logins []string, name, password string) (login string, err error)
-	// Certified returns the login for the name in a client certificate that the listener trusts, or "" if none
+	// LoginByCertificate returns the login for the name in a client certificate that the listener trusts, or "" if none
 	// of the backends uses certificates.
-	Certified(logins []string, name string) (login string)
+	LoginByCertificate(logins []string, name string) (login string)
 	// MaySend reports whether a login may use an address in the envelope or in From. The null Address stands
 	// for an unparsable author, which only an unrestricted login may use. An error is a temporary failure and
 	// is logged.
 	MaySend(ctx context.Context, logins []string, login string, a mail.Address) (bool, error)
-	// Holds reports whether a login made at the given time is still valid. It is not if the password has since
+	// IsStillValid reports whether a login made at the given time is still valid. It is not if the password has since
 	// been changed or revoked.
-	Holds(ctx context.Context, logins []string, login string, at time.Time) bool
-	// Names returns all names of a login's account, the primary name first. domains are the relay's domains.
-	Names(logins []string, login string, domains []string) []string
+	IsStillValid(ctx context.Context, logins []string, login string, at time.Time) bool
+	// AccountNames returns all names of a login's account, the primary name first. domains are the relay's domains.
+	AccountNames(logins []string, login string, domains []string) []string
 	// LoginOrigin describes how a login authenticated at one of the backends, or returns "" if that is unknown.
 	// It lets authenticated mail be replayed.
 	LoginOrigin(logins []string, login string) string
@@ -52,12 +52,12 @@ var errNoLogins = errors.New("no authentication backend is configured")
 // checkPassword verifies credentials against the listener's backends. It returns the lowercase login, or "" if
 // they are wrong.
 func (p *endpoint) checkPassword(ctx context.Context, name, password string) (string, error) {
-	known := p.policy().Logins
-	if known == nil {
+	logins := p.policy().Logins
+	if logins == nil {
 		p.server.o.Log.Error("AUTH is enabled but no logins are configured, so every login will fail", "listener", p.Name)
 		return "", errNoLogins
 	}
-	login, err := known.Check(ctx, p.Logins, name, password)
+	login, err := logins.Check(ctx, p.Logins, name, password)
 	if login != "" && err == nil && p.server.o.Activity != nil {
 		p.server.o.Activity.LoggedIn(name)
 	}
@@ -67,12 +67,12 @@ func (p *endpoint) checkPassword(ctx context.Context, name, password string) (st
 // certificateName returns the name in the client's verified certificate (client.certificate), or "". The error
 // says why a presented certificate is not valid.
 func (p *endpoint) certificateName(state *tls.ConnectionState) (string, error) {
-	if p.Config == nil {
+	if p.TLSConfig == nil {
 		return "", nil
 	}
-	clientCAs := p.Config.ClientCAs
-	if p.Clients != nil {
-		clientCAs = p.Clients()
+	clientCAs := p.TLSConfig.ClientCAs
+	if p.ClientCAs != nil {
+		clientCAs = p.ClientCAs()
 	}
 	return verifyClientCertificate(state, clientCAs, p.server.o.Now(), p.AllowServerAuth)
 }
@@ -96,20 +96,20 @@ func (p *endpoint) verifyCertificate(state *tls.ConnectionState, v *connState) s
 
 // certificateLogin returns the login that the client's certificate entitles it to, or "".
 func (p *endpoint) certificateLogin(state *tls.ConnectionState) string {
-	known := p.policy().Logins
+	logins := p.policy().Logins
 	name, _ := p.certificateName(state) // the session logs the error
-	if known == nil || name == "" {
+	if logins == nil || name == "" {
 		return ""
 	}
-	return strings.ToLower(known.Certified(p.Logins, name))
+	return strings.ToLower(logins.LoginByCertificate(p.Logins, name))
 }
 
 // setLogin stores the client's login and the other names of its account.
 func (s *session) setLogin(login string) {
 	s.client.Login = login
 	s.logins = nil
-	if known := s.port.policy().Logins; known != nil && login != "" {
-		s.logins = known.Names(s.port.Logins, login, s.relayDomains())
+	if accounts := s.endpoint.policy().Logins; accounts != nil && login != "" {
+		s.logins = accounts.AccountNames(s.endpoint.Logins, login, s.relayDomains())
 	}
 }
 
@@ -124,18 +124,18 @@ func (s *session) relayDomains() []string {
 
 // checkLoginValid returns a 421 reply if the client's login was revoked during the connection.
 func (s *session) checkLoginValid() error {
-	at := s.conn.LoggedIn()
-	known := s.tx.policy.Logins
-	if at.IsZero() || known == nil {
+	at := s.conn.LoginTime()
+	accounts := s.tx.policy.Logins
+	if at.IsZero() || accounts == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
-	if known.Holds(ctx, s.port.Logins, s.client.Login, at) {
+	if accounts.IsStillValid(ctx, s.endpoint.Logins, s.client.Login, at) {
 		return nil
 	}
 	s.server.o.Log.Info("login is no longer valid; closing the session", "client", s.client.IP, "login", s.client.Login, "since", at)
-	s.server.metrics.Refused(s.conn.Context(), "login")
+	s.server.metrics.countRejection(s.conn.Context(), "login")
 	return rejectAuthExpired.reply()
 }
 
@@ -145,9 +145,9 @@ func (s *session) authorizeSender(from mail.Address) error {
 	if from.IsNull() {
 		return nil
 	}
-	if refused := s.authorizeAddresses(rejectUnauthorizedSender, from); refused != nil {
-		s.server.metrics.Refused(s.conn.Context(), refused.reason)
-		return refused
+	if rejected := s.authorizeAddresses(rejectUnauthorizedSender, from); rejected != nil {
+		s.server.metrics.countRejection(s.conn.Context(), rejected.reason)
+		return rejected
 	}
 	return nil
 }
@@ -155,14 +155,14 @@ func (s *session) authorizeSender(from mail.Address) error {
 // authorizeAddresses returns a rejection if the client's login may not use one of the addresses. It returns
 // nil for clients that did not authenticate with one of the listener's backends.
 func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address) *rejection {
-	known := s.tx.policy.Logins
-	if s.client.Login == "" || known == nil || len(s.port.Logins) == 0 {
+	logins := s.tx.policy.Logins
+	if s.client.Login == "" || logins == nil || len(s.endpoint.Logins) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.tracedContext(), sendAsTimeout)
 	defer cancel()
 	for _, a := range addresses {
-		allowed, err := known.MaySend(ctx, s.port.Logins, s.client.Login, a)
+		allowed, err := logins.MaySend(ctx, s.endpoint.Logins, s.client.Login, a)
 		if err != nil {
 			level, _ := logLevelFor(err, slog.LevelError)
 			s.server.o.Log.Log(ctx, level, "failed to check whether the login may use the sender address", "login", s.client.Login, "address", a.String(), "error", err)
@@ -179,7 +179,7 @@ func (s *session) authorizeAddresses(cause rejectCode, addresses ...mail.Address
 
 // authorizeAuthors checks that an authenticated client may use the addresses in the From header.
 func (s *session) authorizeAuthors(m *StageInput) error {
-	if s.client.Login == "" || len(s.port.Logins) == 0 {
+	if s.client.Login == "" || len(s.endpoint.Logins) == 0 {
 		return nil
 	}
 	h, err := m.Header()
@@ -193,8 +193,8 @@ func (s *session) authorizeAuthors(m *StageInput) error {
 	if len(list) > maxAuthors {
 		return rejectTooManyAuthors.reply()
 	}
-	if refused := s.authorizeAddresses(rejectUnauthorizedAuthor, list...); refused != nil {
-		return refused
+	if rejected := s.authorizeAddresses(rejectUnauthorizedAuthor, list...); rejected != nil {
+		return rejected
 	}
 	return nil
 }

@@ -39,12 +39,12 @@ func (s fakeLogins) Check(ctx context.Context, logins []string, name, password s
 	return name, nil
 }
 
-// Certified implements smtp.Logins.
-func (fakeLogins) Certified(_ []string, name string) string { return name }
+// LoginByCertificate implements smtp.Logins.
+func (fakeLogins) LoginByCertificate(_ []string, name string) string { return name }
 
-func (fakeLogins) Holds(context.Context, []string, string, time.Time) bool { return true }
+func (fakeLogins) IsStillValid(context.Context, []string, string, time.Time) bool { return true }
 
-func (fakeLogins) Names([]string, string, []string) []string { return nil }
+func (fakeLogins) AccountNames([]string, string, []string) []string { return nil }
 
 func (fakeLogins) LoginOrigin([]string, string) string { return "" }
 
@@ -97,13 +97,13 @@ type revocableLogins struct {
 	revoked *atomic.Bool
 }
 
-// Holds reports whether a login is still valid.
-func (p revocableLogins) Holds(context.Context, []string, string, time.Time) bool {
+// IsStillValid reports whether a login is still valid.
+func (p revocableLogins) IsStillValid(context.Context, []string, string, time.Time) bool {
 	return !p.revoked.Load()
 }
 
-// Names returns the account's names at the relay's domains.
-func (revocableLogins) Names(_ []string, login string, domains []string) []string {
+// AccountNames returns the account's names at the relay's domains.
+func (revocableLogins) AccountNames(_ []string, login string, domains []string) []string {
 	all := []string{login}
 	for _, domain := range domains {
 		all = append(all, login+"@"+domain)
@@ -218,8 +218,8 @@ func clientCert(t *testing.T, ca *testenv.Cert, template *x509.Certificate) tls.
 type certified struct{}
 
 func (certified) Decide(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-	if name := m.Facts.Certificate; name != "" && name == m.Facts.Rcpt.Local {
-		return smtp.Decision{Decision: policy.Decision{Do: policy.Accept, Rule: "certified"}}, nil
+	if name := m.Input.Certificate; name != "" && name == m.Input.Rcpt.Local {
+		return smtp.Decision{Decision: policy.Decision{Verdict: policy.Accept, Rule: "certified"}}, nil
 	}
 	return smtp.Decision{}, nil
 }
@@ -327,7 +327,7 @@ func TestPerListenerOptionsApply(t *testing.T) {
 	h := open(t, func(o *smtp.Options) {
 		o.Listeners = append(o.Listeners, smtp.Listener{
 			Name: "odd", Address: "127.0.0.1:0", Extensions: map[string]string{"DSN": "off"},
-			Own: smtp.ListenerOptions{Greeting: "mail.example ESMTP ready", BareLF: "loopback", Message: 100, Recipients: 1, PerClient: 1},
+			Options: smtp.ListenerOptions{Greeting: "mail.example ESMTP ready", BareLF: "loopback", MaxMessageBytes: 100, Recipients: 1, PerClient: 1},
 		})
 	})
 	c := dial(t, h.server.Addresses()[1].String())
@@ -357,7 +357,7 @@ func TestPerListenerOptionsApply(t *testing.T) {
 func TestFailedLoginIsRecordedByName(t *testing.T) {
 	rejections := make(chan smtp.Rejection, 2)
 	h := open(t, func(o *smtp.Options) {
-		o.TLS, o.Policy.Logins, o.Refused = serverTLS(t), fakeLogins{}, func(r smtp.Rejection) { rejections <- r }
+		o.TLS, o.Policy.Logins, o.OnRejected = serverTLS(t), fakeLogins{}, func(r smtp.Rejection) { rejections <- r }
 		o.Listeners = []smtp.Listener{{Name: "mx", Address: "127.0.0.1:0"}, {Name: "submissions", Address: "127.0.0.1:0", TLS: smtp.TLSImplicit, Logins: []string{"staff"}}}
 	})
 	c := h.dialTLS(&tls.Config{})

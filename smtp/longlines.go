@@ -24,7 +24,7 @@ type longLineMarker struct {
 // markLongLines returns the content to read for t. Only mail from tolerated or authenticated clients is marked,
 // so that other hosts' mail is relayed unchanged.
 func (s *session) markLongLines(t *transaction, content io.Reader) io.Reader {
-	if !s.conn.Tolerant() && s.conn.Login() == "" {
+	if !s.conn.IsTolerant() && s.conn.Login() == "" {
 		return content
 	}
 	return &longLineMarker{src: content, t: t}

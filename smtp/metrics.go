@@ -74,7 +74,7 @@ func newMeters(m metric.Meter) (*meters, error) {
 // initCounters exports the counters at zero. An alert on a counter's increase would miss the event that
 // creates it.
 func (m *meters) initCounters() {
-	m.Waiting(0)
+	m.addWaitingClients(0)
 	for _, verb := range []string{"MAIL", "RCPT", "DATA"} {
 		for _, class := range []int{2, 4, 5} {
 			m.replies.add(replyKey{verb, class}, 0)
@@ -85,26 +85,26 @@ func (m *meters) initCounters() {
 	}
 }
 
-// Connection counts a connection. result is "served" or the reason for rejecting it.
-func (m *meters) Connection(listener, result string) {
+// countConnection counts a connection. result is "served" or the reason for rejecting it.
+func (m *meters) countConnection(listener, result string) {
 	m.connections.Add(context.Background(), 1, metric.WithAttributes(
 		attribute.String("listener", listener), attribute.String("result", result)))
 }
 
-// Connected adds n to the number of open connections.
-func (m *meters) Connected(n int64) { m.open.Add(context.Background(), n) }
+// addOpenConnections adds n to the number of open connections.
+func (m *meters) addOpenConnections(n int64) { m.open.Add(context.Background(), n) }
 
-// Waiting adds n to the number of clients that wait for the queue.
-func (m *meters) Waiting(n int64) { m.waiting.Add(context.Background(), n) }
+// addWaitingClients adds n to the number of clients that wait for the queue.
+func (m *meters) addWaitingClients(n int64) { m.waiting.Add(context.Background(), n) }
 
-// Waited records a client's wait for the queue.
-func (m *meters) Waited(ctx context.Context, elapsed time.Duration, result waitResult) {
+// recordWait records a client's wait for the queue.
+func (m *meters) recordWait(ctx context.Context, elapsed time.Duration, result waitResult) {
 	m.waited.Record(ctx, elapsed.Seconds(), metric.WithAttributes(attribute.String("result", string(result))))
 }
 
 // acceptedLabel returns the "accepted" attribute for transaction metrics.
-func acceptedLabel(yes bool) []metric.RecordOption {
-	return []metric.RecordOption{metric.WithAttributeSet(attribute.NewSet(attribute.Bool("accepted", yes)))}
+func acceptedLabel(accepted bool) []metric.RecordOption {
+	return []metric.RecordOption{metric.WithAttributeSet(attribute.NewSet(attribute.Bool("accepted", accepted)))}
 }
 
 // replyKey is the label set of the reply counter.
@@ -135,35 +135,35 @@ func (r *replyCounts) export(_ context.Context, o metric.Int64Observer) error {
 	return nil
 }
 
-// Reply implements wire.Options.Observe.
-func (m *meters) Reply(verb string, code int) {
+// countReply implements wire.Options.Observe.
+func (m *meters) countReply(verb string, code int) {
 	m.replies.add(replyKey{verb, code / 100}, 1)
 }
 
-// Refused counts a rejected sender, recipient or message.
-func (m *meters) Refused(ctx context.Context, reason string) {
+// countRejection counts a rejected sender, recipient or message.
+func (m *meters) countRejection(ctx context.Context, reason string) {
 	m.rejected.Add(ctx, 1, metric.WithAttributes(attribute.String("reason", reason)))
 }
 
-// Decided counts a verdict other than accept, which is too common to be informative.
-func (m *meters) Decided(ctx context.Context, stage string, do policy.Verdict) {
-	if do != policy.Accept && do != "" {
-		m.verdicts.Add(ctx, 1, metric.WithAttributes(attribute.String("stage", stage), attribute.String("verdict", string(do))))
+// countVerdict counts a verdict other than accept, which is too common to be informative.
+func (m *meters) countVerdict(ctx context.Context, stage string, verdict policy.Verdict) {
+	if verdict != policy.Accept && verdict != "" {
+		m.verdicts.Add(ctx, 1, metric.WithAttributes(attribute.String("stage", stage), attribute.String("verdict", string(verdict))))
 	}
 }
 
-// LoginLimited counts a message or recipient that exceeded a rate limit of its login.
-func (m *meters) LoginLimited(ctx context.Context, rate string) {
+// countLimitedLogin counts a message or recipient that exceeded a rate limit of its login.
+func (m *meters) countLimitedLogin(ctx context.Context, rate string) {
 	m.limited.Add(ctx, 1, metric.WithAttributes(attribute.String("rate", rate)))
 }
 
-// Feedback counts a bounce or a complaint.
-func (m *meters) Feedback(ctx context.Context, kind, result string) {
+// countFeedback counts a bounce or a complaint.
+func (m *meters) countFeedback(ctx context.Context, kind, result string) {
 	m.feedback.Add(ctx, 1, metric.WithAttributes(attribute.String("kind", kind), attribute.String("result", result)))
 }
 
-// Transaction records the duration of a transaction and the size of an accepted message.
-func (m *meters) Transaction(ctx context.Context, elapsed time.Duration, accepted bool, size int64) {
+// recordTransaction records the duration of a transaction and the size of an accepted message.
+func (m *meters) recordTransaction(ctx context.Context, elapsed time.Duration, accepted bool, size int64) {
 	if !accepted {
 		m.duration.Record(ctx, elapsed.Seconds(), m.rejection...)
 		return

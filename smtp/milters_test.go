@@ -23,7 +23,7 @@ import (
 func startLoggingMilter(t *testing.T) (port, file string) {
 	python, port := testenv.RequirePython(t, "python3-milter", "Milter"), strconv.Itoa(testenv.ReservePort(t))
 	file = filepath.Join(t.TempDir(), "steps")
-	filtertest.Run(t, python, "testdata/steps.py", port, file)
+	filtertest.StartProgram(t, python, "testdata/steps.py", port, file)
 	return port, file
 }
 
@@ -76,7 +76,7 @@ func TestMilterStepsMatchPostfix(t *testing.T) {
 		o.Policy = testPolicy(t, `rcpt.address == "yes@them.example"`)
 		f := milter.New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 		filtertest.WaitUntilReady(t, f)
-		o.Policy.Looks.Filters = filter.Chain{{Name: "steps", Modifies: true, Filter: f}}
+		o.Policy.Inspection.Filters = filter.Chain{{Name: "steps", Modifies: true, Filter: f}}
 	})
 	if err := os.Remove(file); err != nil {
 		t.Fatal(err)

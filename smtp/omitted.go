@@ -17,8 +17,8 @@ const (
 
 // omittedList holds the first recipients that a transaction has not queued, and counts the others.
 type omittedList struct {
-	listed []event.OmittedRecipient
-	more   uint32
+	listed        []event.OmittedRecipient
+	unlistedCount uint32
 }
 
 // add appends a recipient, unless it is already listed. reply is "" if it was discarded.
@@ -32,13 +32,13 @@ func (l *omittedList) add(address, rule, reply string) {
 	case len(l.listed) < maxOmitted:
 		l.listed = append(l.listed, x)
 	default:
-		l.more++
+		l.unlistedCount++
 	}
 }
 
-// noteRejection remembers a rejected recipient. One beyond the recipient limit follows in another transaction, and is
+// recordRejection remembers a rejected recipient. One beyond the recipient limit follows in another transaction, and is
 // left out.
-func (t *transaction) noteRejection(r *Rejection) {
+func (t *transaction) recordRejection(r *Rejection) {
 	if r.Stage == stageRcpt && r.To[0] != "" && !strings.HasPrefix(r.Reply, "452 4.5.3") {
 		t.rejected.add(r.To[0], r.Rule, r.Reply)
 	}
@@ -47,7 +47,7 @@ func (t *transaction) noteRejection(r *Rejection) {
 // omittedRecipients returns the recipients that the client has named in vain. A recipient that was accepted at a
 // second attempt is not among them.
 func (t *transaction) omittedRecipients() omittedList {
-	all := omittedList{more: t.rejected.more}
+	all := omittedList{unlistedCount: t.rejected.unlistedCount}
 	for _, x := range t.rejected.listed {
 		address, err := mail.ParseAddress(x.Address)
 		if err != nil || !slices.Contains(t.recorded.givenRecipients, address) {

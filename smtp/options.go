@@ -52,16 +52,16 @@ type Options struct {
 	Postmaster mail.Address
 	// Listen opens the listeners; nil means TCP.
 	Listen func(address string) (net.Listener, error)
-	// Reverse returns a client's verified reverse DNS name, or "" if it has none. It is called only when the
-	// name is needed, with a timeout of at most ten seconds. An error is a temporary failure (451). If Reverse
+	// LookupReverse returns a client's verified reverse DNS name, or "" if it has none. It is called only when the
+	// name is needed, with a timeout of at most ten seconds. An error is a temporary failure (451). If LookupReverse
 	// is nil, no client has a name.
-	Reverse func(context.Context, netip.Addr) (string, error)
-	// Pressed, if not nil, reports memory pressure, under which new connections get 421 4.3.2 and content is
+	LookupReverse func(context.Context, netip.Addr) (string, error)
+	// MemoryPressure, if not nil, reports memory pressure, under which new connections get 421 4.3.2 and content is
 	// read more slowly. It is called often and concurrently.
-	Pressed func() bool
-	// Crowded, if not nil, reports whether the process has too many open file descriptors to serve a new
+	MemoryPressure func() bool
+	// DescriptorPressure, if not nil, reports whether the process has too many open file descriptors to serve a new
 	// connection, which then gets 421 4.3.2.
-	Crowded func(net.Conn) bool
+	DescriptorPressure func(net.Conn) bool
 	// Unready, if not nil, reports whether network clients should get 421 4.3.2 instead of a greeting, because
 	// this node cannot accept mail. It is called concurrently.
 	Unready func() bool
@@ -72,28 +72,28 @@ type Options struct {
 	// AwaitPolicy, if not nil, is called before each transaction once the store is ready, and may wait for a pending
 	// SetPolicy. If it returns false, MAIL fails temporarily. It is called concurrently.
 	AwaitPolicy func() bool
-	// Accepted, if not nil, is called for each accepted message, with the sender and the first recipient as the
+	// OnAccepted, if not nil, is called for each accepted message, with the sender and the first recipient as the
 	// client gave them. It is called concurrently and must not block.
-	Accepted func(client event.Client, from, to mail.Address)
-	// Refused, if not nil, is called for each rejection. It is called concurrently and must not block.
-	Refused func(Rejection)
-	// Failed is like Refused for a session that ended without its message, although no rejection explains that. The
+	OnAccepted func(client event.Client, from, to mail.Address)
+	// OnRejected, if not nil, is called for each rejection. It is called concurrently and must not block.
+	OnRejected func(Rejection)
+	// OnSessionFailed is like Refused for a session that ended without its message, although no rejection explains that. The
 	// stage is tls or session, and Reply holds the cause.
-	Failed func(Rejection)
-	// Discarded is like Refused for recipients that are dropped although the client gets 250 for their message.
-	Discarded func(Discard)
+	OnSessionFailed func(Rejection)
+	// OnDiscarded is like Refused for recipients that are dropped although the client gets 250 for their message.
+	OnDiscarded func(Discard)
 	// Transcripts, if not nil, receives the dialogues that operators capture.
 	Transcripts *transcript.Recorder
-	// PolicyFailed, if not nil, receives the error of each rule or filter that defers a client. It is called
+	// OnPolicyError, if not nil, receives the error of each rule or filter that defers a client. It is called
 	// concurrently and must not block.
-	PolicyFailed func(error)
-	// Suppressed, if not nil, reports whether an application that a rule has named has suppressed a recipient.
+	OnPolicyError func(error)
+	// IsSuppressed, if not nil, reports whether an application that a rule has named has suppressed a recipient.
 	// It is called concurrently and must not block.
-	Suppressed func(application string, to mail.Address) bool
+	IsSuppressed func(application string, to mail.Address) bool
 	// Activity, if not nil, is told what our own clients do, or all clients if Policy.Clients is nil.
 	Activity ActivityObserver
 	// Flow, if not nil, receives the results from which alerts are derived.
-	Flow *mailflow.Record
+	Flow *mailflow.Tracker
 	// Now is the wall clock; nil means time.Now.
 	Now func() time.Time
 	// Log defaults to slog.Default.
@@ -107,7 +107,7 @@ type Options struct {
 
 // Policy holds the rules for inbound mail. Server.SetPolicy replaces it.
 type Policy struct {
-	// Env defines the networks that Listener.Proxy and Trusted refer to.
+	// Env defines the networks that Listener.Proxy and TrustedTraceNetwork refer to.
 	Env *policy.Env
 	// Connect runs before each client is greeted. If it is nil, every client is greeted.
 	Connect Stage
@@ -117,49 +117,49 @@ type Policy struct {
 	Content Stage
 	// Clients tells which clients are ours. If it is nil, only those that have logged in are.
 	Clients *rules.Clients
-	// Expected has the names of the applications that Options.Activity is told about even if they are not ours.
-	Expected map[string]time.Duration
-	// Looks configures the inspection of messages outside the stages.
-	Looks Inspection
+	// ExpectedApplications has the names of the applications that Options.Activity is told about even if they are not ours.
+	ExpectedApplications map[string]time.Duration
+	// Inspection configures the inspection of messages outside the stages.
+	Inspection Inspection
 	// Explain, if not nil, receives the result of each rule before the client gets its reply.
 	Explain func(stage string, s rules.Step)
-	// StageTime is the timeout of each stage. The default is one minute.
-	StageTime time.Duration
-	// Sources serves the lookups of conditions. Client names come from Options.Reverse.
+	// StageTimeout is the timeout of each stage. The default is one minute.
+	StageTimeout time.Duration
+	// Sources serves the lookups of conditions. Client names come from Options.LookupReverse.
 	Sources policy.Sources
 	// Priorities override the priority given by the client. The first match applies. Conditions may read the
 	// header.
 	Priorities []PriorityRule
 	// Rewrites changes envelope addresses.
 	Rewrites rewrite.Rules
-	// Trusted names the network whose traceparent headers are trusted; "" means none.
-	Trusted string
+	// TrustedTraceNetwork names the network whose traceparent headers are trusted; "" means none.
+	TrustedTraceNetwork string
 	// ClientNames stores the client's name with each message, for rules that run after acceptance.
 	ClientNames bool
-	// Returns, if not nil, recognizes the return paths of our outbound mail.
-	Returns *returnpath.Rules
+	// ReturnPaths, if not nil, recognizes the return paths of our outbound mail.
+	ReturnPaths *returnpath.Rules
 	// Logins authenticates clients. It is required if a listener names backends.
 	Logins Logins
 	// Rates, if not nil, limits inbound mail.
 	Rates *rules.RateTable
-	// Subjects selects the mail whose subject is recorded outside its content; nil means all mail.
-	Subjects *policy.Condition
+	// RecordSubjectIf selects the mail whose subject is recorded outside its content; nil means all mail.
+	RecordSubjectIf *policy.Condition
 }
 
 // Inspection configures filters, sender authentication and other inspection outside the policy stages.
 type Inspection struct {
 	// Filters receive messages as they arrive, before Policy.Content runs.
 	Filters filter.Chain
-	// Vouch, if not nil, performs sender authentication when a rule reads a result.
-	Vouch *authresults.Checker
-	// Results selects mail that always gets authentication results in its header. Mail for which a rule read a
+	// SenderAuth, if not nil, performs sender authentication when a rule reads a result.
+	SenderAuth *authresults.Checker
+	// AddAuthResultsIf selects mail that always gets authentication results in its header. Mail for which a rule read a
 	// result gets them too.
-	Results *policy.Condition
+	AddAuthResultsIf *policy.Condition
 	// Routers returns the current routers, for journal reports. If it is nil, reports list the envelope
 	// recipients and only rules can request one.
 	Routers func() Routers
-	// Kept lists the header fields stored with a message, by lowercase name or as policy.InputAuthors.
-	Kept []string
+	// StoredFields lists the header fields stored with a message, by lowercase name or as policy.InputAuthors.
+	StoredFields []string
 }
 
 // PriorityRule assigns a priority to matching messages.
@@ -178,26 +178,26 @@ type Listener struct {
 	Address string
 	// TLS defaults to TLSOff.
 	TLS TLSMode
-	// Config defaults to Options.TLS. If its ClientAuth requests client certificates, they are verified
+	// TLSConfig defaults to Options.TLS. If its ClientAuth requests client certificates, they are verified
 	// against its ClientCAs.
-	Config *tls.Config
-	// Clients returns the current CAs for client certificates. If it is nil, Config.ClientCAs is used.
-	Clients func() *x509.CertPool
+	TLSConfig *tls.Config
+	// ClientCAs returns the current CAs for client certificates. If it is nil, Config.ClientCAs is used.
+	ClientCAs func() *x509.CertPool
 	// AllowServerAuth also accepts client certificates whose only purpose is serverAuth.
 	AllowServerAuth bool
 	// Proxy names the network of trusted load balancers, whose connections must begin with a PROXY header
 	// (version 1 or 2). "" means none.
 	Proxy string
-	// Hold is the longest future release (RFC 4865), in whole seconds, for clients in the network HoldFrom, or
+	// MaxHold is the longest future release (RFC 4865), in whole seconds, for clients in the network HoldFrom, or
 	// for all if that is empty. Zero disables it, except on Unix sockets.
-	Hold     time.Duration
+	MaxHold  time.Duration
 	HoldFrom string
 	// PriorityFrom names the network whose clients may use MT-PRIORITY (RFC 6710); "" means none.
 	PriorityFrom string
 	// DeliverByFrom names the network whose clients may use DELIVERBY (RFC 2852); "" means none.
-	// DeliverByLeast is the minimum time in return mode, in whole seconds.
-	DeliverByFrom  string
-	DeliverByLeast time.Duration
+	// MinDeliverBy is the minimum time in return mode, in whole seconds.
+	DeliverByFrom string
+	MinDeliverBy  time.Duration
 	// Extensions restricts DSN, CHUNKING, PIPELINING or SMTPUTF8 to a network. Unlisted extensions are offered
 	// to all clients. An undefined network, such as "off", matches none.
 	Extensions map[string]string
@@ -205,8 +205,8 @@ type Listener struct {
 	Logins []string
 	// Submission completes messages from mail clients. If it is nil, all mail is treated as relayed.
 	Submission *Submission
-	// Own holds further per-listener settings.
-	Own ListenerOptions
+	// Options holds further per-listener settings.
+	Options ListenerOptions
 }
 
 // ListenerOptions holds per-listener settings. Zero fields use the server's defaults.
@@ -226,14 +226,14 @@ type ListenerOptions struct {
 	NoWait string
 	// NoReverseDNS treats all clients as having no name.
 	NoReverseDNS bool
-	// Once names the network whose resubmitted messages are deduplicated. The retries of the sendmail command
-	// are recognized from any client, unless Once is "off".
-	Once string
-	// Message, Recipients and PerClient are as in Limits; PerClient counts connections to
+	// Deduplicate names the network whose resubmitted messages are deduplicated. The retries of the sendmail command
+	// are recognized from any client, unless Deduplicate is "off".
+	Deduplicate string
+	// MaxMessageBytes, Recipients and PerClient are as in Limits; PerClient counts connections to
 	// this listener.
-	Message    int64
-	Recipients int
-	PerClient  int
+	MaxMessageBytes int64
+	Recipients      int
+	PerClient       int
 }
 
 // TLSMode specifies how a listener uses TLS.
@@ -249,8 +249,8 @@ const (
 
 // Limits restricts clients. Zero fields use the defaults.
 type Limits struct {
-	// Message is the maximum content size in bytes (default 50 MB).
-	Message int64
+	// MaxMessageBytes is the maximum content size in bytes (default 50 MB).
+	MaxMessageBytes int64
 	// Recipients is the maximum per message (default 1000).
 	Recipients int
 	// Connections is the maximum number of open connections over all listeners (default 2000).
@@ -259,31 +259,31 @@ type Limits struct {
 	PerClient int
 	// PerOwnClient replaces PerClient for our own clients, if it is higher and the listener has no limit of its own.
 	PerOwnClient int
-	// Received is the maximum number of Received headers (default 50).
-	Received int
-	// CommandLine is the maximum length of a command in bytes (default 2048).
-	CommandLine int
-	// LineIn is the maximum length of a content line in bytes (default 1 MB). It does not apply to tolerated
+	// MaxReceivedFields is the maximum number of MaxReceivedFields headers (default 50).
+	MaxReceivedFields int
+	// MaxCommandBytes is the maximum length of a command in bytes (default 2048).
+	MaxCommandBytes int
+	// MaxLineBytes is the maximum length of a content line in bytes (default 1 MB). It does not apply to tolerated
 	// SMTP clients.
-	LineIn int
-	// Idle is the idle timeout (default 300 s).
-	Idle time.Duration
-	// Errors is the number of 5xx replies since the last accepted message that closes a connection (default
+	MaxLineBytes int
+	// IdleTimeout is the idle timeout (default 300 s).
+	IdleTimeout time.Duration
+	// MaxErrors is the number of 5xx replies since the last accepted message that closes a connection (default
 	// 20). Accepted recipients raise it for their transaction.
-	Errors int
+	MaxErrors int
 }
 
 // withDefaults returns l with its zero fields set to the defaults.
 func (l Limits) withDefaults() Limits {
-	setDefault(&l.Message, 50_000_000)
+	setDefault(&l.MaxMessageBytes, 50_000_000)
 	setDefault(&l.Recipients, 1000)
 	setDefault(&l.Connections, 2000)
 	setDefault(&l.PerClient, 50)
-	setDefault(&l.Received, 50)
-	setDefault(&l.CommandLine, 2048)
-	setDefault(&l.LineIn, 1_000_000)
-	setDefault(&l.Idle, 300*time.Second)
-	setDefault(&l.Errors, 20)
+	setDefault(&l.MaxReceivedFields, 50)
+	setDefault(&l.MaxCommandBytes, 2048)
+	setDefault(&l.MaxLineBytes, 1_000_000)
+	setDefault(&l.IdleTimeout, 300*time.Second)
+	setDefault(&l.MaxErrors, 20)
 	return l
 }
 
@@ -300,8 +300,8 @@ func (l *Listener) normalize(fallback *tls.Config) error {
 	switch l.TLS {
 	case TLSOff: // needs no certificate
 	case TLSOffer, TLSRequire, TLSImplicit:
-		setDefault(&l.Config, fallback)
-		if l.Config == nil {
+		setDefault(&l.TLSConfig, fallback)
+		if l.TLSConfig == nil {
 			return fmt.Errorf("TLS mode %q needs a certificate; set tls.cert and tls.key", l.TLS)
 		}
 	default:
@@ -325,20 +325,20 @@ func (o *Options) normalize() error {
 	if o.Listen == nil {
 		o.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
 	}
-	if o.Reverse == nil {
-		o.Reverse = func(context.Context, netip.Addr) (string, error) { return "", nil }
+	if o.LookupReverse == nil {
+		o.LookupReverse = func(context.Context, netip.Addr) (string, error) { return "", nil }
 	}
-	if o.Pressed == nil {
-		o.Pressed = func() bool { return false }
+	if o.MemoryPressure == nil {
+		o.MemoryPressure = func() bool { return false }
 	}
-	if o.Crowded == nil {
-		o.Crowded = func(net.Conn) bool { return false }
+	if o.DescriptorPressure == nil {
+		o.DescriptorPressure = func(net.Conn) bool { return false }
 	}
 	if o.Unready == nil {
 		o.Unready = func() bool { return false }
 	}
-	if o.Refused == nil {
-		o.Refused = func(Rejection) {}
+	if o.OnRejected == nil {
+		o.OnRejected = func(Rejection) {}
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -25,7 +25,7 @@ func (h blockingTable) Get(ctx context.Context, _ string) (string, bool, error) 
 func (h blockingTable) Find(ctx context.Context, key string) (string, bool, error) {
 	return h.Get(ctx, key)
 }
-func (blockingTable) Waits() bool { return true }
+func (blockingTable) MayBlock() bool { return true }
 
 // The log has one warning, which names the rule.
 func TestHangingTableBlocksNoOtherClient(t *testing.T) {
@@ -40,7 +40,7 @@ func TestHangingTableBlocksNoOtherClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	h := open(t, func(o *smtp.Options) {
-		o.Policy = smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "known", If: known, Do: policy.Reject}, {Name: "rest", Do: policy.Accept}}}
+		o.Policy = smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "known", If: known, Verdict: policy.Reject}, {Name: "rest", Verdict: policy.Accept}}}
 	})
 	begin := func() *client {
 		c := h.dial()

@@ -25,8 +25,8 @@ const (
 // outageWait lets one of our own clients wait for the queue at one step of its session, since many of them never retry.
 // It implements intake.OutageWaiter. Only the connection's goroutine uses it, and must call finish.
 type outageWait struct {
-	port *endpoint
-	conn *wire.Conn
+	endpoint *endpoint
+	conn     *wire.Conn
 	// stage is connect, mail or data.
 	stage string
 	// isOwn reports whether the client is known to be ours. It is called only during an outage.
@@ -34,24 +34,24 @@ type outageWait struct {
 	// lookedUp is set once ownByLookup holds the result of isOwnAfterLookups.
 	lookedUp, ownByLookup bool
 
-	// started and ended enclose all calls of Wait that blocked. They are zero if there was none.
-	started, ended time.Time
-	result         waitResult
+	// startedAt and endedAt enclose all calls of Wait that blocked. They are zero if there was none.
+	startedAt, endedAt time.Time
+	result             waitResult
 }
 
 // newOutageWait returns the wait for a step of the session.
 func (s *session) newOutageWait(stage string) *outageWait {
-	return &outageWait{port: s.port, conn: s.conn, stage: stage, isOwn: s.IsOwnClient}
+	return &outageWait{endpoint: s.endpoint, conn: s.conn, stage: stage, isOwn: s.IsOwnClient}
 }
 
 // allowance returns the channel and the limit of Options.Outage, or a limit of 0 if this client does not wait. Other mail
 // servers retry, local programs have a spool, and a listener with a fallback queue names the clients that do neither.
 // The clients in NoWait have other nodes to try.
 func (w *outageWait) allowance() (changed <-chan struct{}, limit time.Duration) {
-	outage := w.port.server.o.Outage
+	outage := w.endpoint.server.o.Outage
 	v := connStateFrom(w.conn.Context())
 	overNetwork := v.server.IsValid()
-	if outage == nil || !overNetwork || w.port.Own.FallbackQueue != "" || w.port.isInNetwork(v.addr, w.port.Own.NoWait) {
+	if outage == nil || !overNetwork || w.endpoint.Options.FallbackQueue != "" || w.endpoint.isInNetwork(v.addr, w.endpoint.Options.NoWait) {
 		return nil, 0
 	}
 	changed, limit = outage()
@@ -68,7 +68,7 @@ func (w *outageWait) isTrusted(v *connState) bool {
 	}
 	if !w.lookedUp {
 		w.lookedUp = true
-		w.ownByLookup = w.port.isOwnAfterLookups(w.conn.Context(), v, w.port.verifyCertificate(w.conn.TLS(), v))
+		w.ownByLookup = w.endpoint.isOwnAfterLookups(w.conn.Context(), v, w.endpoint.verifyCertificate(w.conn.TLS(), v))
 	}
 	return w.ownByLookup
 }
@@ -76,26 +76,26 @@ func (w *outageWait) isTrusted(v *connState) bool {
 // MayWait implements intake.OutageWaiter.
 func (w *outageWait) MayWait() bool {
 	_, limit := w.allowance()
-	return limit > 0 && w.port.server.hasRoomToWait()
+	return limit > 0 && w.endpoint.server.hasWaitCapacity()
 }
 
 // Wait implements intake.OutageWaiter. A zero deadline means none.
 func (w *outageWait) Wait(deadline time.Time) bool {
-	server := w.port.server
+	server := w.endpoint.server
 	changed, limit := w.allowance()
 	if limit == 0 || !server.beginWait() {
 		return false
 	}
 	defer server.endWait()
-	if w.started.IsZero() {
-		w.started = time.Now()
+	if w.startedAt.IsZero() {
+		w.startedAt = time.Now()
 	}
 	// An outage that ends only for a moment does not renew the limit.
-	if end := w.started.Add(limit); deadline.IsZero() || end.Before(deadline) {
+	if end := w.startedAt.Add(limit); deadline.IsZero() || end.Before(deadline) {
 		deadline = end
 	}
 	w.result = w.block(changed, deadline)
-	w.ended = time.Now()
+	w.endedAt = time.Now()
 	return w.result == waitResumed
 }
 
@@ -117,7 +117,7 @@ func (w *outageWait) block(changed <-chan struct{}, deadline time.Time) waitResu
 
 // awaitEvent returns the result for the first event that can end the wait.
 func (w *outageWait) awaitEvent(changed, gone <-chan struct{}, expired <-chan time.Time) waitResult {
-	server := w.port.server
+	server := w.endpoint.server
 	select {
 	case <-changed:
 		if _, limit := server.o.Outage(); limit > 0 {
@@ -137,48 +137,48 @@ func (w *outageWait) awaitEvent(changed, gone <-chan struct{}, expired <-chan ti
 
 // finish logs and measures the wait, if there was one.
 func (w *outageWait) finish() {
-	if w.started.IsZero() {
+	if w.startedAt.IsZero() {
 		return
 	}
 	ctx := context.WithoutCancel(w.conn.Context())
-	server := w.port.server
-	elapsed := w.ended.Sub(w.started)
-	server.metrics.Waited(ctx, elapsed, w.result)
-	server.o.Log.InfoContext(ctx, "waited for the queue", "client", connStateFrom(ctx).addr.String(), "listener", w.port.Name,
+	server := w.endpoint.server
+	elapsed := w.endedAt.Sub(w.startedAt)
+	server.metrics.recordWait(ctx, elapsed, w.result)
+	server.o.Log.InfoContext(ctx, "waited for the queue", "client", connStateFrom(ctx).addr.String(), "listener", w.endpoint.Name,
 		"stage", w.stage, "duration", elapsed.Round(time.Millisecond).String(), "outcome", string(w.result))
 }
 
 // addSpan records the wait, if there was one, as a step of the transaction whose span is in ctx.
 func (w *outageWait) addSpan(ctx context.Context) {
-	if w == nil || w.started.IsZero() {
+	if w == nil || w.startedAt.IsZero() {
 		return
 	}
-	_, span := tracing.StartAt(ctx, "smtp.await_queue", w.started)
+	_, span := tracing.StartAt(ctx, "smtp.await_queue", w.startedAt)
 	span.SetAttributes(attribute.String("stage", w.stage), attribute.String("result", string(w.result)))
-	span.End(trace.WithTimestamp(w.ended))
+	span.End(trace.WithTimestamp(w.endedAt))
 }
 
-// hasRoomToWait reports whether one more client may wait.
-func (s *Server) hasRoomToWait() bool {
+// hasWaitCapacity reports whether one more client may wait.
+func (s *Server) hasWaitCapacity() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.hasRoomToWaitLocked()
+	return s.hasWaitCapacityLocked()
 }
 
-// hasRoomToWaitLocked is hasRoomToWait. Half of the connections are left to the clients that do not wait.
-func (s *Server) hasRoomToWaitLocked() bool {
-	return !s.draining && s.waiting < s.limits.Load().Connections/2
+// hasWaitCapacityLocked is hasWaitCapacity. Half of the connections are left to the clients that do not wait.
+func (s *Server) hasWaitCapacityLocked() bool {
+	return !s.draining && s.waitingClients < s.limits.Load().Connections/2
 }
 
 // beginWait counts a waiting client, if there is room for it. If it succeeds, endWait must follow.
 func (s *Server) beginWait() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.hasRoomToWaitLocked() {
+	if !s.hasWaitCapacityLocked() {
 		return false
 	}
-	s.waiting++
-	s.metrics.Waiting(1)
+	s.waitingClients++
+	s.metrics.addWaitingClients(1)
 	return true
 }
 
@@ -186,13 +186,13 @@ func (s *Server) beginWait() bool {
 func (s *Server) endWait() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waiting--
-	s.metrics.Waiting(-1)
+	s.waitingClients--
+	s.metrics.addWaitingClients(-1)
 }
 
 // evictWaitingClientLocked ends the wait of one client if nine tenths of the connections are in use.
 func (s *Server) evictWaitingClientLocked() {
-	if 10*s.open < 9*s.limits.Load().Connections {
+	if 10*s.openConns < 9*s.limits.Load().Connections {
 		return
 	}
 	select {

@@ -103,7 +103,7 @@ func TestOnlyOwnClientsWaitForTheGreeting(t *testing.T) {
 }
 
 func TestClientsOfAListenerWithAFallbackQueueDoNotWait(t *testing.T) {
-	x := openDuringOutage(t, func(o *smtp.Options) { o.Listeners[0].Own.FallbackQueue = "nobody" })
+	x := openDuringOutage(t, func(o *smtp.Options) { o.Listeners[0].Options.FallbackQueue = "nobody" })
 	x.dial().expectReply("421")
 }
 
@@ -144,7 +144,7 @@ func (h hostsTable) Find(ctx context.Context, key string) (string, bool, error) 
 	return h.Get(ctx, key)
 }
 
-func (hostsTable) Waits() bool { return true }
+func (hostsTable) MayBlock() bool { return true }
 
 // acceptIf returns a policy with an accepting rule for each condition. The table "hung" never responds.
 func acceptIf(t *testing.T, conditions ...string) smtp.Policy {
@@ -159,7 +159,7 @@ func acceptIf(t *testing.T, conditions ...string) smtp.Policy {
 		if err != nil {
 			t.Fatal(err)
 		}
-		accepting = append(accepting, rules.Rule{Name: text, If: condition, Do: policy.Accept})
+		accepting = append(accepting, rules.Rule{Name: text, If: condition, Verdict: policy.Accept})
 	}
 	return smtp.Policy{Env: env, Rcpt: accepting, Clients: &rules.Clients{Rcpt: accepting, Listeners: map[string]bool{"mx": false}}}
 }
@@ -180,7 +180,7 @@ func TestClientsThatALookupShowsToBeOursWait(t *testing.T) {
 			var resolved atomic.Bool
 			x := openDuringOutage(t, func(o *smtp.Options) {
 				o.Policy = acceptIf(t, c.conditions...)
-				o.Reverse = func(ctx context.Context, addr netip.Addr) (string, error) {
+				o.LookupReverse = func(ctx context.Context, addr netip.Addr) (string, error) {
 					resolved.Store(true)
 					if until, ok := ctx.Deadline(); !ok || time.Until(until) > 2*time.Second {
 						t.Error("the lookup may take more than two seconds")
@@ -207,8 +207,8 @@ func TestClientsThatALookupShowsToBeOursWait(t *testing.T) {
 func TestListenerWithoutReverseDNSTrustsNoName(t *testing.T) {
 	x := openDuringOutage(t, func(o *smtp.Options) {
 		o.Policy = acceptIf(t, `client.name == "scanner.corp.example"`)
-		o.Listeners[0].Own.NoReverseDNS = true
-		o.Reverse = func(context.Context, netip.Addr) (string, error) { return "scanner.corp.example", nil }
+		o.Listeners[0].Options.NoReverseDNS = true
+		o.LookupReverse = func(context.Context, netip.Addr) (string, error) { return "scanner.corp.example", nil }
 	})
 	x.dial().expectReply("421")
 }

@@ -22,7 +22,7 @@ func (s *Server) Clients() *rules.Clients { return s.policy.Load().Clients }
 type classification struct {
 	clients     *rules.Clients
 	certificate string
-	own         bool
+	isOwn       bool
 }
 
 // isOwnConnection reports whether a client is ours before it has logged in or sent any mail.
@@ -34,11 +34,11 @@ func (p *endpoint) isOwnConnection(v *connState, certificate string) bool {
 	if clients == nil || v.replayed {
 		return false
 	}
-	if v.class.clients != clients || v.class.certificate != certificate {
+	if v.classification.clients != clients || v.classification.certificate != certificate {
 		f := &policy.Input{ClientIP: v.addr, Listener: p.Name, Fields: policy.Fields{Certificate: certificate, Queries: v.lookups}}
-		v.class = classification{clients, certificate, clients.IsOwn(f)}
+		v.classification = classification{clients, certificate, clients.IsOwn(f)}
 	}
-	return v.class.own
+	return v.classification.isOwn
 }
 
 // isOwnAfterLookups is like isOwnConnection, but looks up the client's name and queries slow tables if the rules need
@@ -49,10 +49,10 @@ func (p *endpoint) isOwnAfterLookups(ctx context.Context, v *connState, certific
 		return false
 	}
 	name := func(ctx context.Context) (string, error) {
-		if p.Own.NoReverseDNS {
+		if p.Options.NoReverseDNS {
 			return "", nil
 		}
-		return p.server.o.Reverse(ctx, v.addr)
+		return p.server.o.LookupReverse(ctx, v.addr)
 	}
 	ctx, cancel := context.WithTimeout(ctx, trustLookupsBudget)
 	defer cancel()
@@ -62,7 +62,7 @@ func (p *endpoint) isOwnAfterLookups(ctx context.Context, v *connState, certific
 
 // IsOwnClient reports whether the client is ours, as rules.Clients defines it.
 func (s *session) IsOwnClient() bool {
-	return s.conn.Login() != "" || s.sentOwnMail || s.port.isOwnConnection(s.state, s.certificate)
+	return s.conn.Login() != "" || s.sentOwnMail || s.endpoint.isOwnConnection(s.state, s.certificate)
 }
 
 // classifyMail records whether the mail that a stage has just decided on shows that the client is ours.

@@ -27,9 +27,9 @@ import (
 
 // clientKey is the key by which connections are counted per client.
 type clientKey struct {
-	Net     netip.Prefix
-	Account string // local system account
-	Port    string // listener with its own limit, or "" for the shared limit
+	Net      netip.Prefix
+	Account  string // local system account
+	Listener string // listener with its own limit, or "" for the shared limit
 }
 
 // certificateName verifies the client certificate against roots and returns its first DNS name, email address or
@@ -48,13 +48,13 @@ func verifyClientCertificate(s *tls.ConnectionState, roots *x509.CertPool, now t
 	if s == nil || roots == nil || len(s.PeerCertificates) == 0 {
 		return "", nil
 	}
-	own := s.PeerCertificates[0]
-	between := x509.NewCertPool()
+	leaf := s.PeerCertificates[0]
+	intermediates := x509.NewCertPool()
 	for _, c := range s.PeerCertificates[1:] {
-		between.AddCert(c)
+		intermediates.AddCert(c)
 	}
 	verify := func(purpose x509.ExtKeyUsage) error {
-		_, err := own.Verify(x509.VerifyOptions{Roots: roots, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{purpose}})
+		_, err := leaf.Verify(x509.VerifyOptions{Roots: roots, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{purpose}})
 		return err
 	}
 	if err := verify(x509.ExtKeyUsageClientAuth); err != nil {
@@ -65,8 +65,8 @@ func verifyClientCertificate(s *tls.ConnectionState, roots *x509.CertPool, now t
 			return "", errCertificatePurpose
 		}
 	}
-	names := append(slices.Clone(own.DNSNames), own.EmailAddresses...)
-	return strings.ToLower(cmp.Or(append(names, own.Subject.CommonName)...)), nil
+	names := append(slices.Clone(leaf.DNSNames), leaf.EmailAddresses...)
+	return strings.ToLower(cmp.Or(append(names, leaf.Subject.CommonName)...)), nil
 }
 
 // AuthenticatedConn is an in-process connection whose client acts for an account.
@@ -102,15 +102,15 @@ func (a *APIClient) Event() event.Application {
 
 // apiClientOf returns the API application behind conn, or nil.
 func apiClientOf(conn net.Conn) *APIClient {
-	inside, _ := conn.(AuthenticatedConn)
-	return inside.Application
+	authenticated, _ := conn.(AuthenticatedConn)
+	return authenticated.Application
 }
 
 // peerAccount returns the account of an AuthenticatedConn, or the AccountName of the peer's account on a Unix socket. It
 // returns "" for other connections.
 func peerAccount(conn net.Conn) string {
-	if inside, ok := conn.(AuthenticatedConn); ok {
-		return inside.Account
+	if authenticated, ok := conn.(AuthenticatedConn); ok {
+		return authenticated.Account
 	}
 	if uid, ok := netutil.PeerUID(conn); ok {
 		return AccountName(uid)
@@ -130,8 +130,8 @@ func AccountName(number uint32) string {
 
 // clientAddr returns the client's IP address, or the zero clientAddr if it has none.
 func clientAddr(conn net.Conn) netip.Addr {
-	if inside, ok := conn.(AuthenticatedConn); ok {
-		return inside.Addr
+	if authenticated, ok := conn.(AuthenticatedConn); ok {
+		return authenticated.Addr
 	}
 	tcp, ok := conn.RemoteAddr().(*net.TCPAddr)
 	if !ok {

@@ -103,9 +103,9 @@ func tlvValue(fields []proxyproto.TLV, kind proxyproto.PP2Type) []byte {
 // cipherSuiteID returns the ID of a cipher suite, or 0 if it is unknown. It accepts IANA names, and the OpenSSL
 // names that differ from them only in punctuation, such as ECDHE-RSA-AES128-GCM-SHA256.
 func cipherSuiteID(name string) uint16 {
-	bare := strings.NewReplacer("TLS_", "", "WITH_", "", "_", "", "-", "").Replace
+	normalize := strings.NewReplacer("TLS_", "", "WITH_", "", "_", "", "-", "").Replace
 	suites := tls.CipherSuites()
-	if i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return bare(s.Name) == bare(name) }); i >= 0 {
+	if i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return normalize(s.Name) == normalize(name) }); i >= 0 {
 		return suites[i].ID
 	}
 	return 0

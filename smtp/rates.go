@@ -17,9 +17,9 @@ func (s *session) countMessage() error {
 	if t.policy.Rates == nil {
 		return nil
 	}
-	d, size, notes, err := t.policy.Rates.CountMessage(ctx, t.declaredSize, s.policyVariables(mail.Address{}))
-	t.counted = size
-	return s.applyRateDecision(ctx, d, notes, err)
+	d, size, logEntries, err := t.policy.Rates.CountMessage(ctx, t.declaredSize, s.policyVariables(mail.Address{}))
+	t.rateReceipt = size
+	return s.applyRateDecision(ctx, d, logEntries, err)
 }
 
 // countActualSize counts a received message against the byte rate limits if it is larger than announced.
@@ -28,11 +28,11 @@ func (s *session) countActualSize(t *transaction) error {
 		return nil
 	}
 	ctx := s.tracedContext()
-	t.policy.Rates.Correct(ctx, t.counted, 0)
-	d, size, notes, err := t.policy.Rates.Count(ctx, rules.Bytes, t.size, s.policyVariables(mail.Address{}))
-	t.counted = size
-	err = s.applyRateDecision(ctx, d, notes, err)
-	if err == nil && d.Do == policy.Discard {
+	t.policy.Rates.Correct(ctx, t.rateReceipt, 0)
+	d, size, logEntries, err := t.policy.Rates.Count(ctx, rules.Bytes, t.size, s.policyVariables(mail.Address{}))
+	t.rateReceipt = size
+	err = s.applyRateDecision(ctx, d, logEntries, err)
+	if err == nil && d.Verdict == policy.Discard {
 		return t.discardMessage(d.Rule)
 	}
 	return err
@@ -40,21 +40,21 @@ func (s *session) countActualSize(t *transaction) error {
 
 // applyRateDecision applies the result of a rate limit check to the transaction. It returns a rejection if the
 // mail must not proceed.
-func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, notes []rules.LogEntry, err error) error {
+func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, logEntries []rules.LogEntry, err error) error {
 	t := s.tx
-	s.logNotes(ctx, "rates", notes)
+	s.logRuleEntries(ctx, "rates", logEntries)
 	s.countLimitedLogin(ctx, &d)
 	s.reportLimited(&d, "")
 	switch {
 	case err != nil:
 		return s.stageFailure("rates", err)
-	case d.Do == policy.Hold:
+	case d.Verdict == policy.Hold:
 		t.actions.List = append(t.actions.List, event.PolicyAction{Rule: d.Rule, Hold: true})
-	case d.Do == policy.Discard:
+	case d.Verdict == policy.Discard:
 		t.overLimit = d
-	case d.Do != "":
+	case d.Verdict != "":
 		s.state.rejectedBy = d.Rule
-		s.server.metrics.Refused(ctx, "rate")
+		s.server.metrics.countRejection(ctx, "rate")
 		s.server.o.Log.InfoContext(ctx, "refused", "stage", "rates", "client", s.client.IP, "login", s.client.Login,
 			"from", t.envelope.From.String(), "rule", d.Rule, "reply", d.Reply.String())
 		return &rejection{toSMTPError(d.Reply), "rate"}
@@ -65,15 +65,15 @@ func (s *session) applyRateDecision(ctx context.Context, d policy.Decision, note
 // countLimitedLogin updates the metric for logins that exceed a rate limit, which may indicate a stolen
 // password.
 func (s *session) countLimitedLogin(ctx context.Context, d *policy.Decision) {
-	if d.Limited && s.client.Login != "" {
-		s.server.metrics.LoginLimited(ctx, d.Rule)
+	if d.RateLimited && s.client.Login != "" {
+		s.server.metrics.countLimitedLogin(ctx, d.Rule)
 	}
 }
 
 // correctCountedSize replaces the size counted at MAIL with the actual size, or with zero if the message was
 // not accepted.
 func (s *session) correctCountedSize(t *transaction) {
-	if len(t.counted) > 0 {
-		t.policy.Rates.CorrectSize(context.WithoutCancel(s.conn.Context()), t.counted, t.accepted, t.size)
+	if len(t.rateReceipt) > 0 {
+		t.policy.Rates.CorrectSize(context.WithoutCancel(s.conn.Context()), t.rateReceipt, t.accepted, t.size)
 	}
 }

@@ -32,7 +32,7 @@ func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher str
 	}
 	b.WriteString(addressLiteral(c.IP) + ")\r\n\tby " + hostname + " with " + c.Protocol + " id " + string(id))
 	if len(e.Recipients) == 1 {
-		if to := e.Recipients[0].Address.InASCII(); to.ASCII() {
+		if to := e.Recipients[0].Address.ToASCII(); to.IsASCII() {
 			b.WriteString("\r\n\tfor <" + to.String() + ">")
 		}
 	}
@@ -48,7 +48,7 @@ func receivedField(hostname string, c event.Client, e *mail.Envelope, cipher str
 
 // asciiHelo returns the client's HELO name in ASCII, or "unknown" if it has none or it cannot be converted.
 func asciiHelo(helo string) string {
-	if a := (mail.Address{Local: "x", Domain: helo}).InASCII(); a.ASCII() && helo != "" {
+	if a := (mail.Address{Local: "x", Domain: helo}).ToASCII(); a.IsASCII() && helo != "" {
 		return a.Domain
 	}
 	return "unknown"

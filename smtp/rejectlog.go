@@ -39,17 +39,17 @@ type Rejection struct {
 	Inputs policy.RecordedInput
 }
 
-// reportRejection passes a rejection to Options.Refused.
+// reportRejection passes a rejection to Options.OnRejected.
 func (p *endpoint) reportRejection(c *wire.Conn, rejected wire.Rejection) {
 	s := p.sessionOf(c)
 	r := p.describeRejection(c, rejected)
 	r.Service = s.failedService(&r)
 	if s.tx != nil {
-		s.tx.noteRejection(&r)
+		s.tx.recordRejection(&r)
 	}
-	s.recordRefusal(&r)
+	s.recordFlowRejection(&r)
 	s.state.rejectedByLimit = false
-	p.server.o.Refused(r)
+	p.server.o.OnRejected(r)
 }
 
 // sessionOf returns the session of a connection, or an empty one before EHLO.
@@ -62,8 +62,8 @@ func (p *endpoint) sessionOf(c *wire.Conn) *session {
 
 // reportFailure passes a failed session to Options.Failed.
 func (p *endpoint) reportFailure(c *wire.Conn, failure wire.Rejection) {
-	if p.server.o.Failed != nil {
-		p.server.o.Failed(p.describeRejection(c, failure))
+	if p.server.o.OnSessionFailed != nil {
+		p.server.o.OnSessionFailed(p.describeRejection(c, failure))
 	}
 }
 
@@ -72,8 +72,8 @@ func (p *endpoint) reportMissingProxyHeader(conn net.Conn) {
 	cause := "No valid PROXY header, which listeners[].proxy requires from the clients in nets." + p.Proxy
 	addr := clientAddr(conn)
 	p.openTranscript(addr).Add(transcript.Note, "connection closed: "+cause)
-	if p.server.o.Failed != nil {
-		p.server.o.Failed(Rejection{Stage: "session", Client: event.Client{IP: addr.String(), Listener: p.Name}, Reply: cause})
+	if p.server.o.OnSessionFailed != nil {
+		p.server.o.OnSessionFailed(Rejection{Stage: "session", Client: event.Client{IP: addr.String(), Listener: p.Name}, Reply: cause})
 	}
 }
 
@@ -81,17 +81,17 @@ func (p *endpoint) reportMissingProxyHeader(conn net.Conn) {
 func (p *endpoint) describeRejection(c *wire.Conn, rejected wire.Rejection) Rejection {
 	v := connStateFrom(c.Context())
 	r := Rejection{Stage: rejected.Stage, Reply: rejected.Reply, App: v.app.Event().Name, Rule: v.rejectedBy, User: rejected.User}
-	r.Assigned = cmp.Or(rules.FirstApplication(v.effects), v.rejectedAs)
+	r.Assigned = cmp.Or(rules.FirstApplication(v.effects), v.rejectedApplication)
 	defer func() {
 		v.rejectedBy = ""
-		v.rejectedAs = ""
+		v.rejectedApplication = ""
 	}()
 	s := p.sessionOf(c)
 	r.Client = s.client
 	r.OwnClient = s.IsOwnClient()
 	r.Reply = s.redactSubject(r.Reply)
 	r.Client.Login = c.Login()
-	r.Inputs = s.refusedInputs(&rejected, r.Rule)
+	r.Inputs = s.rejectionInputs(&rejected, r.Rule)
 	if s.tx != nil {
 		r.From = cmp.Or(s.tx.originalSender.String(), "<>")
 		r.Assigned = cmp.Or(s.tx.application, r.Assigned)
@@ -110,7 +110,7 @@ func (p *endpoint) describeRejection(c *wire.Conn, rejected wire.Rejection) Reje
 	return r
 }
 
-// reportRejectedConnection passes a connection that is not served to Options.Refused.
+// reportRejectedConnection passes a connection that is not served to Options.OnRejected.
 func (p *endpoint) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedCode, cause error) {
 	r := Rejection{Stage: "connect", Client: event.Client{Listener: p.Name}, Reply: fmt.Sprintf("421 %d.%d.%d %v", code[0], code[1], code[2], cause)}
 	if addr := clientAddr(conn); addr.IsValid() {
@@ -118,5 +118,5 @@ func (p *endpoint) reportRejectedConnection(conn net.Conn, code gosmtp.EnhancedC
 	}
 	r.OwnClient = p.isOwnConnection(&connState{addr: clientAddr(conn), account: peerAccount(conn)}, "")
 	p.openTranscript(clientAddr(conn)).Add(transcript.Server, r.Reply)
-	p.server.o.Refused(r)
+	p.server.o.OnRejected(r)
 }

@@ -22,7 +22,7 @@ func TestFutureRelease(t *testing.T) {
 				t.Fatal(err)
 			}
 			o.Policy.Env = env
-			o.Listeners[0].Hold, o.Listeners[0].HoldFrom = time.Hour, "inside"
+			o.Listeners[0].MaxHold, o.Listeners[0].HoldFrom = time.Hour, "inside"
 		})
 	}
 	h := run("127.0.0.0/8")

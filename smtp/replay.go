@@ -29,12 +29,12 @@ type RecordedMail struct {
 	Stage string
 	From  string
 	To    []string
-	// Refused holds the rejecting rule and the reply. It is zero for an accepted message.
-	Refused struct{ Rule, Reply string }
-	Inputs  policy.RecordedInput
-	// Subject and Stored are the subject and the size of event.Accepted.
-	Subject string
-	Stored  int64
+	// Rejection holds the rejecting rule and the reply. It is zero for an accepted message.
+	Rejection struct{ Rule, Reply string }
+	Inputs    policy.RecordedInput
+	// Subject and StoredBytes are the subject and the size of event.Accepted.
+	Subject     string
+	StoredBytes int64
 	// Content reads the last size bytes of the stored content. It is nil if the content has been deleted.
 	Content func(size int64) (io.Reader, error)
 
@@ -62,17 +62,17 @@ func (r *RecordedMail) UTF8() bool {
 	return used
 }
 
-// Probe returns a record of the client and sender of r naming only the given recipient.
-func (r *RecordedMail) Probe(to string) RecordedMail {
+// WithOnlyRecipient returns a record of the client and sender of r naming only the given recipient.
+func (r *RecordedMail) WithOnlyRecipient(to string) RecordedMail {
 	return RecordedMail{At: r.At, Node: r.Node, Client: r.Client, Stage: "rcpt", From: r.Sender(), To: []string{to}, Inputs: r.storedInputs(inputTLS, policy.InputCertificate, inputUTF8)}
 }
 
-// Anonymous returns a record with the recipients and the size of r, but another client address and sender, and no
+// WithClientAndSender returns a record with the recipients and the size of r, but another client address and sender, and no
 // content.
-func (r *RecordedMail) Anonymous(ip, from string) RecordedMail {
+func (r *RecordedMail) WithClientAndSender(ip, from string) RecordedMail {
 	client := event.Client{IP: ip, Helo: "probe.example", Listener: r.Client.Listener, TLS: r.Client.TLS}
 	return RecordedMail{
-		At: r.At, Node: r.Node, Client: client, Stage: r.Stage, From: from, To: r.givenRecipients(), Stored: r.Stored,
+		At: r.At, Node: r.Node, Client: client, Stage: r.Stage, From: from, To: r.givenRecipients(), StoredBytes: r.StoredBytes,
 		Inputs: r.storedInputs(inputTLS, inputUTF8, inputSize),
 	}
 }
@@ -89,10 +89,10 @@ func (r *RecordedMail) storedInputs(names ...string) (stored policy.RecordedInpu
 
 // ReplayResult is the result of replaying recorded mail under a configuration.
 type ReplayResult struct {
-	// Named lists the recipients as the client gave them. It has one entry without an address if the
+	// GivenRecipients lists the recipients as the client gave them. It has one entry without an address if the
 	// transaction ended before RCPT.
-	Named []ReplayedRecipient
-	// Message holds the final recipients and their policy actions. Origin maps them to Named.
+	GivenRecipients []ReplayedRecipient
+	// Message holds the final recipients and their policy actions. Origin maps them to GivenRecipients.
 	rules.Message
 	Sender   mail.Address
 	Priority mail.Priority
@@ -102,10 +102,10 @@ type ReplayResult struct {
 	Rules []string
 	// Archives lists the journal archives that rules name.
 	Archives []mail.Address
-	// Facts describes the message for routers. It is nil unless the message was accepted.
-	Facts *policy.Input
-	// Unseen is set if the content was never received and might have been rejected.
-	Unseen bool
+	// Input describes the message for routers. It is nil unless the message was accepted.
+	Input *policy.Input
+	// ContentUnavailable is set if the content was never received and might have been rejected.
+	ContentUnavailable bool
 }
 
 // ReplayedRecipient is the outcome of a replay for one recipient.
@@ -113,11 +113,11 @@ type ReplayedRecipient struct {
 	Address string
 	// Decision is accept, discard, reject or defer, or zero if the record is insufficient.
 	policy.Decision
-	// Unknown names the missing information in that case.
-	Unknown string
+	// MissingInput names the missing information in that case.
+	MissingInput string
 }
 
-// GivenRecipientIndex returns the index in Named of the recipient that r derives from, or -1 for an added copy.
+// GivenRecipientIndex returns the index in GivenRecipients of the recipient that r derives from, or -1 for an added copy.
 func GivenRecipientIndex(r *mail.Recipient) int {
 	if n, err := strconv.Atoi(strings.TrimPrefix(r.Original, originType+";")); err == nil {
 		return n
@@ -131,9 +131,9 @@ const originType = "named"
 // Replayer runs recorded mail through sessions. It consults only tables and Policy.Sources.Refusal, and stores
 // nothing. It must be used by one goroutine, with mail in chronological order.
 type Replayer struct {
-	server *Server
-	ports  map[string]*endpoint
-	looks  Inspection
+	server     *Server
+	endpoints  map[string]*endpoint
+	inspection Inspection
 	// Past holds the recorded inputs of the current mail.
 	Past policy.Replay
 	mail *RecordedMail
@@ -149,16 +149,16 @@ const maxMailDecisions = 50_000
 // Recorded results of a filter are ignored if its Filter is nil, which marks a different filter with the same
 // name.
 func NewReplayer(o Options) (*Replayer, error) {
-	r := &Replayer{mail: new(RecordedMail), ports: map[string]*endpoint{}, looks: o.Policy.Looks, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
+	r := &Replayer{mail: new(RecordedMail), endpoints: map[string]*endpoint{}, inspection: o.Policy.Inspection, mailDecisions: [2]map[string]policy.Decision{{}, {}}}
 	listeners := o.Listeners
 	o.Listeners = nil
 	o.Store = replayStore{}
 	o.Log = slog.New(slog.DiscardHandler)
 	o.Now = r.now
-	o.Reverse = r.recordedClientName
-	o.Policy.Looks = Inspection{}
+	o.LookupReverse = r.recordedClientName
+	o.Policy.Inspection = Inspection{}
 	o.Policy.ClientNames = false
-	o.Policy.Sources.Past = &r.Past
+	o.Policy.Sources.Replay = &r.Past
 	var err error
 	r.server, err = New(o)
 	if err != nil {
@@ -168,7 +168,7 @@ func NewReplayer(o Options) (*Replayer, error) {
 	for _, l := range listeners {
 		p := &endpoint{Listener: l, listenerState: &listenerState{}, server: r.server}
 		p.applyLimits(r.server.limits.Load())
-		r.ports[l.Name] = p
+		r.endpoints[l.Name] = p
 	}
 	return r, nil
 }
@@ -176,20 +176,20 @@ func NewReplayer(o Options) (*Replayer, error) {
 // replayStore is a Store that supports every feature and never receives a message.
 type replayStore struct{ Store }
 
-// Await implements Store.
-func (replayStore) Await(context.Context) error { return nil }
+// AwaitReady implements Store.
+func (replayStore) AwaitReady(context.Context) error { return nil }
 
-// MayWish implements Store.
-func (replayStore) MayWish() bool { return true }
+// SupportsExtendedParameters implements Store.
+func (replayStore) SupportsExtendedParameters() bool { return true }
 
 // now returns the time of the current mail.
 func (r *Replayer) now() time.Time { return r.mail.At }
 
 // recordedClientName returns the client's name if it was looked up when the mail arrived.
 func (r *Replayer) recordedClientName(context.Context, netip.Addr) (string, error) {
-	name, stored := r.Past.Inputs.Get(inputClientName)
+	name, stored := r.Past.Recorded.Get(inputClientName)
 	if !stored {
-		return "", r.Past.Miss("client.name")
+		return "", r.Past.RecordMissing("client.name")
 	}
 	if name == "" {
 		name = r.mail.Client.Name
@@ -199,7 +199,7 @@ func (r *Replayer) recordedClientName(context.Context, netip.Addr) (string, erro
 
 // intInput returns a numeric input, or 0 if it is absent.
 func (r *Replayer) intInput(name string) int64 {
-	text, stored := r.Past.Inputs.Get(name)
+	text, stored := r.Past.Recorded.Get(name)
 	if !stored {
 		return 0
 	}
@@ -211,31 +211,31 @@ func (r *Replayer) intInput(name string) int64 {
 // the next call.
 func (r *Replayer) Replay(ctx context.Context, m *RecordedMail) *ReplayResult {
 	r.mail = m
-	r.Past = policy.Replay{Inputs: m.Inputs}
-	p := r.ports[m.Client.Listener]
+	r.Past = policy.Replay{Recorded: m.Inputs}
+	p := r.endpoints[m.Client.Listener]
 	if p == nil {
-		return m.WithOutcome(ReplayedRecipient{Unknown: "the listener " + m.Client.Listener + ", which is not configured on this node"})
+		return m.WithOutcome(ReplayedRecipient{MissingInput: "the listener " + m.Client.Listener + ", which is not configured on this node"})
 	}
 	out := m.WithOutcome(ReplayedRecipient{})
 	s := r.newReplaySession(ctx, p)
 	defer s.state.close()
-	end := r.playConnectAndMail(s)
-	if end.Do == policy.Accept && len(m.givenRecipients()) > 0 {
-		end = r.playTransaction(s, out)
+	end := r.replayConnectAndMail(s)
+	if end.Verdict == policy.Accept && len(m.givenRecipients()) > 0 {
+		end = r.replayTransaction(s, out)
 	}
 	out.applyFinalOutcome(end)
-	out.Unseen = m.Stage != "data" && (m.Stage != "rcpt" || r.server.policy.Load().Content != nil || len(r.looks.Filters) > 0)
+	out.ContentUnavailable = m.Stage != "data" && (m.Stage != "rcpt" || r.server.policy.Load().Content != nil || len(r.inspection.Filters) > 0)
 	if t := s.tx; t != nil {
-		t.accepted = end.Do == policy.Accept && m.Stage == "data"
+		t.accepted = end.Verdict == policy.Accept && m.Stage == "data"
 		s.correctCountedSize(t)
 		out.Rules = t.rules
-		if end.Do == policy.Accept {
-			out.Message = rules.Message{Recipients: t.envelope.Recipients, Treatments: t.actions.List}
+		if end.Verdict == policy.Accept {
+			out.Message = rules.Message{Recipients: t.envelope.Recipients, PolicyActions: t.actions.List}
 			out.Archives = t.archives
 			out.Application = t.application
 			out.Sender = t.envelope.From
 			out.Priority = t.envelope.Priority
-			out.Facts = r.routerVariables(s)
+			out.Input = r.routerVariables(s)
 		}
 	}
 	return out
@@ -252,22 +252,22 @@ func (r *RecordedMail) givenRecipients() []string {
 // WithOutcome returns the result of a replay of r in which every recipient has the given outcome.
 func (r *RecordedMail) WithOutcome(outcome ReplayedRecipient) *ReplayResult {
 	to := r.givenRecipients()
-	out := &ReplayResult{Named: make([]ReplayedRecipient, max(len(to), 1))}
+	out := &ReplayResult{GivenRecipients: make([]ReplayedRecipient, max(len(to), 1))}
 	for i := range to {
-		out.Named[i].Address = to[i]
+		out.GivenRecipients[i].Address = to[i]
 	}
 	out.applyFinalOutcome(outcome)
 	return out
 }
 
-// Report is Replay for a report that we generated, such as a DSN. It is accepted unchanged.
-func (r *Replayer) Report(m *RecordedMail, a *event.Accepted) *ReplayResult {
+// ReplayReport is Replay for a report that we generated, such as a DSN. It is accepted unchanged.
+func (r *Replayer) ReplayReport(m *RecordedMail, a *event.Accepted) *ReplayResult {
 	r.mail = m
 	r.Past = policy.Replay{}
-	out := &ReplayResult{Sender: a.Envelope.From, Facts: &policy.Input{Sender: a.Envelope.From, Size: a.Size, Report: true, Application: a.Owner()}}
-	r.addHeaderVariables(out.Facts)
+	out := &ReplayResult{Sender: a.Envelope.From, Input: &policy.Input{Sender: a.Envelope.From, Size: a.Size, IsDSN: true, Application: a.Owner()}}
+	r.addHeaderVariables(out.Input)
 	for i, to := range a.Envelope.Recipients {
-		out.Named = append(out.Named, ReplayedRecipient{Address: m.To[i], Decision: acceptedOutcome().Decision})
+		out.GivenRecipients = append(out.GivenRecipients, ReplayedRecipient{Address: m.To[i], Decision: acceptedOutcome().Decision})
 		out.Recipients = append(out.Recipients, mail.Recipient{Address: to.Address, Original: originType + ";" + strconv.Itoa(i)})
 	}
 	return out
@@ -276,10 +276,10 @@ func (r *Replayer) Report(m *RecordedMail, a *event.Accepted) *ReplayResult {
 // applyFinalOutcome applies the outcome of the transaction to all recipients that were not rejected
 // individually.
 func (r *ReplayResult) applyFinalOutcome(end ReplayedRecipient) {
-	for i := range r.Named {
-		if n := &r.Named[i]; n.Do == "" || (end.Do != policy.Accept && (n.Do == policy.Accept || (n.Do == policy.Discard && end.Do != policy.Discard))) {
+	for i := range r.GivenRecipients {
+		if n := &r.GivenRecipients[i]; n.Verdict == "" || (end.Verdict != policy.Accept && (n.Verdict == policy.Accept || (n.Verdict == policy.Discard && end.Verdict != policy.Discard))) {
 			n.Decision = end.Decision
-			n.Unknown = end.Unknown
+			n.MissingInput = end.MissingInput
 		}
 	}
 }
@@ -289,26 +289,26 @@ func (r *Replayer) newReplaySession(ctx context.Context, p *endpoint) *session {
 	m := r.mail
 	v := &connState{replayed: true}
 	v.addr, _ = netip.ParseAddr(m.Client.IP) // local programs have no address
-	s := &session{server: r.server, port: p, conn: wire.NewReplayConn(withConnState(ctx, v), m.Client.Login), state: v}
+	s := &session{server: r.server, endpoint: p, conn: wire.NewReplayConn(withConnState(ctx, v), m.Client.Login), state: v}
 	s.client = event.Client{IP: m.Client.IP, Listener: m.Client.Listener}
 	return s
 }
 
-// playConnectAndMail replays the connect stage and MAIL, and returns the outcome.
-func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
+// replayConnectAndMail replays the connect stage and MAIL, and returns the outcome.
+func (r *Replayer) replayConnectAndMail(s *session) ReplayedRecipient {
 	m := r.mail
-	in := r.Past.Inputs
+	in := r.Past.Recorded
 	tls := m.Client.TLS
 	if value, _ := in.Get(inputTLS); value == "true" {
 		tls = "TLS"
 	}
 	certificate, _ := in.Get(policy.InputCertificate)
-	if s.port.TLS == TLSImplicit {
+	if s.endpoint.TLS == TLSImplicit {
 		s.client.TLS = tls
 		s.certificate = certificate
 	}
-	if _, refused := s.runConnectStage(); refused != nil {
-		return r.outcome(s, refused)
+	if _, rejected := s.runConnectStage(); rejected != nil {
+		return r.outcome(s, rejected)
 	}
 	s.tx = nil
 	if m.Stage == "connect" {
@@ -317,9 +317,9 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 	s.client.Helo = m.Client.Helo
 	s.client.TLS = tls
 	s.certificate = certificate
-	s.submission = s.port.submissionRules(s.state.addr)
+	s.submission = s.endpoint.submissionRules(s.state.addr)
 	opts := &gosmtp.MailOptions{Size: r.intInput(inputAnnouncedSize), UTF8: m.UTF8()}
-	if opts.Size > s.port.wire.Load().MaxMessage {
+	if opts.Size > s.endpoint.wire.Load().MaxMessageBytes {
 		return tooLargeOutcome()
 	}
 	return r.replayMail(s, m.Sender(), opts)
@@ -327,39 +327,39 @@ func (r *Replayer) playConnectAndMail(s *session) ReplayedRecipient {
 
 // acceptedOutcome returns the outcome for accepted mail.
 func acceptedOutcome() ReplayedRecipient {
-	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Accept}}
+	return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Accept}}
 }
 
 // tooLargeOutcome returns the size limit reply of package wire, which a replay bypasses.
 func tooLargeOutcome() ReplayedRecipient {
-	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
+	return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Reject, Rule: "limits.message", Reply: mail.Reply{Code: 552, Enhanced: "5.3.4", Text: "Message exceeds the size limit"}}}
 }
 
 // tooManyOutcome returns the recipient limit reply of package wire, which a replay bypasses.
 func tooManyOutcome() ReplayedRecipient {
-	return ReplayedRecipient{Decision: policy.Decision{Do: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
+	return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Defer, Rule: "limits.recipients", Reply: mail.Reply{Code: 452, Enhanced: "4.5.3", Text: "Too many recipients"}}}
 }
 
 // replayMail replays MAIL. Only the first record of a transaction counts against rate limits.
 func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions) ReplayedRecipient {
-	number, several := r.Past.Inputs.Get(inputTransactionNumber)
-	key := r.mail.Node + " " + s.port.Name + " " + number
-	before, again := r.mailDecisions[0][key]
-	if !again {
-		before, again = r.mailDecisions[1][key]
+	number, several := r.Past.Recorded.Get(inputTransactionNumber)
+	key := r.mail.Node + " " + s.endpoint.Name + " " + number
+	earlier, repeated := r.mailDecisions[0][key]
+	if !repeated {
+		earlier, repeated = r.mailDecisions[1][key]
 	}
-	if again && before.Do != policy.Accept {
-		return ReplayedRecipient{Decision: before}
+	if repeated && earlier.Verdict != policy.Accept {
+		return ReplayedRecipient{Decision: earlier}
 	}
 	err := s.beginTransaction(from, opts, nil)
-	if err == nil && !again {
+	if err == nil && !repeated {
 		err = s.countMessage()
 	}
 	if err == nil {
-		s.tx.delayed = rules.MaxDelay // skip delays
+		s.tx.totalDelay = rules.MaxDelay // skip delays
 	}
 	end := r.outcome(s, err)
-	if several && !again && end.Do != "" {
+	if several && !repeated && end.Verdict != "" {
 		if len(r.mailDecisions[0]) == maxMailDecisions {
 			r.mailDecisions = [2]map[string]policy.Decision{{}, r.mailDecisions[0]}
 		}
@@ -368,26 +368,26 @@ func (r *Replayer) replayMail(s *session, from string, opts *gosmtp.MailOptions)
 	return end
 }
 
-// playTransaction replays the recipients and the content, and returns the outcome of the transaction.
-func (r *Replayer) playTransaction(s *session, out *ReplayResult) ReplayedRecipient {
+// replayTransaction replays the recipients and the content, and returns the outcome of the transaction.
+func (r *Replayer) replayTransaction(s *session, out *ReplayResult) ReplayedRecipient {
 	t := s.tx
 	t.recorded.before = int(r.intInput(inputAcceptedCount))
 	t.recorded.rcptCommands = t.recorded.before + int(r.intInput(inputRejectedCount))
-	for i := range out.Named {
-		n := &out.Named[i]
+	for i := range out.GivenRecipients {
+		n := &out.GivenRecipients[i]
 		known := len(t.envelope.Recipients)
 		end := tooManyOutcome()
-		if t.recorded.before+len(t.recorded.givenRecipients) < s.port.wire.Load().MaxRecipients {
+		if t.recorded.before+len(t.recorded.givenRecipients) < s.endpoint.wire.Load().MaxRecipients {
 			end = r.outcome(s, s.Rcpt(n.Address, &gosmtp.RcptOptions{OriginalRecipientType: originType, OriginalRecipient: strconv.Itoa(i)}))
 		}
-		if end.Do == "" {
+		if end.Verdict == "" {
 			return end // this recipient might cause the content to be rejected for all
 		}
 		n.Decision = end.Decision
-		if end.Do == policy.Accept {
+		if end.Verdict == policy.Accept {
 			n.Rule = t.recorded.rule
 			if len(t.envelope.Recipients) == known && t.recorded.discarded {
-				n.Do = policy.Discard
+				n.Verdict = policy.Discard
 			}
 		}
 	}
@@ -399,7 +399,7 @@ func (r *Replayer) playTransaction(s *session, out *ReplayResult) ReplayedRecipi
 		return r.outcome(s, err)
 	}
 	if r.mail.Stage != "data" {
-		return r.playRecipientFilters(s)
+		return r.replayRecipientFilters(s)
 	}
 	return r.replayContent(s, out)
 }
@@ -412,18 +412,18 @@ func (r *Replayer) outcome(s *session, err error) ReplayedRecipient {
 		return acceptedOutcome()
 	}
 	if err == errDiscarded {
-		return ReplayedRecipient{Decision: policy.Decision{Do: policy.Discard, Rule: s.tx.lastRule()}}
+		return ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Discard, Rule: s.tx.lastRule()}}
 	}
 	reply, ok := errors.AsType[*gosmtp.SMTPError](err)
 	if !ok {
 		reply = rejectPolicyFailed.reply()
 	}
-	if reply == rejectPolicyFailed.reply() && r.Past.Missed != "" {
-		return ReplayedRecipient{Unknown: r.Past.Missed}
+	if reply == rejectPolicyFailed.reply() && r.Past.LastMissing != "" {
+		return ReplayedRecipient{MissingInput: r.Past.LastMissing}
 	}
-	d := policy.Decision{Do: policy.Reject, Rule: rule, Reply: fromSMTPError(reply)}
+	d := policy.Decision{Verdict: policy.Reject, Rule: rule, Reply: fromSMTPError(reply)}
 	if reply.Code < 500 {
-		d.Do = policy.Defer
+		d.Verdict = policy.Defer
 	}
 	if reply == rejectPolicyFailed.reply() && s.state.failure != nil {
 		d.Reply.Text = s.state.failure.Error()

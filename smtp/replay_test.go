@@ -24,7 +24,7 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return smtp.ContentRules{{Name: "tried", If: c, Do: policy.Reject, Skip: true}}
+		return smtp.ContentRules{{Name: "tried", If: c, Verdict: policy.Reject, SkipOnError: true}}
 	}
 	queried := 0
 	scanner := &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
@@ -34,10 +34,10 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 	var live smtp.Options
 	rejections := make(chan smtp.Rejection, 1)
 	h := open(t, func(o *smtp.Options) {
-		o.Policy.Looks = smtp.Inspection{Filters: filter.Chain{{Name: "look", Filter: scanner}}, Kept: []string{policy.InputAuthors, "x-absent", "x-team"}}
+		o.Policy.Inspection = smtp.Inspection{Filters: filter.Chain{{Name: "look", Filter: scanner}}, StoredFields: []string{policy.InputAuthors, "x-absent", "x-team"}}
 		o.Policy.Content = refusing(`dnsbl("bl.example", client.ip) == "" || size(parts) > 5 || message.size > 500`)
-		o.Policy.Sources.Listed = func(context.Context, string, string) (string, error) { queried++; return "listed\n", nil }
-		o.Refused = func(r smtp.Rejection) { rejections <- r }
+		o.Policy.Sources.DNSBL = func(context.Context, string, string) (string, error) { queried++; return "listed\n", nil }
+		o.OnRejected = func(r smtp.Rejection) { rejections <- r }
 		live = *o
 	})
 	const content = "From: Eve <eve@example.net>\r\nX-Team: north\r\nX-Team: south\r\nX-Other: yes\r\nContent-Type: text/plain; name=a.exe\r\n\r\nx\r\n"
@@ -71,8 +71,8 @@ func TestReplayUsesRecordedInputs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n := replayer.Replay(t.Context(), x.mail).Named[0]
-		if got := string(n.Do) + n.Unknown; got != x.want || queried > 0 {
+		n := replayer.Replay(t.Context(), x.mail).GivenRecipients[0]
+		if got := string(n.Verdict) + n.MissingInput; got != x.want || queried > 0 {
 			t.Errorf("%s: %+v, want %s; %d questions", x.expr, n, x.want, queried)
 		}
 	}

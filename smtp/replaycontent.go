@@ -17,20 +17,20 @@ import (
 
 // This file replays the content stage from recorded inputs, without running filters.
 
-// playRecipientFilters finishes the replay of a rejected recipient. A filter's rejection is repeated if that
+// replayRecipientFilters finishes the replay of a rejected recipient. A filter's rejection is repeated if that
 // filter still applies.
-func (r *Replayer) playRecipientFilters(s *session) ReplayedRecipient {
-	refused := r.mail.Refused
+func (r *Replayer) replayRecipientFilters(s *session) ReplayedRecipient {
+	rejected := r.mail.Rejection
 	chain, err := r.matchingFilters(s)
 	if err != nil {
 		return r.outcome(s, s.stageFailure(stageFilters, err))
 	}
-	if !slices.ContainsFunc(chain, func(f filter.Configured) bool { return f.Name == refused.Rule }) {
+	if !slices.ContainsFunc(chain, func(f filter.Configured) bool { return f.Name == rejected.Rule }) {
 		return acceptedOutcome()
 	}
-	d := policy.Decision{Do: policy.Defer, Rule: refused.Rule, Reply: parseReply(refused.Reply)}
+	d := policy.Decision{Verdict: policy.Defer, Rule: rejected.Rule, Reply: parseReply(rejected.Reply)}
 	if d.Reply.Code >= 500 {
-		d.Do = policy.Reject
+		d.Verdict = policy.Reject
 	}
 	return ReplayedRecipient{Decision: d}
 }
@@ -45,26 +45,26 @@ func parseReply(text string) mail.Reply {
 // replayContent replays the steps of Data and prepareSubmission in the same order.
 func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipient {
 	t := s.tx
-	limit := s.port.wire.Load().MaxMessage
-	_, whole := r.Past.Inputs.Get(inputSize)
+	limit := s.endpoint.wire.Load().MaxMessageBytes
+	_, whole := r.Past.Recorded.Get(inputSize)
 	t.size = r.intInput(inputSize)
 	switch {
 	case t.size > limit, r.intInput(inputExceededLimit) >= limit:
 		return tooLargeOutcome()
 	case !whole:
-		return ReplayedRecipient{Unknown: "the content, which was not received completely"}
+		return ReplayedRecipient{MissingInput: "the content, which was not received completely"}
 	}
 	noAuthor := false
-	m := &StageInput{Facts: s.policyVariables(mail.Address{}), Envelope: &t.envelope}
-	r.addContentVariables(m.Facts, &noAuthor)
+	m := &StageInput{Input: s.policyVariables(mail.Address{}), Envelope: &t.envelope}
+	r.addContentVariables(m.Input, &noAuthor)
 	if r.mail.Subject == "" { // it may be private
-		m.Facts.Content.Subject = t.capturingSubject(m.Facts.Content.Subject)
+		m.Input.Content.Subject = t.capturingSubject(m.Input.Content.Subject)
 	}
-	err := s.prioritize(t, m.Facts)
+	err := s.prioritize(t, m.Input)
 	if err == nil {
 		err = s.countActualSize(t)
 	}
-	if err == nil && s.client.Login != "" && len(s.port.Logins) > 0 {
+	if err == nil && s.client.Login != "" && len(s.endpoint.Logins) > 0 {
 		m.header, err = r.fromHeader()
 		if err == nil {
 			err = s.authorizeAuthors(m)
@@ -77,13 +77,13 @@ func (r *Replayer) replayContent(s *session, out *ReplayResult) ReplayedRecipien
 		err = s.runContentStage(t, m)
 	}
 	if noAuthor {
-		return ReplayedRecipient{Unknown: "from"}
+		return ReplayedRecipient{MissingInput: "from"}
 	}
 	if err == nil {
 		out.markDiscarded(t)
 	}
 	outcome := r.outcome(s, err)
-	outcome.Reply.Text = t.recorded.readSubject.Replace(outcome.Reply.Text, subjectPlaceholder)
+	outcome.Reply.Text = t.recorded.readSubject.ReplaceExcerpts(outcome.Reply.Text, subjectPlaceholder)
 	return outcome
 }
 
@@ -92,15 +92,15 @@ func (r *ReplayResult) markDiscarded(t *transaction) {
 	if t.policy.Content == nil || t.recorded.lastRemovingRule == "" {
 		return
 	}
-	left := make([]bool, len(r.Named))
+	remaining := make([]bool, len(r.GivenRecipients))
 	for i := range t.envelope.Recipients {
 		if n := GivenRecipientIndex(&t.envelope.Recipients[i]); n >= 0 {
-			left[n] = true
+			remaining[n] = true
 		}
 	}
-	for i := range r.Named {
-		if n := &r.Named[i]; n.Do == policy.Accept && !left[i] {
-			n.Do = policy.Discard
+	for i := range r.GivenRecipients {
+		if n := &r.GivenRecipients[i]; n.Verdict == policy.Accept && !remaining[i] {
+			n.Verdict = policy.Discard
 			n.Rule = t.recorded.lastRemovingRule
 		}
 	}
@@ -131,7 +131,7 @@ func (r *Replayer) subject() (string, error) {
 	// A recorded subject is cut at 256 bytes, or earlier if its encoded words were very long.
 	const maxCompleteLen = 200
 	recorded := r.mail.Subject
-	field, stored := r.Past.Inputs.Get(inputFieldPrefix + "subject")
+	field, stored := r.Past.Recorded.Get(inputFieldPrefix + "subject")
 	switch {
 	case stored && (hasEightBit([]byte(field)) || !hasEightBit([]byte(recorded))): // the field keeps only UTF-8
 		return policy.DecodeSubject(strings.TrimPrefix(field, ":")), nil
@@ -147,15 +147,15 @@ func (r *Replayer) addHeaderVariables(f *policy.Input) {
 		h, err := r.readHeader("the complete header")
 		return header.ValuesByName(h.Bytes()), err
 	})
-	f.Field = func(name string) (string, bool, error) {
-		if text, stored := r.Past.Inputs.Get(inputFieldPrefix + name); stored {
+	f.HeaderField = func(name string) (string, bool, error) {
+		if text, stored := r.Past.Recorded.Get(inputFieldPrefix + name); stored {
 			return strings.TrimPrefix(text, ":"), text != "", nil
 		}
 		if subject := r.mail.Subject; name == "subject" && isVerbatimSubject(subject) {
 			return strings.TrimSpace(subject), true, nil
 		}
 		if r.mail.Content == nil {
-			return "", false, r.Past.Miss("header[" + strconv.Quote(name) + "]")
+			return "", false, r.Past.RecordMissing("header[" + strconv.Quote(name) + "]")
 		}
 		all, err := f.Header()
 		text, present := all[name]
@@ -177,7 +177,7 @@ func (r *Replayer) openContent(purpose string) (io.Reader, error) {
 			return content, nil
 		}
 	}
-	return nil, r.Past.Miss(purpose)
+	return nil, r.Past.RecordMissing(purpose)
 }
 
 // readHeader parses the header of the stored content. If it is gone, what is reported as missing.
@@ -191,8 +191,8 @@ func (r *Replayer) readHeader(purpose string) (header.Header, error) {
 
 // fromHeader returns a header that contains at least the recorded From fields.
 func (r *Replayer) fromHeader() (header.Header, error) {
-	text, stored := r.Past.Inputs.Get(inputAuthors)
-	if _, isSender := r.Past.Inputs.Get(inputAuthorIsSender); !stored && isSender {
+	text, stored := r.Past.Recorded.Get(inputAuthors)
+	if _, isSender := r.Past.Recorded.Get(inputAuthorIsSender); !stored && isSender {
 		return header.Header{header.NewRawField("From", "<"+r.mail.Sender()+">")}, nil
 	}
 	if !stored {
@@ -205,8 +205,8 @@ func (r *Replayer) fromHeader() (header.Header, error) {
 // OutboundHeader returns the header of the mail that was replayed last. If the content is gone, it returns only
 // the From fields, and complete is false.
 func (r *Replayer) OutboundHeader() (h header.Header, complete bool, err error) {
-	missed := r.Past.Missed
-	defer func() { r.Past.Missed = missed }()
+	missed := r.Past.LastMissing
+	defer func() { r.Past.LastMissing = missed }()
 	h, err = r.readHeader("the complete header")
 	if err == nil {
 		return h, true, nil
@@ -217,7 +217,7 @@ func (r *Replayer) OutboundHeader() (h header.Header, complete bool, err error) 
 
 // matchingFilters returns the filters that would receive the mail.
 func (r *Replayer) matchingFilters(s *session) (chain filter.Chain, err error) {
-	for _, f := range r.looks.Filters {
+	for _, f := range r.inspection.Filters {
 		isHeld := false
 		for i := 0; !isHeld && i < len(s.tx.envelope.Recipients); i++ {
 			isHeld, err = f.If.Eval(s.policyVariables(s.tx.envelope.Recipients[i].Address))
@@ -238,32 +238,32 @@ func (r *Replayer) replayFilters(s *session, m *StageInput) error {
 	if err != nil {
 		return s.stageFailure(stageFilters, err)
 	}
-	value, _ := r.Past.Inputs.Get(inputVerdict)
+	value, _ := r.Past.Recorded.Get(inputVerdict)
 	verdict := strings.SplitN(value, "\n", 3)
 	for _, f := range chain {
-		text, stored := r.Past.Inputs.Get(inputFilterPrefix + f.Name)
+		text, stored := r.Past.Recorded.Get(inputFilterPrefix + f.Name)
 		if !stored || f.Filter == nil {
-			return s.stageFailure(stageFilters, r.Past.Miss("the result of filter "+f.Name))
+			return s.stageFailure(stageFilters, r.Past.RecordMissing("the result of filter "+f.Name))
 		}
 		score, found, _ := strings.Cut(text, " ")
 		n, _ := strconv.ParseFloat(score, 64) // we formatted it
-		if m.Facts.Content.Filters == nil {
-			m.Facts.Content.Filters = map[string]policy.FilterResult{}
+		if m.Input.Content.Filters == nil {
+			m.Input.Content.Filters = map[string]policy.FilterResult{}
 		}
-		m.Facts.Content.Filters[f.Name] = policy.FilterResult{Score: n, Found: found}
+		m.Input.Content.Filters[f.Name] = policy.FilterResult{Score: n, Found: found}
 		if len(verdict) == 3 && verdict[0] == f.Name {
-			return r.applyFilterVerdict(s, &policy.Decision{Rule: f.Name, Do: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
+			return r.applyFilterVerdict(s, &policy.Decision{Rule: f.Name, Verdict: policy.Verdict(verdict[1]), Reply: parseReply(verdict[2])})
 		}
 	}
 	if len(chain) > 0 && len(verdict) == 3 && verdict[1] != string(policy.Hold) { // the later filters never ran
-		return s.stageFailure(stageFilters, r.Past.Miss("the results of the filters after "+verdict[0]))
+		return s.stageFailure(stageFilters, r.Past.RecordMissing("the results of the filters after "+verdict[0]))
 	}
 	return nil
 }
 
 // applyFilterVerdict applies a filter's recorded decision.
 func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
-	switch d.Do {
+	switch d.Verdict {
 	case policy.Reject, policy.Defer:
 		if err := normalizeDecision(stageContent, d); err != nil {
 			return err
@@ -281,9 +281,9 @@ func (r *Replayer) applyFilterVerdict(s *session, d *policy.Decision) error {
 // routerVariables returns the policy variables that routers see for the message, without a recipient.
 func (r *Replayer) routerVariables(s *session) *policy.Input {
 	f := s.policyVariables(mail.Address{})
-	f.Fields = policy.Fields{Name: s.clientName}
+	f.Fields = policy.Fields{LookupClientName: s.clientName}
 	r.addHeaderVariables(f)
-	f.Size = r.mail.Stored
+	f.Size = r.mail.StoredBytes
 	if f.Size == 0 { // rejected mail has no stored size
 		f.Size = max(s.tx.size, s.tx.declaredSize)
 	}

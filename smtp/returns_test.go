@@ -12,14 +12,14 @@ import (
 
 // No other address is treated as a return path.
 func TestMailToOurReturnPathsIsReversed(t *testing.T) {
-	rewriter := &returnpath.SRSRewriter{Domain: "srs.example.org", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='}
+	rewriter := &returnpath.SRSRewriter{Domain: "srs.example.org", Secrets: [][]byte{[]byte("s")}, HashLength: 4, MaxAgeDays: 21, Separator: '='}
 	tagger := &returnpath.BATVTagger{Keys: map[int][]byte{1: []byte("b")}, Key: 1, Days: 7}
 	h := open(t, func(o *smtp.Options) {
 		check, err := o.Policy.Env.Condition(`rcpt.domain == "example.org"`, returnpath.InboundVariableGroups()...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Policy.Returns = &returnpath.Rules{SRS: rewriter, BATV: tagger, Check: check}
+		o.Policy.ReturnPaths = &returnpath.Rules{SRS: rewriter, BATV: tagger, Check: check}
 	})
 	forwarded, _ := rewriter.Forward(mail.Address{Local: "joe", Domain: "elsewhere.example"}, time.Now())
 	tagged, _ := tagger.Tag(mail.Address{Local: "ann", Domain: "example.org"}, time.Now())

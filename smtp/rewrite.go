@@ -6,8 +6,8 @@ import (
 )
 
 // rewriteSender applies the rewrite rules for in to the envelope sender.
-func (s *session) rewriteSender(in rewrite.Place) error {
-	to, err := s.rewriteAddress(s.tx.envelope.From, in)
+func (s *session) rewriteSender(place rewrite.Place) error {
+	to, err := s.rewriteAddress(s.tx.envelope.From, place)
 	if err == nil {
 		s.tx.envelope.From = to
 	}
@@ -15,8 +15,8 @@ func (s *session) rewriteSender(in rewrite.Place) error {
 }
 
 // rewriteRecipient applies the rewrite rules for in to r.
-func (s *session) rewriteRecipient(r *mail.Recipient, in rewrite.Place) error {
-	to, err := s.rewriteAddress(r.Address, in)
+func (s *session) rewriteRecipient(r *mail.Recipient, place rewrite.Place) error {
+	to, err := s.rewriteAddress(r.Address, place)
 	if err == nil {
 		*r = r.WithAddress(to)
 	}
@@ -32,33 +32,33 @@ type recipientKey struct {
 // isDuplicateRecipient reports whether rewriting has made r equal to an earlier recipient, and remembers r if
 // not. As in Exim, the message is delivered there once, unless the NOTIFY settings differ.
 func (t *transaction) isDuplicateRecipient(r *mail.Recipient, original mail.Address) bool {
-	if !t.policy.Rewrites.In(rewrite.SMTP | rewrite.EnvelopeTo) {
+	if !t.policy.Rewrites.AppliesTo(rewrite.SMTP | rewrite.EnvelopeTo) {
 		return false
 	}
 	key := recipientKey{r.Address, r.Notify}
 	changed := r.Address != original
-	before, known := t.named[key]
+	before, known := t.seenRecipients[key]
 	if known && (before || changed) {
 		return true
 	}
-	if t.named == nil {
-		t.named = map[recipientKey]bool{}
+	if t.seenRecipients == nil {
+		t.seenRecipients = map[recipientKey]bool{}
 	}
-	t.named[key] = changed
+	t.seenRecipients[key] = changed
 	return false
 }
 
 // rewriteAddress applies the rewrite rules for in to a, and adds the rules that changed it to the transaction.
 // A rule error defers the mail.
-func (s *session) rewriteAddress(a mail.Address, in rewrite.Place) (mail.Address, error) {
+func (s *session) rewriteAddress(a mail.Address, place rewrite.Place) (mail.Address, error) {
 	t := s.tx
-	if !t.policy.Rewrites.In(in) {
+	if !t.policy.Rewrites.AppliesTo(place) {
 		return a, nil
 	}
-	steps, err := t.policy.Rewrites.Rewrite(s.policyVariables(mail.Address{}), a, in, t.envelope.UTF8)
+	steps, err := t.policy.Rewrites.Rewrite(s.policyVariables(mail.Address{}), a, place, t.envelope.UTF8)
 	if err != nil {
 		s.server.o.Log.Error("failed to rewrite an address", "client", s.client.IP, "from", t.originalSender.String(), "error", err)
-		s.server.metrics.Refused(s.conn.Context(), "policy_error")
+		s.server.metrics.countRejection(s.conn.Context(), "policy_error")
 		return a, s.deferForError(err).SMTPError
 	}
 	for _, step := range steps {

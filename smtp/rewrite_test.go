@@ -20,7 +20,7 @@ func TestRewritesTheEnvelope(t *testing.T) {
 			{"broken at once", `address.local == "worse"`, `"broken"`, "smtp"},
 			{"swallowed", `address.local == "swallowed"`, `"<>"`, "envelope_from"},
 		} {
-			rule := rewrite.Rule{Name: r.name, In: rewrite.ParsePlaces([]string{r.in})}
+			rule := rewrite.Rule{Name: r.name, Places: rewrite.ParsePlaces([]string{r.in})}
 			var err error
 			if rule.If, err = o.Policy.Env.AddressCondition(r.condition); err != nil {
 				t.Fatal(err)

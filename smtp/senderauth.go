@@ -35,20 +35,20 @@ func newSenderAuth(c *authresults.Checker, ip netip.Addr, helo string, sender ma
 // SPF returns the SPF result, checking it on first use.
 func (a *senderAuth) SPF(ctx context.Context) string {
 	if a.spf == nil {
-		spf := a.checker.SPF(ctx, a.ip, a.helo, a.sender)
+		spf := a.checker.CheckSPF(ctx, a.ip, a.helo, a.sender)
 		a.spf = &spf
 	}
 	return a.spf.Result
 }
 
-// Arrived supplies the received message. open must return it unedited.
-func (a *senderAuth) Arrived(ctx context.Context, open func() (io.Reader, error)) {
+// SetContent supplies the received message. open must return it unedited.
+func (a *senderAuth) SetContent(ctx context.Context, open func() (io.Reader, error)) {
 	a.ctx = ctx
 	a.open = open
 }
 
-// Asked reports whether Results has been computed.
-func (a *senderAuth) Asked() bool { return a.results != nil }
+// HasResults reports whether Results has been computed.
+func (a *senderAuth) HasResults() bool { return a.results != nil }
 
 // Results returns all authentication results, computing them on first use. Arrived must have been called.
 func (a *senderAuth) Results() (*authresults.Results, error) {
@@ -58,19 +58,19 @@ func (a *senderAuth) Results() (*authresults.Results, error) {
 	a.SPF(a.ctx)
 	content, err := a.open()
 	if err == nil {
-		a.results, err = a.checker.Message(a.ctx, content, *a.spf)
+		a.results, err = a.checker.CheckMessage(a.ctx, content, *a.spf)
 	}
 	a.err = err
 	return a.results, err
 }
 
-// Domains returns the domains with a valid DKIM signature (dkim.domains).
-func (a *senderAuth) Domains() ([]string, error) {
+// DKIMDomains returns the domains with a valid DKIM signature (dkim.domains).
+func (a *senderAuth) DKIMDomains() ([]string, error) {
 	r, err := a.Results()
 	if err != nil {
 		return nil, err
 	}
-	return r.Domains(), nil
+	return r.DKIMDomains(), nil
 }
 
 // DMARC returns the DMARC result (dmarc.result).
@@ -82,8 +82,8 @@ func (a *senderAuth) DMARC() (string, error) {
 	return r.DMARC.Result, nil
 }
 
-// Wanted returns the policy of the author's domain for failing mail (dmarc.policy).
-func (a *senderAuth) Wanted() (string, error) {
+// DMARCPolicy returns the policy of the author's domain for failing mail (dmarc.policy).
+func (a *senderAuth) DMARCPolicy() (string, error) {
 	r, err := a.Results()
 	if err != nil {
 		return "", err

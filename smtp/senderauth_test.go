@@ -23,9 +23,9 @@ _dmarc.bad.example. TXT "v=DMARC1; p=quarantine"
 func enableSenderAuth(t testing.TB, o *smtp.Options, field string) {
 	t.Helper()
 	o.Hostname = "mx.example.org"
-	o.Policy.Looks = smtp.Inspection{
-		Vouch:   authresults.New(authresults.Options{Resolver: dkimtest.Resolver(t, domains), Hostname: o.Hostname}),
-		Results: condition(t, o.Policy.Env, field, "sender"),
+	o.Policy.Inspection = smtp.Inspection{
+		SenderAuth:       authresults.New(authresults.Options{Resolver: dkimtest.Resolver(t, domains), Hostname: o.Hostname}),
+		AddAuthResultsIf: condition(t, o.Policy.Env, field, "sender"),
 	}
 }
 
@@ -53,7 +53,7 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 		enableSenderAuth(t, o, "false")
 		o.Policy.Content = smtp.ContentRules{
 			{Name: "forged", If: condition(t, o.Policy.Env, `dmarc.result == "fail" && dmarc.policy != "none" && spf.result == "fail" && size(dkim.domains) == 0`, policy.ContentStageGroups()...),
-				Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Forged"}},
+				Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Forged"}},
 		}
 	})
 	c := h.dial()
@@ -63,8 +63,8 @@ func TestRulesReadSenderAuthentication(t *testing.T) {
 	a := h.accepted(idOf(t, c.sendFrom("a@good.example", "250")))
 	put, cut := "", 0
 	for _, e := range a.Header {
-		put += e.Put
-		if e.Cut > 0 && e.Was == "Authentication-Results" {
+		put += e.Insert
+		if e.RemoveLength > 0 && e.RemovePrefix == "Authentication-Results" {
 			cut++
 		}
 	}
@@ -81,10 +81,10 @@ func TestAuthenticationResultsAreAdded(t *testing.T) {
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")
-	if a := h.accepted(idOf(t, c.sendFrom("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Put, "dmarc=fail policy.dmarc=quarantine") {
+	if a := h.accepted(idOf(t, c.sendFrom("a@bad.example", "250"))); len(a.Header) == 0 || !strings.Contains(a.Header[0].Insert, "dmarc=fail policy.dmarc=quarantine") {
 		t.Errorf("header edits = %+v, want a field with the DMARC failure", a.Header)
 	}
-	if a := h.accepted(idOf(t, c.sendFrom("b@bad.example", "250"))); len(a.Header) != 1 || a.Header[0].Put != "" || a.Header[0].Was != "Authentication-Results" {
+	if a := h.accepted(idOf(t, c.sendFrom("b@bad.example", "250"))); len(a.Header) != 1 || a.Header[0].Insert != "" || a.Header[0].RemovePrefix != "Authentication-Results" {
 		t.Errorf("header edits = %+v, want only the forged field removed", a.Header)
 	}
 }

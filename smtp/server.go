@@ -34,14 +34,14 @@ type Server struct {
 	rejecters rejecters
 	accepting errgroup.Group // one goroutine per socket
 
-	mu       sync.Mutex
-	running  bool
-	draining bool
-	conns    map[*wire.Conn]struct{}
-	clients  map[clientKey]int // connections per client
-	open     int               // connections, including those awaiting a PROXY header
-	waiting  int               // clients that wait for the queue
-	idle     chan struct{}     // closed when the server is draining and open is 0
+	mu             sync.Mutex
+	running        bool
+	draining       bool
+	conns          map[*wire.Conn]struct{}
+	clients        map[clientKey]int // connections per client
+	openConns      int               // connections, including those awaiting a PROXY header
+	waitingClients int               // clients that wait for the queue
+	idle           chan struct{}     // closed when the server is draining and open is 0
 }
 
 // rejecters tracks the goroutines that reject connections. slots limits their number.
@@ -85,7 +85,7 @@ func (s *Server) SetPolicy(p Policy) {
 	if p.Rcpt == nil {
 		p.Rcpt = Rules(nil)
 	}
-	setDefault(&p.StageTime, defaultStageTimeout)
+	setDefault(&p.StageTimeout, defaultStageTimeout)
 	s.policy.Store(&p)
 }
 
@@ -97,7 +97,7 @@ func (s *Server) SetLimits(l Limits) {
 	defer s.mu.Unlock()
 	s.limits.Store(&l)
 	for _, k := range *s.sockets.Load() {
-		k.port.Load().applyLimits(&l)
+		k.endpoint.Load().applyLimits(&l)
 	}
 }
 
@@ -159,7 +159,7 @@ func (s *Server) beginDrain() {
 	for c := range s.conns {
 		c.Drain()
 	}
-	if s.open == 0 {
+	if s.openConns == 0 {
 		close(s.idle)
 	}
 }
@@ -185,7 +185,7 @@ func (s *Server) acquireSlot(conn net.Conn) error {
 	limit := s.limits.Load().Connections
 	if conn == nil {
 		limit += max(limit/4, 1)
-	} else if s.o.Crowded(conn) {
+	} else if s.o.DescriptorPressure(conn) {
 		return errOverloaded
 	}
 	s.mu.Lock()
@@ -194,12 +194,12 @@ func (s *Server) acquireSlot(conn net.Conn) error {
 	switch {
 	case s.draining:
 		return errDraining
-	case s.open >= limit:
+	case s.openConns >= limit:
 		return errConnections
-	case s.o.Pressed():
+	case s.o.MemoryPressure():
 		return errLowMemory
 	}
-	s.open++
+	s.openConns++
 	return nil
 }
 
@@ -207,8 +207,8 @@ func (s *Server) acquireSlot(conn net.Conn) error {
 func (s *Server) releaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open--
-	if s.open == 0 && s.draining {
+	s.openConns--
+	if s.openConns == 0 && s.draining {
 		close(s.idle)
 	}
 }

@@ -119,7 +119,7 @@ func TestRejectionIsTemporaryWhileTableChanges(t *testing.T) {
 	changing.Store(true)
 	h := open(t, func(o *smtp.Options) {
 		o.Policy = testPolicy(t, `rcpt.domain == "example.org"`)
-		o.Policy.Sources.Changing = func(time.Time) bool { return changing.Load() }
+		o.Policy.Sources.TablesChangedSince = func(time.Time) bool { return changing.Load() }
 	})
 	c := h.dial()
 	c.expectReply("220")
@@ -132,7 +132,7 @@ func TestRejectionIsTemporaryWhileTableChanges(t *testing.T) {
 }
 
 func TestLoopIsRefused(t *testing.T) {
-	h := open(t, func(o *smtp.Options) { o.Limits.Received = 3 })
+	h := open(t, func(o *smtp.Options) { o.Limits.MaxReceivedFields = 3 })
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")
@@ -417,7 +417,7 @@ func TestConnectionRejectionIsSentOverTLS(t *testing.T) {
 // Existing connections are still served, but slowly.
 func TestMemoryPressureRejectsConnections(t *testing.T) {
 	var pressed atomic.Bool
-	h := open(t, func(o *smtp.Options) { o.Pressed = pressed.Load })
+	h := open(t, func(o *smtp.Options) { o.MemoryPressure = pressed.Load })
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")
@@ -440,7 +440,7 @@ func TestMemoryPressureRejectsConnections(t *testing.T) {
 
 func TestDescriptorShortageRejectsConnections(t *testing.T) {
 	var overloaded atomic.Bool
-	h := open(t, func(o *smtp.Options) { o.Crowded = func(net.Conn) bool { return overloaded.Load() } })
+	h := open(t, func(o *smtp.Options) { o.DescriptorPressure = func(net.Conn) bool { return overloaded.Load() } })
 	c := h.dial()
 	c.expectReply("220")
 	overloaded.Store(true)
@@ -457,7 +457,7 @@ func TestLimitsCanBeReplaced(t *testing.T) {
 	h := open(t, nil)
 	old := h.dial()
 	old.expectReply("220")
-	h.server.SetLimits(smtp.Limits{Message: 1000, Connections: 2})
+	h.server.SetLimits(smtp.Limits{MaxMessageBytes: 1000, Connections: 2})
 	c := h.dial()
 	c.expectReply("220")
 	c.command("EHLO x", "250")

@@ -26,7 +26,7 @@ import (
 // goroutine uses it.
 type session struct {
 	server   *Server
-	port     *endpoint
+	endpoint *endpoint
 	conn     *wire.Conn
 	state    *connState
 	client   event.Client
@@ -51,33 +51,33 @@ type session struct {
 type transaction struct {
 	envelope     mail.Envelope
 	declaredSize int64     // SIZE
-	release      time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
+	releaseAt    time.Time // HOLDFOR or HOLDUNTIL; zero means immediately
 	policy       *Policy
 	rules        []string
 	copyRules    []string // markers of event.CopyRuleMarker
 	// originalSender is the sender as the client gave it. named records whether each recipient was rewritten, to detect
 	// duplicates.
 	originalSender mail.Address
-	named          map[recipientKey]bool
+	seenRecipients map[recipientKey]bool
 	startedAt      time.Time
-	// pending collects the steps before trace is set. It is nil if this node records no spans.
-	pending *tracing.Pending
+	// pendingSpan collects the steps before trace is set. It is nil if this node records no spans.
+	pendingSpan *tracing.PendingSpan
 
 	// These fields hold the lookups and results of rules in one transaction.
 	//
 	// lookups caches the lookups of conditions.
 	lookups *policy.QueryCache
-	// delayed is the total reply delay so far.
-	delayed time.Duration
-	actions rules.RecipientActions
+	// totalDelay is the total reply delay so far.
+	totalDelay time.Duration
+	actions    rules.RecipientActions
 	// effects holds the rule effects for each accepted recipient. redirected is set if any of them redirects
 	// or copies the mail.
 	effects    [][]rules.EvaluatedEffects
 	redirected bool
-	// counted is the receipt for the size counted against rate limits. overLimit is the discard decision of an
+	// rateReceipt is the receipt for the size counted against rate limits. overLimit is the discard decision of an
 	// exceeded limit.
-	counted   rules.RateReceipt
-	overLimit policy.Decision
+	rateReceipt rules.RateReceipt
+	overLimit   policy.Decision
 	// limited is set if the message or one of its recipients has exceeded a rate limit.
 	limited bool
 	// senderAuth holds the sender authentication state, or nil if that is disabled.
@@ -102,10 +102,10 @@ type transaction struct {
 	trace    *transactionSpan // nil until the header has been read
 	accepted bool
 	size     int64
-	// completed holds the submission edits to the header. It is nil until they are known.
-	completed []mail.HeaderEdit
-	// topmost holds the fields that filters placed above our Received header.
-	topmost string
+	// submissionEdits holds the submission edits to the header. It is nil until they are known.
+	submissionEdits []mail.HeaderEdit
+	// fieldsAboveReceived holds the fields that filters placed above our Received header.
+	fieldsAboveReceived string
 	// cancels release the contexts of cancelOnDisconnect, which the server's context would otherwise retain. The
 	// commit may need work that began with them, so they are called only when the transaction ends.
 	cancels []context.CancelFunc
@@ -120,9 +120,9 @@ func newSession(p *endpoint, c *wire.Conn, v *connState) *session {
 	}
 	versionCipher, cipher := tlsNames(c.TLS())
 	return &session{
-		server: p.server,
-		port:   p,
-		conn:   c,
+		server:   p.server,
+		endpoint: p,
+		conn:     c,
 		client: event.Client{
 			IP:       ip,
 			Helo:     helo,
@@ -139,7 +139,7 @@ func newSession(p *endpoint, c *wire.Conn, v *connState) *session {
 
 // Mail implements go-smtp's Session.
 func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
-	if s.port.isOverdue() {
+	if s.endpoint.isOverdue() {
 		s.conn.Drain()
 	}
 	pending := s.newPendingSpan()
@@ -155,14 +155,14 @@ func (s *session) Mail(from string, opts *gosmtp.MailOptions) error {
 }
 
 // beginTransaction starts a transaction, and validates, authorizes and rewrites its sender.
-func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pending *tracing.Pending) error {
-	if err := s.awaitStore(tracing.With(s.conn.Context(), pending)); err != nil {
-		s.server.metrics.Refused(s.conn.Context(), "unavailable")
+func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pending *tracing.PendingSpan) error {
+	if err := s.awaitStore(tracing.WithSpan(s.conn.Context(), pending)); err != nil {
+		s.server.metrics.countRejection(s.conn.Context(), "unavailable")
 		return queueFailureReply(err)
 	}
 	sender, err := mail.ParseAddress(s.qualifySender(from))
 	if err != nil || (!sender.IsNull() && sender.Domain == "") {
-		s.server.metrics.Refused(s.conn.Context(), "syntax")
+		s.server.metrics.countRejection(s.conn.Context(), "syntax")
 		return rejectBadSender.reply()
 	}
 	sender, utf8 := encodeUndeclared(sender, opts.UTF8)
@@ -183,18 +183,18 @@ func (s *session) beginTransaction(from string, opts *gosmtp.MailOptions, pendin
 		},
 		originalSender: sender,
 		declaredSize:   opts.Size,
-		release:        s.conn.ExtraMailOptions().Release,
-		policy:         s.port.policy(),
+		releaseAt:      s.conn.ExtraMailOptions().ReleaseAt,
+		policy:         s.endpoint.policy(),
 		startedAt:      s.server.o.Now(),
-		pending:        pending,
+		pendingSpan:    pending,
 		actions:        rules.RecipientActions{List: s.state.policyActions()},
 		application:    rules.FirstApplication(s.state.effects),
 	}
 	if s.conn.ExtraMailOptions().QueueOnly {
 		s.tx.rules = []string{event.QueueOnlyMarker}
 	}
-	s.tx.senderAuth = newSenderAuth(s.tx.policy.Looks.Vouch, s.state.addr, s.client.Helo, sender)
-	s.tx.lookups = s.newInquiry(s.tx.policy)
+	s.tx.senderAuth = newSenderAuth(s.tx.policy.Inspection.SenderAuth, s.state.addr, s.client.Helo, sender)
+	s.tx.lookups = s.newQueryCache(s.tx.policy)
 	err = s.checkLoginValid()
 	if err == nil {
 		err = s.authorizeSender(sender)
@@ -212,8 +212,8 @@ func encodeUndeclared(a mail.Address, declared bool) (_ mail.Address, utf8 bool)
 	if declared {
 		return a, true
 	}
-	a = a.InASCII()
-	return a, !a.ASCII()
+	a = a.ToASCII()
+	return a, !a.IsASCII()
 }
 
 // Rcpt implements go-smtp's Session.
@@ -221,7 +221,7 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 	s.tx.recorded.rcptCommands++
 	address, err := mail.ParseAddress(s.qualifyRecipient(to))
 	if err != nil || address.IsNull() {
-		s.server.metrics.Refused(s.conn.Context(), "syntax")
+		s.server.metrics.countRejection(s.conn.Context(), "syntax")
 		return rejectBadRecipient.reply()
 	}
 	declared := s.tx.envelope.UTF8
@@ -236,7 +236,7 @@ func (s *session) Rcpt(to string, opts *gosmtp.RcptOptions) error {
 // admitRecipient checks a recipient, and adds it to the transaction or returns its rejection.
 func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions) error {
 	recipient := newRecipient(address, opts)
-	d := Decision{Decision: policy.Decision{Rule: "postmaster", Do: policy.Accept}}
+	d := Decision{Decision: policy.Decision{Rule: "postmaster", Verdict: policy.Accept}}
 	if s.isPostmaster(address) {
 		// RFC 5321, section 4.5.1: postmaster is accepted regardless of policy.
 		recipient.Address = s.server.o.Postmaster
@@ -256,13 +256,13 @@ func (s *session) admitRecipient(address mail.Address, opts *gosmtp.RcptOptions)
 	recorded := &s.tx.recorded
 	recorded.givenRecipients = append(recorded.givenRecipients, address)
 	recorded.rule = d.Rule
-	recorded.discarded = d.Do == policy.Discard
-	if d.Do == policy.Discard {
+	recorded.discarded = d.Verdict == policy.Discard
+	if d.Verdict == policy.Discard {
 		s.logDiscardedRecipient(recipient.Address, d.Rule)
 		s.tx.discards.recipients = append(s.tx.discards.recipients, discardedRecipient{address, recipient.Address, discardCause{stageRcpt, d.Rule}})
 		return nil
 	}
-	s.tx.discards.noteReplacements(address, recipient.Address, slices.Concat(s.state.effects, d.Said))
+	s.tx.discards.recordReplacements(address, recipient.Address, slices.Concat(s.state.effects, d.Effects))
 	if !s.tx.isDuplicateRecipient(&recipient, address) {
 		s.tx.addRecipient(recipient, s.state, &d)
 	}
@@ -288,34 +288,34 @@ func (s *session) isPostmaster(a mail.Address) bool {
 // rejection as an error. One of our return paths is decoded to the address that it stands for; the original
 // recipient (RFC 3461, section 4.2) keeps the given one.
 func (s *session) checkRecipient(r *mail.Recipient) (Decision, error) {
-	d := Decision{Decision: policy.Decision{Rule: "srs", Do: policy.Accept}}
+	d := Decision{Decision: policy.Decision{Rule: "srs", Verdict: policy.Accept}}
 	if err := s.rewriteRecipient(r, rewrite.SMTP); err != nil {
 		return d, err
 	}
-	facts := s.policyVariables(r.Address)
-	to, accepted, err := s.tx.policy.Returns.DecodeRecipient(facts, s.server.o.Now())
+	input := s.policyVariables(r.Address)
+	to, accepted, err := s.tx.policy.ReturnPaths.DecodeRecipient(input, s.server.o.Now())
 	if err != nil {
 		err = s.rejectReturnPath(r.Address, err)
-		s.notifyFiltersOfRejection(*r, facts, err)
+		s.notifyFiltersOfRejection(*r, input, err)
 		return d, err
 	}
 	if to != r.Address {
-		s.tx.returnPathID = cmp.Or(s.tx.returnPathID, s.tx.policy.Returns.Message(r.Address, s.server.o.Now()))
+		s.tx.returnPathID = cmp.Or(s.tx.returnPathID, s.tx.policy.ReturnPaths.MessageID(r.Address, s.server.o.Now()))
 		*r = r.WithAddress(to)
-		facts.Rcpt = to
+		input.Rcpt = to
 	}
 	// Any sender can have its address signed, so a signature does not vouch for a destination within it.
-	if !accepted || rules.HasEmbeddedDestination(facts.Rcpt) {
-		d, err = s.runRcptStage(facts)
+	if !accepted || rules.HasEmbeddedDestination(input.Rcpt) {
+		d, err = s.runRcptStage(input)
 		if err == nil {
 			err = s.checkSuppressed(&d, r.Address)
 		}
 		if err != nil {
-			s.notifyFiltersOfRejection(*r, facts, err)
+			s.notifyFiltersOfRejection(*r, input, err)
 			return d, err
 		}
 	}
-	if err := s.filterRecipient(*r, facts); err != nil {
+	if err := s.filterRecipient(*r, input); err != nil {
 		return d, err
 	}
 	return d, s.rewriteRecipient(r, rewrite.EnvelopeTo)
@@ -332,10 +332,10 @@ func (s *session) rejectReturnPath(to mail.Address, err error) error {
 		reply = rejectBackscatter.reply()
 	default:
 		s.server.o.Log.Error("policy failed", "stage", "rcpt", "error", err)
-		s.server.metrics.Refused(s.conn.Context(), "policy_error")
+		s.server.metrics.countRejection(s.conn.Context(), "policy_error")
 		return reply
 	}
-	s.server.metrics.Refused(s.conn.Context(), "return_path")
+	s.server.metrics.countRejection(s.conn.Context(), "return_path")
 	s.server.o.Log.Info("refused", "stage", "rcpt", "client", s.client.IP, "helo", s.client.Helo,
 		"from", s.tx.envelope.From.String(), "to", to.String(), "reply", reply.Message)
 	return reply
@@ -346,7 +346,7 @@ func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
 	f := &policy.Input{
 		ClientIP:   s.state.addr,
 		ClientName: s.client.Name,
-		Fields:     policy.Fields{Name: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Queries: s.tx.lookups, Connection: s.connectionInfo},
+		Fields:     policy.Fields{LookupClientName: s.clientName, Certificate: s.certificate, Logins: s.logins, Vars: s.state.vars, Queries: s.tx.lookups, Connection: s.connectionInfo},
 		Helo:       s.client.Helo,
 		Login:      s.client.Login,
 		TLS:        s.client.TLS != "",
@@ -361,14 +361,14 @@ func (s *session) policyVariables(rcpt mail.Address) *policy.Input {
 		f.Resubmitted = api.Resubmitted
 		f.Application = mail.NamedApplication(api.Name)
 	}
-	f.Assign(s.tx.application)
+	f.AssignApplication(s.tx.application)
 	return f
 }
 
 // addRule adds a rule name to the transaction unless it is already there.
 func (t *transaction) addRule(name string) {
-	for _, have := range t.rules {
-		if have == name {
+	for _, existing := range t.rules {
+		if existing == name {
 			return
 		}
 	}
@@ -388,7 +388,7 @@ func (s *session) Reset() {
 		s.startTrace(t, nil, time.Time{})
 	}
 	elapsed := s.server.o.Now().Sub(t.startedAt)
-	s.server.metrics.Transaction(t.trace.ctx, elapsed, t.accepted, t.size)
+	s.server.metrics.recordTransaction(t.trace.ctx, elapsed, t.accepted, t.size)
 	t.trace.end()
 	for _, cancel := range t.cancels {
 		cancel()

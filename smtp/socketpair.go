@@ -14,8 +14,8 @@ func socketpair() (a, b *net.UnixConn, err error) {
 		return nil, nil, os.NewSyscallError("socketpair", err)
 	}
 	a, err = connFromFD(fds[0])
-	b, other := connFromFD(fds[1])
-	err = errors.Join(err, other)
+	b, secondErr := connFromFD(fds[1])
+	err = errors.Join(err, secondErr)
 	if err == nil {
 		return a, b, nil
 	}

@@ -15,8 +15,8 @@ const retiredListenerGrace = 5 * time.Minute
 // socket is a listening socket. It stays open while its address is configured, whatever else changes.
 type socket struct {
 	net.Listener
-	// port serves the connections that are accepted from now on.
-	port atomic.Pointer[endpoint]
+	// endpoint serves the connections that are accepted from now on.
+	endpoint atomic.Pointer[endpoint]
 }
 
 // listenerState is shared by the successive versions of a listener that keeps its name and address.
@@ -56,8 +56,8 @@ func (p *endpoint) isOverdue() bool {
 type ListenerChange struct {
 	server *Server
 	// ports[i] will serve sockets[i].
-	sockets []*socket
-	ports   []*endpoint
+	sockets   []*socket
+	endpoints []*endpoint
 	// opened holds the new sockets, and closing those that are no longer configured.
 	opened, closing []*socket
 }
@@ -91,7 +91,7 @@ func (s *Server) PrepareListeners(listeners []Listener, listen func(address stri
 			c.Discard()
 			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 		}
-		c.ports = append(c.ports, s.newPort(l, c.sockets[i]))
+		c.endpoints = append(c.endpoints, s.newEndpoint(l, c.sockets[i]))
 	}
 	return c, nil
 }
@@ -99,7 +99,7 @@ func (s *Server) PrepareListeners(listeners []Listener, listen func(address stri
 // keepSocket removes the socket with the address of l from c.closing and returns it, or nil if there is none.
 func (c *ListenerChange) keepSocket(l Listener, sameName bool) *socket {
 	for i, k := range c.closing {
-		if p := k.port.Load(); p.Address == l.Address && (!sameName || p.Name == l.Name) {
+		if p := k.endpoint.Load(); p.Address == l.Address && (!sameName || p.Name == l.Name) {
 			c.closing = slices.Delete(c.closing, i, i+1)
 			return k
 		}
@@ -107,10 +107,10 @@ func (c *ListenerChange) keepSocket(l Listener, sameName bool) *socket {
 	return nil
 }
 
-// newPort returns the port that will serve l on k.
-func (s *Server) newPort(l Listener, k *socket) *endpoint {
-	p := &endpoint{Listener: l, server: s, local: k.Addr().Network() == "unix"}
-	if old := k.port.Load(); old != nil && old.Name == l.Name {
+// newEndpoint returns the port that will serve l on k.
+func (s *Server) newEndpoint(l Listener, k *socket) *endpoint {
+	p := &endpoint{Listener: l, server: s, isUnixSocket: k.Addr().Network() == "unix"}
+	if old := k.endpoint.Load(); old != nil && old.Name == l.Name {
 		p.listenerState = old.listenerState
 		return p
 	}
@@ -128,8 +128,8 @@ func (c *ListenerChange) Commit(policy Policy) {
 	defer s.mu.Unlock()
 	last := &retirement{policy: s.policy.Load(), deadline: s.o.Now().Add(retiredListenerGrace)}
 	for _, k := range *s.sockets.Load() {
-		old := k.port.Load()
-		if !slices.ContainsFunc(c.ports, func(p *endpoint) bool { return p.listenerState == old.listenerState }) {
+		old := k.endpoint.Load()
+		if !slices.ContainsFunc(c.endpoints, func(p *endpoint) bool { return p.listenerState == old.listenerState }) {
 			old.retired.Store(last)
 		}
 	}
@@ -138,9 +138,9 @@ func (c *ListenerChange) Commit(policy Policy) {
 		c.Discard()
 		return
 	}
-	for i, p := range c.ports {
+	for i, p := range c.endpoints {
 		p.applyLimits(s.limits.Load())
-		c.sockets[i].port.Store(p)
+		c.sockets[i].endpoint.Store(p)
 	}
 	s.sockets.Store(&c.sockets)
 	closeSockets(c.closing)
@@ -181,7 +181,7 @@ func (s *Server) acceptLocked(sockets []*socket) {
 func (k *socket) acceptLoop() error {
 	for {
 		conn, err := k.Accept()
-		p := k.port.Load()
+		p := k.endpoint.Load()
 		switch {
 		case errors.Is(err, net.ErrClosed):
 			return nil

@@ -47,7 +47,7 @@ func TestRemovedListenerKeepsItsSessionsAndPolicy(t *testing.T) {
 	before := h.server.Addresses()
 	onRemoved, onKept := begin(t, before[0]), begin(t, before[1])
 
-	kept.Own.Greeting = "changed.example ESMTP"
+	kept.Options.Greeting = "changed.example ESMTP"
 	change, err := h.server.PrepareListeners([]smtp.Listener{kept, {Name: "added", Address: "127.0.0.2:0"}}, listenTCP)
 	if err != nil {
 		t.Fatal(err)

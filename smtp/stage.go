@@ -20,16 +20,16 @@ import (
 // message. Policy assigns the stages.
 type Stage interface {
 	// Decide is called concurrently by many sessions. The client waits for it, so it must return when ctx
-	// ends: after Policy.StageTime, soon after the client disconnects, or when the server stops. An error is a
+	// ends: after Policy.StageTimeout, soon after the client disconnects, or when the server stops. An error is a
 	// temporary failure: it is logged and the client gets 451.
 	Decide(ctx context.Context, m *StageInput) (Decision, error)
 }
 
 // StageInput is the input of a stage. It is read-only and valid only during the call.
 type StageInput struct {
-	// Facts holds the policy variables. Input.Rcpt is the recipient being checked, and is null in other
+	// Input holds the policy variables. Input.Rcpt is the recipient being checked, and is null in other
 	// stages.
-	Facts *policy.Input
+	Input *policy.Input
 	// Envelope has the recipients accepted so far.
 	Envelope *mail.Envelope
 	// upload holds the content. It is nil before the content has been received.
@@ -52,18 +52,18 @@ type StageInput struct {
 type Decision struct {
 	// Decision is the verdict and the name of its rule, which is stored with the message.
 	policy.Decision
-	// IfTaken and IfRefused replace the default of accepting or rejecting when there is no verdict.
-	IfTaken, IfRefused policy.Decision
-	// Said holds the effects of rules, which are stored with the message. Vars holds the variables for later
+	// IfAccepted and IfRejected replace the default of accepting or rejecting when there is no verdict.
+	IfAccepted, IfRejected policy.Decision
+	// Effects holds the effects of rules, which are stored with the message. Vars holds the variables for later
 	// rules.
-	Said []rules.EvaluatedEffects
-	Vars mail.Vars
+	Effects []rules.EvaluatedEffects
+	Vars    mail.Vars
 	// Delay is how long the client waits for the reply.
 	Delay time.Duration
-	// Notes are logged.
-	Notes []rules.LogEntry
-	// Judged, if not nil, replaces the recipients. It applies only to the content stage.
-	Judged *rules.ContentResult
+	// LogEntries are logged.
+	LogEntries []rules.LogEntry
+	// ContentResult, if not nil, replaces the recipients. It applies only to the content stage.
+	ContentResult *rules.ContentResult
 	// Header, if not nil, replaces StageInput.Header in every outbound copy before signing. New fields are complete
 	// ("Name: value") and are encoded as ASCII if necessary. It applies only to the content stage.
 	Header header.Header
@@ -139,8 +139,8 @@ type Rules []rules.Rule
 
 // Decide implements Stage.
 func (r Rules) Decide(_ context.Context, m *StageInput) (Decision, error) {
-	o, err := rules.Decide(r, m.Facts, m.explain)
-	return Decision{Decision: o.Decision, IfTaken: o.IfTaken, IfRefused: o.IfRefused, Said: o.Said, Vars: o.Vars, Delay: o.Delay, Notes: o.Notes}, err
+	o, err := rules.Decide(r, m.Input, m.explain)
+	return Decision{Decision: o.Decision, IfAccepted: o.IfAccepted, IfRejected: o.IfRejected, Effects: o.Effects, Vars: o.Vars, Delay: o.Delay, LogEntries: o.LogEntries}, err
 }
 
 // ContentRules is a Stage made of configured content rules, which are evaluated separately for each recipient.
@@ -148,12 +148,12 @@ type ContentRules []rules.Rule
 
 // Decide implements Stage.
 func (r ContentRules) Decide(ctx context.Context, m *StageInput) (Decision, error) {
-	result, err := rules.EvaluateContent(ctx, r, m.Facts, rules.Message{Recipients: m.Envelope.Recipients, Treatments: m.actions}, m.explain)
-	return Decision{Decision: result.Decision, Delay: result.Delay, Notes: result.Notes, Judged: &result}, err
+	result, err := rules.EvaluateContent(ctx, r, m.Input, rules.Message{Recipients: m.Envelope.Recipients, PolicyActions: m.actions}, m.explain)
+	return Decision{Decision: result.Decision, Delay: result.Delay, LogEntries: result.LogEntries, ContentResult: &result}, err
 }
 
 const (
-	// defaultStageTimeout is the default of Policy.StageTime. A client waits ten minutes for the reply to its
+	// defaultStageTimeout is the default of Policy.StageTimeout. A client waits ten minutes for the reply to its
 	// message and five for the reply to RCPT (RFC 5321, section 4.5.3.2).
 	defaultStageTimeout = time.Minute
 	// maxHeaderBytes is the size of the largest header that stages can read.

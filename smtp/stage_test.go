@@ -141,7 +141,7 @@ func TestHeaderEditsLeaveStoredContentUnchanged(t *testing.T) {
 		t.Errorf("stored content = %q, want the original", stored)
 	}
 	edits := h.accepted(id).Header
-	if len(edits) != 2 || edits[0].Was != "X-Inside" || edits[1].Put != "X-Spam: yes\r\n" || !strings.HasPrefix(stored[edits[0].At:], "X-Inside") {
+	if len(edits) != 2 || edits[0].RemovePrefix != "X-Inside" || edits[1].Insert != "X-Spam: yes\r\n" || !strings.HasPrefix(stored[edits[0].Offset:], "X-Inside") {
 		t.Errorf("edits = %+v, want X-Inside removed and X-Spam added", edits)
 	}
 }
@@ -151,8 +151,8 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 	var do atomic.Value
 	h := open(t, func(o *smtp.Options) {
 		o.Policy.Content = stage(func(_ context.Context, m *smtp.StageInput) (smtp.Decision, error) {
-			if m.Facts.Size < 10 || len(m.Envelope.Recipients) != 1 {
-				t.Errorf("the stage saw %d octets to %v, want at least 10 to one recipient", m.Facts.Size, m.Envelope.Recipients)
+			if m.Input.Size < 10 || len(m.Envelope.Recipients) != 1 {
+				t.Errorf("the stage saw %d octets to %v, want at least 10 to one recipient", m.Input.Size, m.Envelope.Recipients)
 			}
 			return smtp.Decision{Decision: do.Load().(policy.Decision)}, nil
 		})
@@ -162,12 +162,12 @@ func TestStageRefusesAfterTheDot(t *testing.T) {
 	c.command("EHLO x", "250")
 	long := strings.Repeat(strings.Repeat("x", 70)+"\r\n", 10_000)
 	for want, d := range map[string]policy.Decision{
-		"550 5.7.1 Spam":                {Rule: "spam", Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Spam"}},
-		"550 5.7.1 Refused by policy":   {Rule: "spam", Do: policy.Reject},
-		"451 4.7.1 Deferred by policy,": {Rule: "spam", Do: policy.Defer},
+		"550 5.7.1 Spam":                {Rule: "spam", Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Spam"}},
+		"550 5.7.1 Refused by policy":   {Rule: "spam", Verdict: policy.Reject},
+		"451 4.7.1 Deferred by policy,": {Rule: "spam", Verdict: policy.Defer},
 		// An invalid decision is our error, and must never give a 250 for a lost message.
-		"451 4.3.5":                          {Rule: "odd", Do: policy.Reject, Reply: mail.Reply{Code: 250, Text: "Ok"}},
-		"451 4.3.5 Temporary policy failure": {Rule: "odd", Do: "perhaps"},
+		"451 4.3.5":                          {Rule: "odd", Verdict: policy.Reject, Reply: mail.Reply{Code: 250, Text: "Ok"}},
+		"451 4.3.5 Temporary policy failure": {Rule: "odd", Verdict: "perhaps"},
 	} {
 		do.Store(d)
 		for _, content := range []string{"Subject: x\r\n\r\nspam\r\n", long} {
@@ -217,7 +217,7 @@ func TestFailingStageDefersMail(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			h := open(t, func(o *smtp.Options) { o.Policy.Content, o.Policy.StageTime = x.stage, 50*time.Millisecond })
+			h := open(t, func(o *smtp.Options) { o.Policy.Content, o.Policy.StageTimeout = x.stage, 50*time.Millisecond })
 			c := h.dial()
 			c.expectReply("220")
 			c.command("EHLO x", "250")
@@ -269,11 +269,11 @@ func TestCustomStageDecidesRecipients(t *testing.T) {
 				t.Error("Content() succeeded in a recipient stage, want an error")
 			}
 			var d smtp.Decision
-			switch m.Facts.Rcpt.Local {
+			switch m.Input.Rcpt.Local {
 			case "known":
-				d.Rule, d.Do = "known", policy.Accept
+				d.Rule, d.Verdict = "known", policy.Accept
 			case "unknown":
-				d.Do, d.Reply = policy.Reject, mail.Reply{Code: 550, Enhanced: "5.1.1", Text: "Nobody"}
+				d.Verdict, d.Reply = policy.Reject, mail.Reply{Code: 550, Enhanced: "5.1.1", Text: "Nobody"}
 			case "broken":
 				return d, errors.New("no table")
 			}

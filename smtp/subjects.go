@@ -16,7 +16,7 @@ import (
 	"quorumta/queue/event"
 )
 
-// This file confines the subjects that Policy.Subjects excludes to the message content.
+// This file confines the subjects that Policy.RecordSubjectIf excludes to the message content.
 
 // subjectInputs are the recorded inputs that contain the subject. Outlook repeats it in Thread-Topic.
 var subjectInputs = []string{inputFieldPrefix + "subject", inputFieldPrefix + "thread-topic", policy.SubjectInput, policy.FieldsInput, policy.AttachedFieldsInput}
@@ -41,12 +41,12 @@ func (t *transaction) capturingSubject(read func() (string, error)) func() (stri
 
 // captureHeader saves what recordsSubject and redactSubject need from head, the first bytes of the content.
 func (t *transaction) captureHeader(head []byte, h *HeaderScanner) {
-	if t.policy.Subjects == nil {
+	if t.policy.RecordSubjectIf == nil {
 		return
 	}
 	t.recorded.subject = strings.TrimSpace(h.Subject())
 	t.recorded.scanner = h
-	if h.Over && strings.Contains(t.policy.Subjects.String(), "header") {
+	if h.Done && strings.Contains(t.policy.RecordSubjectIf.String(), "header") {
 		t.recorded.head = bytes.Clone(head)
 	}
 }
@@ -54,7 +54,7 @@ func (t *transaction) captureHeader(head []byte, h *HeaderScanner) {
 // recordsSubject reports whether the subject may be recorded. The condition must hold for every recipient, with
 // the addresses both as the client gave them and as rewritten. If it fails, the subject is not recorded.
 func (s *session) recordsSubject(t *transaction) bool {
-	if t.policy.Subjects == nil || strings.TrimSpace(t.policy.Subjects.String()) == "true" {
+	if t.policy.RecordSubjectIf == nil || strings.TrimSpace(t.policy.RecordSubjectIf.String()) == "true" {
 		return true
 	}
 	if t.isAutomaticResponse() {
@@ -77,8 +77,8 @@ func (s *session) recordsSubject(t *transaction) bool {
 			f.Sender = sender
 			f.Size = max(f.Size, t.size)
 			f.Header = header
-			f.Assign(s.state.rejectedAs)
-			recorded, err := t.policy.Subjects.Eval(f)
+			f.AssignApplication(s.state.rejectedApplication)
+			recorded, err := t.policy.RecordSubjectIf.Eval(f)
 			if err != nil { // its text may quote the header
 				s.server.o.Log.Warn("keep.subjects cannot be evaluated, so the subject is not recorded", "client", s.client.IP, "from", t.envelope.From.String())
 			}
@@ -97,7 +97,7 @@ func (t *transaction) isAutomaticResponse() bool {
 	if t.originalSender.IsNull() || strings.EqualFold(t.originalSender.Local, "mailer-daemon") {
 		return true
 	}
-	return t.recorded.scanner != nil && t.recorded.scanner.AutomaticResponse()
+	return t.recorded.scanner != nil && t.recorded.scanner.IsAutomaticResponse()
 }
 
 // redactSubject removes a subject that must not be recorded from text, such as a reply that quotes it. If a rule
@@ -107,7 +107,7 @@ func (s *session) redactSubject(text string) string {
 	if t == nil {
 		return text
 	}
-	redacted := t.recorded.readSubject.Replace(text, subjectPlaceholder)
+	redacted := t.recorded.readSubject.ReplaceExcerpts(text, subjectPlaceholder)
 	for _, form := range []string{t.recorded.subject, header.DecodeWords(t.recorded.subject)} {
 		if len(form) >= minRedactedLen {
 			redacted = strings.ReplaceAll(redacted, form, subjectPlaceholder)
@@ -133,7 +133,7 @@ func (s *session) redactError(err error) error {
 // embedSubjectChanges writes a subject that a filter or rule has changed into the content, because header edits
 // and policy actions are part of the history. It returns the edits that remain.
 func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderEdit) ([]mail.HeaderEdit, error) {
-	edited := slices.ContainsFunc(edits, func(e mail.HeaderEdit) bool { return hasSubject(e.Put) })
+	edited := slices.ContainsFunc(edits, func(e mail.HeaderEdit) bool { return hasSubject(e.Insert) })
 	if !edited && !slices.ContainsFunc(t.actions.List, t.addsSubject) {
 		return edits, nil
 	}
@@ -161,7 +161,7 @@ func (t *transaction) embedSubjectChanges(a *inboundStream, edits []mail.HeaderE
 	if above == "" {
 		return nil, nil
 	}
-	return []mail.HeaderEdit{{Put: above}}, nil
+	return []mail.HeaderEdit{{Insert: above}}, nil
 }
 
 // applySubjectActions returns h with the subject that rules have set, and deletes these changes from the policy

@@ -25,8 +25,8 @@ func openWithSubjects(t *testing.T, condition string, change func(*smtp.Options)
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Policy.Content = smtp.ContentRules{{Name: "reads", If: reads, Do: policy.Hold}}
-		o.Policy.Subjects, o.Policy.Looks.Kept = contentCondition(t, o.Policy.Env, condition), []string{"subject"}
+		o.Policy.Content = smtp.ContentRules{{Name: "reads", If: reads, Verdict: policy.Hold}}
+		o.Policy.RecordSubjectIf, o.Policy.Inspection.StoredFields = contentCondition(t, o.Policy.Env, condition), []string{"subject"}
 		if change != nil {
 			change(o)
 		}
@@ -104,8 +104,8 @@ func TestRejectionOfUnrecordedSubject(t *testing.T) {
 	refusals := make(chan smtp.Rejection, 1)
 	h := openWithSubjects(t, "false", func(o *smtp.Options) {
 		quoting := mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Unwanted: Your code is " + secretCode}
-		o.Policy.Content = append(o.Policy.Content.(smtp.ContentRules), rules.Rule{Name: "quotes", Do: policy.Reject, Reply: quoting})
-		o.Refused = func(r smtp.Rejection) { refusals <- r }
+		o.Policy.Content = append(o.Policy.Content.(smtp.ContentRules), rules.Rule{Name: "quotes", Verdict: policy.Reject, Reply: quoting})
+		o.OnRejected = func(r smtp.Rejection) { refusals <- r }
 	})
 	h.dialAndGreet().sendTo(codeMessage, "550 5.7.1 Unwanted: Your code is "+secretCode, "bob")
 	if got := fmt.Sprintf("%+v", <-refusals) + h.log.String(); strings.Contains(got, secretCode) || strings.Count(got, "Unwanted: [subject]") != 2 {
@@ -119,11 +119,11 @@ func TestChangedSubjectStaysInTheContent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		o.Policy.Content = smtp.ContentRules{{Name: "tag", Effects: rules.Effects{Add: []rules.HeaderField{{Written: field}}, Remove: []string{"Subject", "X-Kind"}}}}
+		o.Policy.Content = smtp.ContentRules{{Name: "tag", Effects: rules.Effects{Add: []rules.HeaderField{{Template: field}}, Remove: []string{"Subject", "X-Kind"}}}}
 	}
 	filtering := func(o *smtp.Options) {
-		o.Policy.Looks.Filters = filter.Chain{{Name: "tag", Modifies: true, Filter: &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
-			return filter.Finding{Edits: []filter.Edit{{Do: filter.EditReplace, At: 1, Name: "Subject", Value: " [TAG] Your code is " + secretCode}}}, nil
+		o.Policy.Inspection.Filters = filter.Chain{{Name: "tag", Modifies: true, Filter: &fakeFilter{find: func(*filter.Mail, string) (filter.Finding, error) {
+			return filter.Finding{Edits: []filter.Edit{{Kind: filter.EditReplace, Index: 1, Name: "Subject", Value: " [TAG] Your code is " + secretCode}}}, nil
 		}}}}
 	}
 	for name, change := range map[string]func(*smtp.Options){"rule": tagging, "filter": filtering} {
@@ -137,8 +137,8 @@ func TestChangedSubjectStaysInTheContent(t *testing.T) {
 		if got := h.recorded(id); strings.Contains(got, secretCode) {
 			t.Errorf("%s: the message is recorded as %s", name, got)
 		}
-		if name == "rule" && fmt.Sprint(m.Accepted.Treatments[0].Handling.Remove) != "[X-Kind]" {
-			t.Errorf("the remaining actions are %+v, want only the removal of X-Kind", m.Accepted.Treatments)
+		if name == "rule" && fmt.Sprint(m.Accepted.PolicyActions[0].Handling.Remove) != "[X-Kind]" {
+			t.Errorf("the remaining actions are %+v, want only the removal of X-Kind", m.Accepted.PolicyActions)
 		}
 	}
 }
@@ -168,9 +168,9 @@ func TestDecodedSubjectIsRecordedOnlyIfAllowed(t *testing.T) {
 	for condition, public := range map[string]bool{"true": true, "false": false} {
 		h := openWithSubjects(t, condition, func(o *smtp.Options) {
 			r := ruleReadingSubject(t, o.Policy.Env)
-			r.Do = policy.Hold
-			r.Effects.Add = []rules.HeaderField{{Written: contentTemplate(t, o.Policy.Env, "X-Original: ${message.subject}")}}
-			o.Policy.Content, o.Policy.Looks.Kept = smtp.ContentRules{r}, nil
+			r.Verdict = policy.Hold
+			r.Effects.Add = []rules.HeaderField{{Template: contentTemplate(t, o.Policy.Env, "X-Original: ${message.subject}")}}
+			o.Policy.Content, o.Policy.Inspection.StoredFields = smtp.ContentRules{r}, nil
 		})
 		id := idOf(t, h.dialAndGreet().sendTo(encodedCodeMessage, "250", "bob"))
 		got := h.recorded(id) + h.log.String()
@@ -189,10 +189,10 @@ func TestReplyThatQuotesDecodedSubject(t *testing.T) {
 		var live smtp.Options
 		h := openWithSubjects(t, "false", func(o *smtp.Options) {
 			r := ruleReadingSubject(t, o.Policy.Env)
-			r.Do, r.Reply = policy.Reject, mail.Reply{Code: 550, Enhanced: "5.7.1"}
-			r.Words = contentTemplate(t, o.Policy.Env, "Unwanted: ${"+quote+"}")
+			r.Verdict, r.Reply = policy.Reject, mail.Reply{Code: 550, Enhanced: "5.7.1"}
+			r.ReplyText = contentTemplate(t, o.Policy.Env, "Unwanted: ${"+quote+"}")
 			o.Policy.Content = smtp.ContentRules{r}
-			o.Refused = func(r smtp.Rejection) { refusals <- r }
+			o.OnRejected = func(r smtp.Rejection) { refusals <- r }
 			live = *o
 		})
 		hasCode := func(text string) bool { return strings.Contains(strings.ToUpper(text), secretCode) }
@@ -208,11 +208,11 @@ func TestReplyThatQuotesDecodedSubject(t *testing.T) {
 			t.Fatal(err)
 		}
 		m := smtp.RecordedMail{Client: r.Client, Stage: r.Stage, From: r.From, To: r.To, Inputs: r.Inputs}
-		if got := replayer.Replay(t.Context(), &m).Named[0]; got.Unknown != "message.subject" {
+		if got := replayer.Replay(t.Context(), &m).GivenRecipients[0]; got.MissingInput != "message.subject" {
 			t.Errorf("%s: the replay without content gives %+v, want an unknown result", quote, got)
 		}
 		m.Content = func(int64) (io.Reader, error) { return strings.NewReader(encodedCodeMessage), nil }
-		if got := replayer.Replay(t.Context(), &m).Named[0]; got.Do != policy.Reject || hasCode(got.Reply.Text) {
+		if got := replayer.Replay(t.Context(), &m).GivenRecipients[0]; got.Verdict != policy.Reject || hasCode(got.Reply.Text) {
 			t.Errorf("%s: the replay with content gives %+v", quote, got)
 		}
 	}
@@ -223,7 +223,7 @@ func TestReplayDecodesRecordedSubject(t *testing.T) {
 	var live smtp.Options
 	h := open(t, func(o *smtp.Options) { live = *o })
 	live.Policy.Content = smtp.ContentRules{ruleReadingSubject(t, live.Policy.Env)}
-	live.Policy.Content.(smtp.ContentRules)[0].Do = policy.Reject
+	live.Policy.Content.(smtp.ContentRules)[0].Verdict = policy.Reject
 	replayer, err := smtp.NewReplayer(live)
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +237,7 @@ func TestReplayDecodesRecordedSubject(t *testing.T) {
 	} {
 		a := h.accepted(idOf(t, c.sendTo(content, "250", "b")))
 		m := smtp.RecordedMail{Client: a.Client, Stage: "data", From: "a@example.net", To: []string{"b@example.org"}, Inputs: policy.RecordedInput(a.Inputs), Subject: a.Subject}
-		if n := replayer.Replay(t.Context(), &m).Named[0]; string(n.Do)+n.Unknown != want {
+		if n := replayer.Replay(t.Context(), &m).GivenRecipients[0]; string(n.Verdict)+n.MissingInput != want {
 			t.Errorf("%.40q: %+v, want %s", content, n, want)
 		}
 	}

@@ -26,20 +26,20 @@ type Submission struct {
 	// KeepBlindCopies keeps Bcc in the mail of our own clients, whether or not they are in From.
 	KeepBlindCopies bool
 	// Command applies to local accounts.
-	Command submission.Command
+	Command submission.CommandSettings
 	submission.Rules
 }
 
 // submissionRules returns the rules that complete a client's mail, or nil if its mail is relayed.
 func (p *endpoint) submissionRules(client netip.Addr) *submission.Rules {
 	s := p.Submission
-	if s == nil || p.isInNetwork(client, p.Own.Strict) {
+	if s == nil || p.isInNetwork(client, p.Options.Strict) {
 		return nil
 	}
-	envelope := s.From == "" || p.policy().Env.In(client, s.From)
+	envelope := s.From == "" || p.policy().Env.InNetwork(client, s.From)
 	header := envelope
 	if s.HeadersFrom != "" {
-		header = p.policy().Env.In(client, s.HeadersFrom)
+		header = p.policy().Env.InNetwork(client, s.HeadersFrom)
 	}
 	switch {
 	case envelope && header:
@@ -55,11 +55,11 @@ func (p *endpoint) submissionRules(client netip.Addr) *submission.Rules {
 
 // headerRules returns the rules for the header of the client's messages, or nil if it is left as it is.
 func (s *session) headerRules() *submission.Rules {
-	p := s.port
+	p := s.endpoint
 	switch {
 	case s.submission != nil:
 		return s.submission
-	case p.Submission != nil && p.Submission.KeepBlindCopies, !s.IsOwnClient(), p.isInNetwork(s.state.addr, p.Own.Strict):
+	case p.Submission != nil && p.Submission.KeepBlindCopies, !s.IsOwnClient(), p.isInNetwork(s.state.addr, p.Options.Strict):
 		return nil
 	}
 	return &submission.Rules{EnvelopeOnly: true, Remove: submission.BlindCopyFields()}
@@ -67,7 +67,7 @@ func (s *session) headerRules() *submission.Rules {
 
 // mayEditHeader reports whether completeHeader has anything to do for the current message.
 func (s *session) mayEditHeader() bool {
-	return s.submission != nil || len(s.tx.completed) > 0 || (s.tx.completed == nil && s.headerRules() != nil)
+	return s.submission != nil || len(s.tx.submissionEdits) > 0 || (s.tx.submissionEdits == nil && s.headerRules() != nil)
 }
 
 // mentionsBlindCopies reports whether the header at the start of head may have a Bcc or Resent-Bcc field. It spares
@@ -87,11 +87,11 @@ func mentionsBlindCopies(head []byte) bool {
 }
 
 // commandSettings returns the settings for a client's local account, or the zero value if it has none.
-func (p *endpoint) commandSettings(client *connState) submission.Command {
+func (p *endpoint) commandSettings(client *connState) submission.CommandSettings {
 	if p.Submission == nil {
-		return submission.Command{}
+		return submission.CommandSettings{}
 	}
-	return p.Submission.Command.For(client.account)
+	return p.Submission.Command.ForAccount(client.account)
 }
 
 // accountAddress returns the address of the client's local account. s.submission must not be nil.
@@ -104,10 +104,10 @@ func (s *session) qualifySender(address string) string {
 	if s.submission == nil {
 		return address
 	}
-	if address != "" && s.port.commandSettings(s.state).OwnSender {
+	if address != "" && s.endpoint.commandSettings(s.state).OwnSender {
 		return s.accountAddress().String()
 	}
-	return s.submission.Sender(address)
+	return s.submission.QualifySender(address)
 }
 
 // qualifyRecipient completes an envelope recipient of a submission.
@@ -115,7 +115,7 @@ func (s *session) qualifyRecipient(address string) string {
 	if s.submission == nil {
 		return address
 	}
-	return s.submission.Recipient(address)
+	return s.submission.QualifyRecipient(address)
 }
 
 // hideClient removes the "from" clause from our Received header if HideClient is set.
@@ -132,7 +132,7 @@ func (s *session) completeHeader(m *StageInput) error {
 	if !s.mayEditHeader() {
 		return nil
 	}
-	if s.tx.completed == nil { // the header did not fit in the first chunk
+	if s.tx.submissionEdits == nil { // the header did not fit in the first chunk
 		h, err := m.Header()
 		if s.submission == nil && errors.Is(err, header.ErrTooLong) {
 			return nil // a script has sent text without a header
@@ -144,20 +144,20 @@ func (s *session) completeHeader(m *StageInput) error {
 			return fmt.Errorf("cannot add the missing headers to the submitted message: %w", err)
 		}
 	}
-	m.setEdits(s.tx.completed)
+	m.setEdits(s.tx.submissionEdits)
 	return nil
 }
 
 // computeSubmissionEdits stores in the transaction the edits that complete the header h.
 func (s *session) computeSubmissionEdits(h header.Header) error {
 	rules := *s.headerRules()
-	rules.Bare = rules.Bare || (rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.port.Submission.UnqualifiedFor))
-	completed := rules.Header(h, s.submissionOrigin())
+	rules.LeaveUnqualified = rules.LeaveUnqualified || (rules.HeaderOnly && h.Get("From") != "" && s.tx.hasOnlyRecipientsIn(s.endpoint.Submission.UnqualifiedFor))
+	completed := rules.CompleteHeader(h, s.submissionOrigin())
 	if s.submission != nil {
-		completed = s.port.commandSettings(s.state).Header(completed, s.accountAddress())
+		completed = s.endpoint.commandSettings(s.state).AdjustSenderField(completed, s.accountAddress())
 	}
 	edits, err := s.diffHeader(h, completed)
-	s.tx.completed = append([]mail.HeaderEdit{}, edits...)
+	s.tx.submissionEdits = append([]mail.HeaderEdit{}, edits...)
 	return err
 }
 
@@ -179,7 +179,7 @@ func (s *session) completeHeaderEarly(t *transaction, head []byte, headerComplet
 		return nil
 	}
 	if s.submission == nil && (!mentionsBlindCopies(head) || s.headerRules() == nil) {
-		t.completed = []mail.HeaderEdit{}
+		t.submissionEdits = []mail.HeaderEdit{}
 		return nil
 	}
 	h, err := readHeader(bytes.NewReader(head))
@@ -194,11 +194,11 @@ func (s *session) completeHeaderEarly(t *transaction, head []byte, headerComplet
 
 // withCompletedHeader returns head, the start of the content, with the submission edits applied.
 func (t *transaction) withCompletedHeader(head []byte) []byte {
-	if len(t.completed) == 0 {
+	if len(t.submissionEdits) == 0 {
 		return head
 	}
 	var b bytes.Buffer
-	_, _ = b.ReadFrom(header.ApplyEdits(bytes.NewReader(head), t.completed)) // reads from memory
+	_, _ = b.ReadFrom(header.ApplyEdits(bytes.NewReader(head), t.submissionEdits)) // reads from memory
 	return b.Bytes()
 }
 

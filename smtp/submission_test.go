@@ -118,7 +118,7 @@ func completesAs(t *testing.T, peer *smtptest.ExternalServer) {
 		out := h.outgoingHeader(id)
 		ours[out.Get("Subject").Text()] = normalizeHeader(t, out)
 	}
-	for _, text := range peer.Arrivals(t, len(written)) {
+	for _, text := range peer.AwaitMessages(t, len(written)) {
 		out, err := header.Read(bufio.NewReader(strings.NewReader(text)), 1<<20)
 		if err != nil {
 			t.Fatal(err)
@@ -201,7 +201,7 @@ func TestBlindCopiesOfOwnClientsAreRemoved(t *testing.T) {
 		"own":         {true, func(*smtp.Listener) {}, true},
 		"not in from": {true, func(l *smtp.Listener) { l.Submission = &smtp.Submission{From: "nobody"} }, true},
 		"kept":        {true, func(l *smtp.Listener) { l.Submission = &smtp.Submission{From: "nobody", KeepBlindCopies: true} }, false},
-		"strict":      {true, func(l *smtp.Listener) { l.Own.Strict = "loopback" }, false},
+		"strict":      {true, func(l *smtp.Listener) { l.Options.Strict = "loopback" }, false},
 		"untrusted":   {false, func(*smtp.Listener) {}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

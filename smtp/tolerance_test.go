@@ -114,7 +114,7 @@ func TestSloppyDialoguesAsPostfix(t *testing.T) {
 		to := e.Recipients[0].Address.String()
 		ours[to], dialogues[to] = fmt.Sprintf("<%s> %q", e.From, tolerant.outgoingBody(id)), lines
 	}
-	for _, text := range postfix.Arrivals(t, len(ours)) {
+	for _, text := range postfix.AwaitMessages(t, len(ours)) {
 		fields := header.ValuesByName([]byte(text))
 		to := fields["delivered-to"]
 		if theirs := fmt.Sprintf("%s %q", fields["return-path"], smtptest.MessageBody(text)); ours[to] != theirs {
@@ -133,7 +133,7 @@ func TestToleranceDependsOnClient(t *testing.T) {
 		{"loopback", "", "250"}, {"nobody", "loopback", "250"}, {"nobody", "nobody", "503"},
 	} {
 		h := openSubmission(t, func(o *smtp.Options) {
-			o.Listeners[0].Submission.From, o.Listeners[0].Own.BareLF = c.submission, c.bareLF
+			o.Listeners[0].Submission.From, o.Listeners[0].Options.BareLF = c.submission, c.bareLF
 		})
 		client := h.dial()
 		client.expectReply("220")

@@ -29,11 +29,11 @@ const (
 )
 
 // newPendingSpan returns the stand-in for the span of a new transaction, or nil if this node records no spans.
-func (s *session) newPendingSpan() *tracing.Pending {
+func (s *session) newPendingSpan() *tracing.PendingSpan {
 	if s.state.replayed || !tracing.Enabled(s.server.o.Tracer) {
 		return nil
 	}
-	return tracing.NewPending()
+	return tracing.NewPendingSpan()
 }
 
 // tracedContext returns the connection's context, with the transaction's span if that is being recorded.
@@ -42,9 +42,9 @@ func (s *session) tracedContext() context.Context {
 	case t == nil:
 		return s.conn.Context()
 	case t.trace != nil:
-		return tracing.With(s.conn.Context(), t.trace.span)
+		return tracing.WithSpan(s.conn.Context(), t.trace.span)
 	default:
-		return tracing.With(s.conn.Context(), t.pending)
+		return tracing.WithSpan(s.conn.Context(), t.pendingSpan)
 	}
 }
 
@@ -66,7 +66,7 @@ func (s *session) decideTraced(ctx context.Context, name string, stage Stage, m 
 // endStageSpan ends the span of a stage with its verdict or error.
 func endStageSpan(span trace.Span, d *Decision, err error) {
 	if span.IsRecording() {
-		span.SetAttributes(attribute.String("rule", d.Rule), attribute.String("verdict", string(d.Do)))
+		span.SetAttributes(attribute.String("rule", d.Rule), attribute.String("verdict", string(d.Verdict)))
 	}
 	tracing.End(span, err)
 }
@@ -77,7 +77,7 @@ func (s *session) remoteParent(t *transaction, header propagation.TextMapCarrier
 	if app := s.state.app; app != nil && app.Span.IsValid() {
 		return app.Span
 	}
-	if header == nil || t.policy.Trusted == "" || !t.policy.Env.In(s.state.addr, t.policy.Trusted) {
+	if header == nil || t.policy.TrustedTraceNetwork == "" || !t.policy.Env.InNetwork(s.state.addr, t.policy.TrustedTraceNetwork) {
 		return trace.SpanContext{}
 	}
 	return tracing.Extract(s.server.o.Propagator, header)
@@ -91,9 +91,9 @@ func (s *session) startTrace(t *transaction, header propagation.TextMapCarrier, 
 		ctx = trace.ContextWithSpanContext(ctx, parent)
 	}
 	ctx, span := s.server.o.Tracer.Start(ctx, "smtp.transaction",
-		trace.WithTimestamp(t.pending.StartTime()), trace.WithSpanKind(trace.SpanKindServer))
+		trace.WithTimestamp(t.pendingSpan.StartTime()), trace.WithSpanKind(trace.SpanKindServer))
 	t.trace = &transactionSpan{ctx: ctx, span: span}
-	t.pending.Resolve(span)
+	t.pendingSpan.Resolve(span)
 	s.state.greetingWait.addSpan(ctx)
 	s.state.greetingWait = nil
 	if !span.IsRecording() {
@@ -109,16 +109,16 @@ func (s *session) startTrace(t *transaction, header propagation.TextMapCarrier, 
 }
 
 // traceRejectedMail records a transaction that ended at MAIL.
-func (s *session) traceRejectedMail(pending *tracing.Pending, err error) {
+func (s *session) traceRejectedMail(pending *tracing.PendingSpan, err error) {
 	if pending != nil {
-		t := &transaction{pending: pending}
+		t := &transaction{pendingSpan: pending}
 		s.startTrace(t, nil, time.Time{})
 		tracing.End(t.trace.span, err)
 	}
 }
 
 // receiveContext returns the context for work that happens during the content transfer.
-func (t *transactionSpan) receiveContext() context.Context { return tracing.With(t.ctx, t.receive) }
+func (t *transactionSpan) receiveContext() context.Context { return tracing.WithSpan(t.ctx, t.receive) }
 
 // endReceive ends the span of the content transfer, if it is running.
 func (t *transactionSpan) endReceive() {

@@ -24,7 +24,7 @@ func dialTraced(t *testing.T, change func(*smtp.Options)) (h *testServer, c *cli
 	spans := tracetest.NewSpanRecorder()
 	h = open(t, func(o *smtp.Options) {
 		change(o)
-		o.Policy.Trusted, o.Tracer = "loopback", sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")
+		o.Policy.TrustedTraceNetwork, o.Tracer = "loopback", sdk.NewTracerProvider(sdk.WithSpanProcessor(spans)).Tracer("")
 	})
 	c = h.dial()
 	c.expectReply("220")
@@ -58,7 +58,7 @@ func TestLookupsAndFiltersAreInTheClientsTrace(t *testing.T) {
 			span.End()
 			return true, nil
 		}
-		o.Policy.Looks.Filters = filter.Chain{{Name: "scanner", FailOpen: true, Filter: brokenScanner{io.Discard}}}
+		o.Policy.Inspection.Filters = filter.Chain{{Name: "scanner", FailOpen: true, Filter: brokenScanner{io.Discard}}}
 	})
 	id := c.send("traceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01\r\nTracestate: a=1,\r\n b=2\r\n\r\nx\r\n")
 	spans := finish()

@@ -42,10 +42,10 @@ func (t *Telemetry) Handler(ready func() error) http.Handler {
 				t.onFallbackCheck(r.URL.Query().Get("fallback"))
 			}
 		}
-		probe(check, "ready")(w, r)
+		probeHandler(check, "ready")(w, r)
 	})
 	if t.caughtUp != nil {
-		mux.Handle("GET /caughtupz", probe(t.caughtUp, "caught up"))
+		mux.Handle("GET /caughtupz", probeHandler(t.caughtUp, "caught up"))
 	}
 	return mux
 }
@@ -61,8 +61,8 @@ func (t *Telemetry) SetFallbackReady(check func() error) { t.fallbackReady = che
 // It must be called before Handler and Serve.
 func (t *Telemetry) OnFallbackCheck(record func(value string)) { t.onFallbackCheck = record }
 
-// probe returns a handler that responds with 200 and success if check returns nil, and otherwise with 503.
-func probe(check func() error, success string) http.HandlerFunc {
+// probeHandler returns a handler that responds with 200 and success if check returns nil, and otherwise with 503.
+func probeHandler(check func() error, success string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if err := check(); err != nil {
 			writePlainText(w, http.StatusServiceUnavailable, err.Error())

@@ -122,7 +122,7 @@ func TestStalledDestinationDoesNotBlockLogging(t *testing.T) {
 			log.Warn(strings.Repeat("x", maxBufferedBytes/10))
 		}
 		lines.mu.Lock()
-		size := cap(lines.waiting) + cap(lines.spare) + len(lines.full)*maxBufferedBytes
+		size := cap(lines.current) + cap(lines.spare) + len(lines.fullBuffers)*maxBufferedBytes
 		lines.mu.Unlock()
 		if elapsed := time.Since(start); elapsed != 0 || size > 3*maxBufferedBytes {
 			t.Errorf("logging took %v and %d bytes, want no time and a limited buffer", elapsed, size)
@@ -160,7 +160,7 @@ func TestBurstIsNotDroppedWhileDestinationKeepsUp(t *testing.T) {
 			for i := range buffers * perBuffer {
 				line := fmt.Sprintf("%*d\n", lineBytes-1, i)
 				want.WriteString(line)
-				lines.Put(slog.LevelInfo, []byte(line))
+				lines.WriteLevel(slog.LevelInfo, []byte(line))
 			}
 			if elapsed := time.Since(start); elapsed != 0 {
 				t.Errorf("logging waited for %v", elapsed)

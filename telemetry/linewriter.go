@@ -30,7 +30,7 @@ const (
 // lineWriter batches log lines and writes them in the background. Callers never block: lines are buffered up
 // to a limit, then dropped and counted. Buffered lines are lost if the process is killed.
 type lineWriter struct {
-	to io.Writer
+	out io.Writer
 	// journal prefixes each line with its priority (sd-daemon(3)).
 	journal bool
 	// onDropped logs the number of dropped lines after the next successful write.
@@ -43,12 +43,12 @@ type lineWriter struct {
 	escaped bytes.Buffer
 
 	mu sync.Mutex
-	// full holds the buffers that precede waiting, oldest first.
-	full [][]byte
+	// fullBuffers holds the buffers that precede waiting, oldest first.
+	fullBuffers [][]byte
 	// writingSince is when the current write to the destination began, or zero.
 	writingSince time.Time
 
-	waiting []byte
+	current []byte
 	spare   []byte // the previous buffer, kept for reuse
 	timer   *time.Timer
 	// idle is closed when the writing goroutine finishes. It is nil while none is running.
@@ -58,32 +58,32 @@ type lineWriter struct {
 }
 
 // newLineWriter returns a lineWriter that writes to the given destination.
-func newLineWriter(to io.Writer) *lineWriter { return &lineWriter{to: to} }
+func newLineWriter(to io.Writer) *lineWriter { return &lineWriter{out: to} }
 
 // Write buffers one complete line. It never blocks or fails.
 func (l *lineWriter) Write(p []byte) (int, error) {
-	rank := ""
+	priority := ""
 	if l.journal {
-		rank = linePriority(p)
+		priority = linePriority(p)
 	}
-	l.enqueue(rank, p)
+	l.enqueue(priority, p)
 	return len(p), nil
 }
 
-// Put is like Write, for callers that know the line's level.
-func (l *lineWriter) Put(level slog.Level, p []byte) {
-	rank := ""
+// WriteLevel is like Write, for callers that know the line's level.
+func (l *lineWriter) WriteLevel(level slog.Level, p []byte) {
+	priority := ""
 	if l.journal {
-		rank = levelPriority(level)
+		priority = levelPriority(level)
 	}
-	l.enqueue(rank, p)
+	l.enqueue(priority, p)
 }
 
 // enqueue buffers a line with its priority prefix, or drops it if the buffers are full.
-func (l *lineWriter) enqueue(rank string, p []byte) {
+func (l *lineWriter) enqueue(priority string, p []byte) {
 	l.mu.Lock()
-	l.enqueueLocked(rank, p)
-	behind := len(l.full) > 0 && l.writingSince.IsZero()
+	l.enqueueLocked(priority, p)
+	behind := len(l.fullBuffers) > 0 && l.writingSince.IsZero()
 	l.mu.Unlock()
 	if behind {
 		runtime.Gosched() // the writer competes for the CPU with hundreds of callers
@@ -91,22 +91,22 @@ func (l *lineWriter) enqueue(rank string, p []byte) {
 }
 
 // enqueueLocked is enqueue for callers that hold l.mu.
-func (l *lineWriter) enqueueLocked(rank string, p []byte) {
-	if len(l.waiting)+len(p) > maxBufferedBytes {
+func (l *lineWriter) enqueueLocked(priority string, p []byte) {
+	if len(l.current)+len(p) > maxBufferedBytes {
 		stalled := !l.writingSince.IsZero() && time.Since(l.writingSince) >= stallTimeout
-		if stalled || len(l.full) >= maxFullBuffers || len(p) > maxBufferedBytes {
+		if stalled || len(l.fullBuffers) >= maxFullBuffers || len(p) > maxBufferedBytes {
 			l.dropped++
 			l.unreported++
 			return
 		}
-		l.full = append(l.full, l.waiting)
-		l.waiting = make([]byte, 0, maxBufferedBytes)
+		l.fullBuffers = append(l.fullBuffers, l.current)
+		l.current = make([]byte, 0, maxBufferedBytes)
 	}
-	if len(l.waiting) == 0 {
+	if len(l.current) == 0 {
 		l.scheduleWriteLocked()
 	}
-	l.waiting = append(append(l.waiting, rank...), p...)
-	if len(l.waiting) >= batchBytes || len(l.full) > 0 {
+	l.current = append(append(l.current, priority...), p...)
+	if len(l.current) >= batchBytes || len(l.fullBuffers) > 0 {
 		l.startWriteLocked()
 	}
 }
@@ -129,7 +129,7 @@ func (l *lineWriter) StartFlush() {
 
 // startWriteLocked starts the writing goroutine if there are lines and it is not running.
 func (l *lineWriter) startWriteLocked() {
-	if l.idle == nil && len(l.waiting) > 0 {
+	if l.idle == nil && len(l.current) > 0 {
 		l.idle = make(chan struct{})
 		go l.writeLoop()
 	}
@@ -154,7 +154,7 @@ func (l *lineWriter) writeLoop() {
 		l.mu.Lock()
 		l.writingSince = time.Now()
 		l.mu.Unlock()
-		written, err := l.to.Write(escaped.Bytes())
+		written, err := l.out.Write(escaped.Bytes())
 		if err != nil && l.onError != nil && !l.failing {
 			l.onError(err)
 		}
@@ -183,12 +183,12 @@ func (l *lineWriter) writeLoop() {
 
 // takeLocked removes and returns the oldest buffer, which is empty if no line is waiting.
 func (l *lineWriter) takeLocked() []byte {
-	text := l.waiting
-	if len(l.full) > 0 {
-		text = l.full[0]
-		l.full = slices.Delete(l.full, 0, 1)
+	text := l.current
+	if len(l.fullBuffers) > 0 {
+		text = l.fullBuffers[0]
+		l.fullBuffers = slices.Delete(l.fullBuffers, 0, 1)
 	} else if len(text) > 0 {
-		l.waiting, l.spare = l.spare[:0], nil
+		l.current, l.spare = l.spare[:0], nil
 	}
 	return text
 }

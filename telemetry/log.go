@@ -31,9 +31,9 @@ func newLog(o Options) (*slog.Logger, *lineWriter, error) {
 	var h slog.Handler
 	switch {
 	case o.LogHandler != nil:
-		h = o.LogHandler(to.Put, options)
+		h = o.LogHandler(to.WriteLevel, options)
 	case o.LogFormat == "" || o.LogFormat == "json":
-		h = newJSON(to, o.LogLevel)
+		h = newJSONHandler(to, o.LogLevel)
 	case o.LogFormat == "text":
 		h = slog.NewTextHandler(to, options)
 	default:

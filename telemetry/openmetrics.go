@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// wholeBound matches the le label of a bucket whose bound is a whole number, in OpenMetrics notation.
-var wholeBound = regexp.MustCompile(`([{,]le="\d+)\.0"`)
+// integerBoundPattern matches the le label of a bucket whose bound is a whole number, in OpenMetrics notation.
+var integerBoundPattern = regexp.MustCompile(`([{,]le="\d+)\.0"`)
 
 // withStableBounds wraps the handler of /metrics so that a bucket has the same le label in every format.
 // OpenMetrics, which exemplars require, writes le="5.0" where the text format has le="5". Prometheus 2 requests
@@ -26,7 +26,7 @@ func withStableBounds(next http.Handler) http.Handler {
 		next.ServeHTTP(page, plain)
 		body := page.body.Bytes()
 		if strings.HasPrefix(w.Header().Get("Content-Type"), "application/openmetrics-text") { // not protobuf
-			body = wholeBound.ReplaceAll(body, []byte(`$1"`))
+			body = integerBoundPattern.ReplaceAll(body, []byte(`$1"`))
 		}
 		if !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
 			w.WriteHeader(page.status)

@@ -26,7 +26,7 @@ func TestFastJSONMatchesSlog(t *testing.T) {
 		r.AddAttrs(attrs.Draw(t, "own")...)
 		fixed, group := attrs.Draw(t, "fixed"), rapid.IntRange(0, 9).Draw(t, "group") == 0
 		var got, want bytes.Buffer
-		for _, h := range []slog.Handler{newJSON(&got, nil), slog.NewJSONHandler(&want, &slog.HandlerOptions{ReplaceAttr: normalizeAttr})} {
+		for _, h := range []slog.Handler{newJSONHandler(&got, nil), slog.NewJSONHandler(&want, &slog.HandlerOptions{ReplaceAttr: normalizeAttr})} {
 			if h = h.WithAttrs(fixed); group {
 				h = h.WithGroup("g")
 			}

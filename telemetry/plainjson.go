@@ -9,33 +9,33 @@ import (
 	"sync"
 )
 
-// plainJSON is a fast path for the lines that every message causes, which contain only integers, booleans and
+// fastJSONHandler is a fast path for the lines that every message causes, which contain only integers, booleans and
 // strings that need no escaping. Its output is identical to that of slog's JSON handler with normalizeAttr, in
 // a third of the time. Other lines go to that handler.
-type plainJSON struct {
+type fastJSONHandler struct {
 	slog.Handler
-	to io.Writer
-	// fixed holds the encoded attributes that every line has.
-	fixed   []byte
-	buffers *sync.Pool // of *[1024]byte
+	out io.Writer
+	// encodedAttrs holds the encoded attributes that every line has.
+	encodedAttrs []byte
+	buffers      *sync.Pool // of *[1024]byte
 }
 
-// newJSON returns the handler for the JSON log format.
-func newJSON(to io.Writer, level slog.Leveler) slog.Handler {
-	return plainJSON{
+// newJSONHandler returns the handler for the JSON log format.
+func newJSONHandler(to io.Writer, level slog.Leveler) slog.Handler {
+	return fastJSONHandler{
 		Handler: slog.NewJSONHandler(to, &slog.HandlerOptions{Level: level, ReplaceAttr: normalizeAttr}),
-		to:      to, buffers: &sync.Pool{New: func() any { return new([1024]byte) }},
+		out:     to, buffers: &sync.Pool{New: func() any { return new([1024]byte) }},
 	}
 }
 
 // Handle implements slog.Handler.
-func (h plainJSON) Handle(ctx context.Context, r slog.Record) error {
+func (h fastJSONHandler) Handle(ctx context.Context, r slog.Record) error {
 	buffer := h.buffers.Get().(*[1024]byte)
 	defer h.buffers.Put(buffer)
 	line := r.Time.UTC().AppendFormat(append(buffer[:0], `{"time":"`...), timeFormat)
 	line = append(append(append(line, `","level":"`...), r.Level.String()...), '"')
 	line, plain := appendPlain(line, slog.String(slog.MessageKey, r.Message))
-	line = append(line, h.fixed...)
+	line = append(line, h.encodedAttrs...)
 	r.Attrs(func(a slog.Attr) bool {
 		if plain {
 			line, plain = appendPlain(line, a)
@@ -45,16 +45,16 @@ func (h plainJSON) Handle(ctx context.Context, r slog.Record) error {
 	if !plain || r.Time.IsZero() {
 		return h.Handler.Handle(ctx, r)
 	}
-	_, err := h.to.Write(append(line, "}\n"...))
+	_, err := h.out.Write(append(line, "}\n"...))
 	return err
 }
 
 // WithAttrs implements slog.Handler.
-func (h plainJSON) WithAttrs(attrs []slog.Attr) slog.Handler {
-	h.Handler, h.fixed = h.Handler.WithAttrs(attrs), slices.Clip(h.fixed)
+func (h fastJSONHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	h.Handler, h.encodedAttrs = h.Handler.WithAttrs(attrs), slices.Clip(h.encodedAttrs)
 	for _, a := range attrs {
 		var plain bool
-		if h.fixed, plain = appendPlain(h.fixed, a); !plain {
+		if h.encodedAttrs, plain = appendPlain(h.encodedAttrs, a); !plain {
 			return h.Handler
 		}
 	}
@@ -70,11 +70,11 @@ func appendPlain(line []byte, a slog.Attr) ([]byte, bool) {
 	switch kind, wanted := a.Value.Kind(), keyType(a.Key); {
 	case wanted == 0 && kind == slog.KindString && !needsEscape(a.Value.String()):
 		return append(append(append(line, '"'), a.Value.String()...), '"'), true
-	case wanted == number && kind == slog.KindInt64:
+	case wanted == keyTypeNumber && kind == slog.KindInt64:
 		return strconv.AppendInt(line, a.Value.Int64(), 10), true
-	case wanted == number && kind == slog.KindUint64:
+	case wanted == keyTypeNumber && kind == slog.KindUint64:
 		return strconv.AppendUint(line, a.Value.Uint64(), 10), true
-	case wanted == boolean && kind == slog.KindBool:
+	case wanted == keyTypeBoolean && kind == slog.KindBool:
 		return strconv.AppendBool(line, a.Value.Bool()), true
 	}
 	return line, false

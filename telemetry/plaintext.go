@@ -68,8 +68,8 @@ func (s envSettings) insecureWarning(signal string, p protocol) []string {
 // certificate.
 func (s envSettings) certificateForcesTLS(signal string, p protocol) bool {
 	_, roots := s.exporterSetting(signal, "CERTIFICATE")
-	_, own := s.exporterSetting(signal, "CLIENT_CERTIFICATE")
-	return p == exportGRPC && roots+own != ""
+	_, clientCert := s.exporterSetting(signal, "CLIENT_CERTIFICATE")
+	return p == exportGRPC && roots+clientCert != ""
 }
 
 // isLocalHost reports whether a host, with or without a port, is this machine.

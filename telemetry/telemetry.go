@@ -75,9 +75,9 @@ type meterProvider interface {
 	Shutdown(context.Context) error
 }
 
-// secondBounds are the default histogram buckets, in seconds. They range from a fast fsync to a client
+// latencyBucketsSeconds are the default histogram buckets, in seconds. They range from a fast fsync to a client
 // timeout.
-var secondBounds = []float64{
+var latencyBucketsSeconds = []float64{
 	0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300,
 }
 
@@ -200,10 +200,10 @@ func (t *Telemetry) registerDroppedLinesMetric() error {
 	return err
 }
 
-// aggregation returns the SDK's default aggregation, except that histograms use secondBounds.
+// aggregation returns the SDK's default aggregation, except that histograms use latencyBucketsSeconds.
 func aggregation(kind sdkmetric.InstrumentKind) sdkmetric.Aggregation {
 	if kind == sdkmetric.InstrumentKindHistogram {
-		return sdkmetric.AggregationExplicitBucketHistogram{Boundaries: secondBounds}
+		return sdkmetric.AggregationExplicitBucketHistogram{Boundaries: latencyBucketsSeconds}
 	}
 	return sdkmetric.DefaultAggregationSelector(kind)
 }
@@ -218,7 +218,7 @@ func (t *Telemetry) CountLostLines(lines int64) { t.lines.CountLost(lines) }
 func (t *Telemetry) Tracer(component string) trace.Tracer {
 	tracer := t.traces.Tracer("quorumta/" + component)
 	if t.exports.traces == exportNone {
-		return tracing.Passthrough{Tracer: tracer}
+		return tracing.PassthroughTracer{Tracer: tracer}
 	}
 	return tracer
 }

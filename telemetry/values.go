@@ -9,8 +9,8 @@ import (
 
 // The types of log values other than strings.
 const (
-	number = iota + 1
-	boolean
+	keyTypeNumber = iota + 1
+	keyTypeBoolean
 )
 
 // keyType returns number or boolean for keys with values of that type, and 0 for string keys. A key must have
@@ -20,9 +20,9 @@ func keyType(key string) int {
 	case "added", "age", "attempt", "ballast", "bytes", "chunks", "connections", "delay_ms", "dropped", "entry", "factor",
 		"free", "index", "into", "label", "last-index", "limit", "messages", "next", "offset", "oldest", "part", "recipients",
 		"reports", "result", "shard", "size", "tally", "term", "used":
-		return number
+		return keyTypeNumber
 	case "best", "doubt", "held", "in_doubt", "slow", "suspend":
-		return boolean
+		return keyTypeBoolean
 	}
 	return 0
 }
@@ -35,9 +35,9 @@ func normalizeAttr(_ []string, a slog.Attr) slog.Attr {
 		return a
 	}
 	switch t := keyType(a.Key); {
-	case t == boolean && v.Kind() == slog.KindBool:
+	case t == keyTypeBoolean && v.Kind() == slog.KindBool:
 		return a
-	case t == number:
+	case t == keyTypeNumber:
 		if n, ok := numericValue(v); ok {
 			a.Value = n
 			return a
@@ -59,7 +59,7 @@ func numericValue(v slog.Value) (slog.Value, bool) {
 	case slog.KindInt64, slog.KindUint64, slog.KindFloat64, slog.KindDuration:
 		return v, true
 	case slog.KindAny: // a named integer type
-		if _, fails := v.Any().(error); fails || v.Any() == nil {
+		if _, isError := v.Any().(error); isError || v.Any() == nil {
 			return v, false
 		}
 		switch x := reflect.ValueOf(v.Any()); {

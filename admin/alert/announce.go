@@ -15,11 +15,11 @@ const (
 	maxSideEffectDelay = 24 * time.Hour
 )
 
-// reach says how much mail a problem stops. The widest comes first.
-type reach int
+// impactScope says how much mail a problem stops. The widest comes first.
+type impactScope int
 
 const (
-	allMail reach = iota
+	allMail impactScope = iota
 	oneRoute
 	oneDomain
 	oneApplication
@@ -27,8 +27,8 @@ const (
 	noMail
 )
 
-// reachOf returns the reach of a problem. It uses the ID, which older versions report too.
-func reachOf(a api.Alert) reach {
+// impactScopeOf returns the reach of a problem. It uses the ID, which older versions report too.
+func impactScopeOf(a api.Alert) impactScope {
 	switch {
 	case a.Name == shardWithoutLeader || a.Name == addressUnheld || IsQuorumLoss(a):
 		return allMail
@@ -51,17 +51,17 @@ func reachOf(a api.Alert) reach {
 	return oneSender
 }
 
-// CompareReach orders problems by how much mail they stop, the widest first.
-func CompareReach(a, b api.Alert) int { return cmp.Compare(reachOf(a), reachOf(b)) }
+// CompareImpact orders problems by how much mail they stop, the widest first.
+func CompareImpact(a, b api.Alert) int { return cmp.Compare(impactScopeOf(a), impactScopeOf(b)) }
 
 // IsQuorumLoss reports whether a is about a member whose absence leaves the cluster without a quorum.
 func IsQuorumLoss(a api.Alert) bool { return a.Name == nodeDown && a.Critical }
 
 // IsOutage reports whether a stops a shard or a whole route.
-func IsOutage(a api.Alert) bool { return a.Critical && reachOf(a) <= oneRoute }
+func IsOutage(a api.Alert) bool { return a.Critical && impactScopeOf(a) <= oneRoute }
 
-// IsDue reports whether it is time to announce an alert. outageAt is when an outage was last active.
-func IsDue(a api.Alert, outageAt, now time.Time) bool {
+// IsNotificationDue reports whether it is time to announce an alert. outageAt is when an outage was last active.
+func IsNotificationDue(a api.Alert, outageAt, now time.Time) bool {
 	r := ruleNamed(a.Name)
 	age := now.Sub(a.Since.Time).Abs() // the reporting node's clock may be ahead
 	if r.SideEffect && now.Sub(outageAt) < sideEffectLag {
@@ -70,8 +70,8 @@ func IsDue(a api.Alert, outageAt, now time.Time) bool {
 	return age >= r.NotifyAfter
 }
 
-// Cause returns a word that changes if the same mail begins to fail for another reason, or "" for other alerts.
-func Cause(a api.Alert) string {
+// FailureCause returns a word that changes if the same mail begins to fail for another reason, or "" for other alerts.
+func FailureCause(a api.Alert) string {
 	if a.Impact == "" {
 		return ""
 	}

@@ -19,10 +19,10 @@ const (
 )
 
 // problems returns the alerts for applications that are over a quota, cannot log in or have fallen silent.
-func (a *Activity) problems(r *round, expected map[string]time.Duration) (found []api.Alert) {
+func (a *Activity) problems(r *evaluation, expected map[string]time.Duration) (found []api.Alert) {
 	type keyed struct {
 		key string
-		record
+		activityRecord
 	}
 	var failing []keyed
 	a.mu.Lock()
@@ -31,11 +31,11 @@ func (a *Activity) problems(r *round, expected map[string]time.Duration) (found 
 			failing = append(failing, keyed{key, *x})
 		}
 	}
-	for application, every := range expected {
-		key := applicationKey + application
-		a.mergeLocked(key, record{Expected: r.now.Round(0)})
+	for application, maxSilence := range expected {
+		key := applicationKeyPrefix + application
+		a.mergeLocked(key, activityRecord{ExpectedSince: r.now.Round(0)})
 		if x := a.records[key]; x != nil {
-			found = append(found, r.silenceAlerts(application, x, every)...)
+			found = append(found, r.silenceAlerts(application, x, maxSilence)...)
 		}
 	}
 	a.mu.Unlock()
@@ -43,63 +43,63 @@ func (a *Activity) problems(r *round, expected map[string]time.Duration) (found 
 	slices.SortFunc(failing, func(x, y keyed) int { return cmp.Or(y.Since.Compare(x.Since), cmp.Compare(x.key, y.key)) })
 	for i, x := range failing {
 		var alerts []api.Alert
-		if application, ok := strings.CutPrefix(x.key, applicationKey); ok {
-			alerts = quotaAlerts(application, &x.record)
+		if application, ok := strings.CutPrefix(x.key, applicationKeyPrefix); ok {
+			alerts = quotaAlerts(application, &x.activityRecord)
 		} else {
-			alerts = r.loginAlerts(x.key, &x.record)
+			alerts = r.loginAlerts(x.key, &x.activityRecord)
 		}
-		found = append(found, filter(alerts, func(a api.Alert) bool { return i < maxFailingRecords || r.open.has(a.ID) })...)
+		found = append(found, filterAlerts(alerts, func(a api.Alert) bool { return i < maxFailingRecords || r.open.has(a.ID) })...)
 	}
 	return found
 }
 
 // quotaAlerts returns the alerts for an application that has exceeded a rate limit.
-func quotaAlerts(application string, x *record) []api.Alert {
-	a := newDerived(applicationOverQuota, applicationOverQuota+"/"+application, application, x.Failure.Reply, x.Since)
+func quotaAlerts(application string, x *activityRecord) []api.Alert {
+	a := newDerivedAlert(applicationOverQuota, applicationOverQuota+"/"+application, application, x.Failure.Reply, x.Since)
 	a.Summary += ": it has exceeded the rate limit " + x.Failure.Rate
 	if !x.Failure.LoggedIn {
 		return []api.Alert{a}
 	}
-	if !mailflow.IsNamed(application) {
+	if !mailflow.IsNamedApplication(application) {
 		a.Summary += ", and its password may have been stolen"
 	}
 	a.Action = "Run quorumta rate list to see its usage. If the volume is unusual, the password or key may have been stolen: change it, and review the queued mail. " +
 		"Otherwise run quorumta rate reset to let it send again, or raise the limit under rates."
-	login := newDerived(loginLimited, a.ID, x.Failure.Rate, x.Failure.Reply, x.Since)
+	login := newDerivedAlert(loginLimited, a.ID, x.Failure.Rate, x.Failure.Reply, x.Since)
 	login.Subject = application
 	return []api.Alert{a, login}
 }
 
 // loginAlerts returns the alert for a failing credential, unless somebody may just have mistyped a password.
-func (r *round) loginAlerts(key string, x *record) []api.Alert {
+func (r *evaluation) loginAlerts(key string, x *activityRecord) []api.Alert {
 	id := applicationCannotLogIn + "/" + key
 	delay := loneFailureDelay
-	if len(x.Failures) >= minLoginFailures && x.Worked.Before(x.Failures[0]) {
+	if len(x.Failures) >= minLoginFailures && x.LastSuccess.Before(x.Failures[0]) {
 		delay = quietPeriod
 	}
-	if !r.open.has(id) && !mailflow.IsNamed(x.Application) && delay == loneFailureDelay {
+	if !r.open.has(id) && !mailflow.IsNamedApplication(x.Application) && delay == loneFailureDelay {
 		return nil
 	}
-	if !r.open.has(id) && (x.Worked.After(x.failed()) || r.now.Sub(x.Since) < delay) {
+	if !r.open.has(id) && (x.LastSuccess.After(x.lastFailureAt()) || r.now.Sub(x.Since) < delay) {
 		return nil
 	}
-	a := newDerived(applicationCannotLogIn, id, x.Application, x.Failure.Reply, x.Since)
+	a := newDerivedAlert(applicationCannotLogIn, id, x.Application, x.Failure.Reply, x.Since)
 	a.Summary += " from " + x.Failure.Client
 	return []api.Alert{a}
 }
 
 // silenceAlerts returns the alert for an application if it has sent no mail within the period every.
-func (r *round) silenceAlerts(application string, x *record, every time.Duration) []api.Alert {
+func (r *evaluation) silenceAlerts(application string, x *activityRecord, maxSilence time.Duration) []api.Alert {
 	id := applicationSilent + "/" + application
-	last := cmp.Or(x.Worked, x.Expected)
-	if r.now.Sub(last) <= every {
+	last := cmp.Or(x.LastSuccess, x.ExpectedSince)
+	if r.now.Sub(last) <= maxSilence {
 		return nil
 	}
 	// Its mail may have gone to a node that has not reported it yet.
-	if !r.open.has(id) && (!r.complete || r.heldFor(id) < 2*fetchInterval) {
+	if !r.open.has(id) && (!r.complete || r.conditionDuration(id) < 2*fetchInterval) {
 		return nil
 	}
-	a := newDerived(applicationSilent, id, application, "", last.Add(every))
+	a := newDerivedAlert(applicationSilent, id, application, "", last.Add(maxSilence))
 	a.Summary += ": no mail since " + last.UTC().Format(time.RFC3339)
 	return []api.Alert{a}
 }

@@ -22,7 +22,7 @@ const (
 
 // fetchBacklog updates the backlog if mail is deferred, or an alert depends on it.
 func (w *Watcher) fetchBacklog(ctx context.Context) {
-	e := &w.evidence
+	e := &w.observations
 	needed := e.queued.Deferred > 0 || slices.ContainsFunc(w.list, func(a api.Alert) bool {
 		return a.Name == mailFails || (a.Unconfirmed && isSiteAlert(a))
 	})
@@ -51,7 +51,7 @@ func (w *Watcher) fetchBacklog(ctx context.Context) {
 }
 
 // backlogProblems returns the notices for mail that is deferred before it reaches any destination.
-func (r *round) backlogProblems() (found []api.Alert) {
+func (r *evaluation) backlogProblems() (found []api.Alert) {
 	if r.backlog == nil {
 		return nil
 	}
@@ -71,8 +71,8 @@ func (r *round) backlogProblems() (found []api.Alert) {
 		if slices.ContainsFunc(found, func(a api.Alert) bool { return a.ID == id }) {
 			continue
 		}
-		held := r.heldFor(id)
-		a := newDerived(mailBlocked, id, step, reply, r.now.Add(-held))
+		held := r.conditionDuration(id)
+		a := newDerivedAlert(mailBlocked, id, step, reply, r.now.Add(-held))
 		if d.Error == "routing" { // any third party's DNS can cause that
 			a.Name = "QuorumtaRoutingTrouble"
 			a.Summary = "Mail to " + d.Domain + " is deferred because it cannot be routed"
@@ -87,8 +87,8 @@ func (r *round) backlogProblems() (found []api.Alert) {
 // nameFailingRouter gives the notice about routing an impact if the relay is at fault, and the router's latest mail
 // is still deferred. A smarthost that does not exist has no site that could fail, and a quiet relay has too little
 // mail for an incident.
-func (r *round) nameFailingRouter(a *api.Alert) {
-	for _, x := range r.flow.Unrepaired(mailflow.Context{Now: r.now, IsQueued: r.mayHaveMailTo}) {
+func (r *evaluation) nameFailingRouter(a *api.Alert) {
+	for _, x := range r.flow.UnresolvedFailures(mailflow.IncidentQuery{Now: r.now, IsQueued: r.mayHaveMailTo}) {
 		isWaiting := func(d api.DomainBacklog) bool {
 			return d.Deferred > 0 && d.Error == "routing" && strings.EqualFold(d.Domain, x.Domain)
 		}
@@ -101,7 +101,7 @@ func (r *round) nameFailingRouter(a *api.Alert) {
 }
 
 // mayHaveMailTo reports whether mail to a domain may still be queued.
-func (r *round) mayHaveMailTo(domain string) bool {
+func (r *evaluation) mayHaveMailTo(domain string) bool {
 	if r.backlog == nil {
 		return r.queued.Due+r.queued.Deferred > 0 || !r.settled
 	}
@@ -111,7 +111,7 @@ func (r *round) mayHaveMailTo(domain string) bool {
 }
 
 // mayHaveMailFor reports whether mail may still be deferred because of a destination's problem.
-func (r *round) mayHaveMailFor(a api.Alert) bool {
+func (r *evaluation) mayHaveMailFor(a api.Alert) bool {
 	return r.backlog == nil || slices.ContainsFunc(r.backlog.Domains, func(d api.DomainBacklog) bool {
 		sameHost := strings.Contains(strings.ToLower(a.Subject), strings.ToLower(d.Host))
 		atSite := d.Error != "routing" && d.Error != "internal"

@@ -25,10 +25,10 @@ func TestSteadyLargeBacklogIsRarelyRead(t *testing.T) {
 				reads++
 				return &api.Backlog{}, nil
 			}}}
-			w.evidence.queued.Deferred = x.deferred
+			w.observations.queued.Deferred = x.deferred
 			for range 10 * time.Minute / fetchInterval {
 				w.fetchBacklog(t.Context())
-				w.evidence.queued.Deferred += x.growth
+				w.observations.queued.Deferred += x.growth
 				time.Sleep(fetchInterval)
 			}
 			if reads != x.want {

@@ -89,8 +89,8 @@ func (c *testCluster) start(name string) {
 		SuspendedHops: func() []string { return locked(c, func() []string { return c.suspendedHops }) },
 		OldMail:       func(context.Context) []OldMail { return locked(c, func() []OldMail { return n.oldMail }) },
 		Shortage:      func() Shortage { return locked(c, func() Shortage { return n.shortage }) },
-		Fetch: func(ctx context.Context, node string, q Request) (Report, error) {
-			return rpc.Method[Request, Report]("report").Call(ctx, c.send, node, q)
+		Fetch: func(ctx context.Context, node string, q ReportRequest) (Report, error) {
+			return rpc.Method[ReportRequest, Report]("report").Call(ctx, c.send, node, q)
 		},
 	})
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -109,7 +109,7 @@ func (c *testCluster) send(ctx context.Context, node, _ string, request []byte) 
 	if n == nil {
 		return nil, errors.New("down")
 	}
-	return rpc.NewHandler(func(_ context.Context, q Request) (Report, error) { return n.Report(q), nil })(ctx, "", request)
+	return rpc.NewHandler(func(_ context.Context, q ReportRequest) (Report, error) { return n.Report(q), nil })(ctx, "", request)
 }
 
 // viewFrom returns a node's view, in which the first running node leads the only shard.
@@ -151,11 +151,11 @@ func (c *testCluster) stays(d time.Duration, want string) {
 		c.wait(time.Second)
 		for name, n := range c.running {
 			var got []string
-			for _, a := range Merge(n.All()) {
+			for _, a := range Merge(n.Alerts()) {
 				got = append(got, a.Name)
 			}
 			if n.Ready() && strings.Join(got, " ") != want {
-				c.t.Fatalf("%s has the alerts %+v, want %q", name, n.All(), want)
+				c.t.Fatalf("%s has the alerts %+v, want %q", name, n.Alerts(), want)
 			}
 		}
 	}

@@ -12,19 +12,19 @@ import (
 
 const (
 	// For aftermath after an outage, sessions that it has stalled can still time out, and DNS errors can still be
-	// cached. Another node then delivers that mail, so a node that cannot deliver raises an alert only after aftermathDelay.
-	aftermath      = 15 * time.Minute
-	aftermathDelay = 3 * time.Minute
-	// failingMemory is how long past failures explain dead letters, which is their default retention.
-	failingMemory = 7 * 24 * time.Hour
-	// hopSubject precedes a host, and routerSubject a router, in the subject of a node that cannot deliver.
-	hopSubject    = "next hop "
-	routerSubject = "router "
+	// cached. Another node then delivers that mail, so a node that cannot deliver raises an alert only after postOutageDelay.
+	postOutagePeriod = 15 * time.Minute
+	postOutageDelay  = 3 * time.Minute
+	// failureRetention is how long past failures explain dead letters, which is their default retention.
+	failureRetention = 7 * 24 * time.Hour
+	// hopSubjectPrefix precedes a host, and routerSubjectPrefix a router, in the subject of a node that cannot deliver.
+	hopSubjectPrefix    = "next hop "
+	routerSubjectPrefix = "router "
 )
 
 // recordFailingMail records which mail does not get through according to a list.
 func (w *Watcher) recordFailingMail(list []api.Alert, now time.Time) {
-	maps.DeleteFunc(w.failingAt, func(_ string, at time.Time) bool { return now.Sub(at) > failingMemory })
+	maps.DeleteFunc(w.failingAt, func(_ string, at time.Time) bool { return now.Sub(at) > failureRetention })
 	for _, a := range list {
 		neverNotifies := strings.HasPrefix(a.ID, mailBlocked+"/")
 		aboutAddress := a.Name == addressUnheld || a.Name == addressContested // no delivery fails
@@ -41,11 +41,11 @@ func (w *Watcher) recordFailingMail(list []api.Alert, now time.Time) {
 // isReported reports whether a dead letter belongs to failing mail that was listed, or may have been before a restart.
 func (w *Watcher) isReported(d DeadLetter) bool {
 	listedUntil := w.failingAt[mailflow.ReplyCodes(d.Reply)].Add(quietPeriod)
-	return !d.Everyday && (d.Since.Before(listedUntil) || d.Since.Before(w.started))
+	return !d.Routine && (d.Since.Before(listedUntil) || d.Since.Before(w.startedAt))
 }
 
-// excuseBootstrap turns the lack of a quorum into notices while the nodes of a new cluster are being installed.
-func (w *Watcher) excuseBootstrap(r *round, observed []api.Alert) {
+// downgradeBootstrapAlerts turns the lack of a quorum into notices while the nodes of a new cluster are being installed.
+func (w *Watcher) downgradeBootstrapAlerts(r *evaluation, observed []api.Alert) {
 	if r.cluster.Bootstrapping && r.uptime < setupTime {
 		w.bootstrappingAt = r.now
 	}
@@ -59,13 +59,13 @@ func (w *Watcher) excuseBootstrap(r *round, observed []api.Alert) {
 	}
 }
 
-// foldConsequences returns the problems that this node's metrics show, arranged so that one incident is one alert.
+// groupByIncident returns the problems that this node's metrics show, arranged so that one incident is one alert.
 // before is the last list, and outageAt when a list last had an alert about mail that does not get through.
-func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Time) []api.Alert {
-	folded := slices.Clone(measured)
-	for i := range folded {
-		a := &folded[i]
-		host, atHop := strings.CutPrefix(a.Subject, hopSubject)
+func (r *evaluation) groupByIncident(measured, before []api.Alert, outageAt time.Time) []api.Alert {
+	grouped := slices.Clone(measured)
+	for i := range grouped {
+		a := &grouped[i]
+		host, atHop := strings.CutPrefix(a.Subject, hopSubjectPrefix)
 		atHop = atHop && a.Name == nodeCannotDeliver
 		if atHop && !r.isConfiguredHost(host) { // there can be one for each domain
 			a.ID = nodeCannotDeliver + "/" + a.Node + "/MX hosts"
@@ -75,11 +75,11 @@ func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Tim
 		}
 		switch {
 		case atHop:
-			calm := r.now.Sub(outageAt)
-			mayBeLeftOver := calm < quietPeriod || (calm < aftermath && mailflow.ReplyCodes(a.Reply) == "")
-			a.Notice = mayBeLeftOver && r.now.Sub(a.Since.Time) < aftermathDelay
-		case a.Name == nodeCannotDeliver && strings.HasPrefix(a.Subject, routerSubject):
-			a.Notice = r.now.Sub(outageAt) < aftermath && r.now.Sub(a.Since.Time) < aftermathDelay
+			sinceOutage := r.now.Sub(outageAt)
+			mayBeLeftOver := sinceOutage < quietPeriod || (sinceOutage < postOutagePeriod && mailflow.ReplyCodes(a.Reply) == "")
+			a.Notice = mayBeLeftOver && r.now.Sub(a.Since.Time) < postOutageDelay
+		case a.Name == nodeCannotDeliver && strings.HasPrefix(a.Subject, routerSubjectPrefix):
+			a.Notice = r.now.Sub(outageAt) < postOutagePeriod && r.now.Sub(a.Since.Time) < postOutageDelay
 		case a.Name == nextHopCheckFails:
 			a.Notice = slices.ContainsFunc(before, func(b api.Alert) bool { return explainsCheck(b, *a) })
 		default:
@@ -87,14 +87,14 @@ func (r *round) foldConsequences(measured, before []api.Alert, outageAt time.Tim
 			a.Notice = slices.ContainsFunc(measured, func(b api.Alert) bool { return b.Name == cause })
 		}
 	}
-	return folded
+	return grouped
 }
 
 // failsEverywhere reports whether the mail that a node could not deliver now fails on its helpers too. That ends the
 // delegation behind the alert a, but repairs nothing. current holds the problems that are observed.
-func (r *round) failsEverywhere(a api.Alert, current []api.Alert) bool {
-	host, atHop := strings.CutPrefix(a.Subject, hopSubject)
-	router := mailflow.Scope{Kind: mailflow.Router, Name: strings.TrimPrefix(a.Subject, routerSubject)}
+func (r *evaluation) failsEverywhere(a api.Alert, current []api.Alert) bool {
+	host, atHop := strings.CutPrefix(a.Subject, hopSubjectPrefix)
+	router := mailflow.Scope{Kind: mailflow.Router, Name: strings.TrimPrefix(a.Subject, routerSubjectPrefix)}
 	includesMail := func(b api.Alert) bool {
 		sameHop := atHop && len(failingSiteNames(b)) > 0 && strings.Contains(b.Subject, host)
 		return sameHop || b.ID == flowID(router) || isWideFailure(b)
@@ -106,7 +106,7 @@ func (r *round) failsEverywhere(a api.Alert, current []api.Alert) bool {
 		return sameSource && mailflow.ReplyCodes(f.Reply) == mailflow.ReplyCodes(a.Reply)
 	}
 	return slices.ContainsFunc(current, includesMail) ||
-		slices.ContainsFunc(r.flow.Unrepaired(mailflow.Context{Now: r.now, IsQueued: r.mayHaveMailTo}), failsAlike)
+		slices.ContainsFunc(r.flow.UnresolvedFailures(mailflow.IncidentQuery{Now: r.now, IsQueued: r.mayHaveMailTo}), failsAlike)
 }
 
 // isWideFailure reports whether a is about the delivery of all mail, or of all outside mail.
@@ -115,7 +115,7 @@ func isWideFailure(a api.Alert) bool {
 }
 
 // isConfiguredHost reports whether a host belongs to one of the configured next hops that this node has used.
-func (r *round) isConfiguredHost(host string) bool {
+func (r *evaluation) isConfiguredHost(host string) bool {
 	return slices.ContainsFunc(r.localSites, func(x api.Site) bool {
 		return isConfigured(&x) && (slices.Contains(x.Hosts, host) || strings.Contains(x.Key, host))
 	})

@@ -33,9 +33,9 @@ const (
 type DeadLetter struct {
 	// Application is empty unless the message is from one of our clients.
 	Application string
-	// Reply is why it has failed, and must not quote the message. Everyday is set if only its addresses are at fault.
-	Reply    string
-	Everyday bool
+	// Reply is why it has failed, and must not quote the message. Routine is set if only its addresses are at fault.
+	Reply   string
+	Routine bool
 	// Recipients holds a hash of each failed address, without duplicates.
 	Recipients []uint32
 	// Since is when it became a dead letter. Expires is zero while one of its bounces is queued.
@@ -64,9 +64,9 @@ func (w *Watcher) scanDeadLetters(ctx context.Context) {
 		if last := w.deadLetters.Load(); last != nil && last.complete && count == scanned && time.Since(last.at) < slowBacklogInterval {
 			continue
 		}
-		began := time.Now()
-		limited, cancel := context.WithTimeout(ctx, scanTimeout)
-		letters, err := w.o.DeadLetters(limited)
+		startedAt := time.Now()
+		scanCtx, cancel := context.WithTimeout(ctx, scanTimeout)
+		letters, err := w.o.DeadLetters(scanCtx)
 		cancel()
 		scan := &deadLetterScan{at: wallClock(), complete: err == nil, byApplication: map[string][]DeadLetter{}}
 		for _, d := range letters {
@@ -75,18 +75,18 @@ func (w *Watcher) scanDeadLetters(ctx context.Context) {
 		}
 		w.deadLetters.Store(scan)
 		scanned = uint64(len(letters))
-		pause += min(scanPauseFactor*time.Since(began), time.Minute)
+		pause += min(scanPauseFactor*time.Since(startedAt), time.Minute)
 	}
 }
 
 // deadLetterProblems returns an entry for each application that has dead letters. before is the last list, and
 // isReported selects the dead letters that another alert covers.
-func (r *round) deadLetterProblems(before []api.Alert, isReported func(DeadLetter) bool) (found []api.Alert) {
+func (r *evaluation) deadLetterProblems(before []api.Alert, isReported func(DeadLetter) bool) (found []api.Alert) {
 	if r.deadLetters == nil {
 		return nil
 	}
 	announced := map[string]api.Alert{}
-	for _, a := range filter(before, isAlert) {
+	for _, a := range filterAlerts(before, isAlert) {
 		announced[a.ID] = a
 	}
 	for application, letters := range r.deadLetters.byApplication {
@@ -111,12 +111,12 @@ func (r *round) deadLetterProblems(before []api.Alert, isReported func(DeadLette
 
 // deadLetterAlert describes the dead letters of an application. It quotes the latest reply, and prefers one that is
 // not about a wrong address.
-func (r *round) deadLetterAlert(id, application string, letters []DeadLetter) api.Alert {
+func (r *evaluation) deadLetterAlert(id, application string, letters []DeadLetter) api.Alert {
 	quoted := letters[0]
 	since := quoted.Since
 	var expires time.Time
 	for _, d := range letters {
-		if (quoted.Everyday && !d.Everyday) || (quoted.Everyday == d.Everyday && d.Since.After(quoted.Since)) {
+		if (quoted.Routine && !d.Routine) || (quoted.Routine == d.Routine && d.Since.After(quoted.Since)) {
 			quoted = d
 		}
 		if d.Since.Before(since) {
@@ -126,7 +126,7 @@ func (r *round) deadLetterAlert(id, application string, letters []DeadLetter) ap
 			expires = d.Expires
 		}
 	}
-	a := newDerived(deadLetters, id, application, quoted.Reply, since)
+	a := newDerivedAlert(deadLetters, id, application, quoted.Reply, since)
 	a.Count = uint64(len(letters))
 	count := fmt.Sprintf("%d dead letters", a.Count)
 	if a.Count == 1 {
@@ -143,7 +143,7 @@ func (r *round) deadLetterAlert(id, application string, letters []DeadLetter) ap
 	if !expires.IsZero() {
 		a.Summary += "; the first expires at " + expires.UTC().Format(time.RFC3339)
 	}
-	a.Notice = !mailflow.IsNamed(application) && quoted.Everyday && len(letters) < manyDeadLetters && !keepsFailing(letters)
+	a.Notice = !mailflow.IsNamedApplication(application) && quoted.Routine && len(letters) < manyDeadLetters && !keepsFailing(letters)
 	return a
 }
 
@@ -177,12 +177,12 @@ func hasGrown(letters []DeadLetter, announced time.Time, isReported func(DeadLet
 	}
 	causes := map[string]bool{}
 	for _, d := range added {
-		if !d.Everyday {
+		if !d.Routine {
 			causes[mailflow.ReplyCodes(d.Reply)] = true
 		}
 	}
 	for _, d := range letters {
-		if len(causes) > 0 && !d.Everyday && !d.Since.After(announced) {
+		if len(causes) > 0 && !d.Routine && !d.Since.After(announced) {
 			delete(causes, mailflow.ReplyCodes(d.Reply))
 		}
 	}
@@ -191,7 +191,7 @@ func hasGrown(letters []DeadLetter, announced time.Time, isReported func(DeadLet
 
 // needsExpiryWarning reports whether a dead letter expires soon, and its last announcement came too early to serve as
 // the warning.
-func (r *round) needsExpiryWarning(letters []DeadLetter, announced time.Time) bool {
+func (r *evaluation) needsExpiryWarning(letters []DeadLetter, announced time.Time) bool {
 	return slices.ContainsFunc(letters, func(d DeadLetter) bool {
 		warning := min(maxExpiryWarning, d.Expires.Sub(d.Since)/3)
 		return d.Expires.After(r.now) && d.Expires.Sub(r.now) <= warning && d.Expires.Sub(announced) > warning*3/2

@@ -15,18 +15,18 @@ import (
 	"quorumta/telemetry/mailflow"
 )
 
-// File is the name of Options.File in a node's data directory.
-const File = "problems.json"
+// FileName is the name of Options.File in a node's data directory.
+const FileName = "problems.json"
 
 // saveInterval is how often the file is written if only the activity or the flow has changed.
 const saveInterval = 15 * time.Second
 
-// saved is the content of Options.File.
-type saved struct {
-	Alerts    []api.Alert        `json:"alerts"`
-	Activity  map[string]record  `json:"activity"`
-	Flow      []mailflow.Update  `json:"flow,omitempty"`
-	Addresses installedAddresses `json:"floating_addresses,omitempty"`
+// savedState is the content of Options.File.
+type savedState struct {
+	Alerts    []api.Alert               `json:"alerts"`
+	Activity  map[string]activityRecord `json:"activity"`
+	Flow      []mailflow.Update         `json:"flow,omitempty"`
+	Addresses installedAddresses        `json:"floating_addresses,omitempty"`
 }
 
 // restore loads the file, if there is one.
@@ -35,7 +35,7 @@ func (w *Watcher) restore() {
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
-	var s saved
+	var s savedState
 	if err == nil {
 		err = json.Unmarshal(text, &s)
 	}
@@ -50,22 +50,22 @@ func (w *Watcher) restore() {
 	w.o.Flow.Merge(s.Flow)
 	w.installed = s.Addresses
 	if w.o.Floating != nil {
-		w.o.Floating.SetKnown(w.installed.list())
+		w.o.Floating.SetKnownAddresses(w.installed.list())
 	}
-	w.list = filter(s.Alerts, w.isOwn)
+	w.list = filterAlerts(s.Alerts, w.isOwn)
 	w.report.Observed = w.list
-	w.restored = filter(s.Alerts, func(a api.Alert) bool { return !w.isOwn(a) })
+	w.restored = filterAlerts(s.Alerts, func(a api.Alert) bool { return !w.isOwn(a) })
 }
 
-// keepSaved writes the file after changes, and for the last time when ctx is done.
-func (w *Watcher) keepSaved(ctx context.Context) {
+// saveLoop writes the file after changes, and for the last time when ctx is done.
+func (w *Watcher) saveLoop(ctx context.Context) {
 	tick := timeutil.NewAlignedTicker(time.Second)
 	defer tick.Stop()
-	var open openSince
+	var open alertStarts
 	var version cursors
 	var revisions int
 	var addresses installedAddresses
-	var written time.Time
+	var writtenAt time.Time
 	for done := w.o.File == ""; !done; {
 		select {
 		case <-tick.C:
@@ -75,27 +75,27 @@ func (w *Watcher) keepSaved(ctx context.Context) {
 		if !w.Ready() {
 			continue
 		}
-		s := saved{Alerts: w.All()}
+		s := savedState{Alerts: w.Alerts()}
 		w.mu.Lock()
 		s.Addresses = w.installed
 		w.mu.Unlock()
-		due := done || time.Since(written) >= saveInterval
+		due := done || time.Since(writtenAt) >= saveInterval
 		current := cursors{w.o.Activity.cursor(), w.o.Flow.Cursor()}
-		sameAlerts := maps.EqualFunc(open, startsOf(s.Alerts), time.Time.Equal) && revisions == sumRevisions(s.Alerts)
+		sameAlerts := maps.EqualFunc(open, alertStartsOf(s.Alerts), time.Time.Equal) && revisions == sumRevisions(s.Alerts)
 		if sameAlerts && maps.Equal(addresses, s.Addresses) && (!due || current == version) {
 			continue
 		}
-		s.Activity, _ = w.o.Activity.changes(0)
+		s.Activity, _ = w.o.Activity.changesSince(0)
 		s.Flow, _ = w.o.Flow.Changes(0)
 		if err := s.write(w.o.File); err != nil { // a full or failing disk has its own alert
 			w.o.Log.Debug("failed to save the alerts", "error", err)
 			continue
 		}
-		open = startsOf(s.Alerts)
+		open = alertStartsOf(s.Alerts)
 		revisions = sumRevisions(s.Alerts)
 		addresses = s.Addresses
 		version = current
-		written = time.Now()
+		writtenAt = time.Now()
 	}
 }
 
@@ -108,7 +108,7 @@ func sumRevisions(alerts []api.Alert) (total int) {
 }
 
 // write replaces the file, or removes it if there is nothing to save.
-func (s *saved) write(path string) error {
+func (s *savedState) write(path string) error {
 	if len(s.Alerts)+len(s.Activity)+len(s.Flow)+len(s.Addresses) == 0 {
 		return os.RemoveAll(path)
 	}

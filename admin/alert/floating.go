@@ -28,9 +28,9 @@ const (
 
 // Floating is a node's access to the floating addresses. Its methods must be safe for concurrent use.
 type Floating interface {
-	// Status returns the node's report about its own address, and about those that were passed to SetKnown.
+	// Status returns the node's report about its own address, and about those that were passed to SetKnownAddresses.
 	Status() []api.NodeAddress
-	SetKnown([]api.NodeAddress)
+	SetKnownAddresses([]api.NodeAddress)
 	// Probe reports whether host:port accepts a connection. It must return when ctx is done.
 	Probe(ctx context.Context, address string) bool
 }
@@ -81,8 +81,8 @@ func (i installedAddresses) target(address string) string {
 	return net.JoinHostPort(address, cmp.Or(port, keepalived.SMTPPort))
 }
 
-// probe is the result of a connection attempt.
-type probe struct {
+// probeResult is the result of a connection attempt.
+type probeResult struct {
 	at       time.Time
 	answered bool
 }
@@ -92,7 +92,7 @@ func (w *Watcher) fetchAddresses(ctx context.Context) {
 	if w.o.Floating == nil {
 		return
 	}
-	e := &w.evidence
+	e := &w.observations
 	cluster := w.o.Cluster()
 	self := api.Node{Name: w.o.Node, Alive: true, Witness: slices.Contains(cluster.Witnesses, w.o.Node)}
 	self.FloatingAddresses = w.o.Floating.Status()
@@ -106,7 +106,7 @@ func (w *Watcher) fetchAddresses(ctx context.Context) {
 	w.mu.Lock()
 	w.installed = installed
 	w.mu.Unlock()
-	w.o.Floating.SetKnown(installed.list())
+	w.o.Floating.SetKnownAddresses(installed.list())
 	self.FloatingAddresses = w.o.Floating.Status()
 	nodes[0] = self
 	slices.SortFunc(nodes, func(a, b api.Node) int { return strings.Compare(a.Name, b.Name) })
@@ -115,7 +115,7 @@ func (w *Watcher) fetchAddresses(ctx context.Context) {
 	e.addresses = slices.DeleteFunc(api.SummarizeAddresses(nodes), func(f api.FloatingAddress) bool {
 		return self.FloatingAddress(f.Address).State == "" // no node has it installed any longer
 	})
-	probes := map[string]probe{}
+	probes := map[string]probeResult{}
 	for _, f := range e.addresses {
 		if !f.HolderUnknown || !shouldProbe(&self, nodes, f.Address) {
 			continue
@@ -123,8 +123,8 @@ func (w *Watcher) fetchAddresses(ctx context.Context) {
 		p := e.probes[f.Address]
 		if time.Since(p.at) >= fetchInterval-time.Second {
 			p.at = time.Now()
-			bounded, cancel := context.WithTimeout(ctx, probeTimeout)
-			p.answered = w.o.Floating.Probe(bounded, installed.target(f.Address))
+			probeCtx, cancel := context.WithTimeout(ctx, probeTimeout)
+			p.answered = w.o.Floating.Probe(probeCtx, installed.target(f.Address))
 			cancel()
 		}
 		probes[f.Address] = p
@@ -143,7 +143,7 @@ func shouldProbe(self *api.Node, nodes []api.Node, address string) bool {
 }
 
 // addressProblems returns the problems of the floating addresses, and those that the named node has with them.
-func (r *round) addressProblems(node string) (found []api.Alert) {
+func (r *evaluation) addressProblems(node string) (found []api.Alert) {
 	for _, f := range r.addresses {
 		if a, ok := r.unheldProblem(f); ok {
 			found = append(found, a)
@@ -159,31 +159,31 @@ func (r *round) addressProblems(node string) (found []api.Alert) {
 }
 
 // addressAt returns a member's report about an address.
-func (r *round) addressAt(node, address string) api.NodeAddress {
+func (r *evaluation) addressAt(node, address string) api.NodeAddress {
 	i := slices.IndexFunc(r.members, func(n api.Node) bool { return n.Name == node })
 	return r.members[i].FloatingAddress(address)
 }
 
-// newLasting returns an alert whose condition holds in this round, and whether it is open or has lasted for the delay.
-func (r *round) newLasting(name, id, subject string, delay time.Duration) (api.Alert, bool) {
-	held := r.heldFor(id)
-	return newDerived(name, id, subject, "", r.now.Add(-held)), held >= delay || r.open.has(id)
+// newDelayedAlert returns an alert whose condition holds in this round, and whether it is open or has lasted for the delay.
+func (r *evaluation) newDelayedAlert(name, id, subject string, delay time.Duration) (api.Alert, bool) {
+	held := r.conditionDuration(id)
+	return newDerivedAlert(name, id, subject, "", r.now.Add(-held)), held >= delay || r.open.has(id)
 }
 
 // isUnheld reports whether there is evidence that no node holds an address.
-func (r *round) isUnheld(f api.FloatingAddress) bool {
+func (r *evaluation) isUnheld(f api.FloatingAddress) bool {
 	p, probed := r.probes[f.Address]
 	mayBeHeld := f.HolderUnknown && (!probed || p.answered)
 	return len(f.Holders) == 0 && !mayBeHeld
 }
 
 // acceptsMailAt reports whether any node that knows an address accepts mail.
-func (r *round) acceptsMailAt(f api.FloatingAddress) bool {
+func (r *evaluation) acceptsMailAt(f api.FloatingAddress) bool {
 	return slices.ContainsFunc(r.members, func(n api.Node) bool { return n.FloatingAddress(f.Address).AcceptsMail })
 }
 
 // unheldProblem returns the alert that no node holds an address. A loss of quorum neither raises nor ends it.
-func (r *round) unheldProblem(f api.FloatingAddress) (api.Alert, bool) {
+func (r *evaluation) unheldProblem(f api.FloatingAddress) (api.Alert, bool) {
 	id := api.AddressUnheldID(f.Address)
 	if !r.isUnheld(f) || (!r.acceptsMailAt(f) && !r.open.has(id)) {
 		return api.Alert{}, false
@@ -192,7 +192,7 @@ func (r *round) unheldProblem(f api.FloatingAddress) (api.Alert, bool) {
 	if f.HolderUnknown {
 		delay = unansweredDelay
 	}
-	a, due := r.newLasting(addressUnheld, id, f.Address, delay)
+	a, due := r.newDelayedAlert(addressUnheld, id, f.Address, delay)
 	a.Impact = "No node holds the floating address " + f.Address + ", so clients cannot connect"
 	a.Summary = a.Impact
 	a.Action = r.explainUnheld(f)
@@ -200,7 +200,7 @@ func (r *round) unheldProblem(f api.FloatingAddress) (api.Alert, bool) {
 }
 
 // explainUnheld says why each node does not hold an address, and what to do.
-func (r *round) explainUnheld(f api.FloatingAddress) string {
+func (r *evaluation) explainUnheld(f api.FloatingAddress) string {
 	var causes []string
 	nodesWith := map[string][]string{}
 	for _, n := range r.members {
@@ -234,11 +234,11 @@ func (r *round) explainUnheld(f api.FloatingAddress) string {
 }
 
 // contestedProblem returns the alert that several nodes hold an address.
-func (r *round) contestedProblem(f api.FloatingAddress) (api.Alert, bool) {
+func (r *evaluation) contestedProblem(f api.FloatingAddress) (api.Alert, bool) {
 	if len(f.Holders) < 2 {
 		return api.Alert{}, false
 	}
-	a, due := r.newLasting(addressContested, addressContested+"/"+f.Address, f.Address, contestedDelay)
+	a, due := r.newDelayedAlert(addressContested, addressContested+"/"+f.Address, f.Address, contestedDelay)
 	a.Summary += ": " + api.JoinNames(f.Holders)
 	a.Impact = "Connections can break: several nodes hold the floating address " + f.Address
 	for _, node := range f.Holders {
@@ -258,7 +258,7 @@ func (r *round) contestedProblem(f api.FloatingAddress) (api.Alert, bool) {
 }
 
 // commonRouterID returns the router ID that most nodes have installed.
-func (r *round) commonRouterID(f api.FloatingAddress) (id int) {
+func (r *evaluation) commonRouterID(f api.FloatingAddress) (id int) {
 	count := map[int]int{}
 	for _, n := range r.members {
 		if a := n.FloatingAddress(f.Address); a.Installed {
@@ -272,12 +272,12 @@ func (r *round) commonRouterID(f api.FloatingAddress) (id int) {
 }
 
 // standbyProblem returns the warning or notice that a node cannot take an address.
-func (r *round) standbyProblem(node string, x api.NodeAddress) (a api.Alert, due bool) {
+func (r *evaluation) standbyProblem(node string, x api.NodeAddress) (a api.Alert, due bool) {
 	switch x.State {
 	case api.AddressFaulty:
-		a, due = r.newLasting(keepalivedFails, keepalivedFails+"/"+node, x.Address, keepalivedDelay)
+		a, due = r.newDelayedAlert(keepalivedFails, keepalivedFails+"/"+node, x.Address, keepalivedDelay)
 	case api.AddressNoFile:
-		a, due = r.newLasting(addressNotSetUp, addressNotSetUp+"/"+node+"/"+x.Address, x.Address, 0)
+		a, due = r.newDelayedAlert(addressNotSetUp, addressNotSetUp+"/"+node+"/"+x.Address, x.Address, 0)
 	default:
 		return a, false
 	}
@@ -289,6 +289,6 @@ func (r *round) standbyProblem(node string, x api.NodeAddress) (a api.Alert, due
 
 // isKeepalivedRepaired reports whether the alert a about this node's keepalived is over. While the node starts or
 // stops, that is unknown.
-func (r *round) isKeepalivedRepaired(a api.Alert) bool {
+func (r *evaluation) isKeepalivedRepaired(a api.Alert) bool {
 	return r.members != nil && r.addressAt(a.Node, a.Subject).State != api.AddressUnchecked
 }

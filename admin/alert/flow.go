@@ -11,34 +11,34 @@ import (
 	"quorumta/telemetry/mailflow"
 )
 
-// turnDelay is how long a node leaves a new incident to each node whose name sorts earlier. Their records differ
+// staggerDelay is how long a node leaves a new incident to each node whose name sorts earlier. Their records differ
 // slightly, so they might otherwise report it under different scopes.
-const turnDelay = 2 * fetchInterval
+const staggerDelay = 2 * fetchInterval
 
 // flowID returns the ID of a scope's problem.
 func flowID(s mailflow.Scope) string { return mailFails + "/" + s.String() }
 
 // flowProblems returns an entry for each scope whose mail mostly fails, and the entries of sites that remain. Where
 // both describe one incident, only the better description is kept. before is the last list.
-func (r *round) flowProblems(node string, sites, before []api.Alert) (found, remaining []api.Alert) {
-	c := mailflow.Context{Now: r.now, Sites: map[string]bool{}, IsQueued: r.mayHaveMailTo}
-	c.IsOpen = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
-	for _, a := range filter(before, isAlert) {
+func (r *evaluation) flowProblems(node string, sites, before []api.Alert) (found, remaining []api.Alert) {
+	c := mailflow.IncidentQuery{Now: r.now, AlertedHops: map[string]bool{}, IsQueued: r.mayHaveMailTo}
+	c.HasAlert = func(s mailflow.Scope) bool { return r.open.has(flowID(s)) }
+	for _, a := range filterAlerts(before, isAlert) {
 		for _, name := range failingSiteNames(a) {
-			c.Sites[name] = true
+			c.AlertedHops[name] = true
 		}
 	}
 	// replaced records whether the flow describes the problem of a next hop better, by its ID.
 	replaced := map[string]bool{}
 	for _, in := range r.flow.Incidents(c) {
-		if !c.IsOpen(in.Scope) && r.isPlanned(&in) {
+		if !c.HasAlert(in.Scope) && r.isPlanned(&in) {
 			continue
 		}
-		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Site) })
+		i := slices.IndexFunc(sites, func(a api.Alert) bool { return slices.Contains(failingSiteNames(a), in.Failure.Destination) })
 		if i >= 0 && !in.Last.Before(sites[i].Since.Add(-outageDelay)) { // an earlier incident says nothing about this one
 			hop := sites[i]
 			mayBeNarrower := in.Isolated || (in.Undecided && !isSessionError(in.Failure.Error) && hop.Reply != api.NotResponding)
-			if !c.IsOpen(in.Scope) && !mayBeNarrower {
+			if !c.HasAlert(in.Scope) && !mayBeNarrower {
 				replaced[hop.ID] = false
 				continue
 			}
@@ -48,13 +48,13 @@ func (r *round) flowProblems(node string, sites, before []api.Alert) (found, rem
 			}
 		}
 		a := flowAlert(&in)
-		a.Notice = !c.IsOpen(in.Scope) && !r.hasLasted(&in, node)
+		a.Notice = !c.HasAlert(in.Scope) && !r.hasLasted(&in, node)
 		found = append(found, a)
 	}
-	return found, filter(sites, func(a api.Alert) bool { return !replaced[a.ID] || r.open.has(a.ID) })
+	return found, filterAlerts(sites, func(a api.Alert) bool { return !replaced[a.ID] || r.open.has(a.ID) })
 }
 
-// failingSiteNames returns the values of mailflow.Failure.Site that a problem covers, if it is that of a failing next hop.
+// failingSiteNames returns the values of mailflow.Failure.Destination that a problem covers, if it is that of a failing next hop.
 func failingSiteNames(a api.Alert) []string {
 	if a.Impact == "" || !a.IsAboutSite() {
 		return nil
@@ -64,25 +64,25 @@ func failingSiteNames(a api.Alert) []string {
 }
 
 // hasLasted reports whether a new incident has lasted long enough for a node to raise its alert.
-func (r *round) hasLasted(in *mailflow.Incident, node string) bool {
+func (r *evaluation) hasLasted(in *mailflow.Incident, node string) bool {
 	if in.Undecided {
 		return false
 	}
-	var turn time.Duration
+	var stagger time.Duration
 	for peer := range r.reports {
 		if peer < node {
-			turn += turnDelay
+			stagger += staggerDelay
 		}
 	}
 	// Either the scope or the commonest reply can change as results arrive.
 	cause := mailFails + "/" + in.Failure.Error + mailflow.ReplyCodes(in.Failure.Reply)
-	held := max(r.heldFor(flowID(in.Scope)), r.heldFor(cause))
-	return held >= quietPeriod+turn && max(held, r.now.Sub(in.Since)) >= outageDelay+turn
+	held := max(r.conditionDuration(flowID(in.Scope)), r.conditionDuration(cause))
+	return held >= quietPeriod+stagger && max(held, r.now.Sub(in.Since)) >= outageDelay+stagger
 }
 
 // flowAlert returns the alert for an incident.
 func flowAlert(in *mailflow.Incident) api.Alert {
-	a := newDerived(mailFails, flowID(in.Scope), describeScope(in.Scope), in.Failure.Reply, in.Since)
+	a := newDerivedAlert(mailFails, flowID(in.Scope), describeScope(in.Scope), in.Failure.Reply, in.Since)
 	a.Critical = in.Critical
 	a.Count = uint64(in.Failed)
 	state := "is not being delivered"

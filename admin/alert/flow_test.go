@@ -58,8 +58,8 @@ func TestFailingHopRaisesOneAlert(t *testing.T) {
 		n := c.running["n2"]
 		n.sites = failingHop("refused", "connection refused")
 		n.page = gauge("quorumta_delivery_check_failing_seconds", `{site="`+hopKey+`"}`)
-		c.deliver(70, "billing", &mailflow.Failure{Reply: "connection refused", Site: hopKey})
-		c.stays(2*time.Minute, nextHostAway)
+		c.deliver(70, "billing", &mailflow.Failure{Reply: "connection refused", Destination: hopKey})
+		c.stays(2*time.Minute, nextHopDown)
 		n.sites = workingHop()
 		c.becomes(15*time.Second, "")
 		c.stays(2*time.Minute, "")
@@ -70,7 +70,7 @@ func TestFailingHopRaisesOneAlert(t *testing.T) {
 func (c *testCluster) addDeadLetters(count int, application, reply string) {
 	for range count {
 		c.deadLetters = append(c.deadLetters, DeadLetter{
-			Application: application, Reply: reply, Everyday: strings.Contains(reply, "5.1.1"), Since: time.Now(), Expires: time.Now().Add(30 * time.Minute),
+			Application: application, Reply: reply, Routine: strings.Contains(reply, "5.1.1"), Since: time.Now(), Expires: time.Now().Add(30 * time.Minute),
 		})
 	}
 	c.running["n1"].page = fmt.Sprintf("# TYPE quorumta_queue_dead_letters gauge\nquorumta_queue_dead_letters %d\n", len(c.deadLetters))
@@ -114,9 +114,9 @@ func TestDeadLettersAreAnnouncedWhenTheyMatter(t *testing.T) {
 func TestOneWrongPasswordMattersOnlyForANamedApplication(t *testing.T) {
 	for application, want := range map[string]string{"login:ann": "", "backup": applicationCannotLogIn} {
 		inCluster(t, "n1", func(c *testCluster) {
-			c.activity("n1").Accepted(application, Login("ann"), "192.0.2.1")
+			c.activity("n1").RecordAccepted(application, LoginCredential("ann"), "192.0.2.1")
 			c.wait(time.Second)
-			c.activity("n1").LoginFailed(Login("ann"), Failure{Client: "192.0.2.1"}, true)
+			c.activity("n1").RecordLoginFailure(LoginCredential("ann"), Failure{Client: "192.0.2.1"}, true)
 			c.becomes(loneFailureDelay+time.Minute, want)
 		})
 	}
@@ -125,10 +125,10 @@ func TestOneWrongPasswordMattersOnlyForANamedApplication(t *testing.T) {
 func TestManyQuotaAlertsHideNoNewOne(t *testing.T) {
 	inCluster(t, "n1", func(c *testCluster) {
 		for i := range maxFailingRecords + 1 {
-			c.activity("n1").Limited(fmt.Sprint("app", i), Failure{})
+			c.activity("n1").RecordRateLimited(fmt.Sprint("app", i), Failure{})
 			c.wait(time.Second)
 		}
-		if got := len(c.running["n1"].All()); got != maxFailingRecords+1 {
+		if got := len(c.running["n1"].Alerts()); got != maxFailingRecords+1 {
 			c.t.Errorf("%d alerts, want %d", got, maxFailingRecords+1)
 		}
 	})
@@ -157,7 +157,7 @@ func TestLaterOutageTakesTheVerdict(t *testing.T) {
 		inCluster(t, "n1", func(c *testCluster) {
 			c.deliver(3, application, nil)
 			c.deliver(3, "shop", nil)
-			c.deliver(6, application, &mailflow.Failure{Reply: "554 5.7.1 Forbidden", Site: hopKey})
+			c.deliver(6, application, &mailflow.Failure{Reply: "554 5.7.1 Forbidden", Destination: hopKey})
 			c.becomes(3*time.Minute, mailFails)
 			if a := c.first(); !strings.Contains(a.Action, advice) || a.Critical != (application == "billing") {
 				c.t.Errorf("problem = %+v", a)
@@ -175,11 +175,11 @@ func TestLaterOutageTakesTheVerdict(t *testing.T) {
 
 func TestHopThatRefusesOnePersonsContentIsAWarning(t *testing.T) {
 	inCluster(t, "n1 n2", func(c *testCluster) {
-		failure := &mailflow.Failure{Reply: "554 No", Error: "content", Site: hopKey}
+		failure := &mailflow.Failure{Reply: "554 No", Error: "content", Destination: hopKey}
 		c.running["n2"].sites = failingHop(failure.Error, failure.Reply)
 		for i, person := range []string{"login:ann", "login:bob"} {
 			c.deliver(6, person, failure)
-			c.becomes(70*time.Second, nextHostAway)
+			c.becomes(70*time.Second, nextHopDown)
 			if a := c.first(); a.Critical != (i > 0) {
 				c.t.Errorf("after the mail of %s, problem = %+v", person, a)
 			}
@@ -236,9 +236,9 @@ func TestOldMailIsAWarningUnlessExplained(t *testing.T) {
 func TestLiftedQuotaAlertReturnsWithTheNextRefusal(t *testing.T) {
 	inCluster(t, "n1 n2", func(c *testCluster) {
 		for range 2 {
-			c.activity("n2").Limited("shop", Failure{Rate: "hourly"})
+			c.activity("n2").RecordRateLimited("shop", Failure{Rate: "hourly"})
 			c.becomes(6*time.Second, applicationOverQuota)
-			c.activity("n1").Lift(func(application string, _ Failure) bool { return application == "shop" })
+			c.activity("n1").ClearQuotaAlerts(func(application string, _ Failure) bool { return application == "shop" })
 			c.becomes(11*time.Second, "")
 			c.restartAll("")
 		}
@@ -259,7 +259,7 @@ func TestFewDeadLettersMatterIfTheirRecipientKeepsFailing(t *testing.T) {
 		inCluster(t, "n1 n2", func(c *testCluster) {
 			for i, recipient := range x.recipients {
 				since := time.Now().Add(-time.Duration(i) * x.interval)
-				c.deadLetters = append(c.deadLetters, DeadLetter{Application: "client:10.0.0.7", Everyday: true, Recipients: []uint32{recipient}, Since: since})
+				c.deadLetters = append(c.deadLetters, DeadLetter{Application: "client:10.0.0.7", Routine: true, Recipients: []uint32{recipient}, Since: since})
 			}
 			c.addDeadLetters(0, "", "")
 			c.restartAll(x.want)

@@ -62,12 +62,12 @@ func Severity(a api.Alert) string {
 func sortAlerts(all []api.Alert) {
 	rank := func(a api.Alert) int { return slices.Index([]string{Critical, Warning, Notice}, Severity(a)) }
 	slices.SortStableFunc(all, func(a, b api.Alert) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), CompareReach(a, b), a.Since.Compare(b.Since.Time), strings.Compare(a.Key(), b.Key()))
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), CompareImpact(a, b), a.Since.Compare(b.Since.Time), strings.Compare(a.Key(), b.Key()))
 	})
 }
 
-// filter returns a new list of the entries that match.
-func filter(all []api.Alert, match func(api.Alert) bool) []api.Alert {
+// filterAlerts returns a new list of the entries that match.
+func filterAlerts(all []api.Alert, match func(api.Alert) bool) []api.Alert {
 	return slices.DeleteFunc(slices.Clone(all), func(a api.Alert) bool { return !match(a) })
 }
 
@@ -77,34 +77,34 @@ func isAlert(a api.Alert) bool { return !a.Notice }
 // isShared reports whether a is a problem of the cluster, and not of the node that reports it.
 func isShared(a api.Alert) bool { return a.Node == "" || ruleNamed(a.Name).Shared }
 
-// openSince maps the keys of alerts to their start.
-type openSince map[string]time.Time
+// alertStarts maps the keys of alerts to their start.
+type alertStarts map[string]time.Time
 
-// startsOf returns the earliest start of each alert in a list. It ignores notices.
-func startsOf(all []api.Alert) openSince {
-	open := openSince{}
-	for _, a := range filter(all, isAlert) {
+// alertStartsOf returns the earliest start of each alert in a list. It ignores notices.
+func alertStartsOf(all []api.Alert) alertStarts {
+	open := alertStarts{}
+	for _, a := range filterAlerts(all, isAlert) {
 		open[a.Key()] = open.start(a.Key(), a.Since.Time)
 	}
 	return open
 }
 
 // has reports whether the alert is open.
-func (o openSince) has(key string) bool {
+func (o alertStarts) has(key string) bool {
 	_, ok := o[key]
 	return ok
 }
 
 // start returns the start of the open alert if that is before since, and otherwise since.
-func (o openSince) start(key string, since time.Time) time.Time {
+func (o alertStarts) start(key string, since time.Time) time.Time {
 	if known, ok := o[key]; ok && known.Before(since) {
 		return known
 	}
 	return since
 }
 
-// newDerived returns an alert of a rule that is Derived.
-func newDerived(name, id, subject, reply string, since time.Time) api.Alert {
+// newDerivedAlert returns an alert of a rule that is Derived.
+func newDerivedAlert(name, id, subject, reply string, since time.Time) api.Alert {
 	r := ruleNamed(name)
 	reply = quoteReply(reply)
 	summary := fillPlaceholders(r.Summary, func(label string) string {

@@ -24,19 +24,19 @@ type evaluator struct {
 	node string
 	// trueSince records when each condition became true.
 	trueSince map[string]time.Time
-	// readings holds the recent values of counters, and increasedAt the time of their last increase.
-	readings    map[string][]reading
+	// samples holds the recent values of counters, and increasedAt the time of their last increase.
+	samples     map[string][]counterSample
 	increasedAt map[string]time.Time
 }
 
-// reading is a counter's value at one time.
-type reading struct {
+// counterSample is a counter's value at one time.
+type counterSample struct {
 	at    time.Time
 	value float64
 }
 
 // evaluate returns the problems that the metrics show. One that is already open need not wait for its rule's delay.
-func (e *evaluator) evaluate(families map[string]*dto.MetricFamily, open openSince, now time.Time) (found []api.Alert) {
+func (e *evaluator) evaluate(families map[string]*dto.MetricFamily, open alertStarts, now time.Time) (found []api.Alert) {
 	trueSince := map[string]time.Time{}
 	for _, r := range slices.Concat(Rules, SecondaryRules) {
 		if r.Derived {
@@ -79,7 +79,7 @@ func (e *evaluator) describe(r *Rule, s series, since, now time.Time) api.Alert 
 			continue
 		}
 		if name == "shard" {
-			names = append(names, shardSubject+l.GetValue())
+			names = append(names, shardSubjectPrefix+l.GetValue())
 		} else {
 			names = append(names, l.GetValue())
 		}
@@ -99,7 +99,7 @@ func (e *evaluator) describe(r *Rule, s series, since, now time.Time) api.Alert 
 		a.Summary = strings.ReplaceAll(a.Summary, "_", " ")
 		a.Reply = strings.ReplaceAll(a.Reply, "_", " ")
 	}
-	if r.Counts {
+	if r.CountsProblems {
 		a.Revision = int(s.value)
 	}
 	if !r.ClusterWide {
@@ -156,7 +156,7 @@ func (s series) key() string {
 func (e *evaluator) matchingSeries(c *Condition, families map[string]*dto.MetricFamily, now time.Time) []series {
 	all := findSeries(families, c.Metric, c.Where)
 	if c.Comparison == Ratio {
-		part, whole := e.recordIncrease(c.Metric+selector(c.Where), sum(all), now, ratioWindow), e.recordIncrease(c.Divisor, sum(findSeries(families, c.Divisor, nil)), now, ratioWindow)
+		part, whole := e.recordIncrease(c.Metric+promQLSelector(c.Where), sumSeries(all), now, ratioWindow), e.recordIncrease(c.Divisor, sumSeries(findSeries(families, c.Divisor, nil)), now, ratioWindow)
 		if whole > 0 && part/whole > c.Limit {
 			return []series{{value: part / whole}}
 		}
@@ -167,19 +167,19 @@ func (e *evaluator) matchingSeries(c *Condition, families map[string]*dto.Metric
 		divisors[s.key()] = s.value
 	}
 	return slices.DeleteFunc(all, func(s series) bool {
-		of := 1.0
+		divisor := 1.0
 		if c.Divisor != "" {
-			if of = divisors[s.key()]; of == 0 {
+			if divisor = divisors[s.key()]; divisor == 0 {
 				return true
 			}
 		}
-		switch v := s.value / of; c.Comparison {
+		switch v := s.value / divisor; c.Comparison {
 		case Below:
 			return v >= c.Limit
 		case AbsAbove:
 			return math.Abs(v) <= c.Limit
 		case Increased:
-			return e.recordIncrease(c.Metric+s.key(), v, now, window) == 0
+			return e.recordIncrease(c.Metric+s.key(), v, now, increaseWindow) == 0
 		default:
 			return v <= c.Limit
 		}
@@ -189,9 +189,9 @@ func (e *evaluator) matchingSeries(c *Condition, families map[string]*dto.Metric
 // recordIncrease records a counter's value and returns its increase within the given period. A new counter
 // starts from 0, except during the watcher's first evaluation.
 func (e *evaluator) recordIncrease(key string, value float64, now time.Time, period time.Duration) float64 {
-	history, known := e.readings[key]
-	if !known && len(e.readings) > 0 && e.hasEvaluated(now) {
-		history = []reading{{now.Add(-evalInterval), 0}}
+	history, known := e.samples[key]
+	if !known && len(e.samples) > 0 && e.hasEvaluated(now) {
+		history = []counterSample{{now.Add(-evalInterval), 0}}
 	}
 	if len(history) > 0 && value > history[len(history)-1].value {
 		e.increasedAt[key] = now
@@ -199,14 +199,14 @@ func (e *evaluator) recordIncrease(key string, value float64, now time.Time, per
 	for len(history) > 1 && now.Sub(history[1].at) >= period {
 		history = history[1:]
 	}
-	history = append(history, reading{now, value})
-	e.readings[key] = history
+	history = append(history, counterSample{now, value})
+	e.samples[key] = history
 	return max(0, value-history[0].value)
 }
 
 // hasEvaluated reports whether the watcher has read a counter before now.
 func (e *evaluator) hasEvaluated(now time.Time) bool {
-	for _, history := range e.readings {
+	for _, history := range e.samples {
 		if history[0].at.Before(now) {
 			return true
 		}
@@ -214,8 +214,8 @@ func (e *evaluator) hasEvaluated(now time.Time) bool {
 	return false
 }
 
-// sum returns the total value of the series.
-func sum(all []series) (total float64) {
+// sumSeries returns the total value of the series.
+func sumSeries(all []series) (total float64) {
 	for _, s := range all {
 		total += s.value
 	}

@@ -30,21 +30,21 @@ func (w *Watcher) scanOldMail(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		began := time.Now()
+		startedAt := time.Now()
 		found := w.o.OldMail(ctx)
 		w.oldMail.Store(&found)
-		pause = evalInterval + min(scanPauseFactor*time.Since(began), slowBacklogInterval)
+		pause = evalInterval + min(scanPauseFactor*time.Since(startedAt), slowBacklogInterval)
 	}
 }
 
 // oldMailProblems returns a warning for each application whose old mail no other alert explains, and one notice for
 // all other old mail. before is the last list.
-func (r *round) oldMailProblems(old []OldMail, before []api.Alert) (found []api.Alert) {
+func (r *evaluation) oldMailProblems(old []OldMail, before []api.Alert) (found []api.Alert) {
 	for _, m := range old {
-		a := newDerived(mailIsOld, mailIsOld+"/application/"+m.Application, m.Application, m.Reply, m.Since)
+		a := newDerivedAlert(mailIsOld, mailIsOld+"/application/"+m.Application, m.Application, m.Reply, m.Since)
 		a.Action = fillApplication(a.Action, m.Application)
 		if m.Application == "" || (!r.open.has(a.ID) && slices.ContainsFunc(before, m.isExplainedBy)) {
-			a = newDerived(mailIsOld, mailIsOld+"/cluster", "cluster", "", m.Since)
+			a = newDerivedAlert(mailIsOld, mailIsOld+"/cluster", "cluster", "", m.Since)
 			a.Notice = true
 			a.Summary = "A message has been queued for more than a day"
 			a.Action = "Run quorumta queue list --age 1d to see why. The message may need to be released, rerouted or bounced."
@@ -62,5 +62,5 @@ func (m OldMail) isExplainedBy(a api.Alert) bool {
 	case isSiteAlert(a):
 		return m.Host != "" && strings.Contains(a.Subject, m.Host)
 	}
-	return reachOf(a) == allMail || a.ID == flowID(mailflow.Scope{Kind: mailflow.Application, Name: m.Application})
+	return impactScopeOf(a) == allMail || a.ID == flowID(mailflow.Scope{Kind: mailflow.Application, Name: m.Application})
 }

@@ -12,25 +12,25 @@ import (
 const nextHopLimits = "QuorumtaNextHopLimits"
 
 // isSuspended reports whether an operator has suspended the configured next hop with the given key or host.
-func (r *round) isSuspended(name string) bool {
+func (r *evaluation) isSuspended(name string) bool {
 	return slices.ContainsFunc(r.suspendedHops, func(hop string) bool { return netutil.NextHopMatches(hop, name) })
 }
 
 // isPlanned reports whether the mail of an incident waits for a suspended next hop, or keeps leaving under a rate limit.
-func (r *round) isPlanned(in *mailflow.Incident) bool {
+func (r *evaluation) isPlanned(in *mailflow.Incident) bool {
 	f := &in.Failure
-	if f.Site == "" || !f.Queued {
+	if f.Destination == "" || !f.Queued {
 		return false
 	}
-	isLimit := func(x api.Site) bool { return netutil.NextHopMatches(x.Key, f.Site) && x.IsRateLimit(f.Reply) }
+	isLimit := func(x api.Site) bool { return netutil.NextHopMatches(x.Key, f.Destination) && x.IsRateLimit(f.Reply) }
 	// A lasting limit for one sender needs attention although the next hop accepts other mail.
 	singledOut := in.Isolated && r.now.Sub(in.Since) >= api.LimitedGap
-	return r.isSuspended(f.Site) || (!singledOut && slices.ContainsFunc(r.sites, isLimit))
+	return r.isSuspended(f.Destination) || (!singledOut && slices.ContainsFunc(r.sites, isLimit))
 }
 
 // limitNotice returns the entry for a next hop that limits our rate. It stops no mail.
 func (o *outage) limitNotice() api.Alert {
-	a := o.alert(siteFails, Queued{})
+	a := o.alert(siteFails, QueueCounts{})
 	a.Name = nextHopLimits
 	a.Summary = "Next hop " + o.displayName() + " is limiting our rate, and its mail leaves as fast as it allows"
 	a.Action = api.RateLimitAdvice

@@ -32,9 +32,9 @@ func TestRateLimitPagesOnlyIfNoMailLeaves(t *testing.T) {
 		for range 4 { // it accepts some mail every two minutes
 			sites := failingHop("lost", "421 4.4.2 Message submission rate for this client has exceeded the configured limit")
 			sites[0].Recent.Limited = true
-			sites[0].Recent.Replies[0].Limit = true
+			sites[0].Recent.Replies[0].IsRateLimit = true
 			c.running["n1"].sites, c.running["n2"].sites = sites, workingHop()
-			c.deliver(10, "shop", &mailflow.Failure{Reply: sites[0].Recent.Replies[0].Reply, Site: hopKey, Queued: true})
+			c.deliver(10, "shop", &mailflow.Failure{Reply: sites[0].Recent.Replies[0].Reply, Destination: hopKey, Queued: true})
 			c.staysWhileReporting(110*time.Second, "")
 			if a := c.first(); a.Name != nextHopLimits || a.Impact != "" || !strings.Contains(a.Action, "messages_per_minute") {
 				c.t.Errorf("problem = %+v, want a notice about the limit", a)
@@ -52,7 +52,7 @@ func TestHangingNextHop(t *testing.T) {
 		othersDeliver  bool
 		impact, alerts string
 	}{
-		{5, false, api.VerdictNotDeliveredTo + hopKey, nextHostAway},
+		{5, false, api.VerdictNotDeliveredTo + hopKey, nextHopDown},
 		{1, false, api.VerdictNotDeliveredTo + hopKey, ""},
 		{5, true, "", ""},
 	} {
@@ -60,7 +60,7 @@ func TestHangingNextHop(t *testing.T) {
 			sites := workingHop()
 			since := api.Time{Time: time.Now()}
 			c.wait(10 * time.Second)
-			sites[0].Hang = &api.SiteHang{Host: "hop.example", Error: "timeout_connect", Sessions: x.sessions, Since: since, Noticed: api.Time{Time: time.Now()}}
+			sites[0].Hang = &api.SiteHang{Host: "hop.example", Error: "timeout_connect", Sessions: x.sessions, Since: since, NoticedAt: api.Time{Time: time.Now()}}
 			c.running["n1"].sites = sites
 			if x.othersDeliver {
 				c.wait(time.Millisecond)
@@ -83,8 +83,8 @@ func TestSuspendedNextHopRaisesNoNewAlert(t *testing.T) {
 		c.running["n1"].sites = failingHop("refused", "connection refused")
 		c.stays(3*time.Minute, "")
 		c.suspendedHops = nil
-		c.becomes(10*time.Second, nextHostAway)
+		c.becomes(10*time.Second, nextHopDown)
 		c.suspendedHops = []string{hopKey}
-		c.stays(3*time.Minute, nextHostAway)
+		c.stays(3*time.Minute, nextHopDown)
 	})
 }

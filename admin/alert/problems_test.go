@@ -23,14 +23,14 @@ func hopAfter(kind, reply string) []api.Site {
 // failingHop is like hopAfter for a smarthost that delivery has found to be failing.
 func failingHop(kind, reply string) []api.Site {
 	sites := hopAfter(kind, reply)
-	sites[0].Failing = sites[0].Recent.Since
+	sites[0].FailingSince = sites[0].Recent.Since
 	sites[0].Reason = "hop.example: " + reply
 	return sites
 }
 
 // workingHop returns a smarthost that has just accepted a message.
 func workingHop() []api.Site {
-	return []api.Site{{Key: hopKey, Hosts: []string{"hop.example"}, Recent: &api.SiteOutcomes{Configured: true, Delivered: &api.Time{Time: time.Now()}}}}
+	return []api.Site{{Key: hopKey, Hosts: []string{"hop.example"}, Recent: &api.SiteOutcomes{Configured: true, DeliveredAt: &api.Time{Time: time.Now()}}}}
 }
 
 // gauge returns a metrics page on which a gauge has the value 1.
@@ -41,12 +41,12 @@ func TestOnlyADeliveryEndsAnOutage(t *testing.T) {
 		for _, x := range []struct{ name, kind, reply, advice string }{
 			{nextHopDefers, "recipient", "451 4.3.0 Database down", "queue retry"},
 			{nextHopRefuses, "auth_failed", "535 5.7.8 Password expired", "password"},
-			{nextHostAway, "refused", "connection refused", "running"},
+			{nextHopDown, "refused", "connection refused", "running"},
 		} {
 			inCluster(t, nodes, func(c *testCluster) {
 				start := time.Now()
 				sites := failingHop(x.kind, x.reply)
-				sites[0].Recent.Refusing = x.name != nextHostAway
+				sites[0].Recent.Refusing = x.name != nextHopDown
 				c.running["n1"].sites = sites
 				c.backlog = []api.DomainBacklog{{Deferred: 3, Host: "hop.example", Error: x.kind, Reply: x.reply}}
 				c.stays(15*time.Second, "")
@@ -71,7 +71,7 @@ func TestRepairedRefusalDoesNotReturn(t *testing.T) {
 		const reply = "535 5.7.8 login as @: Password expired"
 		refused := hopAfter("auth_failed", reply)
 		refused[0].Key = key
-		refused[0].Failing = &api.Time{Time: time.Now()}
+		refused[0].FailingSince = &api.Time{Time: time.Now()}
 		refused[0].Reason = "hop.example: " + reply
 		refused[0].Recent.Refusing = true
 		c.wait(time.Minute)
@@ -121,8 +121,8 @@ func TestNextHopAlertCountsQueuedMessages(t *testing.T) {
 			n.sites = failingHop("refused", "connection refused")
 			n.page = gauge("quorumta_queue_messages", `{state="due"}`) + "quorumta_queue_messages{state=\"deferred\"} 20\nquorumta_queue_messages{state=\"held\"} 7\n"
 		}
-		c.becomes(70*time.Second, nextHostAway)
-		if a := c.running["n1"].All()[0]; !strings.HasPrefix(a.Action, "42 messages are waiting") {
+		c.becomes(70*time.Second, nextHopDown)
+		if a := c.running["n1"].Alerts()[0]; !strings.HasPrefix(a.Action, "42 messages are waiting") {
 			c.t.Errorf("notified alert = %+v", a)
 		}
 		if a := c.first(); strings.Contains(a.Action, "42") {
@@ -258,9 +258,9 @@ func TestDeadMemberIsReportedUntilItReturns(t *testing.T) {
 
 func TestQuotaAlertEndsWithMailOnAnyNode(t *testing.T) {
 	inCluster(t, "n1 n2 n3", func(c *testCluster) {
-		c.activity("n2").Limited("billing", Failure{Rate: "hourly", Reply: "450 4.7.1 Too much", LoggedIn: true})
+		c.activity("n2").RecordRateLimited("billing", Failure{Rate: "hourly", Reply: "450 4.7.1 Too much", LoggedIn: true})
 		c.becomes(6*time.Second, applicationOverQuota)
-		c.activity("n3").Accepted("shop", "", "")
+		c.activity("n3").RecordAccepted("shop", "", "")
 		c.restartAll(applicationOverQuota)
 		if a := c.first(); a.Subject != "billing" || !strings.Contains(a.Summary, "hourly") || a.Reply != "450 4.7.1 Too much" {
 			c.t.Errorf("problem = %+v", a)
@@ -268,7 +268,7 @@ func TestQuotaAlertEndsWithMailOnAnyNode(t *testing.T) {
 		if advice := c.first().Action; !strings.Contains(advice, "stolen") || !strings.Contains(advice, "rate reset") {
 			c.t.Errorf("advice = %q", advice)
 		}
-		c.activity("n3").Accepted("billing", "", "")
+		c.activity("n3").RecordAccepted("billing", "", "")
 		c.becomes(11*time.Second, "")
 	})
 }
@@ -277,17 +277,17 @@ func TestOnlyKnownClientsRaiseALoginAlert(t *testing.T) {
 	inCluster(t, "n1 n2 n3", func(c *testCluster) {
 		fail := func(user, client string) {
 			for _, name := range c.names {
-				c.activity(name).LoginFailed(Login(user), Failure{Client: client, Reply: "535 No"}, user != "app")
+				c.activity(name).RecordLoginFailure(LoginCredential(user), Failure{Client: client, Reply: "535 No"}, user != "app")
 				c.wait(time.Second)
 			}
 		}
-		c.activity("n1").Accepted("billing", Login("app"), "192.0.2.1")
+		c.activity("n1").RecordAccepted("billing", LoginCredential("app"), "192.0.2.1")
 		c.wait(10 * time.Second)
 		fail("app", "203.0.113.9")
 		fail("a-password", "192.0.2.1")
 		c.stays(time.Minute, "")
 		fail("app", "192.0.2.1")
-		c.activity("n2").LoggedIn(Login("app"))
+		c.activity("n2").RecordLogin(LoginCredential("app"))
 		c.stays(time.Minute, "")
 		fail("app", "192.0.2.1")
 		c.becomes(30*time.Second, applicationCannotLogIn)
@@ -295,7 +295,7 @@ func TestOnlyKnownClientsRaiseALoginAlert(t *testing.T) {
 		if a := c.first(); a.Subject != "billing" {
 			c.t.Errorf("problem = %+v", a)
 		}
-		c.activity("n3").LoggedIn(Login("app"))
+		c.activity("n3").RecordLogin(LoginCredential("app"))
 		c.becomes(11*time.Second, "")
 	})
 }
@@ -305,12 +305,12 @@ func TestSilenceIsMeasuredAcrossNodesAndRestarts(t *testing.T) {
 		c.expected = map[string]time.Duration{"backup": 2 * time.Minute}
 		for _, name := range c.names {
 			c.restartAll("")
-			c.activity(name).Accepted("backup", "", "")
+			c.activity(name).RecordAccepted("backup", "", "")
 		}
 		c.restartAll("")
 		c.becomes(45*time.Second, applicationSilent)
 		c.restartAll(applicationSilent)
-		c.activity("n2").Accepted("backup", "", "")
+		c.activity("n2").RecordAccepted("backup", "", "")
 		c.becomes(11*time.Second, "")
 	})
 }
@@ -329,7 +329,7 @@ func TestRepairedProblemAsksForNoAction(t *testing.T) {
 			t.Errorf("no alert for %s", broken)
 		}
 		got := w.after(evalInterval, broken+repair+"\n")
-		if list := w.List(); got != "" || len(list) != 1 || list[0].Action != "No action is needed." {
+		if list := w.Problems(); got != "" || len(list) != 1 || list[0].Action != "No action is needed." {
 			t.Errorf("problems after %s = %+v, want one notice", repair, list)
 		}
 	}
@@ -340,10 +340,10 @@ func TestIdentityIgnoresRepliesButNotNodes(t *testing.T) {
 	for _, reason := range []string{"timeout", "refused"} {
 		w.after(evalInterval, gauge("quorumta_delivery_delegated_seconds", `{cause="signing",reason="`+reason+`"}`))
 	}
-	if n := strings.Count(w.log.String(), nodeCannotDeliver); n != 1 || w.All()[0].Reply != "refused" {
-		t.Errorf("%+v was logged %d times, want once", w.All(), n)
+	if n := strings.Count(w.log.String(), nodeCannotDeliver); n != 1 || w.Alerts()[0].Reply != "refused" {
+		t.Errorf("%+v was logged %d times, want once", w.Alerts(), n)
 	}
-	older := OlderReport([]api.Alert{{Name: "QuorumtaDiskFills", Node: "n3"}, {Name: "QuorumtaDiskFills", Node: "n2"}, {Name: nodeDown}}, nil, Request{}).Observed
+	older := ReportFromOlderVersion([]api.Alert{{Name: "QuorumtaDiskFills", Node: "n3"}, {Name: "QuorumtaDiskFills", Node: "n2"}, {Name: nodeDown}}, nil, ReportRequest{}).Observed
 	if grouped := Group(older); len(Merge(older)) != 2 || len(grouped) != 1 || grouped[0].Node != "n2 n3" {
 		t.Errorf("%+v is grouped as %+v", older, grouped)
 	}
@@ -366,7 +366,7 @@ func TestOutageQuotesTheNodeThatFailedLast(t *testing.T) {
 }
 
 func TestNodeThatRefusesClientsSaysSo(t *testing.T) {
-	for shortage, name := range map[Shortage]string{{Memory: true, Withdrawn: true}: memoryShort, {Files: true}: filesShort} {
+	for shortage, name := range map[Shortage]string{{Memory: true, Withdrawn: true}: memoryLow, {Descriptors: true}: descriptorsLow} {
 		inCluster(t, "n1 n2", func(c *testCluster) {
 			n := c.running["n2"]
 			n.shortage = shortage

@@ -23,7 +23,7 @@ func (c *testCluster) addResults(sender string, end time.Time, interval time.Dur
 // refuse makes the smarthost refuse the mail of one sender, while no other has any.
 func (c *testCluster) refuse(sender string, f mailflow.Failure) {
 	c.wait(time.Second)
-	f.Site = hopKey
+	f.Destination = hopKey
 	c.addResults(sender, time.Now(), time.Millisecond, &f)
 	c.running["n1"].sites = failingHop(f.Error, f.Reply)
 	c.running["n1"].sites[0].Recent.Refusing = true

@@ -10,7 +10,7 @@ import (
 // describeLockout rewords the alerts about a lost quorum if it also costs the cluster its floating address. Clients of
 // that address then get no reply at all, and a device that never retries loses its mail. Only texts change, so no
 // notification results.
-func (r *round) describeLockout(observed []api.Alert) {
+func (r *evaluation) describeLockout(observed []api.Alert) {
 	effect := r.lockoutEffect()
 	if effect == "" {
 		return
@@ -28,7 +28,7 @@ func (r *round) describeLockout(observed []api.Alert) {
 }
 
 // lockoutEffect returns a clause about the floating addresses that no node holds or will keep, or "" if there are none.
-func (r *round) lockoutEffect() string {
+func (r *evaluation) lockoutEffect() string {
 	var unheld, expiring []string
 	for _, f := range r.addresses {
 		switch {
@@ -50,7 +50,7 @@ func (r *round) lockoutEffect() string {
 
 // isHeldOnlyForWaiting reports whether the holders of an address will release it once outage_wait has passed.
 // It requires that none of them accepts mail. While only disks are stalled, no member is down and the address stays.
-func (r *round) isHeldOnlyForWaiting(f api.FloatingAddress) bool {
+func (r *evaluation) isHeldOnlyForWaiting(f api.FloatingAddress) bool {
 	mayKeep := func(node string) bool { return r.addressAt(node, f.Address).State != api.AddressNotReady }
 	return len(f.Holders) > 0 && !slices.ContainsFunc(f.Holders, mayKeep) && slices.ContainsFunc(r.cluster.Down, IsQuorumLoss)
 }

@@ -11,8 +11,8 @@ import (
 	"quorumta/telemetry/mailflow"
 )
 
-// Request asks a node for its Report.
-type Request struct {
+// ReportRequest asks a node for its Report.
+type ReportRequest struct {
 	// Sites lists the keys of the destinations at which some node has failed.
 	Sites []string `json:"sites,omitempty"`
 	// Cursor and FlowCursor are those of the node's previous report. Older versions want no flow, and omit the latter.
@@ -28,31 +28,31 @@ type Report struct {
 	Open  []api.Alert `json:"open,omitempty"`
 	Ready bool        `json:"ready,omitempty"`
 	// Sites holds the requested destinations, the configured ones, and those at which the node has failed.
-	Sites  []api.Site `json:"sites,omitempty"`
-	Queued Queued     `json:"queued"`
+	Sites  []api.Site  `json:"sites,omitempty"`
+	Queued QueueCounts `json:"queued"`
 	// Activity holds the records that have changed since the request's cursor.
-	Activity map[string]record `json:"activity,omitempty"`
-	Cursor   int64             `json:"cursor,omitempty"`
+	Activity map[string]activityRecord `json:"activity,omitempty"`
+	Cursor   int64                     `json:"cursor,omitempty"`
 	// Flow holds the results of mail since the request's FlowCursor.
 	Flow       []mailflow.Update `json:"flow,omitempty"`
 	FlowCursor int64             `json:"flow_cursor,omitempty"`
 	// FloatingAddresses is nil if the node's version does not report them.
 	FloatingAddresses []api.NodeAddress `json:"floating_addresses,omitzero"`
 
-	// older is set if the node's version reports only alerts.
-	older bool
+	// fromOlderVersion is set if the node's version reports only alerts.
+	fromOlderVersion bool
 }
 
-// Queued counts the messages that are waiting for delivery or for an operator.
-type Queued struct {
+// QueueCounts counts the messages that are waiting for delivery or for an operator.
+type QueueCounts struct {
 	Due         uint64 `json:"due,omitempty"`
 	Deferred    uint64 `json:"deferred,omitempty"`
 	DeadLetters uint64 `json:"dead_letters,omitempty"`
 }
 
-// OlderReport returns the report of a node whose version has only alerts without IDs, and destinations.
-func OlderReport(alerts []api.Alert, sites []api.Site, q Request) Report {
-	report := Report{Sites: selectSites(sites, q.Sites), older: true}
+// ReportFromOlderVersion returns the report of a node whose version has only alerts without IDs, and destinations.
+func ReportFromOlderVersion(alerts []api.Alert, sites []api.Site, q ReportRequest) Report {
+	report := Report{Sites: selectSites(sites, q.Sites), fromOlderVersion: true}
 	for _, a := range alerts {
 		if a.Name == nodeDown || a.Name == shardWithoutLeader || isSiteAlert(a) {
 			continue // this node finds these itself
@@ -64,12 +64,12 @@ func OlderReport(alerts []api.Alert, sites []api.Site, q Request) Report {
 }
 
 // Report answers another node's request.
-func (w *Watcher) Report(q Request) Report {
+func (w *Watcher) Report(q ReportRequest) Report {
 	w.mu.Lock()
 	report := w.report
 	w.mu.Unlock()
 	report.Sites = selectSites(w.o.Sites(q.Sites, maxReportedSites), q.Sites)
-	report.Activity, report.Cursor = w.o.Activity.changes(q.Cursor)
+	report.Activity, report.Cursor = w.o.Activity.changesSince(q.Cursor)
 	if q.FlowCursor != nil {
 		report.Flow, report.FlowCursor = w.o.Flow.Changes(*q.FlowCursor)
 	}
@@ -82,17 +82,17 @@ func (w *Watcher) Report(q Request) Report {
 // cursors holds the positions that a peer has last reported.
 type cursors struct{ activity, flow int64 }
 
-// evidence is the result of a fetch.
-type evidence struct {
+// observations is the result of a fetch.
+type observations struct {
 	// reports holds those of the peers that have responded.
 	reports map[string]Report
 	// complete means that every live peer has sent its activity.
 	complete bool
 	// sites combines the destinations of all nodes, and localSites holds this node's.
 	sites, localSites []api.Site
-	// troubled lists the keys for the next Request.
-	troubled []string
-	queued   Queued
+	// failingSiteKeys lists the keys for the next ReportRequest.
+	failingSiteKeys []string
+	queued          QueueCounts
 	// backlog is nil if it is unknown. It is not read again before nextBacklog.
 	backlog     *api.Backlog
 	nextBacklog time.Time
@@ -103,15 +103,15 @@ type evidence struct {
 	// entry for each address that this node is probing.
 	members   []api.Node
 	addresses []api.FloatingAddress
-	probes    map[string]probe
+	probes    map[string]probeResult
 }
 
 // fetch collects the reports of the live peers, and updates w.evidence.
 func (w *Watcher) fetch(ctx context.Context) {
-	e := &w.evidence
-	asked := e.troubled
-	e.reports, e.complete = w.fetchReports(ctx, asked)
-	e.localSites = selectSites(w.o.Sites(asked, maxReportedSites), asked)
+	e := &w.observations
+	requestedSites := e.failingSiteKeys
+	e.reports, e.complete = w.fetchReports(ctx, requestedSites)
+	e.localSites = selectSites(w.o.Sites(requestedSites, maxReportedSites), requestedSites)
 	e.queued = w.queued
 	byNode := map[string]*api.Sites{w.o.Node: {Sites: e.localSites}}
 	for node, report := range e.reports {
@@ -130,10 +130,10 @@ func (w *Watcher) fetch(ctx context.Context) {
 	})
 	w.deadLetterCount.Store(e.queued.DeadLetters)
 	w.o.Activity.prune(w.o.Expected())
-	e.troubled = troubledKeys(byNode, w.list)
+	e.failingSiteKeys = failingSiteKeys(byNode, w.list)
 	// A node that was not asked about a third party may have delivered there.
 	e.sites = slices.DeleteFunc(api.MergeSites(byNode), func(x api.Site) bool {
-		return len(e.reports) > 0 && !isConfigured(&x) && !slices.Contains(asked, x.Key)
+		return len(e.reports) > 0 && !isConfigured(&x) && !slices.Contains(requestedSites, x.Key)
 	})
 	w.fetchAddresses(ctx)
 	w.fetchBacklog(ctx)
@@ -153,10 +153,10 @@ func (w *Watcher) fetchReports(ctx context.Context, sites []string) (reports map
 		}
 		calls.Go(func() {
 			last := w.cursors[node]
-			report, err := w.o.Fetch(ctx, node, Request{Sites: sites, Cursor: last.activity, FlowCursor: &last.flow})
+			report, err := w.o.Fetch(ctx, node, ReportRequest{Sites: sites, Cursor: last.activity, FlowCursor: &last.flow})
 			mu.Lock()
 			defer mu.Unlock()
-			complete = complete && err == nil && !report.older
+			complete = complete && err == nil && !report.fromOlderVersion
 			if err == nil {
 				reports[node] = report
 			}

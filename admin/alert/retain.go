@@ -18,8 +18,8 @@ const (
 	restartTime = time.Minute
 	// idleFaultTime is how long a restarted node that gets no mail is assumed to be still unable to deliver.
 	idleFaultTime = time.Hour
-	// shardSubject precedes a shard's number in a subject.
-	shardSubject = "shard "
+	// shardSubjectPrefix precedes a shard's number in a subject.
+	shardSubjectPrefix = "shard "
 )
 
 // retainer decides whether the alerts that nobody observes any longer have ended.
@@ -33,7 +33,7 @@ type retainer struct {
 }
 
 // retain returns the alerts from before that are not among the current ones, but have not been shown to be over.
-func (k *retainer) retain(r *round, before, current []api.Alert) (kept []api.Alert) {
+func (k *retainer) retain(r *evaluation, before, current []api.Alert) (kept []api.Alert) {
 	layout := fmt.Sprint(r.cluster.Leaders, slices.Sorted(maps.Keys(r.reports)))
 	if layout != k.layout || slices.Contains(slices.Collect(maps.Values(r.cluster.Leaders)), "") {
 		k.layout = layout
@@ -52,7 +52,7 @@ func (k *retainer) retain(r *round, before, current []api.Alert) (kept []api.Ale
 		}
 		missingSince[a.Key()] = since
 		a.Unconfirmed = true
-		if a.Node == k.node && (a.Name == memoryShort || a.Name == filesShort) {
+		if a.Node == k.node && (a.Name == memoryLow || a.Name == descriptorsLow) {
 			a.Impact = "" // the node has restarted, and the verdict must not say that it still refuses clients
 		}
 		kept = append(kept, a)
@@ -65,7 +65,7 @@ func (k *retainer) retain(r *round, before, current []api.Alert) (kept []api.Ale
 func (k *retainer) isSettled(now time.Time) bool { return now.Sub(k.stableSince) >= settleTime }
 
 // hasEnded reports whether an alert is over that nobody has observed for the given time.
-func (k *retainer) hasEnded(r *round, a api.Alert, current []api.Alert, missing time.Duration) bool {
+func (k *retainer) hasEnded(r *evaluation, a api.Alert, current []api.Alert, missingFor time.Duration) bool {
 	switch {
 	case IsNoticeRule(a.Name): // an older version has raised it
 		return true
@@ -73,7 +73,7 @@ func (k *retainer) hasEnded(r *round, a api.Alert, current []api.Alert, missing 
 		return false
 	case a.Name == nodeCannotDeliver && a.Node == k.node && a.Unconfirmed && r.now.Sub(a.Since.Time) < r.uptime:
 		// The previous case has retained it, not a restart. Another node may know of later failures.
-		return r.heldFor("repaired/"+a.ID) >= 2*fetchInterval
+		return r.conditionDuration("repaired/"+a.ID) >= 2*fetchInterval
 	case a.Name == keepalivedFails && a.Node == k.node:
 		return r.isKeepalivedRepaired(a)
 	case !isShared(a) && a.Node == k.node:
@@ -84,18 +84,18 @@ func (k *retainer) hasEnded(r *round, a api.Alert, current []api.Alert, missing 
 		return reported || !member
 	case isSiteAlert(a) && hasDelivery(r.sites, a.Since.Time, func(x api.Site) bool { return x.Key == a.Subject }):
 		// A hop that refuses to relay still accepts its own domains, so a new leader needs time to try.
-		return k.isSettled(r.now) || missing >= 2*fetchInterval
+		return k.isSettled(r.now) || missingFor >= 2*fetchInterval
 	case isSiteAlert(a):
-		return k.isSettled(r.now) && missing >= quietPeriod && !r.mayHaveMailFor(a)
+		return k.isSettled(r.now) && missingFor >= quietPeriod && !r.mayHaveMailFor(a)
 	case a.Name == mailFails:
-		return missing >= 2*fetchInterval // another node may know of later failures
+		return missingFor >= 2*fetchInterval // another node may know of later failures
 	case a.Name == singleCopy:
-		return missing >= fetchInterval // every node observes it, whichever nodes lead
+		return missingFor >= fetchInterval // every node observes it, whichever nodes lead
 	case a.Name == deadLetters:
 		return r.deadLetters != nil && r.deadLetters.complete
 	case a.Name == shardWithoutLeader:
 		for shard, leader := range r.cluster.Leaders {
-			if a.Subject == fmt.Sprint(shardSubject, shard) {
+			if a.Subject == fmt.Sprint(shardSubjectPrefix, shard) {
 				return leader != ""
 			}
 		}
@@ -106,8 +106,8 @@ func (k *retainer) hasEnded(r *round, a api.Alert, current []api.Alert, missing 
 }
 
 // hasEndedWithRestart reports whether an alert is over that this node had before it restarted.
-func (r *round) hasEndedWithRestart(a api.Alert) bool {
-	host, atHop := strings.CutPrefix(a.Subject, hopSubject)
+func (r *evaluation) hasEndedWithRestart(a api.Alert) bool {
+	host, atHop := strings.CutPrefix(a.Subject, hopSubjectPrefix)
 	switch {
 	case a.Name == cannotRestart: // the restart has disproved it
 		return true
@@ -122,6 +122,6 @@ func (r *round) hasEndedWithRestart(a api.Alert) bool {
 // hasDelivery reports whether a matching destination has accepted mail after the given time.
 func hasDelivery(sites []api.Site, after time.Time, match func(api.Site) bool) bool {
 	return slices.ContainsFunc(sites, func(x api.Site) bool {
-		return match(x) && x.Recent != nil && x.Recent.Delivered != nil && x.Recent.Delivered.After(after)
+		return match(x) && x.Recent != nil && x.Recent.DeliveredAt != nil && x.Recent.DeliveredAt.After(after)
 	})
 }

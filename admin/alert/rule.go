@@ -15,8 +15,8 @@ type Rule struct {
 	Name string
 	// Critical marks a critical alert, and Notice a rule that notifies nobody. All others are warnings.
 	Critical, Notice bool
-	// Counts marks a rule whose metric counts separate problems, so that an increase is announced again.
-	Counts bool
+	// CountsProblems marks a rule whose metric counts separate problems, so that an increase is announced again.
+	CountsProblems bool
 	// FollowsFrom optionally names an alert. While the same node has that one, this one is only a notice.
 	FollowsFrom string
 	// ClusterWide marks an alert about the whole cluster, which is shown once instead of per node.
@@ -53,14 +53,14 @@ type Repair struct {
 // problemMetric is the metric that exports the list of problems.
 const problemMetric = "quorumta_problem_seconds"
 
-// listed returns the condition that the list of problems contains the named alert.
-func listed(name, maxBy string) Condition {
+// alertListedCondition returns the condition that the list of problems contains the named alert.
+func alertListedCondition(name, maxBy string) Condition {
 	where := []Match{{Label: "alert", Values: []string{name}}, {Label: "severity", Values: []string{"notice"}, Not: true}}
 	return Condition{Metric: problemMetric, Where: where, Comparison: Above, MaxBy: maxBy}
 }
 
-// noticed returns the condition that the list of problems contains the named notice.
-func noticed(name, maxBy string) Condition {
+// noticeListedCondition returns the condition that the list of problems contains the named notice.
+func noticeListedCondition(name, maxBy string) Condition {
 	return Condition{Metric: problemMetric, Where: []Match{{Label: "alert", Values: []string{name}}}, Comparison: Above, MaxBy: maxBy}
 }
 
@@ -76,7 +76,7 @@ func (r Rule) Query() string {
 		return r.When.Query()
 	}
 	return fmt.Sprintf("(%s) unless on (job, instance) (%s{alert=%q} unless on (job, instance) %s)",
-		r.When.Query(), problemMetric, r.Name, listed(r.Name, "").Query())
+		r.When.Query(), problemMetric, r.Name, alertListedCondition(r.Name, "").Query())
 }
 
 // ruleNamed returns the rule with the given name, or the zero Rule.
@@ -125,15 +125,15 @@ const (
 	Ratio
 )
 
-// window is the period of Increased, and ratioWindow that of Ratio.
+// increaseWindow is the period of Increased, and ratioWindow that of Ratio.
 const (
-	window      = 10 * time.Minute
-	ratioWindow = 5 * time.Minute
+	increaseWindow = 10 * time.Minute
+	ratioWindow    = 5 * time.Minute
 )
 
 // Query returns the condition as a PromQL expression.
 func (c Condition) Query() string {
-	m := c.Metric + selector(c.Where)
+	m := c.Metric + promQLSelector(c.Where)
 	if c.MaxBy != "" {
 		m = fmt.Sprintf("max by (job, %s) (%s)", c.MaxBy, m)
 	}
@@ -154,7 +154,7 @@ func (c Condition) Query() string {
 // Describe returns a short, readable form of the condition in Markdown.
 func (c Condition) Describe() string {
 	limit := strconv.FormatFloat(c.Limit, 'f', -1, 64)
-	m := "`" + c.Metric + selector(c.Where) + "`"
+	m := "`" + c.Metric + promQLSelector(c.Where) + "`"
 	if c.Divisor != "" {
 		m += " / `" + c.Divisor + "`"
 	}
@@ -177,8 +177,8 @@ func (c Condition) divisor() string {
 	return " / " + c.Divisor
 }
 
-// selector formats label matches as a PromQL selector.
-func selector(matchers []Match) string {
+// promQLSelector formats label matches as a PromQL selector.
+func promQLSelector(matchers []Match) string {
 	if len(matchers) == 0 {
 		return ""
 	}

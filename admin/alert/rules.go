@@ -7,13 +7,13 @@ const (
 	singleCopy             = "QuorumtaSingleCopy"
 	cannotRestart          = "QuorumtaCannotRestart"
 	nodeNotReady           = "QuorumtaNodeNotReady"
-	memoryShort            = "QuorumtaMemoryShort"
-	filesShort             = "QuorumtaFilesShort"
+	memoryLow              = "QuorumtaMemoryShort"
+	descriptorsLow         = "QuorumtaFilesShort"
 	mailIsOld              = "QuorumtaMailIsOld"
 	nodeDown               = "QuorumtaNodeDown"
 	shardWithoutLeader     = "QuorumtaShardWithoutLeader"
 	nodeCannotDeliver      = "QuorumtaNodeCannotDeliver"
-	nextHostAway           = "QuorumtaNextHostAway"
+	nextHopDown            = "QuorumtaNextHostAway"
 	nextHopRefuses         = "QuorumtaNextHopRefuses"
 	nextHopDefers          = "QuorumtaNextHopDefers"
 	siteFails              = "QuorumtaSiteFails"
@@ -58,28 +58,28 @@ var Rules = []Rule{
 	},
 	{
 		Name: addressUnheld, Shared: true, Derived: true, Critical: true,
-		When:      listed(addressUnheld, "subject"),
+		When:      alertListedCondition(addressUnheld, "subject"),
 		Summary:   "No node holds the floating address {subject}",
 		Action:    "Its clients cannot connect. Run quorumta cluster status to see the cause on each node, and the command that repairs it.",
 		DocAnchor: "the-floating-address-fails",
 	},
 	{
 		Name: addressContested, Shared: true, Derived: true,
-		When:      listed(addressContested, "subject"),
+		When:      alertListedCondition(addressContested, "subject"),
 		Summary:   "Several nodes hold the floating address {subject}",
 		Action:    "A firewall probably blocks VRRP. Allow IP protocol 112 to 224.0.0.18 on every node, for example with firewall-cmd --add-protocol=vrrp or nft insert rule inet filter input ip protocol vrrp accept, and make the rule permanent.",
 		DocAnchor: "the-floating-address-fails",
 	},
 	{
 		Name: keepalivedFails, Derived: true,
-		When:      listed(keepalivedFails, ""),
+		When:      alertListedCondition(keepalivedFails, ""),
 		Summary:   "The node cannot take the floating address {subject}",
 		Action:    "Its keepalived is stopped, lacks its interface or checks the wrong port. Run quorumta cluster status to see which, and the command that repairs it.",
 		DocAnchor: "the-floating-address-fails",
 	},
 	{
 		Name: addressNotSetUp, Derived: true, Notice: true,
-		When:      noticed(addressNotSetUp, ""),
+		When:      noticeListedCondition(addressNotSetUp, ""),
 		Summary:   "The node is not set up for the floating address {subject} of its subnet",
 		Action:    "Run quorumta cluster status to see the command that sets it up.",
 		DocAnchor: "the-floating-address-fails",
@@ -157,7 +157,7 @@ var Rules = []Rule{
 	},
 	{
 		Name: mailIsOld, Shared: true, Derived: true,
-		When:      listed(mailIsOld, "subject"),
+		When:      alertListedCondition(mailIsOld, "subject"),
 		Summary:   "Mail of application {subject} has been deferred for more than a day",
 		Action:    "Run quorumta queue list --age 1d --app NAME to see why. Fix the cause, or reroute or bounce the mail.",
 		DocAnchor: "why-a-message-is-deferred",
@@ -178,7 +178,7 @@ var Rules = []Rule{
 	},
 	{
 		Name: deadLetters, Shared: true, Derived: true,
-		When:      listed(deadLetters, "subject"),
+		When:      alertListedCondition(deadLetters, "subject"),
 		Summary:   "Application {subject} has dead letters",
 		Action:    "This mail has failed, and its senders were not told. Run quorumta queue dead-letters to see why. Fix the cause and run quorumta queue resend --dead-letters --app NAME, or delete mail for wrong addresses with quorumta queue dismiss.",
 		DocAnchor: "there-are-dead-letters",
@@ -297,7 +297,7 @@ var Rules = []Rule{
 		DocAnchor: "no-quorum",
 	},
 	{
-		Name: "QuorumtaReplicaSetAside", Counts: true, For: time.Minute,
+		Name: "QuorumtaReplicaSetAside", CountsProblems: true, For: time.Minute,
 		When:      Condition{Metric: "quorumta_raft_replicas_set_aside", Comparison: Above},
 		Summary:   "A replica that was set aside may hold mail that the cluster lacks",
 		Action:    "On this node, run quorumta queue import on the subdirectory set-aside of the data directory.",
@@ -339,14 +339,14 @@ var Rules = []Rule{
 		DocAnchor: "a-clock-is-wrong",
 	},
 	{
-		Name: memoryShort, For: 2 * time.Minute,
+		Name: memoryLow, For: 2 * time.Minute,
 		When:      Condition{Metric: "quorumta_memory_pressure_ratio", Comparison: Above, Limit: 0.85},
 		Summary:   "Memory is running low: the node is refusing new clients, or soon will",
 		Action:    "Give the node more memory and raise GOMEMLIMIT, or find out what is filling the queue.",
 		DocAnchor: "clients-are-rejected",
 	},
 	{
-		Name: filesShort, For: 2 * time.Minute,
+		Name: descriptorsLow, For: 2 * time.Minute,
 		When:      Condition{Metric: "quorumta_open_files_pressure_ratio", Comparison: Above, Limit: 0.7},
 		Summary:   "File descriptors are running low: the node is refusing new clients, or soon will",
 		Action:    "Raise LimitNOFILE in the node's systemd unit.",

@@ -8,30 +8,30 @@ import (
 
 // Shortage says for lack of which resources a node is refusing all new clients.
 type Shortage struct {
-	Memory, Files bool
+	Memory, Descriptors bool
 	// Withdrawn is set if the node reports that it is not ready, so that its clients go to another.
 	Withdrawn bool
 }
 
 // withShortage returns a node's problems, in which those about an exhausted resource say that it refuses clients.
-func (r *round) withShortage(problems []api.Alert, node string, s Shortage) []api.Alert {
+func (r *evaluation) withShortage(problems []api.Alert, node string, s Shortage) []api.Alert {
 	add := func(name, resource string) {
 		id := name + "/" + node
-		held := r.heldFor(id)
-		a := newDerived(name, id, node, "", r.now.Add(-held))
+		held := r.conditionDuration(id)
+		a := newDerivedAlert(name, id, node, "", r.now.Add(-held))
 		a.Node = node
 		a.Impact = "Node " + node + " is refusing new clients: it is short of " + resource
 		a.Summary = a.Impact
 		a.Notice = held < quietPeriod && !r.open.has(id)
-		a.Critical = !s.Withdrawn && r.heldFor("alone/"+id) >= quietPeriod
+		a.Critical = !s.Withdrawn && r.conditionDuration("alone/"+id) >= quietPeriod
 		problems = slices.DeleteFunc(problems, func(b api.Alert) bool { return b.ID == id })
 		problems = append(problems, a)
 	}
 	if s.Memory {
-		add(memoryShort, "memory")
+		add(memoryLow, "memory")
 	}
-	if s.Files {
-		add(filesShort, "file descriptors")
+	if s.Descriptors {
+		add(descriptorsLow, "file descriptors")
 	}
 	return problems
 }

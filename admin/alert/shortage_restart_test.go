@@ -8,8 +8,8 @@ import (
 )
 
 func TestRestartedNodeIsNotSaidToRefuseClients(t *testing.T) {
-	r := &round{evidence: &evidence{}, now: time.Now()}
-	stored := api.Alert{ID: memoryShort + "/n1", Name: memoryShort, Node: "n1", Impact: "Node n1 is refusing new clients", Unconfirmed: true}
+	r := &evaluation{observations: &observations{}, now: time.Now()}
+	stored := api.Alert{ID: memoryLow + "/n1", Name: memoryLow, Node: "n1", Impact: "Node n1 is refusing new clients", Unconfirmed: true}
 	kept := (&retainer{node: "n1"}).retain(r, []api.Alert{stored}, nil)
 	if len(kept) != 1 || kept[0].Impact != "" {
 		t.Errorf("retained %+v, want the alert without an impact", kept)

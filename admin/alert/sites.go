@@ -26,17 +26,17 @@ const (
 
 // isSiteAlert reports whether a is about a destination.
 func isSiteAlert(a api.Alert) bool {
-	return slices.Contains([]string{nextHopRefuses, nextHopDefers, nextHostAway, siteFails}, a.Name)
+	return slices.Contains([]string{nextHopRefuses, nextHopDefers, nextHopDown, siteFails}, a.Name)
 }
 
 // isConfigured reports whether x is a configured next hop or a local transport, as opposed to a third party.
-func isConfigured(x *api.Site) bool {
-	return len(x.Hosts) == 0 || (x.Recent != nil && x.Recent.Configured)
+func isConfigured(site *api.Site) bool {
+	return len(site.Hosts) == 0 || (site.Recent != nil && site.Recent.Configured)
 }
 
-// isTroubled reports whether a node's last attempt at x has failed, and that still matters.
-func isTroubled(x *api.Site) bool {
-	return x.Hang != nil || ((x.Failing != nil || x.LastFailure() != nil) && (x.Recent == nil || !x.Recent.Stale))
+// hasRecentFailure reports whether a node's last attempt at x has failed, and that still matters.
+func hasRecentFailure(site *api.Site) bool {
+	return site.Hang != nil || ((site.FailingSince != nil || site.LastFailure() != nil) && (site.Recent == nil || !site.Recent.Stale))
 }
 
 // isTransactionError reports whether errors of a kind are a reply to a sender, recipient or message.
@@ -50,12 +50,12 @@ func isSessionError(kind string) bool {
 }
 
 // selectSites returns the destinations for a report, worst first. It reorders all.
-func selectSites(all []api.Site, asked []string) (selected []api.Site) {
+func selectSites(all []api.Site, requestedKeys []string) (selected []api.Site) {
 	weight := func(x *api.Site) int {
 		switch {
 		case x.IsProblem():
 			return 2 + x.Waiting
-		case isTroubled(x):
+		case hasRecentFailure(x):
 			return 1
 		}
 		return 0
@@ -64,8 +64,8 @@ func selectSites(all []api.Site, asked []string) (selected []api.Site) {
 	count := map[bool]int{}
 	for _, x := range all {
 		configured := isConfigured(&x)
-		unasked := (configured || isTroubled(&x)) && count[configured] < maxReportedSites
-		if unasked || slices.Contains(asked, x.Key) {
+		unrequested := (configured || hasRecentFailure(&x)) && count[configured] < maxReportedSites
+		if unrequested || slices.Contains(requestedKeys, x.Key) {
 			count[configured]++
 			selected = append(selected, x)
 		}
@@ -73,11 +73,11 @@ func selectSites(all []api.Site, asked []string) (selected []api.Site) {
 	return selected
 }
 
-// troubledKeys returns the keys of each node's worst destinations, and of those that have an alert in the list.
-func troubledKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string) {
+// failingSiteKeys returns the keys of each node's worst destinations, and of those that have an alert in the list.
+func failingSiteKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string) {
 	for _, s := range byNode {
 		for _, x := range s.Sites[:min(len(s.Sites), maxReportedSites)] {
-			if isTroubled(&x) {
+			if hasRecentFailure(&x) {
 				keys = append(keys, x.Key)
 			}
 		}
@@ -92,7 +92,7 @@ func troubledKeys(byNode map[string]*api.Sites, list []api.Alert) (keys []string
 }
 
 // siteProblems returns the entries for the destinations that accept no mail.
-func (r *round) siteProblems() (found []api.Alert) {
+func (r *evaluation) siteProblems() (found []api.Alert) {
 	thirdParties := 0
 	for _, x := range r.sites {
 		suspended := x.MailSuspended
@@ -113,7 +113,7 @@ func (r *round) siteProblems() (found []api.Alert) {
 		}
 		for _, name := range names {
 			a := o.alert(name, r.queued)
-			a.Critical = a.Critical && (o.last.Error != "content" || !r.flow.IsPersonal(failingSiteNames(a), o.since))
+			a.Critical = a.Critical && (o.last.Error != "content" || !r.flow.RejectsOnlyOneSender(failingSiteNames(a), o.since))
 			found = append(found, a)
 		}
 		if len(names) == 0 && !suspended {
@@ -133,22 +133,22 @@ type outage struct {
 }
 
 // newOutage describes x, which has a problem.
-func (r *round) newOutage(x *api.Site) *outage {
-	o := &outage{site: x, id: api.SiteProblemID(x.Key), since: r.now}
-	recent := cmp.Or(x.Recent, &api.SiteOutcomes{})
-	if start := cmp.Or(x.Failing, recent.Since); start != nil && !start.IsZero() {
+func (r *evaluation) newOutage(site *api.Site) *outage {
+	o := &outage{site: site, id: api.SiteProblemID(site.Key), since: r.now}
+	recent := cmp.Or(site.Recent, &api.SiteOutcomes{})
+	if start := cmp.Or(site.FailingSince, recent.Since); start != nil && !start.IsZero() {
 		o.since = start.Time
 	}
 	o.since = r.open.start(o.id, o.since)
-	if x.Hang != nil {
-		o.last = api.SiteReply{Error: x.Hang.Error, Reply: api.NotResponding}
+	if site.Hang != nil {
+		o.last = api.SiteReply{Error: site.Hang.Error, Reply: api.NotResponding}
 		return o
 	}
-	if state := x.State(); state != api.SiteFailing && state != api.SiteLimiting {
-		o.last = *x.LastFailure()
+	if state := site.State(); state != api.SiteFailing && state != api.SiteLimiting {
+		o.last = *site.LastFailure()
 		return o
 	}
-	_, reply, _ := strings.Cut(x.Reason, ": ")
+	_, reply, _ := strings.Cut(site.Reason, ": ")
 	isLater := func(s api.SiteReply) bool {
 		return isTransactionError(recent.Error) && !s.Ordinary && s.At.After(o.since)
 	}
@@ -167,7 +167,7 @@ func (r *round) newOutage(x *api.Site) *outage {
 
 // alertNames returns the rules that an outage matches, the most specific one first. Delivery decides whether the
 // destination as a whole is failing.
-func (r *round) alertNames(o *outage) (names []string) {
+func (r *evaluation) alertNames(o *outage) (names []string) {
 	x := o.site
 	if x.State() != api.SiteFailing {
 		return nil
@@ -176,8 +176,8 @@ func (r *round) alertNames(o *outage) (names []string) {
 		return nil
 	}
 	age := r.now.Sub(o.since)
-	doubtful := o.isContradicted() && !r.open.has(o.id) && r.heldFor(o.id) < outageDelay
-	if isConfigured(x) && !doubtful {
+	isUncertain := o.isContradicted() && !r.open.has(o.id) && r.conditionDuration(o.id) < outageDelay
+	if isConfigured(x) && !isUncertain {
 		limited := x.Recent != nil && x.Recent.Limited
 		defers := (limited || isTransactionError(o.last.Error)) && strings.HasPrefix(o.last.Reply, "4")
 		if defers && age >= outageDelay {
@@ -187,7 +187,7 @@ func (r *round) alertNames(o *outage) (names []string) {
 			names = append(names, nextHopRefuses)
 		}
 		if age >= outageDelay {
-			names = append(names, nextHostAway)
+			names = append(names, nextHopDown)
 		}
 	}
 	if age >= longOutage {
@@ -197,13 +197,15 @@ func (r *round) alertNames(o *outage) (names []string) {
 }
 
 // isOutage reports whether the hanging sessions of x cannot be blamed on a few messages.
-func isOutage(x *api.Site) bool { return x.Hang.Sessions+x.Waiting >= api.MinConsecutiveFailures }
+func isOutage(site *api.Site) bool {
+	return site.Hang.Sessions+site.Waiting >= api.MinConsecutiveFailures
+}
 
 // isContradicted reports whether some node has delivered to the destination since another one began to fail.
 // That node may not have tried again since the repair.
 func (o *outage) isContradicted() bool {
 	recent := o.site.Recent
-	return recent != nil && recent.Delivered != nil && recent.Delivered.After(o.since)
+	return recent != nil && recent.DeliveredAt != nil && recent.DeliveredAt.After(o.since)
 }
 
 // displayName returns the destination's hosts, without the settings that complete its key.
@@ -223,10 +225,10 @@ func (o *outage) reply() string {
 }
 
 // alert returns the named alert for the outage.
-func (o *outage) alert(name string, queued Queued) api.Alert {
-	a := newDerived(name, o.id, o.displayName(), o.reply(), o.since)
+func (o *outage) alert(name string, queued QueueCounts) api.Alert {
+	a := newDerivedAlert(name, o.id, o.displayName(), o.reply(), o.since)
 	a.Subject = o.site.Key
-	if name == nextHostAway && mailflow.ReplyCodes(a.Reply) != "" { // the host is running
+	if name == nextHopDown && mailflow.ReplyCodes(a.Reply) != "" { // the host is running
 		a.Action = ruleNamed(nextHopDefers).Action
 	}
 	if isConfigured(o.site) && o.site.State() == api.SiteFailing {
@@ -236,7 +238,7 @@ func (o *outage) alert(name string, queued Queued) api.Alert {
 	if o.site.State() == api.SiteRejecting {
 		a.Action = "These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it."
 	}
-	if name == nextHostAway {
+	if name == nextHopDown {
 		a.Count = queued.Due + queued.Deferred
 	}
 	if a.Count > 1 {
@@ -264,7 +266,7 @@ func withoutQueueSize(list []api.Alert) []api.Alert {
 
 // notice returns the entry for an outage that raises no alert.
 func (o *outage) notice() api.Alert {
-	a := o.alert(siteFails, Queued{})
+	a := o.alert(siteFails, QueueCounts{})
 	a.Name = "QuorumtaSiteTrouble"
 	a.Summary = "Destination " + o.displayName() + " is " + string(o.site.State())
 	if o.site.Hang != nil {

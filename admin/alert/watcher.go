@@ -25,7 +25,7 @@ type Options struct {
 	// Cluster returns this node's view of the cluster.
 	Cluster func() Cluster
 	// Fetch returns another node's report. It is called concurrently, and must return when ctx is done.
-	Fetch func(ctx context.Context, node string, q Request) (Report, error)
+	Fetch func(ctx context.Context, node string, q ReportRequest) (Report, error)
 	// Sites returns at least this node's configured destinations, those with the given keys, and the limit worst others.
 	// It is called concurrently.
 	Sites func(keys []string, limit int) []api.Site
@@ -37,7 +37,7 @@ type Options struct {
 	Activity *Activity
 	Expected func() map[string]time.Duration
 	// Flow holds the recent results of mail.
-	Flow *mailflow.Record
+	Flow *mailflow.Tracker
 	// DeadLetters returns the cluster's dead letters or, with an error, some of them. It must return when ctx is done.
 	DeadLetters func(ctx context.Context) ([]DeadLetter, error)
 	// OldMail returns the old mail of the shards that this node leads. It must return when ctx is done.
@@ -78,8 +78,8 @@ const (
 
 // Watcher maintains the list of problems. Except for Run and Evaluate, its methods are safe for concurrent use.
 type Watcher struct {
-	o       Options
-	created time.Time
+	o         Options
+	createdAt time.Time
 	// watched is set if somebody has asked for the list since the last fetch.
 	watched atomic.Bool
 	// deadLetterCount is the number of dead letters that the leaders report, and deadLetters the last scan, or nil.
@@ -89,13 +89,13 @@ type Watcher struct {
 	oldMail atomic.Pointer[[]OldMail]
 
 	// The goroutine in Run owns these fields.
-	started   time.Time
+	startedAt time.Time
 	evaluator evaluator
 	// measured holds the problems that this node's metrics show, and queued the size of its shards' queues.
-	measured []api.Alert
-	queued   Queued
-	evidence evidence
-	cursors  map[string]cursors
+	measured     []api.Alert
+	queued       QueueCounts
+	observations observations
+	cursors      map[string]cursors
 	// pending records since when the conditions have held that must last before they are alerts.
 	pending  map[string]time.Time
 	retainer retainer
@@ -137,14 +137,14 @@ func New(o Options) *Watcher {
 		o.Activity = NewActivity()
 	}
 	if o.Flow == nil {
-		o.Flow = mailflow.NewRecord()
+		o.Flow = mailflow.NewTracker()
 	}
 	if o.DeadLetters == nil {
 		o.DeadLetters = func(context.Context) ([]DeadLetter, error) { return nil, nil }
 	}
 	w := &Watcher{
-		o: o, created: time.Now(), cursors: map[string]cursors{}, failingAt: map[string]time.Time{},
-		evaluator: evaluator{node: o.Node, readings: map[string][]reading{}, increasedAt: map[string]time.Time{}},
+		o: o, createdAt: time.Now(), cursors: map[string]cursors{}, failingAt: map[string]time.Time{},
+		evaluator: evaluator{node: o.Node, samples: map[string][]counterSample{}, increasedAt: map[string]time.Time{}},
 		retainer:  retainer{node: o.Node},
 	}
 	w.restore()
@@ -157,14 +157,14 @@ func (w *Watcher) Run(ctx context.Context) error {
 	defer background.Wait()
 	background.Go(func() { w.scanDeadLetters(ctx) })
 	background.Go(func() { w.scanOldMail(ctx) })
-	background.Go(func() { w.keepSaved(ctx) }) // a hung disk must not stop the alerts
+	background.Go(func() { w.saveLoop(ctx) }) // a hung disk must not stop the alerts
 	tick := timeutil.NewAlignedTicker(time.Second)
 	defer tick.Stop()
-	var fetched, evaluated, leaderlessAt time.Time
+	var fetchedAt, evaluatedAt, leaderlessAt time.Time
 	for {
 		now := time.Now().Round(time.Second)
-		if w.watched.Swap(false) || !w.Ready() || now.Sub(fetched).Abs() >= fetchInterval {
-			fetched = now
+		if w.watched.Swap(false) || !w.Ready() || now.Sub(fetchedAt).Abs() >= fetchInterval {
+			fetchedAt = now
 			w.fetch(ctx)
 		}
 		if ctx.Err() != nil {
@@ -173,10 +173,10 @@ func (w *Watcher) Run(ctx context.Context) error {
 		if slices.Contains(slices.Collect(maps.Values(w.o.Cluster().Leaders)), "") {
 			leaderlessAt = now
 		} else if now.Sub(leaderlessAt) <= recoveryTime && slices.ContainsFunc(w.measured, isAboutQuorum) {
-			evaluated = time.Time{}
+			evaluatedAt = time.Time{}
 		}
-		if now.Sub(evaluated).Abs() >= evalInterval {
-			evaluated = now
+		if now.Sub(evaluatedAt).Abs() >= evalInterval {
+			evaluatedAt = now
 			w.Evaluate(time.Now())
 		} else {
 			w.update(time.Now())
@@ -199,20 +199,20 @@ func (w *Watcher) Ready() bool {
 	return w.report.Ready
 }
 
-// List returns the alerts of all nodes, critical ones first, followed by the notices. A problem has an entry for each
+// Problems returns the alerts of all nodes, critical ones first, followed by the notices. A problem has an entry for each
 // alert name and reporting node; see Merge.
-func (w *Watcher) List() []api.Alert {
+func (w *Watcher) Problems() []api.Alert {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.list)
 }
 
-// All is List without the notices.
-func (w *Watcher) All() []api.Alert { return filter(w.List(), isAlert) }
+// Alerts is Problems without the notices.
+func (w *Watcher) Alerts() []api.Alert { return filterAlerts(w.Problems(), isAlert) }
 
-// Local is All without the alerts that belong to other nodes.
-func (w *Watcher) Local() []api.Alert {
-	return filter(w.All(), func(a api.Alert) bool { return a.Node == "" || a.Node == w.o.Node })
+// LocalAlerts is Alerts without the alerts that belong to other nodes.
+func (w *Watcher) LocalAlerts() []api.Alert {
+	return filterAlerts(w.Alerts(), func(a api.Alert) bool { return a.Node == "" || a.Node == w.o.Node })
 }
 
 // FillStatus adds the list to a status. Since somebody is watching, the next fetch follows within a second.
@@ -221,12 +221,12 @@ func (w *Watcher) FillStatus(s *api.Status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	list := withoutQueueSize(w.list)
-	s.Alerts = append(s.Alerts, filter(list, isAlert)...)
+	s.Alerts = append(s.Alerts, filterAlerts(list, isAlert)...)
 	s.Problems = Merge(list)
 	for i, a := range s.Problems {
 		s.Problems[i].Severity = Severity(a)
 	}
-	s.Starting = time.Since(w.created) < evalInterval
+	s.Starting = time.Since(w.createdAt) < evalInterval
 	s.ProblemsUnknown = !w.report.Ready || w.partial
 }
 
@@ -240,49 +240,49 @@ func (w *Watcher) Evaluate(now time.Time) {
 	for _, f := range families {
 		byName[f.GetName()] = f
 	}
-	found := w.evaluator.evaluate(byName, startsOf(w.list), now)
+	found := w.evaluator.evaluate(byName, alertStartsOf(w.list), now)
 	if err != nil { // a metric that could not be read ends nothing
-		found = append(found, filter(w.measured, func(a api.Alert) bool {
+		found = append(found, filterAlerts(w.measured, func(a api.Alert) bool {
 			return len(findSeries(byName, ruleNamed(a.Name).When.Metric, nil)) == 0
 		})...)
 	}
 	w.measured = found
 	count := func(state string) uint64 {
-		return uint64(sum(findSeries(byName, "quorumta_queue_messages", []Match{{Label: "state", Values: []string{state}}})))
+		return uint64(sumSeries(findSeries(byName, "quorumta_queue_messages", []Match{{Label: "state", Values: []string{state}}})))
 	}
-	w.queued = Queued{Due: count("due"), Deferred: count("deferred")}
-	w.queued.DeadLetters = uint64(sum(findSeries(byName, "quorumta_queue_dead_letters", nil)))
+	w.queued = QueueCounts{Due: count("due"), Deferred: count("deferred")}
+	w.queued.DeadLetters = uint64(sumSeries(findSeries(byName, "quorumta_queue_dead_letters", nil)))
 	w.update(now)
 }
 
-// round is the input of one update of the list.
-type round struct {
-	*evidence
+// evaluation is the input of one update of the list.
+type evaluation struct {
+	*observations
 	now     time.Time
 	uptime  time.Duration
 	cluster Cluster
-	flow    *mailflow.Record
+	flow    *mailflow.Tracker
 	// suspendedHops is the result of Options.SuspendedHops.
 	suspendedHops []string
 	// settled means that the leaders have had time to report their queues.
 	settled     bool
 	deadLetters *deadLetterScan
 	// open holds the alerts of the last round.
-	open openSince
+	open alertStarts
 	// pending replaces wasPending as Watcher.pending.
 	wasPending, pending map[string]time.Time
 }
 
-// heldFor records that a condition holds, and returns for how long it has held in every round.
-func (r *round) heldFor(key string) time.Duration {
+// conditionDuration records that a condition holds, and returns for how long it has held in every round.
+func (r *evaluation) conditionDuration(key string) time.Duration {
 	r.pending[key] = cmp.Or(r.wasPending[key], r.now)
 	return r.now.Sub(r.pending[key])
 }
 
 // lacksReports reports whether a live peer has missed several fetches.
-func (r *round) lacksReports() (lacks bool) {
+func (r *evaluation) lacksReports() (lacks bool) {
 	for node, alive := range r.cluster.Peers {
-		if _, reported := r.reports[node]; alive && !reported && r.heldFor("unreported/"+node) >= 2*fetchInterval {
+		if _, reported := r.reports[node]; alive && !reported && r.conditionDuration("unreported/"+node) >= 2*fetchInterval {
 			lacks = true
 		}
 	}
@@ -293,11 +293,11 @@ func (r *round) lacksReports() (lacks bool) {
 const StartAdvice = "Start the node or, if it is running, check the network and firewall."
 
 // memberProblems returns the alerts for the members that are down.
-func (r *round) memberProblems() (found []api.Alert) {
+func (r *evaluation) memberProblems() (found []api.Alert) {
 	for _, a := range r.cluster.Down {
 		a.ID = nodeDown + "/" + a.Subject
-		a.Since.Time = r.now.Add(-r.heldFor(a.ID))
-		lasting := !a.Notice && r.heldFor("unplanned/"+a.ID) >= downDelay
+		a.Since.Time = r.now.Add(-r.conditionDuration(a.ID))
+		lasting := !a.Notice && r.conditionDuration("unplanned/"+a.ID) >= downDelay
 		connected := r.uptime >= evalInterval // a node that has just started has not reached the others yet
 		if r.open.has(a.ID) || (lasting && connected) {
 			a.Notice = false
@@ -309,23 +309,23 @@ func (r *round) memberProblems() (found []api.Alert) {
 
 // update rebuilds the list from the latest observations.
 func (w *Watcher) update(now time.Time) {
-	w.started = cmp.Or(w.started, now)
-	r := &round{
-		evidence: &w.evidence, now: now, uptime: now.Sub(w.started), cluster: w.o.Cluster(), flow: w.o.Flow,
-		settled: now.Sub(w.started) >= settleTime && w.retainer.isSettled(now), deadLetters: w.deadLetters.Load(),
+	w.startedAt = cmp.Or(w.startedAt, now)
+	r := &evaluation{
+		observations: &w.observations, now: now, uptime: now.Sub(w.startedAt), cluster: w.o.Cluster(), flow: w.o.Flow,
+		settled: now.Sub(w.startedAt) >= settleTime && w.retainer.isSettled(now), deadLetters: w.deadLetters.Load(),
 		suspendedHops: w.o.SuspendedHops(), wasPending: w.pending, pending: map[string]time.Time{},
 	}
-	inherited, ready := w.inherit(r)
+	inherited, ready := w.inheritOpenAlerts(r)
 	before := slices.Concat(w.list, inherited)
-	r.open = startsOf(before)
+	r.open = alertStartsOf(before)
 	w.recordFailingMail(before, now)
 
 	sites := r.siteProblems()
-	observed := slices.Concat(r.foldConsequences(w.measured, before, w.outageAt), r.memberProblems())
+	observed := slices.Concat(r.groupByIncident(w.measured, before, w.outageAt), r.memberProblems())
 	if w.o.Shortage != nil {
 		observed = r.withShortage(observed, w.o.Node, w.o.Shortage())
 	}
-	w.excuseBootstrap(r, observed)
+	w.downgradeBootstrapAlerts(r, observed)
 	r.describeLockout(observed)
 	if old := w.oldMail.Load(); old != nil {
 		observed = append(observed, r.oldMailProblems(*old, before)...)
@@ -339,10 +339,10 @@ func (w *Watcher) update(now time.Time) {
 	observed = append(observed, r.addressProblems(w.o.Node)...)
 	list := slices.Concat(observed, sites, r.backlogProblems())
 	for _, node := range slices.Sorted(maps.Keys(r.reports)) {
-		list = append(list, filter(r.reports[node].Observed, isAdopted)...)
+		list = append(list, filterAlerts(r.reports[node].Observed, isAdopted)...)
 	}
 	list = append(list, w.retainer.retain(r, before, list)...)
-	starts := startsOf(slices.Concat(before, list))
+	starts := alertStartsOf(slices.Concat(before, list))
 	for i := range list {
 		list[i].Since.Time = starts.start(list[i].Key(), list[i].Since.Time)
 	}
@@ -351,8 +351,8 @@ func (w *Watcher) update(now time.Time) {
 	partial := r.lacksReports()
 	w.pending = r.pending
 
-	report := Report{Ready: ready, Queued: w.queued, Open: filter(list, isAlert)}
-	report.Observed = slices.Concat(filter(observed, isShared), filter(list, w.isOwn))
+	report := Report{Ready: ready, Queued: w.queued, Open: filterAlerts(list, isAlert)}
+	report.Observed = slices.Concat(filterAlerts(observed, isShared), filterAlerts(list, w.isOwn))
 	w.mu.Lock()
 	w.list = list
 	w.report = report
@@ -368,15 +368,15 @@ func isAdopted(a api.Alert) bool { return a.Name != mailFails || isAlert(a) }
 // isOwn reports whether a is a problem of this node.
 func (w *Watcher) isOwn(a api.Alert) bool { return a.Node == w.o.Node && !isShared(a) }
 
-// inherit returns the cluster's open alerts in the round in which the watcher becomes ready. It prefers those of a
+// inheritOpenAlerts returns the cluster's open alerts in the round in which the watcher becomes ready. It prefers those of a
 // running node, since the saved ones may have ended.
-func (w *Watcher) inherit(r *round) (open []api.Alert, ready bool) {
+func (w *Watcher) inheritOpenAlerts(r *evaluation) (open []api.Alert, ready bool) {
 	if w.report.Ready {
 		return nil, true
 	}
 	for _, report := range r.reports {
 		if report.Ready {
-			return filter(report.Open, func(a api.Alert) bool { return !w.isOwn(a) }), true
+			return filterAlerts(report.Open, func(a api.Alert) bool { return !w.isOwn(a) }), true
 		}
 	}
 	if len(r.reports) == len(r.cluster.Peers) || r.uptime >= evalInterval {
@@ -387,7 +387,7 @@ func (w *Watcher) inherit(r *round) (open []api.Alert, ready bool) {
 
 // logChanges logs this node's alerts that have started, and those whose problem has ended.
 func (w *Watcher) logChanges() {
-	for _, a := range w.Local() {
+	for _, a := range w.LocalAlerts() {
 		if slices.ContainsFunc(w.logged, func(b api.Alert) bool { return a.Name == b.Name && a.Key() == b.Key() }) {
 			continue
 		}
@@ -402,11 +402,11 @@ func (w *Watcher) logChanges() {
 		w.o.Log.LogAttrs(context.Background(), level, "alarm: "+a.Summary, attrs...)
 		w.logged = append(w.logged, a)
 	}
-	open := startsOf(w.list)
+	open := alertStartsOf(w.list)
 	for _, a := range w.logged {
 		if !open.has(a.Key()) {
 			w.o.Log.Info("alarm is over: "+a.Summary, "alarm", a.Name)
 		}
 	}
-	w.logged = filter(w.logged, func(a api.Alert) bool { return open.has(a.Key()) })
+	w.logged = filterAlerts(w.logged, func(a api.Alert) bool { return open.has(a.Key()) })
 }

@@ -55,7 +55,7 @@ func (w *watched) after(d time.Duration, page string) string {
 	w.now, w.page = w.now.Add(d), page
 	w.Evaluate(w.now)
 	var all []string
-	for _, a := range w.All() {
+	for _, a := range w.Alerts() {
 		all = append(all, a.Summary)
 	}
 	return strings.Join(all, "; ")
@@ -111,11 +111,11 @@ func TestRatioNoticeAppearsAndEnds(t *testing.T) {
 	}
 	w.after(0, page("1000", "0"))
 	w.after(time.Minute, page("1900", "100"))
-	if got := w.after(5*time.Minute, page("2800", "200")); got != "" || len(w.List()) != 1 {
-		t.Errorf("alerts with 10%% 4xx replies = %q in %v, want only a notice", got, w.List())
+	if got := w.after(5*time.Minute, page("2800", "200")); got != "" || len(w.Problems()) != 1 {
+		t.Errorf("alerts with 10%% 4xx replies = %q in %v, want only a notice", got, w.Problems())
 	}
 	w.after(6*time.Minute, page("9000", "200"))
-	if got := w.List(); len(got) > 0 {
+	if got := w.Problems(); len(got) > 0 {
 		t.Errorf("problems after the 4xx replies stopped = %v, want none", got)
 	}
 }
@@ -151,14 +151,14 @@ func TestNodeDownIsReportedPromptly(t *testing.T) {
 		gone.Store(true)
 		time.Sleep(downDelay + time.Second)
 		synctest.Wait()
-		if len(w.Local()) != 1 {
-			t.Errorf("alerts %v after the node went down = %v, want 1", downDelay+time.Second, w.Local())
+		if len(w.LocalAlerts()) != 1 {
+			t.Errorf("alerts %v after the node went down = %v, want 1", downDelay+time.Second, w.LocalAlerts())
 		}
 		gone.Store(false)
 		time.Sleep(downDelay + time.Second)
 		synctest.Wait()
-		if len(w.Local()) != 0 {
-			t.Errorf("alerts after the node returned = %v, want none", w.Local())
+		if len(w.LocalAlerts()) != 0 {
+			t.Errorf("alerts after the node returned = %v, want none", w.LocalAlerts())
 		}
 	})
 }
@@ -177,7 +177,7 @@ func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
 		}
 		w.down = func() []api.Alert { return downUntil(returns) }
 		w.peers = map[string]bool{"n3": true}
-		w.o.Fetch = func(context.Context, string, Request) (Report, error) {
+		w.o.Fetch = func(context.Context, string, ReportRequest) (Report, error) {
 			return Report{Observed: downUntil(returns + downDelay + time.Second)}, nil
 		}
 		ctx, end := context.WithCancel(t.Context())
@@ -185,7 +185,7 @@ func TestOtherNodesAlertsAreRefetchedAfterNodeReturns(t *testing.T) {
 		defer end()
 		go func() { _ = w.Run(ctx) }()
 		time.Sleep(returns + 8*time.Second)
-		if all := w.All(); len(all) != 0 {
+		if all := w.Alerts(); len(all) != 0 {
 			t.Errorf("alerts 8 s after the node returned = %v, want none", all)
 		}
 	})
@@ -208,7 +208,7 @@ func TestBriefOutageRaisesNoAlert(t *testing.T) {
 		go func() { _ = w.Run(ctx) }()
 		for range 5 * evalInterval / time.Second {
 			time.Sleep(time.Second)
-			if all := w.Local(); len(all) > 0 {
+			if all := w.LocalAlerts(); len(all) > 0 {
 				t.Fatalf("alerts after %v = %v, want none", time.Since(start), all)
 			}
 		}
@@ -233,7 +233,7 @@ func TestClusterStartupRaisesNoAlert(t *testing.T) {
 		go func() { _ = w.Run(ctx) }()
 		for range 2 * evalInterval / time.Second {
 			time.Sleep(time.Second)
-			if all := w.Local(); len(all) > 0 {
+			if all := w.LocalAlerts(); len(all) > 0 {
 				t.Fatalf("alerts after %v = %v, want none", time.Since(start), all)
 			}
 		}
@@ -246,7 +246,7 @@ func TestLeaderlessControlGroupRaisesNoShardAlert(t *testing.T) {
 	for range 3 {
 		w.after(evalInterval, "# TYPE quorumta_raft_has_leader gauge\nquorumta_raft_has_leader{shard=\"0\"} 0\nquorumta_raft_has_leader{shard=\"1\"} 0\n")
 	}
-	if all := w.All(); len(all) != 1 || !strings.HasPrefix(all[0].Summary, "Shard 1 ") {
+	if all := w.Alerts(); len(all) != 1 || !strings.HasPrefix(all[0].Summary, "Shard 1 ") {
 		t.Errorf("alerts = %+v, want only one, for shard 1", all)
 	}
 }
@@ -256,8 +256,8 @@ func TestCloneAlertNamesTheClone(t *testing.T) {
 	const none = "# TYPE quorumta_raft_rejected_clones_total counter\nquorumta_raft_rejected_clones_total 0\n"
 	w.after(0, none)
 	got := w.after(evalInterval, none+"quorumta_raft_rejected_clones_total{member=\"n3\"} 1\n")
-	if !strings.HasSuffix(got, "node n3") || w.All()[0].Node != "" {
-		t.Errorf("alerts = %+v, want one that names n3 and not the observing node", w.All())
+	if !strings.HasSuffix(got, "node n3") || w.Alerts()[0].Node != "" {
+		t.Errorf("alerts = %+v, want one that names n3 and not the observing node", w.Alerts())
 	}
 }
 

@@ -170,8 +170,8 @@ func (c *Client) RotateCA(ctx context.Context, q RotateRequest) (*RotateResponse
 	return call(ctx, c, ProcCARotate, &q)
 }
 
-// Bearer makes the client send token with every request.
-func (c *Client) Bearer(token string) {
+// SetBearerToken makes the client send token with every request.
+func (c *Client) SetBearerToken(token string) {
 	c.http.Transport = bearerTransport{c.http.Transport, token}
 }
 

@@ -66,8 +66,8 @@ type AuditRecord struct {
 	Warnings     []string    `json:"warnings,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
-	// Unknown is set if the action may have taken effect despite Error.
-	Unknown bool `json:"unknown,omitempty"`
+	// OutcomeUnknown is set if the action may have taken effect despite Error.
+	OutcomeUnknown bool `json:"unknown,omitempty"`
 }
 
 // Command returns the documented name of the command that the record describes. What keeps the former name of a

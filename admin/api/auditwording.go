@@ -16,9 +16,9 @@ var pastTense = map[string]string{
 	"events": "Read events", "export events": "Exported events", "export CSV": "Exported a search",
 }
 
-// Wording returns what the record's action has done, in the past tense, or "" if it has had no effect or has no
+// PastTenseAction returns what the record's action has done, in the past tense, or "" if it has had no effect or has no
 // wording. The web UI shows it, and a search of the audit log finds it.
-func (a *AuditRecord) Wording() string {
+func (a *AuditRecord) PastTenseAction() string {
 	switch {
 	case a.Action == "site reroute" && a.Arguments == "" && a.Error == "":
 		return "Restored normal routing for"

@@ -29,13 +29,13 @@ type DomainBacklog struct {
 	// Recipients counts the queued recipients, and Held those among them that await release.
 	Recipients int `json:"recipients"`
 	Held       int `json:"held,omitempty"`
-	// Oldest is when the oldest message was accepted, and Next the time of the next attempt.
-	Oldest Time  `json:"oldest"`
-	Next   *Time `json:"next,omitempty"`
-	// Host, Reply and Replied are the source, text and time of the last reply.
-	Host    string `json:"host,omitempty"`
-	Reply   string `json:"reply,omitempty"`
-	Replied *Time  `json:"replied,omitempty"`
+	// Oldest is when the oldest message was accepted, and NextAttempt the time of the next attempt.
+	Oldest      Time  `json:"oldest"`
+	NextAttempt *Time `json:"next,omitempty"`
+	// Host, Reply and RepliedAt are the source, text and time of the last reply.
+	Host      string `json:"host,omitempty"`
+	Reply     string `json:"reply,omitempty"`
+	RepliedAt *Time  `json:"replied,omitempty"`
 	// Error is the kind of the last failure. Deferred counts the recipients that have failed and will be
 	// retried.
 	Error    string `json:"error,omitempty"`

@@ -11,7 +11,7 @@ type CatchUpGoal map[uint16]uint64
 
 // Obstacle returns why node does not have an up-to-date replica of a shard that is assigned to it, or "".
 func (g CatchUpGoal) Obstacle(shard Shard, node string) string {
-	if !slices.Contains(shard.Wanted, node) {
+	if !slices.Contains(shard.AssignedNodes, node) {
 		return ""
 	}
 	own, leader := shard.ReplicaOn(node), shard.ReplicaOn(shard.Leader)
@@ -22,7 +22,7 @@ func (g CatchUpGoal) Obstacle(shard Shard, node string) string {
 		g[shard.ID] = leader.Applied
 	}
 	shard.Applied = leader.Applied // instead of the index on the responding node, which may be the one that lags
-	if !own.Voter || own.Applied < g[shard.ID] || !own.Follows(&shard) {
+	if !own.Voter || own.Applied < g[shard.ID] || !own.IsCaughtUp(&shard) {
 		return fmt.Sprintf("%s is still catching up with shard %d", node, shard.ID)
 	}
 	return ""

@@ -4,12 +4,12 @@ import "context"
 
 // ChartRequest requests mail counts over time.
 type ChartRequest struct {
-	// Of is domain, host, client, login, sender or app, and Name selects one. Omit both for all mail.
-	Of   string `json:"of,omitempty"`
+	// Kind is domain, host, client, login, sender or app, and Name selects one. Omit both for all mail.
+	Kind string `json:"of,omitempty"`
 	Name string `json:"name,omitempty"`
-	// Last is hour (by the minute), day or week (by the hour); "" means day. For all mail it may also be
+	// Period is hour (by the minute), day or week (by the hour); "" means day. For all mail it may also be
 	// PeriodLive.
-	Last string `json:"last,omitempty"`
+	Period string `json:"last,omitempty"`
 }
 
 // PeriodLive selects the last 15 minutes, by the second. Its points count only recipients and rejections.
@@ -52,8 +52,8 @@ type Counts struct {
 	Delivered uint64 `json:"delivered"`
 	Deferred  uint64 `json:"deferred"`
 	Failed    uint64 `json:"failed"`
-	// Refused counts 4xx and 5xx replies to clients.
-	Refused uint64 `json:"refused"`
+	// Rejected counts 4xx and 5xx replies to clients.
+	Rejected uint64 `json:"refused"`
 	// Bounces and Complaints count feedback on delivered mail.
 	Bounces    uint64 `json:"bounces"`
 	Complaints uint64 `json:"complaints"`
@@ -69,15 +69,15 @@ const SlowestClassMS = 10 << 25
 // AddFlow adds the recipients and rejections of o to c.
 func (c *Counts) AddFlow(o *Counts) {
 	c.Recipients, c.Delivered, c.Deferred = c.Recipients+o.Recipients, c.Delivered+o.Delivered, c.Deferred+o.Deferred
-	c.Failed, c.Refused = c.Failed+o.Failed, c.Refused+o.Refused
+	c.Failed, c.Rejected = c.Failed+o.Failed, c.Rejected+o.Rejected
 }
 
 // TopRequest requests a ranking of senders or destinations.
 type TopRequest struct {
-	// By is application, login, client, sender, app, domain or host.
-	By string `json:"by"`
-	// Last is hour, day or week; "" means day.
-	Last string `json:"last,omitempty"`
+	// GroupBy is application, login, client, sender, app, domain or host.
+	GroupBy string `json:"by"`
+	// Period is hour, day or week; "" means day.
+	Period string `json:"last,omitempty"`
 	// Order is recipients, messages, bytes, delivered, refused, deferred, failed, bounces, complaints or time; ""
 	// means recipients.
 	Order string `json:"order,omitempty"`
@@ -90,9 +90,9 @@ type TopResponse struct {
 	Rows  []TopRow `json:"rows"`
 	Since Time     `json:"since"`
 	AsOf  Time     `json:"as_of"`
-	// Names is the number of names before the limit was applied. Partial is as in Chart.
-	Names   int  `json:"names"`
-	Partial bool `json:"partial,omitempty"`
+	// NameCount is the number of names before the limit was applied. Partial is as in Chart.
+	NameCount int  `json:"names"`
+	Partial   bool `json:"partial,omitempty"`
 	// Down lists the members that are unresponsive. Mail that only they have counted is not included.
 	Down []string `json:"down,omitempty"`
 }
@@ -101,7 +101,7 @@ type TopResponse struct {
 type TopRow struct {
 	Name string `json:"name"`
 	Counts
-	Before *Counts `json:"before,omitempty"`
+	Previous *Counts `json:"before,omitempty"`
 }
 
 // Chart returns mail counts over time.

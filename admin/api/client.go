@@ -22,8 +22,8 @@ import (
 
 // Client calls the admin API of a running node.
 type Client struct {
-	http *http.Client
-	base string
+	http    *http.Client
+	baseURL string
 	// local is set if responses do not cross a network, so that compressing them would only cost time.
 	local bool
 }
@@ -44,7 +44,7 @@ const (
 // DialSocket returns a client for the admin socket at path. It connects on first use.
 func DialSocket(path string) *Client {
 	var d net.Dialer
-	return &Client{base: "http://node", local: true, http: &http.Client{Transport: &http.Transport{
+	return &Client{baseURL: "http://node", local: true, http: &http.Client{Transport: &http.Transport{
 		DisableCompression: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return d.DialContext(ctx, "unix", path)
@@ -55,7 +55,7 @@ func DialSocket(path string) *Client {
 // DialTLS returns a client for the admin port at host:port. config holds the client's certificate and the
 // cluster's CA.
 func DialTLS(address string, config *tls.Config) *Client {
-	return &Client{base: "https://" + address, http: &http.Client{Transport: adminTransport{&http.Transport{
+	return &Client{baseURL: "https://" + address, http: &http.Client{Transport: adminTransport{&http.Transport{
 		TLSClientConfig: config, TLSHandshakeTimeout: 10 * time.Second, ForceAttemptHTTP2: true,
 	}}}}
 }
@@ -84,18 +84,18 @@ func (c *Client) StartDrain(ctx context.Context, node string, force bool) (Resul
 	return callChangeOne(ctx, c, ProcClusterDrain, &DrainRequest{Node: node, Force: force})
 }
 
-// Transfer moves the leadership of a shard to a node.
-func (c *Client) Transfer(ctx context.Context, shard uint16, node string) (Result, error) {
+// TransferLeadership moves the leadership of a shard to a node.
+func (c *Client) TransferLeadership(ctx context.Context, shard uint16, node string) (Result, error) {
 	return callChangeOne(ctx, c, ProcClusterTransfer, &TransferRequest{Shard: shard, Node: node})
 }
 
-// Token generates a token that lets one node join the cluster.
-func (c *Client) Token(ctx context.Context, lifetime time.Duration) (*TokenResponse, error) {
+// CreateJoinToken generates a token that lets one node join the cluster.
+func (c *Client) CreateJoinToken(ctx context.Context, lifetime time.Duration) (*TokenResponse, error) {
 	return call(ctx, c, ProcClusterToken, &TokenRequest{LifetimeSeconds: int64(lifetime / time.Second)})
 }
 
-// Remove starts the removal of a member, which continues after the call returns.
-func (c *Client) Remove(ctx context.Context, q RemoveRequest) (Result, error) {
+// RemoveMember starts the removal of a member, which continues after the call returns.
+func (c *Client) RemoveMember(ctx context.Context, q RemoveRequest) (Result, error) {
 	done, err := callChangeOne(ctx, c, ProcClusterRemove, &q)
 	if err == nil && done.Matched == 0 { // an older version sends no counts
 		done = *ChangedResult(1)
@@ -108,8 +108,8 @@ func (c *Client) SetShards(ctx context.Context, count int) (Result, error) {
 	return callChange(ctx, c, ProcClusterShards, &ShardsRequest{Count: count})
 }
 
-// Upgrade returns the status of the cluster's upgrade.
-func (c *Client) Upgrade(ctx context.Context) (*Upgrade, error) {
+// UpgradeStatus returns the status of the cluster's upgrade.
+func (c *Client) UpgradeStatus(ctx context.Context) (*Upgrade, error) {
 	return call(ctx, c, ProcClusterUpgradeStatus, &struct{}{})
 }
 
@@ -126,9 +126,9 @@ func (c *Client) FinishUpgrade(ctx context.Context) (*FinishUpgradeResponse, err
 	return out, nil
 }
 
-// Skip makes all replicas of a shard skip a log entry. Unless force is set, a replica must have stopped at
+// SkipEntry makes all replicas of a shard skip a log entry. Unless force is set, a replica must have stopped at
 // that entry.
-func (c *Client) Skip(ctx context.Context, shard uint16, index uint64, force bool) (Result, error) {
+func (c *Client) SkipEntry(ctx context.Context, shard uint16, index uint64, force bool) (Result, error) {
 	return callChangeOne(ctx, c, ProcClusterSkip, &SkipRequest{Shard: shard, Index: index, Force: force})
 }
 
@@ -180,8 +180,8 @@ func (c *Client) Edit(ctx context.Context, q EditRequest) (Result, error) {
 	return callChange(ctx, c, ProcQueueEdit, &q)
 }
 
-// Resume releases all messages that are suspended because they were restored from a backup.
-func (c *Client) Resume(ctx context.Context, q ResumeRequest) (Result, error) {
+// ResumeRestored releases all messages that are suspended because they were restored from a backup.
+func (c *Client) ResumeRestored(ctx context.Context, q ResumeRequest) (Result, error) {
 	return callChange(ctx, c, ProcQueueResume, &q)
 }
 
@@ -205,7 +205,7 @@ func procedureClient(c *Client, name string) *connect.Client[any, rawResponse] {
 	if c.local {
 		options = append(options, connect.WithAcceptCompression("gzip", nil, nil))
 	}
-	return connect.NewClient[any, rawResponse](c.http, c.base+"/v1/"+name, options...)
+	return connect.NewClient[any, rawResponse](c.http, c.baseURL+"/v1/"+name, options...)
 }
 
 // stream calls a streaming procedure and passes each decoded response to f.

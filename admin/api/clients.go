@@ -105,8 +105,8 @@ func (c *MailClient) TLSUse() string {
 // month is the period that a history must cover to include monthly jobs.
 const month = 31 * 24 * time.Hour
 
-// Basis returns sentences that say how much history the list is based on, and what it may lack.
-func (l *ClientList) Basis(zone *time.Location) []string {
+// DescribeCoverage returns sentences that say how much history the list is based on, and what it may lack.
+func (l *ClientList) DescribeCoverage(zone *time.Location) []string {
 	const layout = "2006-01-02 15:04 MST"
 	retention := time.Duration(l.RetentionSeconds) * time.Second
 	retained := "The history is retained for " + formatPeriod(retention) + " (keep.history)."

@@ -59,22 +59,22 @@ var errTooLong = errors.New("the decompressed request exceeds the size limit")
 // limitedGzipReader decompresses at most limit+1 bytes, because gzip can expand its input a thousandfold.
 type limitedGzipReader struct {
 	gzip.Reader
-	limit, left int64
+	limit, remaining int64
 }
 
 // Reset implements connect.Decompressor.
 func (z *limitedGzipReader) Reset(r io.Reader) error {
-	z.left = z.limit + 1
+	z.remaining = z.limit + 1
 	return z.Reader.Reset(r)
 }
 
 // Read implements io.Reader.
 func (z *limitedGzipReader) Read(b []byte) (int, error) {
-	if z.left <= 0 {
+	if z.remaining <= 0 {
 		return 0, errTooLong
 	}
-	n, err := z.Reader.Read(b[:min(int64(len(b)), z.left)])
-	z.left -= int64(n)
+	n, err := z.Reader.Read(b[:min(int64(len(b)), z.remaining)])
+	z.remaining -= int64(n)
 	return n, err
 }
 

@@ -61,21 +61,21 @@ func (p StoredConfiguration) DiffName() string {
 type PushRequest struct {
 	Text   string `json:"text,omitempty"`
 	Number uint64 `json:"number,omitempty"`
-	// Check only validates the configuration.
-	Check bool `json:"check,omitempty"`
+	// CheckOnly only validates the configuration.
+	CheckOnly bool `json:"check,omitempty"`
 	// Force pushes it even if a safety check objects, or if Number was never confirmed.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
 	// ConfirmSeconds, if not 0, rolls the push back unless it is confirmed within that time. It is rolled back
 	// immediately if more mail is rejected or deferred than the last hour's traffic predicts.
 	ConfirmSeconds int64 `json:"confirm_seconds,omitempty"`
-	// After, if set, rejects the push unless the newest configuration has this number, which is 0 if there is none.
-	After *uint64 `json:"after,omitempty"`
-	// Bases lists the digests of the configurations that Text was edited from, separated by white space. If there
+	// ExpectedNumber, if set, rejects the push unless the newest configuration has this number, which is 0 if there is none.
+	ExpectedNumber *uint64 `json:"after,omitempty"`
+	// BaseDigests lists the digests of the configurations that Text was edited from, separated by white space. If there
 	// are any, the push needs Force unless the newest configuration is among them.
-	Bases string `json:"bases,omitempty"`
-	// Own means that Text comes from the directory of the node that receives the request.
-	Own bool `json:"own,omitempty"`
+	BaseDigests string `json:"bases,omitempty"`
+	// FromNodeDirectory means that Text comes from the directory of the node that receives the request.
+	FromNodeDirectory bool `json:"own,omitempty"`
 	// Interactive marks a single change, as opposed to a deployment. The credentials that it removes are revoked.
 	Interactive bool `json:"interactive,omitempty"`
 	// Partial marks a change of single files, which must neither end a trial nor replace edits of other files.
@@ -116,7 +116,7 @@ func (c *Client) Confirm(ctx context.Context, q ConfirmRequest) (*UnconfirmedPus
 // Redacted returns the request without the configuration text, which contains secrets, for logging.
 func (q PushRequest) Redacted() any {
 	q.Text = ""
-	q.Bases = ""
+	q.BaseDigests = ""
 	return q
 }
 

@@ -5,9 +5,9 @@ import "context"
 // CountRequest counts all queued messages, or the selected ones.
 type CountRequest struct {
 	Selection
-	// By also counts recipients by age, grouped by "domain", "host" (the last one tried), "sender" or
+	// GroupBy also counts recipients by age, grouped by "domain", "host" (the last one tried), "sender" or
 	// "application".
-	By string `json:"by,omitempty"`
+	GroupBy string `json:"by,omitempty"`
 	// Limit is the number of groups returned, largest first; 0 means 100.
 	Limit int `json:"limit,omitempty"`
 }
@@ -32,14 +32,14 @@ type QueueTotals struct {
 
 // Ages counts queued recipients by the age of their messages.
 type Ages struct {
-	By string `json:"by"`
+	GroupBy string `json:"by"`
 	// Minutes holds the upper bounds of the age classes.
 	Minutes []int `json:"minutes"`
 	// Recipients holds the total for each class in Minutes, and one more for older mail.
 	Recipients []uint64 `json:"recipients"`
-	// Groups lists the largest groups first, and LeftOut is the number omitted.
+	// Groups lists the largest groups first, and Omitted is the number omitted.
 	Groups  []AgeGroup `json:"groups"`
-	LeftOut int        `json:"left_out,omitempty"`
+	Omitted int        `json:"left_out,omitempty"`
 }
 
 // AgeGroup is the age distribution of one domain, host, sender or application.

@@ -49,14 +49,14 @@ const MaxListedIDs = 5000
 type Confirmation struct {
 	// ListIDs requests Result.IDs in a dry run.
 	ListIDs bool `json:"list_ids,omitempty"`
-	// Among, if set, leaves out all other messages.
-	Among []mail.MessageID `json:"among,omitempty"`
+	// ConfirmedIDs, if set, leaves out all other messages.
+	ConfirmedIDs []mail.MessageID `json:"among,omitempty"`
 }
 
-// Exclusion returns a function that reports whether c leaves out a message.
-func (c Confirmation) Exclusion() func(mail.MessageID) bool {
+// ExclusionFunc returns a function that reports whether c leaves out a message.
+func (c Confirmation) ExclusionFunc() func(mail.MessageID) bool {
 	confirmed := map[mail.MessageID]bool{}
-	for _, id := range c.Among {
+	for _, id := range c.ConfirmedIDs {
 		confirmed[id] = true
 	}
 	return func(id mail.MessageID) bool { return len(confirmed) > 0 && !confirmed[id] }

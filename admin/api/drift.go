@@ -30,8 +30,8 @@ type FileDrift struct {
 	NotPushed bool `json:"not_pushed,omitempty"`
 }
 
-// PushRepairs reports whether some node has the file, and can distribute it with a push.
-func (d FileDrift) PushRepairs() bool {
+// IsRepairableByPush reports whether some node has the file, and can distribute it with a push.
+func (d FileDrift) IsRepairableByPush() bool {
 	return !d.NotPushed && filepath.IsLocal(d.File) && len(d.Agreeing)+len(d.Differing) > 0
 }
 

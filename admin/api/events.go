@@ -12,7 +12,7 @@ type EventsRequest struct {
 	Until     *Time  `json:"until,omitempty"`
 	Recipient string `json:"recipient,omitempty"`
 	Sender    string `json:"sender,omitempty"`
-	// Chronological streams include the rejections of all reachable nodes. Refused requests only rejections,
+	// Chronological streams include the rejections of all reachable nodes. Rejections requests only rejections,
 	// and ends with an error if a node did not respond.
-	Refused bool `json:"refused,omitempty"`
+	Rejections bool `json:"refused,omitempty"`
 }

@@ -131,7 +131,7 @@ func (f FloatingAddress) Describe() string {
 }
 
 // AddressLoss returns why a floating address would have no node if node stopped, although another node of its subnet
-// is running, or "". A successor counts only if keepalived has checked it within maxAge.
+// is running, or "". A successor counts only if keepalived has checked it within maxAgeSeconds.
 func (s *Status) AddressLoss(node string, maxAge time.Duration) string {
 	for _, f := range s.FloatingAddresses {
 		if !slices.Contains(f.Holders, node) {

@@ -10,8 +10,8 @@ import (
 // ImpactRequest requests a brief impact preview of a configuration on the latest mail.
 type ImpactRequest struct {
 	Text string `json:"text"`
-	// Milliseconds limits the replay, which then reports on the mail that it has covered.
-	Milliseconds int64 `json:"milliseconds"`
+	// TimeLimitMS limits the replay, which then reports on the mail that it has covered.
+	TimeLimitMS int64 `json:"milliseconds"`
 }
 
 // ImpactResponse is the response to an ImpactRequest.
@@ -24,7 +24,7 @@ type ImpactResponse struct {
 
 // Impact summarizes what a change would have done to the latest mail.
 type Impact struct {
-	// Messages counts the replayed messages. Changed and Unknown count decisions, as in Forecast.
+	// Messages counts the replayed messages. Changed and Unknown count decisions, as in Preview.
 	Messages int `json:"messages"`
 	Changed  int `json:"changed"`
 	Unknown  int `json:"unknown"`
@@ -35,7 +35,7 @@ type Impact struct {
 	Harmful bool `json:"harmful"`
 	// Losses describes the effects with LosesMail, for which a change needs consent or force.
 	Losses []string `json:"losses,omitempty"`
-	// Unevaluated is as in Forecast.
+	// Unevaluated is as in Preview.
 	Unevaluated []string `json:"unevaluated,omitempty"`
 	// Lines is the summary as text, with the worst effects first.
 	Lines []string `json:"lines"`

@@ -10,7 +10,7 @@ import (
 // NewInProcessClient returns a client that calls h in the same process. Responses are buffered, so it cannot follow
 // events.
 func NewInProcessClient(h http.Handler) *Client {
-	return &Client{base: "http://node", local: true, http: &http.Client{Transport: handlerTransport{h}}}
+	return &Client{baseURL: "http://node", local: true, http: &http.Client{Transport: handlerTransport{h}}}
 }
 
 // unauditedKey is the context key that WithoutAudit sets.

@@ -50,7 +50,7 @@ func (s *Status) keyImpact(node string, remaining map[string]bool) string {
 			switch {
 			case s.lacksNeededKey(r.Node):
 				hasKeyless = true
-			case s.hasNeededKeys(r.Node) && r.Follows(&shard):
+			case s.hasNeededKeys(r.Node) && r.IsCaughtUp(&shard):
 				hasSuccessor = true
 			}
 		}

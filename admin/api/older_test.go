@@ -17,8 +17,8 @@ func TestResponsesOfAnOlderNode(t *testing.T) {
 	})
 	node := httptest.NewServer(mux)
 	defer node.Close()
-	c := &Client{base: node.URL, http: node.Client()}
-	if done, err := c.Remove(t.Context(), RemoveRequest{Node: "n2"}); err != nil || done.Changed != 1 {
+	c := &Client{baseURL: node.URL, http: node.Client()}
+	if done, err := c.RemoveMember(t.Context(), RemoveRequest{Node: "n2"}); err != nil || done.Changed != 1 {
 		t.Errorf("Remove() = %+v, %v, want one change", done, err)
 	}
 	if _, err := c.FindAccess(t.Context(), nil, false); err == nil || !strings.Contains(err.Error(), "upgrade it") {

@@ -26,12 +26,12 @@ func (q PreviewRequest) Redacted() any {
 	}{q.Since, q.Until}
 }
 
-// PreviewPart is one message of the response stream. The last one holds the Forecast.
+// PreviewPart is one message of the response stream. The last one holds the Preview.
 type PreviewPart struct {
-	// Reached is the time up to which mail has been replayed.
-	Reached   *Time      `json:"reached,omitempty"`
-	Decisions []Decision `json:"decisions,omitempty"`
-	Forecast  *Preview   `json:"forecast,omitempty"`
+	// ReplayedUntil is the time up to which mail has been replayed.
+	ReplayedUntil *Time      `json:"reached,omitempty"`
+	Decisions     []Decision `json:"decisions,omitempty"`
+	Preview       *Preview   `json:"forecast,omitempty"`
 }
 
 // Preview is the result of an impact preview. A decision concerns one recipient, or a client that was
@@ -39,13 +39,13 @@ type PreviewPart struct {
 type Preview struct {
 	Since Time `json:"since"`
 	Until Time `json:"until"`
-	// Messages and Refusals count the replayed records. They involved Decisions decisions, of which Changed
+	// Messages and Rejections count the replayed records. They involved Decisions decisions, of which Changed
 	// would change and Unknown cannot be predicted.
-	Messages  int `json:"messages"`
-	Refusals  int `json:"refusals"`
-	Decisions int `json:"decisions"`
-	Changed   int `json:"changed"`
-	Unknown   int `json:"unknown"`
+	Messages   int `json:"messages"`
+	Rejections int `json:"refusals"`
+	Decisions  int `json:"decisions"`
+	Changed    int `json:"changed"`
+	Unknown    int `json:"unknown"`
 	// Summary states those numbers in a sentence.
 	Summary string `json:"summary"`
 	// Changes is grouped by cause, and Unknowns by the missing information, largest group first.
@@ -70,7 +70,7 @@ func (f *Preview) LosesMail() bool {
 // FailureRatios holds two fractions: of recipients that are rejected, and of first attempts that are deferred or
 // fail.
 type FailureRatios struct {
-	Refused     float64 `json:"refused"`
+	Rejected    float64 `json:"refused"`
 	Undelivered float64 `json:"undelivered"`
 }
 
@@ -146,8 +146,8 @@ type RecipientOutcome struct {
 	Action string `json:"do"`
 	Rule   string `json:"rule,omitempty"`
 	Reply  string `json:"reply,omitempty"`
-	// Unseen means that the mail would get further than it actually did, and could still be rejected there.
-	Unseen bool `json:"unseen,omitempty"`
+	// ReachesUnrecordedStage means that the mail would get further than it actually did, and could still be rejected there.
+	ReachesUnrecordedStage bool `json:"unseen,omitempty"`
 	// The remaining fields describe accepted mail. Rules lists the rules that decided on or rewrote the
 	// message. Header lists the fields that rules and routers add, and "-Name" for those they remove.
 	Sender   string           `json:"sender,omitempty"`

@@ -32,24 +32,24 @@ type Result struct {
 	InFlight int `json:"in_flight,omitempty"`
 	// NeedUpgrade lists the first skipped messages that can be changed once the cluster's upgrade is finished.
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
-	// Unknown is set if the command may have changed more than Changed says, or still may.
-	Unknown      bool `json:"unknown,omitempty"`
-	UnknownCount int  `json:"unknown_count,omitempty"`
+	// OutcomeUnknown is set if the command may have changed more than Changed says, or still may.
+	OutcomeUnknown bool `json:"unknown,omitempty"`
+	UnknownCount   int  `json:"unknown_count,omitempty"`
 	// Error is why the command did not finish. More items may then match.
 	Error string `json:"error,omitempty"`
 	// Warnings say why a command that finished may not have the intended effect.
 	Warnings []string `json:"warnings,omitempty"`
-	// Remaining describes the access that revoking a name has not ended.
-	Remaining []string `json:"remaining,omitempty"`
+	// RemainingAccess describes the access that revoking a name has not ended.
+	RemainingAccess []string `json:"remaining,omitempty"`
 	// DryRun is set if nothing was changed, and the counts are a prediction. Messages then lists the first
 	// messages that would change.
 	DryRun   bool      `json:"dry_run,omitempty"`
 	Messages []Message `json:"messages,omitempty"`
 
-	// Count and Left are for older clients. Count is Changed, except that it is the new number of shards after
-	// ClusterShards. Left has Error, and the reasons why messages could not be bounced or imported.
-	Count int      `json:"count,omitempty"`
-	Left  []string `json:"left,omitempty"`
+	// LegacyCount and LegacyNotes are for older clients. LegacyCount is Changed, except that it is the new number of shards after
+	// ClusterShards. LegacyNotes has Error, and the reasons why messages could not be bounced or imported.
+	LegacyCount int      `json:"count,omitempty"`
+	LegacyNotes []string `json:"left,omitempty"`
 }
 
 // SkipGroup counts the items that were left as they were for one reason.
@@ -98,7 +98,7 @@ func (d *Result) AddPartial(id mail.MessageID, recipients []string) {
 }
 
 // ChangedResult returns the result of a command that changed n items.
-func ChangedResult(n int) *Result { return &Result{Matched: n, Changed: n, Count: n} }
+func ChangedResult(n int) *Result { return &Result{Matched: n, Changed: n, LegacyCount: n} }
 
 // UnchangedResult returns the result of a command that left its one item as it was.
 func UnchangedResult(reason string) *Result {
@@ -109,7 +109,7 @@ func UnchangedResult(reason string) *Result {
 func (d *Result) AddChanged(n int) { d.Add(*ChangedResult(n)) }
 
 // AddUnknown counts n items that may have changed, or still may.
-func (d *Result) AddUnknown(n int) { d.Add(Result{Matched: n, UnknownCount: n, Unknown: true}) }
+func (d *Result) AddUnknown(n int) { d.Add(Result{Matched: n, UnknownCount: n, OutcomeUnknown: true}) }
 
 // AddSkipped counts a message that was left as it was.
 func (d *Result) AddSkipped(reason string, id mail.MessageID) {
@@ -121,9 +121,9 @@ func (d *Result) Warn(text string) { d.Warnings = append(d.Warnings, text) }
 
 // Add merges the result of another request into d.
 func (d *Result) Add(o Result) {
-	d.Matched, d.Changed, d.Count, d.UnknownCount = d.Matched+o.Matched, d.Changed+o.Changed, d.Count+o.Count, d.UnknownCount+o.UnknownCount
-	d.Unknown, d.DryRun = d.Unknown || o.Unknown, d.DryRun || o.DryRun
-	d.Warnings, d.Messages, d.Left = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.Left, o.Left...)
+	d.Matched, d.Changed, d.LegacyCount, d.UnknownCount = d.Matched+o.Matched, d.Changed+o.Changed, d.LegacyCount+o.LegacyCount, d.UnknownCount+o.UnknownCount
+	d.OutcomeUnknown, d.DryRun = d.OutcomeUnknown || o.OutcomeUnknown, d.DryRun || o.DryRun
+	d.Warnings, d.Messages, d.LegacyNotes = append(d.Warnings, o.Warnings...), append(d.Messages, o.Messages...), append(d.LegacyNotes, o.LegacyNotes...)
 	d.Partial = append(d.Partial, o.Partial[:min(len(o.Partial), maxPartial-len(d.Partial))]...)
 	d.PartialCount += o.PartialCount
 	d.IDs = append(d.IDs, o.IDs[:min(len(o.IDs), MaxListedIDs-len(d.IDs))]...)
@@ -170,7 +170,7 @@ func (d *Result) Notes() (lines []string) {
 	for _, text := range d.Warnings {
 		lines = append(lines, "warning: "+text)
 	}
-	for _, text := range d.Remaining {
+	for _, text := range d.RemainingAccess {
 		lines = append(lines, "not revoked: "+text)
 	}
 	return lines
@@ -181,7 +181,7 @@ func (d *Result) Notes() (lines []string) {
 // messages for that reason.
 func (d *Result) Err() error {
 	switch {
-	case d.Unknown:
+	case d.OutcomeUnknown:
 		return errutil.Mark(fmt.Errorf("for the rest, %w (%s)", ErrOutcomeUnknown, d.Error), ErrNoQuorum)
 	case d.Error != "":
 		return fmt.Errorf("%w (%s)", ErrNoQuorum, d.Error)
@@ -199,7 +199,7 @@ const resultHeader = "Quorumta-Result-Bin"
 // AttachTo adds the counts of a command that did not finish to its error response.
 func (d *Result) AttachTo(err *connect.Error) {
 	text, _ := json.Marshal(Result{ // strings and numbers always encode
-		Matched: d.Matched, Changed: d.Changed, Count: d.Count, Skipped: d.Skipped, UnknownCount: d.UnknownCount, DryRun: d.DryRun,
+		Matched: d.Matched, Changed: d.Changed, LegacyCount: d.LegacyCount, Skipped: d.Skipped, UnknownCount: d.UnknownCount, DryRun: d.DryRun,
 	})
 	err.Meta().Set(resultHeader, connect.EncodeBinaryHeader(text))
 }
@@ -207,7 +207,7 @@ func (d *Result) AttachTo(err *connect.Error) {
 // partialError is an error together with the result up to that error.
 type partialError struct {
 	error
-	done Result
+	result Result
 }
 
 // Unwrap returns the error.
@@ -217,7 +217,7 @@ func (e *partialError) Unwrap() error { return e.error }
 func withResult(explained, remote error) error {
 	if coded, ok := errors.AsType[*connect.Error](remote); ok {
 		partial := &partialError{error: explained}
-		if text, err := connect.DecodeBinaryHeader(coded.Meta().Get(resultHeader)); err == nil && json.Unmarshal(text, &partial.done) == nil {
+		if text, err := connect.DecodeBinaryHeader(coded.Meta().Get(resultHeader)); err == nil && json.Unmarshal(text, &partial.result) == nil {
 			return partial
 		}
 	}
@@ -230,16 +230,16 @@ func callChange[Q any](ctx context.Context, c *Client, p Procedure[Q, Result], q
 	if err != nil {
 		var d Result
 		if partial, ok := errors.AsType[*partialError](err); ok {
-			d = partial.done
+			d = partial.result
 		}
-		d.Error, d.Unknown = err.Error(), errors.Is(err, ErrOutcomeUnknown)
+		d.Error, d.OutcomeUnknown = err.Error(), errors.Is(err, ErrOutcomeUnknown)
 		return d, err
 	}
 	d := *response
-	if d.Matched == 0 && d.Count > 0 { // an older version sends only Count, Left and Unknown
-		d.Matched, d.Changed = d.Count, d.Count
+	if d.Matched == 0 && d.LegacyCount > 0 { // an older version sends only Count, LegacyNotes and Unknown
+		d.Matched, d.Changed = d.LegacyCount, d.LegacyCount
 		if string(p) != string(ProcQueueBounce) {
-			d.Error = strings.Join(d.Left, "; ")
+			d.Error = strings.Join(d.LegacyNotes, "; ")
 		}
 	}
 	return d, d.Err()

@@ -36,8 +36,8 @@ type Search struct {
 	Since *Time `json:"since,omitempty"`
 	// Interpretation says how each word of the query was interpreted.
 	Interpretation []string `json:"understood"`
-	// OnlyRefused means that the query is for rejections or discards, which RefusalSearch finds. OnlyDiscarded means the latter.
-	OnlyRefused   bool `json:"only_refused,omitempty"`
+	// OnlyRejected means that the query is for rejections or discards, which RefusalSearch finds. OnlyDiscarded means the latter.
+	OnlyRejected  bool `json:"only_refused,omitempty"`
 	OnlyDiscarded bool `json:"only_discarded,omitempty"`
 }
 

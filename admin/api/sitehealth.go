@@ -12,9 +12,9 @@ type SiteHang struct {
 	// Error is the kind of error that a timeout would be.
 	Error    string `json:"error"`
 	Sessions int    `json:"sessions"`
-	// Since is when the first of them began to wait, and Noticed when the last one had waited too long.
-	Since   Time `json:"since"`
-	Noticed Time `json:"noticed"`
+	// Since is when the first of them began to wait, and NoticedAt when the last one had waited too long.
+	Since     Time `json:"since"`
+	NoticedAt Time `json:"noticed"`
 }
 
 // NotResponding is the reason of a destination that hangs.
@@ -38,35 +38,35 @@ func (x *Site) addHangs(views []Site) {
 		if h == nil || views[i].Recent == nil {
 			continue
 		}
-		if at := x.Recent.Delivered; at != nil && (at.After(h.Noticed.Time) || views[i].Recent.At.Sub(at.Time) < workingGap) {
+		if at := x.Recent.DeliveredAt; at != nil && (at.After(h.NoticedAt.Time) || views[i].Recent.At.Sub(at.Time) < workingGap) {
 			continue
 		}
 		if all == nil {
-			all = &SiteHang{Host: h.Host, Error: h.Error, Since: h.Since, Noticed: h.Noticed}
+			all = &SiteHang{Host: h.Host, Error: h.Error, Since: h.Since, NoticedAt: h.NoticedAt}
 		}
 		all.Sessions += h.Sessions
 		all.Since = *earlier(&all.Since, &h.Since)
 	}
-	if all == nil || (x.Failing != nil && !x.Recent.Stale) {
+	if all == nil || (x.FailingSince != nil && !x.Recent.Stale) {
 		return
 	}
-	if at := x.Recent.Delivered; at != nil && at.After(all.Since.Time) {
+	if at := x.Recent.DeliveredAt; at != nil && at.After(all.Since.Time) {
 		all.Since = *at
 	}
-	x.Hang, x.Failing, x.Suspended, x.Reason = all, &all.Since, nil, all.Host+": "+NotResponding
+	x.Hang, x.FailingSince, x.BackoffUntil, x.Reason = all, &all.Since, nil, all.Host+": "+NotResponding
 	x.Recent.Error, x.Recent.Stale, x.Recent.Limited = all.Error, false, false
 }
 
 // isOnlyLimited reports whether a failing destination has reported a rate limit, and may just be waiting for it to pass.
 func (x *Site) isOnlyLimited() bool {
 	r := x.Recent
-	if r == nil || !r.Limited || x.Failing == nil {
+	if r == nil || !r.Limited || x.FailingSince == nil {
 		return false
 	}
-	if r.Delivered == nil || x.Failing.Sub(r.Delivered.Time) > LimitedGap { // other clients may share the limit
-		return r.At.Sub(x.Failing.Time) < firstLimitedGap
+	if r.DeliveredAt == nil || x.FailingSince.Sub(r.DeliveredAt.Time) > LimitedGap { // other clients may share the limit
+		return r.At.Sub(x.FailingSince.Time) < firstLimitedGap
 	}
-	return r.At.Sub(r.Delivered.Time) < LimitedGap
+	return r.At.Sub(r.DeliveredAt.Time) < LimitedGap
 }
 
 // IsRateLimit reports whether a reply of the destination is a rate limit under which it keeps accepting mail.
@@ -76,6 +76,6 @@ func (x *Site) IsRateLimit(reply string) bool {
 		return false
 	}
 	state := x.State()
-	draining := state == SiteLimiting || (state != SiteFailing && r.Delivered != nil && r.At.Sub(r.Delivered.Time) < LimitedGap)
-	return draining && slices.ContainsFunc(r.Replies, func(s SiteReply) bool { return s.Limit && similarReplies(s.Reply, reply) })
+	draining := state == SiteLimiting || (state != SiteFailing && r.DeliveredAt != nil && r.At.Sub(r.DeliveredAt.Time) < LimitedGap)
+	return draining && slices.ContainsFunc(r.Replies, func(s SiteReply) bool { return s.IsRateLimit && similarReplies(s.Reply, reply) })
 }

@@ -30,12 +30,12 @@ type WarmUp struct {
 	Date     string `json:"date"`
 	// State is growing, held (replies are worse), stopped (for the rest of the day) or warm.
 	State string `json:"state"`
-	// Assigned recipients were given to the address, out of Limit. Blamed ones were rejected because of our
+	// Assigned recipients were given to the address, out of Limit. ReputationFailures ones were rejected because of our
 	// sending rate, reputation or content.
-	Limit     int `json:"limit"`
-	Assigned  int `json:"assigned"`
-	Delivered int `json:"delivered"`
-	Blamed    int `json:"blamed"`
+	Limit              int `json:"limit"`
+	Assigned           int `json:"assigned"`
+	Delivered          int `json:"delivered"`
+	ReputationFailures int `json:"blamed"`
 }
 
 // SiteSuspension is an operator's suspension of mail.
@@ -87,11 +87,11 @@ type Site struct {
 	// shared.
 	Rules []string `json:"rules,omitempty"`
 	Share *float64 `json:"share,omitempty"`
-	// Suspended is the end of the backoff after its hosts failed, and Reason the last error.
-	Suspended *Time  `json:"suspended,omitempty"`
-	Reason    string `json:"why,omitempty"`
-	// Failing is when the failures began. It remains set after the backoff until a connection succeeds.
-	Failing *Time `json:"failing,omitempty"`
+	// BackoffUntil is the end of the backoff after its hosts failed, and Reason the last error.
+	BackoffUntil *Time  `json:"suspended,omitempty"`
+	Reason       string `json:"why,omitempty"`
+	// FailingSince is when the failures began. It remains set after the backoff until a connection succeeds.
+	FailingSince *Time `json:"failing,omitempty"`
 	// Hang describes the sessions that hang. In a combination of several nodes, it is set only if that is why the
 	// destination is failing.
 	Hang *SiteHang `json:"hang,omitempty"`

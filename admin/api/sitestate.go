@@ -13,8 +13,8 @@ import (
 type SiteOutcomes struct {
 	// At is the time of this report. Older versions omit it.
 	At Time `json:"at,omitzero"`
-	// Delivered is the time of the last delivery.
-	Delivered *Time `json:"delivered,omitempty"`
+	// DeliveredAt is the time of the last delivery.
+	DeliveredAt *Time `json:"delivered,omitempty"`
 	// Undelivered counts the recipients that were deferred or rejected after that, the first of them at Since.
 	// Domains lists a few of their domains.
 	Undelivered int      `json:"undelivered,omitempty"`
@@ -52,8 +52,8 @@ type SiteReply struct {
 	// cause such failures too. Older versions omit both.
 	Summary  string `json:"summary,omitempty"`
 	Ordinary bool   `json:"ordinary,omitempty"`
-	// Limit means that it reports a limit on our rate or connections.
-	Limit bool `json:"limit,omitempty"`
+	// IsRateLimit means that it reports a limit on our rate or connections.
+	IsRateLimit bool `json:"limit,omitempty"`
 }
 
 // SiteState summarizes a destination. The command line and the web UI both show it.
@@ -93,13 +93,13 @@ func (x *Site) State() SiteState {
 		return SiteIdle
 	case x.isOnlyLimited():
 		return SiteLimiting
-	case x.Suspended != nil || x.Failing != nil:
+	case x.BackoffUntil != nil || x.FailingSince != nil:
 		return SiteFailing
-	case r == nil || r.Delivered == nil && x.LastFailure() == nil:
+	case r == nil || r.DeliveredAt == nil && x.LastFailure() == nil:
 		return SiteUntried
 	}
 	switch last := x.LastFailure(); {
-	case last == nil, r.Undelivered < MinConsecutiveFailures && r.Delivered != nil && last.At.Sub(r.Delivered.Time) < deliveryGrace:
+	case last == nil, r.Undelivered < MinConsecutiveFailures && r.DeliveredAt != nil && last.At.Sub(r.DeliveredAt.Time) < deliveryGrace:
 		return SiteHealthy
 	case last.Permanent:
 		return SiteRejecting
@@ -112,11 +112,11 @@ func (x *Site) State() SiteState {
 func (x *Site) hasUnresolvedFailure() bool {
 	r := x.Recent
 	matters := func(at Time) bool { return r.Listed || r.At.Sub(at.Time) < unlistedTTL }
-	if x.Failing != nil && matters(*x.Failing) {
+	if x.FailingSince != nil && matters(*x.FailingSince) {
 		return true
 	}
 	return slices.ContainsFunc(r.Replies, func(s SiteReply) bool {
-		return !s.Ordinary && matters(s.At) && (r.Delivered == nil || s.At.After(r.Delivered.Time))
+		return !s.Ordinary && matters(s.At) && (r.DeliveredAt == nil || s.At.After(r.DeliveredAt.Time))
 	})
 }
 
@@ -167,19 +167,19 @@ func MergeSites(nodes map[string]*Sites) []Site {
 func mergeSite(views []Site) Site {
 	all := views[0]
 	all.Connections, all.Limit, all.Waiting = 0, 0, 0
-	all.Suspended, all.Failing, all.Reason, all.Recent = nil, nil, "", mergeOutcomes(views)
+	all.BackoffUntil, all.FailingSince, all.Reason, all.Recent = nil, nil, "", mergeOutcomes(views)
 	var reasonAt time.Time
 	for i := range views {
 		x := &views[i]
 		all.Connections, all.Limit, all.Waiting = all.Connections+x.Connections, all.Limit+x.Limit, all.Waiting+x.Waiting
 		all.MailSuspended = all.MailSuspended || x.MailSuspended
-		if x.Suspended == nil && x.Failing == nil || x.Recent != nil && x.Recent.Stale && !all.Recent.Stale {
+		if x.BackoffUntil == nil && x.FailingSince == nil || x.Recent != nil && x.Recent.Stale && !all.Recent.Stale {
 			continue
 		}
-		if x.Recent == nil && x.Suspended == nil && slices.ContainsFunc(views, isConnected) {
+		if x.Recent == nil && x.BackoffUntil == nil && slices.ContainsFunc(views, isConnected) {
 			continue // an older version, which does not report that its state is stale
 		}
-		all.Suspended, all.Failing, all.Reason = earlier(all.Suspended, x.Suspended), earlier(all.Failing, x.Failing), cmp.Or(all.Reason, x.Reason)
+		all.BackoffUntil, all.FailingSince, all.Reason = earlier(all.BackoffUntil, x.BackoffUntil), earlier(all.FailingSince, x.FailingSince), cmp.Or(all.Reason, x.Reason)
 		if x.Recent != nil {
 			all.Recent.Error = cmp.Or(all.Recent.Error, x.Recent.Error)
 			all.Recent.Refusing = all.Recent.Refusing || x.Recent.Refusing
@@ -211,7 +211,9 @@ func (x *Site) reasonTime() time.Time {
 }
 
 // isConnected reports whether a node has connections to a destination and does not consider it failing.
-func isConnected(x Site) bool { return x.Connections > 0 && x.Suspended == nil && x.Failing == nil }
+func isConnected(site Site) bool {
+	return site.Connections > 0 && site.BackoffUntil == nil && site.FailingSince == nil
+}
 
 // mergeOutcomes combines the outcomes that several nodes have seen at one destination. It returns nil if none
 // of them reports any.
@@ -221,14 +223,14 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 	}
 	all := &SiteOutcomes{}
 	for i := range views {
-		if r := views[i].Recent; r != nil && r.Delivered != nil && (all.Delivered == nil || r.Delivered.After(all.Delivered.Time)) {
-			all.Delivered = r.Delivered
+		if r := views[i].Recent; r != nil && r.DeliveredAt != nil && (all.DeliveredAt == nil || r.DeliveredAt.After(all.DeliveredAt.Time)) {
+			all.DeliveredAt = r.DeliveredAt
 		}
 	}
 	stale, current := false, false
 	for i := range views {
 		x, last := &views[i], views[i].LastFailure()
-		latest := last != nil && (all.Delivered == nil || last.At.After(all.Delivered.Time))
+		latest := last != nil && (all.DeliveredAt == nil || last.At.After(all.DeliveredAt.Time))
 		if x.Recent == nil {
 			current = true
 			continue
@@ -241,13 +243,13 @@ func mergeOutcomes(views []Site) *SiteOutcomes {
 		all.addReplies(x.Recent.Replies)
 		switch {
 		case x.Recent.Stale:
-			stale = stale || latest || all.Delivered == nil
+			stale = stale || latest || all.DeliveredAt == nil
 		case latest:
-			count, since := x.Recent.undeliveredAfter(all.Delivered)
+			count, since := x.Recent.undeliveredAfter(all.DeliveredAt)
 			all.Undelivered, all.Since = all.Undelivered+count, earlier(all.Since, since)
 			all.Domains = append(all.Domains, x.Recent.Domains...)
 			current = true
-		case x.Suspended != nil || x.Failing != nil:
+		case x.BackoffUntil != nil || x.FailingSince != nil:
 			current = true
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 func TestStateOfMergedDestination(t *testing.T) {
 	at := func(minute int64) *Time { return &Time{Time: time.Unix(60*minute, 0)} }
-	delivered := func(minute int64) Site { return Site{Recent: &SiteOutcomes{Delivered: at(minute)}} }
+	delivered := func(minute int64) Site { return Site{Recent: &SiteOutcomes{DeliveredAt: at(minute)}} }
 	rejected := func(n int, minute int64) Site {
 		return Site{Recent: &SiteOutcomes{Undelivered: n, Since: at(minute), Replies: []SiteReply{{Reply: "550 no", Permanent: true, At: *at(minute), Count: n}}}}
 	}
@@ -20,7 +20,7 @@ func TestStateOfMergedDestination(t *testing.T) {
 		return x
 	}
 	down := func(stale bool) Site {
-		return Site{Failing: at(1), Suspended: at(9), Reason: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
+		return Site{FailingSince: at(1), BackoffUntil: at(9), Reason: "mx: connection refused", Recent: &SiteOutcomes{Stale: stale}}
 	}
 	left := func(ordinary bool) Site {
 		return Site{Recent: &SiteOutcomes{Stale: true, Configured: true, Undelivered: 1, Replies: []SiteReply{{At: *at(5), Ordinary: ordinary}}}}
@@ -51,8 +51,8 @@ func TestStateOfMergedDestination(t *testing.T) {
 		"it has only refused a mailbox":   {[]Site{left(true)}, SiteIdle, false},
 		"a router still lists it":         {[]Site{hoursLater(true)}, SiteUnknown, false},
 		"no router lists it":              {[]Site{hoursLater(false)}, SiteIdle, false},
-		"an older version":                {[]Site{{Failing: at(1)}, down(true)}, SiteFailing, true},
-		"an older version is out of date": {[]Site{{Failing: at(1)}, {Connections: 1}}, SiteUntried, false},
+		"an older version":                {[]Site{{FailingSince: at(1)}, down(true)}, SiteFailing, true},
+		"an older version is out of date": {[]Site{{FailingSince: at(1)}, {Connections: 1}}, SiteUntried, false},
 	} {
 		nodes := map[string]*Sites{"down": nil}
 		for i, one := range x.nodes {

@@ -2,10 +2,10 @@ package api
 
 // Status is the response to "cluster status".
 type Status struct {
-	// Map is the version of the responding node's cluster map.
-	Map    uint64  `json:"map"`
-	Nodes  []Node  `json:"nodes"`
-	Shards []Shard `json:"shards"`
+	// MapVersion is the version of the responding node's cluster map.
+	MapVersion uint64  `json:"map"`
+	Nodes      []Node  `json:"nodes"`
+	Shards     []Shard `json:"shards"`
 	// Control is the Raft group, with ID 0, that stores the cluster map. Mail does not depend on it.
 	Control Shard `json:"control"`
 	// ReplicaCount is the number of replicas per shard, given enough members. Older versions omit it.
@@ -62,16 +62,16 @@ type Node struct {
 	Version  string   `json:"version,omitempty"`
 
 	// These fields describe the state of a member's data disk.
-	Free uint64 `json:"free_disk,omitempty"`
-	// Low means that free space is below free_disk. SlowDisk means that the disk is stalled or much slower
+	FreeBytes uint64 `json:"free_disk,omitempty"`
+	// LowDisk means that free space is below free_disk. SlowDisk means that the disk is stalled or much slower
 	// than the others. Either way the node leads no shards.
-	Low      bool `json:"low_disk,omitempty"`
+	LowDisk  bool `json:"low_disk,omitempty"`
 	SlowDisk bool `json:"slow_disk,omitempty"`
 
 	Draining bool `json:"draining,omitempty"`
-	// Incarnation is part of its Raft ID, and Level the newest format version that it supports.
-	Incarnation string `json:"incarnation,omitempty"`
-	Level       int    `json:"level,omitempty"`
+	// Incarnation is part of its Raft ID, and FormatVersion the newest format version that it supports.
+	Incarnation   string `json:"incarnation,omitempty"`
+	FormatVersion int    `json:"level,omitempty"`
 	// Leaving means that it has been removed and its replicas are being moved.
 	Leaving bool `json:"leaving,omitempty"`
 	// Cordoned means that it leads and delivers only for shards that have no other candidate.
@@ -96,8 +96,8 @@ type Shard struct {
 	Commit   uint64    `json:"commit"`
 	Applied  uint64    `json:"applied"`
 	Replicas []Replica `json:"replicas"`
-	// Wanted lists the nodes to which the cluster map assigns replicas.
-	Wanted []string `json:"wanted"`
+	// AssignedNodes lists the nodes to which the cluster map assigns replicas.
+	AssignedNodes []string `json:"wanted"`
 	// Retiring means that it accepts no new mail and will be removed once it is empty.
 	Retiring bool `json:"retiring,omitempty"`
 	// HeartbeatMS is the heartbeat timeout, after which replicas elect a new leader, or 0 if it is unknown.
@@ -106,8 +106,8 @@ type Shard struct {
 	Queued uint64 `json:"queued"`
 	// QueuedUnknown means that this node's replica has stopped or no replica reported its queue size, so Queued is 0.
 	QueuedUnknown bool `json:"queued_unknown,omitempty"`
-	// Stopped says why this node's replica stopped.
-	Stopped string `json:"stopped,omitempty"`
+	// StopReason says why this node's replica stopped.
+	StopReason string `json:"stopped,omitempty"`
 	// OneZone means that it accepts no new mail because no replica in another zone is up to date.
 	OneZone bool `json:"one_zone,omitempty"`
 }

@@ -14,44 +14,44 @@ const (
 	keyACMETLS         = "tls.acme.tls"
 )
 
-// MissingTLSKeyAdvice says how to resolve the notices of LackingKeys.
+// MissingTLSKeyAdvice says how to resolve the notices of DescribeMissingTLSKeys.
 const MissingTLSKeyAdvice = "apply does not copy tls, so add the key on each of these nodes and restart them, one at a time"
 
-// LackingKeys describes each key of the section tls that the shared settings depend on, but that some nodes lack. It
+// DescribeMissingTLSKeys describes each key of the section tls that the shared settings depend on, but that some nodes lack. It
 // never names a node that does not report these keys.
-func (s *Status) LackingKeys() (notices []string) {
-	have := map[string][]string{}
-	lack := map[string][]string{}
+func (s *Status) DescribeMissingTLSKeys() (notices []string) {
+	nodesWith := map[string][]string{}
+	nodesWithout := map[string][]string{}
 	for _, n := range s.Nodes {
 		if n.Configuration == nil {
 			continue
 		}
 		for key, isSet := range n.Configuration.TLSKeys {
 			if isSet {
-				have[key] = append(have[key], n.Name)
+				nodesWith[key] = append(nodesWith[key], n.Name)
 			} else {
-				lack[key] = append(lack[key], n.Name)
+				nodesWithout[key] = append(nodesWithout[key], n.Name)
 			}
 		}
 	}
 	report := func(key, consequence string) {
-		if nodes := lack[key]; len(nodes) > 0 {
+		if nodes := nodesWithout[key]; len(nodes) > 0 {
 			slices.Sort(nodes)
 			notices = append(notices, fmt.Sprintf("%s is not set on %s, so %s", key, strings.Join(nodes, ", "), consequence))
 		}
 	}
 	report(keyClients, "client.certificate is always empty there")
-	if len(have[keyAllowServerAuth]) > 0 { // only the other nodes show that it is wanted
+	if len(nodesWith[keyAllowServerAuth]) > 0 { // only the other nodes show that it is wanted
 		report(keyAllowServerAuth, "some client certificates that other nodes accept are ignored there")
 	}
-	if len(lack[keyACMEHTTP]) == 0 || len(lack[keyACMETLS]) == 0 { // all nodes answer one type of challenge
+	if len(nodesWithout[keyACMEHTTP]) == 0 || len(nodesWithout[keyACMETLS]) == 0 { // all nodes answer one type of challenge
 		return notices
 	}
 	const unanswered = "an ACME order can fail for any name that points there"
-	if len(have[keyACMETLS]) > 0 {
+	if len(nodesWith[keyACMETLS]) > 0 {
 		report(keyACMETLS, unanswered)
 	}
-	if len(have[keyACMEHTTP]) > 0 || len(have[keyACMETLS]) == 0 {
+	if len(nodesWith[keyACMEHTTP]) > 0 || len(nodesWith[keyACMETLS]) == 0 {
 		report(keyACMEHTTP, unanswered)
 	}
 	return notices

@@ -31,7 +31,7 @@ func TestLackingKeys(t *testing.T) {
 			s.Nodes = append(s.Nodes, Node{Name: fmt.Sprint("n", i+1), LocalStatus: LocalStatus{Configuration: &Configuration{TLSKeys: keys}}})
 		}
 		var got []string
-		for _, notice := range s.LackingKeys() {
+		for _, notice := range s.DescribeMissingTLSKeys() {
 			fact, _, _ := strings.Cut(notice, ", so ")
 			got = append(got, strings.Replace(fact, " is not set on", "", 1))
 		}

@@ -17,9 +17,9 @@ const (
 // CaptureRequest starts a capture of SMTP dialogues on all nodes.
 type CaptureRequest struct {
 	transcript.Selector
-	// LifeSeconds is how long the capture runs, at most an hour.
-	LifeSeconds int    `json:"life_seconds"`
-	By          string `json:"by,omitempty"`
+	// DurationSeconds is how long the capture runs, at most an hour.
+	DurationSeconds int    `json:"life_seconds"`
+	By              string `json:"by,omitempty"`
 }
 
 // TranscriptRequest names a capture.

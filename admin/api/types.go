@@ -193,9 +193,9 @@ type Recipient struct {
 
 // WaitReason is why a recipient has not been delivered, and what comes next.
 type WaitReason struct {
-	// For is the kind of reason, such as release, answer, routing, site, connection, host, time or sweep.
+	// Kind is the kind of reason, such as release, answer, routing, site, connection, host, time or sweep.
 	// Until is when it ends, if known.
-	For    string `json:"for"`
+	Kind   string `json:"for"`
 	Until  *Time  `json:"until,omitempty"`
 	Reason string `json:"why,omitempty"`
 	// Rule and Step identify the retry rule applied to the last failure. Expires is when a failure becomes
@@ -203,8 +203,8 @@ type WaitReason struct {
 	Rule    string `json:"rule,omitempty"`
 	Step    string `json:"step,omitempty"`
 	Expires *Time  `json:"expires,omitempty"`
-	// Warns is when the sender will get a delay warning.
-	Warns *Time `json:"warns,omitempty"`
+	// WarnAt is when the sender will get a delay warning.
+	WarnAt *Time `json:"warns,omitempty"`
 }
 
 // ShowRequest requests one message. Routes adds its recipients' routes.

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Trial returns the configuration that awaits confirmation, or false if there is none. Only its number is set if it is
+// UnconfirmedConfiguration returns the configuration that awaits confirmation, or false if there is none. Only its number is set if it is
 // not retained.
-func (s *Status) Trial() (StoredConfiguration, bool) {
+func (s *Status) UnconfirmedConfiguration() (StoredConfiguration, bool) {
 	u := s.Unconfirmed
 	if u == nil || u.RollbackReason != "" {
 		return StoredConfiguration{}, false

@@ -3,19 +3,19 @@ package api
 // Upgrade is the response to "cluster upgrade status". A level is a format version, which determines the kinds
 // of events that may be written.
 type Upgrade struct {
-	// Level is the enabled format version, Ready the newest that all members support, and Newest the newest
+	// FormatVersion is the enabled format version, CommonFormatVersion the newest that all members support, and NewestFormatVersion the newest
 	// that any member supports.
-	Level   int             `json:"level"`
-	Ready   int             `json:"ready"`
-	Newest  int             `json:"newest"`
-	Members []MemberVersion `json:"members"`
+	FormatVersion       int             `json:"level"`
+	CommonFormatVersion int             `json:"ready"`
+	NewestFormatVersion int             `json:"newest"`
+	Members             []MemberVersion `json:"members"`
 }
 
 // MemberVersion is the software version and format version of a member.
 type MemberVersion struct {
-	Node    string `json:"node"`
-	Version string `json:"version"`
-	Level   int    `json:"level"`
+	Node          string `json:"node"`
+	Version       string `json:"version"`
+	FormatVersion int    `json:"level"`
 }
 
 // SkipRequest makes all replicas of a shard skip a log entry.
@@ -28,7 +28,7 @@ type SkipRequest struct {
 
 // BackupRequest requests a backup at no more than Rate bytes per second; 0 means no limit.
 type BackupRequest struct {
-	Rate int64 `json:"rate,omitempty"`
+	BytesPerSecond int64 `json:"rate,omitempty"`
 	// Secrets includes the secrets of the node that no stored configuration has.
 	Secrets bool `json:"secrets,omitempty"`
 }
@@ -41,12 +41,12 @@ type BackupPart struct {
 	Omitted *[]string `json:"omitted,omitempty"`
 }
 
-// BackupProgress reports the shard being copied, its position (Nth of Of) and its size in bytes.
+// BackupProgress reports the shard being copied, its position (Position of Of) and its size in bytes.
 type BackupProgress struct {
-	Shard uint16 `json:"shard"`
-	Nth   int    `json:"nth"`
-	Of    int    `json:"of"`
-	Bytes int64  `json:"bytes"`
+	Shard      uint16 `json:"shard"`
+	Position   int    `json:"nth"`
+	ShardCount int    `json:"of"`
+	Bytes      int64  `json:"bytes"`
 	// Node is the node whose replica is copied.
 	Node string `json:"node"`
 }

@@ -12,9 +12,9 @@ import (
 // WaitingMail is the mail that waits for delivery on all nodes, whether it has been tried or not. It includes mail that is
 // being sent or is suspended, but not mail that is held or scheduled for later.
 type WaitingMail struct {
-	// Hops lists the next hops that have such mail, those with the most first. LeftOut is the number omitted.
+	// Hops lists the next hops that have such mail, those with the most first. Omitted is the number omitted.
 	Hops    []HopBacklog `json:"next_hops"`
-	LeftOut int          `json:"left_out,omitempty"`
+	Omitted int          `json:"left_out,omitempty"`
 	// Suspensions lists the suspensions that stop mail. SuspendedDue counts the due messages that are not sent for
 	// that reason.
 	Suspensions  []SuspensionBacklog `json:"suspensions,omitempty"`
@@ -96,7 +96,7 @@ func (w *WaitingMail) ForHop(key string) WaitingCount {
 		return WaitingCount{AtLeast: true}
 	}
 	h := w.Hop(key)
-	omitted := h.Key == "" && w.LeftOut > 0
+	omitted := h.Key == "" && w.Omitted > 0
 	return WaitingCount{Messages: h.Messages, AtLeast: len(w.Missing) > 0 || omitted || w.Unrouted > 0 || (w.Unlocated > 0 && !h.Configured)}
 }
 

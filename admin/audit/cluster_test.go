@@ -63,13 +63,13 @@ func inCluster(t *testing.T, level int, names []string, f func(*testing.T, *test
 		for _, name := range names {
 			node, err := cluster.Open(cluster.Options{
 				Name: name, Listen: members[name], Members: members, Incarnations: incarnations, ClusterID: "c1", Shards: 1, Dir: "data", FS: sim.NewDisk(),
-				Network: c.net.Host(name), MemoryBytes: 8 << 20, Level: event.NewestVersion, Log: log, Fatal: func(err error) { t.Error(err) },
+				Network: c.net.Host(name), MemoryBytes: 8 << 20, MaxFormatVersion: event.NewestVersion, Log: log, OnFatal: func(err error) { t.Error(err) },
 			})
 			if err != nil {
 				t.Fatal(err)
 			}
-			n := &testNode{name: name, node: node, file: filepath.Join(t.TempDir(), File)}
-			n.queue = queue.New(node, queue.Options{Log: log, SpoolDir: t.TempDir(), Level: func() int { return int(c.level.Load()) }})
+			n := &testNode{name: name, node: node, file: filepath.Join(t.TempDir(), PendingFileName)}
+			n.queue = queue.New(node, queue.Options{Log: log, SpoolDir: t.TempDir(), FormatVersion: func() int { return int(c.level.Load()) }})
 			running.Go(func() { _ = node.Run(ctx) })
 			running.Go(func() { _ = n.queue.Run(ctx) })
 			c.startTrail(n)
@@ -136,7 +136,7 @@ func (n *testNode) list(classes ...Class) (all []Record, missing string) {
 // follower reads the log as a SIEM does.
 type follower struct {
 	cursor  string
-	records []Followed
+	records []FeedRecord
 }
 
 // catchUp reads all records that a node has after the cursor.
@@ -147,7 +147,7 @@ func (f *follower) catchUp(t *testing.T, n *testNode) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		list, _, err := n.After(t.Context(), cursor)
+		list, _, err := n.RecordsAfter(t.Context(), cursor)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -23,9 +23,9 @@ func (t *Trail) Handlers() map[string]rpc.Handler {
 // serveCollect removes the records with the given IDs, which have been replicated, and returns the next ones.
 func (t *Trail) serveCollect(_ context.Context, replicated []uint64) (list []Record, _ error) {
 	if len(replicated) > 0 {
-		t.outbox.remove(slices.DeleteFunc(t.outbox.ready(allPending, nil), func(e *entry) bool { return !slices.Contains(replicated, e.record.ID) })...)
+		t.outbox.remove(slices.DeleteFunc(t.outbox.readyEntries(allPending, nil), func(e *entry) bool { return !slices.Contains(replicated, e.record.ID) })...)
 	}
-	for _, e := range t.outbox.ready(maxBatch, nil) {
+	for _, e := range t.outbox.readyEntries(maxBatch, nil) {
 		list = append(list, e.record)
 	}
 	return list, nil
@@ -43,7 +43,7 @@ func (t *Trail) collect(ctx context.Context, witness string) {
 		replicated = nil
 		for _, r := range list {
 			r.Node = witness // it cannot speak for another node
-			records, replicated = append(records, r.event()), append(replicated, r.ID)
+			records, replicated = append(records, r.toEvent()), append(replicated, r.ID)
 		}
 		if t.o.Queue.AppendAudit(ctx, records, event.AuditRange{}) != nil {
 			return

@@ -15,14 +15,14 @@ const (
 	maxBurst = 1000
 	// maxItemBytes is the length of the longest item that a group lists. It keeps a record small.
 	maxItemBytes = 32
-	// longestWindow is the longest time that one record covers.
-	longestWindow = time.Hour
+	// maxGroupWindow is the longest time that one record covers.
+	maxGroupWindow = time.Hour
 	// maxGroups is the number of groups at which all of them are ended.
 	maxGroups = 5000
 )
 
 // repeatWindows says for how long the repetitions of a request share a record. In other classes, each has its own.
-var repeatWindows = map[Class]time.Duration{Read: longestWindow, Login: burstWindow, FailedLogin: time.Minute, Denied: time.Minute}
+var repeatWindows = map[Class]time.Duration{Read: maxGroupWindow, Login: burstWindow, FailedLogin: time.Minute, Denied: time.Minute}
 
 // groupKey holds the fields that must match for requests to form a group.
 type groupKey struct {
@@ -34,16 +34,16 @@ type groupKey struct {
 
 // group is a period in which similar requests share a record.
 type group struct {
-	ends time.Time
-	// first is the item that the first request named.
-	first string
+	endsAt time.Time
+	// firstItem is the item that the first request named.
+	firstItem string
 	// shared is the record of the later requests, or nil.
 	shared *entry
 }
 
-// keyOf returns the key of the requests that differ from r only in the items that they name.
-func keyOf(r *Record) groupKey {
-	k := groupKey{class: r.Class, by: r.By, action: r.Action, arguments: r.Arguments, reason: r.Reason, failure: r.Error, skipped: fmt.Sprint(r.Skipped), unknown: r.Unknown, batch: r.batch}
+// groupKeyOf returns the key of the requests that differ from r only in the items that they name.
+func groupKeyOf(r *Record) groupKey {
+	k := groupKey{class: r.Class, by: r.By, action: r.Action, arguments: r.Arguments, reason: r.Reason, failure: r.Error, skipped: fmt.Sprint(r.Skipped), unknown: r.OutcomeUnknown, batch: r.batch}
 	if len(r.Affected) == 1 {
 		k.failure = strings.ReplaceAll(r.Error, r.Affected[0], "")
 	}
@@ -52,23 +52,23 @@ func keyOf(r *Record) groupKey {
 
 // repeatKeyOf returns the key of the repetitions of r.
 func repeatKeyOf(r *Record) groupKey {
-	k := keyOf(r)
+	k := groupKeyOf(r)
 	if k.subject = fmt.Sprintf("%q", r.Affected); r.isRefusal() { // a user cannot multiply records by varying the request
 		k.arguments, k.reason, k.subject = "", "", "any"
 	}
 	return k
 }
 
-// joinLocked returns the current group with the key. If there is none, it starts one and reports that.
-func (o *outbox) joinLocked(k groupKey, window time.Duration) (g *group, started bool) {
+// groupForLocked returns the current group with the key. If there is none, it starts one and reports that.
+func (o *outbox) groupForLocked(k groupKey, window time.Duration) (g *group, started bool) {
 	now := time.Now()
-	if g = o.groups[k]; g != nil && now.Before(g.ends) {
+	if g = o.groups[k]; g != nil && now.Before(g.endsAt) {
 		return g, false
 	}
 	if len(o.groups) >= maxGroups {
 		o.endGroupsLocked()
 	}
-	g = &group{ends: now.Add(window)}
+	g = &group{endsAt: now.Add(window)}
 	o.groups[k] = g
 	return g, true
 }
@@ -83,10 +83,10 @@ func (o *outbox) endGroupsLocked() {
 	clear(o.groups)
 }
 
-// shareLocked adds a request to the group's shared record, which it starts if there is none that can grow.
-func (o *outbox) shareLocked(g *group, r Record) {
-	if g.shared == nil || !g.shared.grows() {
-		g.shared = o.appendLocked(r, g.ends)
+// addToGroupLocked adds a request to the group's shared record, which it starts if there is none that can grow.
+func (o *outbox) addToGroupLocked(g *group, r Record) {
+	if g.shared == nil || !g.shared.canGrow() {
+		g.shared = o.appendLocked(r, g.endsAt)
 		return
 	}
 	shared := &g.shared.record
@@ -113,27 +113,27 @@ func (o *outbox) add(r Record) *entry {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if window, ok := repeatWindows[r.Class]; ok {
-		if g, started := o.joinLocked(repeatKeyOf(&r), window); !started {
+		if g, started := o.groupForLocked(repeatKeyOf(&r), window); !started {
 			if r.Repeats = 1; r.isRefusal() { // the details differ between the requests
 				r.Arguments, r.Reason = "", ""
 			}
-			o.shareLocked(g, r)
+			o.addToGroupLocked(g, r)
 			return nil
 		}
 	}
 	if r.batch != "" && r.Class == Mail {
-		g, _ := o.joinLocked(keyOf(&r), longestWindow)
-		o.shareLocked(g, r)
+		g, _ := o.groupForLocked(groupKeyOf(&r), maxGroupWindow)
+		o.addToGroupLocked(g, r)
 		return nil
 	}
 	if (r.Class == Mail || r.Class == Read) && len(r.Affected) == 1 && len(r.Affected[0]) <= maxItemBytes {
-		g, started := o.joinLocked(keyOf(&r), burstWindow)
+		g, started := o.groupForLocked(groupKeyOf(&r), burstWindow)
 		if started {
-			g.first = r.Affected[0]
+			g.firstItem = r.Affected[0]
 		}
 		// A second action on the same message gets its own record, so that the order of actions is kept.
-		if r.Affected[0] != g.first && (g.shared == nil || !slices.Contains(g.shared.record.Affected, r.Affected[0])) {
-			o.shareLocked(g, r)
+		if r.Affected[0] != g.firstItem && (g.shared == nil || !slices.Contains(g.shared.record.Affected, r.Affected[0])) {
+			o.addToGroupLocked(g, r)
 			return nil
 		}
 	}
@@ -155,11 +155,11 @@ func (o *outbox) endBatch(batch string) {
 	}
 }
 
-// addOnce adds a request unless the same one was added less than longestWindow ago, and reports whether it did.
+// addOnce adds a request unless the same one was added less than maxGroupWindow ago, and reports whether it did.
 func (o *outbox) addOnce(r Record) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	_, started := o.joinLocked(repeatKeyOf(&r), longestWindow)
+	_, started := o.groupForLocked(repeatKeyOf(&r), maxGroupWindow)
 	if started {
 		o.appendLocked(r, time.Time{})
 	}

@@ -16,9 +16,9 @@ import (
 	"quorumta/internal/fileutil"
 )
 
-// File is the name of the file, in the data directory, with the records that have not been replicated. Each line is
+// PendingFileName is the name of the file, in the data directory, with the records that have not been replicated. Each line is
 // a record in JSON, and replaces an earlier line with the same ID.
-const File = "audit-pending"
+const PendingFileName = "audit-pending"
 
 // maxPending is the maximum number of records of one class that wait for replication. Further ones are lost.
 const maxPending = 10_000
@@ -31,7 +31,7 @@ type outbox struct {
 	// path is that of the file, or "" to keep the records only in memory.
 	path string
 
-	saving sync.Mutex // serializes the writes to the file, and guards appendable
+	saveMu sync.Mutex // serializes the writes to the file, and guards appendable
 	// appendable is set if the file exists and ends with a complete line.
 	appendable bool
 
@@ -53,8 +53,8 @@ type entry struct {
 	replicated bool
 }
 
-// grows reports whether more requests can be added to the entry.
-func (e *entry) grows() bool { return time.Now().Before(e.growsUntil) }
+// canGrow reports whether more requests can be added to the entry.
+func (e *entry) canGrow() bool { return time.Now().Before(e.growsUntil) }
 
 // newOutbox returns an empty outbox.
 func newOutbox(path string) *outbox {
@@ -68,7 +68,7 @@ func (o *outbox) load(path string) *Record {
 		return nil
 	}
 	if err != nil {
-		return new(LossOf(0, "records that were waiting for replication", err.Error()))
+		return new(NewLossRecord(0, "records that were waiting for replication", err.Error()))
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -87,7 +87,7 @@ func (o *outbox) load(path string) *Record {
 		}
 	}
 	if damaged > 0 {
-		return new(LossOf(damaged, "records that were waiting for replication", "the file "+path+" is damaged"))
+		return new(NewLossRecord(damaged, "records that were waiting for replication", "the file "+path+" is damaged"))
 	}
 	return nil
 }
@@ -95,10 +95,10 @@ func (o *outbox) load(path string) *Record {
 // appendLocked adds a record and returns its entry. If the class is full, it counts a loss and returns nil.
 func (o *outbox) appendLocked(r Record, growsUntil time.Time) *entry {
 	if r.Class != Loss && o.counts[r.Class] >= maxPending {
-		loss := LossOf(1, "class "+string(r.Class), fmt.Sprintf("%d records were already waiting for replication", maxPending))
-		loss.complete(r.Node, r.At)
-		g, _ := o.joinLocked(keyOf(&loss), time.Minute)
-		o.shareLocked(g, loss)
+		loss := NewLossRecord(1, "class "+string(r.Class), fmt.Sprintf("%d records were already waiting for replication", maxPending))
+		loss.fillDefaults(r.Node, r.At)
+		g, _ := o.groupForLocked(groupKeyOf(&loss), time.Minute)
+		o.addToGroupLocked(g, loss)
 		return nil
 	}
 	e := &entry{record: r, growsUntil: growsUntil}
@@ -118,8 +118,8 @@ func (o *outbox) markUnsavedLocked(e *entry) {
 // save makes the new records durable. With rewrite, it also updates counts and removes replicated records.
 // Concurrent calls share a sync.
 func (o *outbox) save(rewrite bool) error {
-	o.saving.Lock()
-	defer o.saving.Unlock()
+	o.saveMu.Lock()
+	defer o.saveMu.Unlock()
 	o.mu.Lock()
 	list := o.unsaved
 	for _, e := range list {
@@ -161,13 +161,13 @@ func appendToFile(path string, text []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// ready returns up to limit entries that can be replicated, oldest first, except those of the skipped classes. Their
+// readyEntries returns up to limit entries that can be replicated, oldest first, except those of the skipped classes. Their
 // records do not change afterward.
-func (o *outbox) ready(limit int, skipped map[Class]bool) (list []*entry) {
+func (o *outbox) readyEntries(limit int, skipped map[Class]bool) (list []*entry) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, e := range o.entries {
-		if len(list) < limit && !e.grows() && !skipped[e.record.Class] {
+		if len(list) < limit && !e.canGrow() && !skipped[e.record.Class] {
 			list = append(list, e)
 		}
 	}
@@ -201,11 +201,11 @@ func (o *outbox) endGroups() {
 	o.endGroupsLocked()
 }
 
-// forgetEndedGroups frees the groups whose time is up.
-func (o *outbox) forgetEndedGroups() {
+// evictEndedGroups frees the groups whose time is up.
+func (o *outbox) evictEndedGroups() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	maps.DeleteFunc(o.groups, func(_ groupKey, g *group) bool { return !time.Now().Before(g.ends) })
+	maps.DeleteFunc(o.groups, func(_ groupKey, g *group) bool { return !time.Now().Before(g.endsAt) })
 }
 
 // records returns a copy of all records.
@@ -225,15 +225,15 @@ func (o *outbox) hasLoss() bool {
 	return o.counts[Loss] > 0
 }
 
-// Leave writes a node's file of waiting records, for an offline command. It has the records of the file from, if
+// WritePending writes a node's file of waiting records, for an offline command. It has the records of the file from, if
 // that exists, followed by the given ones.
-func Leave(path, from, node string, records ...Record) error {
+func WritePending(path, from, node string, records ...Record) error {
 	o := newOutbox(path)
 	if loss := o.load(from); loss != nil {
 		records = append(records, *loss)
 	}
 	for _, r := range records {
-		r.complete(node, time.Now())
+		r.fillDefaults(node, time.Now())
 		o.add(r)
 	}
 	if err := o.save(true); err != nil {

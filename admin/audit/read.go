@@ -30,26 +30,26 @@ func (f *Filter) matches(r *Record) bool {
 // newestFirst orders records as the log's time index does.
 func newestFirst(a, b Record) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.ID, b.ID)) }
 
-// noLeader is why a replica may be out of date.
-const noLeader = "the shard with the audit log has no leader that this node can reach, so the newest records may be missing"
+// noLeaderText is why a replica may be out of date.
+const noLeaderText = "the shard with the audit log has no leader that this node can reach, so the newest records may be missing"
 
 // Each calls f for the selected records, newest first, until it returns false. They include those that this node has
 // not replicated yet. If some may be missing, it returns the reason.
 func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (missing string) {
-	local := t.unnumbered(&filter) // read first, so that a record that is being replicated is found in either place
+	local := t.unnumberedRecords(&filter) // read first, so that a record that is being replicated is found in either place
 	q := state.AuditQuery{At: time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC), ID: math.MaxUint64}
 	if !filter.Until.IsZero() && filter.Until.Before(q.At) {
 		q.At = filter.Until.Add(time.Millisecond)
 	}
 	for _, c := range filter.Classes {
-		q.Classes = append(q.Classes, c.stored())
+		q.Classes = append(q.Classes, c.storedNumber())
 	}
 	for more := t.o.Queue.AuditLogEnabled(); more; {
 		page, err := t.o.Queue.ReadAudit(ctx, q)
 		if err = cmp.Or(err, ctx.Err()); err != nil {
 			missing = err.Error()
-		} else if !page.Current {
-			missing = noLeader
+		} else if !page.FromLeader {
+			missing = noLeaderText
 		}
 		for i := range page.Entries {
 			r := decodeEntry(&page.Entries[i])
@@ -62,7 +62,7 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 				return missing
 			}
 		}
-		more = err == nil && len(page.Entries) == state.AuditPageSize && !q.At.Add(longestWindow).Before(filter.Since)
+		more = err == nil && len(page.Entries) == state.AuditPageSize && !q.At.Add(maxGroupWindow).Before(filter.Since)
 	}
 	for i := range local {
 		if !f(&local[i]) {
@@ -72,10 +72,10 @@ func (t *Trail) Each(ctx context.Context, filter Filter, f func(*Record) bool) (
 	return missing
 }
 
-// unnumbered returns the selected records that are in the outbox or in shared entries, newest first.
-func (t *Trail) unnumbered(filter *Filter) []Record {
+// unnumberedRecords returns the selected records that are in the outbox or in shared entries, newest first.
+func (t *Trail) unnumberedRecords(filter *Filter) []Record {
 	list := t.outbox.records()
-	for _, n := range t.notedRecords() {
+	for _, n := range t.kvRecords() {
 		list = append(list, n.Record)
 	}
 	list = slices.DeleteFunc(list, func(r Record) bool { return !filter.matches(&r) })
@@ -112,23 +112,23 @@ func (c Cursor) String() string {
 	return fmt.Sprintf("%08x-%d", c.epoch, c.number)
 }
 
-// Followed is a record in the order of the log.
-type Followed struct {
+// FeedRecord is a record in the order of the log.
+type FeedRecord struct {
 	Record
 	Cursor Cursor
 	// Gap is the number of records directly before this one that were deleted before the reader reached them.
 	Gap uint64
 }
 
-// Errors from After that repeating the call does not resolve.
+// Errors from RecordsAfter that repeating the call does not resolve.
 var (
 	ErrUnnumbered    = errors.New("audit records are not numbered until the upgrade is finished; run quorumta cluster upgrade finish")
 	ErrForeignCursor = errors.New("the cursor belongs to another cluster, or to records that a restore or recovery has not preserved; start again without a cursor")
 )
 
-// After returns the next records after a cursor, in order. If newer ones may exist that it cannot read, it returns
+// RecordsAfter returns the next records after a cursor, in order. If newer ones may exist that it cannot read, it returns
 // the reason.
-func (t *Trail) After(ctx context.Context, c Cursor) (list []Followed, missing string, err error) {
+func (t *Trail) RecordsAfter(ctx context.Context, c Cursor) (list []FeedRecord, missing string, err error) {
 	if !t.o.Queue.AuditLogEnabled() {
 		return nil, "", ErrUnnumbered
 	}
@@ -138,15 +138,15 @@ func (t *Trail) After(ctx context.Context, c Cursor) (list []Followed, missing s
 	}
 	previous, known := page.Log.Position(c.epoch, c.number)
 	switch {
-	case !page.Current:
-		missing = noLeader
+	case !page.FromLeader:
+		missing = noLeaderText
 	case c.epoch != 0 && !known && c.epoch != t.o.Queue.AuditEpoch():
 		return nil, "", ErrForeignCursor
 	case previous > page.Log.Last:
 		missing = fmt.Sprintf("the cursor is ahead of the audit log, which ends with record %d", page.Log.Last)
 	}
 	for i := range page.Entries {
-		r := Followed{Record: decodeEntry(&page.Entries[i])}
+		r := FeedRecord{Record: decodeEntry(&page.Entries[i])}
 		if r.Cursor = (Cursor{page.Log.EpochOf(r.Number), r.Number}); previous > 0 {
 			r.Gap = r.Number - previous - 1
 		}

@@ -33,11 +33,11 @@ const (
 // Classes lists all classes. The index of a class is stored, so new ones go at the end.
 var Classes = []Class{Admin, Mail, Denied, Login, FailedLogin, Read, Loss}
 
-// stored returns the number under which the class is stored.
-func (c Class) stored() uint8 { return uint8(slices.Index(Classes, c)) }
+// storedNumber returns the number under which the class is stored.
+func (c Class) storedNumber() uint8 { return uint8(slices.Index(Classes, c)) }
 
-// System is the user name in the records of what the cluster does on its own.
-const System = "quorumta"
+// SystemActor is the user name in the records of what the cluster does on its own.
+const SystemActor = "quorumta"
 
 // Record is an audit record: one request, or a group of similar ones.
 type Record struct {
@@ -67,8 +67,8 @@ type Record struct {
 	Warnings     []string       `json:"warnings,omitempty"`
 	// Error is why the action was rejected or failed.
 	Error string `json:"error,omitempty"`
-	// Unknown is set if the action may have taken effect despite Error.
-	Unknown bool `json:"unknown,omitempty"`
+	// OutcomeUnknown is set if the action may have taken effect despite Error.
+	OutcomeUnknown bool `json:"unknown,omitempty"`
 	// Repeats is the number of times that a request was repeated after its first record.
 	Repeats int `json:"repeats,omitempty"`
 	// Until is the time of the last request in a group.
@@ -78,23 +78,23 @@ type Record struct {
 	batch string
 }
 
-// Denial returns a as the record of an action that the user by attempted without the required role.
-func Denial(a Record, by, role string) Record {
+// NewDenialRecord returns a as the record of an action that the user by attempted without the required role.
+func NewDenialRecord(a Record, by, role string) Record {
 	a.Class, a.By, a.Error = Denied, by, "permission denied: this action requires the "+role+" role"
 	return a
 }
 
-// Connect is the action of presenting a certificate or token.
-const Connect = "connect"
+// ActionConnect is the action of presenting a certificate or token.
+const ActionConnect = "connect"
 
 // isRefusal reports whether r is about a denied request or refused credentials, whose details the client chooses.
 func (r *Record) isRefusal() bool {
-	return r.Class == Denied || r.Class == FailedLogin && r.Action == Connect
+	return r.Class == Denied || r.Class == FailedLogin && r.Action == ActionConnect
 }
 
-// LossOf returns the record of the loss of count records. count is 0 if the number is unknown.
-func LossOf(count int, details, reason string) Record {
-	return Record{Class: Loss, By: System, Action: "audit records lost", Count: count, Arguments: details, Reason: reason}
+// NewLossRecord returns the record of the loss of count records. count is 0 if the number is unknown.
+func NewLossRecord(count int, details, reason string) Record {
+	return Record{Class: Loss, By: SystemActor, Action: "audit records lost", Count: count, Arguments: details, Reason: reason}
 }
 
 // Limits on one request's record.
@@ -105,8 +105,8 @@ const (
 	maxApplicationBytes = 4 << 10
 )
 
-// complete gives a new record its time, node and ID, and truncates it.
-func (r *Record) complete(node string, now time.Time) {
+// fillDefaults gives a new record its time, node and ID, and truncates it.
+func (r *Record) fillDefaults(node string, now time.Time) {
 	r.At, r.Node, r.ID = now.UTC().Truncate(time.Millisecond), node, rand.Uint64()
 	if r.Class == "" {
 		r.Class = Admin
@@ -148,16 +148,16 @@ func (r *Record) encode() []byte {
 	return text
 }
 
-// event returns the record in the form that the log stores.
-func (r *Record) event() event.AuditRecord {
-	return event.AuditRecord{Class: r.Class.stored(), At: r.At, ID: r.ID, Data: string(r.encode())}
+// toEvent returns the record in the form that the log stores.
+func (r *Record) toEvent() event.AuditRecord {
+	return event.AuditRecord{Class: r.Class.storedNumber(), At: r.At, ID: r.ID, Data: string(r.encode())}
 }
 
 // decodeEntry returns the record in an entry of the log.
 func decodeEntry(e *state.AuditEntry) Record {
 	var r Record
 	if err := json.Unmarshal([]byte(e.Data), &r); err != nil {
-		r = LossOf(1, "", "the record cannot be decoded: "+err.Error())
+		r = NewLossRecord(1, "", "the record cannot be decoded: "+err.Error())
 	}
 	r.Number, r.At, r.ID = e.Number, e.At, e.ID
 	return r

@@ -31,23 +31,23 @@ const (
 func (t *Trail) maintain(ctx context.Context) {
 	var log state.AuditLog
 	leader := false
-	_ = t.o.Queue.ViewAudit(func(r state.Reader, leads bool) { log, leader = state.ReadAuditLog(r), leads }) // not every node has a replica
+	_ = t.o.Queue.ViewAudit(func(r state.Reader, isLeader bool) { log, leader = state.ReadAuditLog(r), isLeader }) // not every node has a replica
 	for _, c := range log.Classes {
-		if c.Class == Loss.stored() {
-			t.noteLoss(c.Appended)
+		if c.Class == Loss.storedNumber() {
+			t.recordLoss(c.AppendedAt)
 		}
 	}
 	if !leader || !t.o.Queue.AuditLogEnabled() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, upkeepInterval)
+	ctx, cancel := context.WithTimeout(ctx, maintenanceInterval)
 	defer cancel()
 	for _, c := range log.Classes {
 		for more := t.o.Retention != nil; more; {
 			more = t.trim(ctx, c.Class, t.o.Retention())
 		}
 	}
-	t.moveNotes(ctx)
+	t.migrateKVRecords(ctx)
 	if t.o.Witnesses != nil {
 		for _, witness := range t.o.Witnesses() {
 			t.collect(ctx, witness)
@@ -60,18 +60,18 @@ func (t *Trail) maintain(ctx context.Context) {
 func (t *Trail) trim(ctx context.Context, class uint8, limits Retention) bool {
 	var old selection
 	var records []event.AuditRecord
-	now := t.o.Queue.Time()
+	now := t.o.Queue.Now()
 	_ = t.o.Queue.ViewAudit(func(r state.Reader, _ bool) { // without a replica, nothing is selected
-		if t.o.Queue.ClockTrusted() {
-			old = selectOldest(r, class, func(e *state.AuditEntry, _ uint64) bool { return now.Sub(e.Appended) > limits.Period })
+		if t.o.Queue.IsClockTrusted() {
+			old = selectOldest(r, class, func(e *state.AuditEntry, _ uint64) bool { return now.Sub(e.AppendedAt) > limits.Period })
 		}
 		for _, c := range state.ReadAuditLog(r).Classes {
 			if c.Class == class && old.Count == 0 && c.Bytes > limits.ClassBytes && int(class) < len(Classes) {
-				old = selectOldest(r, class, func(_ *state.AuditEntry, freed uint64) bool { return c.Bytes-freed > limits.ClassBytes/10*9 })
-				loss := LossOf(int(old.Count), fmt.Sprintf("class %s; numbers %d to %d; until %s", Classes[class], old.First, old.last.Number, old.last.At.Format(time.RFC3339)),
+				old = selectOldest(r, class, func(_ *state.AuditEntry, freedBytes uint64) bool { return c.Bytes-freedBytes > limits.ClassBytes/10*9 })
+				loss := NewLossRecord(int(old.Count), fmt.Sprintf("class %s; numbers %d to %d; until %s", Classes[class], old.First, old.last.Number, old.last.At.Format(time.RFC3339)),
 					"the class has exceeded keep.audit_size")
-				loss.complete(t.o.Node, now)
-				records = append(records, loss.event())
+				loss.fillDefaults(t.o.Node, now)
+				records = append(records, loss.toEvent())
 			}
 		}
 	})
@@ -79,7 +79,7 @@ func (t *Trail) trim(ctx context.Context, class uint8, limits Retention) bool {
 		return false
 	}
 	if len(records) > 0 {
-		t.noteLoss(now)
+		t.recordLoss(now)
 	}
 	return true
 }
@@ -92,35 +92,35 @@ type selection struct {
 
 // selectOldest selects the oldest records of a class for as long as wanted accepts them. freed is the cost of those
 // selected so far.
-func selectOldest(r state.Reader, class uint8, wanted func(e *state.AuditEntry, freed uint64) bool) (s selection) {
-	var freed uint64
+func selectOldest(r state.Reader, class uint8, wanted func(e *state.AuditEntry, freedBytes uint64) bool) (s selection) {
+	var freedBytes uint64
 	state.EachAuditEntry(r, class, 0, func(e *state.AuditEntry) bool {
-		if !wanted(e, freed) {
+		if !wanted(e, freedBytes) {
 			return false
 		}
 		if s.Count == 0 {
 			s.Class, s.First = class, e.Number
 		}
-		s.Count, s.last, freed = s.Count+1, e, freed+e.Cost()
-		return s.Count < maxDropped && freed < maxDroppedBytes
+		s.Count, s.last, freedBytes = s.Count+1, e, freedBytes+e.Cost()
+		return s.Count < maxDropped && freedBytes < maxDroppedBytes
 	})
 	return s
 }
 
-// noteLoss notes that records were lost at the given time, and logs that unless it is known already.
-func (t *Trail) noteLoss(at time.Time) {
-	known := t.recentLoss()
+// recordLoss notes that records were lost at the given time, and logs that unless it is known already.
+func (t *Trail) recordLoss(at time.Time) {
+	known := t.hasRecentLoss()
 	if at.Unix() > t.lastLoss.Load() {
 		t.lastLoss.Store(at.Unix())
 	}
-	if !known && t.recentLoss() {
+	if !known && t.hasRecentLoss() {
 		t.o.Log.Warn("audit records were lost; run quorumta audit --class loss for details")
 	}
 }
 
-// recentLoss reports whether records were lost within lossAlertTime.
-func (t *Trail) recentLoss() bool {
-	return t.o.Queue.Time().Sub(time.Unix(t.lastLoss.Load(), 0)) < lossAlertTime
+// hasRecentLoss reports whether records were lost within lossAlertTime.
+func (t *Trail) hasRecentLoss() bool {
+	return t.o.Queue.Now().Sub(time.Unix(t.lastLoss.Load(), 0)) < lossAlertTime
 }
 
 // RegisterMetrics exports the state of the audit log.
@@ -129,7 +129,7 @@ func (t *Trail) RegisterMetrics(m metric.Meter) error {
 		metric.WithDescription("1 if audit records were lost in the last hour"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
 			var value int64
-			if t.recentLoss() {
+			if t.hasRecentLoss() {
 				value = 1
 			}
 			o.Observe(value)
@@ -141,7 +141,7 @@ func (t *Trail) RegisterMetrics(m metric.Meter) error {
 	_, err = m.Int64ObservableGauge("quorumta_audit_waiting_records",
 		metric.WithDescription("Audit records that this node has not been able to replicate yet"),
 		metric.WithInt64Callback(func(_ context.Context, o metric.Int64Observer) error {
-			o.Observe(int64(len(t.outbox.ready(allPending, nil))))
+			o.Observe(int64(len(t.outbox.readyEntries(allPending, nil))))
 			return nil
 		}))
 	return err

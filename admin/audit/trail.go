@@ -24,25 +24,25 @@ const (
 	sendTimeout  = 5 * time.Second
 	// maxBatch is the maximum number of records in one event. That many of the largest fit into a log entry.
 	maxBatch = 16
-	// upkeepInterval is how often the file is rewritten and the retention limits are applied.
-	upkeepInterval = 5 * time.Second
+	// maintenanceInterval is how often the file is rewritten and the retention limits are applied.
+	maintenanceInterval = 5 * time.Second
 )
 
 // Queue is the part of *queue.Queue that a Trail uses, where its methods are documented.
 type Queue interface {
 	AppendAudit(ctx context.Context, records []event.AuditRecord, drop event.AuditRange) error
 	ReadAudit(ctx context.Context, query state.AuditQuery) (state.AuditPage, error)
-	ViewAudit(f func(r state.Reader, leads bool)) error
+	ViewAudit(f func(r state.Reader, isLeader bool)) error
 	AuditEpoch() uint32
 
 	// Shared entries store the records until AuditLogEnabled is true.
 	AuditLogEnabled() bool
-	Note(ctx context.Context, key, value string, until time.Time) error
-	Unnote(ctx context.Context, key, by, reason string) error
-	EachNote(prefix string, f func(key, value string, until time.Time))
+	SetEntry(ctx context.Context, key, value string, until time.Time) error
+	DeleteEntry(ctx context.Context, key, by, reason string) error
+	EachEntry(prefix string, f func(key, value string, until time.Time))
 
-	Time() time.Time
-	ClockTrusted() bool
+	Now() time.Time
+	IsClockTrusted() bool
 }
 
 // Options configures a Trail.
@@ -63,8 +63,8 @@ type Options struct {
 type Trail struct {
 	o      Options
 	outbox *outbox
-	// sending is a semaphore for replicate. wake is signaled when there is a new record.
-	sending, wake chan struct{}
+	// sendSlot is a semaphore for replicate. wake is signaled when there is a new record.
+	sendSlot, wake chan struct{}
 	// lastLoss is the time of the newest known loss, in Unix seconds.
 	lastLoss atomic.Int64
 	// saveFailed is set while the file cannot be written.
@@ -73,7 +73,7 @@ type Trail struct {
 
 // New returns a node's Trail, with the records that were waiting when the node stopped.
 func New(o Options) *Trail {
-	t := &Trail{o: o, outbox: newOutbox(o.File), sending: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	t := &Trail{o: o, outbox: newOutbox(o.File), sendSlot: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
 	if loss := t.outbox.load(o.File); loss != nil {
 		t.Submit(*loss)
 	}
@@ -88,7 +88,7 @@ func (t *Trail) SubmitFirst(r Record) bool { return t.submit(r) != nil }
 
 // submit is Submit, and returns the request's own entry, or nil if it has none.
 func (t *Trail) submit(r Record) *entry {
-	r.complete(t.o.Node, t.o.Queue.Time())
+	r.fillDefaults(t.o.Node, t.o.Queue.Now())
 	e := t.outbox.add(r)
 	t.saveAndWake()
 	return e
@@ -97,7 +97,7 @@ func (t *Trail) submit(r Record) *entry {
 // SubmitOnce is Submit for something that happens with every request, such as authentication by certificate. It
 // ignores repetitions for an hour.
 func (t *Trail) SubmitOnce(r Record) {
-	if r.complete(t.o.Node, t.o.Queue.Time()); t.outbox.addOnce(r) {
+	if r.fillDefaults(t.o.Node, t.o.Queue.Now()); t.outbox.addOnce(r) {
 		t.saveAndWake()
 	}
 }
@@ -154,10 +154,10 @@ func (t *Trail) save(rewrite bool) {
 
 // Run replicates the records and applies the retention limits until ctx ends.
 func (t *Trail) Run(ctx context.Context) error {
-	var upkeep sync.WaitGroup
-	upkeep.Go(func() {
-		for ok := true; ok; ok = timeutil.Sleep(ctx, upkeepInterval) {
-			t.outbox.forgetEndedGroups()
+	var maintenance sync.WaitGroup
+	maintenance.Go(func() {
+		for ok := true; ok; ok = timeutil.Sleep(ctx, maintenanceInterval) {
+			t.outbox.evictEndedGroups()
 			t.save(true)
 			t.maintain(ctx)
 		}
@@ -165,8 +165,8 @@ func (t *Trail) Run(ctx context.Context) error {
 	tick := timeutil.NewAlignedTicker(sendInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
-		round, cancel := context.WithTimeout(ctx, sendTimeout)
-		t.replicate(round)
+		roundCtx, cancel := context.WithTimeout(ctx, sendTimeout)
+		t.replicate(roundCtx)
 		cancel()
 		select {
 		case <-ctx.Done():
@@ -174,7 +174,7 @@ func (t *Trail) Run(ctx context.Context) error {
 		case <-tick.C:
 		}
 	}
-	upkeep.Wait()
+	maintenance.Wait()
 	t.stop(context.WithoutCancel(ctx))
 	return nil
 }
@@ -195,23 +195,23 @@ func (t *Trail) stop(ctx context.Context) {
 // replicate sends the records that are ready, until that fails or ctx ends. The rest stay in the outbox.
 func (t *Trail) replicate(ctx context.Context) {
 	select {
-	case t.sending <- struct{}{}:
-		defer func() { <-t.sending }()
+	case t.sendSlot <- struct{}{}:
+		defer func() { <-t.sendSlot }()
 	case <-ctx.Done():
 		return
 	}
 	if t.outbox.hasLoss() {
-		t.noteLoss(t.o.Queue.Time())
+		t.recordLoss(t.o.Queue.Now())
 	}
 	if !t.o.Queue.AuditLogEnabled() {
-		t.replicateAsNotes(ctx)
+		t.replicateToKV(ctx)
 		return
 	}
 	for {
-		batch := t.outbox.ready(maxBatch, nil)
+		batch := t.outbox.readyEntries(maxBatch, nil)
 		var records []event.AuditRecord
 		for _, e := range batch {
-			records = append(records, e.record.event())
+			records = append(records, e.record.toEvent())
 		}
 		if len(batch) == 0 || t.o.Queue.AppendAudit(ctx, records, event.AuditRange{}) != nil {
 			return

@@ -56,7 +56,7 @@ func TestFollowingIsGaplessAcrossFailovers(t *testing.T) {
 		if all, missing := c.nodes[0].list(); len(seen) != made || len(all) != made || missing != "" {
 			t.Errorf("followed %d records and listed %d (%s), want %d", len(seen), len(all), missing, made)
 		}
-		if _, _, err := c.leader().After(t.Context(), Cursor{epoch: 1, number: 1}); !errors.Is(err, ErrForeignCursor) {
+		if _, _, err := c.leader().RecordsAfter(t.Context(), Cursor{epoch: 1, number: 1}); !errors.Is(err, ErrForeignCursor) {
 			t.Errorf("After(another cluster's cursor) = %v, want ErrForeignCursor", err)
 		}
 	})
@@ -92,7 +92,7 @@ func TestRecordsAreReplicatedLater(t *testing.T) {
 			c.awaitReplication()
 		}
 		var f follower
-		if f.catchUp(t, c.leader()); len(f.records) != 3 || f.records[1].Class != Login || f.records[2].Node != "n1" || n.recentLoss() {
+		if f.catchUp(t, c.leader()); len(f.records) != 3 || f.records[1].Class != Login || f.records[2].Node != "n1" || n.hasRecentLoss() {
 			t.Errorf("the log has %+v, want each record once and no loss", f.records)
 		}
 	})
@@ -101,14 +101,14 @@ func TestRecordsAreReplicatedLater(t *testing.T) {
 func TestSimilarRequestsAreGrouped(t *testing.T) {
 	inCluster(t, event.NewestVersion, one, func(t *testing.T, c *testCluster) {
 		n := c.nodes[0]
-		n.outbox.saving.Lock()
+		n.outbox.saveMu.Lock()
 		n.outbox.path = "" // thousands of syncs would be slow
-		n.outbox.saving.Unlock()
+		n.outbox.saveMu.Unlock()
 		for i := range 2500 {
 			time.Sleep(time.Millisecond)
 			n.Submit(Record{Class: Mail, By: "lena", Action: "queue hold", Affected: []string{fmt.Sprint("m", i)}, Count: 1})
 			n.Submit(Record{Class: Read, By: "lena", Action: "queue show", Affected: []string{"m1"}, Count: 1})
-			n.Submit(Denial(Record{Action: "queue remove", Arguments: fmt.Sprint(i)}, "eve", "operator"))
+			n.Submit(NewDenialRecord(Record{Action: "queue remove", Arguments: fmt.Sprint(i)}, "eve", "operator"))
 			n.SubmitOnce(Record{Class: Login, By: "token bot", Action: "connect"})
 		}
 		n.Submit(Record{Class: Read, By: "ann", Action: "queue show", Affected: []string{"m1"}, Count: 1})
@@ -148,9 +148,9 @@ func TestRetention(t *testing.T) {
 			n.Submit(Record{Class: Read, By: "eve", Action: "search", Arguments: fmt.Sprint(i, strings.Repeat("x", 800))})
 		}
 		c.await("every node to report the loss", func() bool {
-			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return !n.recentLoss() })
+			return !slices.ContainsFunc(c.nodes, func(n *testNode) bool { return !n.hasRecentLoss() })
 		})
-		time.Sleep(2 * upkeepInterval)
+		time.Sleep(2 * maintenanceInterval)
 		reads, _ := n.list(Read)
 		others, _ := n.list(Admin, Loss)
 		lost, gaps := 0, uint64(0)
@@ -178,7 +178,7 @@ func TestLossesBeforeReplicationAreRecorded(t *testing.T) {
 		}
 		c.startTrail(n)
 		c.awaitReplication()
-		if all, _ := n.list(); len(all) != 2 || all[0].By != "ann" || all[1].Class != Loss || all[1].Count != 1 || !n.recentLoss() {
+		if all, _ := n.list(); len(all) != 2 || all[0].By != "ann" || all[1].Class != Loss || all[1].Count != 1 || !n.hasRecentLoss() {
 			t.Errorf("after a torn write, the log has %+v, want the intact record and a reported loss", all)
 		}
 	})
@@ -196,16 +196,16 @@ func TestLossesBeforeReplicationAreRecorded(t *testing.T) {
 func TestRecordsOfOlderVersionsAreMoved(t *testing.T) {
 	inCluster(t, event.AuditVersion-1, three, func(t *testing.T, c *testCluster) {
 		n, other := c.nodes[0], c.nodes[1]
-		if err := n.queue.Note(t.Context(), "audit/mail/0946684700000-ABCD2345", `{"at":"1999-12-31T23:58:20Z","node":"n9","by":"ann","what":"queue hold"}`, time.Time{}); err != nil {
+		if err := n.queue.SetEntry(t.Context(), "audit/mail/0946684700000-ABCD2345", `{"at":"1999-12-31T23:58:20Z","node":"n9","by":"ann","what":"queue hold"}`, time.Time{}); err != nil {
 			t.Fatal(err)
 		}
 		n.Add(t.Context(), Record{By: "lena", Action: "reload"})
 		c.await("both records on another node", func() bool { all, _ := other.list(); return len(all) == 2 })
-		if _, _, err := other.After(t.Context(), Cursor{}); !errors.Is(err, ErrUnnumbered) || len(other.queue.Notes("audit/other/")) != 1 {
-			t.Errorf("After() = %v with the entries %v, want ErrUnnumbered and the new record in the old place", err, other.queue.Notes("audit/"))
+		if _, _, err := other.RecordsAfter(t.Context(), Cursor{}); !errors.Is(err, ErrUnnumbered) || len(other.queue.ListEntries("audit/other/")) != 1 {
+			t.Errorf("After() = %v with the entries %v, want ErrUnnumbered and the new record in the old place", err, other.queue.ListEntries("audit/"))
 		}
 		c.level.Store(event.AuditVersion)
-		c.await("the entries to be deleted", func() bool { return len(other.queue.Notes("audit/")) == 0 })
+		c.await("the entries to be deleted", func() bool { return len(other.queue.ListEntries("audit/")) == 0 })
 		if all, _ := other.list(); len(all) != 2 || all[0].Number != 1 || all[0].Class != Mail || all[1].Number != 2 || all[1].By != "lena" {
 			t.Errorf("after the upgrade, the log has %+v, want both records, numbered", all)
 		}

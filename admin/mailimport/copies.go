@@ -19,9 +19,9 @@ type messageCopy struct {
 	source  *importer
 	replica *replica
 	history []state.Record
-	// dead and waiting are the results of unreported, and outcomes is that of outcomeEvents.
-	dead, waiting []uint32
-	outcomes      []event.Event
+	// deadRecipients and awaitingBounce are the results of unreported, and outcomes is that of outcomeEvents.
+	deadRecipients, awaitingBounce []uint32
+	outcomes                       []event.Event
 }
 
 // copies returns the copies of a message in all directories, the one with the longest history first.
@@ -32,12 +32,12 @@ func (b *importRun) copies(id mail.MessageID) (all []messageCopy) {
 			for _, alias := range r.idsOf(id) {
 				history, err := r.history(alias)
 				if err != nil {
-					r.shard.Report(fmt.Errorf("message %s: %w", alias, err))
+					r.shard.addProblem(fmt.Errorf("message %s: %w", alias, err))
 				}
 				if history = append(history, r.orphans[alias]...); len(history) > 0 {
 					c := messageCopy{source: im, replica: r, history: history}
-					c.dead, c.waiting = r.unreported(alias)
-					isDeadLetter = isDeadLetter || len(c.dead) > 0
+					c.deadRecipients, c.awaitingBounce = r.unreportedRecipients(alias)
+					isDeadLetter = isDeadLetter || len(c.deadRecipients) > 0
 					all = append(all, c)
 				}
 			}
@@ -45,9 +45,9 @@ func (b *importRun) copies(id mail.MessageID) (all []messageCopy) {
 	}
 	for i := range all {
 		c := &all[i]
-		unreported := c.dead
+		unreported := c.deadRecipients
 		if isDeadLetter { // an older copy may not know that the bounce has failed
-			unreported = slices.Concat(c.dead, c.waiting)
+			unreported = slices.Concat(c.deadRecipients, c.awaitingBounce)
 		}
 		c.outcomes = outcomeEvents(c.history, unreported)
 	}
@@ -65,9 +65,9 @@ func (r *replica) idsOf(id mail.MessageID) (ids []mail.MessageID) {
 	hi := mail.NewMessageID(id.Time(), r.shard.ID, [5]byte{0xff, 0xff, 0xff, 0xff, 0xff})
 	found := r.keys(keys.IDKey(keys.Message, lo), keys.After(keys.IDKey(keys.Message, hi)))
 	days, err := r.days()
-	r.shard.Report(err)
+	r.shard.addProblem(err)
 	for _, day := range days {
-		found = append(found, r.keys(keys.ClosedKey(day, lo), keys.After(keys.ClosedKey(day, hi)))...)
+		found = append(found, r.keys(keys.CompletedKey(day, lo), keys.After(keys.CompletedKey(day, hi)))...)
 	}
 	for _, key := range found {
 		other := mail.MessageID(key[len(key)-keys.IDLength:])

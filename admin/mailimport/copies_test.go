@@ -48,11 +48,11 @@ func TestOutcomesInAWitnessLogCount(t *testing.T) {
 func TestUnfinishedUploadIsAnErrorOnlyWithDamage(t *testing.T) {
 	s := newSource(t)
 	s.append(mail.NewMessageID(noon, 1, [5]byte{9}), &event.BodyPart{Content: []byte("x")})
-	if r := openAll(t, s.image()).importFirst(t); !r.Complete() || len(r.Unfinished) != 1 {
+	if r := openAll(t, s.image()).importFirst(t); !r.IsComplete() || len(r.Unfinished) != 1 {
 		t.Errorf("result = %+v, want only an unfinished upload", r)
 	}
 	damaged := openAll(t, s.image())
-	damaged.importers[0].replicas[0].shard.Report(errors.New("a bad block"))
+	damaged.importers[0].replicas[0].shard.addProblem(errors.New("a bad block"))
 	if r := damaged.importFirst(t); len(r.Incomplete) != 1 {
 		t.Errorf("result with damage = %+v, want an incomplete message", r)
 	}

@@ -45,7 +45,7 @@ type dataDir struct {
 	path string
 	// log and state are nil if they cannot be opened.
 	log, state *pebble.DB
-	rows       *statedb.Rows
+	rows       *statedb.DB
 	// inWAL holds each shard's range of entries in the WALs, which damage to a table cannot hide.
 	inWAL map[uint16]indexRange
 
@@ -56,8 +56,8 @@ type dataDir struct {
 // indexRange is an inclusive range of log indexes. The zero value is empty.
 type indexRange struct{ first, last uint64 }
 
-// with returns the smallest span that also includes index.
-func (s indexRange) with(index uint64) indexRange {
+// including returns the smallest span that also includes index.
+func (s indexRange) including(index uint64) indexRange {
 	if s.first == 0 {
 		return indexRange{index, index}
 	}
@@ -80,7 +80,7 @@ var errDataDirInUse = errors.New("the data directory is in use")
 func openDataDir(path string) (*dataDir, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel() // do not wait for the owner
-	if err := store.AwaitOwner(ctx, path, slog.New(slog.DiscardHandler)); err != nil {
+	if err := store.AwaitUnlocked(ctx, path, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, errutil.Mark(err, errDataDirInUse)
 	}
 	d := &dataDir{path: path, inWAL: map[uint16]indexRange{}}
@@ -90,21 +90,21 @@ func openDataDir(path string) (*dataDir, error) {
 	if logErr != nil && stateErr != nil && !hasFallbackMail(path) {
 		return nil, errors.Join(logErr, stateErr)
 	}
-	d.report(errors.Join(logErr, stateErr))
+	d.addProblem(errors.Join(logErr, stateErr))
 	d.openRows()
 	return d, nil
 }
 
 // openRows sets d.rows from whatever is readable of the state database and the bulk files, and reports the rest.
 func (d *dataDir) openRows() {
-	files, err := statedb.OpenFiles(vfs.Default, filepath.Join(d.path, "bulk"), cacheBytes, maxOpenFiles)
+	files, err := statedb.OpenBulkFiles(vfs.Default, filepath.Join(d.path, "bulk"), cacheBytes, maxOpenFiles)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) { // older versions have no bulk files
-			d.report(err)
+			d.addProblem(err)
 		}
-		files = new(statedb.Files)
+		files = new(statedb.BulkFiles)
 	}
-	d.rows = &statedb.Rows{DB: d.state, Files: files}
+	d.rows = &statedb.DB{Pebble: d.state, Files: files}
 	if d.state == nil {
 		return
 	}
@@ -112,7 +112,7 @@ func (d *dataDir) openRows() {
 	if r, err := statedb.Open(d.state, files); err == nil {
 		d.rows = r
 	} else if !errors.Is(err, pebble.ErrReadOnly) {
-		d.report(err)
+		d.addProblem(err)
 	}
 }
 
@@ -129,20 +129,20 @@ func (d *dataDir) openDatabase(name string, slot uint16) (db *pebble.DB, err err
 	}()
 	o := &pebble.Options{
 		ReadOnly: true, DisableConsistencyCheck: true, CacheSize: cacheBytes, MaxOpenFiles: maxOpenFiles, Logger: quietLogger{},
-		FS:            sourceFS{FS: vfs.Default, damaged: d.report, written: d.noteWALKey},
+		FS:            sourceFS{FS: vfs.Default, onDamage: d.addProblem, onKey: d.recordWALKey},
 		EventListener: &pebble.EventListener{DataCorruption: func(pebble.DataCorruptionInfo) {}}, // the reader gets an error
 	}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	if db, err = pebble.Open(dir, o); err == nil {
 		// Pebble takes a damaged record for the end of the MANIFEST. The WALs are checked as they are read.
-		d.report(filesystem.Check(vfs.Default, dir, filesystem.Known{Manifest: d.manifestLength(slot), WAL: 1<<64 - 1}))
+		d.addProblem(filesystem.Check(vfs.Default, dir, filesystem.Expected{Manifest: d.manifestLength(slot), WAL: 1<<64 - 1}))
 	}
 	return db, err
 }
 
 // manifestLength returns the recorded length of a MANIFEST, or zero if that is unknown. It opens a copy of the
 // mark file, because opening may write.
-func (d *dataDir) manifestLength(slot uint16) (l filesystem.Length) {
+func (d *dataDir) manifestLength(slot uint16) (l filesystem.ManifestLength) {
 	memory := vfs.NewMem()
 	if vfs.CopyAcrossFS(vfs.Default, filepath.Join(d.path, "marks", "files"), memory, "marks") != nil {
 		return l
@@ -152,31 +152,31 @@ func (d *dataDir) manifestLength(slot uint16) (l filesystem.Length) {
 		return l
 	}
 	defer func() { _ = f.Close() }()
-	if m, err := f.Shard(slot, false); err == nil {
+	if m, err := f.OpenMark(slot, false); err == nil {
 		number, length := m.Value()
-		l = filesystem.Length{Number: number, Bytes: int64(length)}
+		l = filesystem.ManifestLength{Number: number, Bytes: int64(length)}
 	}
 	return l
 }
 
 // hasFallbackMail reports whether the fallback queue in a data directory may hold mail.
 func hasFallbackMail(path string) bool {
-	files, err := fallback.Paths(vfs.Default, path)
+	files, err := fallback.ListFiles(vfs.Default, path)
 	return len(files) > 0 || err != nil
 }
 
 // Shard returns a shard, which is empty if the directory has no replica of it.
 func (d *dataDir) Shard(id uint16) *storedShard { return &storedShard{d, id} }
 
-// noteWALKey records a key that was found in a WAL.
-func (d *dataDir) noteWALKey(key []byte) {
+// recordWALKey records a key that was found in a WAL.
+func (d *dataDir) recordWALKey(key []byte) {
 	if shard, index, ok := raftlog.ParseEntryKey(key); ok {
-		d.inWAL[shard] = d.inWAL[shard].with(index)
+		d.inWAL[shard] = d.inWAL[shard].including(index)
 	}
 }
 
-// report adds an error, unless it is nil, to the problems.
-func (d *dataDir) report(err error) {
+// addProblem adds an error, unless it is nil, to the problems.
+func (d *dataDir) addProblem(err error) {
 	if err == nil {
 		return
 	}
@@ -219,16 +219,16 @@ func (d *dataDir) Shards() (all []*storedShard) {
 // shardsIn returns the shards that have keys in a database. If damage keeps it from listing them, it probes each
 // shard that a message ID can name.
 func (d *dataDir) shardsIn(db *pebble.DB) (ids []uint16) {
-	err := statedb.Shards(db, func(id uint16) error {
+	err := statedb.ForEachShard(db, func(id uint16) error {
 		ids = append(ids, id)
 		return nil
 	})
 	if err == nil {
 		return ids
 	}
-	d.report(err)
+	d.addProblem(err)
 	for id := range uint16(1 << 12) {
-		from, to := statedb.Span(id)
+		from, to := statedb.ShardKeyRange(id)
 		it, err := db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 		if err != nil {
 			continue

@@ -13,17 +13,17 @@ import (
 // deadLetterReason is the reason for that hold.
 const deadLetterReason = "was a dead letter; release it to try its failed recipients again, or remove it"
 
-// unreported returns the failed recipients of a message whose bounces have failed, and those whose bounces are queued.
-func (r *replica) unreported(id mail.MessageID) (dead, waiting []uint32) {
+// unreportedRecipients returns the failed recipients of a message whose bounces have failed, and those whose bounces are queued.
+func (r *replica) unreportedRecipients(id mail.MessageID) (dead, waiting []uint32) {
 	var err error
-	defer func() { r.shard.Report(err) }()
+	defer func() { r.shard.addProblem(err) }()
 	defer recoverStateError(&err)
 	return queue.UnreportedRecipients(r, id)
 }
 
 // isDeadLetter reports whether a bounce of the message has failed.
 func (r *replica) isDeadLetter(id mail.MessageID) bool {
-	dead, _ := r.unreported(id)
+	dead, _ := r.unreportedRecipients(id)
 	return len(dead) > 0
 }
 
@@ -43,7 +43,7 @@ func completedStatus(history []state.Record) *state.Message {
 			if !e.More {
 				m.Recipients[e.Recipient].Phase = state.Expanded
 			}
-			for _, child := range e.Into {
+			for _, child := range e.Children {
 				add(child.Recipient, state.Origin{Parent: e.Recipient + 1, Item: child.Item})
 			}
 		case *event.Edited:
@@ -51,10 +51,10 @@ func completedStatus(history []state.Record) *state.Message {
 				m.Recipients[n].Phase = state.Removed
 			}
 			for _, added := range e.Add {
-				if added.Instead > 0 {
-					m.Recipients[added.Instead-1].Phase = state.Expanded
+				if added.Replaces > 0 {
+					m.Recipients[added.Replaces-1].Phase = state.Expanded
 				}
-				add(added.Recipient, state.Origin{Parent: added.Instead})
+				add(added.Recipient, state.Origin{Parent: added.Replaces})
 			}
 		}
 	}

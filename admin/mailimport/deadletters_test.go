@@ -14,10 +14,10 @@ import (
 func (s *source) fail(id mail.MessageID, to ...uint32) mail.MessageID {
 	bounce := &event.Accepted{
 		ID: mail.NewMessageID(noon, 1, [5]byte{0xff, byte(s.index)}), Cause: id, Size: 1, Content: []byte("x"),
-		Digest: event.Digest{Sum: sha256.Sum256([]byte("x")), By: event.SHA256}, Envelope: mail.Envelope{Recipients: recipients("sender")},
+		Digest: event.Digest{Sum: sha256.Sum256([]byte("x")), Algorithm: event.SHA256}, Envelope: mail.Envelope{Recipients: recipients("sender")},
 	}
 	s.content[bounce.ID] = bounce.Content
-	s.append(id, &event.Failed{Recipients: to, Notice: event.BounceLink{Retain: true}}, bounce)
+	s.append(id, &event.Failed{Recipients: to, BounceLink: event.BounceLink{Retain: true}}, bounce)
 	return bounce.ID
 }
 
@@ -31,7 +31,7 @@ func (s *source) kill(id mail.MessageID, to ...uint32) (bounce mail.MessageID) {
 func TestDeadLettersAreImportedForTheirFailedRecipients(t *testing.T) {
 	s := newSource(t)
 	list := s.accept(600_000, nil, "delivered", "list", "told")
-	s.append(list, &event.Expanded{Recipient: 1, Into: []event.Child{{Recipient: recipients("member")[0]}, {Recipient: recipients("served")[0]}}})
+	s.append(list, &event.Expanded{Recipient: 1, Children: []event.Child{{Recipient: recipients("member")[0]}, {Recipient: recipients("served")[0]}}})
 	s.deliver(list, 0, 4)
 	s.deliver(s.fail(list, 2), 0)
 	s.append(list, &event.BounceCompleted{Bounce: s.kill(list, 3)})

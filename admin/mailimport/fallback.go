@@ -13,7 +13,7 @@ import (
 
 // importFallback imports the undelivered mail in the directory's fallback queue.
 func (im *importer) importFallback(ctx context.Context) error {
-	paths, err := fallback.Paths(vfs.Default, im.source)
+	paths, err := fallback.ListFiles(vfs.Default, im.source)
 	if err != nil {
 		im.result.Problems = append(im.result.Problems, err.Error())
 	}
@@ -23,7 +23,7 @@ func (im *importer) importFallback(ctx context.Context) error {
 			im.result.Problems = append(im.result.Problems, err.Error())
 			continue
 		}
-		ids := slices.DeleteFunc(r.messageIDs(), func(id mail.MessageID) bool { return im.settled[id] })
+		ids := slices.DeleteFunc(r.messageIDs(), func(id mail.MessageID) bool { return im.handled[id] })
 		if err := im.importAll(ctx, r, ids); err != nil {
 			return err
 		}

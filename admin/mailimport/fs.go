@@ -20,9 +20,9 @@ import (
 // lock file, and presents each WAL without its damaged records, at which Pebble would stop.
 type sourceFS struct {
 	vfs.FS
-	// damaged is called for a damaged WAL, and written for each key that a WAL sets.
-	damaged func(error)
-	written func(key []byte)
+	// onDamage is called for a damaged WAL, and written for each key that a WAL sets.
+	onDamage func(error)
+	onKey    func(key []byte)
 }
 
 // Lock implements vfs.FS.
@@ -40,14 +40,14 @@ func (s sourceFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error)
 	}
 	var clean bytes.Buffer
 	w := record.NewWriter(&clean)
-	records, whole := intactWALRecords(raw, uint32(number))
-	if !whole {
-		s.damaged(fmt.Errorf("%s is damaged; some of its records were skipped", name))
+	records, intact := intactWALRecords(raw, uint32(number))
+	if !intact {
+		s.onDamage(fmt.Errorf("%s is damaged; some of its records were skipped", name))
 	}
 	for _, r := range records {
 		s.reportKeys(r)
-		_, failed := w.WriteRecord(r)
-		err = errors.Join(err, failed)
+		_, writeErr := w.WriteRecord(r)
+		err = errors.Join(err, writeErr)
 	}
 	if err := errors.Join(err, w.Close()); err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (s sourceFS) reportKeys(repr []byte) {
 			return
 		}
 		if kind == pebble.InternalKeyKindSet {
-			s.written(key)
+			s.onKey(key)
 		}
 	}
 }
@@ -94,9 +94,9 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // intactWALRecords returns the records of a WAL whose chunks are all intact. whole is false if it had to skip
 // damage. Anything after the last intact chunk is a torn write, or left from the file's previous use.
-func intactWALRecords(raw []byte, number uint32) (records [][]byte, whole bool) {
+func intactWALRecords(raw []byte, number uint32) (records [][]byte, intact bool) {
 	var pending []byte
-	whole, expected := true, 0
+	intact, expected := true, 0
 	for at := 0; at < len(raw); {
 		position, payload, size := parseWALChunk(raw[at:], number)
 		if size == 0 {
@@ -104,7 +104,7 @@ func intactWALRecords(raw []byte, number uint32) (records [][]byte, whole bool) 
 			continue
 		}
 		if padding := at%walBlockSize == 0 && at-expected < longHeader; at != expected && !padding {
-			whole, pending = false, nil
+			intact, pending = false, nil
 		}
 		at += size
 		expected = at
@@ -120,7 +120,7 @@ func intactWALRecords(raw []byte, number uint32) (records [][]byte, whole bool) 
 			pending = append(pending, payload...)
 		}
 	}
-	return records, whole
+	return records, intact
 }
 
 // parseWALChunk parses the chunk at the start of b. size is 0 unless it is intact and belongs to the WAL.

@@ -82,8 +82,8 @@ type IncompleteMessage struct {
 	Reason string         `json:"reason"`
 }
 
-// Complete reports whether every message in the directory was found and could be read.
-func (r *Result) Complete() bool { return len(r.Incomplete)+len(r.Problems) == 0 }
+// IsComplete reports whether every message in the directory was found and could be read.
+func (r *Result) IsComplete() bool { return len(r.Incomplete)+len(r.Problems) == 0 }
 
 // importRun holds the state that the directories of one import share.
 type importRun struct {
@@ -102,7 +102,7 @@ type importer struct {
 	replicas []*replica
 
 	result     *Result
-	settled    map[mail.MessageID]bool // imported, skipped or completed
+	handled    map[mail.MessageID]bool // imported, skipped or completed
 	incomplete map[mail.MessageID]error
 }
 
@@ -139,7 +139,7 @@ func (b *importRun) open(result *Result) error {
 	if err != nil {
 		return err
 	}
-	im := &importer{importRun: b, source: source, dir: dir, result: result, settled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]error{}}
+	im := &importer{importRun: b, source: source, dir: dir, result: result, handled: map[mail.MessageID]bool{}, incomplete: map[mail.MessageID]error{}}
 	for _, shard := range dir.Shards() {
 		im.replicas = append(im.replicas, replay(shard, false))
 	}
@@ -150,7 +150,7 @@ func (b *importRun) open(result *Result) error {
 // importMissing adds the messages that the cluster lacks. It tries the copy with the longest history first, which
 // has the latest hold and route.
 func (b *importRun) importMissing(ctx context.Context) error {
-	for _, step := range []func(*importer, context.Context, *replica) error{(*importer).importNewest, (*importer).importRest} {
+	for _, step := range []func(*importer, context.Context, *replica) error{(*importer).importNewest, (*importer).importRemaining} {
 		for _, im := range b.importers {
 			for _, r := range im.replicas {
 				if err := step(im, ctx, r); err != nil {
@@ -170,7 +170,7 @@ func (b *importRun) importMissing(ctx context.Context) error {
 // importNewest imports the messages for which no other directory has a longer history than r.
 func (im *importer) importNewest(ctx context.Context, r *replica) error {
 	if len(im.importers) == 1 {
-		return nil // there is no choice, so importRest suffices
+		return nil // there is no choice, so importRemaining suffices
 	}
 	return im.importAll(ctx, r, slices.DeleteFunc(r.messageIDs(), func(id mail.MessageID) bool {
 		copies := im.copies(id)
@@ -178,16 +178,16 @@ func (im *importer) importNewest(ctx context.Context, r *replica) error {
 	}))
 }
 
-// importRest imports the remaining messages of one replica. If there is damage, it also replays the whole log by
+// importRemaining imports the remaining messages of one replica. If there is damage, it also replays the whole log by
 // itself, which has a second copy of recent messages.
-func (im *importer) importRest(ctx context.Context, full *replica) error {
-	ids := slices.DeleteFunc(full.messageIDs(), func(id mail.MessageID) bool { return im.settled[id] })
+func (im *importer) importRemaining(ctx context.Context, full *replica) error {
+	ids := slices.DeleteFunc(full.messageIDs(), func(id mail.MessageID) bool { return im.handled[id] })
 	if err := im.importAll(ctx, full, ids); err != nil || !im.isDamaged() {
 		return err
 	}
 	log := replay(full.shard, true)
 	return im.importAll(ctx, log, slices.DeleteFunc(log.messageIDs(), func(id mail.MessageID) bool {
-		return im.settled[id] || full.hasCompleted(id)
+		return im.handled[id] || full.hasCompleted(id)
 	}))
 }
 
@@ -211,7 +211,7 @@ func (im *importer) finish() {
 	slices.Sort(r.Updated)
 	for _, id := range slices.Sorted(maps.Keys(im.incomplete)) {
 		err := im.incomplete[id]
-		if im.settled[id] {
+		if im.handled[id] {
 			continue
 		}
 		switch {
@@ -235,17 +235,17 @@ func (im *importer) importAll(ctx context.Context, r *replica, ids []mail.Messag
 		for _, id := range page {
 			if check.Missing[id] == "" || im.added[id] { // in a dry run, the cluster still lacks it
 				delete(check.Missing, id)
-				im.settled[id] = true
+				im.handled[id] = true
 				im.result.Skipped++
 			}
 		}
 		for batch := range slices.Chunk(slices.Sorted(maps.Keys(check.Missing)), concurrency) {
 			errs := make([]error, len(batch))
-			var running goroutine.Group
+			var workers goroutine.Group
 			for i, id := range batch {
-				running.Go(func() { errs[i] = im.importOne(ctx, r, id, check.Missing[id], check.Keys) })
+				workers.Go(func() { errs[i] = im.importOne(ctx, r, id, check.Missing[id], check.Keys) })
 			}
-			running.Wait()
+			workers.Wait()
 			if err := errors.Join(errs...); err != nil {
 				return err
 			}
@@ -259,9 +259,9 @@ var errRejected = errors.New("the cluster rejected it")
 
 // importOne imports a message under the ID as, or records why it is incomplete. keys are those of the node
 // that receives it.
-func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.MessageID, keys []encryption.KeyID) error {
-	done := ImportedMessage{ID: as}
-	if as != id {
+func (im *importer) importOne(ctx context.Context, r *replica, id, newID mail.MessageID, keys []encryption.KeyID) error {
+	done := ImportedMessage{ID: newID}
+	if newID != id {
 		done.Original = id
 	}
 	m, err := r.readMessage(id)
@@ -272,12 +272,12 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 		if queued == 0 {
 			im.mu.Lock()
 			defer im.mu.Unlock()
-			im.settled[id] = true
+			im.handled[id] = true
 			im.result.Completed = append(im.result.Completed, id)
 			return nil
 		}
 	}
-	if err == nil && m.accepted.Encrypted() && !slices.Contains(keys, m.accepted.Encryption.Key) {
+	if err == nil && m.accepted.IsEncrypted() && !slices.Contains(keys, m.accepted.Encryption.Key) {
 		err = &encryption.MissingKeyError{ID: m.accepted.Encryption.Key}
 	}
 	if err == nil && !im.o.DryRun {
@@ -292,7 +292,7 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 		return nil
 	}
 	delete(im.incomplete, id)
-	im.settled[id] = true
+	im.handled[id] = true
 	im.added[id] = true
 	im.result.Imported = append(im.result.Imported, done)
 	return nil
@@ -300,10 +300,10 @@ func (im *importer) importOne(ctx context.Context, r *replica, id, as mail.Messa
 
 // send adds a message to the cluster. If its changes are too large or do not apply, it is added without them:
 // a duplicate for some recipients is better than a lost message.
-func (im *importer) send(ctx context.Context, r *replica, m *message, done *ImportedMessage) error {
+func (im *importer) send(ctx context.Context, r *replica, m *message, imported *ImportedMessage) error {
 	request := func(events ...event.Event) api.ImportRequest {
-		entry := event.Entry{Groups: []event.Group{{ID: done.ID, Events: events}}}
-		return api.ImportRequest{ID: done.ID, Original: done.Original, Directory: im.source, By: im.o.By, Events: event.Encode(entry)}
+		entry := event.Entry{Groups: []event.Group{{ID: imported.ID, Events: events}}}
+		return api.ImportRequest{ID: imported.ID, Original: imported.Original, Directory: im.source, By: im.o.By, Events: event.Encode(entry)}
 	}
 	a := &m.accepted
 	for n := range a.Parts {
@@ -320,7 +320,7 @@ func (im *importer) send(ctx context.Context, r *replica, m *message, done *Impo
 	}
 	err := im.commit(ctx, request(slices.Concat([]event.Event{a}, m.changes, m.hold)...))
 	if errors.Is(err, errRejected) && len(m.changes) > 0 {
-		done.AllRecipients = true
+		imported.AllRecipients = true
 		err = im.commit(ctx, request(append([]event.Event{a}, m.hold...)...))
 	}
 	return err
@@ -332,8 +332,8 @@ func (im *importer) commit(ctx context.Context, q api.ImportRequest) error {
 		return fmt.Errorf("%w: its list of recipients is too large", errRejected)
 	}
 	done, err := im.o.Cluster.Import(ctx, q)
-	if err == nil && len(done.Left) > 0 {
-		err = fmt.Errorf("%w: %s", errRejected, done.Left[0])
+	if err == nil && len(done.LegacyNotes) > 0 {
+		err = fmt.Errorf("%w: %s", errRejected, done.LegacyNotes[0])
 	}
 	return err
 }

@@ -25,8 +25,8 @@ type message struct {
 	hold []event.Event
 	// status has the recipients that result from changes.
 	status *state.Message
-	// dead lists the recipients for which it is a dead letter.
-	dead []uint32
+	// deadRecipients lists the recipients for which it is a dead letter.
+	deadRecipients []uint32
 }
 
 // merge drops the recipients that have completed in other copies of the message, and holds it if it is then only a
@@ -36,7 +36,7 @@ func (m *message) merge(copies []messageCopy) {
 		m.changes = append(m.changes, MergeOutcomes(m.status, c.outcomes)...)
 	}
 	if queued, dead := m.countQueued(); dead == queued && len(m.hold) == 0 {
-		m.hold = []event.Event{&event.Held{By: importActor, Why: deadLetterReason}}
+		m.hold = []event.Event{&event.Held{By: importActor, Reason: deadLetterReason}}
 	}
 }
 
@@ -47,7 +47,7 @@ func (m *message) countQueued() (all, dead int) {
 			all++
 		}
 	}
-	for _, n := range m.dead {
+	for _, n := range m.deadRecipients {
 		if m.status.Recipients[n].Phase.IsQueued() {
 			dead++
 		}
@@ -71,10 +71,10 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 	}
 	m := &message{accepted: *history[0].Event.(*event.Accepted)}
 	contentErr := r.verifyContent(&m.accepted)
-	dead, _ := r.unreported(id)
+	dead, _ := r.unreportedRecipients(id)
 	status, err := r.status(id, history, dead)
 	if err != nil { // start from the original recipients
-		r.shard.Report(fmt.Errorf("message %s: %w", id, err))
+		r.shard.addProblem(fmt.Errorf("message %s: %w", id, err))
 		m.status = &state.Message{Accepted: m.accepted}
 		for _, recipient := range m.accepted.Envelope.Recipients {
 			m.status.Recipients = append(m.status.Recipients, state.Recipient{Recipient: recipient})
@@ -82,7 +82,7 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 		return m, contentErr
 	}
 	m.status = status
-	m.dead = dead
+	m.deadRecipients = dead
 	m.changes = recipientChanges(history, status)
 	if len(status.Hosts) > 0 {
 		m.changes = append(m.changes, &event.Rerouted{By: importActor, Hosts: status.Hosts})
@@ -91,7 +91,7 @@ func (r *replica) readMessage(id mail.MessageID) (*message, error) {
 	// A policy hold that an added recipient inherited cannot be recreated for that recipient alone.
 	added := status.Recipients[len(m.accepted.Envelope.Recipients):]
 	if status.IsHeldAsWhole() || slices.ContainsFunc(added, isHeld) {
-		m.hold = []event.Event{&event.Held{By: cmp.Or(status.HeldBy, importActor), Why: status.HeldWhy}}
+		m.hold = []event.Event{&event.Held{By: cmp.Or(status.HeldBy, importActor), Reason: status.HoldReason}}
 	}
 	return m, contentErr
 }
@@ -107,7 +107,7 @@ func recipientOverrides(m *state.Message) (changes []event.Event) {
 		r := &m.Recipients[n]
 		if r.Hold != nil {
 			if holds[*r.Hold] == nil {
-				holds[*r.Hold] = &event.Held{By: r.Hold.By, Why: r.Hold.Why}
+				holds[*r.Hold] = &event.Held{By: r.Hold.By, Reason: r.Hold.Reason}
 				changes = append(changes, holds[*r.Hold])
 			}
 			holds[*r.Hold].Recipients = append(holds[*r.Hold].Recipients, n)
@@ -127,7 +127,7 @@ func recipientOverrides(m *state.Message) (changes []event.Event) {
 // verifyContent checks a message's content against its size and digest. It sets a.Content if there are no parts.
 // Encrypted content is only read: the node that receives it has the key, and authenticates it.
 func (r *replica) verifyContent(a *event.Accepted) error {
-	hash, size := new(content.Digests).New(a.Digest.By), int64(0)
+	hash, size := new(content.Digests).NewHash(a.Digest.Algorithm), int64(0)
 	for n := range max(a.Parts, 1) {
 		part, err := r.part(a.ID, n)
 		if err != nil {
@@ -138,7 +138,7 @@ func (r *replica) verifyContent(a *event.Accepted) error {
 			a.Content = part
 		}
 	}
-	if !a.Encrypted() && (size != a.Size || hash.Sum() != a.Digest) {
+	if !a.IsEncrypted() && (size != a.Size || hash.Sum() != a.Digest) {
 		return errors.New("its content does not match its checksum")
 	}
 	return nil
@@ -151,7 +151,7 @@ func recipientChanges(history []state.Record, m *state.Message) (changes []event
 	var released []uint32
 	for n := range uint32(len(m.Accepted.Envelope.Recipients)) {
 		holds := func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(n) }
-		if slices.ContainsFunc(m.Accepted.Treatments, holds) && !isHeld(m.Recipients[n]) {
+		if slices.ContainsFunc(m.Accepted.PolicyActions, holds) && !isHeld(m.Recipients[n]) {
 			released = append(released, n)
 		}
 	}
@@ -163,7 +163,7 @@ func recipientChanges(history []state.Record, m *state.Message) (changes []event
 			changes = append(changes, r.Event)
 		}
 	}
-	completed := &event.Edited{By: importActor, Why: "delivered or failed before the import", Count: uint32(len(m.Recipients))}
+	completed := &event.Edited{By: importActor, Reason: "delivered or failed before the import", ExpectedCount: uint32(len(m.Recipients))}
 	for n := range m.Recipients {
 		if phase := m.Recipients[n].Phase; phase == state.Delivered || phase == state.Failed || phase == state.Expired || phase == state.Bounced {
 			completed.Drop = append(completed.Drop, uint32(n))

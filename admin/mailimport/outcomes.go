@@ -46,7 +46,7 @@ func outcomeEvents(history []state.Record, unreported []uint32) (events []event.
 			}
 		case *event.Removed:
 			// If a withdrawal was never committed, another leader may have acknowledged the message.
-			if !e.Recalled {
+			if !e.Withdrawn {
 				events = append(events, &event.Removed{})
 			}
 		}
@@ -64,7 +64,7 @@ func MergeOutcomes(m *state.Message, events []event.Event) []event.Event {
 		x.match(n)
 	}
 	if !other.removed {
-		x.add(0, other.root.unmatched())
+		x.add(0, other.root.unmatchedChildren())
 	}
 	var drop []uint32
 	for n := 0; n < len(m.Recipients); n++ { // expansions append recipients
@@ -73,8 +73,8 @@ func MergeOutcomes(m *state.Message, events []event.Event) []event.Event {
 			continue
 		}
 		switch {
-		case other.removed, counterpart != nil && counterpart.complete():
-			m.Recipients[n].Close(state.Removed)
+		case other.removed, counterpart != nil && counterpart.isComplete():
+			m.Recipients[n].Complete(state.Removed)
 			drop = append(drop, uint32(n))
 		case counterpart != nil && !x.hasChildren[n]:
 			x.expand(n, counterpart)
@@ -82,7 +82,7 @@ func MergeOutcomes(m *state.Message, events []event.Event) []event.Event {
 	}
 	if len(drop) > 0 {
 		x.changes = append(x.changes, &event.Edited{
-			By: importActor, Why: "delivered, failed or removed according to an imported directory", Drop: drop, Count: uint32(len(m.Recipients)),
+			By: importActor, Reason: "delivered, failed or removed according to an imported directory", Drop: drop, ExpectedCount: uint32(len(m.Recipients)),
 		})
 	}
 	return x.changes
@@ -106,9 +106,9 @@ func (x *outcomeMerger) match(n int) {
 	case n < len(x.m.Accepted.Envelope.Recipients):
 		counterpart = x.other.nodes[n]
 	case r.Parent == 0:
-		counterpart = x.other.root.take(r.Address, r.Item)
+		counterpart = x.other.root.matchChild(r.Address, r.Item)
 	case x.matches[r.Parent-1] != nil:
-		counterpart = x.matches[r.Parent-1].take(r.Address, r.Item)
+		counterpart = x.matches[r.Parent-1].matchChild(r.Address, r.Item)
 	}
 	x.matches = append(x.matches, counterpart)
 }
@@ -124,9 +124,9 @@ func (x *outcomeMerger) add(parent uint32, added []*recipientNode) {
 	if len(added) == 0 {
 		return
 	}
-	edit := &event.Edited{By: importActor, Why: "edited according to an imported directory", Count: uint32(len(x.m.Recipients))}
+	edit := &event.Edited{By: importActor, Reason: "edited according to an imported directory", ExpectedCount: uint32(len(x.m.Recipients))}
 	for _, a := range added {
-		edit.Add = append(edit.Add, event.Addition{Recipient: a.recipient, Instead: parent})
+		edit.Add = append(edit.Add, event.Addition{Recipient: a.recipient, Replaces: parent})
 		x.appendRecipient(a.recipient, "", parent)
 	}
 	x.changes = append(x.changes, edit)
@@ -141,17 +141,17 @@ func (x *outcomeMerger) expand(n int, counterpart *recipientNode) {
 	for _, e := range counterpart.expansions {
 		repeated := *e
 		repeated.Recipient = uint32(n)
-		repeated.Count = uint32(len(x.m.Recipients))
+		repeated.ExpectedCount = uint32(len(x.m.Recipients))
 		x.changes = append(x.changes, &repeated)
-		for _, child := range e.Into {
+		for _, child := range e.Children {
 			x.appendRecipient(child.Recipient, child.Item, uint32(n)+1)
 		}
 		if !e.More {
-			x.m.Recipients[n].Close(state.Expanded)
+			x.m.Recipients[n].Complete(state.Expanded)
 		}
 	}
-	if replacements := counterpart.unmatched(); len(replacements) > 0 {
+	if replacements := counterpart.unmatchedChildren(); len(replacements) > 0 {
 		x.add(uint32(n)+1, replacements)
-		x.m.Recipients[n].Close(state.Expanded)
+		x.m.Recipients[n].Complete(state.Expanded)
 	}
 }

@@ -67,10 +67,10 @@ func advance(t *testing.T, random *rand.Rand, rows *state.MemoryRows, edits bool
 		case random.IntN(60) == 0:
 			apply(t, rows, &event.Removed{By: "op"})
 		case edits && random.IntN(4) == 0:
-			added := event.Addition{Recipient: recipient(strings.Repeat("n", int(count))), Instead: (n + 1) * random.Uint32N(2)}
-			apply(t, rows, &event.Edited{Add: []event.Addition{added}, Count: count})
+			added := event.Addition{Recipient: recipient(strings.Repeat("n", int(count))), Replaces: (n + 1) * random.Uint32N(2)}
+			apply(t, rows, &event.Edited{Add: []event.Addition{added}, ExpectedCount: count})
 		case len(name) <= 2:
-			apply(t, rows, &event.Expanded{Recipient: n, Into: []event.Child{{Recipient: recipient(name + "x")}, {Recipient: recipient(name + "y")}}})
+			apply(t, rows, &event.Expanded{Recipient: n, Children: []event.Child{{Recipient: recipient(name + "x")}, {Recipient: recipient(name + "y")}}})
 		default:
 			apply(t, rows, &event.Claimed{Number: m.Attempts + 1, Recipients: []uint32{n}})
 			apply(t, rows, &event.Delivered{Recipients: []uint32{n}, Attempt: event.Attempt{Number: m.Attempts + 1}})

@@ -60,13 +60,13 @@ func replay(shard *storedShard, logOnly bool) *replica {
 	for l := range shard.Entries(applied) {
 		entry, err := event.Decode(l.Data)
 		if err != nil {
-			shard.Report(fmt.Errorf("cannot decode log entry %d, which a newer version may have written: %w", l.Index, err))
+			shard.addProblem(fmt.Errorf("cannot decode log entry %d, which a newer version may have written: %w", l.Index, err))
 			continue
 		}
 		r.index = l.Index
 		for _, g := range entry.Groups {
 			if err := r.apply(l.Term, event.Entry{Term: entry.Term, Groups: []event.Group{g}}); err != nil {
-				shard.Report(fmt.Errorf("cannot apply log entry %d: %w", l.Index, err))
+				shard.addProblem(fmt.Errorf("cannot apply log entry %d: %w", l.Index, err))
 			}
 		}
 	}

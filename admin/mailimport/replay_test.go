@@ -49,7 +49,7 @@ func check(t *testing.T, err error) {
 func newSource(t *testing.T) *source {
 	s := &source{t: t, dir: t.TempDir(), applies: true, content: map[mail.MessageID][]byte{}}
 	var err error
-	s.store, err = store.Open(store.Options{Dir: s.dir, FS: vfs.Default, MemoryBytes: 64 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {}})
+	s.store, err = store.Open(store.Options{Dir: s.dir, FS: vfs.Default, MemoryBytes: 64 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {}})
 	check(t, err)
 	t.Cleanup(func() { check(t, s.store.Close()) })
 	s.log, err = s.store.Log(1)
@@ -90,8 +90,8 @@ func (s *source) accept(size int, treatments []event.PolicyAction, names ...stri
 		names = []string{"to"}
 	}
 	a := &event.Accepted{
-		ID: id, Size: int64(size), Digest: event.Digest{Sum: sha256.Sum256(text), By: event.SHA256},
-		Envelope: mail.Envelope{From: mail.Address{Local: "from", Domain: "a.example"}, Recipients: recipients(names...)}, Treatments: treatments, Content: text,
+		ID: id, Size: int64(size), Digest: event.Digest{Sum: sha256.Sum256(text), Algorithm: event.SHA256},
+		Envelope: mail.Envelope{From: mail.Address{Local: "from", Domain: "a.example"}, Recipients: recipients(names...)}, PolicyActions: treatments, Content: text,
 	}
 	if size > event.MaxPartBytes {
 		for part := range slices.Chunk(text, event.MaxPartBytes) {
@@ -228,11 +228,11 @@ func TestSetAsideReplicaOutlivesItsShard(t *testing.T) {
 func TestImportKeepsRecipientsAndHolds(t *testing.T) {
 	s := newSource(t)
 	id := s.accept(100, []event.PolicyAction{{Recipients: []uint32{2, 3}, Hold: true, Rule: "r"}}, "delivered", "list", "held", "released", "dropped")
-	s.append(id, &event.Expanded{Recipient: 1, Into: []event.Child{{Recipient: recipients("member")[0]}, {Recipient: recipients("served")[0]}}})
+	s.append(id, &event.Expanded{Recipient: 1, Children: []event.Child{{Recipient: recipients("member")[0]}, {Recipient: recipients("served")[0]}}})
 	s.deliver(id, 0, 6)
 	s.append(id, &event.Released{Recipients: []uint32{3}})
-	s.append(id, &event.Edited{Drop: []uint32{4}, Count: 7})
-	s.append(id, &event.Held{By: "lena", Why: "spam?"})
+	s.append(id, &event.Edited{Drop: []uint32{4}, ExpectedCount: 7})
+	s.append(id, &event.Held{By: "lena", Reason: "spam?"})
 	found, _ := s.scan(s.image())
 	m := found[id]
 	var rows state.MemoryRows

@@ -26,11 +26,11 @@ func (b *importRun) updateRestored(ctx context.Context) error {
 		}
 		for batch := range slices.Chunk(page.Messages, concurrency) {
 			errs := make([]error, len(batch))
-			var running goroutine.Group
+			var workers goroutine.Group
 			for i := range batch {
-				running.Go(func() { errs[i] = b.updateOne(ctx, batch[i].ID) })
+				workers.Go(func() { errs[i] = b.updateOne(ctx, batch[i].ID) })
 			}
-			running.Wait()
+			workers.Wait()
 			if err := errors.Join(errs...); err != nil {
 				return err
 			}
@@ -50,7 +50,7 @@ func (b *importRun) updateOne(ctx context.Context, id mail.MessageID) error {
 		}
 		encoded := event.Encode(event.Entry{Groups: []event.Group{{ID: id, Events: c.outcomes}}})
 		if len(encoded) > maxEventBytes {
-			c.replica.shard.Report(fmt.Errorf("the restored message %s has too many outcomes to update it; check its recipients before you release it", id))
+			c.replica.shard.addProblem(fmt.Errorf("the restored message %s has too many outcomes to update it; check its recipients before you release it", id))
 			continue
 		}
 		request := api.ImportRequest{ID: id, Events: encoded, Directory: c.source.source, By: b.o.By}

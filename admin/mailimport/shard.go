@@ -25,28 +25,28 @@ func (s *storedShard) Applied() uint64 {
 		return 0
 	}
 	head, err := s.dir.rows.Head(s.dir.state, s.ID)
-	s.Report(err)
+	s.addProblem(err)
 	if head == nil {
 		return 0
 	}
 	if head.Restoring {
-		s.Report(errors.New("the state is incomplete, because the node was installing a snapshot"))
+		s.addProblem(errors.New("the state is incomplete, because the node was installing a snapshot"))
 		return 0
 	}
 	return head.Applied
 }
 
-// Report adds an error, unless it is nil, to the directory's problems.
-func (s *storedShard) Report(err error) {
+// addProblem adds an error, unless it is nil, to the directory's problems.
+func (s *storedShard) addProblem(err error) {
 	if err != nil {
-		s.dir.report(fmt.Errorf("shard %d: %w", s.ID, err))
+		s.dir.addProblem(fmt.Errorf("shard %d: %w", s.ID, err))
 	}
 }
 
 // Get returns a row of the state. It returns false if the row does not exist or is unreadable.
 func (s *storedShard) Get(key []byte) ([]byte, bool) {
 	value, ok, err := s.Read(key)
-	s.Report(err)
+	s.addProblem(err)
 	return value, ok
 }
 
@@ -55,12 +55,12 @@ func (s *storedShard) Read(key []byte) ([]byte, bool, error) {
 	if s.dir.state == nil {
 		return nil, false, nil
 	}
-	return s.dir.rows.Get(s.dir.state, statedb.Name(s.ID, statedb.Shared, key))
+	return s.dir.rows.Get(s.dir.state, statedb.Key(s.ID, statedb.KindReplicated, key))
 }
 
 // Keys returns the readable keys of the state in [lo, hi), in ascending order.
 func (s *storedShard) Keys(lo, hi []byte) (keys []string) {
-	from, to := statedb.Bounds(s.ID, statedb.Shared, lo, hi)
+	from, to := statedb.KeyBounds(s.ID, statedb.KindReplicated, lo, hi)
 	s.walk(s.dir.state, from, to, func(key []byte) { keys = append(keys, string(key[statedb.PrefixLen:])) })
 	slices.Sort(keys)
 	return slices.Compact(keys)
@@ -74,19 +74,19 @@ func (s *storedShard) walk(db *pebble.DB, from, to []byte, f func(key []byte)) {
 	}
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
-		s.Report(err)
+		s.addProblem(err)
 		return
 	}
 	for ok := it.First(); ok; ok = it.Next() {
 		f(it.Key())
 	}
 	if err := it.Error(); err != nil {
-		s.Report(err)
+		s.addProblem(err)
 		for ok := it.Last(); ok; ok = it.Prev() {
 			f(it.Key())
 		}
 	}
-	s.Report(it.Close())
+	s.addProblem(it.Close())
 }
 
 // Entry returns the data of a log entry.
@@ -105,11 +105,11 @@ func (s *storedShard) Entries(after uint64) iter.Seq[raft.Log] {
 		from, to := raftlog.EntryKeys(s.ID)
 		s.walk(s.dir.log, from, to, func(key []byte) {
 			if _, index, ok := raftlog.ParseEntryKey(key); ok {
-				all = all.with(index)
+				all = all.including(index)
 			}
 		})
 		if after > 0 && all.first > after+1 {
-			s.Report(fmt.Errorf("the state ends at entry %d, but the log begins at entry %d", after, all.first))
+			s.addProblem(fmt.Errorf("the state ends at entry %d, but the log begins at entry %d", after, all.first))
 		}
 		for index := max(all.first, after+1); index <= all.last; index++ {
 			entry, err := raftlog.ReadEntry(s.dir.log, s.dir.rows.Files, s.ID, index)
@@ -118,7 +118,7 @@ func (s *storedShard) Entries(after uint64) iter.Seq[raft.Log] {
 			}
 			switch {
 			case err != nil:
-				s.Report(fmt.Errorf("cannot read log entry %d: %w", index, err))
+				s.addProblem(fmt.Errorf("cannot read log entry %d: %w", index, err))
 			case entry.Type == raft.LogCommand && len(entry.Data) > 0 && !yield(entry):
 				return
 			}

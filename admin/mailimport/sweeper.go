@@ -83,8 +83,8 @@ func NewSweeper(data string, cluster *api.Client, log *slog.Logger) *Sweeper {
 	return &Sweeper{dir: filepath.Join(data, store.AsideDir), cluster: cluster, log: log, next: map[string]time.Time{}, warned: map[string]bool{}}
 }
 
-// Kept returns the number of replicas that the last sweep could not delete. It is safe for concurrent use.
-func (s *Sweeper) Kept() int64 { return s.kept.Load() }
+// KeptCount returns the number of replicas that the last sweep could not delete. It is safe for concurrent use.
+func (s *Sweeper) KeptCount() int64 { return s.kept.Load() }
 
 // Run sweeps until ctx ends, and returns nil.
 func (s *Sweeper) Run(ctx context.Context) error {
@@ -127,7 +127,7 @@ func (s *Sweeper) deleteIfRedundant(ctx context.Context, dir string) bool {
 	}
 	s.next[dir] = time.Now().Add(recheckFactor * time.Since(start))
 	r := results[0]
-	if len(r.Imported) > 0 || !r.Complete() {
+	if len(r.Imported) > 0 || !r.IsComplete() {
 		if !s.warned[dir] {
 			s.log.Error("a replica that was set aside may hold the only copy of some mail; run quorumta queue import on its directory",
 				"dir", dir, "missing", len(r.Imported), "incomplete", len(r.Incomplete), "unreadable", len(r.Problems) > 0)

@@ -20,8 +20,8 @@ type recipientTree struct {
 // recipientNode is a recipient and those that took its place.
 type recipientNode struct {
 	recipient mail.Recipient
-	// closed is set if it has left the queue, although its children may not have.
-	closed     bool
+	// completed is set if it has left the queue, although its children may not have.
+	completed  bool
 	matched    bool
 	expansions []*event.Expanded
 	children   []*recipientNode
@@ -33,9 +33,9 @@ type recipientNode struct {
 type childKey struct{ address, item string }
 
 // newRecipientTree applies events to an envelope with the given number of recipients.
-func newRecipientTree(envelope int, events []event.Event) *recipientTree {
+func newRecipientTree(envelopeCount int, events []event.Event) *recipientTree {
 	t := &recipientTree{}
-	for range envelope {
+	for range envelopeCount {
 		t.nodes = append(t.nodes, &recipientNode{})
 	}
 	for _, e := range events {
@@ -44,20 +44,20 @@ func newRecipientTree(envelope int, events []event.Event) *recipientTree {
 			t.removed = true
 		case *event.Expanded:
 			parent := t.at(e.Recipient)
-			parent.closed = !e.More
+			parent.completed = !e.More
 			parent.expansions = append(parent.expansions, e)
-			for _, child := range e.Into {
+			for _, child := range e.Children {
 				t.add(parent, child.Recipient, child.Item)
 			}
 		case *event.Edited:
 			for _, n := range e.Drop {
-				t.at(n).closed = true
+				t.at(n).completed = true
 			}
 			for _, a := range e.Add {
 				parent := &t.root
-				if a.Instead > 0 {
-					parent = t.at(a.Instead - 1)
-					parent.closed = true
+				if a.Replaces > 0 {
+					parent = t.at(a.Replaces - 1)
+					parent.completed = true
 				}
 				t.add(parent, a.Recipient, "")
 			}
@@ -86,13 +86,13 @@ func (t *recipientTree) add(parent *recipientNode, r mail.Recipient, item string
 	parent.available[key] = append(parent.available[key], child)
 }
 
-// complete reports whether the recipient and all that took its place have left the queue.
-func (n *recipientNode) complete() bool {
-	return n.closed && !slices.ContainsFunc(n.children, func(child *recipientNode) bool { return !child.complete() })
+// isComplete reports whether the recipient and all that took its place have left the queue.
+func (n *recipientNode) isComplete() bool {
+	return n.completed && !slices.ContainsFunc(n.children, func(child *recipientNode) bool { return !child.isComplete() })
 }
 
-// take marks the first unmatched child with an address and item as matched, and returns it or nil.
-func (n *recipientNode) take(address mail.Address, item string) *recipientNode {
+// matchChild marks the first unmatched child with an address and item as matched, and returns it or nil.
+func (n *recipientNode) matchChild(address mail.Address, item string) *recipientNode {
 	key := childKey{address.Key(), item}
 	candidates := n.available[key]
 	if len(candidates) == 0 {
@@ -103,7 +103,7 @@ func (n *recipientNode) take(address mail.Address, item string) *recipientNode {
 	return candidates[0]
 }
 
-// unmatched returns the children that take has not returned.
-func (n *recipientNode) unmatched() []*recipientNode {
+// unmatchedChildren returns the children that take has not returned.
+func (n *recipientNode) unmatchedChildren() []*recipientNode {
 	return slices.DeleteFunc(slices.Clone(n.children), func(child *recipientNode) bool { return child.matched })
 }

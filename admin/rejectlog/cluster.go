@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	callFind         rpc.Method[request, response] = "refusals.find"
-	callFindDiscards rpc.Method[request, response] = "discards.find"
+	callFind         rpc.Method[searchRequest, searchResponse] = "refusals.find"
+	callFindDiscards rpc.Method[searchRequest, searchResponse] = "discards.find"
 	// findTimeout limits the search on one node, and page is how many rejections a Reader fetches at a time.
 	findTimeout = 5 * time.Second
-	page        = 1000
+	pageSize    = 1000
 )
 
 // Handlers returns the RPC handlers, by method name, that serve searches from other nodes.
@@ -30,15 +30,15 @@ func (l *Log) Handlers() map[string]rpc.Handler {
 }
 
 // method returns the RPC that searches the same log on another node.
-func (l *Log) method() rpc.Method[request, response] {
+func (l *Log) method() rpc.Method[searchRequest, searchResponse] {
 	if l.o.Discards {
 		return callFindDiscards
 	}
 	return callFind
 }
 
-// contents names the log's records in messages.
-func (l *Log) contents() string {
+// recordNoun names the log's records in messages.
+func (l *Log) recordNoun() string {
 	if l.o.Discards {
 		return "discards"
 	}
@@ -47,22 +47,22 @@ func (l *Log) contents() string {
 
 // searchNode runs a search on one node, locally or by RPC. An older version without the RPC counts as keeping
 // no rejections.
-func (l *Log) searchNode(ctx context.Context, node string, alive bool, q request) (a response, err error) {
+func (l *Log) searchNode(ctx context.Context, node string, alive bool, q searchRequest) (a searchResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, findTimeout)
 	defer cancel()
 	switch {
 	case node == l.o.Node:
 		a, err = l.searchLocal(ctx, q)
 	case !alive:
-		return a, fmt.Errorf("cannot list the %s recorded by %s: the node is down", l.contents(), node)
+		return a, fmt.Errorf("cannot list the %s recorded by %s: the node is down", l.recordNoun(), node)
 	default:
 		a, err = l.method().Call(ctx, l.o.Call, node, q)
 	}
 	switch {
 	case errors.Is(err, rpc.ErrNoMethod):
-		return response{Off: true}, nil
+		return searchResponse{Disabled: true}, nil
 	case err != nil:
-		return a, fmt.Errorf("cannot list the %s recorded by %s: %w", l.contents(), node, err)
+		return a, fmt.Errorf("cannot list the %s recorded by %s: %w", l.recordNoun(), node, err)
 	}
 	return a, nil
 }
@@ -74,9 +74,9 @@ func (l *Log) members() map[string]bool {
 	return all
 }
 
-// Found is the merged result of a search on all nodes, newest first.
-type Found struct {
-	Rejections []Refusal
+// SearchResult is the merged result of a search on all nodes, newest first.
+type SearchResult struct {
+	Rejections []Rejection
 	// More means that there may be older matches.
 	More bool
 	// Since is the time from which every responding node's log is complete. It is zero if none keeps a log.
@@ -87,33 +87,33 @@ type Found struct {
 
 // Find searches all nodes for the newest rejections that match q and, unless before is zero, are older than
 // before.
-func (l *Log) Find(ctx context.Context, q syntax.Query, before time.Time, limit int) (found Found) {
+func (l *Log) Find(ctx context.Context, q syntax.Query, before time.Time, limit int) (found SearchResult) {
 	if !l.canMatch(q) {
 		return found
 	}
-	req := request{Query: q, Limit: limit + 1}
+	req := searchRequest{Query: q, Limit: limit + 1}
 	if !before.IsZero() {
 		req.Before = before.UnixMicro()
 	}
 	var mu sync.Mutex
-	var all sync.WaitGroup
+	var searches sync.WaitGroup
 	for node, alive := range l.members() {
-		all.Go(func() {
+		searches.Go(func() {
 			a, err := l.searchNode(ctx, node, alive, req)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				found.Missing = append(found.Missing, err.Error())
-			} else if !a.Off && a.Since.After(found.Since) {
+			} else if !a.Disabled && a.Since.After(found.Since) {
 				found.Since = a.Since
 			}
 			found.Rejections = append(found.Rejections, a.Rejections...)
 		})
 	}
-	all.Wait()
+	searches.Wait()
 	slices.Sort(found.Missing)
 	list := found.Rejections
-	slices.SortFunc(list, func(a, b Refusal) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Node, b.Node)) })
+	slices.SortFunc(list, func(a, b Rejection) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Node, b.Node)) })
 	end := min(len(list), limit)
 	for end > 0 && end < len(list) && list[end].At.Equal(list[end-1].At) { // the next page starts before this time, so include all ties
 		end++
@@ -126,7 +126,7 @@ func (l *Log) Find(ctx context.Context, q syntax.Query, before time.Time, limit 
 type Reader struct {
 	log   *Log
 	query syntax.Query
-	// members is cached until the next Refresh, because Until is called for every event.
+	// members is cached until the next Refresh, because ReadUntil is called for every event.
 	members map[string]bool
 	nodes   map[string]*nodeCursor
 	// Missing maps each node that failed its last query to the error.
@@ -136,22 +136,22 @@ type Reader struct {
 // nodeCursor is a Reader's position in one node's log.
 type nodeCursor struct {
 	after int64
-	next  []Refusal
+	next  []Rejection
 	// exhausted means that the node had no more rejections at the last query.
 	exhausted bool
 }
 
-// Read returns a Reader that starts at the oldest rejection that matches q.
-func (l *Log) Read(q syntax.Query) *Reader {
+// NewReader returns a Reader that starts at the oldest rejection that matches q.
+func (l *Log) NewReader(q syntax.Query) *Reader {
 	return &Reader{log: l, query: q, members: l.members(), nodes: map[string]*nodeCursor{}, Missing: map[string]error{}}
 }
 
-// Until calls f, oldest first, for each unread rejection before end. A zero end means no bound.
-func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) error) error {
+// ReadUntil calls f, oldest first, for each unread rejection before end. A zero end means no bound.
+func (r *Reader) ReadUntil(ctx context.Context, end time.Time, f func(*Rejection) error) error {
 	for ctx.Err() == nil {
 		var first *nodeCursor
 		for node, alive := range r.members {
-			if p := r.fill(ctx, node, alive); len(p.next) > 0 && (first == nil || p.next[0].At.Before(first.next[0].At)) {
+			if p := r.fillCursor(ctx, node, alive); len(p.next) > 0 && (first == nil || p.next[0].At.Before(first.next[0].At)) {
 				first = p
 			}
 		}
@@ -166,7 +166,7 @@ func (r *Reader) Until(ctx context.Context, end time.Time, f func(*Refusal) erro
 	return ctx.Err()
 }
 
-// Refresh refreshes the member list and makes the next Until query the exhausted nodes again.
+// Refresh refreshes the member list and makes the next ReadUntil query the exhausted nodes again.
 func (r *Reader) Refresh() {
 	r.members = r.log.members()
 	for _, p := range r.nodes {
@@ -174,9 +174,9 @@ func (r *Reader) Refresh() {
 	}
 }
 
-// fill returns a node's cursor, after fetching its next page if none is buffered and the node is not
+// fillCursor returns a node's cursor, after fetching its next page if none is buffered and the node is not
 // exhausted.
-func (r *Reader) fill(ctx context.Context, node string, alive bool) *nodeCursor {
+func (r *Reader) fillCursor(ctx context.Context, node string, alive bool) *nodeCursor {
 	p := r.nodes[node]
 	if p == nil {
 		p = new(nodeCursor)
@@ -185,11 +185,11 @@ func (r *Reader) fill(ctx context.Context, node string, alive bool) *nodeCursor 
 	if len(p.next) > 0 || p.exhausted {
 		return p
 	}
-	a, err := r.log.searchNode(ctx, node, alive, request{Query: r.query, After: p.after, Oldest: true, Limit: page})
+	a, err := r.log.searchNode(ctx, node, alive, searchRequest{Query: r.query, After: p.after, OldestFirst: true, Limit: pageSize})
 	if delete(r.Missing, node); err != nil {
 		r.Missing[node] = err
 	}
-	p.next, p.exhausted = a.Rejections, len(a.Rejections) < page
+	p.next, p.exhausted = a.Rejections, len(a.Rejections) < pageSize
 	if len(p.next) > 0 {
 		p.after = p.next[len(p.next)-1].At.UnixMicro()
 	}

@@ -11,9 +11,9 @@ func TestEveryDiscardIsFoundFromAnyNode(t *testing.T) {
 		l.o.Discards = true
 	}
 	l := w.logs["n2"]
-	l.Add(Refusal{Rule: "a", To: []string{"old@us.example"}, Rewritten: []string{"Jörg@new.example"}, HeaderID: "<Inv-7@shop.example>", QueueID: "06h9agcppr01frnsjry9"})
+	l.Add(Rejection{Rule: "a", To: []string{"old@us.example"}, Rewritten: []string{"Jörg@new.example"}, HeaderID: "<Inv-7@shop.example>", QueueID: "06h9agcppr01frnsjry9"})
 	for n := range 2 * maxSimilar {
-		l.Add(Refusal{Rule: "b", From: "app@us.example", To: []string{fmt.Sprintf("u%d@b.example", n)}})
+		l.Add(Rejection{Rule: "b", From: "app@us.example", To: []string{fmt.Sprintf("u%d@b.example", n)}})
 	}
 	for range 2 { // first from the buffer, then from the file
 		for text, want := range map[string]string{

@@ -18,43 +18,43 @@ import (
 // A file is named after the time of its first rejection in Unix microseconds. It is a sequence of blocks, each
 // with the length of the compressed lines (4 bytes), their CRC-32 (4 bytes) and the S2-compressed lines.
 const (
-	blockHead = 8
+	blockHeaderBytes = 8
 	// A new file is started when the current one reaches this size or age.
-	fileBytes = 1 << 20
-	fileAge   = time.Hour
+	maxFileBytes = 1 << 20
+	maxFileAge   = time.Hour
 	// maxBytes limits the total size of the files. The oldest are deleted first.
 	maxBytes = 90_000_000
 )
 
-// files is the set of a node's log files. It allows one writer and any number of readers.
-type files struct {
+// fileSet is the set of a node's log files. It allows one writer and any number of readers.
+type fileSet struct {
 	dir     string
 	maxSize int64
-	// writing is the file that is open for appending. A file from an earlier run is never reopened, because it
+	// current is the file that is open for appending. A file from an earlier run is never reopened, because it
 	// may end in a partial block.
-	writing *os.File
+	current *os.File
 
 	mu   sync.Mutex // guards list
-	list []file     // oldest first
+	list []logFile  // oldest first
 }
 
-// file describes a log file whose rejections start at first and end no later than last.
-type file struct{ first, last, size int64 }
+// logFile describes a log file whose rejections start at first and end no later than last.
+type logFile struct{ first, last, size int64 }
 
 // path returns the path of the file whose first rejection has the given time.
-func (f *files) path(first int64) string { return filepath.Join(f.dir, fmt.Sprintf("%017d", first)) }
+func (f *fileSet) path(first int64) string { return filepath.Join(f.dir, fmt.Sprintf("%017d", first)) }
 
 // load creates the directory if necessary and lists the log files in it.
-func (f *files) load() error {
+func (f *fileSet) load() error {
 	if err := os.MkdirAll(f.dir, 0o700); err != nil {
 		return err
 	}
 	entries, err := os.ReadDir(f.dir)
-	var list []file
+	var list []logFile
 	for _, e := range entries {
 		first, parseErr := strconv.ParseInt(e.Name(), 10, 64)
 		if info, statErr := e.Info(); parseErr == nil && statErr == nil {
-			list = append(list, file{first, max(first, info.ModTime().Add(time.Second).UnixMicro()), info.Size()})
+			list = append(list, logFile{first, max(first, info.ModTime().Add(time.Second).UnixMicro()), info.Size()})
 		}
 	}
 	f.mu.Lock()
@@ -64,7 +64,7 @@ func (f *files) load() error {
 }
 
 // all returns a snapshot of the file list.
-func (f *files) all() []file {
+func (f *fileSet) all() []logFile {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.list)
@@ -72,23 +72,23 @@ func (f *files) all() []file {
 
 // write appends lines as one block, without fsync, starting a new file if necessary. last is the time of the
 // last line.
-func (f *files) write(lines []byte, last int64) error {
+func (f *fileSet) write(lines []byte, last int64) error {
 	list := f.all()
-	if n := len(list); f.writing != nil && (n == 0 || list[n-1].size >= fileBytes || last < list[n-1].last || last-list[n-1].first > fileAge.Microseconds()) {
+	if n := len(list); f.current != nil && (n == 0 || list[n-1].size >= maxFileBytes || last < list[n-1].last || last-list[n-1].first > maxFileAge.Microseconds()) {
 		f.close()
 	}
-	if f.writing == nil {
+	if f.current == nil {
 		first := lineTime(lines)
 		next, err := os.OpenFile(f.path(first), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 		if err != nil {
 			return err
 		}
-		f.writing, list = next, append(list, file{first: first})
+		f.current, list = next, append(list, logFile{first: first})
 	}
 	//lint:ignore SA1019 S2 is the stored format, which released versions must still read
 	compressed := s2.Encode(nil, lines)
 	block := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, uint32(len(compressed))), crc32.ChecksumIEEE(compressed))
-	n, err := f.writing.Write(append(block, compressed...))
+	n, err := f.current.Write(append(block, compressed...))
 	if err != nil {
 		f.close()
 	}
@@ -101,18 +101,18 @@ func (f *files) write(lines []byte, last int64) error {
 }
 
 // close closes the file that is open for appending, if any.
-func (f *files) close() {
-	if f.writing != nil {
-		_ = f.writing.Close() // the log promises no durability
-		f.writing = nil
+func (f *fileSet) close() {
+	if f.current != nil {
+		_ = f.current.Close() // the log promises no durability
+		f.current = nil
 	}
 }
 
 // prune deletes the files that end before the given time, and the oldest files while the total size exceeds
 // the limit.
-func (f *files) prune(before int64) (err error) {
+func (f *fileSet) prune(before int64) (err error) {
 	list := f.all()
-	total := sizeOf(list)
+	total := totalSize(list)
 	for len(list) > 0 && (total > f.maxSize || list[0].last < before) {
 		if e := os.Remove(f.path(list[0].first)); !errors.Is(e, os.ErrNotExist) {
 			err = errors.Join(err, e)
@@ -129,17 +129,17 @@ func (f *files) prune(before int64) (err error) {
 }
 
 // blocks returns a file's compressed blocks up to the first damaged one. A deleted file has none.
-func (f *files) blocks(one file) (blocks [][]byte, err error) {
-	b, err := os.ReadFile(f.path(one.first))
+func (f *fileSet) blocks(logged logFile) (blocks [][]byte, err error) {
+	b, err := os.ReadFile(f.path(logged.first))
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
 	}
-	for len(b) >= blockHead {
-		end := blockHead + int64(binary.BigEndian.Uint32(b))
-		if end == blockHead || end > int64(len(b)) || crc32.ChecksumIEEE(b[blockHead:end]) != binary.BigEndian.Uint32(b[4:]) {
+	for len(b) >= blockHeaderBytes {
+		end := blockHeaderBytes + int64(binary.BigEndian.Uint32(b))
+		if end == blockHeaderBytes || end > int64(len(b)) || crc32.ChecksumIEEE(b[blockHeaderBytes:end]) != binary.BigEndian.Uint32(b[4:]) {
 			break
 		}
-		blocks, b = append(blocks, b[blockHead:end]), b[end:]
+		blocks, b = append(blocks, b[blockHeaderBytes:end]), b[end:]
 	}
 	return blocks, err
 }

@@ -13,70 +13,70 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// request is a search of one node's rejections.
-type request struct {
+// searchRequest is a search of one node's rejections.
+type searchRequest struct {
 	Query syntax.Query `json:"query"`
 	// After and Before are exclusive time bounds in Unix microseconds. 0 means no bound.
 	After  int64 `json:"after,omitempty"`
 	Before int64 `json:"before,omitempty"`
-	// Oldest returns the oldest matches first instead of the newest.
-	Oldest bool `json:"oldest,omitempty"`
-	Limit  int  `json:"limit"`
+	// OldestFirst returns the oldest matches first instead of the newest.
+	OldestFirst bool `json:"oldest,omitempty"`
+	Limit       int  `json:"limit"`
 }
 
-// response holds one node's matches, and the time from which its log is complete.
-type response struct {
-	Rejections []Refusal `json:"refusals"`
-	Since      time.Time `json:"since"`
-	// Off means that the node keeps no rejections.
-	Off bool `json:"off,omitempty"`
-	// Through is a time up to which there are no further matches. It is set only for Oldest.
+// searchResponse holds one node's matches, and the time from which its log is complete.
+type searchResponse struct {
+	Rejections []Rejection `json:"refusals"`
+	Since      time.Time   `json:"since"`
+	// Disabled means that the node keeps no rejections.
+	Disabled bool `json:"off,omitempty"`
+	// Through is a time up to which there are no further matches. It is set only for OldestFirst.
 	Through int64 `json:"through,omitempty"`
 }
 
 // scanner is the state of a search through one node's log lines.
 type scanner struct {
-	request
+	searchRequest
 	discards bool
 	needle   []byte
-	found    []Refusal
+	found    []Rejection
 	// lines and lower are reusable buffers.
 	lines, lower []byte
 }
 
 // searchLocal searches this node's files and unwritten lines.
-func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
+func (l *Log) searchLocal(ctx context.Context, q searchRequest) (searchResponse, error) {
 	l.mu.Lock()
-	waiting, newest := l.waiting, l.newest
+	buffered, newest := l.buffered, l.newest
 	l.mu.Unlock()
 	list := l.files.all() // the files hold everything that is not in waiting
 	period, _ := l.o.Retention()
-	a := response{Since: l.o.Now().Add(-period), Off: period <= 0}
-	if total := sizeOf(list); total > l.files.maxSize-2*fileBytes && list[0].first > a.Since.UnixMicro() {
+	a := searchResponse{Since: l.o.Now().Add(-period), Disabled: period <= 0}
+	if total := totalSize(list); total > l.files.maxSize-2*maxFileBytes && list[0].first > a.Since.UnixMicro() {
 		a.Since = time.UnixMicro(list[0].first) // older files were deleted to save space
 	}
-	f := scanner{request: q, discards: l.o.Discards, needle: []byte(longestLiteral(q.Query))}
+	f := scanner{searchRequest: q, discards: l.o.Discards, needle: []byte(longestLiteral(q.Query))}
 	f.narrowBounds(a.Since)
 	if newest > 0 { // leave newer rejections to the next search
 		f.Before = min(f.Before, newest+1)
 	}
-	if a.Off || !l.canMatch(q.Query) || newest > 0 && newest <= f.After {
+	if a.Disabled || !l.canMatch(q.Query) || newest > 0 && newest <= f.After {
 		return a, nil
 	}
-	if !q.Oldest {
-		f.searchLines(waiting)
+	if !q.OldestFirst {
+		f.searchLines(buffered)
 		slices.Reverse(list)
 	}
-	for _, one := range list {
-		if f.full() || one.last <= f.After || one.first >= f.Before {
+	for _, logged := range list {
+		if f.isFull() || logged.last <= f.After || logged.first >= f.Before {
 			continue
 		}
-		if err := f.searchFile(ctx, &l.files, one); err != nil {
+		if err := f.searchFile(ctx, &l.files, logged); err != nil {
 			return a, err
 		}
 	}
-	if q.Oldest {
-		if f.searchLines(waiting); !f.full() {
+	if q.OldestFirst {
+		if f.searchLines(buffered); !f.isFull() {
 			a.Through = newest
 		}
 	}
@@ -87,10 +87,10 @@ func (l *Log) searchLocal(ctx context.Context, q request) (response, error) {
 	return a, nil
 }
 
-// sizeOf returns the total size of the files in bytes.
-func sizeOf(list []file) (total int64) {
-	for _, one := range list {
-		total += one.size
+// totalSize returns the total size of the files in bytes.
+func totalSize(list []logFile) (total int64) {
+	for _, logged := range list {
+		total += logged.size
 	}
 	return total
 }
@@ -100,7 +100,7 @@ func (s *scanner) narrowBounds(oldest time.Time) {
 	if s.Before == 0 {
 		s.Before = math.MaxInt64
 	}
-	from, until := s.Query.Between()
+	from, until := s.Query.TimeRange()
 	if from.After(oldest) {
 		oldest = from
 	}
@@ -110,17 +110,17 @@ func (s *scanner) narrowBounds(oldest time.Time) {
 	}
 }
 
-// full reports whether the search has reached its limit.
-func (s *scanner) full() bool { return len(s.found) >= s.Limit }
+// isFull reports whether the search has reached its limit.
+func (s *scanner) isFull() bool { return len(s.found) >= s.Limit }
 
 // searchFile decompresses and searches the blocks of one file, in the requested order.
-func (s *scanner) searchFile(ctx context.Context, from *files, one file) error {
-	blocks, err := from.blocks(one)
-	if !s.Oldest {
+func (s *scanner) searchFile(ctx context.Context, from *fileSet, logged logFile) error {
+	blocks, err := from.blocks(logged)
+	if !s.OldestFirst {
 		slices.Reverse(blocks)
 	}
 	for _, block := range blocks {
-		if err != nil || s.full() {
+		if err != nil || s.isFull() {
 			break
 		}
 		if s.lines, err = s2.Decode(s.lines[:cap(s.lines)], block); err == nil {
@@ -135,12 +135,12 @@ func (s *scanner) searchFile(ctx context.Context, from *files, one file) error {
 // the buffer to a file during the search is not found twice.
 func (s *scanner) searchLines(lines []byte) {
 	candidates := s.candidates(lines)
-	if !s.Oldest {
+	if !s.OldestFirst {
 		slices.Reverse(candidates)
 	}
 	for _, line := range candidates {
 		at := lineTime(line)
-		if s.full() || at <= s.After || at >= s.Before {
+		if s.isFull() || at <= s.After || at >= s.Before {
 			continue
 		}
 		r := parseLine(line)
@@ -149,7 +149,7 @@ func (s *scanner) searchLines(lines []byte) {
 			continue
 		}
 		s.found = append(s.found, r)
-		if s.Oldest {
+		if s.OldestFirst {
 			s.After = at
 		} else {
 			s.Before = at
@@ -178,14 +178,14 @@ func (s *scanner) candidates(lines []byte) (list [][]byte) {
 
 // lowerASCII copies text into the buffer into, with A to Z in lowercase. It converts eight bytes at a time,
 // because a search spends most of its time here.
-func lowerASCII(into, text []byte) []byte {
+func lowerASCII(dst, text []byte) []byte {
 	const each = 0x0101010101010101
-	into = append(append(into[:0], text...), "\x00\x00\x00\x00\x00\x00\x00"...)
-	for rest := into; len(rest) >= 8; rest = rest[8:] {
+	dst = append(append(dst[:0], text...), "\x00\x00\x00\x00\x00\x00\x00"...)
+	for rest := dst; len(rest) >= 8; rest = rest[8:] {
 		w := binary.LittleEndian.Uint64(rest)
 		low := w & (0x7f * each)
 		capitals := (low + (0x80-'A')*each) &^ (low + (0x7f-'Z')*each) &^ w & (0x80 * each)
 		binary.LittleEndian.PutUint64(rest, w|capitals>>2)
 	}
-	return into[:len(text)]
+	return dst[:len(text)]
 }

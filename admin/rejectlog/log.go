@@ -24,22 +24,22 @@ type Options struct {
 	// Peers returns the other members and whether each is alive. Call sends an RPC to one.
 	Peers func() map[string]bool
 	Call  rpc.CallFunc
-	// Written is called after each write to a file.
-	Written func()
-	Now     func() time.Time
-	Log     *slog.Logger
+	// OnWritten is called after each write to a file.
+	OnWritten func()
+	Now       func() time.Time
+	Log       *slog.Logger
 }
 
 const (
-	// writeEvery is how often rejections are written. A crash loses those since the last write.
-	writeEvery = time.Second
-	// maxWaiting limits the bytes that are buffered while the disk is stalled.
-	maxWaiting = 8 << 20
+	// writeInterval is how often rejections are written. A crash loses those since the last write.
+	writeInterval = time.Second
+	// maxBufferedBytes limits the bytes that are buffered while the disk is stalled.
+	maxBufferedBytes = 8 << 20
 	// Of similar rejections, only the first maxSimilar per minute are stored individually. The rest are
-	// summarized in one record every countEvery. maxGroups limits the groups that are tracked.
-	maxSimilar = 100
-	countEvery = 10 * time.Second
-	maxGroups  = 10_000
+	// summarized in one record every summaryInterval. maxGroups limits the groups that are tracked.
+	maxSimilar      = 100
+	summaryInterval = 10 * time.Second
+	maxGroups       = 10_000
 	// maxSimilarFailures replaces maxSimilar for failures, whose summary is written once a minute.
 	maxSimilarFailures = 3
 )
@@ -47,18 +47,18 @@ const (
 // Log is one node's log of rejections or discards. Its methods are safe for concurrent use.
 type Log struct {
 	o     Options
-	files files
+	files fileSet
 	// urgent makes Run write without delay.
 	urgent chan struct{}
 
 	mu sync.Mutex // guards the fields below; not held during file I/O
-	// waiting holds the lines that have not been written yet. newest is the time of the latest line in Unix
+	// buffered holds the lines that have not been written yet. newest is the time of the latest line in Unix
 	// microseconds.
-	waiting []byte
-	newest  int64
-	floods  map[groupKey]*flood
-	// lost counts the rejections dropped from a full buffer since the last warning.
-	lost int
+	buffered []byte
+	newest   int64
+	groups   map[groupKey]*groupCounter
+	// droppedCount counts the rejections dropped from a full buffer since the last warning.
+	droppedCount int
 }
 
 // groupKey holds the fields that similar rejections have in common.
@@ -69,20 +69,20 @@ type groupKey struct {
 	cause string
 }
 
-// flood tracks one group during the current minute: seen rejections were stored, and counted summarizes the
+// groupCounter tracks one group during the current minute: seen rejections were stored, and counted summarizes the
 // excess.
-type flood struct {
-	seen    int
-	counted *Refusal
+type groupCounter struct {
+	storedCount int
+	summary     *Rejection
 }
 
 // New returns a Log. Its files are not loaded until Run.
 func New(o Options) *Log {
-	return &Log{o: o, files: files{dir: o.Dir, maxSize: maxBytes}, floods: map[groupKey]*flood{}, urgent: make(chan struct{}, 1)}
+	return &Log{o: o, files: fileSet{dir: o.Dir, maxSize: maxBytes}, groups: map[groupKey]*groupCounter{}, urgent: make(chan struct{}, 1)}
 }
 
 // Add records a rejection or discard, filling in its time and count. It never waits for the disk.
-func (l *Log) Add(r Refusal) {
+func (l *Log) Add(r Rejection) {
 	if l.o.Discards {
 		l.addDiscard(r)
 		return
@@ -91,7 +91,7 @@ func (l *Log) Add(r Refusal) {
 		l.AddFailure(r)
 		return
 	}
-	k := groupKey{client: r.Client, login: r.Login, assigned: r.Assigned, from: r.From, rule: r.Rule, stage: r.Stage}
+	k := groupKey{client: r.Client, login: r.Login, assigned: r.AssignedApp, from: r.From, rule: r.Rule, stage: r.Stage}
 	if r.Stage == "auth" {
 		k.login = strings.Clone(k.login[:min(len(k.login), maxTextBytes)]) // the client chooses the name and its length
 	}
@@ -101,13 +101,13 @@ func (l *Log) Add(r Refusal) {
 
 // AddFailure is like Add for a failed session or request. It stores far fewer of a client's repetitions, which a
 // misconfigured health check produces without end. Details in parentheses do not make a cause different.
-func (l *Log) AddFailure(r Refusal) {
+func (l *Log) AddFailure(r Rejection) {
 	cause, _, _ := strings.Cut(r.Reply, " (")
-	l.add(r, groupKey{client: r.Client, login: r.Login, assigned: cmp.Or(r.Assigned, r.App), stage: r.Stage, cause: cause}, maxSimilarFailures)
+	l.add(r, groupKey{client: r.Client, login: r.Login, assigned: cmp.Or(r.AssignedApp, r.App), stage: r.Stage, cause: cause}, maxSimilarFailures)
 }
 
 // addDiscard stores r, and has it written at once.
-func (l *Log) addDiscard(r Refusal) {
+func (l *Log) addDiscard(r Rejection) {
 	if period, _ := l.o.Retention(); period <= 0 {
 		return
 	}
@@ -122,36 +122,36 @@ func (l *Log) addDiscard(r Refusal) {
 }
 
 // add stores r, or only counts it if its group has used up its allowance for the current minute.
-func (l *Log) add(r Refusal, k groupKey, allowance int) {
+func (l *Log) add(r Rejection, k groupKey, allowance int) {
 	if period, _ := l.o.Retention(); period <= 0 {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f := l.floods[k]
-	if f == nil && len(l.floods) < maxGroups {
-		f = new(flood)
-		l.floods[k] = f
+	f := l.groups[k]
+	if f == nil && len(l.groups) < maxGroups {
+		f = new(groupCounter)
+		l.groups[k] = f
 	}
-	if f == nil || f.seen < allowance {
+	if f == nil || f.storedCount < allowance {
 		if f != nil {
-			f.seen++
+			f.storedCount++
 		}
 		r.Count = 1
 		l.appendLocked(&r)
 		return
 	}
-	if f.counted == nil {
-		f.counted = &Refusal{Since: l.o.Now()}
+	if f.summary == nil {
+		f.summary = &Rejection{Since: l.o.Now()}
 	}
-	r.Count, r.Since = f.counted.Count+1, f.counted.Since
-	*f.counted = r
+	r.Count, r.Since = f.summary.Count+1, f.summary.Since
+	*f.summary = r
 }
 
 // appendLocked gives r a unique timestamp and buffers its line. If the buffer is full, it counts r as lost.
-func (l *Log) appendLocked(r *Refusal) {
-	if len(l.waiting) >= maxWaiting {
-		l.lost += r.Count
+func (l *Log) appendLocked(r *Rejection) {
+	if len(l.buffered) >= maxBufferedBytes {
+		l.droppedCount += r.Count
 		return
 	}
 	now := l.o.Now().UnixMicro()
@@ -160,22 +160,22 @@ func (l *Log) appendLocked(r *Refusal) {
 	}
 	l.newest = max(l.newest+1, now)
 	r.At = time.UnixMicro(l.newest)
-	l.waiting = r.appendLine(l.waiting)
+	l.buffered = r.appendLine(l.buffered)
 }
 
-// flushFloods buffers the summary record of each flood of rejections. With reset, it includes failures, and
+// flushSummaries buffers the summary record of each flood of rejections. With reset, it includes failures, and
 // restarts every group's allowance of individual records.
-func (l *Log) flushFloods(reset bool) {
+func (l *Log) flushSummaries(reset bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for k, f := range l.floods {
-		if f.counted != nil && (reset || k.cause == "") {
-			l.appendLocked(f.counted)
-			f.counted = nil
+	for k, f := range l.groups {
+		if f.summary != nil && (reset || k.cause == "") {
+			l.appendLocked(f.summary)
+			f.summary = nil
 		}
 	}
 	if reset {
-		l.floods = map[groupKey]*flood{}
+		l.groups = map[groupKey]*groupCounter{}
 	}
 }
 
@@ -184,21 +184,21 @@ func (l *Log) flushFloods(reset bool) {
 func (l *Log) Run(ctx context.Context) error {
 	err := l.files.load()
 	defer l.files.close()
-	tick := timeutil.NewAlignedTicker(writeEvery)
+	tick := timeutil.NewAlignedTicker(writeInterval)
 	defer tick.Stop()
-	var warned time.Time
+	var warnedAt time.Time
 	for round := 1; ctx.Err() == nil; round++ {
-		if err != nil && time.Since(warned) > time.Hour {
-			warned = time.Now()
-			l.o.Log.Warn("failed to store rejected mail records; they will be missing from searches", "records", l.contents(), "error", err)
+		if err != nil && time.Since(warnedAt) > time.Hour {
+			warnedAt = time.Now()
+			l.o.Log.Warn("failed to store rejected mail records; they will be missing from searches", "records", l.recordNoun(), "error", err)
 		}
 		select {
 		case <-tick.C:
 		case <-l.urgent:
 		case <-ctx.Done():
 		}
-		if ctx.Err() != nil || round%int(countEvery/writeEvery) == 0 {
-			l.flushFloods(ctx.Err() != nil || round%int(time.Minute/writeEvery) == 0)
+		if ctx.Err() != nil || round%int(summaryInterval/writeInterval) == 0 {
+			l.flushSummaries(ctx.Err() != nil || round%int(time.Minute/writeInterval) == 0)
 		}
 		err = l.flush()
 	}
@@ -209,17 +209,17 @@ func (l *Log) Run(ctx context.Context) error {
 // so that a search always finds them.
 func (l *Log) flush() (err error) {
 	l.mu.Lock()
-	lines, last, dropped := l.waiting, l.newest, l.lost
-	l.lost = 0
+	lines, last, dropped := l.buffered, l.newest, l.droppedCount
+	l.droppedCount = 0
 	l.mu.Unlock()
 	if dropped > 0 {
-		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "records", l.contents(), "count", dropped)
+		l.o.Log.Warn("dropped rejected mail records because the disk could not keep up; they will be missing from searches", "records", l.recordNoun(), "count", dropped)
 	}
 	if len(lines) > 0 {
 		err = l.files.write(lines, last)
-		l.o.Written()
+		l.o.OnWritten()
 		l.mu.Lock()
-		l.waiting = append([]byte(nil), l.waiting[len(lines):]...) // copy, since a search may be reading the old buffer
+		l.buffered = append([]byte(nil), l.buffered[len(lines):]...) // copy, since a search may be reading the old buffer
 		l.mu.Unlock()
 	}
 	var expired int64

@@ -13,7 +13,7 @@ func stateName(discarded bool) string {
 	if discarded {
 		return syntax.Discarded
 	}
-	return syntax.Refused
+	return syntax.Rejected
 }
 
 // canMatch reports whether any record could match q. Records have no subject, next hop or tags, and rejections no IDs.
@@ -21,11 +21,11 @@ func (l *Log) canMatch(q syntax.Query) bool {
 	return !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool {
 		switch t.Kind {
 		case syntax.Is:
-			return (t.Text == stateName(l.o.Discards)) == t.Not
+			return (t.Text == stateName(l.o.Discards)) == t.Negated
 		case syntax.ID, syntax.HeaderID:
-			return !t.Not && !l.o.Discards
+			return !t.Negated && !l.o.Discards
 		case syntax.Subject, syntax.Host, syntax.NextHop, syntax.Tag:
-			return !t.Not
+			return !t.Negated
 		}
 		return false
 	})
@@ -35,7 +35,7 @@ func (l *Log) canMatch(q syntax.Query) bool {
 // is none. Lines without it need not be parsed.
 func longestLiteral(q syntax.Query) (longest string) {
 	for _, t := range q.Terms {
-		if t.Not || t.Kind == syntax.Is || t.Kind == syntax.Application { // a line does not spell out its owner
+		if t.Negated || t.Kind == syntax.Is || t.Kind == syntax.Application { // a line does not spell out its owner
 			continue
 		}
 		if q.Partial && t.MayBePartial() && (t.Kind == syntax.Text || !strings.ContainsAny(t.Text, ".@")) { // punctuation is ignored
@@ -55,28 +55,28 @@ func longestLiteral(q syntax.Query) (longest string) {
 }
 
 // matches reports whether r is in the scope of q and satisfies all its terms.
-func (r *Refusal) matches(q syntax.Query) bool {
+func (r *Rejection) matches(q syntax.Query) bool {
 	return q.Scope.Has(r.Owner().String()) && !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool {
-		return r.matchesTerm(&t) == t.Not && !(q.Partial && t.MayBePartial() && slices.ContainsFunc(r.names(t.Kind), t.IsPartOf))
+		return r.matchesTerm(&t) == t.Negated && !(q.Partial && t.MayBePartial() && slices.ContainsFunc(r.names(t.Kind), t.IsPartOf))
 	})
 }
 
 // names returns the names in r that a term of a kind can be a part of.
-func (r *Refusal) names(kind syntax.Kind) []string {
+func (r *Rejection) names(kind syntax.Kind) []string {
 	switch kind {
 	case syntax.To:
 		return r.recipients()
 	case syntax.From:
 		return []string{r.From}
 	}
-	return append([]string{r.From, r.Login, r.App, r.Name, r.Helo}, r.recipients()...)
+	return append([]string{r.From, r.Login, r.App, r.ClientName, r.Helo}, r.recipients()...)
 }
 
 // recipients returns the recipients, both as the client gave them and as rewritten.
-func (r *Refusal) recipients() []string { return append(slices.Clip(r.To), r.Rewritten...) }
+func (r *Rejection) recipients() []string { return append(slices.Clip(r.To), r.Rewritten...) }
 
 // matchesTerm reports whether r matches t, ignoring t.Not.
-func (r *Refusal) matchesTerm(t *syntax.Term) bool {
+func (r *Rejection) matchesTerm(t *syntax.Term) bool {
 	names := func(address string) bool {
 		if address == "<>" || t.Text == "<>" {
 			return address == t.Text
@@ -85,36 +85,36 @@ func (r *Refusal) matchesTerm(t *syntax.Term) bool {
 		at := strings.LastIndexByte(address, '@')
 		return address == t.Text || at > 0 && !strings.Contains(t.Text, "@") && (syntax.IsInDomain(address[at+1:], t.Text) || address[:at] == t.Text)
 	}
-	called := func() bool {
-		return r.Client == t.Text || syntax.IsInDomain(mail.Fold(r.Name), t.Text) || syntax.IsInDomain(mail.Fold(r.Helo), t.Text)
+	matchesName := func() bool {
+		return r.Client == t.Text || syntax.IsInDomain(mail.Fold(r.ClientName), t.Text) || syntax.IsInDomain(mail.Fold(r.Helo), t.Text)
 	}
 	switch t.Kind {
 	case syntax.Accepted:
 		return !r.At.Before(t.From) && (t.Until.IsZero() || r.At.Before(t.Until))
 	case syntax.Address:
-		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || syntax.MatchesLogin(r.Login, t.Text) || syntax.PlainID(r.HeaderID) == t.Text
+		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || syntax.MatchesLogin(r.Login, t.Text) || syntax.NormalizeMessageID(r.HeaderID) == t.Text
 	case syntax.HeaderID:
-		return syntax.PlainID(r.HeaderID) == t.Text
+		return syntax.NormalizeMessageID(r.HeaderID) == t.Text
 	case syntax.ID:
 		return r.QueueID == t.Text
-	case syntax.Place:
-		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || called() || syntax.MatchesLogin(r.Login, t.Text)
+	case syntax.DomainOrHost:
+		return names(r.From) || slices.ContainsFunc(r.recipients(), names) || matchesName() || syntax.MatchesLogin(r.Login, t.Text)
 	case syntax.From:
 		return names(r.From)
 	case syntax.To:
 		return slices.ContainsFunc(r.recipients(), names)
 	case syntax.Client:
-		return called()
+		return matchesName()
 	case syntax.Login:
 		return syntax.MatchesLogin(r.Login, t.Text)
 	case syntax.App:
-		return mail.Fold(r.App) == t.Text || r.Assigned == t.Text
+		return mail.Fold(r.App) == t.Text || r.AssignedApp == t.Text
 	case syntax.Application:
 		return r.Owner().String() == t.Text
 	case syntax.Reply:
-		return syntax.ContainsWords(syntax.Plain(r.Reply), t.Text)
+		return syntax.ContainsWords(syntax.Normalize(r.Reply), t.Text)
 	case syntax.Text:
-		return syntax.ContainsWords(syntax.Plain(r.Reply), t.Text) || syntax.ContainsWords(syntax.Plain(r.Rule), t.Text) ||
+		return syntax.ContainsWords(syntax.Normalize(r.Reply), t.Text) || syntax.ContainsWords(syntax.Normalize(r.Rule), t.Text) ||
 			t.Word != "" && r.matchesTerm(&syntax.Term{Kind: syntax.Address, Text: t.Word})
 	case syntax.Is:
 		return t.Text == stateName(r.Discarded)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestPartsOfNamesMatchOnRequest(t *testing.T) {
-	r := Refusal{From: "ann@corp.example", To: []string{"accounts@harbour-foods.example"}}
+	r := Rejection{From: "ann@corp.example", To: []string{"accounts@harbour-foods.example"}}
 	for text, want := range map[string]bool{"harbourfoods": true, "to:harbour": true, "foods.example": true, "from:harbour": false} {
 		q, err := syntax.Parse(text, time.Now())
 		if err != nil || r.matches(q) {

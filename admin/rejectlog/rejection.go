@@ -18,8 +18,8 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// Refusal is a 4xx or 5xx reply to a client, a summary of many similar ones, or a discard.
-type Refusal struct {
+// Rejection is a 4xx or 5xx reply to a client, a summary of many similar ones, or a discard.
+type Rejection struct {
 	// At is when the record was logged. It is unique within a node.
 	At   time.Time `json:"at"`
 	Node string    `json:"node"`
@@ -33,14 +33,14 @@ type Refusal struct {
 
 	// These fields identify the rejected client, as far as it was known. At the auth stage, Login is the name that it
 	// failed to log in with.
-	Client   string `json:"client,omitempty"`
-	Name     string `json:"name,omitempty"`
-	Helo     string `json:"helo,omitempty"`
-	Login    string `json:"login,omitempty"`
-	App      string `json:"app,omitempty"`
-	Listener string `json:"listener,omitempty"`
-	// Assigned is the application name that rules had assigned, if any.
-	Assigned string `json:"assigned,omitempty"`
+	Client     string `json:"client,omitempty"`
+	ClientName string `json:"name,omitempty"`
+	Helo       string `json:"helo,omitempty"`
+	Login      string `json:"login,omitempty"`
+	App        string `json:"app,omitempty"`
+	Listener   string `json:"listener,omitempty"`
+	// AssignedApp is the application name that rules had assigned, if any.
+	AssignedApp string `json:"assigned,omitempty"`
 
 	// From is "<>" for the null sender, and "" before MAIL.
 	From  string   `json:"from,omitempty"`
@@ -62,10 +62,10 @@ type Refusal struct {
 
 // Owner returns the application that the rejected mail would have belonged to, as far as that was known. The
 // name of a failed login does not count.
-func (r *Refusal) Owner() mail.Application {
+func (r *Rejection) Owner() mail.Application {
 	switch {
-	case r.Assigned != "" || r.App != "":
-		return mail.NamedApplication(cmp.Or(r.Assigned, r.App))
+	case r.AssignedApp != "" || r.App != "":
+		return mail.NamedApplication(cmp.Or(r.AssignedApp, r.App))
 	case r.Login != "" && r.Stage != "auth":
 		return mail.LoginApplication(r.Login)
 	case r.Client != "":
@@ -84,15 +84,15 @@ const (
 
 // stringFields returns pointers to r's string fields in storage order. New fields must be stored after the
 // inputs.
-func (r *Refusal) stringFields() []*string {
-	return []*string{&r.Stage, &r.Listener, &r.Rule, &r.Reply, &r.Login, &r.App, &r.Client, &r.Name, &r.Helo, &r.From}
+func (r *Rejection) stringFields() []*string {
+	return []*string{&r.Stage, &r.Listener, &r.Rule, &r.Reply, &r.Login, &r.App, &r.Client, &r.ClientName, &r.Helo, &r.From}
 }
 
 // appendLine appends r to b as a line of tab-separated fields: time, count, first time, recipients, folded
 // spellings, the string fields, the inputs, the assigned application, the Message-ID, the queue ID and the rewritten
 // recipients. Empty fields after the string fields are omitted from the end. Times are in Unix microseconds. The
 // spellings are present only in non-ASCII lines, so that a search can find its lowercase needle there too.
-func (r *Refusal) appendLine(b []byte) []byte {
+func (r *Rejection) appendLine(b []byte) []byte {
 	begin := len(b)
 	b = append(strconv.AppendInt(b, r.At.UnixMicro(), 36), '\t')
 	if r.Count > 1 {
@@ -109,8 +109,8 @@ func (r *Refusal) appendLine(b []byte) []byte {
 	}
 	b = r.appendOptionalFields(b)
 	if slices.ContainsFunc(b[begin:], func(c byte) bool { return c >= utf8.RuneSelf }) {
-		others := appendText(nil, syntax.Plain(r.Rule+" "+r.Reply))
-		for _, text := range slices.Concat(to, r.Rewritten, []string{r.From, r.Login, r.App, r.Name, r.Helo, r.HeaderID}) {
+		others := appendText(nil, syntax.Normalize(r.Rule+" "+r.Reply))
+		for _, text := range slices.Concat(to, r.Rewritten, []string{r.From, r.Login, r.App, r.ClientName, r.Helo, r.HeaderID}) {
 			others = appendText(append(others, ' '), mail.Fold(text))
 		}
 		b = slices.Insert(b, spellings, others...)
@@ -119,13 +119,13 @@ func (r *Refusal) appendLine(b []byte) []byte {
 }
 
 // appendOptionalFields appends the fields that follow the string fields.
-func (r *Refusal) appendOptionalFields(b []byte) []byte {
+func (r *Rejection) appendOptionalFields(b []byte) []byte {
 	begin := len(b)
 	b = append(b, '\t')
 	if len(r.Inputs) <= maxInputsBytes {
 		b = append(b, r.Inputs...)
 	}
-	for _, text := range []string{r.Assigned, r.HeaderID, r.QueueID} {
+	for _, text := range []string{r.AssignedApp, r.HeaderID, r.QueueID} {
 		b = appendText(append(b, '\t'), text)
 	}
 	b = appendList(append(b, '\t'), r.Rewritten)
@@ -174,7 +174,7 @@ func lineTime(line []byte) int64 {
 }
 
 // parseLine parses a line written by appendLine, without its newline.
-func parseLine(line []byte) (r Refusal) {
+func parseLine(line []byte) (r Rejection) {
 	rest := string(line)
 	next := func() (field string) {
 		field, rest, _ = strings.Cut(rest, "\t")
@@ -194,7 +194,7 @@ func parseLine(line []byte) (r Refusal) {
 		*text = next()
 	}
 	r.Inputs = next()
-	r.Assigned = next()
+	r.AssignedApp = next()
 	r.HeaderID = next()
 	r.QueueID = next()
 	r.Rewritten = parseList(next())

@@ -34,7 +34,7 @@ func newWorld(t *testing.T, names ...string) *world {
 
 func (w *world) start(name string) *Log {
 	l := New(Options{
-		Dir: filepath.Join(w.dir, name), Node: name, Retention: func() (time.Duration, bool) { return 24 * time.Hour, true }, Written: func() {}, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
+		Dir: filepath.Join(w.dir, name), Node: name, Retention: func() (time.Duration, bool) { return 24 * time.Hour, true }, OnWritten: func() {}, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler),
 		Peers: func() map[string]bool {
 			others := map[string]bool{}
 			for other, l := range w.logs {
@@ -79,9 +79,9 @@ func (w *world) rules(text string) string {
 func TestFindSupportsMessageSearchTerms(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
-	l.Add(Refusal{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Client: "192.0.2.1", Helo: "mx.Partner.example"})
-	l.Add(Refusal{Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Client: "192.0.2.10", Login: "Jörg", App: "shop"})
-	l.Add(Refusal{Rule: "c", From: "<>", Reply: "554 listed \xff", Client: "2001:db8::1", Name: "bot.example"})
+	l.Add(Rejection{Rule: "a", From: "Ann@Partner.example", To: []string{"x@us.example", "Y@us.example"}, Reply: "550 5.7.1 Relaying denied", Client: "192.0.2.1", Helo: "mx.Partner.example"})
+	l.Add(Rejection{Rule: "b", From: "jörg@Bücher.example", To: []string{"new\nline\t@us.example"}, Reply: "451 Später", Client: "192.0.2.10", Login: "Jörg", App: "shop"})
+	l.Add(Rejection{Rule: "c", From: "<>", Reply: "554 listed \xff", Client: "2001:db8::1", ClientName: "bot.example"})
 	for range 2 { // first from the buffer, then from the file
 		for text, want := range map[string]string{
 			"": "c b a", "is:refused": "c b a", "-is:delivered": "c b a", "is:failed": "", "-is:refused": "", "subject:denied": "", "-host:x.example": "c b a",
@@ -105,12 +105,12 @@ func TestFloodIsSummarized(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
 	for i := range 5000 {
-		l.Add(Refusal{Rule: "flood", From: "bot@x.example", To: []string{fmt.Sprint(i, "@us.example")}, Reply: fmt.Sprint("550 nobody is ", i)})
+		l.Add(Rejection{Rule: "flood", From: "bot@x.example", To: []string{fmt.Sprint(i, "@us.example")}, Reply: fmt.Sprint("550 nobody is ", i)})
 		if i == 2500 {
-			l.Add(Refusal{Rule: "partner", From: "ann@partner.example", Reply: "550 no"})
+			l.Add(Rejection{Rule: "partner", From: "ann@partner.example", Reply: "550 no"})
 		}
 	}
-	l.flushFloods(true)
+	l.flushSummaries(true)
 	found, all := l.Find(t.Context(), w.query("bot@x.example"), time.Time{}, 1000).Rejections, 0
 	for _, r := range found {
 		all += r.Count
@@ -123,18 +123,18 @@ func TestFloodIsSummarized(t *testing.T) {
 func TestFilesAreBoundedInSizeAndAge(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
-	l.files.maxSize = 3 * fileBytes
-	l.Add(Refusal{Rule: "first"})
+	l.files.maxSize = 3 * maxFileBytes
+	l.Add(Rejection{Rule: "first"})
 	for i := range 100_000 {
 		w.now = w.now.Add(time.Millisecond)
-		if l.Add(Refusal{From: fmt.Sprintf("%x@%x.example", rand.Uint64(), rand.Uint64())}); i%1000 == 0 {
+		if l.Add(Rejection{From: fmt.Sprintf("%x@%x.example", rand.Uint64(), rand.Uint64())}); i%1000 == 0 {
 			w.must(l.flush())
 		}
 	}
-	l.Add(Refusal{Rule: "last"})
+	l.Add(Rejection{Rule: "last"})
 	w.must(l.flush())
 	found := l.Find(t.Context(), w.query("first"), time.Time{}, 1)
-	if size := sizeOf(w.start("n1").files.all()); size > 3*fileBytes || len(found.Rejections) > 0 || w.now.Sub(found.Since) > 100*time.Second || w.rules("last") != "last" {
+	if size := totalSize(w.start("n1").files.all()); size > 3*maxFileBytes || len(found.Rejections) > 0 || w.now.Sub(found.Since) > 100*time.Second || w.rules("last") != "last" {
 		t.Errorf("the files have %d bytes, the first record yields %+v and the last %q; want the size bounded and only the first deleted", size, found, w.rules("last"))
 	}
 	w.now = w.now.Add(26 * time.Hour)
@@ -152,13 +152,13 @@ func TestTruncatedFileKeepsCompleteBlocks(t *testing.T) {
 	w := newWorld(t, "n1")
 	l := w.logs["n1"]
 	for _, rule := range []string{"whole", "half"} {
-		l.Add(Refusal{Rule: rule})
+		l.Add(Rejection{Rule: rule})
 		w.must(l.flush())
 	}
 	one := l.files.all()[0]
 	w.must(os.Truncate(l.files.path(one.first), one.size-3))
 	w.now = w.now.Add(time.Second)
-	w.start("n1").Add(Refusal{Rule: "next"})
+	w.start("n1").Add(Rejection{Rule: "next"})
 	w.must(w.logs["n1"].flush())
 	if got := w.rules(""); got != "next whole" {
 		t.Errorf("Find() = %q, want %q", got, "next whole")
@@ -172,7 +172,7 @@ func TestAllNodesAreReadInOrder(t *testing.T) {
 		for range count {
 			l := w.logs[[]string{"n1", "n2"}[rand.IntN(2)]]
 			w.now, want = w.now.Add(time.Millisecond), append(want, fmt.Sprint(len(want)))
-			if l.Add(Refusal{Rule: want[len(want)-1]}); rand.IntN(300) == 0 {
+			if l.Add(Rejection{Rule: want[len(want)-1]}); rand.IntN(300) == 0 {
 				w.must(l.flush())
 			}
 		}
@@ -193,9 +193,9 @@ func TestAllNodesAreReadInOrder(t *testing.T) {
 		t.Errorf("the pages have %d records, want all %d in order", len(got), len(want))
 	}
 	got = nil
-	reader := w.logs["n1"].Read(syntax.Query{})
-	collect := func(r *Refusal) error { got = append(got, r.Rule); return nil }
-	if w.must(reader.Until(t.Context(), w.now.Add(-99500*time.Microsecond), collect)); len(got) != 2400 {
+	reader := w.logs["n1"].NewReader(syntax.Query{})
+	collect := func(r *Rejection) error { got = append(got, r.Rule); return nil }
+	if w.must(reader.ReadUntil(t.Context(), w.now.Add(-99500*time.Microsecond), collect)); len(got) != 2400 {
 		t.Errorf("Until() read %d records, want 2400", len(got))
 	}
 	o := &w.logs["n1"].o
@@ -204,11 +204,11 @@ func TestAllNodesAreReadInOrder(t *testing.T) {
 		t.Error("Until listed the members again, want it to use the cached list")
 		return others()
 	}
-	w.must(reader.Until(t.Context(), time.Time{}, collect))
+	w.must(reader.ReadUntil(t.Context(), time.Time{}, collect))
 	o.Peers = others
 	add(10)
 	reader.Refresh()
-	if w.must(reader.Until(t.Context(), time.Time{}, collect)); !slices.Equal(got, want) || reader.Missing["n3"] == nil {
+	if w.must(reader.ReadUntil(t.Context(), time.Time{}, collect)); !slices.Equal(got, want) || reader.Missing["n3"] == nil {
 		t.Errorf("the reader returned %d records, want all %d in order; Missing = %v, want n3", len(got), len(want), reader.Missing)
 	}
 }
@@ -229,8 +229,8 @@ func TestDroppedRecordsAreLoggedOnce(t *testing.T) {
 	w := newWorld(t, "n1")
 	l, output := w.logs["n1"], &bytes.Buffer{}
 	l.o.Log = slog.New(slog.NewTextHandler(output, nil))
-	add := func(n int) { l.Add(Refusal{From: fmt.Sprint(n, "@example.net"), Reply: strings.Repeat("5", 400)}) }
-	for n := 0; len(l.waiting) < maxWaiting; n++ {
+	add := func(n int) { l.Add(Rejection{From: fmt.Sprint(n, "@example.net"), Reply: strings.Repeat("5", 400)}) }
+	for n := 0; len(l.buffered) < maxBufferedBytes; n++ {
 		add(n)
 	}
 	for n := range 3 {
@@ -245,9 +245,9 @@ func TestDroppedRecordsAreLoggedOnce(t *testing.T) {
 
 // A stored rejection keeps its application, which a failed login cannot claim.
 func TestRejectionHasOwner(t *testing.T) {
-	for want, r := range map[string]Refusal{
-		"billing":          {Stage: "rcpt", Assigned: "billing", App: "shop", Login: "shop"},
-		"crm":              {Stage: "rcpt", Assigned: "crm", Inputs: "inputs"},
+	for want, r := range map[string]Rejection{
+		"billing":          {Stage: "rcpt", AssignedApp: "billing", App: "shop", Login: "shop"},
+		"crm":              {Stage: "rcpt", AssignedApp: "crm", Inputs: "inputs"},
 		"shop":             {Stage: "rcpt", App: "shop", Login: "shop"},
 		"login:shop":       {Stage: "mail", Login: "shop", Client: "192.0.2.1"},
 		"client:192.0.2.1": {Stage: "auth", Login: "shop", Client: "192.0.2.1"},
@@ -267,11 +267,11 @@ func TestRejectionHasOwner(t *testing.T) {
 func TestRepeatedFailuresAreSummarized(t *testing.T) {
 	l := newWorld(t, "n1").logs["n1"]
 	for i := range 240 {
-		l.AddFailure(Refusal{Stage: "tls", Client: "192.0.2.1", Reply: fmt.Sprintf("TLS handshake failed: reset (port %d)", i)})
-		l.flushFloods(false)
+		l.AddFailure(Rejection{Stage: "tls", Client: "192.0.2.1", Reply: fmt.Sprintf("TLS handshake failed: reset (port %d)", i)})
+		l.flushSummaries(false)
 	}
-	l.AddFailure(Refusal{Stage: "tls", Client: "192.0.2.1", Reply: "TLS handshake failed: expired"})
-	l.flushFloods(true)
+	l.AddFailure(Rejection{Stage: "tls", Client: "192.0.2.1", Reply: "TLS handshake failed: expired"})
+	l.flushSummaries(true)
 	found := l.Find(t.Context(), syntax.Query{}, time.Time{}, 1000).Rejections
 	if len(found) != 5 || found[0].Count != 237 || found[1].Reply != "TLS handshake failed: expired" {
 		t.Errorf("found %+v, want three records, the other cause and a summary", found)
@@ -281,9 +281,9 @@ func TestRepeatedFailuresAreSummarized(t *testing.T) {
 func TestHealthChecksOfAnUnreadyNodeAreSummarized(t *testing.T) {
 	l := newWorld(t, "n1").logs["n1"]
 	for range 240 {
-		l.Add(Refusal{Stage: "connect", Client: "192.0.2.1", Reply: "421 4.3.2 n1 cannot accept mail now"})
+		l.Add(Rejection{Stage: "connect", Client: "192.0.2.1", Reply: "421 4.3.2 n1 cannot accept mail now"})
 	}
-	l.flushFloods(true)
+	l.flushSummaries(true)
 	if found := l.Find(t.Context(), syntax.Query{}, time.Time{}, 1000).Rejections; len(found) != 4 {
 		t.Errorf("found %d records, want three and a summary", len(found))
 	}

@@ -89,12 +89,12 @@ func latencyColumn(elapsed time.Duration) int {
 // Percentile returns the latency within which the given fraction of deliveries completed, rounded up to its
 // histogram class. It returns 0 if there were no deliveries.
 func (r *Row) Percentile(share float64) time.Duration {
-	var all, seen int64
+	var total, cumulative int64
 	for _, n := range r[latencyStart:] {
-		all += n
+		total += n
 	}
 	for i, n := range r[latencyStart:] {
-		if seen += n; n > 0 && float64(seen) >= share*float64(all) {
+		if cumulative += n; n > 0 && float64(cumulative) >= share*float64(total) {
 			return minLatency << i
 		}
 	}
@@ -225,15 +225,15 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 	if end < 1 || b[0] != bucketFormatVersion || binary.BigEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]) {
 		return nil, errDamaged
 	}
-	b, broken := b[1:end], false
+	b, corrupt := b[1:end], false
 	next := func() uint64 {
 		n, size := binary.Uvarint(b)
-		broken = broken || size <= 0
+		corrupt = corrupt || size <= 0
 		b = b[max(size, 0):]
 		return n
 	}
 	s := &bucket{weight: next(), index: next(), partial: next()}
-	for len(b) > 0 && !broken {
+	for len(b) > 0 && !corrupt {
 		k, length := next(), next()
 		if k >= uint64(numKinds) || length > uint64(len(b)) {
 			return nil, errDamaged
@@ -256,7 +256,7 @@ func decodeBucket(b []byte, wanted func(k Kind, text []byte) bool) (*bucket, err
 			*s.row(Name{Kind(k), string(text)}) = r
 		}
 	}
-	if broken {
+	if corrupt {
 		return nil, errDamaged
 	}
 	return s, nil

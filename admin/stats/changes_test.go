@@ -66,11 +66,11 @@ func TestRetractionsCrossMinutes(t *testing.T) {
 	member := event.Child{Recipient: recipientAt("one.example")}
 	for _, g := range []event.Group{
 		first,
-		groupOf(first.ID, &event.Expanded{Count: 1, Into: []event.Child{member, member, member}}),
+		groupOf(first.ID, &event.Expanded{ExpectedCount: 1, Children: []event.Child{member, member, member}}),
 		groupOf(first.ID, &event.Deferred{Recipients: []uint32{1, 2}, Error: event.ErrorConnect, Attempt: event.Attempt{Host: "old"}}),
 		groupOf(first.ID, &event.Claimed{Number: 1, Recipients: []uint32{1}}),
 		groupOf(first.ID, &event.Bounced{}),
-		groupOf(first.ID, &event.Delivered{Recipients: []uint32{1}, Attempt: event.Attempt{Number: 1, Host: "new"}, Prevails: true}),
+		groupOf(first.ID, &event.Delivered{Recipients: []uint32{1}, Attempt: event.Attempt{Number: 1, Host: "new"}, OverridesRemoval: true}),
 	} {
 		r.now = r.now.Add(time.Minute)
 		r.record(g)
@@ -83,7 +83,7 @@ func TestRetractionsCrossMinutes(t *testing.T) {
 	} {
 		totals, err := r.keepers["n1"].Totals(t.Context(), name.Kind, hour)
 		r.must(err)
-		for _, row := range []Row{r.total("n1", name, "hour"), r.total("n1", name, "day"), *totals.Now[name.Text]} {
+		for _, row := range []Row{r.total("n1", name, "hour"), r.total("n1", name, "day"), *totals.Current[name.Text]} {
 			if got := [3]int64{row[Recipients], row[Delivered], row[Failed]}; got != want {
 				t.Errorf("%v has %v accepted, delivered and failed recipients, want %v", name, got, want)
 			}

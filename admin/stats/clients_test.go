@@ -33,7 +33,7 @@ func TestTallyReplacesManySendersWithTheirDomain(t *testing.T) {
 
 func TestOnlyMailFromClientsCounts(t *testing.T) {
 	client := event.Client{IP: "10.0.0.1"}
-	for _, a := range []event.Accepted{{}, {Client: client, Cause: "id"}, {Client: client, Resent: event.ResendOrigin{Of: "id"}}} {
+	for _, a := range []event.Accepted{{}, {Client: client, Cause: "id"}, {Client: client, Resent: event.ResendOrigin{OriginalID: "id"}}} {
 		if IsSubmitted(&a) {
 			t.Errorf("IsSubmitted(%+v) = true", a)
 		}
@@ -66,7 +66,7 @@ func TestClientsAreIdentifiedLikeApplications(t *testing.T) {
 	client := event.Client{IP: "10.0.0.1", Login: "shop"}
 	tally.Add(&event.Accepted{Client: client}, time.Time{})
 	tally.Add(&event.Accepted{Client: client, Application: event.Application{Name: "shop"}}, time.Time{})
-	tally.Add(&event.Accepted{Client: client, Assigned: mail.NamedApplication("shop")}, time.Time{})
+	tally.Add(&event.Accepted{Client: client, AssignedApplication: mail.NamedApplication("shop")}, time.Time{})
 	got := ""
 	for _, c := range tally.Clients() {
 		got += c.Owner + " by " + c.Credential() + ";"

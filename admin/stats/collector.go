@@ -44,18 +44,18 @@ type Collector struct {
 	o     Options
 	store *store
 	live  *liveCounter
-	// started is when the counts per second begin, which do not survive a restart.
-	started time.Time
+	// startedAt is when the counts per second begin, which do not survive a restart.
+	startedAt time.Time
 	// loaded is closed once the files have been loaded.
 	loaded chan struct{}
 
 	// mu guards applied and waiting. Hold it only briefly, because applying mail blocks on it.
-	mu      sync.Mutex
-	applied map[uint16][]entry
-	waiting int
+	mu           sync.Mutex
+	applied      map[uint16][]entry
+	pendingCount int
 
-	refusedMu sync.Mutex        // guards refused
-	refused   map[int64]*bucket // by minute
+	rejectionsMu sync.Mutex        // guards refused
+	rejections   map[int64]*bucket // by minute
 
 	counterMu sync.Mutex // guards counter
 	counter   counter
@@ -65,7 +65,7 @@ type Collector struct {
 // New returns a Collector. Its files are not loaded until Run.
 func New(o Options) *Collector {
 	s := newStore(o.Dir)
-	return &Collector{o: o, store: s, live: newLiveCounter(), started: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, refused: map[int64]*bucket{}}
+	return &Collector{o: o, store: s, live: newLiveCounter(), startedAt: o.Now(), counter: counter{store: s}, loaded: make(chan struct{}), applied: map[uint16][]entry{}, rejections: map[int64]*bucket{}}
 }
 
 // OnApplied queues the records and changes of an applied log entry for counting. They are read later, and are not
@@ -73,23 +73,23 @@ func New(o Options) *Collector {
 func (c *Collector) OnApplied(shard uint16, index uint64, records []state.Record, changes []state.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.waiting < maxPendingRecords {
-		c.waiting += len(records)
+	if c.pendingCount < maxPendingRecords {
+		c.pendingCount += len(records)
 		c.applied[shard] = append(c.applied[shard], entry{index, records, changes})
 	}
 }
 
-// Refused counts one rejection, for all mail and under each nonempty name.
-func (c *Collector) Refused(names ...Name) {
+// CountRejection counts one rejection, for all mail and under each nonempty name.
+func (c *Collector) CountRejection(names ...Name) {
 	now := c.o.Now()
 	minute := minuteOf(now)
-	c.live.refused(c.o.Process, now.Unix())
-	c.refusedMu.Lock()
-	defer c.refusedMu.Unlock()
-	s := c.refused[minute]
+	c.live.countRejection(c.o.Process, now.Unix())
+	c.rejectionsMu.Lock()
+	defer c.rejectionsMu.Unlock()
+	s := c.rejections[minute]
 	if s == nil {
 		s = new(bucket)
-		c.refused[minute] = s
+		c.rejections[minute] = s
 	}
 	s.weight++
 	s.row(Name{})[Rejected]++
@@ -108,14 +108,14 @@ func (c *Collector) Run(ctx context.Context) error {
 	if err != nil {
 		c.o.Log.Warn("failed to read chart statistics; copying them from other nodes", "error", err)
 	}
-	var all sync.WaitGroup
+	var workers sync.WaitGroup
 	for name, f := range map[string]func(context.Context){"sampling": c.sampleLoop, "copying": c.copyLoop, "saving": c.saveLoop, "counting": c.countLoop} {
-		all.Go(func() {
+		workers.Go(func() {
 			for goroutine.CatchPanic(c.o.Log, name+" chart statistics", func() { f(ctx) }) != nil && timeutil.Sleep(ctx, time.Minute) {
 			}
 		})
 	}
-	all.Wait()
+	workers.Wait()
 	if err := c.save(); err != nil {
 		c.o.Log.Warn("failed to save the latest chart statistics", "error", err)
 	}
@@ -140,7 +140,7 @@ func (c *Collector) countPending(flush bool) {
 	now := minuteOf(at)
 	c.mu.Lock()
 	applied := c.applied
-	c.applied, c.waiting = map[uint16][]entry{}, 0
+	c.applied, c.pendingCount = map[uint16][]entry{}, 0
 	c.mu.Unlock()
 	for shard, entries := range applied {
 		c.live.count(shard, entries, at.Unix())
@@ -149,33 +149,33 @@ func (c *Collector) countPending(flush bool) {
 	if flush {
 		c.live.expire(at.Unix())
 		c.counter.flush(now)
-		c.flushRefused(now)
+		c.flushRejections(now)
 	}
 }
 
-// SaveRefused writes the rejection counts to disk immediately. No other node observes these rejections, and
+// SaveRejections writes the rejection counts to disk immediately. No other node observes these rejections, and
 // after a crash the counts should match the rejection log.
-func (c *Collector) SaveRefused() {
+func (c *Collector) SaveRejections() {
 	select {
 	case <-c.loaded:
-		c.flushRefused(minuteOf(c.o.Now()))
+		c.flushRejections(minuteOf(c.o.Now()))
 		_ = c.store.save(func(bucketID) bool { return false }, sourceRejected) // Run logs disk errors
 	default:
 	}
 }
 
-// flushRefused saves the rejection buckets to the store, and drops those before the previous minute from
+// flushRejections saves the rejection buckets to the store, and drops those before the previous minute from
 // c.refused.
-func (c *Collector) flushRefused(now int64) {
-	c.refusedMu.Lock()
-	defer c.refusedMu.Unlock()
-	for minute, s := range c.refused {
+func (c *Collector) flushRejections(now int64) {
+	c.rejectionsMu.Lock()
+	defer c.rejectionsMu.Unlock()
+	for minute, s := range c.rejections {
 		id := makeID(sourceRejected+strconv.FormatUint(c.o.Process, 10), minute)
 		if weight, _ := c.store.weight(id); s.weight > weight {
 			c.store.put(id, encodedBucket{s.weight, s.encode(maxNamesPerMinute)})
 		}
 		if minute < now-1 {
-			delete(c.refused, minute)
+			delete(c.rejections, minute)
 		}
 	}
 }

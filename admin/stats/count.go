@@ -21,18 +21,18 @@ type entry struct {
 
 // message holds the attributes under which a message's outcomes are counted.
 type message struct {
-	// released is when the message became due for delivery.
-	released time.Time
-	// from holds its client, login, sender, API key and owner. Any but the last may be empty.
-	from [5]Name
+	// dueAt is when the message became due for delivery.
+	dueAt time.Time
+	// origins holds its client, login, sender, API key and owner. Any but the last may be empty.
+	origins [5]Name
 	// domains holds the recipients' domains by index. open approximates the number of unfinished recipients.
-	domains []string
-	open    int
+	domains          []string
+	queuedRecipients int
 	// copies holds the indexes of its blind copies, which count as the relay's mail.
 	copies map[uint32]bool
 	// size is its size in bytes, and envelope the number of recipients with which it was accepted.
-	size     int64
-	envelope int
+	size               int64
+	envelopeRecipients int
 }
 
 // Limits on the counter's caches. Messages that are not cached are read from the shard's state.
@@ -64,22 +64,22 @@ type openKey struct {
 // possibly part of the next.
 type openBucket struct {
 	bucket
-	id      bucketID
-	counted uint64
-	// rival is a copy from another node that has a greater weight, but may only be further along in the log. It is
+	id           bucketID
+	countedIndex uint64
+	// peerCopy is a copy from another node that has a greater weight, but may only be further along in the log. It is
 	// compared again when this bucket has reached the same entry.
-	rival *bucket
+	peerCopy *bucket
 }
 
-// adoptRival replaces the bucket with its rival if that is more complete, before the entry index is counted.
-func (s *openBucket) adoptRival(index uint64) {
-	if s.rival == nil || index <= s.rival.index {
+// adoptPeerCopy replaces the bucket with its rival if that is more complete, before the entry index is counted.
+func (s *openBucket) adoptPeerCopy(index uint64) {
+	if s.peerCopy == nil || index <= s.peerCopy.index {
 		return
 	}
-	if s.rival.weight > s.weight {
-		s.bucket = *s.rival
+	if s.peerCopy.weight > s.weight {
+		s.bucket = *s.peerCopy
 	}
-	s.rival = nil
+	s.peerCopy = nil
 }
 
 // count counts a shard's entries, ignoring records before minute from. It calls view to read the shard's state
@@ -131,12 +131,12 @@ func (c *counter) bucketToUpdate(shard uint16, index uint64, at time.Time, from 
 		return nil
 	}
 	s := c.bucketFor(openKey{shard, minuteOf(at)})
-	s.adoptRival(index)
+	s.adoptPeerCopy(index)
 	if s.index < index {
-		s.counted = s.index
+		s.countedIndex = s.index
 		s.index = index
 	}
-	if index <= s.counted || index != s.index {
+	if index <= s.countedIndex || index != s.index {
 		return nil
 	}
 	s.weight++
@@ -148,8 +148,8 @@ func (c *counter) evictCompleted(changes []state.Change) {
 	for i := range changes {
 		change := &changes[i]
 		if m := c.messages[change.ID]; m != nil {
-			m.open += int(min(change.Accepted, 0) - change.Delivered - change.Failed - change.Removed)
-			if m.open <= 0 {
+			m.queuedRecipients += int(min(change.Accepted, 0) - change.Delivered - change.Failed - change.Removed)
+			if m.queuedRecipients <= 0 {
 				c.recipients -= len(m.domains)
 				delete(c.messages, change.ID)
 			}
@@ -193,7 +193,7 @@ func (c *counter) bucketFor(k openKey) *openBucket {
 	if s == nil {
 		s = &openBucket{id: makeID(sourceMail+strconv.Itoa(int(k.shard)), k.minute)}
 		if old := c.store.read(s.id, allRows); old != nil {
-			s.bucket, s.counted = *old, old.index
+			s.bucket, s.countedIndex = *old, old.index
 		}
 		if c.open == nil {
 			c.open = map[openKey]*openBucket{}
@@ -211,7 +211,7 @@ func (c *counter) flush(now int64) {
 			c.store.put(s.id, encodedBucket{s.weight, s.encode(maxNamesPerMinute)})
 		}
 		if s.weight < weight {
-			s.rival = c.store.read(s.id, allRows)
+			s.peerCopy = c.store.read(s.id, allRows)
 		}
 		if k.minute < now-1 {
 			delete(c.open, k)
@@ -254,7 +254,7 @@ func (c *counter) countChange(s *bucket, change *state.Change, m *message) {
 	if change.Delivered == 0 && change.Failed == 0 {
 		host = ""
 	}
-	latency := latencyColumn(change.At.Sub(m.released))
+	latency := latencyColumn(change.At.Sub(m.dueAt))
 	c.eachRecipientRow(s, m, change.Recipient, host, func(row *Row) {
 		row[Recipients] += int64(change.Accepted)
 		row[Delivered] += int64(change.Delivered)
@@ -295,7 +295,7 @@ func (m *message) markCopy(index int, isCopy bool) {
 // application.
 func (m *message) eachOriginRow(s *bucket, f func(*Row)) {
 	f(s.row(Name{}))
-	for _, n := range m.from {
+	for _, n := range m.origins {
 		if n.Text != "" {
 			f(s.row(n))
 		}
@@ -304,7 +304,7 @@ func (m *message) eachOriginRow(s *bucket, f func(*Row)) {
 
 // eachDomain calls f once for each recipient domain of the message's envelope.
 func (m *message) eachDomain(f func(domain string)) {
-	domains := m.domains[:m.envelope]
+	domains := m.domains[:m.envelopeRecipients]
 	if len(domains) > 1 {
 		domains = slices.Compact(slices.Sorted(slices.Values(domains)))
 	}
@@ -327,7 +327,7 @@ func (c *counter) lookupMessage(id mail.MessageID, r state.Reader) *message {
 	if m := c.messages[id]; m != nil {
 		return m
 	}
-	return &message{released: id.Time()}
+	return &message{dueAt: id.Time()}
 }
 
 // cacheMessage updates the message cache from an Accepted, Expanded or Edited record.
@@ -344,9 +344,9 @@ func (c *counter) cacheMessage(r *state.Record) {
 	}
 	count := len(a.Envelope.Recipients)
 	c.recipients += count
-	m := &message{released: r.At, from: c.originNames(a), open: count, size: a.Size, envelope: count}
+	m := &message{dueAt: r.At, origins: c.originNames(a), queuedRecipients: count, size: a.Size, envelopeRecipients: count}
 	if a.Due.After(r.At) {
-		m.released = a.Due
+		m.dueAt = a.Due
 	}
 	for i := range a.Envelope.Recipients {
 		m.domains = append(m.domains, c.internName(Domain, a.Envelope.Recipients[i].Address.Domain).Text)
@@ -366,12 +366,12 @@ func (c *counter) addRecipients(r *state.Record) {
 	var more []mail.Recipient
 	switch e := r.Event.(type) {
 	case *event.Expanded:
-		before = e.Count
-		for i := range e.Into {
-			more = append(more, e.Into[i].Recipient)
+		before = e.ExpectedCount
+		for i := range e.Children {
+			more = append(more, e.Children[i].Recipient)
 		}
 	case *event.Edited:
-		before = e.Count
+		before = e.ExpectedCount
 		for i := range e.Add {
 			more = append(more, e.Add[i].Recipient)
 		}
@@ -383,7 +383,7 @@ func (c *counter) addRecipients(r *state.Record) {
 		m.markCopy(len(m.domains), r.Copy)
 		m.domains = append(m.domains, c.internName(Domain, r.Address.Domain).Text)
 	}
-	m.open += len(more)
+	m.queuedRecipients += len(more)
 	c.recipients += len(more)
 }
 

@@ -30,7 +30,7 @@ type SecondCounts struct {
 	Delivered uint64 `json:"d,omitempty"`
 	Deferred  uint64 `json:"w,omitempty"`
 	Failed    uint64 `json:"f,omitempty"`
-	Refused   uint64 `json:"r,omitempty"`
+	Rejected  uint64 `json:"r,omitempty"`
 	// NewLeaders counts the shards that got a new leader. Only Live sets it; the counts of older versions are ignored.
 	NewLeaders uint64 `json:"l,omitempty"`
 	// RetractedAccepted and RetractedFailed count the retractions of earlier counts. Live subtracts them.
@@ -42,7 +42,7 @@ type SecondCounts struct {
 func (t SecondCounts) combine(o SecondCounts, f func(a, b uint64) uint64) SecondCounts {
 	return SecondCounts{
 		Accepted: f(t.Accepted, o.Accepted), Delivered: f(t.Delivered, o.Delivered), Deferred: f(t.Deferred, o.Deferred),
-		Failed: f(t.Failed, o.Failed), Refused: f(t.Refused, o.Refused),
+		Failed: f(t.Failed, o.Failed), Rejected: f(t.Rejected, o.Rejected),
 		RetractedAccepted: f(t.RetractedAccepted, o.RetractedAccepted), RetractedFailed: f(t.RetractedFailed, o.RetractedFailed),
 	}
 }
@@ -140,11 +140,11 @@ func subtractRetractions(seconds []SecondCounts) {
 // isLive reports whether a second is worth keeping at now. Another node's clock may be slightly ahead.
 func isLive(second, now int64) bool { return second > now-liveSeconds && second <= now+60 }
 
-// refused counts one rejection by the given process.
-func (l *liveCounter) refused(process uint64, now int64) {
+// countRejection counts one rejection by the given process.
+func (l *liveCounter) countRejection(process uint64, now int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.own.update(now, sourceRejected+strconv.FormatUint(process, 10), SecondCounts{Refused: 1}, addCounts)
+	l.own.update(now, sourceRejected+strconv.FormatUint(process, 10), SecondCounts{Rejected: 1}, addCounts)
 }
 
 // expire deletes the seconds that are no longer live.
@@ -206,7 +206,7 @@ func (l *liveCounter) total(second int64) (sum SecondCounts) {
 
 // LiveSince returns the time from which the result of Live is complete. Earlier counts are known only if another node
 // has kept them.
-func (c *Collector) LiveSince() time.Time { return c.started }
+func (c *Collector) LiveSince() time.Time { return c.startedAt }
 
 // Live returns the cluster's counts for each second of LiveSpan, oldest first, and the time of the query. The
 // last second is incomplete.
@@ -217,12 +217,12 @@ func (c *Collector) Live(ctx context.Context) ([]SecondCounts, time.Time, error)
 	now := c.o.Now()
 	ctx, cancel := context.WithTimeout(ctx, liveTimeout)
 	defer cancel()
-	var all sync.WaitGroup
+	var fetches sync.WaitGroup
 	for _, node := range c.o.Peers() {
-		all.Go(func() { c.live.copyFrom(ctx, c.o.Call, node, now.Unix()) })
+		fetches.Go(func() { c.live.copyFrom(ctx, c.o.Call, node, now.Unix()) })
 	}
 	c.countPending(false)
-	all.Wait()
+	fetches.Wait()
 	seconds := make([]SecondCounts, liveSeconds)
 	changes := c.live.leaderChanges()
 	for i := range seconds {

@@ -27,9 +27,9 @@ func TestLiveCountsEachRecordOnce(t *testing.T) {
 	apply("n1", 1, first)
 	apply("n1", 1, first) // applied again after a restart of the replica
 	apply("n2", 1, first[:1])
-	w.keepers["n1"].Refused()
-	w.keepers["n2"].Refused()
-	want := SecondCounts{Accepted: 2, Delivered: 1, Failed: 1, Refused: 2}
+	w.keepers["n1"].CountRejection()
+	w.keepers["n2"].CountRejection()
+	want := SecondCounts{Accepted: 2, Delivered: 1, Failed: 1, Rejected: 2}
 	if got := last("n2", 0); got != want {
 		t.Errorf("the current second = %+v, want %+v", got, want)
 	}

@@ -29,10 +29,10 @@ type sampler struct {
 
 // queueScan counts a shard's queued messages by name.
 type queueScan struct {
-	// done is the last complete scan. inProgress is the current one, which has reached the message after.
-	done, inProgress *bucket
-	after            mail.MessageID
-	ended            time.Time
+	// lastComplete is the last complete scan. inProgress is the current one, which has reached the message after.
+	lastComplete, inProgress *bucket
+	after                    mail.MessageID
+	endedAt                  time.Time
 	// version is the state in which the latest scan began. If the shard is still in it after that scan, done is exact.
 	version state.Version
 }
@@ -67,25 +67,25 @@ func (c *Collector) sampleLoop(ctx context.Context) {
 }
 
 // scanBatch advances the census of a shard by up to scanBatchSize messages.
-func (s *sampler) scanBatch(k *Collector, shard uint16) {
+func (s *sampler) scanBatch(collector *Collector, shard uint16) {
 	c := s.shards[shard]
 	if c == nil {
-		c = &queueScan{done: new(bucket), inProgress: new(bucket)}
+		c = &queueScan{lastComplete: new(bucket), inProgress: new(bucket)}
 		s.shards[shard] = c
 	}
-	if c.after == "" && time.Since(c.ended) < sampleInterval {
+	if c.after == "" && time.Since(c.endedAt) < sampleInterval {
 		return
 	}
-	_ = k.o.View(shard, func(r state.Reader) { // without a replica there is nothing to count
+	_ = collector.o.View(shard, func(r state.Reader) { // without a replica there is nothing to count
 		if c.after == "" {
 			version := state.VersionOf(r)
 			if version.IsSame(c.version) {
-				c.ended = time.Now()
+				c.endedAt = time.Now()
 				return
 			}
 			c.version = version
 		}
-		left := scanBatchSize
+		remaining := scanBatchSize
 		names := map[Name]bool{}
 		state.EachMessagePart(r, c.after, func(m *state.Message, last bool) bool {
 			s.addRecipientNames(names, m)
@@ -95,11 +95,11 @@ func (s *sampler) scanBatch(k *Collector, shard uint16) {
 			s.countQueued(c.inProgress, m, names)
 			names = map[Name]bool{}
 			c.after = m.Accepted.ID
-			left--
-			return left > 0
+			remaining--
+			return remaining > 0
 		})
-		if left > 0 {
-			*c = queueScan{done: c.inProgress, inProgress: new(bucket), ended: time.Now(), version: c.version}
+		if remaining > 0 {
+			*c = queueScan{lastComplete: c.inProgress, inProgress: new(bucket), endedAt: time.Now(), version: c.version}
 		}
 	})
 }
@@ -127,18 +127,18 @@ func (s *sampler) countQueued(to *bucket, m *state.Message, names map[Name]bool)
 
 // recordLength stores the length of a shard's queue for the current minute. The bucket's weight favors the
 // replica that is furthest along in the log.
-func (s *sampler) recordLength(k *Collector, shard uint16) {
-	var one bucket
+func (s *sampler) recordLength(collector *Collector, shard uint16) {
+	var sample bucket
 	var total int64
-	if k.o.View(shard, func(r state.Reader) {
+	if collector.o.View(shard, func(r state.Reader) {
 		total = int64(state.ReadCounts(r).Messages)
-		one.weight = uint64(max(state.LastTimestamp(r).UnixMilli(), 1))
+		sample.weight = uint64(max(state.LastTimestamp(r).UnixMilli(), 1))
 	}) != nil {
 		return
 	}
-	if c := s.shards[shard]; c != nil && total > 0 {
-		one.add(c.done, func(to, counted *Row) { to[Queue] = min(counted[Queue], total) })
+	if scan := s.shards[shard]; scan != nil && total > 0 {
+		sample.add(scan.lastComplete, func(to, counted *Row) { to[Queue] = min(counted[Queue], total) })
 	}
-	*one.row(Name{}) = Row{Queue: total, Sampled: 1}
-	k.store.put(makeID(sourceQueue+strconv.Itoa(int(shard)), minuteOf(k.o.Now())), encodedBucket{one.weight, one.encode(maxNamesPerMinute)})
+	*sample.row(Name{}) = Row{Queue: total, Sampled: 1}
+	collector.store.put(makeID(sourceQueue+strconv.Itoa(int(shard)), minuteOf(collector.o.Now())), encodedBucket{sample.weight, sample.encode(maxNamesPerMinute)})
 }

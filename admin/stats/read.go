@@ -84,9 +84,9 @@ func settleRetractions(steps []Row) {
 // Totals holds the sums over a span for each name of one kind.
 type Totals struct {
 	Since, AsOf time.Time
-	// Now covers the span. Before covers the preceding span, and is nil if that is not retained.
-	Now, Before map[string]*Row
-	Partial     bool
+	// Current covers the span. Previous covers the preceding span, and is nil if that is not retained.
+	Current, Previous map[string]*Row
+	Partial           bool
 }
 
 // Totals sums the counts over a span for each name of a kind.
@@ -105,11 +105,11 @@ func (c *Collector) Totals(ctx context.Context, kind Kind, span Span) (Totals, e
 	}
 	first := span.firstMinute(now)
 	present := sum(first)
-	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Now: present.rows[kind], Partial: present.partial&(1<<kind) != 0}
+	out := Totals{Since: time.Unix(60*first, 0), AsOf: now, Current: present.rows[kind], Partial: present.partial&(1<<kind) != 0}
 	if length := int64(span.Steps) * span.stepMinutes(); 2*length <= hourBucketRetentionMinutes {
 		before := sum(first - length)
-		if out.Before = before.rows[kind]; out.Before == nil {
-			out.Before = map[string]*Row{}
+		if out.Previous = before.rows[kind]; out.Previous == nil {
+			out.Previous = map[string]*Row{}
 		}
 	}
 	return out, nil
@@ -178,7 +178,7 @@ func (c *Collector) eachMinute(first int64, count int, wanted func(Kind, []byte)
 func (c *Collector) sumHours(before int64) {
 	c.sumMu.Lock()
 	defer c.sumMu.Unlock()
-	for _, hour := range c.store.takeChanged(before) {
+	for _, hour := range c.store.takeStaleHours(before) {
 		var sum bucket
 		c.eachMinute(hour, 60, allRows, func(_ int, s *bucket) {
 			sum.add(s, (*Row).Add)

@@ -112,7 +112,7 @@ func (w *world) total(node string, n Name, last string) (sum Row) {
 func TestMailIsCountedUnderItsNames(t *testing.T) {
 	w := newWorld(t, "n1")
 	w.apply("n1", 1, 3)
-	w.keepers["n1"].Refused(NameOf(Client, "192.0.2.1"), NameOf(Login, ""))
+	w.keepers["n1"].CountRejection(NameOf(Client, "192.0.2.1"), NameOf(Login, ""))
 	for name, want := range map[Name][5]int64{
 		{}: {3, 6, 3, 3, 1}, NameOf(Client, "192.0.2.1"): {3, 6, 3, 3, 1}, NameOf(Login, "LENA"): {3, 6, 3, 3, 0}, NameOf(Sender, "Shop@us.example"): {3, 6, 3, 3, 0},
 		NameOf(Domain, "one.example."): {3, 3, 3, 0, 0}, NameOf(Domain, "two.example"): {3, 3, 0, 3, 0}, NameOf(Host, "mx.one.example"): {0, 0, 3, 0, 0}, NameOf(App, "shop"): {},
@@ -157,7 +157,7 @@ func TestEachRecordCountsOnce(t *testing.T) {
 func TestCountsOutliveNodes(t *testing.T) {
 	w := newWorld(t, "n1", "n2")
 	w.apply("n1", 1, 4)
-	w.keepers["n1"].Refused()
+	w.keepers["n1"].CountRejection()
 	w.must(w.keepers["n2"].copyFrom(t.Context(), "n1", 0))
 	delete(w.keepers, "n1")
 	w.must(w.keepers["n2"].save())
@@ -170,7 +170,7 @@ func TestCountsOutliveNodes(t *testing.T) {
 	}
 	span, _ := ParseSpan("day")
 	totals, err := w.keepers["n4"].Totals(t.Context(), Sender, span)
-	if before := totals.Before["shop@us.example"]; err != nil || len(totals.Now) != 0 || before == nil || before[Messages] != 4 {
+	if before := totals.Previous["shop@us.example"]; err != nil || len(totals.Current) != 0 || before == nil || before[Messages] != 4 {
 		t.Errorf("Totals(day) = %+v, %v, want 4 messages in the previous day only", totals, err)
 	}
 	w.must(w.keepers["n4"].save())
@@ -184,8 +184,8 @@ func TestCountsOutliveNodes(t *testing.T) {
 func TestRejectionCountsSurviveCrash(t *testing.T) {
 	w := newWorld(t, "n1")
 	for range 2 {
-		w.keepers["n1"].Refused()
-		w.keepers["n1"].SaveRefused()
+		w.keepers["n1"].CountRejection()
+		w.keepers["n1"].SaveRejections()
 		w.start("n1")
 	}
 	if r := w.total("n1", Name{}, "hour"); r[Rejected] != 2 {
@@ -208,8 +208,8 @@ func TestNamesAreBounded(t *testing.T) {
 	}
 	span, _ := ParseSpan("hour")
 	totals, err := k.Totals(t.Context(), Sender, span)
-	if late := totals.Now["late@us.example"]; err != nil || !totals.Partial || len(totals.Now) > maxNamesPerMinute || late == nil || late[Messages] != 600 {
-		t.Errorf("Totals() has %d names, partial %t, late sender %v, error %v; want a partial result with 600 messages from the late sender", len(totals.Now), totals.Partial, late, err)
+	if late := totals.Current["late@us.example"]; err != nil || !totals.Partial || len(totals.Current) > maxNamesPerMinute || late == nil || late[Messages] != 600 {
+		t.Errorf("Totals() has %d names, partial %t, late sender %v, error %v; want a partial result with 600 messages from the late sender", len(totals.Current), totals.Partial, late, err)
 	}
 	if size := len(k.store.data(makeID("mail-1", minuteOf(w.now)))); size > 16<<10 || w.total("n1", Name{}, "hour")[Messages] != 12_000 {
 		t.Errorf("the bucket has %d bytes and %d messages, want at most 16 KiB and 12000", size, w.total("n1", Name{}, "hour")[Messages])

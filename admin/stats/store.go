@@ -63,12 +63,12 @@ func (id bucketID) expired(now time.Time) bool {
 // store holds a node's buckets, one per file. It is safe for concurrent use.
 type store struct {
 	dir    string
-	saving sync.Mutex // held while files are written
+	saveMu sync.Mutex // held while files are written
 
 	mu      sync.Mutex // guards the maps; not held during file I/O
 	buckets map[bucketID]encodedBucket
-	// changed holds the hours whose sums are out of date.
-	changed map[int64]bool
+	// staleHours holds the hours whose sums are out of date.
+	staleHours map[int64]bool
 }
 
 // encodedBucket is an encoded bucket. data is nil once it has been written to its file.
@@ -78,7 +78,7 @@ type encodedBucket struct {
 }
 
 func newStore(dir string) *store {
-	return &store{dir: dir, buckets: map[bucketID]encodedBucket{}, changed: map[int64]bool{}}
+	return &store{dir: dir, buckets: map[bucketID]encodedBucket{}, staleHours: map[int64]bool{}}
 }
 
 // load indexes the bucket files. It deletes unreadable files, since other nodes have copies.
@@ -89,26 +89,26 @@ func (s *store) load() error {
 	files, err := os.ReadDir(s.dir)
 	for _, f := range files {
 		data, _ := os.ReadFile(filepath.Join(s.dir, f.Name())) // on failure, decode fails too
-		one, decodeErr := decodeBucket(data, noRows)
+		decoded, decodeErr := decodeBucket(data, noRows)
 		if decodeErr != nil || !validID.MatchString(f.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(s.dir, f.Name())))
 			continue
 		}
-		s.put(bucketID(f.Name()), encodedBucket{weight: one.weight})
+		s.put(bucketID(f.Name()), encodedBucket{weight: decoded.weight})
 	}
 	return err
 }
 
 // put stores a bucket, unless the stored version has at least the same weight.
-func (s *store) put(id bucketID, one encodedBucket) {
+func (s *store) put(id bucketID, encoded encodedBucket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old, ok := s.buckets[id]; ok && old.weight >= one.weight {
+	if old, ok := s.buckets[id]; ok && old.weight >= encoded.weight {
 		return
 	}
-	s.buckets[id] = one
+	s.buckets[id] = encoded
 	if source, minute := id.parts(); source != sourceHour {
-		s.changed[hourOf(minute)] = true
+		s.staleHours[hourOf(minute)] = true
 	}
 }
 
@@ -116,8 +116,8 @@ func (s *store) put(id bucketID, one encodedBucket) {
 func (s *store) weight(id bucketID) (weight uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	one, ok := s.buckets[id]
-	return one.weight, ok
+	encoded, ok := s.buckets[id]
+	return encoded.weight, ok
 }
 
 // weights returns the weights of the buckets that start at or after minute from.
@@ -125,9 +125,9 @@ func (s *store) weights(from int64) map[bucketID]uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := map[bucketID]uint64{}
-	for id, one := range s.buckets {
+	for id, encoded := range s.buckets {
 		if _, minute := id.parts(); minute >= from {
-			all[id] = one.weight
+			all[id] = encoded.weight
 		}
 	}
 	return all
@@ -136,10 +136,10 @@ func (s *store) weights(from int64) map[bucketID]uint64 {
 // data returns an encoded bucket from memory or disk, or nil if there is none.
 func (s *store) data(id bucketID) []byte {
 	s.mu.Lock()
-	one, ok := s.buckets[id]
+	encoded, ok := s.buckets[id]
 	s.mu.Unlock()
-	if !ok || one.data != nil {
-		return one.data
+	if !ok || encoded.data != nil {
+		return encoded.data
 	}
 	data, _ := os.ReadFile(filepath.Join(s.dir, string(id))) // read handles the missing data
 	return data
@@ -148,7 +148,7 @@ func (s *store) data(id bucketID) []byte {
 // read returns the wanted rows of a bucket, or nil if it is missing or corrupt. A corrupt file is dropped from
 // the index so that it is copied from another node.
 func (s *store) read(id bucketID, wanted func(Kind, []byte) bool) *bucket {
-	one, err := decodeBucket(s.data(id), wanted)
+	decoded, err := decodeBucket(s.data(id), wanted)
 	if err != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -156,17 +156,17 @@ func (s *store) read(id bucketID, wanted func(Kind, []byte) bool) *bucket {
 			delete(s.buckets, id)
 		}
 	}
-	return one
+	return decoded
 }
 
-// takeChanged returns the hours before the given minute whose sums are out of date, and unmarks them.
-func (s *store) takeChanged(before int64) (hours []int64) {
+// takeStaleHours returns the hours before the given minute whose sums are out of date, and unmarks them.
+func (s *store) takeStaleHours(before int64) (hours []int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for hour := range s.changed {
+	for hour := range s.staleHours {
 		if hour < before {
 			hours = append(hours, hour)
-			delete(s.changed, hour)
+			delete(s.staleHours, hour)
 		}
 	}
 	return hours
@@ -175,20 +175,20 @@ func (s *store) takeChanged(before int64) (hours []int64) {
 // save writes the new buckets and deletes the outdated ones whose IDs have the prefix sources. It does not
 // fsync, because other nodes have copies.
 func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
-	s.saving.Lock()
-	defer s.saving.Unlock()
+	s.saveMu.Lock()
+	defer s.saveMu.Unlock()
 	var expired []bucketID
 	fresh := map[bucketID]encodedBucket{}
 	s.mu.Lock()
-	for id, one := range s.buckets {
+	for id, encoded := range s.buckets {
 		if !strings.HasPrefix(string(id), sources) {
 			continue
 		}
 		if outdated(id) {
 			expired = append(expired, id)
 			delete(s.buckets, id)
-		} else if one.data != nil {
-			fresh[id] = one
+		} else if encoded.data != nil {
+			fresh[id] = encoded
 		}
 	}
 	s.mu.Unlock()
@@ -197,13 +197,13 @@ func (s *store) save(outdated func(bucketID) bool, sources string) (err error) {
 			err = errors.Join(err, e)
 		}
 	}
-	for id, one := range fresh {
-		if e := fileutil.ReplaceUnsynced(filepath.Join(s.dir, string(id)), one.data); e != nil {
+	for id, encoded := range fresh {
+		if e := fileutil.ReplaceUnsynced(filepath.Join(s.dir, string(id)), encoded.data); e != nil {
 			return errors.Join(err, fmt.Errorf("cannot write the statistics file %s: %w", id, e))
 		}
 		s.mu.Lock()
-		if s.buckets[id].weight == one.weight {
-			s.buckets[id] = encodedBucket{weight: one.weight}
+		if s.buckets[id].weight == encoded.weight {
+			s.buckets[id] = encodedBucket{weight: encoded.weight}
 		}
 		s.mu.Unlock()
 	}

@@ -80,8 +80,8 @@ func (c *Collector) copyLoop(ctx context.Context) {
 			if slices.Contains(before, node) {
 				from = minuteOf(c.o.Now()) - recentMinutes
 			}
-			copying, cancel := context.WithTimeout(ctx, copyTimeout)
-			if c.copyFrom(copying, node, from) == nil {
+			copyCtx, cancel := context.WithTimeout(ctx, copyTimeout)
+			if c.copyFrom(copyCtx, node, from) == nil {
 				responded = append(responded, node)
 			}
 			cancel()
@@ -101,11 +101,11 @@ func (c *Collector) refresh(ctx context.Context) error {
 	c.countPending(true)
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	var all sync.WaitGroup
+	var fetches sync.WaitGroup
 	for _, node := range c.o.Peers() {
-		all.Go(func() { _ = c.copyFrom(ctx, node, minuteOf(c.o.Now())-recentMinutes) })
+		fetches.Go(func() { _ = c.copyFrom(ctx, node, minuteOf(c.o.Now())-recentMinutes) })
 	}
-	all.Wait()
+	fetches.Wait()
 	return nil
 }
 

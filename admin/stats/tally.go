@@ -55,11 +55,11 @@ func NewClientTally(sendersPerDomain int) *ClientTally {
 
 // IsSubmitted reports whether a client sent the message, as opposed to the relay or an operator who resent it.
 func IsSubmitted(a *event.Accepted) bool {
-	return a.Cause == "" && a.Resent.Of == "" && (a.Client.IP != "" || a.Client.Login != "" || a.Client.Listener != "")
+	return a.Cause == "" && a.Resent.OriginalID == "" && (a.Client.IP != "" || a.Client.Login != "" || a.Client.Listener != "")
 }
 
-// Full reports whether the ClientTally has reached its size limit, after which Add must not be called.
-func (t *ClientTally) Full() bool { return len(t.clients) >= maxClients || t.senders >= maxSenders }
+// IsFull reports whether the ClientTally has reached its size limit, after which Add must not be called.
+func (t *ClientTally) IsFull() bool { return len(t.clients) >= maxClients || t.senders >= maxSenders }
 
 // Add counts a message that was accepted at the given time.
 func (t *ClientTally) Add(a *event.Accepted, at time.Time) {
@@ -127,20 +127,20 @@ func (t *ClientTally) addSender(c *clientCounts, sender string) {
 func (t *ClientTally) Clients() []api.MailClient {
 	list := make([]api.MailClient, 0, len(t.clients))
 	for _, c := range t.clients {
-		one := c.MailClient
-		one.Listeners = slices.Sorted(slices.Values(c.Listeners))
+		summary := c.MailClient
+		summary.Listeners = slices.Sorted(slices.Values(c.Listeners))
 		for _, d := range c.domains {
 			if d.senders == nil {
-				one.Senders = append(one.Senders, d.ClientSender)
+				summary.Senders = append(summary.Senders, d.ClientSender)
 			}
 			for _, s := range d.senders {
-				one.Senders = append(one.Senders, *s)
+				summary.Senders = append(summary.Senders, *s)
 			}
 		}
-		slices.SortFunc(one.Senders, func(a, b api.ClientSender) int {
+		slices.SortFunc(summary.Senders, func(a, b api.ClientSender) int {
 			return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.String(), b.String()))
 		})
-		list = append(list, one)
+		list = append(list, summary)
 	}
 	slices.SortFunc(list, func(a, b api.MailClient) int {
 		return cmp.Or(cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Address, b.Address), cmp.Compare(a.Login, b.Login),

@@ -17,7 +17,7 @@ import (
 // messageAction is an operation that a user can apply to messages.
 type messageAction struct {
 	// verb is the button label, and done its past tense.
-	verb, done string
+	verb, pastTense string
 	// effect explains what the action does and whether it can be undone.
 	effect      string
 	destructive bool
@@ -28,7 +28,7 @@ type messageAction struct {
 	needsInput bool
 	// command names the action in the audit log.
 	command string
-	do      actionFunc
+	apply   actionFunc
 }
 
 // actionFunc applies an action to one message with the input of a form, or predicts its result.
@@ -36,41 +36,41 @@ type actionFunc func(ctx context.Context, c *api.Client, id mail.MessageID, f ur
 
 // predict returns the result of a dry run, which is not audited.
 func (d messageAction) predict(ctx context.Context, c *api.Client, id mail.MessageID, f url.Values) (api.Result, error) {
-	return d.do(api.WithoutAudit(ctx), c, id, f, true)
+	return d.apply(api.WithoutAudit(ctx), c, id, f, true)
 }
 
 // messageActions maps the names used in URLs to actions.
 var messageActions = map[string]messageAction{
 	"retry": {
-		verb: "Retry", done: "Retried", command: "queue retry", do: queueActionFunc(api.ActionRetry),
+		verb: "Retry", pastTense: "Retried", command: "queue retry", apply: queueActionFunc(api.ActionRetry),
 		effect: "Delivery is attempted now. Delay warning and expiry times do not change. Mail for an unreachable server is sent once the server is back, and held mail stays on hold.",
 	},
 	"hold": {
-		verb: "Hold", done: "Held", command: "queue hold", do: queueActionFunc(api.ActionHold), needsReason: true,
+		verb: "Hold", pastTense: "Held", command: "queue hold", apply: queueActionFunc(api.ActionHold), needsReason: true,
 		effect: "Held mail stays in the queue until it is released. A delivery that is already in progress may still complete.",
 	},
 	"release": {
-		verb: "Release", done: "Released", command: "queue release", do: queueActionFunc(api.ActionRelease),
+		verb: "Release", pastTense: "Released", command: "queue release", apply: queueActionFunc(api.ActionRelease),
 		effect: "Delivery is attempted now, unless the mail is suspended or its server is unreachable. A message that was in doubt may be delivered twice.",
 	},
 	"reroute": {
-		verb: "Reroute", done: "Rerouted", command: "queue reroute", do: rerouteMessage, needsReason: true, needsInput: true,
+		verb: "Reroute", pastTense: "Rerouted", command: "queue reroute", apply: rerouteMessage, needsReason: true, needsInput: true,
 		effect: "The mail is delivered through the hosts that you enter, regardless of the configured routers." + rerouteTLSNote,
 	},
 	"undo-reroute": {
-		verb: "Undo the reroute of", done: "Restored normal routing", command: "queue reroute", do: rerouteMessage, needsReason: true,
+		verb: "Undo the reroute of", pastTense: "Restored normal routing", command: "queue reroute", apply: rerouteMessage, needsReason: true,
 		effect: "The mail is routed normally again, and attempted now. A reroute of its domain still applies.",
 	},
 	"edit": {
-		verb: "Edit recipients of", done: "Edited", command: "queue edit", do: editMessage, needsReason: true, needsInput: true,
+		verb: "Edit recipients of", pastTense: "Edited", command: "queue edit", apply: editMessage, needsReason: true, needsInput: true,
 		effect: "A replacement recipient is attempted immediately. Either all changes are applied or none is.",
 	},
 	"bounce": {
-		verb: "Bounce", done: "Bounced", command: "queue bounce", do: bounceMessage, destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
+		verb: "Bounce", pastTense: "Bounced", command: "queue bounce", apply: bounceMessage, destructive: true, needsReason: true, hint: "Senders see this text in the bounce message.",
 		effect: "The mail is returned to its sender with a bounce message, unless a delivery in progress succeeds. This cannot be undone.",
 	},
 	"remove": {
-		verb: "Remove", done: "Removed", command: "queue remove", do: queueActionFunc(api.ActionRemove), destructive: true, needsReason: true,
+		verb: "Remove", pastTense: "Removed", command: "queue remove", apply: queueActionFunc(api.ActionRemove), destructive: true, needsReason: true,
 		effect: "The mail is deleted from the queue without notifying its sender. A delivery that is already in progress may still complete. This cannot be undone.",
 	},
 }
@@ -181,14 +181,14 @@ func isRerouted(history []api.Event) bool {
 // chooseAction serves the page that offers bulk actions for the results of a search.
 func (s *Server) chooseAction(v *pageRequest) (page, error) {
 	query := v.FormValue("q")
-	main := notice{Headline: presenter.Of("Choose an action for ", presenter.DescribeQuery(query)), Notes: []presenter.Line{presenter.Of("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
+	main := notice{Headline: presenter.NewLine("Choose an action for ", presenter.DescribeQuery(query)), Notes: []presenter.Line{presenter.NewLine("The next page shows how many messages are affected and which are skipped. Nothing changes until you confirm there.")}}
 	for _, name := range actionOrder {
 		if name != "edit" {
 			main.Actions = append(main.Actions, presenter.Button{Name: messageActions[name].label(), Destructive: messageActions[name].destructive, To: "/act/" + name + "?q=" + url.QueryEscape(query)})
 		}
 	}
 	main.Actions = append(main.Actions, presenter.Button{Name: "Back", To: presenter.SearchURL(query)})
-	return page{name: "done", title: "Choose an action", navEntry: "Messages", query: query, main: main}, nil
+	return page{name: "done", title: "Choose an action", navEntry: "Messages", query: query, data: main}, nil
 }
 
 // previewAction serves the confirmation page of a message action.
@@ -203,32 +203,32 @@ func (s *Server) previewAction(v *pageRequest) (page, error) {
 		return selectionErrorPage(v, err)
 	}
 	query := v.FormValue("q")
-	back := localPath(cmp.Or(v.FormValue("back"), presenter.SearchURL(query)))
+	returnURL := localPath(cmp.Or(v.FormValue("back"), presenter.SearchURL(query)))
 	source := []field{{Name: "q", Value: query}, {Name: "matching", Value: query}}
-	if m.one != nil {
-		back = presenter.MessageURL(v.FormValue("id"))
+	if m.single != nil {
+		returnURL = presenter.MessageURL(v.FormValue("id"))
 		source = []field{{Name: "id", Value: v.FormValue("id")}}
 	}
-	subject := presenter.Messages(uint64(len(m.ids)))
+	subject := presenter.FormatMessageCount(uint64(len(m.ids)))
 	f := form{
-		Question: presenter.Of(d.verb, " ", subject, "?"), Effect: d.effect, To: "/act/" + name, Back: back, Destructive: d.destructive,
+		Question: presenter.NewLine(d.verb, " ", subject, "?"), Effect: d.effect, To: "/act/" + name, Back: returnURL, Destructive: d.destructive,
 		Button: d.verb + " " + subject, Facts: append(selectionFacts(v, &m), m.skippedFacts()...), AuditNote: auditNotice(v),
-		Hidden: append(source, field{Name: "ids", Value: strings.Join(m.ids, " ")}, field{Name: "back", Value: back}),
+		Hidden: append(source, field{Name: "ids", Value: strings.Join(m.ids, " ")}, field{Name: "back", Value: returnURL}),
 	}
 	if len(m.ids) == 0 {
-		f.Question, f.Button = presenter.Of("There is nothing to ", strings.ToLower(d.verb)), ""
+		f.Question, f.Button = presenter.NewLine("There is nothing to ", strings.ToLower(d.verb)), ""
 		f.Effect = "The action would change no matching message."
 		if len(m.missing) > 0 {
-			f.Question, f.Effect = presenter.Of("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
+			f.Question, f.Effect = presenter.NewLine("No messages found to ", strings.ToLower(d.verb), ", but the search is incomplete"), "Some shards did not respond. Try again in a moment."
 		}
 		return s.formPage(v, f, d.verb, "Messages"), nil
 	}
-	if m.sending > 0 && (d.destructive || name == "hold") {
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Being sent", Text: presenter.Of(presenter.Messages(uint64(m.sending)), ", which may still arrive")})
+	if m.inFlight > 0 && (d.destructive || name == "hold") {
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Being sent", Text: presenter.NewLine(presenter.FormatMessageCount(uint64(m.inFlight)), ", which may still arrive")})
 	}
-	f.Fields = actionFields(name, d, pendingRecipients(m.one))
+	f.Fields = actionFields(name, d, pendingRecipients(m.single))
 	if name == "edit" { // a returned form keeps the list that its text was edited from
-		f.Hidden = append(f.Hidden, field{Name: "before", Value: cmp.Or(v.PostForm.Get("before"), pendingRecipients(m.one))})
+		f.Hidden = append(f.Hidden, field{Name: "before", Value: cmp.Or(v.PostForm.Get("before"), pendingRecipients(m.single))})
 	}
 	p := s.formPage(v, f, f.Button, "Messages")
 	p.query = query
@@ -249,51 +249,51 @@ func pendingRecipients(show *api.ShowResponse) string {
 }
 
 // actionFields returns the input fields of an action's form. open lists the recipients that can be edited.
-func actionFields(name string, d messageAction, open string) (all []field) {
+func actionFields(name string, action messageAction, queuedRecipients string) (all []field) {
 	switch name {
 	case "reroute":
 		all = append(all, field{Name: "hosts", Label: "Next hops", Hint: "Host names or IP addresses, tried in order. Add :PORT if the port is not 25."})
 	case "edit":
-		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Multiline: true, Required: true, Value: open})
+		all = append(all, field{Name: "recipients", Label: "Recipients", Hint: "The recipients that are still queued, one per line. You can change, add or remove addresses.", Multiline: true, Required: true, Value: queuedRecipients})
 	}
-	reason := reasonField(d.needsReason)
-	reason.Hint = cmp.Or(d.hint, reason.Hint)
+	reason := reasonField(action.needsReason)
+	reason.Hint = cmp.Or(action.hint, reason.Hint)
 	return append(all, reason)
 }
 
 // selectionFacts describes the selected messages.
 func selectionFacts(v *pageRequest, m *selection) (all []presenter.Fact) {
-	if m.one != nil && m.one.Message != nil && len(m.one.Message.Recipients) > 0 {
-		to := m.one.Message.Recipients
-		recipient := presenter.Of(presenter.Untrusted(to[0].Address))
+	if m.single != nil && m.single.Message != nil && len(m.single.Message.Recipients) > 0 {
+		to := m.single.Message.Recipients
+		recipient := presenter.NewLine(presenter.Untrusted(to[0].Address))
 		if len(to) > 1 {
-			recipient = presenter.Of(recipient, " and ", presenter.Plural(uint64(len(to)-1), "other", "others"))
+			recipient = presenter.NewLine(recipient, " and ", presenter.Plural(uint64(len(to)-1), "other", "others"))
 		}
 		return []presenter.Fact{
-			{Label: "Subject", Text: presenter.Of(presenter.Untrusted(cmp.Or(m.one.Message.Subject, "none")))},
-			{Label: "From", Text: presenter.Of(presenter.Untrusted(m.one.Message.From))}, {Label: "To", Text: recipient},
+			{Label: "Subject", Text: presenter.NewLine(presenter.Untrusted(cmp.Or(m.single.Message.Subject, "none")))},
+			{Label: "From", Text: presenter.NewLine(presenter.Untrusted(m.single.Message.From))}, {Label: "To", Text: recipient},
 		}
 	}
 	if len(m.ids) > 0 {
-		busiest, highest := "", 0
+		topSender, highest := "", 0
 		for from, n := range m.senders {
-			if n > highest || n == highest && from < busiest {
-				busiest, highest = from, n
+			if n > highest || n == highest && from < topSender {
+				topSender, highest = from, n
 			}
 		}
-		text := presenter.Of(presenter.Messages(uint64(len(m.ids))), " from ", presenter.Plural(uint64(len(m.senders)), "sender", "senders"))
+		text := presenter.NewLine(presenter.FormatMessageCount(uint64(len(m.ids))), " from ", presenter.Plural(uint64(len(m.senders)), "sender", "senders"))
 		if len(m.senders) > 1 {
-			text = presenter.Of(text, "; the largest share is from ", presenter.Untrusted(busiest), " (", presenter.Count(uint64(highest)), ")")
+			text = presenter.NewLine(text, "; the largest share is from ", presenter.Untrusted(topSender), " (", presenter.FormatCount(uint64(highest)), ")")
 		}
-		all = append(all, presenter.Fact{Label: "Selected", Text: presenter.Of(text, ". ", presenter.TextLink(presenter.SearchURL(v.FormValue("q")), "View messages"))})
-		if m.several > 0 {
-			all = append(all, presenter.Fact{Label: "Recipients", Text: presenter.Of("If the search names recipients, hosts, replies or states, only the matching recipients of each message are affected")})
+		all = append(all, presenter.Fact{Label: "Selected", Text: presenter.NewLine(text, ". ", presenter.TextLink(presenter.SearchURL(v.FormValue("q")), "View messages"))})
+		if m.multiRecipient > 0 {
+			all = append(all, presenter.Fact{Label: "Recipients", Text: presenter.NewLine("If the search names recipients, hosts, replies or states, only the matching recipients of each message are affected")})
 		}
 		period := "between " + v.clock.At(m.first) + " and " + v.clock.At(m.last)
 		if v.clock.At(m.first) == v.clock.At(m.last) {
 			period = v.clock.In(m.last)
 		}
-		all = append(all, presenter.Fact{Label: "Accepted", Text: presenter.Of(period, ". Mail accepted later is not affected")})
+		all = append(all, presenter.Fact{Label: "Accepted", Text: presenter.NewLine(period, ". Mail accepted later is not affected")})
 	}
 	return all
 }

@@ -11,7 +11,7 @@ import (
 // appsPage lists the applications that send mail over HTTP.
 func (s *Server) appsPage(v *pageRequest) (page, error) {
 	known, responded := s.listApps(v)
-	return page{name: "apps", title: "Applications", navEntry: "Apps", main: presenter.AppsOf(v.clock, known, responded), live: true}, nil
+	return page{name: "apps", title: "Applications", navEntry: "Apps", data: presenter.NewAppsPage(v.clock, known, responded), live: true}, nil
 }
 
 // appPage shows one application's mail, webhooks and suppressions.
@@ -19,13 +19,13 @@ func (s *Server) appPage(v *pageRequest) (page, error) {
 	name := v.PathValue("name")
 	known, _ := s.listApps(v)
 	for i := range known {
-		if one := &known[i]; one.Name == name {
-			app := presenter.AppOf(v.clock, one)
+		if candidate := &known[i]; candidate.Name == name {
+			app := presenter.NewAppPage(v.clock, candidate)
 			main := struct {
 				presenter.App
 				List suppressionList
 			}{app, newSuppressionList(name, app.Suppressions)}
-			return page{name: "app", title: name, navEntry: "Apps", main: main, live: true}, nil
+			return page{name: "app", title: name, navEntry: "Apps", data: main, live: true}, nil
 		}
 	}
 	return problemPage(http.StatusNotFound, "Application not found", "No API key exists for an application named "+name+"."), nil
@@ -39,7 +39,7 @@ func (s *Server) listApps(v *pageRequest) (all []presenter.AppInput, responded b
 	if len(found) == 0 {
 		return nil, found != nil
 	}
-	sent := s.top(v, api.TopRequest{By: "app", Last: "day", Limit: maxRanked})
+	sent := s.top(v, api.TopRequest{GroupBy: "app", Period: "day", Limit: maxRanked})
 	for _, a := range found {
 		all = append(all, presenter.AppInput{Application: a, Mail: sent})
 	}

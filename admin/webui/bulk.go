@@ -23,14 +23,14 @@ import (
 // BulkProgress is the progress of a bulk action. The action runs in the background on one node, which reports its
 // progress to the others on request.
 type BulkProgress struct {
-	// Act is the action's name in URLs, and Back the page from which it was started.
-	Act  string `json:"Act"`
-	Back string `json:"Back"`
-	// All is the number of selected messages, and Tried how many have been processed.
-	All   int `json:"All"`
-	Tried int `json:"Tried"`
-	// Left counts the messages that the action skipped or failed for, by reason.
-	Left map[string]int `json:"Left"`
+	// Action is the action's name in URLs, and ReturnURL the page from which it was started.
+	Action    string `json:"Act"`
+	ReturnURL string `json:"Back"`
+	// Total is the number of selected messages, and Processed how many have been processed.
+	Total     int `json:"All"`
+	Processed int `json:"Tried"`
+	// SkippedByReason counts the messages that the action skipped or failed for, by reason.
+	SkippedByReason map[string]int `json:"Left"`
 	// Unknown counts those among them on which it may have taken effect anyway.
 	Unknown int `json:"Unknown"`
 	// Changed names the first messages that it has changed.
@@ -44,9 +44,9 @@ type BulkProgress struct {
 	NeedUpgrade []mail.MessageID `json:"need_upgrade,omitempty"`
 	// Warnings lists the distinct warnings of the requests.
 	Warnings []string `json:"warnings,omitempty"`
-	// One is the message ID if only one message is selected.
-	One  string `json:"One"`
-	Over bool   `json:"Over"`
+	// SingleID is the message ID if only one message is selected.
+	SingleID string `json:"One"`
+	Finished bool   `json:"Over"`
 	// Error is why the action ended before it had processed all messages.
 	Error string `json:"Error"`
 }
@@ -90,7 +90,7 @@ func (w *bulkJobs) shutdown() {
 
 // start runs f in a goroutine and registers work under a new ID, evicting the oldest finished entry if there
 // are too many. It returns "" if the server is shutting down.
-func (w *bulkJobs) start(work *BulkProgress, f func()) (id string) {
+func (w *bulkJobs) start(progress *BulkProgress, f func()) (id string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed {
@@ -101,67 +101,67 @@ func (w *bulkJobs) start(work *BulkProgress, f func()) (id string) {
 		w.byID = map[string]*BulkProgress{}
 	}
 	if len(w.order) >= maxBulkJobs {
-		if i := slices.IndexFunc(w.order, func(id string) bool { return w.byID[id].Over }); i >= 0 {
+		if i := slices.IndexFunc(w.order, func(id string) bool { return w.byID[id].Finished }); i >= 0 {
 			delete(w.byID, w.order[i])
 			w.order = slices.Delete(w.order, i, i+1)
 		}
 	}
 	id = strings.ToLower(rand.Text())
-	w.byID[id], w.order = work, append(w.order, id)
+	w.byID[id], w.order = progress, append(w.order, id)
 	return id
 }
 
 // recordResult counts one processed message and, unless it was changed, the reason.
-func (w *bulkJobs) recordResult(work *BulkProgress, id mail.MessageID, done api.Result, err error) {
+func (w *bulkJobs) recordResult(progress *BulkProgress, id mail.MessageID, result api.Result, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	work.Tried++
-	work.addDetails(done)
-	reason := skipReason(id, done, err)
+	progress.Processed++
+	progress.addDetails(result)
+	reason := skipReason(id, result, err)
 	if reason == "" {
-		if len(work.Changed) < maxNamedMessages {
-			work.Changed = append(work.Changed, id)
+		if len(progress.Changed) < maxNamedMessages {
+			progress.Changed = append(progress.Changed, id)
 		}
 		return
 	}
-	if done.Unknown {
-		work.Unknown++
+	if result.OutcomeUnknown {
+		progress.Unknown++
 	}
-	if _, known := work.Left[reason]; !known && len(work.Left) >= maxReasons {
+	if _, known := progress.SkippedByReason[reason]; !known && len(progress.SkippedByReason) >= maxReasons {
 		reason = "other errors; see the node’s log"
 	}
-	work.Left[reason]++
+	progress.SkippedByReason[reason]++
 }
 
 // addDetails notes the messages that a request has changed in part, too late, or not yet.
-func (p *BulkProgress) addDetails(done api.Result) {
-	p.Partial = append(p.Partial, done.Partial[:min(len(done.Partial), maxNamedMessages-len(p.Partial))]...)
-	p.PartialCount += done.PartialCount
-	p.InFlight += done.InFlight
-	for _, text := range done.Warnings {
+func (p *BulkProgress) addDetails(result api.Result) {
+	p.Partial = append(p.Partial, result.Partial[:min(len(result.Partial), maxNamedMessages-len(p.Partial))]...)
+	p.PartialCount += result.PartialCount
+	p.InFlight += result.InFlight
+	for _, text := range result.Warnings {
 		if len(p.Warnings) < maxReasons && !slices.Contains(p.Warnings, text) {
 			p.Warnings = append(p.Warnings, text)
 		}
 	}
-	p.NeedUpgrade = append(p.NeedUpgrade, done.NeedUpgrade[:min(len(done.NeedUpgrade), maxNamedMessages-len(p.NeedUpgrade))]...)
+	p.NeedUpgrade = append(p.NeedUpgrade, result.NeedUpgrade[:min(len(result.NeedUpgrade), maxNamedMessages-len(p.NeedUpgrade))]...)
 }
 
 // describeDetails returns a line for each message that addDetails has noted.
 func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
 	if p.InFlight > 0 {
-		lines = append(lines, presenter.Of("A delivery was in progress for ", presenter.Messages(uint64(p.InFlight)), ", and may still succeed. The history shows the outcome."))
+		lines = append(lines, presenter.NewLine("A delivery was in progress for ", presenter.FormatMessageCount(uint64(p.InFlight)), ", and may still succeed. The history shows the outcome."))
 	}
 	for _, text := range p.Warnings {
-		lines = append(lines, presenter.Of(presenter.Reported(toSentence(text))))
+		lines = append(lines, presenter.NewLine(presenter.DiagnosticText(toSentence(text))))
 	}
 	for _, change := range p.Partial {
-		lines = append(lines, presenter.Of(messageLink(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
+		lines = append(lines, presenter.NewLine(messageLink(change.ID), presenter.Untrusted(strings.TrimPrefix(change.String(), string(change.ID)))))
 	}
 	if more := p.PartialCount - len(p.Partial); more > 0 {
-		lines = append(lines, presenter.Of("Only the matching recipients were changed in another ", presenter.Messages(uint64(more)), "."))
+		lines = append(lines, presenter.NewLine("Only the matching recipients were changed in another ", presenter.FormatMessageCount(uint64(more)), "."))
 	}
 	for _, id := range p.NeedUpgrade {
-		lines = append(lines, presenter.Of(messageLink(id), " was skipped until the upgrade is finished."))
+		lines = append(lines, presenter.NewLine(messageLink(id), " was skipped until the upgrade is finished."))
 	}
 	return lines
 }
@@ -169,17 +169,17 @@ func (p *BulkProgress) describeDetails() (lines []presenter.Line) {
 // describeChanged returns links to the changed messages, of which there are total. The search that selected them may
 // not find them again.
 func (p *BulkProgress) describeChanged(total int) presenter.Line {
-	line := presenter.Of("Messages: ")
+	line := presenter.NewLine("Messages: ")
 	for i, id := range slices.Sorted(slices.Values(p.Changed)) {
 		if i > 0 {
-			line = presenter.Of(line, ", ")
+			line = presenter.NewLine(line, ", ")
 		}
-		line = presenter.Of(line, messageLink(id))
+		line = presenter.NewLine(line, messageLink(id))
 	}
 	if more := total - len(p.Changed); more > 0 {
-		line = presenter.Of(line, " and ", presenter.Count(uint64(more)), " more")
+		line = presenter.NewLine(line, " and ", presenter.FormatCount(uint64(more)), " more")
 	}
-	return presenter.Of(line, ".")
+	return presenter.NewLine(line, ".")
 }
 
 // messageLink returns a link to a message's page.
@@ -188,40 +188,40 @@ func messageLink(id mail.MessageID) presenter.Piece {
 }
 
 // finish marks work as complete.
-func (w *bulkJobs) finish(work *BulkProgress) {
+func (w *bulkJobs) finish(progress *BulkProgress) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	work.Over = true
+	progress.Finished = true
 }
 
 // finishWith marks work as complete, with the result of a single request for all of its messages.
-func (w *bulkJobs) finishWith(work *BulkProgress, done api.Result) {
+func (w *bulkJobs) finishWith(progress *BulkProgress, result api.Result) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, skip := range done.Skipped {
-		work.Left[skip.Reason] = skip.Count
+	for _, skip := range result.Skipped {
+		progress.SkippedByReason[skip.Reason] = skip.Count
 	}
-	work.Tried = done.Matched - done.UnknownCount
-	if gone := work.All - done.Matched; gone > 0 && done.Error == "" {
-		work.Left["resent, dismissed or expired after you opened the form"] = gone
-		work.Tried += gone
+	progress.Processed = result.Matched - result.UnknownCount
+	if gone := progress.Total - result.Matched; gone > 0 && result.Error == "" {
+		progress.SkippedByReason["resent, dismissed or expired after you opened the form"] = gone
+		progress.Processed += gone
 	}
-	work.Unknown = done.UnknownCount
-	work.Error = done.Error
-	work.addDetails(done)
-	work.Over = true
+	progress.Unknown = result.UnknownCount
+	progress.Error = result.Error
+	progress.addDetails(result)
+	progress.Finished = true
 }
 
 // BulkProgress returns a snapshot of the progress of an action on this node, or nil if the ID is unknown.
 func (s *Server) BulkProgress(id string) *BulkProgress {
 	s.bulkJobs.mu.Lock()
 	defer s.bulkJobs.mu.Unlock()
-	work := s.bulkJobs.byID[id]
-	if work == nil {
+	progress := s.bulkJobs.byID[id]
+	if progress == nil {
 		return nil
 	}
-	now := *work
-	now.Left = maps.Clone(work.Left)
+	now := *progress
+	now.SkippedByReason = maps.Clone(progress.SkippedByReason)
 	return &now
 }
 
@@ -245,17 +245,17 @@ func (s *Server) submitAction(v *pageRequest) (page, error) {
 			return page{}, err
 		}
 	}
-	work := &BulkProgress{Act: name, Back: localPath(v.PostFormValue("back")), All: len(ids), Left: map[string]int{}}
+	progress := &BulkProgress{Action: name, ReturnURL: localPath(v.PostFormValue("back")), Total: len(ids), SkippedByReason: map[string]int{}}
 	if len(ids) == 1 {
-		work.One = string(ids[0])
+		progress.SingleID = string(ids[0])
 	}
-	return s.startBulkJob(work, func() { s.runAction(v, d, work, ids) }), nil
+	return s.startBulkJob(progress, func() { s.runAction(v, d, progress, ids) }), nil
 }
 
 // startBulkJob calls run in the background, waits briefly for it, and returns a redirect to its progress or result.
-func (s *Server) startBulkJob(work *BulkProgress, run func()) page {
+func (s *Server) startBulkJob(progress *BulkProgress, run func()) page {
 	done := make(chan struct{})
-	id := s.bulkJobs.start(work, func() {
+	id := s.bulkJobs.start(progress, func() {
 		defer close(done)
 		run()
 	})
@@ -266,44 +266,44 @@ func (s *Server) startBulkJob(work *BulkProgress, run func()) page {
 	defer timer.Stop()
 	select {
 	case <-done:
-		if work.One != "" && len(work.Left)+len(work.Warnings) == 0 {
-			return page{to: presenter.MessageURL(work.One)}
+		if progress.SingleID != "" && len(progress.SkippedByReason)+len(progress.Warnings) == 0 {
+			return page{redirectTo: presenter.MessageURL(progress.SingleID)}
 		}
 	case <-timer.C:
 	}
-	return page{to: "/done/" + url.PathEscape(s.o.Node) + "/" + id}
+	return page{redirectTo: "/done/" + url.PathEscape(s.o.Node) + "/" + id}
 }
 
 // runAction applies an action to the messages concurrently, skipping those that have changed since the form
 // was opened.
-func (s *Server) runAction(v *pageRequest, d messageAction, work *BulkProgress, ids []mail.MessageID) {
+func (s *Server) runAction(v *pageRequest, action messageAction, progress *BulkProgress, ids []mail.MessageID) {
 	ctx, cancel := s.backgroundContext(v, bulkTimeout)
 	defer cancel()
-	defer s.bulkJobs.finish(work)
+	defer s.bulkJobs.finish(progress)
 	defer s.cache.invalidate()
 	if s.o.Records != nil && len(ids) > 1 {
 		var endBatch func()
 		ctx, endBatch = s.o.Records.BatchRecords(ctx)
 		defer endBatch()
 	}
-	var all sync.WaitGroup
-	defer all.Wait()
+	var workers sync.WaitGroup
+	defer workers.Wait()
 	slots := make(chan struct{}, bulkConcurrency)
 	for _, id := range ids {
 		slots <- struct{}{}
-		all.Go(func() {
+		workers.Go(func() {
 			defer func() { <-slots }()
 			attemptCtx, cancel := context.WithTimeout(ctx, messageTimeout)
 			defer cancel()
 			done, err := api.Result{}, errInternal
-			_ = goroutine.CatchPanic(s.o.Log, "action "+work.Act+" on "+string(id), func() {
-				if changed := checkUnchanged(attemptCtx, v, id); changed != nil {
-					err = changed
+			_ = goroutine.CatchPanic(s.o.Log, "action "+progress.Action+" on "+string(id), func() {
+				if conflictErr := checkUnchanged(attemptCtx, v, id); conflictErr != nil {
+					err = conflictErr
 					return
 				}
-				done, err = d.do(attemptCtx, v.api, id, v.PostForm, false)
+				done, err = action.apply(attemptCtx, v.api, id, v.PostForm, false)
 			})
-			s.bulkJobs.recordResult(work, id, done, err)
+			s.bulkJobs.recordResult(progress, id, done, err)
 		})
 	}
 }
@@ -311,46 +311,46 @@ func (s *Server) runAction(v *pageRequest, d messageAction, work *BulkProgress, 
 // progressPage shows the progress or result of a bulk action.
 func (s *Server) progressPage(v *pageRequest) (page, error) {
 	node := v.PathValue("node")
-	work, err := s.BulkProgress(v.PathValue("id")), error(nil)
+	progress, err := s.BulkProgress(v.PathValue("id")), error(nil)
 	if node != s.o.Node {
-		work, err = s.o.BulkProgress(v.Context(), node, v.PathValue("id"))
+		progress, err = s.o.BulkProgress(v.Context(), node, v.PathValue("id"))
 	}
 	switch {
 	case err != nil:
 		return problemPage(http.StatusServiceUnavailable, "Cannot show the progress of this action", "The action was started on "+node+", which is not responding. The history of each message shows whether the action was applied."), nil
-	case work == nil:
+	case progress == nil:
 		return problemPage(http.StatusNotFound, "The result of this action is no longer available", "The history of each message shows whether the action was applied."), nil
 	}
-	d := messageActions[work.Act]
-	d.done = cmp.Or(d.done, retainedActions[work.Act].done)
-	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(work.Back, "/"), Main: work.Over}, {Name: "Overview", To: "/"}}}
-	if strings.HasPrefix(work.Back, "/messages") {
+	d := messageActions[progress.Action]
+	d.pastTense = cmp.Or(d.pastTense, retainedActions[progress.Action].pastTense)
+	main := notice{Actions: []presenter.Button{{Name: "Back", To: cmp.Or(progress.ReturnURL, "/"), Main: progress.Finished}, {Name: "Overview", To: "/"}}}
+	if strings.HasPrefix(progress.ReturnURL, "/messages") {
 		main.Actions[0].Name = "Back to the search"
 	}
-	if work.One != "" {
-		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(work.One), Main: work.Over}
+	if progress.SingleID != "" {
+		main.Actions[0] = presenter.Button{Name: "View message", To: presenter.MessageURL(progress.SingleID), Main: progress.Finished}
 	}
-	done := work.Tried
-	for _, n := range work.Left {
+	done := progress.Processed
+	for _, n := range progress.SkippedByReason {
 		done -= n
 	}
-	main.Left = describeReasons(work.Left)
-	main.Headline = presenter.Of(d.done, ": ", presenter.Messages(uint64(done)))
-	if work.Unknown > 0 {
-		main.Headline = presenter.Of(main.Headline, "; outcome unknown for ", presenter.Messages(uint64(work.Unknown)))
+	main.Left = describeReasons(progress.SkippedByReason)
+	main.Headline = presenter.NewLine(d.pastTense, ": ", presenter.FormatMessageCount(uint64(done)))
+	if progress.Unknown > 0 {
+		main.Headline = presenter.NewLine(main.Headline, "; outcome unknown for ", presenter.FormatMessageCount(uint64(progress.Unknown)))
 	}
-	if work.Error != "" {
-		main.Notes = []presenter.Line{presenter.Of("The action did not finish, and can be repeated: ", presenter.Reported(work.Error))}
+	if progress.Error != "" {
+		main.Notes = []presenter.Line{presenter.NewLine("The action did not finish, and can be repeated: ", presenter.DiagnosticText(progress.Error))}
 	}
-	main.Notes = append(main.Notes, work.describeDetails()...)
-	if work.One == "" && len(work.Changed) > 0 {
-		main.Notes = append(main.Notes, work.describeChanged(done))
+	main.Notes = append(main.Notes, progress.describeDetails()...)
+	if progress.SingleID == "" && len(progress.Changed) > 0 {
+		main.Notes = append(main.Notes, progress.describeChanged(done))
 	}
-	if !work.Over {
-		main.Headline = presenter.Of(d.done, " so far: ", presenter.Count(uint64(done)), " of ", presenter.Messages(uint64(work.All)))
-		main.Notes = []presenter.Line{presenter.Of("The action continues if you leave this page.")}
+	if !progress.Finished {
+		main.Headline = presenter.NewLine(d.pastTense, " so far: ", presenter.FormatCount(uint64(done)), " of ", presenter.FormatMessageCount(uint64(progress.Total)))
+		main.Notes = []presenter.Line{presenter.NewLine("The action continues if you leave this page.")}
 	}
-	return page{name: "done", title: fmt.Sprint(d.done, " ", done), navEntry: "Messages", main: main, live: true, reload: !work.Over}, nil
+	return page{name: "done", title: fmt.Sprint(d.pastTense, " ", done), navEntry: "Messages", data: main, live: true, reload: !progress.Finished}, nil
 }
 
 // describeReasons returns a line for each reason and its number of messages, the most frequent first.
@@ -359,7 +359,7 @@ func describeReasons(counts map[string]int) (lines []presenter.Line) {
 		return cmp.Or(cmp.Compare(counts[b], counts[a]), strings.Compare(a, b))
 	})
 	for _, reason := range reasons {
-		lines = append(lines, presenter.Of(presenter.Messages(uint64(counts[reason])), ": ", presenter.Reported(reason)))
+		lines = append(lines, presenter.NewLine(presenter.FormatMessageCount(uint64(counts[reason])), ": ", presenter.DiagnosticText(reason)))
 	}
 	return lines
 }

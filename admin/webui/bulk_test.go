@@ -48,7 +48,7 @@ func TestLongActionProgressIsVisibleOnAnyNode(t *testing.T) {
 		current = open("n1")
 		remote := open("n2")
 		in := httptest.NewRecorder()
-		current.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, o.Auth.LoginLink("lena", auth.Operator), nil))
+		current.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, o.Auth.LoginLink("lena", auth.RoleOperator), nil))
 		query := func(s *Server, method, path string, form url.Values) *httptest.ResponseRecorder {
 			r, w := httptest.NewRequest(method, path, strings.NewReader(form.Encode())), httptest.NewRecorder()
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")

@@ -21,13 +21,13 @@ type queryCache struct {
 
 // cacheEntry is a cached result and the state of its refresh.
 type cacheEntry struct {
-	at     time.Time
-	result any
-	// next is the earliest time of the next refresh.
-	next time.Time
-	// started is when the last refresh started, and duration the duration of the last one that finished.
-	started  time.Time
-	duration time.Duration
+	computedAt time.Time
+	result     any
+	// nextRefresh is the earliest time of the next refresh.
+	nextRefresh time.Time
+	// startedAt is when the last refresh started, and duration the duration of the last one that finished.
+	startedAt time.Time
+	duration  time.Duration
 	// refreshed is closed when the refresh in progress completes. It is nil if there is none.
 	refreshed chan struct{}
 }
@@ -91,7 +91,7 @@ func (e *cacheEntry) policy(p queryClass) cachePolicy {
 	t := cachePolicies[p]
 	if p == slowQuery && e.duration < quickQueryTime {
 		t.fresh = max(time.Second, pauseFactor*e.duration)
-		t.stale, t.maxWait = max(t.fresh, cachePolicies[overviewQuery].stale), max(t.maxWait, quickWait-time.Since(e.started))
+		t.stale, t.maxWait = max(t.fresh, cachePolicies[overviewQuery].stale), max(t.maxWait, quickWait-time.Since(e.startedAt))
 	}
 	if p == historyQuery {
 		t.fresh = max(time.Second, historyPauseFactor*e.duration)
@@ -119,13 +119,13 @@ const (
 // no result is available in time; a late one appears on the next page view. The result is shared by all users
 // who see the same mail, and must not be modified.
 func cachedQuery[A any](s *Server, v *pageRequest, key string, p queryClass, query func(context.Context) (*A, error)) *A {
-	key = fmt.Sprintf("%q %s", v.limit(), key)
+	key = fmt.Sprintf("%q %s", v.visibleApplications(), key)
 	s.cache.mu.Lock()
 	r := s.cache.entryLocked(key)
 	before, _ := r.result.(*A)
-	age := time.Since(r.at)
-	if r.refreshed == nil && !time.Now().Before(r.next) && !s.cache.closed {
-		r.refreshed, r.started = make(chan struct{}), time.Now()
+	age := time.Since(r.computedAt)
+	if r.refreshed == nil && !time.Now().Before(r.nextRefresh) && !s.cache.closed {
+		r.refreshed, r.startedAt = make(chan struct{}), time.Now()
 		s.cache.running.Go(func() { refreshEntry(s, v, key, p, r, query) })
 	}
 	refreshed, t := r.refreshed, r.policy(p)
@@ -141,7 +141,7 @@ func cachedQuery[A any](s *Server, v *pageRequest, key string, p queryClass, que
 		case <-refreshed:
 			s.cache.mu.Lock()
 			before, _ = r.result.(*A)
-			age = time.Since(r.at)
+			age = time.Since(r.computedAt)
 			s.cache.mu.Unlock()
 		case <-timer.C:
 		case <-v.Context().Done():
@@ -171,9 +171,9 @@ func refreshEntry[A any](s *Server, v *pageRequest, key string, p queryClass, r 
 	now := time.Now()
 	s.cache.mu.Lock()
 	defer s.cache.mu.Unlock()
-	r.duration = now.Sub(r.started)
-	if r.next = now.Add(retryDelay); response != nil { // on failure, keep the previous result
-		r.at, r.result, r.next = now, response, now.Add(r.policy(p).fresh)
+	r.duration = now.Sub(r.startedAt)
+	if r.nextRefresh = now.Add(retryDelay); response != nil { // on failure, keep the previous result
+		r.computedAt, r.result, r.nextRefresh = now, response, now.Add(r.policy(p).fresh)
 	}
 	close(r.refreshed)
 	r.refreshed = nil

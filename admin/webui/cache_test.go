@@ -60,7 +60,7 @@ func (v *visitor) open(path string) *httptest.ResponseRecorder {
 func TestOverviewIsServedFromCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var version atomic.Int64
-		v := visiting(t, auth.Viewer, func(w http.ResponseWriter, _ *http.Request) {
+		v := visiting(t, auth.RoleViewer, func(w http.ResponseWriter, _ *http.Request) {
 			time.Sleep(300 * time.Millisecond)
 			w.Header().Set("Content-Type", "application/json")
 			_, _ = w.Write([]byte(`{"nodes":[{"name":"n1","alive":true,"version":"v` + strconv.FormatInt(version.Add(1), 10) + `"}]}`))
@@ -91,7 +91,7 @@ func TestOverviewIsServedFromCache(t *testing.T) {
 
 // After stopping a node, the user is not shown cached results.
 func TestStoppingNodeInvalidatesCache(t *testing.T) {
-	v := visiting(t, auth.Operator, func(w http.ResponseWriter, _ *http.Request) {
+	v := visiting(t, auth.RoleOperator, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, nil)
@@ -110,7 +110,7 @@ func TestStoppingNodeInvalidatesCache(t *testing.T) {
 // A failed query does not remove the previous result while that is still valid.
 func TestCachedResultSurvivesFailedRefresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := visiting(t, auth.Viewer, func(http.ResponseWriter, *http.Request) {}, nil)
+		v := visiting(t, auth.RoleViewer, func(http.ResponseWriter, *http.Request) {}, nil)
 		defer v.cache.shutdown()
 		visit := &pageRequest{Request: httptest.NewRequest(http.MethodGet, "/", nil)}
 		fails := false
@@ -141,7 +141,7 @@ func TestCachedResultSurvivesFailedRefresh(t *testing.T) {
 
 // A panic in a page, a query or an action affects only that one.
 func TestPanicsAreContained(t *testing.T) {
-	v := visiting(t, auth.Operator, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
+	v := visiting(t, auth.RoleOperator, func(http.ResponseWriter, *http.Request) { panic("no such shard") }, nil)
 	defer v.cache.shutdown()
 	defer v.bulkJobs.shutdown()
 	for path, want := range map[string]string{"/apps": "Internal error", "/cluster": "internal error", "/": "is not responding"} {
@@ -149,13 +149,13 @@ func TestPanicsAreContained(t *testing.T) {
 			t.Errorf("GET %s = %d %s, want it to contain %q", path, w.Code, w.Body, want)
 		}
 	}
-	work, done := &BulkProgress{Act: "retry", Left: map[string]int{}}, make(chan struct{})
+	work, done := &BulkProgress{Action: "retry", SkippedByReason: map[string]int{}}, make(chan struct{})
 	v.bulkJobs.start(work, func() {
 		defer close(done)
 		v.runAction(&pageRequest{Request: httptest.NewRequest(http.MethodPost, "/", nil)}, messageActions["retry"], work, []mail.MessageID{"06h9agcppr01frnsjry9"})
 	})
 	<-done
-	if work.Left[errInternal.Error()] != 1 || !work.Over {
+	if work.SkippedByReason[errInternal.Error()] != 1 || !work.Finished {
 		t.Errorf("work = %+v, want it finished with one errBroken", work)
 	}
 }
@@ -166,7 +166,7 @@ func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 		"mx1.campus.example": {Sites: []api.Site{{Key: "mx1.campus.example:25 smtp try", Hosts: []string{"mx1.campus.example"}}}},
 		"discard":            {Sites: []api.Site{{Key: "discard"}}},
 	}
-	v := visiting(t, auth.Operator, func(w http.ResponseWriter, _ *http.Request) {
+	v := visiting(t, auth.RoleOperator, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, host)
@@ -190,7 +190,7 @@ func TestSuspendFormOffersLikelyScopeFirst(t *testing.T) {
 // After a user has resumed mail on this node, a node that has not applied that yet does not bring the suspension
 // back.
 func TestPagesShowThisNodesSuspensions(t *testing.T) {
-	v := visiting(t, auth.Operator, func(w http.ResponseWriter, _ *http.Request) {
+	v := visiting(t, auth.RoleOperator, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}, nil)

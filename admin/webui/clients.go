@@ -24,13 +24,13 @@ func (s *Server) clientsPage(v *pageRequest) (page, error) {
 	switch {
 	case result == nil:
 		p.live, p.reload = true, true
-		p.main = presenter.Clients{Notes: []string{"Reading the history. The list appears here when it is ready."}}
+		p.data = presenter.Clients{Notes: []string{"Reading the history. The list appears here when it is ready."}}
 	case result.err != nil && !v.isLiveUpdate():
 		return page{}, result.err
 	case result.err != nil:
-		p.live, p.main = true, presenter.Clients{Notes: []string{toSentence("cannot read the history: " + result.err.Error())}}
+		p.live, p.data = true, presenter.Clients{Notes: []string{toSentence("cannot read the history: " + result.err.Error())}}
 	default:
-		p.live, p.main = v.isLiveUpdate(), presenter.ClientsOf(v.clock, result.list)
+		p.live, p.data = v.isLiveUpdate(), presenter.NewClientsPage(v.clock, result.list)
 	}
 	return p, nil
 }

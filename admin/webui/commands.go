@@ -33,7 +33,7 @@ func markDiagnostic(text string) template.HTML {
 
 // markCommandsWith sets the commands in text as code, and converts the rest to HTML with escape.
 func markCommandsWith(text string, escape func(string) string) template.HTML {
-	text = presenter.Visible(text)
+	text = presenter.RevealHidden(text)
 	var b strings.Builder
 	end := 0
 	for _, m := range commandPattern.FindAllStringSubmatchIndex(text, -1) {

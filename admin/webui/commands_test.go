@@ -35,14 +35,14 @@ func TestCommandsFromNodesAreSetAsCode(t *testing.T) {
 	status.Nodes[0].Configuration = &api.Configuration{Edits: api.Edits{Unapplied: []string{"<file>"}}}
 	const text = "correct <file>, or run quorumta apply --discard"
 	for name, data := range map[string]any{
-		"cluster": presenter.ClusterOf(presenter.Clock{}, &status, false), "forecast": presenter.Preview{Notes: []string{text}},
+		"cluster": presenter.NewClusterPage(presenter.Clock{}, &status, false), "forecast": presenter.Preview{Notes: []string{text}},
 	} {
 		page, err := set.RenderMain(name, data)
 		if got := string(page); err != nil || !strings.Contains(got, ">quorumta apply --discard</code>") || !strings.Contains(got, "&lt;file&gt;") {
 			t.Errorf("page %s = %s, %v, want the command as code and the name escaped", name, got, err)
 		}
 	}
-	if got := renderLine(presenter.Of(presenter.Untrusted(text)), nil); strings.Contains(string(got), "<code") {
+	if got := renderLine(presenter.NewLine(presenter.Untrusted(text)), nil); strings.Contains(string(got), "<code") {
 		t.Errorf("a subject is set as %s, want no command", got)
 	}
 }

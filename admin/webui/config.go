@@ -18,7 +18,7 @@ const pushTimeout = 50 * time.Second
 
 // newConfigPage returns a page about the configuration.
 func newConfigPage(name string, title presenter.Line, main any) page {
-	return page{name: name, title: title.String(), navEntry: "Cluster", main: main}
+	return page{name: name, title: title.String(), navEntry: "Cluster", data: main}
 }
 
 // configPage shows the state and the history of the configuration, and offers a form for a new one.
@@ -27,14 +27,14 @@ func (s *Server) configPage(v *pageRequest) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	main := presenter.ConfigurationsOf(v.clock, status)
+	main := presenter.NewConfigurationsPage(v.clock, status)
 	if f := s.previews.get(v.FormValue("draft"), v.user.Name); f != nil {
 		main.Draft = f.draft
 	}
 	if number, err := strconv.ParseUint(v.FormValue("decided"), 10, 64); err == nil {
 		main.Notice = fmt.Sprintf("Your request changed nothing, because configuration %d was not awaiting confirmation.", number)
 	}
-	p := newConfigPage("config", presenter.Of("Configuration"), main)
+	p := newConfigPage("config", presenter.NewLine("Configuration"), main)
 	p.live = true
 	return p, nil
 }
@@ -45,8 +45,8 @@ func (s *Server) changeConfig(v *pageRequest, change func(context.Context, *api.
 	ctx, cancel := s.backgroundContext(v, pushTimeout)
 	defer cancel()
 	select {
-	case s.configTurn <- struct{}{}:
-		defer func() { <-s.configTurn }()
+	case s.configSlot <- struct{}{}:
+		defer func() { <-s.configSlot }()
 	case <-ctx.Done():
 		return problemPage(http.StatusConflict, "Another change of the configuration is in progress", "Your request changed nothing."), nil
 	}
@@ -70,11 +70,11 @@ func (s *Server) confirmConfig(v *pageRequest) (page, error) {
 		switch {
 		case onTrial && u.RollbackReason == "":
 			_, err := v.api.Confirm(ctx, q)
-			return page{to: "/config"}, err
+			return page{redirectTo: "/config"}, err
 		case q.Rollback && onTrial, !q.Rollback && u == nil && status.NewestConfiguration() == q.Number: // it has been done
-			return page{to: "/config"}, nil
+			return page{redirectTo: "/config"}, nil
 		}
-		return page{to: fmt.Sprint("/config?decided=", q.Number)}, nil
+		return page{redirectTo: fmt.Sprint("/config?decided=", q.Number)}, nil
 	})
 }
 
@@ -101,7 +101,7 @@ func showVersion(ctx context.Context, v *pageRequest, status *api.Status, refusa
 	if err != nil {
 		return page{}, err
 	}
-	main := presenter.VersionOf(v.clock, status, shown, current)
+	main := presenter.NewVersionPage(v.clock, status, shown, current)
 	main.Refusal = refusal
 	main.KeepUsers = v.PostFormValue("keep_users") != ""
 	p := newConfigPage("version", main.Headline, main)
@@ -114,27 +114,27 @@ func showVersion(ctx context.Context, v *pageRequest, status *api.Status, refusa
 // rollBackConfig returns to a stored configuration, unless another has been stored since the page was shown.
 func (s *Server) rollBackConfig(v *pageRequest) (page, error) {
 	number, err := strconv.ParseUint(v.PathValue("number"), 10, 64)
-	after, also := strconv.ParseUint(v.PostFormValue("after"), 10, 64)
-	if cmp.Or(err, also) != nil || number == 0 {
+	after, afterErr := strconv.ParseUint(v.PostFormValue("after"), 10, 64)
+	if cmp.Or(err, afterErr) != nil || number == 0 {
 		return noSuchPage(), nil
 	}
 	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
 		if newest, _ := status.Configuration(status.NewestConfiguration()); newest.Number != after {
 			if newest.By == api.RollbackAuthor(v.user.Name, after) { // a repeated request
-				return page{to: "/config"}, nil
+				return page{redirectTo: "/config"}, nil
 			}
 			reason := fmt.Sprintf("Configuration %d was stored after you opened this page. Review the changes again.", newest.Number)
 			return showVersion(ctx, v, status, presenter.Refusal{Reasons: []string{reason}})
 		}
-		done, err := v.api.Push(ctx, api.PushRequest{Number: number, After: &after, KeepUsers: v.PostFormValue("keep_users") != "", Force: v.PostFormValue("force") != ""})
+		done, err := v.api.Push(ctx, api.PushRequest{Number: number, ExpectedNumber: &after, KeepUsers: v.PostFormValue("keep_users") != "", Force: v.PostFormValue("force") != ""})
 		switch {
 		case errors.Is(err, api.ErrNoQuorum) || errors.Is(err, api.ErrOutcomeUnknown):
 			return page{}, err
 		case err != nil:
-			return showVersion(ctx, v, status, presenter.RefusalByError(err.Error()))
+			return showVersion(ctx, v, status, presenter.RefusalFromError(err.Error()))
 		case done.Pushed.Number == 0:
 			return showVersion(ctx, v, status, presenter.RefusalOf(done, func(line string) string { return line }))
 		}
-		return page{to: "/config"}, nil
+		return page{redirectTo: "/config"}, nil
 	})
 }

@@ -38,22 +38,22 @@ type preview struct {
 	id, by string
 	draft  presenter.Draft
 	// base is the number of the newest pushed configuration when the preview started.
-	base    uint64
-	reached time.Time
+	base          uint64
+	replayedUntil time.Time
 	// Once it has ended, result is set unless the replay has failed, and refusal says why a push cannot succeed.
 	result  *api.Preview
 	refusal presenter.Refusal
-	ended   time.Time
+	endedAt time.Time
 	// failure is why the latest push has failed, and pushed the number under which one has stored the configuration.
-	failure presenter.Refusal
-	pushed  uint64
-	cancel  context.CancelFunc
-	done    chan struct{}
+	failure      presenter.Refusal
+	pushedNumber uint64
+	cancel       context.CancelFunc
+	done         chan struct{}
 }
 
 // isExpired reports whether the preview is too old to be shown or pushed.
 func (f *preview) isExpired() bool {
-	return !f.ended.IsZero() && time.Since(f.ended) > previewRetention
+	return !f.endedAt.IsZero() && time.Since(f.endedAt) > previewRetention
 }
 
 // get returns a copy of the user's preview with the given ID, or nil if there is none or it has expired.
@@ -88,7 +88,7 @@ func (s *previewStore) add(f *preview) (running *preview) {
 			continue
 		}
 		own = append(own, i)
-		if other.ended.IsZero() {
+		if other.endedAt.IsZero() {
 			running = new(*other)
 		}
 	}
@@ -111,7 +111,7 @@ func draftOf(v *pageRequest) presenter.Draft {
 
 // draftErrorPage returns the form with a configuration that was neither previewed nor pushed, and the reason.
 func draftErrorPage(status int, draft presenter.Draft, headline, reason string) page {
-	main := presenter.Preview{Headline: presenter.Of(headline), Summary: reason, Draft: draft, Editable: true}
+	main := presenter.Preview{Headline: presenter.NewLine(headline), Summary: reason, Draft: draft, Editable: true}
 	p := newConfigPage("forecast", main.Headline, main)
 	p.status = status
 	return p
@@ -122,8 +122,8 @@ func draftErrorPage(status int, draft presenter.Draft, headline, reason string) 
 func (s *Server) beginPreview(v *pageRequest) (page, error) {
 	const failed = "Cannot preview this configuration"
 	draft := draftOf(v)
-	back, err := time.ParseDuration(draft.Since)
-	if err != nil || back <= 0 || strings.TrimSpace(draft.Text) == "" {
+	lookback, err := time.ParseDuration(draft.Since)
+	if err != nil || lookback <= 0 || strings.TrimSpace(draft.Text) == "" {
 		return draftErrorPage(http.StatusBadRequest, draft, "No configuration to preview", "Paste the new configuration, and choose the mail to replay."), nil
 	}
 	status, err := v.api.Status(v.Context())
@@ -139,7 +139,7 @@ func (s *Server) beginPreview(v *pageRequest) (page, error) {
 	}
 	s.o.Log.Info("operator", "method", "/v1/ConfigurationForecast", "by", v.user.Name)
 	s.recordRead(v, "cluster config preview", "")
-	q := api.PreviewRequest{Text: draft.Text, Since: api.Time{Time: v.clock.Now.Add(-back)}}
+	q := api.PreviewRequest{Text: draft.Text, Since: api.Time{Time: v.clock.Now.Add(-lookback)}}
 	run := func() {
 		defer close(f.done)
 		defer cancel()
@@ -149,7 +149,7 @@ func (s *Server) beginPreview(v *pageRequest) (page, error) {
 		}
 		s.runPreview(ctx, v.api, f.id, q)
 	}
-	if s.bulkJobs.start(&BulkProgress{Act: "forecast", Over: true}, run) == "" {
+	if s.bulkJobs.start(&BulkProgress{Action: "forecast", Finished: true}, run) == "" {
 		cancel()
 		close(f.done)
 		return draftErrorPage(http.StatusServiceUnavailable, draft, failed, "This node is shutting down. Use another node."), nil
@@ -163,20 +163,20 @@ func awaitPreview(f *preview) page {
 	case <-f.done:
 	case <-time.After(bulkWait):
 	}
-	return page{to: "/config/try/" + f.id}
+	return page{redirectTo: "/config/try/" + f.id}
 }
 
 // runPreview validates a configuration as a push would and replays mail through it. It stores the progress and the
 // results in the preview with the given ID.
 func (s *Server) runPreview(ctx context.Context, client *api.Client, id string, q api.PreviewRequest) {
 	var result *api.Preview
-	refusal := presenter.RefusalByError("internal error; see the node’s log for details")
+	refusal := presenter.RefusalFromError("internal error; see the node’s log for details")
 	_ = goroutine.CatchPanic(s.o.Log, "configuration preview", func() {
 		locate := s.o.SourcePositions(q.Text)
-		checked, err := client.Push(ctx, api.PushRequest{Text: q.Text, Check: true})
+		checked, err := client.Push(ctx, api.PushRequest{Text: q.Text, CheckOnly: true})
 		found := refusalOf(checked, err, locate)
 		result, err = s.o.Preview(ctx, q, func(p *api.PreviewPart) error {
-			s.previews.update(id, func(f *preview) { f.reached = p.Reached.Time })
+			s.previews.update(id, func(f *preview) { f.replayedUntil = p.ReplayedUntil.Time })
 			return nil
 		})
 		if err != nil && len(found.Reasons) == 0 { // otherwise validation has reported the cause
@@ -187,14 +187,14 @@ func (s *Server) runPreview(ctx context.Context, client *api.Client, id string, 
 	s.previews.update(id, func(f *preview) {
 		f.result = result
 		f.refusal = refusal
-		f.ended = time.Now()
+		f.endedAt = time.Now()
 	})
 }
 
 // refusalOf returns the objections in the result of a push. locate is the result of Options.SourcePositions.
 func refusalOf(done *api.PushResponse, err error, locate func(string) string) presenter.Refusal {
 	if err != nil {
-		return presenter.RefusalByError(locate(err.Error()))
+		return presenter.RefusalFromError(locate(err.Error()))
 	}
 	return presenter.RefusalOf(done, locate)
 }
@@ -214,7 +214,7 @@ func (s *Server) previewPage(v *pageRequest) (page, error) {
 	}
 	main := describePreview(v, f, status)
 	p := newConfigPage("forecast", main.Headline, main)
-	p.reload = f.ended.IsZero()
+	p.reload = f.endedAt.IsZero()
 	p.live = true
 	return p, nil
 }
@@ -222,37 +222,37 @@ func (s *Server) previewPage(v *pageRequest) (page, error) {
 // describePreview builds the page of a preview.
 func describePreview(v *pageRequest, f *preview, status *api.Status) (main presenter.Preview) {
 	switch {
-	case f.pushed != 0:
-		main.Headline = presenter.Of("This configuration was pushed as ", presenter.VersionLink(f.pushed))
+	case f.pushedNumber != 0:
+		main.Headline = presenter.NewLine("This configuration was pushed as ", presenter.VersionLink(f.pushedNumber))
 		main.Actions = []presenter.Button{{Name: "Configuration", To: "/config"}}
 		return main
-	case f.ended.IsZero():
-		main = presenter.Preview{Headline: presenter.Of("Replaying recorded mail"), Summary: "The preview continues if you leave this page.", Draft: f.draft, Editable: true}
-		if !f.reached.IsZero() {
-			main.Summary = "Replayed up to " + v.clock.At(f.reached) + ". " + main.Summary
+	case f.endedAt.IsZero():
+		main = presenter.Preview{Headline: presenter.NewLine("Replaying recorded mail"), Summary: "The preview continues if you leave this page.", Draft: f.draft, Editable: true}
+		if !f.replayedUntil.IsZero() {
+			main.Summary = "Replayed up to " + v.clock.At(f.replayedUntil) + ". " + main.Summary
 		}
 		return main
 	case f.result == nil:
-		main.Headline = presenter.Of("Cannot preview this configuration")
+		main.Headline = presenter.NewLine("Cannot preview this configuration")
 	default:
-		main = presenter.PreviewOf(v.clock, f.result)
+		main = presenter.NewPreviewPage(v.clock, f.result)
 	}
 	main.Draft = f.draft
 	main.Editable = true
 	main.Refusal = f.refusal
 	if newest := status.NewestConfiguration(); newest != f.base && f.result != nil {
-		main.Headline = presenter.Of("The configuration has changed")
+		main.Headline = presenter.NewLine("The configuration has changed")
 		main.Refusal.Reasons = []string{fmt.Sprintf("Configuration %d was pushed after you started this preview. Review it, then preview yours again.", newest)}
 		return main
 	}
 	if len(main.Refusal.Reasons) > 0 {
 		if f.result != nil {
-			main.Headline = presenter.Of("This configuration cannot be pushed")
+			main.Headline = presenter.NewLine("This configuration cannot be pushed")
 		}
 		return main
 	}
 	if len(f.failure.Reasons) > 0 {
-		main.Headline = presenter.Of("The configuration was not pushed")
+		main.Headline = presenter.NewLine("The configuration was not pushed")
 		main.Refusal = f.failure
 	}
 	if u := status.Unconfirmed; u != nil && u.RollbackReason == "" {
@@ -268,22 +268,22 @@ func describePreview(v *pageRequest, f *preview, status *api.Status) (main prese
 func (s *Server) pushConfig(v *pageRequest) (page, error) {
 	return s.changeConfig(v, func(ctx context.Context, status *api.Status) (page, error) {
 		f := s.previews.get(v.PathValue("id"), v.user.Name)
-		previewed := page{to: v.URL.EscapedPath()}
+		previewed := page{redirectTo: v.URL.EscapedPath()}
 		switch {
 		case f == nil:
 			return draftErrorPage(http.StatusNotFound, draftOf(v), "The configuration was not pushed", previewGoneText+" Preview it again."), nil
-		case f.pushed != 0:
-			return page{to: "/config"}, nil
+		case f.pushedNumber != 0:
+			return page{redirectTo: "/config"}, nil
 		case f.result == nil, len(f.refusal.Reasons) > 0, status.NewestConfiguration() != f.base:
 			return previewed, nil
 		case f.result.LosesMail() && v.PostFormValue("accept_loss") == "":
 			s.previews.update(f.id, func(f *preview) {
-				f.failure = presenter.RefusalByError("It would lose mail, and you have not agreed to that.")
+				f.failure = presenter.RefusalFromError("It would lose mail, and you have not agreed to that.")
 			})
 			return previewed, nil
 		}
 		timeout, _ := time.ParseDuration(v.PostFormValue("confirm")) // without a duration, no confirmation is required
-		done, err := v.api.Push(ctx, api.PushRequest{Text: f.draft.Text, ConfirmSeconds: int64(timeout / time.Second), After: &f.base})
+		done, err := v.api.Push(ctx, api.PushRequest{Text: f.draft.Text, ConfirmSeconds: int64(timeout / time.Second), ExpectedNumber: &f.base})
 		if errors.Is(err, api.ErrOutcomeUnknown) {
 			return draftErrorPage(http.StatusServiceUnavailable, f.draft, "The outcome is unknown", err.Error()), nil
 		}
@@ -292,7 +292,7 @@ func (s *Server) pushConfig(v *pageRequest) (page, error) {
 			s.previews.update(f.id, func(f *preview) { f.failure = failure })
 			return previewed, nil
 		}
-		s.previews.update(f.id, func(f *preview) { f.pushed = done.Pushed.Number })
-		return page{to: "/config"}, nil
+		s.previews.update(f.id, func(f *preview) { f.pushedNumber = done.Pushed.Number })
+		return page{redirectTo: "/config"}, nil
 	})
 }

@@ -14,7 +14,7 @@ func TestPreviewsBelongToTheirAuthors(t *testing.T) {
 	draft := presenter.Draft{Text: "limits: {}"}
 	s.add(&preview{id: "first", by: "ann", draft: draft})
 	for i := range 2 * maxPreviews {
-		s.add(&preview{id: fmt.Sprint(i), by: "bob", ended: time.Now()})
+		s.add(&preview{id: fmt.Sprint(i), by: "bob", endedAt: time.Now()})
 	}
 	if s.get("first", "ann") == nil || s.get("first", "bob") != nil || len(s.all) != 1+maxPreviewsPerUser {
 		t.Errorf("the store has %d previews, want ann's for her only, and %d of bob's", len(s.all), maxPreviewsPerUser)

@@ -16,8 +16,8 @@ import (
 
 // formOpenedAt returns when the submitted form was opened, or false if it does not say.
 func formOpenedAt(v *pageRequest) (time.Time, bool) {
-	seen, err := time.Parse(time.RFC3339Nano, v.PostForm.Get("seen"))
-	return seen, err == nil
+	openedAt, err := time.Parse(time.RFC3339Nano, v.PostForm.Get("seen"))
+	return openedAt, err == nil
 }
 
 // operatorEvents are the events with which an operator decides the fate of a message.
@@ -26,7 +26,7 @@ var operatorEvents = []string{"held", "released", "rerouted", "edited", "removed
 // checkUnchanged returns an error if an operator has acted on the message since the form was opened, or if its
 // history cannot be read.
 func checkUnchanged(ctx context.Context, v *pageRequest, id mail.MessageID) error {
-	seen, ok := formOpenedAt(v)
+	openedAt, ok := formOpenedAt(v)
 	if !ok {
 		return nil
 	}
@@ -35,7 +35,7 @@ func checkUnchanged(ctx context.Context, v *pageRequest, id mail.MessageID) erro
 		return err
 	}
 	for _, e := range slices.Backward(show.History) {
-		if e.At.After(seen) && slices.Contains(operatorEvents, e.Event) {
+		if e.At.After(openedAt) && slices.Contains(operatorEvents, e.Event) {
 			return fmt.Errorf("the message was changed after you opened the form (%s by %s)", e.Event, e.By)
 		}
 	}
@@ -44,7 +44,7 @@ func checkUnchanged(ctx context.Context, v *pageRequest, id mail.MessageID) erro
 
 // conflictingSuspension returns a suspension of the same mail that was created since the form was opened, or nil.
 func (s *Server) conflictingSuspension(v *pageRequest, o suspensionTarget) *api.SiteSuspension {
-	seen, ok := formOpenedAt(v)
+	openedAt, ok := formOpenedAt(v)
 	if !ok {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (s *Server) conflictingSuspension(v *pageRequest, o suspensionTarget) *api.
 		for i := range sites.Suspensions {
 			other := &sites.Suspensions[i]
 			same := other.Subject == o.subject || o.subject == "site" && other.Subject == "domain"
-			if same && strings.EqualFold(other.Name, o.name) && other.At.After(seen) {
+			if same && strings.EqualFold(other.Name, o.name) && other.At.After(openedAt) {
 				return other
 			}
 		}

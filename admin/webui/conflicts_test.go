@@ -37,7 +37,7 @@ func TestConcurrentChangesAreNotOverwritten(t *testing.T) {
 		return map[string]*api.Sites{"n1": {Suspensions: []api.SiteSuspension{{Subject: "domain", Name: "x.example", By: "tom", At: api.Time{Time: times[since]}}}}}
 	}
 	in := httptest.NewRecorder()
-	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.Admin), nil))
+	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.RoleAdmin), nil))
 	send := func(method, path string) *httptest.ResponseRecorder {
 		form := url.Values{"ids": {before + " " + since}, "why": {"junk"}, "seen": {seen.Format(time.RFC3339Nano)}}
 		r, w := httptest.NewRequest(method, path, strings.NewReader(form.Encode())), httptest.NewRecorder()

@@ -34,13 +34,13 @@ func (s *Server) exportCSV(v *pageRequest) {
 	}
 	v.w.Header().Set("Content-Type", "text/csv; charset=utf-8")
 	v.w.Header().Set("Content-Disposition", `attachment; filename="messages.csv"`)
-	if found.OnlyRefused {
+	if found.OnlyRejected {
 		v.w.Header().Set("Content-Disposition", `attachment; filename="refusals.csv"`)
 	}
 	_, _ = io.WriteString(v.w, "\ufeff") // without a BOM, Excel assumes the local code page
 	out := csv.NewWriter(v.w)
 	defer out.Flush()
-	if found.OnlyRefused {
+	if found.OnlyRejected {
 		exportRejections(v, out, req, found.OnlyDiscarded)
 		return
 	}
@@ -113,4 +113,4 @@ func messageRow(v *pageRequest, m *api.Found) []string {
 
 // escapeCSVCell escapes text so that a spreadsheet does not interpret it as a formula, and makes hidden characters
 // visible.
-func escapeCSVCell(text string) string { return textfile.EscapeCell(presenter.Visible(text)) }
+func escapeCSVCell(text string) string { return textfile.EscapeCell(presenter.RevealHidden(text)) }

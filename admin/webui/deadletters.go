@@ -18,7 +18,7 @@ const maxShownDeadLetters, maxExamples = 100, 5
 
 // retainedAction is an action on the retained messages that match a query.
 type retainedAction struct {
-	command, verb, done, effect string
+	command, verb, pastTense, effect string
 	// only is the ResendAllRequest.Only of a resend, and "" for the action that deletes dead letters.
 	only string
 }
@@ -26,22 +26,22 @@ type retainedAction struct {
 // retainedActions holds the actions by their names in URLs.
 var retainedActions = map[string]retainedAction{
 	"resend-failed": {
-		command: "queue resend", verb: "Resend", done: "Resent", only: api.OnlyFailed,
+		command: "queue resend", verb: "Resend", pastTense: "Resent", only: api.OnlyFailed,
 		effect: "Mail whose content is retained is queued again for its failed recipients, except those that have been resent before. A message that has been resent to another address is skipped.",
 	},
 	"resend-dead-letters": {
-		command: "queue resend", verb: "Resend", done: "Resent", only: api.OnlyDeadLetters,
+		command: "queue resend", verb: "Resend", pastTense: "Resent", only: api.OnlyDeadLetters,
 		effect: "The dead letters are queued again for their failed recipients. Nobody gets a duplicate.",
 	},
 	"dismiss": {
-		command: "queue dismiss", verb: "Dismiss", done: "Dismissed",
+		command: "queue dismiss", verb: "Dismiss", pastTense: "Dismissed",
 		effect: "The dead letters are deleted without notifying their senders. This cannot be undone.",
 	},
 }
 
 // send performs the action on the confirmed messages. Without any, it predicts the result for the whole selection.
 func (a retainedAction) send(ctx context.Context, c *api.Client, sel api.Selection, confirmed []mail.MessageID, reason string) (api.Result, error) {
-	among := api.Confirmation{ListIDs: true, Among: confirmed}
+	among := api.Confirmation{ListIDs: true, ConfirmedIDs: confirmed}
 	dryRun := len(confirmed) == 0
 	if a.only == "" {
 		return c.Dismiss(ctx, api.DismissRequest{Selection: sel, Confirmation: among, All: sel.Empty(), DryRun: dryRun, Reason: reason})
@@ -81,13 +81,13 @@ func (s *Server) deadLettersPage(v *pageRequest) (page, error) {
 	if err != nil {
 		return selectionErrorPage(v, err)
 	}
-	main := presenter.DeadLettersOf(v.clock, sel.Query, found)
+	main := presenter.NewDeadLettersPage(v.clock, sel.Query, found)
 	if found.Total == 0 && sel.Query != "" {
 		if all, err := v.api.DeadLetters(api.WithoutAudit(v.Context()), api.DeadLetterRequest{Limit: suggestMessages}); err == nil {
 			main.SuggestAddresses(all)
 		}
 	}
-	return page{name: "deadletters", title: "Dead letters", navEntry: "Messages", main: main}, nil
+	return page{name: "deadletters", title: "Dead letters", navEntry: "Messages", data: main}, nil
 }
 
 // previewRetainedAction serves the confirmation page of an action on retained mail, with the result of a dry run.
@@ -106,25 +106,25 @@ func (s *Server) previewRetainedAction(v *pageRequest) (page, error) {
 		ids = append(ids, string(id))
 	}
 	f := form{
-		Question: presenter.Of("Nothing to ", strings.ToLower(a.verb)), Effect: a.effect, Error: done.Error, Destructive: a.only == "",
+		Question: presenter.NewLine("Nothing to ", strings.ToLower(a.verb)), Effect: a.effect, Error: done.Error, Destructive: a.only == "",
 		To: v.URL.EscapedPath(), Back: a.backURL(sel.Query), AuditNote: auditNotice(v),
-		Facts:  []presenter.Fact{{Label: "Selection", Text: presenter.Of(presenter.Untrusted(cmp.Or(sel.Query, "all")))}},
+		Facts:  []presenter.Fact{{Label: "Selection", Text: presenter.NewLine(presenter.Untrusted(cmp.Or(sel.Query, "all")))}},
 		Hidden: []field{{Name: "q", Value: sel.Query}, {Name: "ids", Value: strings.Join(ids, " ")}},
 	}
 	if len(ids) > 0 {
-		f.Question = presenter.Of(a.verb, " ", presenter.Messages(uint64(len(ids))), "?")
+		f.Question = presenter.NewLine(a.verb, " ", presenter.FormatMessageCount(uint64(len(ids))), "?")
 		f.Button = a.verb
 		f.Fields = []field{reasonField(true)}
 	}
 	if rest := done.Changed - len(ids); rest > 0 {
-		f.Facts = append(f.Facts, limitFact(presenter.Messages(uint64(rest))))
+		f.Facts = append(f.Facts, limitFact(presenter.FormatMessageCount(uint64(rest))))
 	}
 	for _, m := range done.Messages[:min(len(done.Messages), maxExamples)] {
 		link := presenter.NameLink(presenter.MessageURL(string(m.ID)), cmp.Or(m.Subject, string(m.ID)))
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Includes", Text: presenter.Of(link, " to ", presenter.Untrusted(m.Recipients[0].Address))})
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Includes", Text: presenter.NewLine(link, " to ", presenter.Untrusted(m.Recipients[0].Address))})
 	}
 	for _, note := range done.Notes() {
-		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.Of(presenter.Reported(note))})
+		f.Facts = append(f.Facts, presenter.Fact{Label: "Note", Text: presenter.NewLine(presenter.DiagnosticText(note))})
 	}
 	return s.formPage(v, f, a.verb, "Messages"), nil
 }
@@ -145,13 +145,13 @@ func (s *Server) submitRetainedAction(v *pageRequest) (page, error) {
 		return page{}, errNoReason
 	}
 	sel := querySelection(v)
-	work := &BulkProgress{Act: name, Back: a.backURL(sel.Query), All: len(confirmed), Left: map[string]int{}}
-	return s.startBulkJob(work, func() {
+	progress := &BulkProgress{Action: name, ReturnURL: a.backURL(sel.Query), Total: len(confirmed), SkippedByReason: map[string]int{}}
+	return s.startBulkJob(progress, func() {
 		ctx, cancel := s.backgroundContext(v, bulkTimeout)
 		defer cancel()
 		defer s.cache.invalidate()
 		done := api.Result{Error: errInternal.Error()}
 		_ = goroutine.CatchPanic(s.o.Log, "action "+name, func() { done, _ = a.send(ctx, v.api, sel, confirmed, reason) }) // done has the error
-		s.bulkJobs.finishWith(work, done)
+		s.bulkJobs.finishWith(progress, done)
 	}), nil
 }

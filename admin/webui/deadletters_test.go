@@ -24,14 +24,14 @@ func TestDeadLetterActions(t *testing.T) {
 			var q api.ResendAllRequest
 			_ = json.NewDecoder(r.Body).Decode(&q)
 			if q.Reason != "" && !q.DryRun {
-				changes = append(changes, path.Base(r.URL.Path)+" "+q.Only+" "+q.Query+fmt.Sprint(q.Among))
+				changes = append(changes, path.Base(r.URL.Path)+" "+q.Only+" "+q.Query+fmt.Sprint(q.ConfirmedIDs))
 			}
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(map[string]any{"total": 2, "matched": 2, "changed": 2, "ids": []string{"a", "b"}, "messages": []api.Message{message}})
 		})
 		s, in := server(t, nil), httptest.NewRecorder()
 		s.o.ClientFor = func(string, api.Permissions) *api.Client { return api.NewInProcessClient(node) }
-		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.Operator), nil))
+		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.RoleOperator), nil))
 		send := func(method, url, form string) *httptest.ResponseRecorder {
 			r, w := httptest.NewRequest(method, url, strings.NewReader(form)), httptest.NewRecorder()
 			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")

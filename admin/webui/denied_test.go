@@ -30,7 +30,7 @@ func (r *recorded) RecordFailedLogin(client, name, _ string) { *r = append(*r, c
 func (*recorded) BatchRecords(ctx context.Context) (context.Context, func()) { return ctx, func() {} }
 
 func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
-	v, got := visiting(t, auth.Viewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
+	v, got := visiting(t, auth.RoleViewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
 	defer v.cache.shutdown()
 	v.o.Records = &got
 	for _, path := range []string{"/act/remove", "/site/x.example/suspend", "/config/confirm", "/login"} {
@@ -48,7 +48,7 @@ func TestDeniedActionsAndFailedLoginsAreRecorded(t *testing.T) {
 }
 
 func TestFailedLoginFromUnknownAddress(t *testing.T) {
-	v, got := visiting(t, auth.Viewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
+	v, got := visiting(t, auth.RoleViewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
 	defer v.cache.shutdown()
 	v.o.Records = &got
 	r := httptest.NewRequest(http.MethodPost, "/login", strings.NewReader("name=ann&password=outdated"))
@@ -62,7 +62,7 @@ func TestFailedLoginFromUnknownAddress(t *testing.T) {
 
 // An export, and a page that the cache may serve, are recorded under the user who sees them.
 func TestExportsAndCachedReadsAreRecorded(t *testing.T) {
-	v, got := visiting(t, auth.Viewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
+	v, got := visiting(t, auth.RoleViewer, func(http.ResponseWriter, *http.Request) {}, nil), recorded{}
 	defer v.cache.shutdown()
 	v.o.Records = &got
 	for _, path := range []string{"/messages.csv?q=ann", "/senders"} {
@@ -91,7 +91,7 @@ func TestOnlyTheUsersSearchesAreAudited(t *testing.T) {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write([]byte(`{}`))
 	}
-	v, got := visiting(t, auth.Operator, node, nil), recorded{}
+	v, got := visiting(t, auth.RoleOperator, node, nil), recorded{}
 	v.o.Records = &got
 	for _, path := range []string{"/", "/site/x.example", "/site/x.example/suspend", "/messages?q=to:ann@x.example"} {
 		v.open(path)

@@ -53,7 +53,7 @@ func reasonField(required bool) field {
 
 // auditNotice returns the sentence below a form that says whom the action is attributed to.
 func auditNotice(v *pageRequest) presenter.Line {
-	return presenter.Of("This action is recorded in the audit log under the name ", v.user.Name, ".")
+	return presenter.NewLine("This action is recorded in the audit log under the name ", v.user.Name, ".")
 }
 
 // formToken returns the hidden fields that identify a new form, and say when and where it was issued.
@@ -70,7 +70,7 @@ func (s *Server) formPage(v *pageRequest, f form, title, navEntry string) page {
 			f.Fields[i].Value = v.PostForm.Get(name)
 		}
 	}
-	return page{name: "act", title: title, navEntry: navEntry, main: f}
+	return page{name: "act", title: title, navEntry: navEntry, data: f}
 }
 
 // conflictError refuses a form because of what has happened since it was opened.
@@ -90,10 +90,10 @@ func reasonOf(v *pageRequest) string { return strings.TrimSpace(v.PostFormValue(
 // pageFunc builds the response to a request.
 type pageFunc func(*pageRequest) (page, error)
 
-// once returns the handler for the submissions of the form that show serves. submit runs at most once for each form,
+// idempotentSubmit returns the handler for the submissions of the form that show serves. submit runs at most once for each form,
 // and continues if the browser disconnects. It returns a redirect or a notice, or an error if it has changed nothing or
 // its outcome is unknown. In the former case, the user gets the form back.
-func (s *Server) once(show, submit pageFunc) pageFunc {
+func (s *Server) idempotentSubmit(show, submit pageFunc) pageFunc {
 	return func(v *pageRequest) (page, error) {
 		if err := v.ParseForm(); err != nil {
 			return problemPage(http.StatusBadRequest, "Cannot read the form", toSentence(err.Error())), nil
@@ -102,11 +102,11 @@ func (s *Server) once(show, submit pageFunc) pageFunc {
 		state, err := s.claimForm(v, issuer, u)
 		switch {
 		case err != nil:
-			return s.returnForm(v, show, conflictError(issuer+" has issued this form and is not responding, so it may have been submitted before"))
-		case state.Forgotten:
-			return s.returnForm(v, show, conflictError("this form is outdated, and may have been submitted before"))
+			return s.redisplayForm(v, show, conflictError(issuer+" has issued this form and is not responding, so it may have been submitted before"))
+		case state.Expired:
+			return s.redisplayForm(v, show, conflictError("this form is outdated, and may have been submitted before"))
 		case state.Differs:
-			return s.returnForm(v, show, conflictError("this form has already been submitted with other input"))
+			return s.redisplayForm(v, show, conflictError("this form has already been submitted with other input"))
 		case state.Result != nil:
 			return state.Result.page(), nil
 		case !state.Granted:
@@ -117,9 +117,9 @@ func (s *Server) once(show, submit pageFunc) pageFunc {
 		if err != nil {
 			u.Step = stepRelease
 		}
-		_, _ = s.updateLedger(v, issuer, u) // if that fails, the form stays claimed
+		_, _ = s.updateSubmissionLog(v, issuer, u) // if that fails, the form stays claimed
 		if err != nil {
-			return s.returnForm(v, show, err)
+			return s.redisplayForm(v, show, err)
 		}
 		return u.Result.page(), nil
 	}
@@ -144,7 +144,7 @@ func (s *Server) identifyForm(v *pageRequest) (issuer string, claim FormUpdate) 
 // claimForm claims a form. If the same submission is in progress, it waits for that as long as the request may.
 func (s *Server) claimForm(v *pageRequest, issuer string, claim FormUpdate) (FormState, error) {
 	for {
-		state, err := s.updateLedger(v, issuer, claim)
+		state, err := s.updateSubmissionLog(v, issuer, claim)
 		if err != nil || state != (FormState{}) {
 			return state, err
 		}
@@ -156,8 +156,8 @@ func (s *Server) claimForm(v *pageRequest, issuer string, claim FormUpdate) (For
 	}
 }
 
-// updateLedger reports a step to the issuer of a form.
-func (s *Server) updateLedger(v *pageRequest, issuer string, u FormUpdate) (FormState, error) {
+// updateSubmissionLog reports a step to the issuer of a form.
+func (s *Server) updateSubmissionLog(v *pageRequest, issuer string, u FormUpdate) (FormState, error) {
 	if issuer == s.o.Node {
 		return s.UpdateForm(u), nil
 	}
@@ -190,17 +190,17 @@ func (s *Server) runForm(v *pageRequest, submit pageFunc) (*FormResult, error) {
 	case err != nil:
 		return nil, err
 	}
-	main, _ := p.main.(notice) // a redirect has none
-	return &FormResult{To: p.to, Notice: main, Status: p.status}, nil
+	main, _ := p.data.(notice) // a redirect has none
+	return &FormResult{To: p.redirectTo, Notice: main, Status: p.status}, nil
 }
 
 // page returns the response as a page.
 func (r *FormResult) page() page {
-	return page{to: r.To, name: "done", title: r.Notice.Headline.String(), main: r.Notice, status: r.Status}
+	return page{redirectTo: r.To, name: "done", title: r.Notice.Headline.String(), data: r.Notice, status: r.Status}
 }
 
-// returnForm shows a form again, with the user's input and the cause of its refusal.
-func (s *Server) returnForm(v *pageRequest, show pageFunc, cause error) (page, error) {
+// redisplayForm shows a form again, with the user's input and the cause of its refusal.
+func (s *Server) redisplayForm(v *pageRequest, show pageFunc, cause error) (page, error) {
 	v, cancel := s.detach(v)
 	defer cancel()
 	v.refusal = toSentence(cause.Error())

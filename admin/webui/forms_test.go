@@ -170,8 +170,8 @@ func TestEvictedFormIsNotGrantedAgain(t *testing.T) {
 		for i := range maxSubmissions {
 			s.UpdateForm(FormUpdate{Step: stepClaim, Key: strconv.Itoa(i), Issued: time.Now()})
 		}
-		if state := s.UpdateForm(first); !state.Forgotten || len(s.ledger.byKey) != maxSubmissions {
-			t.Errorf("the claim = %+v with %d entries, want it forgotten", state, len(s.ledger.byKey))
+		if state := s.UpdateForm(first); !state.Expired || len(s.submissions.byKey) != maxSubmissions {
+			t.Errorf("the claim = %+v with %d entries, want it forgotten", state, len(s.submissions.byKey))
 		}
 	})
 }
@@ -202,7 +202,7 @@ func TestViewerOfAnApplicationGetsNoForm(t *testing.T) {
 }
 
 func TestOnlyOperatorsAreOfferedToRemoveSuppressions(t *testing.T) {
-	for role, want := range map[string]bool{auth.Viewer: false, auth.Operator: true} {
+	for role, want := range map[string]bool{auth.RoleViewer: false, auth.RoleOperator: true} {
 		v := visiting(t, role, func(http.ResponseWriter, *http.Request) {}, nil)
 		v.o.Apps = func(context.Context) []api.Application {
 			return []api.Application{{Name: "shop", Suppressed: 1, Suppressions: []api.Suppression{{Address: "max+1@y.example"}}}}

@@ -59,10 +59,10 @@ func (s *Server) streamUpdates(w http.ResponseWriter, r *http.Request) {
 	tick := time.NewTicker(liveInterval)
 	defer tick.Stop()
 	expired := time.After(maxStreamAge)
-	var described time.Time
+	var describedAt time.Time
 	for last := []byte(nil); ; {
-		if time.Since(described) > nodeInterval {
-			described = time.Now()
+		if time.Since(describedAt) > nodeInterval {
+			describedAt = time.Now()
 			sendEvent("node", s.describeNode(r, at)) // a failure also ends the next event
 		}
 		now, known := s.awaitMain(r, at, func() { sendEvent("wait", "") })
@@ -134,7 +134,7 @@ func contentSecurityPolicyFor(nodes []navLink) string {
 
 // awaitMain is like renderMain, but calls waiting every liveInterval until it returns. A page can thus tell a slow
 // cluster from a dead node.
-func (s *Server) awaitMain(r *http.Request, at *url.URL, waiting func()) (part []byte, known bool) {
+func (s *Server) awaitMain(r *http.Request, at *url.URL, onWait func()) (part []byte, known bool) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -146,7 +146,7 @@ func (s *Server) awaitMain(r *http.Request, at *url.URL, waiting func()) (part [
 		case <-done:
 			return part, known
 		case <-time.After(liveInterval):
-			waiting()
+			onWait()
 		}
 	}
 }

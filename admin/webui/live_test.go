@@ -19,7 +19,7 @@ func TestSlowPageSendsHeartbeats(t *testing.T) {
 		s.pages = http.NewServeMux()
 		s.pages.HandleFunc("/", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		in := httptest.NewRecorder()
-		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.Viewer), nil))
+		s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.RoleViewer), nil))
 		ctx, cancel := context.WithTimeout(t.Context(), 3*liveInterval+time.Second)
 		defer cancel()
 		r := httptest.NewRequestWithContext(ctx, http.MethodGet, "/live?page=/", nil)

@@ -34,7 +34,7 @@ func (v *pageRequest) isLiveUpdate() bool { return v.Context().Value(mainContent
 type page struct {
 	// name selects the template, and main is its data.
 	name  string
-	main  any
+	data  any
 	title string
 	// navEntry is the active navigation entry.
 	navEntry string
@@ -46,8 +46,8 @@ type page struct {
 	// reload makes the page reload soon, even without JavaScript.
 	reload bool
 	status int
-	// to, if set, redirects the browser instead.
-	to string
+	// redirectTo, if set, redirects the browser instead.
+	redirectTo string
 }
 
 // pageTimeout limits the queries of one page.
@@ -61,7 +61,7 @@ type handler func(v *pageRequest)
 func (s *Server) requireRole(next handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		user, role := s.o.Auth.Authenticate(r), s.routeRoles[r.Pattern]
-		switch admitted := s.admits(audienceOf(user.Permissions), r.Pattern, r.URL); {
+		switch admitted := s.mayRequest(audienceOf(user.Permissions), r.Pattern, r.URL); {
 		case user.IsZero():
 			s.serveUnauthenticated(w, r, user)
 			return
@@ -121,12 +121,12 @@ func (s *Server) pageHandler(f pageFunc) handler {
 		}
 		if part, ok := v.Context().Value(mainContentKey{}).(*[]byte); ok {
 			if set, err := s.openTemplates(audienceOf(v.user.Permissions)); p.live && err == nil {
-				*part, _ = set.RenderMain(p.name, p.main)
+				*part, _ = set.RenderMain(p.name, p.data)
 			}
 			return
 		}
-		if p.to != "" {
-			http.Redirect(v.w, v.Request, p.to, http.StatusSeeOther)
+		if p.redirectTo != "" {
+			http.Redirect(v.w, v.Request, p.redirectTo, http.StatusSeeOther)
 			return
 		}
 		s.writePage(v, p)
@@ -152,11 +152,11 @@ func errorPage(v *pageRequest, err error) page {
 
 // problemPage returns an error page with the given status, headline and notes.
 func problemPage(status int, headline string, notes ...string) page {
-	main := notice{Headline: presenter.Of(headline), Actions: []presenter.Button{{Name: "Overview", To: "/"}, {Name: "Cluster", To: "/cluster"}}}
+	main := notice{Headline: presenter.NewLine(headline), Actions: []presenter.Button{{Name: "Overview", To: "/"}, {Name: "Cluster", To: "/cluster"}}}
 	for _, n := range notes {
-		main.Notes = append(main.Notes, presenter.Of(presenter.Reported(n)))
+		main.Notes = append(main.Notes, presenter.NewLine(presenter.DiagnosticText(n)))
 	}
-	return page{name: "problem", title: headline, main: main, status: status}
+	return page{name: "problem", title: headline, data: main, status: status}
 }
 
 // notice is the template data of the pages "problem" and "done".
@@ -171,7 +171,7 @@ type notice struct {
 func (s *Server) writePage(v *pageRequest, p page) {
 	f := layoutData{
 		Title: p.title, User: v.user.Name, Role: describeRole(v.user.Permissions), CanLogOut: v.user.CanLogOut, Query: p.query, FocusSearch: p.focusSearch,
-		Zone: v.clock.Zone.String(), AsOf: v.clock.WithSeconds(v.clock.Now), ZoneNote: v.clock.ZoneNote(), Node: s.o.Node, Main: p.main, Refresh: autoRefresh{Soon: p.reload},
+		Zone: v.clock.Zone.String(), AsOf: v.clock.WithSeconds(v.clock.Now), ZoneNote: v.clock.ZoneNote(), Node: s.o.Node, Main: p.data, Refresh: autoRefresh{Soon: p.reload},
 	}
 	f.Pages = []navLink{
 		{Name: "Overview", To: "/"}, {Name: "Messages", To: "/messages"}, {Name: "Destinations", To: "/sites"}, {Name: "Senders", To: "/senders"},

@@ -16,20 +16,20 @@ import (
 
 // overviewPage shows whether mail is flowing and what needs attention.
 func (s *Server) overviewPage(v *pageRequest) (page, error) {
-	return page{name: "overview", title: "Overview", navEntry: "Overview", main: presenter.OverviewOf(v.clock, s.overviewData(v)), live: true, focusSearch: true}, nil
+	return page{name: "overview", title: "Overview", navEntry: "Overview", data: presenter.NewOverviewPage(v.clock, s.overviewData(v)), live: true, focusSearch: true}, nil
 }
 
 // messagesPage shows the search form, and the messages and rejections that match its query. Without a query it
 // shows the latest mail. A submitted form redirects to the query that its fields stand for.
 func (s *Server) messagesPage(v *pageRequest) (page, error) {
 	if query, submitted := presenter.FormQuery(v.URL.Query()); submitted {
-		return page{to: presenter.SearchURL(query)}, nil
+		return page{redirectTo: presenter.SearchURL(query)}, nil
 	}
 	query := strings.TrimSpace(v.FormValue("q"))
-	if meant := presenter.PastedQuery(query); meant != query {
-		return page{to: presenter.SearchURL(meant)}, nil
+	if pastedQuery := presenter.PastedQuery(query); pastedQuery != query {
+		return page{redirectTo: presenter.SearchURL(pastedQuery)}, nil
 	}
-	p := page{name: "messages", title: cmp.Or(presenter.Visible(query), "Messages"), navEntry: "Messages", query: query, focusSearch: query == ""}
+	p := page{name: "messages", title: cmp.Or(presenter.RevealHidden(query), "Messages"), navEntry: "Messages", query: query, focusSearch: query == ""}
 	req := api.SearchRequest{Query: query, Cursor: v.FormValue("cursor"), Limit: latestMessages, Zone: v.clock.Zone.String()}
 	if query != "" {
 		s.o.Log.InfoContext(v.Context(), "search", "by", v.user.Name, "query", query)
@@ -47,36 +47,36 @@ func (s *Server) messagesPage(v *pageRequest) (page, error) {
 	case query == "":
 		main = presenter.LatestMailPage(v.clock, found)
 		if req.Cursor != "" {
-			main.Headline = presenter.Of("Older mail")
+			main.Headline = presenter.NewLine("Older mail")
 		}
 		main.Actions = append(main.Actions, presenter.Button{Name: "Dead letters", To: presenter.DeadLettersURL("")})
-	case found.OnlyRefused:
+	case found.OnlyRejected:
 		req.Partial = true
-		refused, err := v.api.Rejections(v.Context(), req)
+		rejections, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
 			return p, err
 		}
-		main = presenter.RejectionsOf(v.clock, query, found.Interpretation, refused)
+		main = presenter.NewRejectionsPage(v.clock, query, found.Interpretation, rejections)
 		if found.OnlyDiscarded {
-			main = presenter.DiscardsOf(v.clock, query, found.Interpretation, refused)
+			main = presenter.NewDiscardsPage(v.clock, query, found.Interpretation, rejections)
 		}
 		if req.Cursor != "" {
-			main.Headline = presenter.OlderRecordsHeadline(refused, found.OnlyDiscarded)
+			main.Headline = presenter.OlderRecordsHeadline(rejections, found.OnlyDiscarded)
 		}
 	case len(found.Messages) == 1 && found.Cursor+req.Cursor == "" && isIDQuery(query, found.Messages[0].ID):
-		return page{to: presenter.MessageURL(string(found.Messages[0].ID))}, nil
+		return page{redirectTo: presenter.MessageURL(string(found.Messages[0].ID))}, nil
 	default:
 		main = s.searchResults(v, req, found)
 	}
-	main.Form = presenter.SearchFormOf(query, found.Interpretation, v.limit())
-	p.main = main
+	main.Form = presenter.NewSearchForm(query, found.Interpretation, v.visibleApplications())
+	p.data = main
 	return p, nil
 }
 
 // searchResults presents the messages that a search has found, with partial matches, rejections or suggestions.
 func (s *Server) searchResults(v *pageRequest, req api.SearchRequest, found *api.Search) presenter.SearchPage {
 	operable := slices.ContainsFunc(found.Messages, func(m api.Found) bool { return v.canOperateOn(m.Owner) })
-	main := presenter.SearchPageOf(v.clock, req.Query, found, operable)
+	main := presenter.NewSearchPage(v.clock, req.Query, found, operable)
 	if req.Cursor != "" || found.Cursor != "" {
 		main.SetPosition(req.Query, found, searchPosition(v, req, found))
 	}
@@ -89,11 +89,11 @@ func (s *Server) searchResults(v *pageRequest, req api.SearchRequest, found *api
 	}
 	main.AddPartial(v.clock, req.Query, partial)
 	if req.Limit = maxShownRejections; req.Cursor == "" {
-		refused, err := v.api.Rejections(v.Context(), req)
+		rejections, err := v.api.Rejections(v.Context(), req)
 		if err != nil {
-			refused = &api.Rejections{Missing: []string{"rejected mail: " + err.Error()}}
+			rejections = &api.Rejections{Missing: []string{"rejected mail: " + err.Error()}}
 		}
-		main.AddRejections(v.clock, req.Query, refused)
+		main.AddRejections(v.clock, req.Query, rejections)
 	}
 	if len(found.Messages)+len(main.Partial.Rows)+len(main.Refused.Rows)+len(main.Discarded.Rows) == 0 && found.Cursor+req.Cursor == "" {
 		main.AddSuggestions(s.suggestQueries(v, req.Query, found.Interpretation))
@@ -125,7 +125,7 @@ func (s *Server) messagePage(v *pageRequest) (page, error) {
 		}
 		return page{}, err
 	}
-	m := presenter.MessageOf(v.clock, id, show, v.FormValue("each") != "")
+	m := presenter.NewMessagePage(v.clock, id, show, v.FormValue("each") != "")
 	first, _ := strconv.Atoi(v.FormValue("recipients")) // an invalid offset means the first page
 	m.ListFrom(first)
 	main := struct {
@@ -151,15 +151,15 @@ func (s *Server) messagePage(v *pageRequest) (page, error) {
 	if title == "" {
 		title = string(id)
 	}
-	return page{name: "message", title: presenter.Visible(title), navEntry: "Messages", main: main, live: true}, nil
+	return page{name: "message", title: presenter.RevealHidden(title), navEntry: "Messages", data: main, live: true}, nil
 }
 
 // sitesPage lists the destinations, or redirects to the one named in the form.
 func (s *Server) sitesPage(v *pageRequest) (page, error) {
 	if name := strings.Trim(v.FormValue("name"), " @."); name != "" {
-		return page{to: presenter.SiteURL(mail.Fold(name))}, nil
+		return page{redirectTo: presenter.SiteURL(mail.Fold(name))}, nil
 	}
-	return page{name: "sites", title: "Destinations", navEntry: "Destinations", main: presenter.SitesOf(v.clock, s.allSites(v), s.backlog(v), v.canOperate()), live: true}, nil
+	return page{name: "sites", title: "Destinations", navEntry: "Destinations", data: presenter.NewSitesPage(v.clock, s.allSites(v), s.backlog(v), v.canOperate()), live: true}, nil
 }
 
 // sitePage shows the state of one destination or recipient domain.
@@ -169,16 +169,16 @@ func (s *Server) sitePage(v *pageRequest) (page, error) {
 	k.Nodes, k.Backlog = s.sitesByNode(v, k.Name), s.backlog(v)
 	if _, err := netip.ParseAddr(k.Name); err != nil && !strings.ContainsAny(k.Name, " :") { // it may be a domain
 		k.Term = presenter.Term("to", k.Name)
-		k.Open, k.Latest, k.Outcomes = s.search(v, k.Term+" is:open"), s.search(v, k.Term+" since:1d"), s.outcomes(v, k.Name)
+		k.Queued, k.Latest, k.Outcomes = s.search(v, k.Term+" is:open"), s.search(v, k.Term+" since:1d"), s.outcomes(v, k.Name)
 	}
-	if k.Term == "" || k.IsNextHop() && !hasMessages(k.Open) && !hasMessages(k.Latest) {
+	if k.Term == "" || k.IsNextHop() && !hasMessages(k.Queued) && !hasMessages(k.Latest) {
 		k.UseHost(s.allSites(v))
-		k.Open = s.search(v, k.OpenQuery())
-	} else if hasMessages(k.Open) {
+		k.Queued = s.search(v, k.QueuedQuery())
+	} else if hasMessages(k.Queued) {
 		s.resolveDomainSite(v, &k)
 	}
 	k.Day = s.chart(v, k.ChartRequest(), slowQuery)
-	return page{name: "site", title: presenter.Visible(presenter.SiteName(k.Name)), navEntry: "Destinations", main: presenter.SiteOf(v.clock, &k, v.canOperate()), live: true}, nil
+	return page{name: "site", title: presenter.RevealHidden(presenter.SiteName(k.Name)), navEntry: "Destinations", data: presenter.NewSitePage(v.clock, &k, v.canOperate()), live: true}, nil
 }
 
 // hasMessages reports whether a search is available and has found anything.
@@ -190,5 +190,5 @@ func (s *Server) clusterPage(v *pageRequest) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	return page{name: "cluster", title: "Cluster", navEntry: "Cluster", main: presenter.ClusterOf(v.clock, status, v.canOperate()), live: true}, nil
+	return page{name: "cluster", title: "Cluster", navEntry: "Cluster", data: presenter.NewClusterPage(v.clock, status, v.canOperate()), live: true}, nil
 }

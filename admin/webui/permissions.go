@@ -42,15 +42,15 @@ type audience struct {
 func audienceOf(p api.Permissions) audience {
 	switch {
 	case len(p.Operate) > 0:
-		return audience{p.Role, auth.Operator}
+		return audience{p.Role, auth.RoleOperator}
 	case len(p.View) > 0:
-		return audience{p.Role, auth.Viewer}
+		return audience{p.Role, auth.RoleViewer}
 	}
 	return audience{role: p.Role}
 }
 
-// admits reports whether the audience may request u, which matches the route with the given pattern.
-func (s *Server) admits(a audience, pattern string, u *url.URL) bool {
+// mayRequest reports whether the audience may request u, which matches the route with the given pattern.
+func (s *Server) mayRequest(a audience, pattern string, u *url.URL) bool {
 	required := s.routeRoles[pattern]
 	if (api.Permissions{Role: a.role}).HasRole(required) {
 		return true
@@ -69,7 +69,7 @@ func (s *Server) mayFollow(a audience, link string) bool {
 		return false
 	}
 	_, pattern := s.pages.Handler(&http.Request{Method: http.MethodGet, URL: u})
-	return s.admits(a, pattern, u)
+	return s.mayRequest(a, pattern, u)
 }
 
 // openTemplates parses the templates for an audience, so that its pages have only the links that it may follow.
@@ -86,26 +86,26 @@ func (s *Server) openTemplates(a audience) (*templateSet, error) {
 	return s.templates[a], nil
 }
 
-// limit returns the applications whose mail the user can see, or nil if the user sees all mail.
-func (v *pageRequest) limit() []string {
-	if v.user.HasRole(auth.Viewer) {
+// visibleApplications returns the applications whose mail the user can see, or nil if the user sees all mail.
+func (v *pageRequest) visibleApplications() []string {
+	if v.user.HasRole(auth.RoleViewer) {
 		return nil
 	}
-	return v.user.Applications(auth.Viewer)
+	return v.user.Applications(auth.RoleViewer)
 }
 
 // canOperate reports whether the user is an operator for all mail or for some applications.
 func (v *pageRequest) canOperate() bool {
-	return v.user.HasRole(auth.Operator) || len(v.user.Operate) > 0
+	return v.user.HasRole(auth.RoleOperator) || len(v.user.Operate) > 0
 }
 
 // canOperateOn reports whether the user is an operator for the mail of an application.
 func (v *pageRequest) canOperateOn(application string) bool {
-	return v.user.HasRole(auth.Operator) || slices.Contains(v.user.Operate, application)
+	return v.user.HasRole(auth.RoleOperator) || slices.Contains(v.user.Operate, application)
 }
 
 // roleNames maps the stored value of a role to the name that users see.
-var roleNames = map[string]string{auth.Viewer: "viewer", auth.Operator: "operator", auth.Admin: "admin"}
+var roleNames = map[string]string{auth.RoleViewer: "viewer", auth.RoleOperator: "operator", auth.RoleAdmin: "admin"}
 
 // describeRole returns a user's permissions in words, such as "viewer; operator of shop".
 func describeRole(p api.Permissions) string {
@@ -113,11 +113,11 @@ func describeRole(p api.Permissions) string {
 	if p.Role != "" {
 		parts = append(parts, roleNames[p.Role])
 	}
-	if len(p.Operate) > 0 && !p.HasRole(auth.Operator) {
-		parts = append(parts, "operator of "+strings.Join(p.Applications(auth.Operator), ", "))
+	if len(p.Operate) > 0 && !p.HasRole(auth.RoleOperator) {
+		parts = append(parts, "operator of "+strings.Join(p.Applications(auth.RoleOperator), ", "))
 	}
-	if len(p.View) > 0 && !p.HasRole(auth.Viewer) {
-		parts = append(parts, "viewer of "+strings.Join(api.Permissions{View: p.View}.Applications(auth.Viewer), ", "))
+	if len(p.View) > 0 && !p.HasRole(auth.RoleViewer) {
+		parts = append(parts, "viewer of "+strings.Join(api.Permissions{View: p.View}.Applications(auth.RoleViewer), ", "))
 	}
 	return strings.Join(parts, "; ")
 }

@@ -24,7 +24,7 @@ const unlimitedOnly = "classified"
 // sampleAPI returns an admin API that has one deferred message of the application shop.
 func sampleAPI(p api.Permissions) http.HandlerFunc {
 	now, name := api.Time{Time: time.Now()}, "shop"
-	if p.HasRole(auth.Viewer) {
+	if p.HasRole(auth.RoleViewer) {
 		name = unlimitedOnly
 	}
 	id := one()[0].ID
@@ -50,9 +50,9 @@ func sampleAPI(p api.Permissions) http.HandlerFunc {
 
 // users holds the permissions of the test users, by the name in their certificates.
 var users = map[string]api.Permissions{
-	"admin": {Role: auth.Admin}, "operator": {Role: auth.Operator}, "viewer": {Role: auth.Viewer},
+	"admin": {Role: auth.RoleAdmin}, "operator": {Role: auth.RoleOperator}, "viewer": {Role: auth.RoleViewer},
 	"team viewer": {View: []string{"shop"}}, "team operator": {Operate: []string{"shop"}},
-	"viewer and team operator": {Role: auth.Viewer, Operate: []string{"shop"}},
+	"viewer and team operator": {Role: auth.RoleViewer, Operate: []string{"shop"}},
 	"operator of another team": {View: []string{"shop"}, Operate: []string{"billing"}},
 }
 
@@ -103,7 +103,7 @@ func TestUsersSeeOnlyLinksThatTheyMayFollow(t *testing.T) {
 				}
 			}
 		}
-		operator := users[user].HasRole(auth.Operator)
+		operator := users[user].HasRole(auth.RoleOperator)
 		for to, want := range map[string]bool{
 			message: true, "/charts": true, "/cluster": users[user].Role != "", "/config": user == "admin",
 			"/act/hold?id=" + string(one()[0].ID): operator || strings.HasSuffix(user, "team operator"), "/act/reroute?id=" + string(one()[0].ID): operator,

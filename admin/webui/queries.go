@@ -27,14 +27,14 @@ func (s *Server) overviewData(v *pageRequest) *presenter.OverviewInput {
 	all.Go(func() { k.Held = s.search(v, "is:held") })
 	all.Go(func() { k.Backlog = s.backlog(v) })
 	all.Go(func() { k.Day = s.chart(v, api.ChartRequest{}, slowQuery) })
-	all.Go(func() { k.Live = s.chart(v, api.ChartRequest{Last: api.PeriodLive}, overviewQuery) })
+	all.Go(func() { k.Live = s.chart(v, api.ChartRequest{Period: api.PeriodLive}, overviewQuery) })
 	all.Wait()
 	return k
 }
 
 // prefetchOverview warms the cache for the overview while the browser follows the redirect after a login.
 func (s *Server) prefetchOverview(r *http.Request) {
-	s.overviewData(&pageRequest{Request: r.WithContext(api.WithoutAudit(r.Context())), api: s.o.ClientFor("the view", api.Permissions{Role: auth.Viewer}), prefetch: true})
+	s.overviewData(&pageRequest{Request: r.WithContext(api.WithoutAudit(r.Context())), api: s.o.ClientFor("the view", api.Permissions{Role: auth.RoleViewer}), prefetch: true})
 }
 
 // allSites returns every node's destinations from the cache, or nil if they are not available.
@@ -110,11 +110,11 @@ func firstRoute(show *api.ShowResponse, matches func(address string) bool) (addr
 		return "", nil
 	}
 	for i := range show.Message.Recipients {
-		one := &show.Message.Recipients[i]
-		if len(one.Route) > 0 && matches(one.Address) {
+		recipient := &show.Message.Recipients[i]
+		if len(recipient.Route) > 0 && matches(recipient.Address) {
 			r = new(routeTrace)
-			if json.Unmarshal(one.Route, r) == nil {
-				return one.Address, r
+			if json.Unmarshal(recipient.Route, r) == nil {
+				return recipient.Address, r
 			}
 		}
 	}
@@ -122,19 +122,19 @@ func firstRoute(show *api.ShowResponse, matches func(address string) bool) (addr
 }
 
 // resolveDomainSite finds the destination that a domain's mail is routed to, and puts its state into k.Nodes.
-func (s *Server) resolveDomainSite(v *pageRequest, k *presenter.SiteInput) {
-	hops := k.NextHops()
+func (s *Server) resolveDomainSite(v *pageRequest, input *presenter.SiteInput) {
+	hops := input.NextHops()
 	if len(hops) == 0 { // its mail is held, or it is not among the largest domains
-		show := s.showWithRoutes(v, api.ShowRequest{ID: k.Open.Messages[0].ID})
-		_, r := firstRoute(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(k.Name)) })
+		show := s.showWithRoutes(v, api.ShowRequest{ID: input.Queued.Messages[0].ID})
+		_, r := firstRoute(show, func(a string) bool { return strings.HasSuffix(strings.ToLower(a), "@"+strings.ToLower(input.Name)) })
 		if r == nil || r.Site == "" {
 			return
 		}
 		hops = []string{r.Site}
 	}
-	suspensions := k.Nodes
-	k.Nodes = s.sitesByNode(v, hops[0])
-	k.Nodes.MergeOverrides(suspensions)
+	suspensions := input.Nodes
+	input.Nodes = s.sitesByNode(v, hops[0])
+	input.Nodes.MergeOverrides(suspensions)
 }
 
 // nodesTimeout is how long a page waits for data from other nodes.
@@ -176,36 +176,36 @@ func (s *Server) addRouteFacts(v *pageRequest, m *presenter.Message) {
 		return
 	}
 	m.RouteOf = address
-	m.Route = append(m.Route, presenter.Fact{Label: "Router", Text: presenter.Of(presenter.Untrusted(r.Router))})
+	m.Route = append(m.Route, presenter.Fact{Label: "Router", Text: presenter.NewLine(presenter.Untrusted(r.Router))})
 	var hosts presenter.Line
 	for i, h := range r.Hosts {
 		if i == 4 {
-			hosts = presenter.Of(hosts, ", …")
+			hosts = presenter.NewLine(hosts, ", …")
 			break
 		}
 		if i > 0 {
-			hosts = presenter.Of(hosts, ", then ")
+			hosts = presenter.NewLine(hosts, ", then ")
 		}
-		hosts = presenter.Of(hosts, presenter.Untrusted(h.Name))
+		hosts = presenter.NewLine(hosts, presenter.Untrusted(h.Name))
 		if h.Name != h.Address {
-			hosts = presenter.Of(hosts, " [", presenter.Untrusted(h.Address), "]")
+			hosts = presenter.NewLine(hosts, " [", presenter.Untrusted(h.Address), "]")
 		}
 		if h.Bad != "" {
-			hosts = presenter.Of(hosts, " (failing)")
+			hosts = presenter.NewLine(hosts, " (failing)")
 		}
 	}
 	if len(hosts) > 0 {
 		m.Route = append(m.Route, presenter.Fact{Label: "Hosts", Text: hosts})
 	}
 	if label := tlsPolicyLabels[r.TLS]; label != "" {
-		m.Route = append(m.Route, presenter.Fact{Label: "TLS", Text: presenter.Of(label)})
+		m.Route = append(m.Route, presenter.Fact{Label: "TLS", Text: presenter.NewLine(label)})
 	}
 	if r.Site != "" {
 		site := api.Site{Key: r.Site}
 		for _, h := range r.Hosts {
 			site.Hosts = append(site.Hosts, h.Name)
 		}
-		m.Route = append(m.Route, presenter.Fact{Label: "Destination", Text: presenter.Of(presenter.SiteLink(&site, nil))})
+		m.Route = append(m.Route, presenter.Fact{Label: "Destination", Text: presenter.NewLine(presenter.SiteLink(&site, nil))})
 	}
 }
 

@@ -38,13 +38,13 @@ func (s *Server) top(v *pageRequest, q api.TopRequest) *api.TopResponse {
 	return cachedQuery(s, v, fmt.Sprint("top ", q), statsQuery, func(ctx context.Context) (*api.TopResponse, error) { return v.api.Top(ctx, q) })
 }
 
-// maySeeFigures reports whether the user may see the charts and reports of the named application.
-func (v *pageRequest) maySeeFigures(name string) bool {
+// maySeeStats reports whether the user may see the charts and reports of the named application.
+func (v *pageRequest) maySeeStats(name string) bool {
 	application, err := mail.ParseApplication(name)
-	return v.limit() == nil || (err == nil && slices.Contains(v.limit(), application.String()))
+	return v.visibleApplications() == nil || (err == nil && slices.Contains(v.visibleApplications(), application.String()))
 }
 
-// statsForbiddenPage returns the error page for when maySeeFigures is false.
+// statsForbiddenPage returns the error page for when maySeeStats is false.
 func statsForbiddenPage() page {
 	return problemPage(http.StatusForbidden, "Permission denied", "You can see only the charts and reports of your own applications.")
 }
@@ -56,12 +56,12 @@ func statsUnavailablePage() page {
 
 // chartsPage shows the charts for all mail or for one name.
 func (s *Server) chartsPage(v *pageRequest) (page, error) {
-	q := api.ChartRequest{Of: v.FormValue("of"), Name: v.FormValue("name"), Last: cmp.Or(v.FormValue("last"), "day")}
-	live := q == api.ChartRequest{Last: api.PeriodLive}
-	if !live && !slices.Contains(statsPeriods, q.Last) || (q.Of == "") != (q.Name == "") || q.Of != "" && !slices.Contains(statsKinds, q.Of) {
+	q := api.ChartRequest{Kind: v.FormValue("of"), Name: v.FormValue("name"), Period: cmp.Or(v.FormValue("last"), "day")}
+	live := q == api.ChartRequest{Period: api.PeriodLive}
+	if !live && !slices.Contains(statsPeriods, q.Period) || (q.Kind == "") != (q.Name == "") || q.Kind != "" && !slices.Contains(statsKinds, q.Kind) {
 		return noSuchPage(), nil
 	}
-	if q.Of != "" && !v.maySeeFigures(q.Name) {
+	if q.Kind != "" && !v.maySeeStats(q.Name) {
 		return statsForbiddenPage(), nil
 	}
 	class := statsQuery
@@ -72,29 +72,29 @@ func (s *Server) chartsPage(v *pageRequest) (page, error) {
 	if data == nil {
 		return statsUnavailablePage(), nil
 	}
-	main := presenter.ChartsOf(v.clock, q, data, v.canOperate())
-	if q.Of == "" && v.limit() != nil {
-		main.NameApplications(v.limit(), q.Last)
+	main := presenter.NewChartsPage(v.clock, q, data, v.canOperate())
+	if q.Kind == "" && v.visibleApplications() != nil {
+		main.NameApplications(v.visibleApplications(), q.Period)
 	}
-	return page{name: "charts", title: main.Headline.String(), navEntry: "Charts", main: main, live: true}, nil
+	return page{name: "charts", title: main.Headline.String(), navEntry: "Charts", data: main, live: true}, nil
 }
 
 // sendersPage shows the top senders or destinations.
 func (s *Server) sendersPage(v *pageRequest) (page, error) {
 	by := "sender"
-	if v.limit() != nil {
+	if v.visibleApplications() != nil {
 		by = "application"
 	}
-	q := api.TopRequest{By: cmp.Or(v.FormValue("by"), by), Last: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked}
-	if !slices.Contains(statsKinds, q.By) || !slices.Contains(statsPeriods, q.Last) || !slices.Contains(statsOrders, q.Order) {
+	q := api.TopRequest{GroupBy: cmp.Or(v.FormValue("by"), by), Period: cmp.Or(v.FormValue("last"), "day"), Order: v.FormValue("order"), Limit: maxRanked}
+	if !slices.Contains(statsKinds, q.GroupBy) || !slices.Contains(statsPeriods, q.Period) || !slices.Contains(statsOrders, q.Order) {
 		return noSuchPage(), nil
 	}
 	top := s.top(v, q)
 	if top == nil {
 		return statsUnavailablePage(), nil
 	}
-	main := presenter.TopOf(v.clock, q, top)
-	return page{name: "senders", title: main.Headline.String(), navEntry: "Senders", main: main, live: true}, nil
+	main := presenter.NewTopPage(v.clock, q, top)
+	return page{name: "senders", title: main.Headline.String(), navEntry: "Senders", data: main, live: true}, nil
 }
 
 // auditPage shows the audit log, filtered by day, class and search words.
@@ -114,16 +114,16 @@ func (s *Server) auditPage(v *pageRequest) (page, error) {
 	default:
 		return noSuchPage(), nil
 	}
-	if before, err := time.Parse(presenter.TimeInURL, v.FormValue("before")); err == nil {
+	if before, err := time.Parse(presenter.URLTimeLayout, v.FormValue("before")); err == nil {
 		q.Until = &api.Time{Time: before}
 	}
 	records, err := v.api.Audit(v.Context(), q)
 	if err != nil {
 		return page{}, err
 	}
-	main := presenter.AuditOf(v.clock, day, v.FormValue("class"), q.Query, records)
-	if v.limit() != nil { // a team sees only actions
+	main := presenter.NewAuditPage(v.clock, day, v.FormValue("class"), q.Query, records)
+	if v.visibleApplications() != nil { // a team sees only actions
 		main.Classes = nil
 	}
-	return page{name: "audit", title: "Audit log", navEntry: "Audit", main: main}, nil
+	return page{name: "audit", title: "Audit log", navEntry: "Audit", data: main}, nil
 }

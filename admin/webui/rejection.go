@@ -32,6 +32,6 @@ func (s *Server) rejectionPage(v *pageRequest) (page, error) {
 	main := struct {
 		presenter.Message
 		Actions []presenter.Button
-	}{Message: presenter.RejectionOf(v.clock, &all[i])}
-	return page{name: "message", title: presenter.Visible(main.Headline.String()), navEntry: "Messages", main: main}, nil
+	}{Message: presenter.NewRejectionPage(v.clock, &all[i])}
+	return page{name: "message", title: presenter.RevealHidden(main.Headline.String()), navEntry: "Messages", data: main}, nil
 }

@@ -24,7 +24,7 @@ func loadReport(v *pageRequest) (*api.MonthlyReport, time.Time, page) {
 		if _, err := mail.ParseApplication(name); err != nil {
 			return nil, month, problemPage(http.StatusNotFound, "No such report", toSentence(err.Error()))
 		}
-		if !v.maySeeFigures(name) {
+		if !v.maySeeStats(name) {
 			return nil, month, statsForbiddenPage()
 		}
 		q.Applications = []string{name}
@@ -42,8 +42,8 @@ func (s *Server) reportPage(v *pageRequest) (page, error) {
 	if report == nil {
 		return failure, nil
 	}
-	main := presenter.ReportOf(v.clock, month, v.FormValue("application"), report)
-	return page{name: "report", title: main.Headline.String(), navEntry: "Report", main: main}, nil
+	main := presenter.NewReportPage(v.clock, month, v.FormValue("application"), report)
+	return page{name: "report", title: main.Headline.String(), navEntry: "Report", data: main}, nil
 }
 
 // unsafeInFileName matches the characters that are replaced in the name of a download.

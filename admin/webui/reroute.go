@@ -37,17 +37,17 @@ func (s *Server) previewReroute(v *pageRequest) (page, error) {
 		hosts.Value = strings.Join(before.Hosts, " ")
 	}
 	f := form{
-		Question: presenter.Of("Reroute mail to ", presenter.Untrusted(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), Button: "Reroute mail",
+		Question: presenter.NewLine("Reroute mail to ", presenter.Untrusted(name), "?"), To: v.URL.EscapedPath(), Back: presenter.SiteURL(name), Button: "Reroute mail",
 		Effect: "All mail for this domain is sent through the hosts that you enter, regardless of routers and aliases. This applies to new mail, and to queued mail from its next attempt." + rerouteTLSNote,
 		Fields: []field{hosts, durationField(), reasonField(true)}, AuditNote: auditNotice(v),
 	}
 	if v.FormValue("undo") != "" {
-		f.Question, f.Button = presenter.Of("Restore normal routing for ", presenter.Untrusted(name), "?"), "Restore normal routing"
+		f.Question, f.Button = presenter.NewLine("Restore normal routing for ", presenter.Untrusted(name), "?"), "Restore normal routing"
 		f.Effect = "The routers decide again where this domain’s mail goes. This applies to new mail, and to queued mail from its next attempt."
 		f.Fields = []field{reasonField(true)}
 		f.Hidden = []field{{Name: "undo", Value: "1"}}
 		if before == nil {
-			f = form{Question: presenter.Of("Mail to ", presenter.Untrusted(name), " is not rerouted"), To: f.To, Back: f.Back}
+			f = form{Question: presenter.NewLine("Mail to ", presenter.Untrusted(name), " is not rerouted"), To: f.To, Back: f.Back}
 		}
 	}
 	return s.formPage(v, f, f.Question.String(), "Destinations"), nil
@@ -68,7 +68,7 @@ func (s *Server) submitReroute(v *pageRequest) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	if seen, ok := formOpenedAt(v); ok && other != nil && other.At != nil && other.At.After(seen) {
+	if openedAt, ok := formOpenedAt(v); ok && other != nil && other.At != nil && other.At.After(openedAt) {
 		return page{}, conflictError(other.By + " rerouted this domain after you opened the form (" + other.Reason + ")")
 	}
 	done, err := v.api.RerouteDomain(v.Context(), q)

@@ -28,9 +28,9 @@ func (s *Server) previewResend(v *pageRequest) (page, error) {
 	acceptance := show.History[0].Acceptance // present whenever the content is retained
 	to, hint := presenter.SuggestResend(show)
 	f := form{
-		Question: presenter.Of("Resend this message?"), Effect: "A new message is queued with the same content and sender. This cannot be undone.",
+		Question: presenter.NewLine("Resend this message?"), Effect: "A new message is queued with the same content and sender. This cannot be undone.",
 		To: v.URL.EscapedPath(), Back: presenter.MessageURL(string(id)), Button: "Resend",
-		Facts: []presenter.Fact{{Label: "Subject", Text: presenter.Of(presenter.Untrusted(cmp.Or(acceptance.Subject, "none")))}, {Label: "From", Text: presenter.Of(presenter.Untrusted(acceptance.From))}},
+		Facts: []presenter.Fact{{Label: "Subject", Text: presenter.NewLine(presenter.Untrusted(cmp.Or(acceptance.Subject, "none")))}, {Label: "From", Text: presenter.NewLine(presenter.Untrusted(acceptance.From))}},
 		Fields: []field{
 			{Name: "recipients", Label: "Recipients", Hint: hint + " You can change, add or remove addresses.", Multiline: true, Required: true, Value: strings.Join(to, "\n")},
 			reasonField(true),
@@ -41,7 +41,7 @@ func (s *Server) previewResend(v *pageRequest) (page, error) {
 		f.Facts = append(f.Facts, presenter.Fact{Label: "Already resent", Text: presenter.DescribeResend(v.clock, &show.Resends[i])})
 	}
 	if len(show.Resends) > 0 {
-		f.Question = presenter.Of("This message has already been resent. Resend it again?")
+		f.Question = presenter.NewLine("This message has already been resent. Resend it again?")
 		f.Button = "Resend again"
 	}
 	return s.formPage(v, f, "Resend", "Messages"), nil
@@ -56,14 +56,14 @@ func (s *Server) submitResend(v *pageRequest) (page, error) {
 	case q.Reason == "":
 		return page{}, errNoReason
 	}
-	s.resending.Lock()
-	defer s.resending.Unlock()
-	if seen, ok := formOpenedAt(v); ok {
+	s.resendMu.Lock()
+	defer s.resendMu.Unlock()
+	if openedAt, ok := formOpenedAt(v); ok {
 		show, err := v.api.Show(api.WithoutAudit(v.Context()), api.ShowRequest{ID: q.ID})
 		if err != nil {
 			return page{}, err
 		}
-		if n := len(show.Resends); n > 0 && !show.Resends[n-1].At.Before(seen.Truncate(time.Millisecond)) {
+		if n := len(show.Resends); n > 0 && !show.Resends[n-1].At.Before(openedAt.Truncate(time.Millisecond)) {
 			other := &show.Resends[n-1]
 			return page{}, conflictError(other.By + " resent the message after you opened the form (" + other.Reason + ")")
 		}
@@ -75,5 +75,5 @@ func (s *Server) submitResend(v *pageRequest) (page, error) {
 	if len(resent.Warnings) > 0 {
 		return problemPage(http.StatusOK, "Resent as "+string(resent.ID)+", but not to all recipients", resent.Warnings...), nil
 	}
-	return page{to: presenter.MessageURL(string(resent.ID))}, nil
+	return page{redirectTo: presenter.MessageURL(string(resent.ID))}, nil
 }

@@ -35,26 +35,26 @@ type selection struct {
 	more    bool
 	// unchecked counts the selected messages whose dry run has failed.
 	unchecked int
-	// sending counts the selected messages that have a delivery in progress.
-	sending int
-	// several counts the selected messages that have more than one recipient.
-	several int
+	// inFlight counts the selected messages that have a delivery in progress.
+	inFlight int
+	// multiRecipient counts the selected messages that have more than one recipient.
+	multiRecipient int
 	// missing lists the shards that did not respond, and why.
 	missing []string
 	senders map[string]int
 	first   time.Time
 	last    time.Time
-	one     *api.ShowResponse
+	single  *api.ShowResponse
 }
 
 // selectMessages finds the queued messages that the request's ID or search query names, and that the action changes.
-func selectMessages(v *pageRequest, d messageAction) (m selection, err error) {
+func selectMessages(v *pageRequest, action messageAction) (m selection, err error) {
 	m.senders = map[string]int{}
 	m.skipped = map[string]int{}
-	predicting, cancel := context.WithTimeout(v.Context(), predictionTimeout)
+	predictCtx, cancel := context.WithTimeout(v.Context(), predictionTimeout)
 	defer cancel()
 	if id := v.FormValue("id"); id != "" {
-		err = m.addNamed(predicting, v, d, mail.MessageID(id))
+		err = m.addNamed(predictCtx, v, action, mail.MessageID(id))
 		return m, err
 	}
 	query := v.FormValue("q")
@@ -77,10 +77,10 @@ func selectMessages(v *pageRequest, d messageAction) (m selection, err error) {
 				queued = append(queued, f)
 			}
 		}
-		m.add(predicting, v, d, queued, url.Values{"matching": {query}})
-		for _, one := range found.Missing {
-			if !slices.Contains(m.missing, one) {
-				m.missing = append(m.missing, one)
+		m.add(predictCtx, v, action, queued, url.Values{"matching": {query}})
+		for _, missing := range found.Missing {
+			if !slices.Contains(m.missing, missing) {
+				m.missing = append(m.missing, missing)
 			}
 		}
 		if cursor = found.Cursor; cursor == "" || m.more {
@@ -90,15 +90,15 @@ func selectMessages(v *pageRequest, d messageAction) (m selection, err error) {
 }
 
 // addNamed selects one message by its ID.
-func (m *selection) addNamed(ctx context.Context, v *pageRequest, d messageAction, id mail.MessageID) (err error) {
-	m.one, err = v.api.Show(v.Context(), api.ShowRequest{ID: id})
+func (m *selection) addNamed(ctx context.Context, v *pageRequest, action messageAction, id mail.MessageID) (err error) {
+	m.single, err = v.api.Show(v.Context(), api.ShowRequest{ID: id})
 	if err != nil {
 		return err
 	}
-	if !v.canOperateOn(ownerOf(m.one)) {
+	if !v.canOperateOn(ownerOf(m.single)) {
 		return errNotOperator
 	}
-	queued := m.one.Message
+	queued := m.single.Message
 	if queued == nil {
 		m.skipped[reasonGone]++
 		return nil
@@ -107,7 +107,7 @@ func (m *selection) addNamed(ctx context.Context, v *pageRequest, d messageActio
 	if slices.ContainsFunc(queued.Recipients, func(r api.Recipient) bool { return r.State == "in_flight" }) {
 		f.State = "sending"
 	}
-	m.add(ctx, v, d, []api.Found{f}, nil)
+	m.add(ctx, v, action, []api.Found{f}, nil)
 	return nil
 }
 
@@ -123,16 +123,16 @@ func ownerOf(show *api.ShowResponse) string {
 
 // add selects those of the queued messages, newest first, that a dry run of the action with the given input does not
 // skip.
-func (m *selection) add(ctx context.Context, v *pageRequest, d messageAction, queued []api.Found, input url.Values) {
+func (m *selection) add(ctx context.Context, v *pageRequest, action messageAction, queued []api.Found, input url.Values) {
 	results := make([]api.Result, len(queued))
 	errs := make([]error, len(queued))
-	if !d.needsInput {
+	if !action.needsInput {
 		var workers goroutine.Group
 		for worker := range bulkConcurrency {
 			workers.Go(func() {
 				for i := worker; i < len(queued); i += bulkConcurrency {
 					if errs[i] = ctx.Err(); errs[i] == nil {
-						results[i], errs[i] = d.predict(ctx, v.api, queued[i].ID, input)
+						results[i], errs[i] = action.predict(ctx, v.api, queued[i].ID, input)
 					}
 				}
 			})
@@ -155,10 +155,10 @@ func (m *selection) add(ctx context.Context, v *pageRequest, d messageAction, qu
 		m.ids = append(m.ids, string(f.ID))
 		m.senders[f.From]++
 		if f.State == "sending" {
-			m.sending++
+			m.inFlight++
 		}
 		if f.Recipients > 1 {
-			m.several++
+			m.multiRecipient++
 		}
 		if m.last.IsZero() {
 			m.last = f.At.Time
@@ -169,14 +169,14 @@ func (m *selection) add(ctx context.Context, v *pageRequest, d messageAction, qu
 
 // skipReason returns why a request has not changed a message, or "" if it has. The text omits the message's ID, so
 // that equal reasons are counted together.
-func skipReason(id mail.MessageID, done api.Result, err error) string {
+func skipReason(id mail.MessageID, result api.Result, err error) string {
 	switch {
 	case errors.Is(err, api.ErrNotFound):
 		return reasonGone
 	case err != nil:
 		return strings.ReplaceAll(err.Error(), string(id), "the message")
-	case len(done.Skipped) > 0:
-		return strings.Replace(done.Skipped[0].Reason, "quorumta queue remove", "Remove", 1)
+	case len(result.Skipped) > 0:
+		return strings.Replace(result.Skipped[0].Reason, "quorumta queue remove", "Remove", 1)
 	}
 	return ""
 }
@@ -184,10 +184,10 @@ func skipReason(id mail.MessageID, done api.Result, err error) string {
 // skippedFacts describes the matches that are not selected, and those that were not searched or checked.
 func (m *selection) skippedFacts() (all []presenter.Fact) {
 	if len(m.missing) > 0 {
-		all = append(all, presenter.Fact{Label: "Not searched", Text: presenter.Of(presenter.Untrusted(strings.Join(m.missing, "; ")))})
+		all = append(all, presenter.Fact{Label: "Not searched", Text: presenter.NewLine(presenter.Untrusted(strings.Join(m.missing, "; ")))})
 	}
 	if m.unchecked > 0 {
-		all = append(all, presenter.Fact{Label: "Not checked", Text: presenter.Of(presenter.Messages(uint64(m.unchecked)), ", which the action may skip")})
+		all = append(all, presenter.Fact{Label: "Not checked", Text: presenter.NewLine(presenter.FormatMessageCount(uint64(m.unchecked)), ", which the action may skip")})
 	}
 	for _, line := range describeReasons(m.skipped) {
 		all = append(all, presenter.Fact{Label: "Skipped", Text: line})
@@ -200,7 +200,7 @@ func (m *selection) skippedFacts() (all []presenter.Fact) {
 
 // limitFact says that the given messages exceed maxSelected.
 func limitFact(messages string) presenter.Fact {
-	return presenter.Fact{Label: "Skipped", Text: presenter.Of(messages, ", because one action is limited to ", presenter.Count(maxSelected), ". Repeat the action for the rest")}
+	return presenter.Fact{Label: "Skipped", Text: presenter.NewLine(messages, ", because one action is limited to ", presenter.FormatCount(maxSelected), ". Repeat the action for the rest")}
 }
 
 // confirmedIDs returns the messages that the submitted form lists.
@@ -209,7 +209,7 @@ func confirmedIDs(v *pageRequest) (ids []mail.MessageID, err error) {
 		ids = append(ids, mail.MessageID(id))
 	}
 	if len(ids) == 0 || len(ids) > maxSelected {
-		return nil, errors.New("select between 1 and " + presenter.Count(maxSelected) + " messages")
+		return nil, errors.New("select between 1 and " + presenter.FormatCount(maxSelected) + " messages")
 	}
 	return ids, nil
 }

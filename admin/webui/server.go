@@ -76,18 +76,18 @@ type Server struct {
 	// streams is a semaphore for live update streams.
 	streams chan struct{}
 	// perUser limits the streams of one user.
-	perUser  *clientlimit.Limit
-	cache    queryCache
-	bulkJobs bulkJobs
-	ledger   submissionLog
-	previews previewStore
-	// configTurn is a semaphore for changes of the configuration.
-	configTurn chan struct{}
-	// resending is held while a message is being resent.
-	resending sync.Mutex
+	perUser     *clientlimit.Limit
+	cache       queryCache
+	bulkJobs    bulkJobs
+	submissions submissionLog
+	previews    previewStore
+	// configSlot is a semaphore for changes of the configuration.
+	configSlot chan struct{}
+	// resendMu is held while a message is being resent.
+	resendMu sync.Mutex
 	// lifetime is canceled when Serve returns, which stops background work.
 	lifetime context.Context
-	end      context.CancelFunc
+	cancel   context.CancelFunc
 }
 
 const (
@@ -103,14 +103,14 @@ const (
 func New(o Options) (*Server, error) {
 	s := &Server{
 		o: o, routeRoles: map[string]string{}, templates: map[audience]*templateSet{},
-		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser), configTurn: make(chan struct{}, 1),
-		ledger: submissionLog{byKey: map[string]*submission{}, completeSince: time.Now()},
+		streams: make(chan struct{}, maxStreams), perUser: clientlimit.NewLimit(maxStreamsPerUser), configSlot: make(chan struct{}, 1),
+		submissions: submissionLog{byKey: map[string]*submission{}, completeSince: time.Now()},
 	}
 	var err error
 	if s.assets, err = s.openTemplates(audience{}); err != nil {
 		return nil, err
 	}
-	s.lifetime, s.end = context.WithCancel(context.Background())
+	s.lifetime, s.cancel = context.WithCancel(context.Background())
 	s.pages = s.authenticatedRoutes()
 	return s, nil
 }
@@ -144,20 +144,20 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer stopSync()
 	defer s.cache.shutdown()
 	defer s.bulkJobs.shutdown()
-	defer s.end()
-	ended := make(chan error, 1)
-	go func() { ended <- h.Serve(l) }()
+	defer s.cancel()
+	serveErrs := make(chan error, 1)
+	go func() { serveErrs <- h.Serve(l) }()
 	select {
-	case err := <-ended:
+	case err := <-serveErrs:
 		return fmt.Errorf("cannot serve the web UI: %w", err)
 	case <-ctx.Done():
 	}
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 	defer cancel()
-	if h.Shutdown(closing) != nil {
+	if h.Shutdown(shutdownCtx) != nil {
 		_ = h.Close()
 	}
-	if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
+	if err := <-serveErrs; !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
 	return nil
@@ -210,9 +210,9 @@ func (s *Server) Handler() http.Handler {
 	mux.Handle("POST /resume", limitBody(maxLoginBytes, http.HandlerFunc(s.resumeSession)))
 	mux.HandleFunc("GET /leave", s.logout)
 	mux.Handle("/", limitBody(maxFormBytes, s.pages))
-	own := http.NewCrossOriginProtection()
-	own.AddInsecureBypassPattern("POST /resume") // its token names the only origin that may post it
-	guarded := goroutine.RecoverHandler(func() *slog.Logger { return s.o.Log }, own.Handler(mux))
+	originCheck := http.NewCrossOriginProtection()
+	originCheck.AddInsecureBypassPattern("POST /resume") // its token names the only origin that may post it
+	guarded := goroutine.RecoverHandler(func() *slog.Logger { return s.o.Log }, originCheck.Handler(mux))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", contentSecurityPolicy)
@@ -235,48 +235,48 @@ func (s *Server) authenticatedRoutes() *http.ServeMux {
 	}
 	add := func(pattern, role string, f pageFunc) { handle(pattern, role, s.pageHandler(f)) }
 	action := func(path string, show, submit pageFunc) {
-		add("GET "+path, auth.Operator, show)
-		add("POST "+path, auth.Operator, s.once(show, submit))
+		add("GET "+path, auth.RoleOperator, show)
+		add("POST "+path, auth.RoleOperator, s.idempotentSubmit(show, submit))
 	}
-	add("GET /{$}", auth.Viewer, s.overviewPage)
-	add("GET /messages", auth.Viewer, s.messagesPage)
-	handle("GET /messages.csv", auth.Viewer, s.exportCSV)
-	add("GET /message/{id}", auth.Viewer, s.messagePage)
+	add("GET /{$}", auth.RoleViewer, s.overviewPage)
+	add("GET /messages", auth.RoleViewer, s.messagesPage)
+	handle("GET /messages.csv", auth.RoleViewer, s.exportCSV)
+	add("GET /message/{id}", auth.RoleViewer, s.messagePage)
 	action("/message/{id}/resend", s.previewResend, s.submitResend)
-	add("GET /record/{kind}/{node}/{cursor}", auth.Viewer, s.rejectionPage)
-	add("GET /dead-letters", auth.Viewer, s.deadLettersPage)
+	add("GET /record/{kind}/{node}/{cursor}", auth.RoleViewer, s.rejectionPage)
+	add("GET /dead-letters", auth.RoleViewer, s.deadLettersPage)
 	action("/retained/{action}", s.previewRetainedAction, s.submitRetainedAction)
-	add("GET /charts", auth.Viewer, s.chartsPage)
-	add("GET /report", auth.Viewer, s.reportPage)
-	handle("GET /report.csv", auth.Viewer, s.exportReport)
-	add("GET /senders", auth.Viewer, s.sendersPage)
-	add("GET /clients", auth.Viewer, s.clientsPage)
-	add("GET /audit", auth.Viewer, s.auditPage)
-	add("GET /sites", auth.Viewer, s.sitesPage)
-	add("GET /site/{name}", auth.Viewer, s.sitePage)
-	add("GET /cluster", auth.Viewer, s.clusterPage)
-	add("GET /config", auth.Admin, s.configPage)
-	add("POST /config/try", auth.Admin, s.beginPreview)
-	add("GET /config/try/{id}", auth.Admin, s.previewPage)
-	add("POST /config/try/{id}", auth.Admin, s.pushConfig)
-	add("POST /config/confirm", auth.Admin, s.confirmConfig)
-	add("GET /config/version/{number}", auth.Admin, s.versionPage)
-	add("POST /config/version/{number}", auth.Admin, s.rollBackConfig)
-	add("GET /apps", auth.Viewer, s.appsPage)
-	add("GET /app/{name}", auth.Viewer, s.appPage)
-	add("GET /app/{name}/suppressions", auth.Viewer, s.suppressionsPage)
+	add("GET /charts", auth.RoleViewer, s.chartsPage)
+	add("GET /report", auth.RoleViewer, s.reportPage)
+	handle("GET /report.csv", auth.RoleViewer, s.exportReport)
+	add("GET /senders", auth.RoleViewer, s.sendersPage)
+	add("GET /clients", auth.RoleViewer, s.clientsPage)
+	add("GET /audit", auth.RoleViewer, s.auditPage)
+	add("GET /sites", auth.RoleViewer, s.sitesPage)
+	add("GET /site/{name}", auth.RoleViewer, s.sitePage)
+	add("GET /cluster", auth.RoleViewer, s.clusterPage)
+	add("GET /config", auth.RoleAdmin, s.configPage)
+	add("POST /config/try", auth.RoleAdmin, s.beginPreview)
+	add("GET /config/try/{id}", auth.RoleAdmin, s.previewPage)
+	add("POST /config/try/{id}", auth.RoleAdmin, s.pushConfig)
+	add("POST /config/confirm", auth.RoleAdmin, s.confirmConfig)
+	add("GET /config/version/{number}", auth.RoleAdmin, s.versionPage)
+	add("POST /config/version/{number}", auth.RoleAdmin, s.rollBackConfig)
+	add("GET /apps", auth.RoleViewer, s.appsPage)
+	add("GET /app/{name}", auth.RoleViewer, s.appPage)
+	add("GET /app/{name}/suppressions", auth.RoleViewer, s.suppressionsPage)
 	action("/app/{name}/lift", s.previewUnsuppress, s.submitUnsuppress)
-	add("GET /act", auth.Operator, s.chooseAction)
+	add("GET /act", auth.RoleOperator, s.chooseAction)
 	action("/act/{act}", s.previewAction, s.submitAction)
-	add("GET /done/{node}/{id}", auth.Operator, s.progressPage)
+	add("GET /done/{node}/{id}", auth.RoleOperator, s.progressPage)
 	action("/site/{name}/reroute", s.previewReroute, s.submitReroute)
 	action("/site/{name}/{order}", s.previewSuspension, s.submitSuspension)
 	action("/of/{subject}/{name}/{order}", s.previewSuspension, s.submitSuspension)
-	add("GET /transcripts", auth.Operator, s.capturesPage)
-	add("POST /transcripts", auth.Operator, s.once(s.capturesPage, s.startCapture))
-	add("GET /transcript/{id}", auth.Operator, s.transcriptPage)
-	add("POST /transcript/{id}/stop", auth.Operator, s.once(s.transcriptPage, s.stopCapture))
+	add("GET /transcripts", auth.RoleOperator, s.capturesPage)
+	add("POST /transcripts", auth.RoleOperator, s.idempotentSubmit(s.capturesPage, s.startCapture))
+	add("GET /transcript/{id}", auth.RoleOperator, s.transcriptPage)
+	add("POST /transcript/{id}/stop", auth.RoleOperator, s.idempotentSubmit(s.transcriptPage, s.stopCapture))
 	action("/node/{name}/stop", s.previewStop, s.stopNode)
-	add("/", auth.Viewer, func(*pageRequest) (page, error) { return noSuchPage(), nil })
+	add("/", auth.RoleViewer, func(*pageRequest) (page, error) { return noSuchPage(), nil })
 	return mux
 }

@@ -18,7 +18,7 @@ const storyID mail.MessageID = "06h9agcppr01frnsjry9"
 
 // answering returns a visitor whose node answers each request, given as its procedure and body, with a value.
 func answering(t *testing.T, answer func(request string) any) *visitor {
-	return visiting(t, auth.Admin, func(w http.ResponseWriter, r *http.Request) {
+	return visiting(t, auth.RoleAdmin, func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(answer(strings.TrimPrefix(r.URL.Path, "/v1/") + " " + string(body)))

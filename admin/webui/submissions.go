@@ -46,10 +46,10 @@ type FormResult struct {
 type FormState struct {
 	// Granted is set if the caller is the one to carry out the action.
 	Granted bool `json:"granted,omitempty"`
-	// Forgotten is set if the form is older than the ledger, and Differs if it was submitted with other content.
-	Forgotten bool        `json:"forgotten,omitempty"`
-	Differs   bool        `json:"differs,omitempty"`
-	Result    *FormResult `json:"result,omitempty"`
+	// Expired is set if the form is older than the ledger, and Differs if it was submitted with other content.
+	Expired bool        `json:"forgotten,omitempty"`
+	Differs bool        `json:"differs,omitempty"`
+	Result  *FormResult `json:"result,omitempty"`
 }
 
 // submissionLog remembers which of a node's forms have been submitted, to any node.
@@ -64,14 +64,14 @@ type submissionLog struct {
 
 // submission is a submitted form. It has no result while its action runs.
 type submission struct {
-	key, digest       string
-	claimed, finished time.Time
-	result            *FormResult
+	key, digest           string
+	claimedAt, finishedAt time.Time
+	result                *FormResult
 }
 
 // UpdateForm records a step in the submission of a form that this node has issued.
 func (s *Server) UpdateForm(u FormUpdate) FormState {
-	l := &s.ledger
+	l := &s.submissions
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch e := l.byKey[u.Key]; {
@@ -81,7 +81,7 @@ func (s *Server) UpdateForm(u FormUpdate) FormState {
 		delete(l.byKey, u.Key)
 	case e != nil:
 		e.result = u.Result
-		e.finished = time.Now()
+		e.finishedAt = time.Now()
 	}
 	return FormState{}
 }
@@ -91,20 +91,20 @@ func (l *submissionLog) claimLocked(u FormUpdate, now time.Time) FormState {
 	e := l.byKey[u.Key]
 	hasToken := !u.Issued.IsZero()
 	switch {
-	case e != nil && (hasToken || e.result == nil || now.Sub(e.finished) < repeatWindow):
+	case e != nil && (hasToken || e.result == nil || now.Sub(e.finishedAt) < repeatWindow):
 		return FormState{Differs: e.digest != u.Digest, Result: e.result}
 	case hasToken && u.Issued.Before(l.completeSince):
-		return FormState{Forgotten: true}
+		return FormState{Expired: true}
 	}
 	if len(l.order) == maxSubmissions {
 		oldest := l.order[0]
 		l.order = l.order[1:]
 		if l.byKey[oldest.key] == oldest {
 			delete(l.byKey, oldest.key)
-			l.completeSince = oldest.claimed
+			l.completeSince = oldest.claimedAt
 		}
 	}
-	e = &submission{key: u.Key, digest: u.Digest, claimed: now}
+	e = &submission{key: u.Key, digest: u.Digest, claimedAt: now}
 	l.byKey[u.Key] = e
 	l.order = append(l.order, e)
 	return FormState{Granted: true}

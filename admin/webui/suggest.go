@@ -87,7 +87,7 @@ func (s *Server) recentAddresses(ctx context.Context, v *pageRequest, domain, mo
 
 // recentDomains returns the recipient domains of the last week.
 func (s *Server) recentDomains(ctx context.Context, v *pageRequest) (all []string) {
-	if v.limit() != nil {
+	if v.visibleApplications() != nil {
 		return nil // outcomes are not counted by application
 	}
 	since := api.Time{Time: v.clock.Now.AddDate(0, 0, -7)}

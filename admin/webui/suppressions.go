@@ -44,15 +44,15 @@ func (s *Server) suppressionsPage(v *pageRequest) (page, error) {
 		return page{}, err
 	}
 	app := presenter.AppInput{Application: api.Application{Name: name}}
-	for _, one := range found.Suppressions {
-		app.Suppressions = append(app.Suppressions, one.Suppression)
+	for _, suppression := range found.Suppressions {
+		app.Suppressions = append(app.Suppressions, suppression.Suppression)
 	}
-	main.Rows = presenter.AppOf(v.clock, &app).Suppressions
+	main.Rows = presenter.NewAppPage(v.clock, &app).Suppressions
 	if found.Cursor != "" {
 		main.Links = []presenter.Button{{Name: "Show more", To: main.URL + "?" + url.Values{"q": {main.Query}, "after": {found.Cursor}}.Encode()}}
 	}
 	main.Links = append(main.Links, presenter.Button{Name: "Back", To: presenter.AppURL(name)})
-	return page{name: "suppressions", title: "Suppressed recipients", navEntry: "Apps", main: main}, nil
+	return page{name: "suppressions", title: "Suppressed recipients", navEntry: "Apps", data: main}, nil
 }
 
 // findSuppression returns the filter for the suppression that the request names, and the suppression.
@@ -74,7 +74,7 @@ func (s *Server) previewUnsuppress(v *pageRequest) (page, error) {
 	filter, found, err := findSuppression(v)
 	address := field{Name: "address", Label: "Address", Value: filter.Addresses[0], Required: true}
 	f := form{
-		Question: presenter.Of("Remove a suppression?"), To: v.URL.EscapedPath(), Back: presenter.AppURL(filter.App), Button: "Remove suppression",
+		Question: presenter.NewLine("Remove a suppression?"), To: v.URL.EscapedPath(), Back: presenter.AppURL(filter.App), Button: "Remove suppression",
 		Effect: "Mail from this application is sent to the address again. If its owner has unsubscribed or complained, do this only at their request.",
 		Fields: []field{reasonField(false)}, Destructive: true, AuditNote: auditNotice(v),
 	}
@@ -82,8 +82,8 @@ func (s *Server) previewUnsuppress(v *pageRequest) (page, error) {
 		f.Error = toSentence(err.Error())
 		f.Fields = []field{address, reasonField(false)}
 	} else {
-		f.Question = presenter.Of("Remove the suppression of ", presenter.Untrusted(found.Address), "?")
-		f.Facts = []presenter.Fact{{Label: "Suppressed", Text: presenter.Of(v.clock.At(found.Since.Time), ": ", presenter.Untrusted(found.Reason))}}
+		f.Question = presenter.NewLine("Remove the suppression of ", presenter.Untrusted(found.Address), "?")
+		f.Facts = []presenter.Fact{{Label: "Suppressed", Text: presenter.NewLine(v.clock.At(found.Since.Time), ": ", presenter.Untrusted(found.Reason))}}
 		f.Hidden = []field{address}
 	}
 	return s.formPage(v, f, "Remove a suppression", "Apps"), nil
@@ -95,7 +95,7 @@ func (s *Server) submitUnsuppress(v *pageRequest) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	if seen, ok := formOpenedAt(v); ok && found.Since.After(seen) {
+	if openedAt, ok := formOpenedAt(v); ok && found.Since.After(openedAt) {
 		return page{}, conflictError("the address was suppressed after you opened the form")
 	}
 	done, err := v.api.RemoveSuppressions(v.Context(), api.SuppressionRemoveRequest{SuppressionFilter: filter, Reason: reasonOf(v)})
@@ -105,8 +105,8 @@ func (s *Server) submitUnsuppress(v *pageRequest) (page, error) {
 	if done.Changed == 0 {
 		return page{}, conflictError("the suppression has just been removed")
 	}
-	return page{main: notice{
-		Headline: presenter.Of("Removed the suppression of ", presenter.Untrusted(found.Address)),
+	return page{data: notice{
+		Headline: presenter.NewLine("Removed the suppression of ", presenter.Untrusted(found.Address)),
 		Actions:  []presenter.Button{{Name: "Continue", To: presenter.AppURL(filter.App), Main: true}},
 	}}, nil
 }

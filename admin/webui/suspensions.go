@@ -74,7 +74,7 @@ func (o suspensionTarget) describe() presenter.Line {
 	if o.subject == "site" {
 		o.name = presenter.SiteName(o.name)
 	}
-	return presenter.Of("mail ", cmp.Or(subjectPhrases[o.subject], "to "), presenter.Untrusted(o.name))
+	return presenter.NewLine("mail ", cmp.Or(subjectPhrases[o.subject], "to "), presenter.Untrusted(o.name))
 }
 
 // pageURL returns the path of the page that shows the suspension.
@@ -93,7 +93,7 @@ func (s *Server) previewSuspension(v *pageRequest) (page, error) {
 		return noSuchPage(), nil
 	}
 	f := form{
-		Question: presenter.Of("Suspend ", o.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
+		Question: presenter.NewLine("Suspend ", o.describe(), "?"), Effect: "On all nodes, matching mail is still accepted but stays in the queue. This includes mail that arrives later. No delivery attempts are made.",
 		To: v.URL.EscapedPath(), Back: o.pageURL(), Button: "Suspend " + o.describe().String(),
 		Fields:    []field{durationField(), reasonField(true)},
 		AuditNote: auditNotice(v),
@@ -104,7 +104,7 @@ func (s *Server) previewSuspension(v *pageRequest) (page, error) {
 		}
 	}
 	if resume {
-		f.Question, f.Effect, f.Button = presenter.Of("Resume ", o.describe(), "?"), "Delivery of the queued mail starts immediately.", "Resume "+o.describe().String()
+		f.Question, f.Effect, f.Button = presenter.NewLine("Resume ", o.describe(), "?"), "Delivery of the queued mail starts immediately.", "Resume "+o.describe().String()
 		f.Fields = []field{reasonField(false)}
 	}
 	return s.formPage(v, f, f.Question.String(), "Destinations"), nil
@@ -159,8 +159,8 @@ func (s *Server) suspendedSubjects(v *pageRequest, name string) []string {
 		if sites == nil {
 			continue
 		}
-		for _, one := range sites.Suspensions {
-			found[one.Subject] = found[one.Subject] || strings.EqualFold(one.Name, name)
+		for _, suspension := range sites.Suspensions {
+			found[suspension.Subject] = found[suspension.Subject] || strings.EqualFold(suspension.Name, name)
 		}
 	}
 	both := []string{"domain", "site"}
@@ -171,18 +171,18 @@ func (s *Server) suspendedSubjects(v *pageRequest, name string) []string {
 }
 
 // resultPage redirects to the page next, unless the result has warnings to show first.
-func resultPage(done *api.Result, next string) page {
-	if len(done.Warnings) == 0 {
-		return page{to: next}
+func resultPage(result *api.Result, next string) page {
+	if len(result.Warnings) == 0 {
+		return page{redirectTo: next}
 	}
-	main := notice{Headline: presenter.Of("The change was made, with a warning"), Actions: []presenter.Button{{Name: "Continue", To: next, Main: true}}}
-	if done.Changed == 0 {
-		main.Headline = presenter.Of("Nothing was changed")
+	main := notice{Headline: presenter.NewLine("The change was made, with a warning"), Actions: []presenter.Button{{Name: "Continue", To: next, Main: true}}}
+	if result.Changed == 0 {
+		main.Headline = presenter.NewLine("Nothing was changed")
 	}
-	for _, text := range done.Warnings {
-		main.Notes = append(main.Notes, presenter.Of(presenter.Reported(text)))
+	for _, text := range result.Warnings {
+		main.Notes = append(main.Notes, presenter.NewLine(presenter.DiagnosticText(text)))
 	}
-	return page{main: main}
+	return page{data: main}
 }
 
 // previewStop serves the confirmation page for stopping a node.
@@ -193,19 +193,19 @@ func (s *Server) previewStop(v *pageRequest) (page, error) {
 		return page{}, err
 	}
 	f := form{
-		Question: presenter.Of("Stop ", presenter.Untrusted(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster",
+		Question: presenter.NewLine("Stop ", presenter.Untrusted(name), "?"), To: "/node/" + name + "/stop", Back: "/cluster",
 		Effect:    "The node transfers its shard leadership to other nodes, finishes the work in progress and exits. You cannot start it again from the web UI.",
 		AuditNote: auditNotice(v),
 	}
-	for _, n := range presenter.NodesOf(v.clock, status) {
+	for _, n := range presenter.NodeRows(v.clock, status) {
 		if n.Name == name {
-			f.Facts = []presenter.Fact{{Label: "Safe to stop?", Text: presenter.Of(n.Stop)}, {Label: "Leader of", Text: presenter.Of(n.LeaderOf)}}
+			f.Facts = []presenter.Fact{{Label: "Safe to stop?", Text: presenter.NewLine(n.Stop)}, {Label: "Leader of", Text: presenter.NewLine(n.LeaderOf)}}
 			f.Button, f.Destructive = "Stop "+name, n.Stop != "Yes"
 		}
 	}
 	if f.Button != "" && len(status.Nodes) > 1 && status.StopImpact(name) != "" {
-		f.Question, f.Button = presenter.Of(presenter.Untrusted(name), " cannot be stopped safely"), ""
-		f.Effect, f.AuditNote = "Stopping this node would interrupt mail flow.", presenter.Of("To stop it anyway, run “quorumta cluster drain --force” on the node.")
+		f.Question, f.Button = presenter.NewLine(presenter.Untrusted(name), " cannot be stopped safely"), ""
+		f.Effect, f.AuditNote = "Stopping this node would interrupt mail flow.", presenter.NewLine("To stop it anyway, run “quorumta cluster drain --force” on the node.")
 	} else if f.Button == "" {
 		return problemPage(http.StatusNotFound, "Node not found", "The cluster has no node named "+name+". The Cluster page lists all nodes."), nil
 	}
@@ -217,5 +217,5 @@ func (s *Server) stopNode(v *pageRequest) (page, error) {
 	if err := v.api.Drain(v.Context(), v.PathValue("name"), false); err != nil {
 		return page{}, err
 	}
-	return page{to: "/cluster"}, nil
+	return page{redirectTo: "/cluster"}, nil
 }

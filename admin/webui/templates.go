@@ -65,16 +65,16 @@ type navLink struct {
 // templateSet holds the parsed templates of all pages. It is safe for concurrent use.
 type templateSet struct {
 	pages map[string]*template.Template
-	// stamps holds a content hash for each asset, so that browsers can cache it indefinitely.
-	stamps map[string]string
+	// assetHashes holds a content hash for each asset, so that browsers can cache it indefinitely.
+	assetHashes map[string]string
 }
 
 // assetMediaTypes maps the extensions of static assets to their media types.
 var assetMediaTypes = map[string]string{".css": "text/css; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".svg": "image/svg+xml"}
 
 // parseTemplates parses the embedded templates. The pages omit the links and buttons whose URL may rejects.
-func parseTemplates(may func(url string) bool) (*templateSet, error) {
-	b := &templateSet{pages: map[string]*template.Template{}, stamps: map[string]string{}}
+func parseTemplates(mayFollow func(url string) bool) (*templateSet, error) {
+	b := &templateSet{pages: map[string]*template.Template{}, assetHashes: map[string]string{}}
 	entries, err := embeddedFiles.ReadDir(".")
 	if err != nil {
 		return nil, err
@@ -86,13 +86,13 @@ func parseTemplates(may func(url string) bool) (*templateSet, error) {
 				return nil, err
 			}
 			sum := sha256.Sum256(text)
-			b.stamps[e.Name()] = hex.EncodeToString(sum[:4])
+			b.assetHashes[e.Name()] = hex.EncodeToString(sum[:4])
 		}
 	}
 	common, err := template.New("frame.html").Funcs(template.FuncMap{
-		"line": func(l presenter.Line) template.HTML { return renderLine(l, may) }, "may": may,
-		"visible": presenter.Visible, "name": withBreakOpportunities, "advice": markCommands, "diagnostic": markDiagnostic,
-		"asset": func(name string) string { return "/look/" + name + "?" + b.stamps[name] },
+		"line": func(l presenter.Line) template.HTML { return renderLine(l, mayFollow) }, "may": mayFollow,
+		"visible": presenter.RevealHidden, "name": withBreakOpportunities, "advice": markCommands, "diagnostic": markDiagnostic,
+		"asset": func(name string) string { return "/look/" + name + "?" + b.assetHashes[name] },
 		"stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339) },
 	}).ParseFS(embeddedFiles, "frame.html", "parts.html")
 	if err != nil {
@@ -141,12 +141,12 @@ func (s *templateSet) execute(page, part string, data any) ([]byte, error) {
 // ServeHTTP serves the style sheet, script and icon under /look/.
 func (s *templateSet) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	name := strings.TrimPrefix(r.URL.Path, "/look/")
-	stamp, ok := s.stamps[name]
+	assetHash, ok := s.assetHashes[name]
 	if !ok {
 		http.NotFound(w, r)
 		return
 	}
-	if r.URL.RawQuery == stamp {
+	if r.URL.RawQuery == assetHash {
 		w.Header().Set("Cache-Control", "public, max-age=31536000, immutable")
 	}
 	w.Header().Set("Content-Type", assetMediaTypes[path.Ext(name)])
@@ -161,11 +161,11 @@ var pieceTags = map[presenter.Kind][2]string{
 }
 
 // renderLine renders a line as HTML, escaping all of its text. A link that may rejects becomes plain text.
-func renderLine(l presenter.Line, may func(url string) bool) template.HTML {
+func renderLine(l presenter.Line, mayFollow func(url string) bool) template.HTML {
 	var b strings.Builder
 	for _, p := range l {
 		tag := pieceTags[p.Kind]
-		text := html.EscapeString(presenter.Visible(p.Text))
+		text := html.EscapeString(presenter.RevealHidden(p.Text))
 		if p.Kind != presenter.Plain && p.Kind != presenter.Link && (p.Kind != presenter.Reply || !strings.Contains(p.Text, " ")) {
 			text = string(withBreakOpportunities(p.Text))
 		}
@@ -176,7 +176,7 @@ func renderLine(l presenter.Line, may func(url string) bool) template.HTML {
 			text = string(markDiagnostic(p.Text))
 		}
 		text = tag[0] + text + tag[1]
-		if isLocalLink(p.To) && may(p.To) {
+		if isLocalLink(p.To) && mayFollow(p.To) {
 			text = `<a href="` + html.EscapeString(p.To) + `">` + text + `</a>`
 		}
 		b.WriteString(text)
@@ -199,7 +199,7 @@ func withBreakOpportunities(name string) template.HTML {
 	if address {
 		b.WriteString(`<span dir="ltr">`)
 	}
-	for word := range strings.SplitAfterSeq(presenter.Visible(name), " ") {
+	for word := range strings.SplitAfterSeq(presenter.RevealHidden(name), " ") {
 		long, run := utf8.RuneCountInString(word) > maxUnbrokenRun, 0
 		for _, r := range word {
 			if run++; long && (r == '.' || r == '@' || run > maxUnbrokenRun && r < utf8.RuneSelf) {

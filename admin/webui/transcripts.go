@@ -19,18 +19,18 @@ func (s *Server) capturesPage(v *pageRequest) (page, error) {
 		presenter.Captures
 		Seconds string
 		Hidden  []field
-	}{presenter.CapturesOf(v.clock, list), v.FormValue("seconds"), s.formToken(v)}
+	}{presenter.NewCapturesPage(v.clock, list), v.FormValue("seconds"), s.formToken(v)}
 	main.Kind = v.FormValue("kind")
 	main.Name = v.FormValue("name")
 	main.Error = v.refusal
 	main.AuditNote = auditNotice(v)
-	return page{name: "captures", title: "SMTP transcripts", navEntry: "Senders", main: main}, nil
+	return page{name: "captures", title: "SMTP transcripts", navEntry: "Senders", data: main}, nil
 }
 
 // startCapture starts the capture that the form describes, and redirects to its transcript.
 func (s *Server) startCapture(v *pageRequest) (page, error) {
 	var q api.CaptureRequest
-	q.LifeSeconds, _ = strconv.Atoi(v.FormValue("seconds")) // the API rejects 0
+	q.DurationSeconds, _ = strconv.Atoi(v.FormValue("seconds")) // the API rejects 0
 	switch name := strings.TrimSpace(v.FormValue("name")); v.FormValue("kind") {
 	case "client":
 		q.Client = name
@@ -43,7 +43,7 @@ func (s *Server) startCapture(v *pageRequest) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	return page{to: presenter.TranscriptURL(t.ID)}, nil
+	return page{redirectTo: presenter.TranscriptURL(t.ID)}, nil
 }
 
 // transcriptPage shows the sessions of a capture as they happen.
@@ -56,12 +56,12 @@ func (s *Server) transcriptPage(v *pageRequest) (page, error) {
 		return problemPage(http.StatusNotFound, "This transcript is not available", toSentence(err.Error())), nil
 	}
 	return page{
-		name: "transcript", title: "SMTP transcript", navEntry: "Senders", main: presenter.TranscriptOf(v.clock, t), live: t.Running || v.isLiveUpdate(),
+		name: "transcript", title: "SMTP transcript", navEntry: "Senders", data: presenter.NewTranscriptPage(v.clock, t), live: t.Running || v.isLiveUpdate(),
 	}, nil
 }
 
 // stopCapture ends a capture, and redirects to its transcript.
 func (s *Server) stopCapture(v *pageRequest) (page, error) {
 	_, err := v.api.StopCapture(v.Context(), api.TranscriptRequest{Capture: v.PathValue("id")})
-	return page{to: presenter.TranscriptURL(v.PathValue("id"))}, err
+	return page{redirectTo: presenter.TranscriptURL(v.PathValue("id"))}, err
 }

@@ -63,7 +63,7 @@ func opened(t *testing.T, path string, found ...*api.Search) *httptest.ResponseR
 // getAsAdmin logs in to s and requests a page.
 func getAsAdmin(s *Server, path string) *httptest.ResponseRecorder {
 	in := httptest.NewRecorder()
-	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.Admin), nil))
+	s.Handler().ServeHTTP(in, httptest.NewRequest(http.MethodGet, s.o.Auth.LoginLink("lena", auth.RoleAdmin), nil))
 	r, w := httptest.NewRequest(http.MethodGet, path, nil), httptest.NewRecorder()
 	for _, c := range in.Result().Cookies() {
 		r.AddCookie(c)
@@ -122,7 +122,7 @@ func TestCSVExportOfRejectionsIsExact(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(found)
 	}
 	admin := http.NewServeMux()
-	admin.Handle("/", &node{[]*api.Search{{OnlyRefused: true}}})
+	admin.Handle("/", &node{[]*api.Search{{OnlyRejected: true}}})
 	admin.HandleFunc("/v1/RefusalSearch", rejections)
 	s := server(t, nil)
 	s.o.ClientFor = func(string, api.Permissions) *api.Client { return api.NewInProcessClient(admin) }

@@ -27,14 +27,14 @@ func TestTally(t *testing.T) {
 		{id: "late", started: start, duration: 6 * time.Second},
 		{id: "late and lost", started: start, duration: 6 * time.Second},
 	}
-	got := newTally(sent, map[string]sink.Seen{
+	got := newTally(sent, map[string]sink.Arrival{
 		"once":         {Copies: 1, First: start.Add(7 * time.Second)},
 		"twice":        {Copies: 2, First: start.Add(time.Second)},
 		"reply lost":   {Copies: 1, First: start},
 		"just in time": {Copies: 1, First: start.Add(5 * time.Second)},
 		"late":         {Copies: 1, First: start.Add(6 * time.Second)},
 	}, 5*time.Second)
-	if want := (Tally{Sent: 8, Refused: 4, RefusedPatient: 2, Lost: 2, Duplicated: 1, DelaySeconds: 7}); got != want {
+	if want := (Tally{Sent: 8, Refused: 4, RefusedWithLongTimeout: 2, Lost: 2, Duplicated: 1, DelaySeconds: 7}); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

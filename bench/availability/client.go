@@ -18,9 +18,9 @@ const (
 	sendInterval = 200 * time.Millisecond
 	// replyTimeout is how long the patient client waits for the connection, and for each reply.
 	replyTimeout = 60 * time.Second
-	// impatientTimeout is how long the impatient client waits from connecting to the final reply. It is shorter than
+	// shortClientTimeout is how long the impatient client waits from connecting to the final reply. It is shorter than
 	// an outage, which TCP would otherwise hide by retransmitting.
-	impatientTimeout = 10 * time.Second
+	shortClientTimeout = 10 * time.Second
 )
 
 // expireARPEntries makes a host forget an address within about three seconds of its last answer. A device that seldom
@@ -91,14 +91,14 @@ func (r *relay) connect(ctx context.Context) (*smtp.Client, error) {
 	dialer := net.Dialer{Timeout: replyTimeout, KeepAlive: -1}
 	var conn net.Conn
 	err := r.client.Do(func() (err error) {
-		conn, err = dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(r.holder.floating, 25).String())
+		conn, err = dialer.DialContext(ctx, "tcp", netip.AddrPortFrom(r.addressHolder.floating, 25).String())
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
-	return smtp.NewClient(patientConn{conn}, "")
+	return smtp.NewClient(readTimeoutConn{conn}, "")
 }
 
 // send runs one mail transaction.
@@ -119,11 +119,11 @@ func send(c *smtp.Client, id string) error {
 	return w.Close()
 }
 
-// patientConn is a connection on which each read may take replyTimeout.
-type patientConn struct{ net.Conn }
+// readTimeoutConn is a connection on which each read may take replyTimeout.
+type readTimeoutConn struct{ net.Conn }
 
 // Read implements io.Reader.
-func (c patientConn) Read(p []byte) (int, error) {
+func (c readTimeoutConn) Read(p []byte) (int, error) {
 	if err := c.SetReadDeadline(time.Now().Add(replyTimeout)); err != nil {
 		return 0, err
 	}

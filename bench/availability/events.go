@@ -27,8 +27,8 @@ type event struct {
 	secondSite bool
 	// longTimeout lengthens the impatient client's timeout by the outage.
 	longTimeout bool
-	// overtime is how much longer than the outage the event lasts.
-	overtime time.Duration
+	// extraDuration is how much longer than the outage the event lasts.
+	extraDuration time.Duration
 	// run causes the event, and repairs what can be repaired.
 	run func(context.Context, *relay) error
 }
@@ -44,30 +44,30 @@ var events = []event{
 	{name: "pause", description: "All disks pause", run: pauseDisks, longTimeout: true},
 	{name: "two-paused", description: "Two machines pause", run: pauseFirstSite},
 	{name: "all-paused", description: "All machines pause", run: pauseAllMachines},
-	{name: "reboots", description: "Two reboots overlap", run: rebootFirstSite, overtime: shutdownTime + rebootOffset},
+	{name: "reboots", description: "Two reboots overlap", run: rebootFirstSite, extraDuration: shutdownTime + rebootOffset},
 	{name: "partition", description: "Brief partition", run: partition},
 }
 
-func restart(ctx context.Context, r *relay) error { return r.holder.server.restart(ctx) }
+func restart(ctx context.Context, r *relay) error { return r.addressHolder.server.restart(ctx) }
 
 func kill(ctx context.Context, r *relay) error {
-	if err := r.holder.processes.Kill(); err != nil {
+	if err := r.addressHolder.processes.Kill(); err != nil {
 		return err
 	}
 	if err := timeutil.SleepErr(ctx, r.o.Outage); err != nil {
 		return err
 	}
-	return r.holder.server.start()
+	return r.addressHolder.server.start()
 }
 
 func freeze(ctx context.Context, r *relay) error {
-	signalGroup(r.holder.processes, syscall.SIGSTOP)
-	defer signalGroup(r.holder.processes, syscall.SIGCONT)
+	signalGroup(r.addressHolder.processes, syscall.SIGSTOP)
+	defer signalGroup(r.addressHolder.processes, syscall.SIGCONT)
 	return timeutil.SleepErr(ctx, r.o.Outage)
 }
 
 // destroyDisk takes a machine away for good.
-func destroyDisk(ctx context.Context, r *relay) error { return powerOff(ctx, r.holder) }
+func destroyDisk(ctx context.Context, r *relay) error { return powerOff(ctx, r.addressHolder) }
 
 // pauseDisks blocks writes on all machines, as shared storage does during a controller failover.
 func pauseDisks(ctx context.Context, r *relay) error {
@@ -125,7 +125,7 @@ func partition(ctx context.Context, r *relay) error {
 		}
 	}
 	end := time.Now().Add(r.o.Outage / 2)
-	if err := network.Cut(ctx, ways...); err != nil {
+	if err := network.Partition(ctx, ways...); err != nil {
 		return err
 	}
 	if err := timeutil.SleepErr(ctx, time.Until(end)); err != nil {

@@ -32,12 +32,12 @@ type server interface {
 
 // machine is a simulated host that runs a mail server and keepalived.
 type machine struct {
-	host     *inject.Host
-	dir      string
-	disk     *inject.Disk
-	floating netip.Addr
-	server   server
-	off      bool
+	host       *inject.Host
+	dir        string
+	disk       *inject.Disk
+	floating   netip.Addr
+	server     server
+	poweredOff bool
 	// processes holds those of the mail server, and vrrp those of keepalived.
 	processes, vrrp *measure.Group
 	keepalived      *os.Process
@@ -134,7 +134,7 @@ func signalGroup(group *measure.Group, signal syscall.Signal) {
 
 // powerOff stops the machine without a last packet, and discards its unsynced writes.
 func (m *machine) powerOff(ctx context.Context) error {
-	m.off = true
+	m.poweredOff = true
 	_, err := m.run(ctx, "ip", "link", "set", "eth0", "down")
 	return errors.Join(err, m.disk.Fail(), m.processes.Kill(), m.vrrp.Kill())
 }
@@ -150,6 +150,6 @@ func (m *machine) powerOn(ctx context.Context) error {
 	if _, err := m.run(ctx, "ip", "link", "set", "eth0", "up"); err != nil {
 		return err
 	}
-	m.off = false
+	m.poweredOff = false
 	return errors.Join(m.server.start(), m.startKeepalived())
 }

@@ -30,10 +30,10 @@ type relay struct {
 	machines     []*machine
 	client       *inject.Host
 	hop          *sink.Sink
-	// holder has the address before the event. Its keepalived has been running since checksBegan.
-	holder      *machine
-	checksBegan time.Time
-	tally       Tally
+	// addressHolder has the address before the event. Its keepalived has been running since checksBegan.
+	addressHolder *machine
+	checksBegan   time.Time
+	tally         Tally
 }
 
 func (r *relay) firstSite() []*machine { return r.machines[:len(r.machines)-1] }
@@ -45,20 +45,20 @@ func (r *relay) start(ctx context.Context, e event) error {
 	if err := r.startServers(ctx, r); err != nil {
 		return err
 	}
-	r.holder = r.machines[0]
+	r.addressHolder = r.machines[0]
 	if e.secondSite {
-		r.holder = r.secondSite()
+		r.addressHolder = r.secondSite()
 	}
-	if err := r.holder.startKeepalived(); err != nil {
+	if err := r.addressHolder.startKeepalived(); err != nil {
 		return err
 	}
 	r.checksBegan = time.Now()
-	if err := await(ctx, r.holder.host.Name+" to take the address", func() bool { return r.holder.holdsAddress(ctx) }); err != nil {
+	if err := await(ctx, r.addressHolder.host.Name+" to take the address", func() bool { return r.addressHolder.holdsAddress(ctx) }); err != nil {
 		return err
 	}
 	return concurrently(r.machines, func(m *machine) error {
 		// A power cut must not undo the installation.
-		if err := m.syncDisk(ctx); err != nil || m == r.holder {
+		if err := m.syncDisk(ctx); err != nil || m == r.addressHolder {
 			return err
 		}
 		return m.startKeepalived()
@@ -73,33 +73,33 @@ func (r *relay) measure(ctx context.Context, e event) error {
 	if err := timeutil.SleepErr(ctx, time.Until(start)); err != nil {
 		return err
 	}
-	timeout := impatientTimeout
+	timeout := shortClientTimeout
 	if e.longTimeout {
 		timeout += r.o.Outage
 	}
 	var sent []submission
 	var hopErr error
 	var background sync.WaitGroup
-	background.Go(func() { sent = r.sendFor(ctx, 2*margin+r.o.Outage+e.overtime) })
+	background.Go(func() { sent = r.sendFor(ctx, 2*margin+r.o.Outage+e.extraDuration) })
 	background.Go(func() { hopErr = r.interruptHop(ctx, eventTime) })
-	err := r.cause(ctx, e, eventTime)
+	err := r.runEventAt(ctx, e, eventTime)
 	background.Wait()
 	if err := errors.Join(err, hopErr, r.logRefusals(sent, eventTime, timeout)); err != nil {
 		return err
 	}
 	if sent[0].err != nil {
-		return fmt.Errorf("%s refused mail before the event: %w", r.holder.host.Name, sent[0].err)
+		return fmt.Errorf("%s refused mail before the event: %w", r.addressHolder.host.Name, sent[0].err)
 	}
-	return r.settle(ctx, sent, timeout)
+	return r.waitForDelivery(ctx, sent, timeout)
 }
 
-// cause runs the event at the given time.
-func (r *relay) cause(ctx context.Context, e event, at time.Time) error {
+// runEventAt runs the event at the given time.
+func (r *relay) runEventAt(ctx context.Context, e event, at time.Time) error {
 	if err := timeutil.SleepErr(ctx, time.Until(at)-checkInterval); err != nil {
 		return err
 	}
-	if !r.holder.holdsAddress(ctx) {
-		return fmt.Errorf("%s lost the address before the event; the host may be overloaded", r.holder.host.Name)
+	if !r.addressHolder.holdsAddress(ctx) {
+		return fmt.Errorf("%s lost the address before the event; the host may be overloaded", r.addressHolder.host.Name)
 	}
 	if err := timeutil.SleepErr(ctx, time.Until(at)); err != nil {
 		return err
@@ -134,12 +134,12 @@ func (r *relay) logRefusals(sent []submission, eventTime time.Time, timeout time
 		}
 		log = fmt.Appendf(log, "%+.1f s %s: after %.1f s: %s\n", s.started.Sub(eventTime).Seconds(), s.id, s.duration.Seconds(), outcome)
 	}
-	return os.WriteFile(filepath.Join(r.holder.dir, "refused.log"), log, 0o644)
+	return os.WriteFile(filepath.Join(r.addressHolder.dir, "refused.log"), log, 0o644)
 }
 
-// settle updates r.tally until all mail has arrived and no queue can hold a duplicate, or Options.Settle has passed.
+// waitForDelivery updates r.tally until all mail has arrived and no queue can hold a duplicate, or Options.Settle has passed.
 // It fails rather than count queued mail as lost.
-func (r *relay) settle(ctx context.Context, sent []submission, timeout time.Duration) error {
+func (r *relay) waitForDelivery(ctx context.Context, sent []submission, timeout time.Duration) error {
 	deadline := time.Now().Add(r.o.Settle)
 	for {
 		expired := time.Now().After(deadline)
@@ -147,8 +147,8 @@ func (r *relay) settle(ctx context.Context, sent []submission, timeout time.Dura
 		if err := timeutil.SleepErr(ctx, time.Second); err != nil {
 			return err
 		}
-		arrived := map[string]sink.Seen{}
-		err := r.hop.Each(func(s sink.Seen) error {
+		arrived := map[string]sink.Arrival{}
+		err := r.hop.Each(func(s sink.Arrival) error {
 			arrived[s.ID] = s
 			return nil
 		})
@@ -157,12 +157,12 @@ func (r *relay) settle(ctx context.Context, sent []submission, timeout time.Dura
 			return err
 		}
 		if expired {
-			return fmt.Errorf("%s or its peers still have queued mail after %v; try a longer --settle", r.holder.host.Name, r.o.Settle)
+			return fmt.Errorf("%s or its peers still have queued mail after %v; try a longer --settle", r.addressHolder.host.Name, r.o.Settle)
 		}
 	}
 }
 
 // queuesAreEmpty reports whether no running machine has queued mail.
 func (r *relay) queuesAreEmpty(ctx context.Context) bool {
-	return !slices.ContainsFunc(r.machines, func(m *machine) bool { return !m.off && !m.server.isEmpty(ctx) })
+	return !slices.ContainsFunc(r.machines, func(m *machine) bool { return !m.poweredOff && !m.server.isEmpty(ctx) })
 }

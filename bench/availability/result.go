@@ -20,10 +20,10 @@ type Result struct {
 // Tally counts what became of the messages that were sent to one relay.
 type Tally struct {
 	Sent int `json:"sent"`
-	// Refused counts the messages without a 250 reply for the impatient client, and RefusedPatient those without one
+	// Refused counts the messages without a 250 reply for the impatient client, and RefusedWithLongTimeout those without one
 	// for the client that waits 60 seconds for each reply.
-	Refused        int `json:"refused"`
-	RefusedPatient int `json:"refused_patient"`
+	Refused                int `json:"refused"`
+	RefusedWithLongTimeout int `json:"refused_patient"`
 	// Lost counts the messages with a 250 reply, however late, that did not arrive.
 	Lost int `json:"lost"`
 	// Duplicated counts the messages that arrived more than once.
@@ -36,7 +36,7 @@ type Tally struct {
 func (t *Tally) Add(other Tally) {
 	t.Sent += other.Sent
 	t.Refused += other.Refused
-	t.RefusedPatient += other.RefusedPatient
+	t.RefusedWithLongTimeout += other.RefusedWithLongTimeout
 	t.Lost += other.Lost
 	t.Duplicated += other.Duplicated
 	t.DelaySeconds = max(t.DelaySeconds, other.DelaySeconds)
@@ -45,11 +45,11 @@ func (t *Tally) Add(other Tally) {
 // String implements fmt.Stringer.
 func (t Tally) String() string {
 	return fmt.Sprintf("%d sent, %d refused, %d lost, %d duplicated, longest delay %.1f s; %d refused with a timeout of %.0f s",
-		t.Sent, t.Refused, t.Lost, t.Duplicated, t.DelaySeconds, t.RefusedPatient, replyTimeout.Seconds())
+		t.Sent, t.Refused, t.Lost, t.Duplicated, t.DelaySeconds, t.RefusedWithLongTimeout, replyTimeout.Seconds())
 }
 
 // newTally matches submissions with arrivals, which are keyed by ID. The timeout is the impatient client's.
-func newTally(sent []submission, arrived map[string]sink.Seen, timeout time.Duration) Tally {
+func newTally(sent []submission, arrived map[string]sink.Arrival, timeout time.Duration) Tally {
 	t := Tally{Sent: len(sent)}
 	for _, s := range sent {
 		seen, ok := arrived[s.id]
@@ -57,7 +57,7 @@ func newTally(sent []submission, arrived map[string]sink.Seen, timeout time.Dura
 			t.Refused++
 		}
 		if s.err != nil {
-			t.RefusedPatient++
+			t.RefusedWithLongTimeout++
 		} else if !ok {
 			t.Lost++
 		}

@@ -145,8 +145,8 @@ func concurrently[T any](items []T, f func(T) error) error {
 }
 
 // await polls a condition for up to waitTimeout.
-func await(ctx context.Context, what string, done func() bool) error {
+func await(ctx context.Context, description string, done func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	return harness.WaitFor(ctx, what, 200*time.Millisecond, func() (bool, error) { return done(), nil })
+	return harness.WaitFor(ctx, description, 200*time.Millisecond, func() (bool, error) { return done(), nil })
 }

@@ -61,10 +61,10 @@ type sharingResult struct {
 	// delivery, in ascending order, for those that were delivered.
 	sent   int
 	delays []time.Duration
-	// busy is the fraction of the allowed connection time that was spent in transactions.
-	busy float64
-	// reference marks a measurement to which the targets do not apply.
-	reference bool
+	// utilization is the fraction of the allowed connection time that was spent in transactions.
+	utilization float64
+	// isReference marks a measurement to which the targets do not apply.
+	isReference bool
 }
 
 // percentile returns a percentile of the delays, or false if that message was not delivered.
@@ -79,7 +79,7 @@ func (s sharingResult) percentile(p int) (time.Duration, bool) {
 // meetsTargets reports whether the second application was served promptly and the destination kept busy.
 func (s sharingResult) meetsTargets() bool {
 	p99, delivered := s.percentile(99)
-	return delivered && p99 <= maxSharedDelay && s.busy >= minUtilization
+	return delivered && p99 <= maxSharedDelay && s.utilization >= minUtilization
 }
 
 // printSharing writes a table of the measurements.
@@ -95,7 +95,7 @@ func printSharing(w io.Writer, all []sharingResult) error {
 				fmt.Fprint(t, "still queued\t")
 			}
 		}
-		fmt.Fprintf(t, "%.1f %%\t%v\n", 100*s.busy, s.meetsTargets())
+		fmt.Fprintf(t, "%.1f %%\t%v\n", 100*s.utilization, s.meetsTargets())
 	}
 	fmt.Fprintf(t, "\ntargets: p99 within %v, and the destination at least %.0f %% busy\n", maxSharedDelay, 100*minUtilization)
 	return t.Flush()
@@ -113,7 +113,7 @@ func (c *Command) runApplications(ctx context.Context) error {
 			all = append(all, s)
 		}
 	}
-	if slices.ContainsFunc(all, func(s sharingResult) bool { return !s.reference && !s.meetsTargets() }) {
+	if slices.ContainsFunc(all, func(s sharingResult) bool { return !s.isReference && !s.meetsTargets() }) {
 		err = errors.Join(err, errors.New("a measurement of two applications missed its targets"))
 	}
 	return errors.Join(printSharing(os.Stdout, all), err)
@@ -138,7 +138,7 @@ func clientAt(ip string) func(context.Context, string) (net.Conn, error) {
 func (r *sharedRelay) send(ctx context.Context, o load.Options) (map[string]time.Time, error) {
 	acknowledged := map[string]time.Time{}
 	o.Targets, o.Size = r.targets, 1000
-	o.Record = func(x load.Record) {
+	o.OnRecord = func(x load.Record) {
 		if x.Class == load.Acknowledged {
 			acknowledged[x.ID] = x.At
 		}
@@ -177,14 +177,14 @@ func (r *sharedRelay) measure(ctx context.Context, name string, connections int)
 	})
 	sent, err := r.send(ctx, load.Options{Sessions: nodes, Rate: float64(nodes), Duration: r.Duration, Dial: clientAt(singleClient)})
 	s := sharingResult{name: name, connections: connections, sent: len(sent)}
-	s.busy = time.Duration(r.sink.Stats().Busy-before).Seconds() / time.Since(start).Seconds() / float64(connections)
+	s.utilization = time.Duration(r.sink.Stats().Busy-before).Seconds() / time.Since(start).Seconds() / float64(connections)
 	loads.Wait()
 	r.accepted += int64(len(bulk) + len(sent))
 	grace, cancel := context.WithTimeout(ctx, lateGrace)
 	defer cancel()
 	_ = harness.WaitFor(grace, "the second application's mail", 250*time.Millisecond, func() (bool, error) { // the rest counts as still queued
 		s.delays = s.delays[:0]
-		err := r.sink.Each(func(x sink.Seen) error {
+		err := r.sink.Each(func(x sink.Arrival) error {
 			if at, ok := sent[x.ID]; ok {
 				s.delays = append(s.delays, max(0, x.First.Sub(at)))
 			}

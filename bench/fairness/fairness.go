@@ -40,14 +40,14 @@ type Command struct {
 
 // StarvationReport holds the results.
 type StarvationReport struct {
-	// Alone and Beside are the messages per second to healthy destinations, without and with mail for the dead
+	// BaselineRate and RateWithUnhealthy are the messages per second to healthy destinations, without and with mail for the dead
 	// and slow ones.
-	Alone, Beside float64
-	// Quiet and Busy are the longest times from 250 to delivery of a single message, without and with the
+	BaselineRate, RateWithUnhealthy float64
+	// BaselineDelay and DelayWithMailing are the longest times from 250 to delivery of a single message, without and with the
 	// mailing. Mailed counts the mailing's recipients that had been delivered when the last single message
 	// arrived.
-	Quiet, Busy time.Duration
-	Mailed      int64
+	BaselineDelay, DelayWithMailing time.Duration
+	Mailed                          int64
 }
 
 // The acceptable loss of throughput, and the acceptable extra delay of a single message.
@@ -58,16 +58,16 @@ const (
 
 // OK reports whether throughput loss and extra delay are both within their limits.
 func (r StarvationReport) OK() bool {
-	return r.Beside >= r.Alone*(1-maxThroughputLoss) && r.Busy <= r.Quiet+maxExtraDelay
+	return r.RateWithUnhealthy >= r.BaselineRate*(1-maxThroughputLoss) && r.DelayWithMailing <= r.BaselineDelay+maxExtraDelay
 }
 
 // Print writes a table and the verdict.
 func (r StarvationReport) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "HEALTHY DESTINATIONS\tBASELINE\tWITH A DEAD AND A SLOW ONE\tSLOWDOWN")
-	fmt.Fprintf(t, "messages per second\t%.0f\t%.0f\t%.1f %%\n\n", r.Alone, r.Beside, 100*(1-r.Beside/r.Alone))
+	fmt.Fprintf(t, "messages per second\t%.0f\t%.0f\t%.1f %%\n\n", r.BaselineRate, r.RateWithUnhealthy, 100*(1-r.RateWithUnhealthy/r.BaselineRate))
 	fmt.Fprintln(t, "SINGLE MESSAGES\tBASELINE\tDURING A MAILING\tMAILING DELIVERED")
-	fmt.Fprintf(t, "longest delay\t%v\t%v\t%d\n", r.Quiet.Round(time.Millisecond), r.Busy.Round(time.Millisecond), r.Mailed)
+	fmt.Fprintf(t, "longest delay\t%v\t%v\t%d\n", r.BaselineDelay.Round(time.Millisecond), r.DelayWithMailing.Round(time.Millisecond), r.Mailed)
 	fmt.Fprintf(t, "\nslowdown below %.0f %%, and no message delayed by more than %v: %v\n", 100*maxThroughputLoss, maxExtraDelay, r.OK())
 	return t.Flush()
 }
@@ -166,23 +166,23 @@ func (c *Command) healthyDomains() []string {
 // measureWithUnhealthy measures throughput to the healthy destinations, without and with mail for the dead and
 // slow ones.
 func (c *Command) measureWithUnhealthy(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
-	if _, err = c.rate(ctx, t, c.Messages/10); err != nil { // warm the DNS cache
+	if _, err = c.measureRate(ctx, t, c.Messages/10); err != nil { // warm the DNS cache
 		return err
 	}
-	if r.Alone, err = c.rate(ctx, t, c.Messages); err != nil {
+	if r.BaselineRate, err = c.measureRate(ctx, t, c.Messages); err != nil {
 		return err
 	}
 	unhealthyLoad := load.Options{Sessions: c.Sessions, Count: 2 * c.Beside, Size: 2000, Domains: []string{"dead." + zone, "slow." + zone}}
 	if _, err = t.Load(ctx, unhealthyLoad); err != nil {
 		return err
 	}
-	r.Beside, err = c.rate(ctx, t, c.Messages)
+	r.RateWithUnhealthy, err = c.measureRate(ctx, t, c.Messages)
 	return err
 }
 
-// rate sends count messages to healthy destinations and returns messages per second, from first submission to
+// measureRate sends count messages to healthy destinations and returns messages per second, from first submission to
 // last delivery.
-func (c *Command) rate(ctx context.Context, t *harness.Trial, count int64) (float64, error) {
+func (c *Command) measureRate(ctx context.Context, t *harness.Trial, count int64) (float64, error) {
 	before, start := t.Sink.Stats().Messages, time.Now()
 	if _, err := t.Load(ctx, load.Options{Sessions: c.Sessions, Count: count, Size: 2000, Domains: c.healthyDomains()}); err != nil {
 		return 0, err
@@ -197,7 +197,7 @@ func (c *Command) rate(ctx context.Context, t *harness.Trial, count int64) (floa
 
 // measureWithMailing measures the delay of single messages, without and with a bulk mailing.
 func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *StarvationReport) (err error) {
-	if r.Quiet, err = c.maxSingleDelay(ctx, t); err != nil {
+	if r.BaselineDelay, err = c.maxSingleDelay(ctx, t); err != nil {
 		return err
 	}
 	const each = 500
@@ -209,7 +209,7 @@ func (c *Command) measureWithMailing(ctx context.Context, t *harness.Trial, r *S
 	if _, err = t.Load(ctx, mailing); err != nil {
 		return err
 	}
-	r.Busy, err = c.maxSingleDelay(ctx, t)
+	r.DelayWithMailing, err = c.maxSingleDelay(ctx, t)
 	r.Mailed = t.Sink.Stats().Recipients - before - c.Singles
 	return err
 }
@@ -220,7 +220,7 @@ func (c *Command) maxSingleDelay(ctx context.Context, t *harness.Trial) (time.Du
 	sent := map[string]time.Time{}
 	l, err := t.NewLoad(load.Options{
 		Sessions: 5, Count: c.Singles, Rate: 10, Size: 2000, Domains: c.healthyDomains(), From: "person@bench.example",
-		Record: func(r load.Record) {
+		OnRecord: func(r load.Record) {
 			mu.Lock()
 			defer mu.Unlock()
 			if r.Class == load.Acknowledged {
@@ -237,7 +237,7 @@ func (c *Command) maxSingleDelay(ctx context.Context, t *harness.Trial) (time.Du
 	defer cancel()
 	err = harness.WaitFor(waiting, "delivery of all single messages", 250*time.Millisecond, func() (bool, error) {
 		delays = delays[:0]
-		err := t.Sink.Each(func(s sink.Seen) error {
+		err := t.Sink.Each(func(s sink.Arrival) error {
 			if at, ok := sent[s.ID]; ok {
 				delays = append(delays, s.First.Sub(at))
 			}

@@ -18,10 +18,10 @@ type inboundLimitResult struct {
 	// them.
 	Limit  int64
 	Killed string
-	// Taken and Refused count accepted and deferred messages. Unknown counts those without a final reply,
+	// Accepted and Deferred count accepted and deferred messages. Unknown counts those without a final reply,
 	// which may have counted against the limit.
-	Taken, Refused, Unknown int64
-	Seconds                 float64
+	Accepted, Deferred, Unknown int64
+	Seconds                     float64
 }
 
 // maxOvershoot is the fraction by which an inbound limit may be exceeded. minUsed is the fraction that must be
@@ -30,13 +30,13 @@ const maxOvershoot, minUsed = 0.02, 0.95
 
 // OK reports whether the limit was both enforced and nearly reached.
 func (in inboundLimitResult) OK() bool {
-	return float64(in.Taken) <= float64(in.Limit)*(1+maxOvershoot) && float64(in.Taken+in.Unknown) >= float64(in.Limit)*minUsed
+	return float64(in.Accepted) <= float64(in.Limit)*(1+maxOvershoot) && float64(in.Accepted+in.Unknown) >= float64(in.Limit)*minUsed
 }
 
 // Print writes the result on one line.
 func (in inboundLimitResult) Print(w io.Writer) error {
 	_, err := fmt.Fprintf(w, "%s killed halfway: accepted %d messages against a limit of %d per hour (%+.1f %%), %d unknown, %d refused, in %.1f s; within %.0f %% of the limit: %v\n",
-		in.Killed, in.Taken, in.Limit, 100*(float64(in.Taken)/float64(in.Limit)-1), in.Unknown, in.Refused, in.Seconds, 100*maxOvershoot, in.OK())
+		in.Killed, in.Accepted, in.Limit, 100*(float64(in.Accepted)/float64(in.Limit)-1), in.Unknown, in.Deferred, in.Seconds, 100*maxOvershoot, in.OK())
 	return err
 }
 
@@ -84,7 +84,7 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 	r.Killed = victim.Name
 	var accepted atomic.Int64
 	half := make(chan struct{})
-	l, err := t.NewLoad(load.Options{Sessions: 12, Count: 2 * c.Incoming, Size: 2000, Record: func(x load.Record) {
+	l, err := t.NewLoad(load.Options{Sessions: 12, Count: 2 * c.Incoming, Size: 2000, OnRecord: func(x load.Record) {
 		if x.Class == load.Acknowledged && accepted.Add(1) == c.Incoming/2 {
 			close(half)
 		}
@@ -106,7 +106,7 @@ func (c *LimitsCommand) measureWithKill(ctx context.Context, node int) (r inboun
 	report := l.Run(ctx)
 	stop()
 	<-killed
-	r.Taken, r.Refused, r.Unknown = report.Acknowledged, report.Transient, report.Unknown
+	r.Accepted, r.Deferred, r.Unknown = report.Acknowledged, report.Transient, report.Unknown
 	r.Seconds = time.Since(start).Seconds()
 	return r, ctx.Err()
 }

@@ -36,13 +36,13 @@ type LimitsCommand struct {
 // limitsReport holds the limits and what the next hop observed.
 type limitsReport struct {
 	Connections, PerMinute int
-	// Peak is the maximum number of concurrent connections. Minute is the maximum number of messages in any
+	// PeakConnections is the maximum number of concurrent connections. Minute is the maximum number of messages in any
 	// minute, and Mean the average per minute after the first.
-	Peak   int64
-	Minute int
-	Mean   float64
-	// Moves counts leadership transfers, and Delivered messages.
-	Moves, Delivered int
+	PeakConnections int64
+	Minute          int
+	Mean            float64
+	// LeadershipTransfers counts leadership transfers, and Delivered messages.
+	LeadershipTransfers, Delivered int
 }
 
 // rateTolerance is the tolerance above and below a limit.
@@ -51,7 +51,7 @@ const rateTolerance = 0.05
 // OK reports whether both limits held and the rate was nearly reached. Pacing guarantees that no minute
 // exceeds the limit, which costs about 3% or one message per node.
 func (r limitsReport) OK() bool {
-	return float64(r.Peak) <= float64(r.Connections)*(1+rateTolerance) &&
+	return float64(r.PeakConnections) <= float64(r.Connections)*(1+rateTolerance) &&
 		float64(r.Minute) <= float64(r.PerMinute)*(1+rateTolerance) &&
 		r.Mean >= float64(r.PerMinute)*(1-rateTolerance)
 }
@@ -60,9 +60,9 @@ func (r limitsReport) OK() bool {
 func (r limitsReport) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "LIMIT\tALLOWED\tPEAK\tMEAN")
-	fmt.Fprintf(t, "concurrent connections\t%d\t%d\t\n", r.Connections, r.Peak)
+	fmt.Fprintf(t, "concurrent connections\t%d\t%d\t\n", r.Connections, r.PeakConnections)
 	fmt.Fprintf(t, "messages in any minute\t%d\t%d\t%.1f\n", r.PerMinute, r.Minute, r.Mean)
-	fmt.Fprintf(t, "\nleadership transfers: %d; delivered: %d; within %.0f %% of the limits: %v\n", r.Moves, r.Delivered, 100*rateTolerance, r.OK())
+	fmt.Fprintf(t, "\nleadership transfers: %d; delivered: %d; within %.0f %% of the limits: %v\n", r.LeadershipTransfers, r.Delivered, 100*rateTolerance, r.OK())
 	return t.Flush()
 }
 
@@ -112,12 +112,12 @@ func (c *LimitsCommand) measure(ctx context.Context) (limitsReport, error) {
 			return r, err
 		}
 		if c.transferRandomLeader(ctx, t) {
-			r.Moves++
+			r.LeadershipTransfers++
 		}
 	}
-	r.Peak = t.Sink.Stats().Peak
+	r.PeakConnections = t.Sink.Stats().PeakConnections
 	var times []time.Time
-	err = t.Sink.Each(func(s sink.Seen) error {
+	err = t.Sink.Each(func(s sink.Arrival) error {
 		times = append(times, s.First)
 		return nil
 	})

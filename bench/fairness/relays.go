@@ -38,7 +38,7 @@ func (c *Command) measureCluster(ctx context.Context) (all []sharingResult, err 
 		return nil, err
 	}
 	defer t.Close()
-	r := &sharedRelay{ApplicationFlags: &c.ApplicationFlags, targets: t.Cluster.SMTP(), sink: t.Sink}
+	r := &sharedRelay{ApplicationFlags: &c.ApplicationFlags, targets: t.Cluster.SMTPAddresses(), sink: t.Sink}
 	if err := r.fill(ctx); err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func (c *Command) measureCluster(ctx context.Context) (all []sharingResult, err 
 	if c.Nodes < 3 {
 		return all, nil
 	}
-	victim, err := t.Busiest(ctx)
+	victim, err := t.BusiestNode(ctx)
 	if err != nil {
 		return all, err
 	}
@@ -101,11 +101,11 @@ func (r *sharedRelay) settleAndMeasure(ctx context.Context, name string, connect
 
 // measurePostfix measures one Postfix instance with the last connection limit.
 func (c *Command) measurePostfix(ctx context.Context) (s sharingResult, err error) {
-	rooms, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.Rooms)
 	if err != nil {
 		return s, err
 	}
-	kind, err := throughput.InstallPeer(ctx, rooms, "postfix")
+	kind, err := throughput.InstallPeer(ctx, installRoot, "postfix")
 	if err != nil {
 		return s, err
 	}
@@ -120,7 +120,7 @@ func (c *Command) measurePostfix(ctx context.Context) (s sharingResult, err erro
 	running.Go(func() { _ = hop.Run(sinkCtx) })
 	limits := c.limits()
 	connections := limits[len(limits)-1]
-	postfix, remove, err := withConcurrency(kind, connections).Make("", hop.Address())
+	postfix, remove, err := withConcurrency(kind, connections).Create("", hop.Address())
 	if err != nil {
 		return s, err
 	}
@@ -134,7 +134,7 @@ func (c *Command) measurePostfix(ctx context.Context) (s sharingResult, err erro
 		return s, err
 	}
 	s, err = r.settleAndMeasure(ctx, "postfix", connections)
-	s.reference = true
+	s.isReference = true
 	return s, err
 }
 

@@ -65,19 +65,19 @@ func (c *ZonesCommand) Run(ctx context.Context) error {
 // options translates the flags into zoneOptions.
 func (c *ZonesCommand) options(dir string) zoneOptions {
 	o := zoneOptions{
-		Binary: c.Binary, Dir: filepath.Clean(dir), Lines: inject.LinkShape{Delay: c.Delay, Ordered: true},
+		Binary: c.Binary, Dir: filepath.Clean(dir), Links: inject.LinkShape{Delay: c.Delay, Ordered: true},
 		Config: append([]string{"cluster.shards: 2", "cluster.acknowledge: zones"}, c.Config...),
 		Node:   map[string][]string{"n1": {"cluster.zone: a"}, "n2": {"cluster.zone: b"}, "n3": {"cluster.zone: c"}},
-		Rate:   c.Rate, Share: c.Share, Size: c.Size, Clients: c.Clients, For: c.For, Witness: c.Witness,
-		Say: func(line string) { fmt.Fprintln(os.Stderr, line) },
+		Rate:   c.Rate, Share: c.Share, Size: c.Size, Clients: c.Clients, Duration: c.For, Witness: c.Witness,
+		Logf: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	}
 	switch c.What {
 	case "dies":
-		o.Strike = (*zoneCluster).Kill
+		o.Inject = (*zoneCluster).Kill
 	case "cut":
-		o.Strike, o.Apart = (*zoneCluster).Cut, true
+		o.Inject, o.ClientsPerZone = (*zoneCluster).Partition, true
 	case "rough":
-		o.Lines.Jitter, o.Lines.Loss, o.Lines.Rate = 30*time.Millisecond, 0.01, 10e6/8
+		o.Links.Jitter, o.Links.Loss, o.Links.Rate = 30*time.Millisecond, 0.01, 10e6/8
 	}
 	return o
 }

@@ -38,10 +38,10 @@ func (e election) String() string {
 
 // electionWatcher polls a node for shard leaders and records elections.
 type electionWatcher struct {
-	stop  context.CancelFunc
-	ended chan struct{}
-	last  map[int]harness.ShardStatus
-	seen  []election
+	stop       context.CancelFunc
+	ended      chan struct{}
+	lastShards map[int]harness.ShardStatus
+	observed   []election
 }
 
 // pollInterval is the time between polls. Each poll starts a process.
@@ -50,7 +50,7 @@ const pollInterval = 500 * time.Millisecond
 // watchElections starts polling n for elections.
 func watchElections(ctx context.Context, n *harness.Node) *electionWatcher {
 	ctx, cancel := context.WithCancel(ctx)
-	w := &electionWatcher{stop: cancel, ended: make(chan struct{}), last: map[int]harness.ShardStatus{}}
+	w := &electionWatcher{stop: cancel, ended: make(chan struct{}), lastShards: map[int]harness.ShardStatus{}}
 	go func() {
 		defer close(w.ended)
 		for timeutil.SleepErr(ctx, pollInterval) == nil {
@@ -63,8 +63,8 @@ func watchElections(ctx context.Context, n *harness.Node) *electionWatcher {
 	return w
 }
 
-// end stops polling and returns w. It is idempotent.
-func (w *electionWatcher) end() *electionWatcher {
+// stopPolling stops polling and returns w. It is idempotent.
+func (w *electionWatcher) stopPolling() *electionWatcher {
 	w.stop()
 	<-w.ended
 	return w
@@ -77,30 +77,30 @@ func (w *electionWatcher) observe(shards []harness.ShardStatus, now time.Time) {
 		if s.Leader == "" {
 			continue
 		}
-		before, known := w.last[s.ID]
+		before, known := w.lastShards[s.ID]
 		if known && s.Term > before.Term {
-			w.seen = append(w.seen, election{Shard: s.ID, Term: s.Term, From: before.Leader, To: s.Leader, at: now})
+			w.observed = append(w.observed, election{Shard: s.ID, Term: s.Term, From: before.Leader, To: s.Leader, at: now})
 		}
-		w.last[s.ID] = s
+		w.lastShards[s.ID] = s
 	}
 }
 
 // elections returns the observed elections, with a cause for those that replaced the failed victim or followed
 // a leadership transfer.
-func (w *electionWatcher) elections(injectedAt, healed time.Time, victimDown bool, victim string, moves []leadershipTransfer) []election {
-	for i := range w.seen {
-		e := &w.seen[i]
+func (w *electionWatcher) elections(injectedAt, healed time.Time, victimDown bool, victim string, transfers []leadershipTransfer) []election {
+	for i := range w.observed {
+		e := &w.observed[i]
 		e.Seconds = e.at.Sub(injectedAt).Seconds()
 		switch {
 		case victimDown && e.From == victim && e.at.After(injectedAt) && e.at.Before(healed.Add(steadyDuration)):
 			e.Cause = "the leader was down or partitioned"
-		case slices.ContainsFunc(moves, func(m leadershipTransfer) bool {
+		case slices.ContainsFunc(transfers, func(m leadershipTransfer) bool {
 			return m.Shard == e.Shard && m.To == e.To && e.at.Sub(m.Time).Abs() < transferWindow
 		}):
 			e.Cause = "leadership was transferred"
 		}
 	}
-	return w.seen
+	return w.observed
 }
 
 // transferWindow is the longest time between a leadership transfer and the observation of its new term.

@@ -11,7 +11,7 @@ import (
 func TestElectionsAreAttributedToCauses(t *testing.T) {
 	injectedAt := time.Now()
 	healed := injectedAt.Add(time.Minute)
-	w := &electionWatcher{last: map[int]harness.ShardStatus{}}
+	w := &electionWatcher{lastShards: map[int]harness.ShardStatus{}}
 	for _, s := range []struct {
 		seconds int
 		leader  string
@@ -29,7 +29,7 @@ func TestElectionsAreAttributedToCauses(t *testing.T) {
 			t.Errorf("election %v, want the cause %q", e, want[i])
 		}
 	}
-	if n := (zoneReport{Elections: got}).Groundless(); n != 1 {
+	if n := (zoneReport{Elections: got}).UnexplainedElections(); n != 1 {
 		t.Errorf("Groundless() = %d, want 1", n)
 	}
 }

@@ -16,11 +16,11 @@ func shiftClock(ctx context.Context, r *round, offset time.Duration) error {
 		return err
 	}
 	err = r.injectFault(ctx, func() error { return inject.SetClock(v.PID(), offset) }, v)
-	r.fault.Shards = nil // no failover is expected
+	r.fault.LedShards = nil // no failover is expected
 	if err == nil {
-		err = r.hold(ctx)
+		err = r.waitFaultDuration(ctx)
 	}
-	if !v.Running() {
+	if !v.IsRunning() {
 		return err
 	}
 	return errors.Join(err, inject.SetClock(v.PID(), 0))
@@ -32,9 +32,9 @@ func clockBack(ctx context.Context, r *round) error  { return shiftClock(ctx, r,
 
 // dnsOutage makes the resolver unresponsive for the hold time.
 func dnsOutage(ctx context.Context, r *round) error {
-	r.resolver.Lose()
-	defer r.resolver.Find()
-	return r.hold(ctx)
+	r.resolver.StopResponding()
+	defer r.resolver.ResumeResponding()
+	return r.waitFaultDuration(ctx)
 }
 
 // degradeNextHop puts the next hop in mode m for the hold time.
@@ -42,7 +42,7 @@ func degradeNextHop(ctx context.Context, r *round, m sink.Mode) error {
 	if err := r.setSinkMode(m); err != nil {
 		return err
 	}
-	return errors.Join(r.hold(ctx), r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
+	return errors.Join(r.waitFaultDuration(ctx), r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
 }
 
 // remoteTarpit makes the next hop take five seconds per message.

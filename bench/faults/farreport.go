@@ -17,13 +17,13 @@ import (
 type zoneReport struct {
 	Rate   float64     `json:"rate"`
 	Phases []zonePhase `json:"phases"`
-	// Takeover is the seconds from the fault until another zone first delivered mail of the failed zone. It is
+	// FailoverSeconds is the seconds from the fault until another zone first delivered mail of the failed zone. It is
 	// negative if that did not happen.
-	Takeover float64 `json:"takeover_s"`
-	// Drained is the seconds from the end of the load until all mail was delivered.
-	Drained   float64         `json:"drained_s"`
-	Elections []election      `json:"elections"`
-	Verdict   harness.Verdict `json:"verdict"`
+	FailoverSeconds float64 `json:"takeover_s"`
+	// DrainSeconds is the seconds from the end of the load until all mail was delivered.
+	DrainSeconds float64         `json:"drained_s"`
+	Elections    []election      `json:"elections"`
+	Verdict      harness.Verdict `json:"verdict"`
 	// Differences counts replicas that differ from the others of their shard.
 	Differences int `json:"differences"`
 
@@ -101,7 +101,7 @@ func summarizePhase(g clientGroup, name string, from, to time.Time) zonePhase {
 		if r.At.Before(from) || !r.At.Before(to) {
 			continue
 		}
-		ms := float64(r.TookMicros) / 1000
+		ms := float64(r.LatencyMicros) / 1000
 		switch r.Class {
 		case load.Acknowledged:
 			p.Acknowledged++
@@ -110,7 +110,7 @@ func summarizePhase(g clientGroup, name string, from, to time.Time) zonePhase {
 		case load.Transient:
 			p.Refused++
 			p.Replies[fmt.Sprintf("%s: %d %s", r.Stage, r.Code, r.Reply)]++
-			if r.Sent.IsZero() || r.Sent.Sub(from) > partitionDetectionTime {
+			if r.SentAt.IsZero() || r.SentAt.Sub(from) > partitionDetectionTime {
 				refused = append(refused, ms)
 			}
 		default:
@@ -136,15 +136,15 @@ func percentile(values []float64, hundredths int) float64 {
 func (r *zoneReport) judge(ctx context.Context, t *harness.Trial) (err error) {
 	queryCtx, cancel := context.WithTimeout(ctx, zoneQueryTimeout)
 	defer cancel()
-	if r.Differences, err = t.Differences(queryCtx); err != nil {
+	if r.Differences, err = t.CountDivergentReplicas(queryCtx); err != nil {
 		return err
 	}
 	r.Verdict, err = t.Judge(queryCtx)
 	return err
 }
 
-// Groundless returns the number of elections without a known cause.
-func (r zoneReport) Groundless() int {
+// UnexplainedElections returns the number of elections without a known cause.
+func (r zoneReport) UnexplainedElections() int {
 	n := 0
 	for _, e := range r.Elections {
 		if e.Cause == "" {
@@ -155,7 +155,9 @@ func (r zoneReport) Groundless() int {
 }
 
 // OK reports whether the delivery guarantees held, the replicas agree, and every election has a cause.
-func (r zoneReport) OK() bool { return r.Verdict.OK() && r.Differences == 0 && r.Groundless() == 0 }
+func (r zoneReport) OK() bool {
+	return r.Verdict.OK() && r.Differences == 0 && r.UnexplainedElections() == 0
+}
 
 // Print writes tables and the verdict.
 func (r zoneReport) Print(w io.Writer) error {
@@ -177,6 +179,6 @@ func (r zoneReport) Print(w io.Writer) error {
 		fmt.Fprintln(w, e)
 	}
 	fmt.Fprintf(w, "failover after %.2f s, all mail delivered %.1f s after the load ended, %d replicas differ, %d unexplained elections\n",
-		r.Takeover, r.Drained, r.Differences, r.Groundless())
+		r.FailoverSeconds, r.DrainSeconds, r.Differences, r.UnexplainedElections())
 	return r.Verdict.Print(w)
 }

@@ -17,9 +17,9 @@ func PrintWANResults(w io.Writer, medians []throughput.Result, delays map[string
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "cell\tone-way delay\trounds\taccept/s\trelay/s\tvs. nearest\tdot p50 ms\tround trips\tp99\tround trips\tCPU ms\tundelivered\tduplicates\trefused\t")
 	for len(medians) > 0 {
-		cell := medians[0].Cell
+		workload := medians[0].Workload
 		n := 1
-		for n < len(medians) && medians[n].Cell == cell {
+		for n < len(medians) && medians[n].Workload == workload {
 			n++
 		}
 		of := slices.Clone(medians[:n])
@@ -27,7 +27,7 @@ func PrintWANResults(w io.Writer, medians []throughput.Result, delays map[string
 		slices.SortFunc(of, func(a, b throughput.Result) int { return cmp.Compare(delays[a.Subject], delays[b.Subject]) })
 		for _, r := range of {
 			trip := 2 * delays[r.Subject]
-			fmt.Fprintf(t, "%s\t%s\t%d\t%.0f\t%.0f\t%.0f %%\t%.1f\t%s\t%.1f\t%s\t%.2f\t%d\t%d\t%d\t\n", cell, r.Subject, r.Round, r.AcceptRate, r.RelayRate,
+			fmt.Fprintf(t, "%s\t%s\t%d\t%.0f\t%.0f\t%.0f %%\t%.1f\t%s\t%.1f\t%s\t%.2f\t%d\t%d\t%d\t\n", workload, r.Subject, r.Round, r.AcceptRate, r.RelayRate,
 				100*r.RelayRate/of[0].RelayRate, r.Latency.P50, formatRoundTrips(r.Latency.P50, trip), r.Latency.P99, formatRoundTrips(r.Latency.P99, trip),
 				r.CPU(), r.Accepted-r.Delivered, r.Copies, r.Refused)
 		}

@@ -13,13 +13,13 @@ func TestLongestWait(t *testing.T) {
 	at := func(second int64) time.Time { return time.Unix(second, 0) }
 	f := nodeFailure{Victims: []*harness.Node{{SMTP: "victim"}}, At: at(100)}
 	records := []load.Record{
-		{First: "other", Began: at(90), At: at(99)},
-		{First: "other", Began: at(99), At: at(102)},
-		{First: "victim", Began: at(101), At: at(108)},
-		{First: "other", Began: at(111), At: at(119)},
+		{FirstTarget: "other", StartedAt: at(90), At: at(99)},
+		{FirstTarget: "other", StartedAt: at(99), At: at(102)},
+		{FirstTarget: "victim", StartedAt: at(101), At: at(108)},
+		{FirstTarget: "other", StartedAt: at(111), At: at(119)},
 		{At: at(105)},
 	}
-	if got := f.LongestWait(records, at(110)); got != 3 {
+	if got := f.LongestWaitSeconds(records, at(110)); got != 3 {
 		t.Errorf("LongestWait() = %v, want 3", got)
 	}
 }

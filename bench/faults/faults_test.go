@@ -14,7 +14,7 @@ import (
 
 func TestKillLeaderRoundPasses(t *testing.T) {
 	report, err := Run(t.Context(), Options{
-		Binary: testenv.Binary(t), Dir: t.TempDir(), Faults: []string{"kill-leader"}, Seed: 1, For: 5 * time.Second, Rate: 20, Plain: true,
+		Binary: testenv.Binary(t), Dir: t.TempDir(), Faults: []string{"kill-leader"}, Seed: 1, Duration: 5 * time.Second, Rate: 20, LoopbackOnly: true,
 	}, func(line string) { t.Log(line) })
 	if err != nil {
 		t.Fatal(err)
@@ -66,12 +66,12 @@ func TestUnknownFaultIsRejected(t *testing.T) {
 }
 
 func TestPlainTestbedSkipsUnsupportedFaults(t *testing.T) {
-	report, err := Run(t.Context(), Options{Faults: []string{"cut-off", "disk-full"}, Plain: true}, func(string) {})
+	report, err := Run(t.Context(), Options{Faults: []string{"cut-off", "disk-full"}, LoopbackOnly: true}, func(string) {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range report.Results {
-		if r.Skipped == "" {
+		if r.SkipReason == "" {
 			t.Errorf("%s ran on a plain testbed, want it skipped", r.Fault)
 		}
 	}
@@ -83,7 +83,7 @@ func TestPlainTestbedSkipsUnsupportedFaults(t *testing.T) {
 func TestRunStopsWhenCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Run(ctx, Options{Plain: true}, func(string) {}); !errors.Is(err, context.Canceled) {
+	if _, err := Run(ctx, Options{LoopbackOnly: true}, func(string) {}); !errors.Is(err, context.Canceled) {
 		t.Errorf("Run with a canceled context = %v, want context.Canceled", err)
 	}
 }
@@ -93,7 +93,7 @@ func TestResultIsOKOnlyIfGuaranteesHeld(t *testing.T) {
 		"lost":        {Outcome: Outcome{Lost: 1}},
 		"5xx":         {Outcome: Outcome{Permanent: 1}},
 		"unexpected":  {Outcome: Outcome{Unexpected: 1}},
-		"copies":      {Outcome: Outcome{OutsideDoubt: 1}},
+		"copies":      {Outcome: Outcome{UnexplainedDuplicates: 1}},
 		"differences": {Differences: 1},
 		"problem":     {Problem: "no leader"},
 	}
@@ -102,7 +102,7 @@ func TestResultIsOKOnlyIfGuaranteesHeld(t *testing.T) {
 			t.Errorf("%s: OK() = true, want false", desc)
 		}
 	}
-	if !(Result{Outcome: Outcome{Transient: 5, Unknown: 5, SecondCopies: 5, InDoubt: 5}}).OK() {
+	if !(Result{Outcome: Outcome{Transient: 5, Unknown: 5, Duplicates: 5, InDoubt: 5}}).OK() {
 		t.Error("OK() = false with only deferrals and in-doubt duplicates, want true")
 	}
 }

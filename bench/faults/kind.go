@@ -34,8 +34,8 @@ func NewWAN(ctx context.Context, nodes int) (*WAN, error) {
 // Close removes the namespaces.
 func (s *WAN) Close() error { return s.lab.Close() }
 
-// Hop returns a listen address for the next hop, with port 0.
-func (s *WAN) Hop() string { return netip.AddrPortFrom(s.lab.Gateway, 0).String() }
+// HopAddress returns a listen address for the next hop, with port 0.
+func (s *WAN) HopAddress() string { return netip.AddrPortFrom(s.lab.Gateway, 0).String() }
 
 // hosts returns the IP addresses of the namespaces.
 func (s *WAN) hosts() []string {
@@ -58,7 +58,7 @@ func (s *WAN) launch(node string, cmd *exec.Cmd) error {
 
 // Kind returns a subject for a cluster on the site, with the given link properties between its nodes. Only one
 // may run at a time.
-func (s *WAN) Kind(name string, lines inject.LinkShape, o harness.QuorumtaOptions) harness.SubjectKind {
+func (s *WAN) Kind(name string, shape inject.LinkShape, o harness.QuorumtaOptions) harness.SubjectKind {
 	o.Hosts, o.Trust, o.Launch = s.hosts(), s.lab.Network.String(), s.launch
 	edit := o.Edit
 	o.Edit = func(node string, config []byte) []byte {
@@ -68,24 +68,24 @@ func (s *WAN) Kind(name string, lines inject.LinkShape, o harness.QuorumtaOption
 		}
 		return config
 	}
-	return harness.SubjectKind{Name: name, Durable: fmt.Sprintf("synced on %d of %d", o.Nodes/2+1, o.Nodes),
+	return harness.SubjectKind{Name: name, Durability: fmt.Sprintf("synced on %d of %d", o.Nodes/2+1, o.Nodes),
 		New: func(p harness.SubjectEnv) (harness.Subject, error) {
 			c, err := harness.NewClusterSubject(p, o)
-			return &wanCluster{ClusterSubject: c, site: s, shape: lines}, err
+			return &wanCluster{ClusterSubject: c, wan: s, shape: shape}, err
 		}}
 }
 
 // wanCluster is a harness.ClusterSubject with shaped links between its nodes.
 type wanCluster struct {
 	*harness.ClusterSubject
-	site    *WAN
+	wan     *WAN
 	shape   inject.LinkShape
 	unshape func() error // unshape removes the shaping; nil while there is none
 }
 
 // Start implements harness.Subject. It shapes the links before starting the nodes.
 func (c *wanCluster) Start(ctx context.Context) (err error) {
-	if c.unshape, err = c.site.lab.Shape(ctx, c.shape); err != nil {
+	if c.unshape, err = c.wan.lab.Shape(ctx, c.shape); err != nil {
 		return err
 	}
 	return c.ClusterSubject.Start(ctx)

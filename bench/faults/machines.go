@@ -20,7 +20,7 @@ import (
 // memberMoves stops a node and restarts it at a new address without notifying the others.
 func memberMoves(ctx context.Context, r *round) error {
 	m := r.pickMembers(1)[0]
-	r.victim = append(r.victim, m.Name)
+	r.victimNames = append(r.victimNames, m.Name)
 	if err := m.Stop(ctx); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func memberMoves(ctx context.Context, r *round) error {
 	if err != nil {
 		return err
 	}
-	return r.wait(ctx, r.o.hold()/2)
+	return r.wait(ctx, r.o.faultDuration()/2)
 }
 
 // memberReplaced destroys a leader and joins a new machine under its name.
@@ -72,15 +72,15 @@ func (tb *testbed) destroy(m *member) error {
 	m.Kill()
 	tb.trial.Cluster.Forget(m.Node)
 	tb.members = slices.DeleteFunc(tb.members, func(other *member) bool { return other == m })
-	tb.former = append(tb.former, m)
+	tb.formerMembers = append(tb.formerMembers, m)
 	if err := os.RemoveAll(tb.dataDir(m)); err != nil {
 		return err
 	}
 	dir := filepath.Dir(m.Config)
-	lostDir := dir + ".lost" + strconv.Itoa(len(tb.former))
+	lostDir := dir + ".lost" + strconv.Itoa(len(tb.formerMembers))
 	log := filepath.Join(lostDir, filepath.Base(m.LogFile))
-	tb.logRead[log] = tb.logRead[m.LogFile]
-	delete(tb.logRead, m.LogFile)
+	tb.logBytesRead[log] = tb.logBytesRead[m.LogFile]
+	delete(tb.logBytesRead, m.LogFile)
 	m.LogFile = log
 	return os.Rename(dir, lostDir)
 }
@@ -90,7 +90,7 @@ func (r *round) buildBacklog(ctx context.Context) error {
 	if err := r.setSinkMode(sink.Mode{Action: sink.Refuse}); err != nil {
 		return err
 	}
-	return r.wait(ctx, r.o.hold()/2)
+	return r.wait(ctx, r.o.faultDuration()/2)
 }
 
 // release brings the next hop back and releases the restored or recovered mail.
@@ -127,7 +127,7 @@ func restore(ctx context.Context, r *round) error {
 			hosts = append(hosts, m.host.Address.String())
 		}
 	}
-	c, err := r.trial.Cluster.Anew(ctx, filepath.Join(r.dir, "restored"), hosts)
+	c, err := r.trial.Cluster.Recreate(ctx, filepath.Join(r.dir, "restored"), hosts)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func restore(ctx context.Context, r *round) error {
 	if err := c.Start(ctx); err != nil {
 		return err
 	}
-	if err := r.trial.WaitLed(ctx); err != nil {
+	if err := r.trial.WaitBalanced(ctx); err != nil {
 		return err
 	}
 	return r.release(ctx)
@@ -157,12 +157,12 @@ func recoverFromOne(ctx context.Context, r *round) error {
 	spare := len(r.members) - r.majority()
 	for _, lost := range [][]*member{others[:spare], others[spare:]} {
 		for _, m := range lost {
-			r.victim = append(r.victim, m.Name)
+			r.victimNames = append(r.victimNames, m.Name)
 			if err := r.destroy(m); err != nil {
 				return err
 			}
 		}
-		if err := r.wait(ctx, r.o.hold()/2); err != nil {
+		if err := r.wait(ctx, r.o.faultDuration()/2); err != nil {
 			return err
 		}
 	}

@@ -17,17 +17,17 @@ func WriteMarkdown(w io.Writer, reports ...Report) error {
 	all := SummaryRow{Fault: "all"}
 	for _, r := range Summarize(reports...) {
 		text = append(text, fmt.Sprintf("| `%s` | %s | %s | %s | %s | %s |", r.Fault, Description(r.Fault), r.counts(),
-			r.Gap.join(r.Gap.Median, r.Gap.Worst), r.Takeover.join(r.Takeover.Median, r.Takeover.P99, r.Takeover.Worst),
+			r.Gap.join(r.Gap.Median, r.Gap.Worst), r.Failover.join(r.Failover.Median, r.Failover.P99, r.Failover.Worst),
 			r.Wait.join(r.Wait.Median, r.Wait.Worst)))
 		all.add(r)
 	}
 	text = append(text, fmt.Sprintf("| **all** | | %s | | | |", all.counts()))
-	if all.NotOK > 0 {
+	if all.FailedRounds > 0 {
 		text = append(text, "")
 	}
 	for _, report := range reports {
 		for _, r := range report.Results {
-			if !r.OK() && r.Skipped == "" {
+			if !r.OK() && r.SkipReason == "" {
 				text = append(text, fmt.Sprintf("- seed %d, `%s`: %s", report.Seed, r.Fault, describeFailure(r)))
 			}
 		}
@@ -43,7 +43,7 @@ func markdownHeading(reports []Report) string {
 		nodes = append(nodes, strconv.Itoa(r.Nodes))
 		seeds = append(seeds, strconv.FormatUint(r.Seed, 10))
 		rates = append(rates, fmt.Sprint(r.Rate))
-		lengths = append(lengths, fmt.Sprint(r.For))
+		lengths = append(lengths, fmt.Sprint(r.RoundSeconds))
 	}
 	once := func(words []string) string {
 		var out []string
@@ -60,22 +60,22 @@ func markdownHeading(reports []Report) string {
 // add adds the counters of another row.
 func (r *SummaryRow) add(o SummaryRow) {
 	r.Rounds += o.Rounds
-	r.NotOK += o.NotOK
+	r.FailedRounds += o.FailedRounds
 	r.Acknowledged += o.Acknowledged
 	r.Lost += o.Lost
 	r.Transient += o.Transient
 	r.Permanent += o.Permanent
 	r.Unknown += o.Unknown
-	r.SecondCopies += o.SecondCopies
-	r.OutsideDoubt += o.OutsideDoubt
+	r.Duplicates += o.Duplicates
+	r.UnexplainedDuplicates += o.UnexplainedDuplicates
 	r.Differences += o.Differences
 }
 
 // counts returns the row's counters as WriteMarkdown table cells.
 func (r SummaryRow) counts() string {
 	var cells []string
-	for _, n := range []int64{int64(r.Rounds), int64(r.NotOK), r.Acknowledged, r.Lost, r.Transient, r.Permanent,
-		r.Unknown, r.SecondCopies, r.OutsideDoubt, int64(r.Differences)} {
+	for _, n := range []int64{int64(r.Rounds), int64(r.FailedRounds), r.Acknowledged, r.Lost, r.Transient, r.Permanent,
+		r.Unknown, r.Duplicates, r.UnexplainedDuplicates, int64(r.Differences)} {
 		cells = append(cells, formatThousands(n))
 	}
 	return strings.Join(cells, " | ")
@@ -102,7 +102,7 @@ func describeFailure(r Result) string {
 		}
 	}
 	if len(words) == 0 {
-		return fmt.Sprintf("lost %d, 5xx %d, unexpected %d, duplicates not in doubt %d, differences %d", r.Lost, r.Permanent, r.Unexpected, r.OutsideDoubt, r.Differences)
+		return fmt.Sprintf("lost %d, 5xx %d, unexpected %d, duplicates not in doubt %d, differences %d", r.Lost, r.Permanent, r.Unexpected, r.UnexplainedDuplicates, r.Differences)
 	}
 	return strings.ReplaceAll(strings.Join(words, "; "), "\n", "; ")
 }

@@ -23,11 +23,11 @@ func memberJoins(ctx context.Context, r *round) error {
 	if err != nil {
 		return err
 	}
-	r.victim = append(r.victim, m.Name)
+	r.victimNames = append(r.victimNames, m.Name)
 	if err := r.waitVoter(ctx, m.Name); err != nil {
 		return err
 	}
-	if err := r.wait(ctx, r.o.hold()/2); err != nil {
+	if err := r.wait(ctx, r.o.faultDuration()/2); err != nil {
 		return err
 	}
 	return r.leave(ctx, m)
@@ -35,7 +35,7 @@ func memberJoins(ctx context.Context, r *round) error {
 
 // join adds a new member and waits until it is ready.
 func (tb *testbed) join(ctx context.Context) (*member, error) {
-	return tb.joinAs(ctx, "n"+strconv.Itoa(len(tb.members)+len(tb.former)+1))
+	return tb.joinAs(ctx, "n"+strconv.Itoa(len(tb.members)+len(tb.formerMembers)+1))
 }
 
 // newHost gives a member a new network namespace.
@@ -81,7 +81,7 @@ func (tb *testbed) leave(ctx context.Context, m *member) error {
 		return err
 	}
 	tb.members = slices.DeleteFunc(tb.members, func(other *member) bool { return other == m })
-	tb.former = append(tb.former, m)
+	tb.formerMembers = append(tb.formerMembers, m)
 	return nil
 }
 
@@ -90,7 +90,7 @@ func (r *round) waitVoter(ctx context.Context, name string) error {
 	for {
 		var s harness.ClusterStatus
 		err := r.trial.Cluster.Query(ctx, &s, "cluster", "status")
-		votes, waits := s.Votes(name)
+		votes, waits := s.CountReplicas(name)
 		if err == nil && votes > 0 && waits == 0 {
 			return nil
 		}
@@ -152,7 +152,7 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 	if err := r.trial.Cluster.Query(ctx, &earlier, "cluster", "status"); err != nil {
 		return 0, err
 	}
-	before, err := r.trial.Cluster.Snapshots(m.Name)
+	before, err := r.trial.Cluster.CountSnapshots(m.Name)
 	if err != nil {
 		return 0, err
 	}
@@ -165,7 +165,7 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 	for {
 		var now harness.ClusterStatus
 		err := r.trial.Cluster.Query(ctx, &now, "cluster", "status")
-		lag := now.Behind(earlier, m.Name)
+		lag := now.DescribeLag(earlier, m.Name)
 		if err == nil && lag == "" {
 			break
 		}
@@ -173,7 +173,7 @@ func (r *round) catchUp(ctx context.Context, m *member) (sent int, err error) {
 			return 0, fmt.Errorf("%s is not catching up: %s: %w", m.Name, lag, errors.Join(err, ctx.Err()))
 		}
 	}
-	after, err := r.trial.Cluster.Snapshots(m.Name)
+	after, err := r.trial.Cluster.CountSnapshots(m.Name)
 	return after - before, err
 }
 
@@ -184,7 +184,7 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 		return err
 	}
 	l, err := r.trial.NewLoad(load.Options{
-		Targets: []string{author.SMTP}, Sessions: 4, Count: missedCount * int64(shards), Size: missedSize, Duration: missedTimeout, Record: r.record,
+		Targets: []string{author.SMTP}, Sessions: 4, Count: missedCount * int64(shards), Size: missedSize, Duration: missedTimeout, OnRecord: r.record,
 		From: missedSender,
 	})
 	if err != nil {
@@ -192,7 +192,7 @@ func (r *round) forceLogCompaction(ctx context.Context) error {
 	}
 	report := l.Run(ctx)
 	if want := missedCount * int64(shards); report.Acknowledged < want {
-		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedTimeout, report.Refusals[:min(3, len(report.Refusals))])
+		return fmt.Errorf("%s accepted only %d of %d large messages in %v: %v", author.Name, report.Acknowledged, want, missedTimeout, report.Rejections[:min(3, len(report.Rejections))])
 	}
 	return nil
 }
@@ -210,7 +210,7 @@ func (r *round) leaderOfFewestShards(ctx context.Context) (*member, int, error) 
 	}
 	var leastLoaded *member
 	for _, m := range r.members {
-		if n := leaderships[m.Name]; n > 0 && m.Running() && (leastLoaded == nil || n < leaderships[leastLoaded.Name]) {
+		if n := leaderships[m.Name]; n > 0 && m.IsRunning() && (leastLoaded == nil || n < leaderships[leastLoaded.Name]) {
 			leastLoaded = m
 		}
 	}
@@ -240,7 +240,7 @@ func diskWiped(ctx context.Context, r *round) error {
 		v.Kill()
 		return fmt.Errorf("%s started on an empty disk", v.Name)
 	}
-	if err := r.wait(ctx, r.o.hold()/2); err != nil {
+	if err := r.wait(ctx, r.o.faultDuration()/2); err != nil {
 		return err
 	}
 	return r.rejoin(ctx, v)
@@ -248,7 +248,7 @@ func diskWiped(ctx context.Context, r *round) error {
 
 // becomesReady reports whether a started node becomes ready within the hold time, and kills it if not.
 func (r *round) becomesReady(ctx context.Context, m *member) bool {
-	holdCtx, cancel := context.WithTimeout(ctx, r.o.hold())
+	holdCtx, cancel := context.WithTimeout(ctx, r.o.faultDuration())
 	defer cancel()
 	if m.WaitReady(holdCtx) == nil {
 		return true
@@ -288,7 +288,7 @@ func diskDamaged(ctx context.Context, r *round) error {
 		// Corruption may be detected only when the data is read. The command fails if that stops the node, and
 		// the comparison at the end of the round reports any other problem.
 		_, _ = v.Command(ctx, "cluster", "digest", "--deep")
-		if err := r.hold(ctx); err != nil {
+		if err := r.waitFaultDuration(ctx); err != nil {
 			return err
 		}
 	}
@@ -311,14 +311,14 @@ func diskDamaged(ctx context.Context, r *round) error {
 // describeStopped names the stopped part of a node (the node itself or a replica), or returns "" if all is
 // running.
 func (r *round) describeStopped(ctx context.Context, m *member) (string, error) {
-	if !m.Running() {
+	if !m.IsRunning() {
 		return "the node", nil
 	}
 	var s harness.ClusterStatus
-	if err := m.Query(ctx, &s, "cluster", "status"); err != nil && m.Running() {
+	if err := m.Query(ctx, &s, "cluster", "status"); err != nil && m.IsRunning() {
 		return "", err
 	}
-	if !m.Running() { // it exited during the query
+	if !m.IsRunning() { // it exited during the query
 		return "the node", nil
 	}
 	for _, shard := range s.Shards {

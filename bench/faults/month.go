@@ -60,7 +60,7 @@ func (o Options) monthSequence() []fault {
 	rand.New(rand.NewPCG(o.Seed, 0)).Shuffle(len(names), func(i, k int) { names[i], names[k] = names[k], names[i] })
 	all := append(allFaults(), fault{
 		name: smarthostOutageFault, description: "the smarthost refuses connections for a long time; new mail must reach it within five seconds of its recovery",
-		inject: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.Away) },
+		inject: func(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.SmarthostOutage) },
 	})
 	var sequence []fault
 	for _, name := range slices.Concat([]string{"upgraded"}, names, []string{"restored", "recovered"}) {
@@ -85,12 +85,12 @@ func (e expectation) unmet(r Result) (unmet []string) {
 	if r.Problem != "" {
 		return nil // the logs were not read
 	}
-	for _, name := range r.Alarms {
+	for _, name := range r.Alerts {
 		if !slices.Contains(e.alerts, name) && !slices.Contains(e.tolerated, name) {
 			unmet = append(unmet, "unexpected alert: "+name)
 		}
 	}
-	if len(e.alerts) > 0 && !slices.ContainsFunc(r.Alarms, func(name string) bool { return slices.Contains(e.alerts, name) }) {
+	if len(e.alerts) > 0 && !slices.ContainsFunc(r.Alerts, func(name string) bool { return slices.Contains(e.alerts, name) }) {
 		unmet = append(unmet, "none of the expected alerts fired: "+strings.Join(e.alerts, ", "))
 	}
 	if e.noQuorum {
@@ -113,12 +113,12 @@ var alertLine = regexp.MustCompile(`"alarm: .*\balarm"?[=:]"?(Quorumta\w+)"?[ ,]
 // newAlerts returns the sorted names of the alerts logged since the last call.
 func (tb *testbed) newAlerts() ([]string, error) {
 	names := map[string]bool{}
-	for _, m := range slices.Concat(tb.former, tb.members) {
-		read, err := readAlerts(m.LogFile, tb.logRead[m.LogFile], names)
+	for _, m := range slices.Concat(tb.formerMembers, tb.members) {
+		read, err := readAlerts(m.LogFile, tb.logBytesRead[m.LogFile], names)
 		if err != nil {
 			return nil, err
 		}
-		tb.logRead[m.LogFile] += read
+		tb.logBytesRead[m.LogFile] += read
 	}
 	return slices.Sorted(maps.Keys(names)), nil
 }

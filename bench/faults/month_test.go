@@ -36,14 +36,14 @@ func TestMonthReportsUnmetExpectations(t *testing.T) {
 		unmet  string
 	}{
 		{"rolling-restart", Result{Refusals: map[string]int{closing: 9}}, ""},
-		{"rolling-restart", Result{Alarms: []string{"QuorumtaNodeDown"}}, "unexpected alert: QuorumtaNodeDown"},
-		{"kill-leader", Result{Alarms: []string{"QuorumtaNodeDown"}}, ""},
+		{"rolling-restart", Result{Alerts: []string{"QuorumtaNodeDown"}}, "unexpected alert: QuorumtaNodeDown"},
+		{"kill-leader", Result{Alerts: []string{"QuorumtaNodeDown"}}, ""},
 		{"upgraded", Result{}, ""},
-		{"upgraded", Result{Alarms: []string{"QuorumtaNodeDown"}}, ""},
+		{"upgraded", Result{Alerts: []string{"QuorumtaNodeDown"}}, ""},
 		{"kill-leader", Result{}, "none of the expected alerts fired: QuorumtaNodeDown"},
 		{"backed-up", Result{Refusals: map[string]int{later: 2}}, "2 times " + later},
 		{"backed-up", Result{Outcome: Outcome{Transient: 3}}, "3 messages were rejected although the cluster had quorum"},
-		{"recovered", Result{Alarms: []string{"QuorumtaNodeDown"}, Outcome: Outcome{Transient: 3}, Refusals: map[string]int{later: 2}}, ""},
+		{"recovered", Result{Alerts: []string{"QuorumtaNodeDown"}, Outcome: Outcome{Transient: 3}, Refusals: map[string]int{later: 2}}, ""},
 	} {
 		c.result.Unmet = expectations[c.fault].unmet(c.result)
 		if got := strings.Join(c.result.Unmet, "; "); got != c.unmet || c.result.OK() != (c.unmet == "") {

@@ -16,9 +16,9 @@ func partitionLeader(ctx context.Context, r *round, links func(victim *inject.Ho
 	if err != nil {
 		return err
 	}
-	err = r.injectFault(ctx, func() error { return r.lab.Cut(ctx, links(v.host, r.lab.Others(v.host))...) }, v)
+	err = r.injectFault(ctx, func() error { return r.lab.Partition(ctx, links(v.host, r.lab.Others(v.host))...) }, v)
 	if err == nil {
-		err = r.hold(ctx)
+		err = r.waitFaultDuration(ctx)
 	}
 	return errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 }
@@ -51,9 +51,9 @@ func partitionAll(ctx context.Context, r *round) error {
 	for _, h := range r.lab.Hosts {
 		links = append(links, inject.PathsTo(h, r.lab.Others(h)...)...)
 	}
-	err := r.injectFault(ctx, func() error { return r.lab.Cut(ctx, links...) }, r.members...)
+	err := r.injectFault(ctx, func() error { return r.lab.Partition(ctx, links...) }, r.members...)
 	if err == nil {
-		err = r.hold(ctx)
+		err = r.waitFaultDuration(ctx)
 	}
 	return errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 }
@@ -64,9 +64,9 @@ func partitionFlapping(ctx context.Context, r *round) error {
 	if err != nil {
 		return err
 	}
-	r.victim = append(r.victim, v.Name)
-	for until := time.Now().Add(r.o.hold()); err == nil && time.Now().Before(until); {
-		err = r.lab.Cut(ctx, inject.PathsBetween(v.host, r.lab.Others(v.host)...)...)
+	r.victimNames = append(r.victimNames, v.Name)
+	for until := time.Now().Add(r.o.faultDuration()); err == nil && time.Now().Before(until); {
+		err = r.lab.Partition(ctx, inject.PathsBetween(v.host, r.lab.Others(v.host)...)...)
 		timeutil.Sleep(ctx, r.randomDuration(200*time.Millisecond, 2*time.Second))
 		err = errors.Join(err, r.lab.Heal(context.WithoutCancel(ctx)))
 		timeutil.Sleep(ctx, r.randomDuration(200*time.Millisecond, 1500*time.Millisecond))
@@ -80,7 +80,7 @@ func degradeLinks(ctx context.Context, r *round, s inject.LinkShape) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.hold(ctx), stop())
+	return errors.Join(r.waitFaultDuration(ctx), stop())
 }
 
 // delayPackets delays packets between nodes by 50 to 60 ms.

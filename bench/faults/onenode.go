@@ -98,7 +98,7 @@ func refusedWithWitness(ctx context.Context, r *round) error {
 	}
 	// A witness accepts no mail, so the round must not wait for it to be ready.
 	r.members = slices.DeleteFunc(r.members, func(m *member) bool { return m == witness })
-	r.former = append(r.former, witness)
+	r.formerMembers = append(r.formerMembers, witness)
 	if err := r.waitVoter(ctx, witness.Name); err != nil {
 		return err
 	}
@@ -113,12 +113,12 @@ func refusedWithWitness(ctx context.Context, r *round) error {
 // smarthost refuse the first, and then completes the upgrade.
 func refusedDuringUpgrade(ctx context.Context, r *round) error {
 	for _, m := range slices.Concat(r.members[:1], r.members[2:]) {
-		m.Use(r.o.Binary)
+		m.SetBinary(r.o.Binary)
 		if err := m.restart(ctx); err != nil {
 			return err
 		}
 	}
-	if err := r.trial.WaitLed(ctx); err != nil {
+	if err := r.trial.WaitBalanced(ctx); err != nil {
 		return err
 	}
 	if err := r.breakNode(ctx, r.members[0], refuseToRelay); err != nil {
@@ -130,8 +130,8 @@ func refusedDuringUpgrade(ctx context.Context, r *round) error {
 // breakNode applies a breakage until other nodes have taken over, and have then delivered all mail that the victim's
 // shards accept during the hold time.
 func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error) {
-	r.victim = append(r.victim, v.Name)
-	led, err := newNodeFailure(ctx, r.trial, v.Node)
+	r.victimNames = append(r.victimNames, v.Name)
+	failure, err := newNodeFailure(ctx, r.trial, v.Node)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 	defer func() { err = errors.Join(err, repair()) }()
 	var first time.Time
 	err = harness.WaitFor(ctx, "another node to deliver for "+v.Name, harness.QueryInterval, func() (bool, error) {
-		first, _ = r.deliveredByOthers(led, broken, time.Now())
+		first, _ = r.deliveredByOthers(failure, broken, time.Now())
 		return !first.IsZero(), nil
 	})
 	if err != nil {
@@ -152,18 +152,18 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 	r.delegatedAfter = first.Sub(broken)
 	r.note = fmt.Sprintf("another node delivered after %.1f s", r.delegatedAfter.Seconds())
 	from := time.Now()
-	if err := r.hold(ctx); err != nil {
+	if err := r.waitFaultDuration(ctx); err != nil {
 		return err
 	}
 	until := time.Now()
 	err = harness.WaitFor(ctx, "the mail of "+v.Name+" to arrive before its repair", harness.QueryInterval, func() (bool, error) {
-		_, missing := r.deliveredByOthers(led, from, until)
+		_, missing := r.deliveredByOthers(failure, from, until)
 		return missing == 0, nil
 	})
 	if err != nil {
 		return err
 	}
-	if n, err := v.Logged("another node takes over"); n == 0 {
+	if n, err := v.CountInLog("another node takes over"); n == 0 {
 		return errors.Join(err, fmt.Errorf("%s has delegated nothing, so its shards must have moved", v.Name))
 	}
 	return nil
@@ -171,17 +171,17 @@ func (r *round) breakNode(ctx context.Context, v *member, b breakage) (err error
 
 // deliveredByOthers examines the messages that the victim's shards accepted in a period. It returns when another node
 // first delivered one, or the zero time, and how many have not arrived.
-func (r *round) deliveredByOthers(led nodeFailure, from, until time.Time) (first time.Time, missing int) {
+func (r *round) deliveredByOthers(failure nodeFailure, from, until time.Time) (first time.Time, missing int) {
 	awaited := map[string]bool{}
 	r.mu.Lock()
 	for _, rec := range r.records {
-		if rec.Class == load.Acknowledged && rec.At.After(from) && rec.At.Before(until) && led.Affects(rec.QueueID) {
+		if rec.Class == load.Acknowledged && rec.At.After(from) && rec.At.Before(until) && failure.Affects(rec.QueueID) {
 			awaited[rec.ID] = true
 		}
 	}
 	r.mu.Unlock()
-	_ = r.trial.Sink.Each(func(s sink.Seen) error {
-		byOther := awaited[s.ID] && !strings.HasPrefix(s.Helo, led.Victims[0].Name+".")
+	_ = r.trial.Sink.Each(func(s sink.Arrival) error {
+		byOther := awaited[s.ID] && !strings.HasPrefix(s.Helo, failure.Victims[0].Name+".")
 		if byOther && (first.IsZero() || s.First.Before(first)) {
 			first = s.First
 		}

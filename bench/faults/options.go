@@ -13,8 +13,8 @@ import (
 type Options struct {
 	// Binary is the quorumta binary.
 	Binary string
-	// Old is an older binary to upgrade from. If it is empty, that fault is skipped.
-	Old string
+	// OldBinary is an older binary to upgrade from. If it is empty, that fault is skipped.
+	OldBinary string
 	// Dir receives configurations and logs, and is kept. The default is a temporary directory, which is kept
 	// until the next run only if a round fails.
 	Dir string
@@ -28,18 +28,18 @@ type Options struct {
 	Repeat int
 	// Seed determines the order of faults and the random choices within a round.
 	Seed uint64
-	// For is the duration of the load in a round, of which a fifth precedes the fault and a quarter follows
+	// Duration is the duration of the load in a round, of which a fifth precedes the fault and a quarter follows
 	// it. The default is 15 s, or 2 min with Month. Some faults take longer.
-	For time.Duration
+	Duration time.Duration
 	// Rate is the load in messages per second. The default is 50, or 150 with Month.
 	Rate float64
-	// Away is the length of the smarthost outage with Month. The default is 10 min.
-	Away time.Duration
-	// Plain runs everything on loopback, without namespaces, disk images or a resolver, and skips the faults
+	// SmarthostOutage is the length of the smarthost outage with Month. The default is 10 min.
+	SmarthostOutage time.Duration
+	// LoopbackOnly runs everything on loopback, without namespaces, disk images or a resolver, and skips the faults
 	// that need them.
-	Plain bool
-	// Leads, if positive, is how many shards a failing leader is made to lead beforehand.
-	Leads int
+	LoopbackOnly bool
+	// LedShards, if positive, is how many shards a failing leader is made to lead beforehand.
+	LedShards int
 	// Login makes the clients authenticate over TLS, and turns on the deduplication of their messages.
 	Login bool
 
@@ -55,19 +55,21 @@ type Options struct {
 
 // withDefaults returns o with defaults in place of zero values.
 func (o Options) withDefaults() Options {
-	usual := Options{Nodes: 3, For: defaultRoundLength, Rate: 50}
+	usual := Options{Nodes: 3, Duration: defaultRoundLength, Rate: 50}
 	if o.Month {
-		usual = Options{Nodes: 5, For: 2 * time.Minute, Rate: 150}
+		usual = Options{Nodes: 5, Duration: 2 * time.Minute, Rate: 150}
 	}
-	o.Nodes, o.For, o.Rate = cmp.Or(o.Nodes, usual.Nodes), cmp.Or(o.For, usual.For), cmp.Or(o.Rate, usual.Rate)
-	o.Away, o.Repeat = cmp.Or(o.Away, 10*time.Minute), cmp.Or(o.Repeat, 1)
+	o.Nodes, o.Duration, o.Rate = cmp.Or(o.Nodes, usual.Nodes), cmp.Or(o.Duration, usual.Duration), cmp.Or(o.Rate, usual.Rate)
+	o.SmarthostOutage, o.Repeat = cmp.Or(o.SmarthostOutage, 10*time.Minute), cmp.Or(o.Repeat, 1)
 	return o
 }
 
-// before, after and hold return how long the load runs before, after and during the fault.
-func (o Options) before() time.Duration { return o.For / 5 }
-func (o Options) after() time.Duration  { return o.For / 4 }
-func (o Options) hold() time.Duration   { return o.For - o.before() - o.after() }
+// durationBefore, after and hold return how long the load runs before, after and during the fault.
+func (o Options) durationBefore() time.Duration { return o.Duration / 5 }
+func (o Options) durationAfter() time.Duration  { return o.Duration / 4 }
+func (o Options) faultDuration() time.Duration {
+	return o.Duration - o.durationBefore() - o.durationAfter()
+}
 
 // sequence returns the faults to inject, in order.
 func (o Options) sequence() ([]fault, error) {

@@ -21,7 +21,7 @@ import (
 // runCommand runs a quorumta command on the first running node.
 func (r *round) runCommand(ctx context.Context, args ...string) error {
 	for _, m := range r.members {
-		if m.Running() {
+		if m.IsRunning() {
 			if out, err := m.Command(ctx, args...); err != nil {
 				return fmt.Errorf("%v: %w: %s", args, err, bytes.TrimSpace(out))
 			}
@@ -44,7 +44,7 @@ func pushConfiguration(ctx context.Context, r *round) error {
 	if err := r.runCommand(ctx, "cluster", "config", "push", file); err != nil {
 		return err
 	}
-	if err := r.wait(ctx, r.o.hold()/2); err != nil {
+	if err := r.wait(ctx, r.o.faultDuration()/2); err != nil {
 		return err
 	}
 	if err := os.WriteFile(file, text, 0o600); err != nil {
@@ -82,7 +82,7 @@ func backUp(ctx context.Context, r *round) error {
 
 // upgrade restarts each node with the new binary and then finalizes the upgrade.
 func upgrade(ctx context.Context, r *round) error {
-	r.trial.Cluster.Use(r.o.Binary)
+	r.trial.Cluster.SetBinary(r.o.Binary)
 	if err := rollingRestart(ctx, r); err != nil {
 		return err
 	}
@@ -96,7 +96,9 @@ const maxResumeDelay = 5 * time.Second
 const observePeriod = 10 * time.Second
 
 // remoteDown simulates a next-hop outage for the hold time.
-func remoteDown(ctx context.Context, r *round) error { return r.nextHopOutage(ctx, r.o.hold()) }
+func remoteDown(ctx context.Context, r *round) error {
+	return r.nextHopOutage(ctx, r.o.faultDuration())
+}
 
 // nextHopOutage makes the next hop refuse connections for duration, then checks that new mail is delivered within
 // maxResumeDelay.
@@ -112,11 +114,11 @@ func (r *round) nextHopOutage(ctx context.Context, duration time.Duration) error
 	if err := errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)})); err != nil {
 		return err
 	}
-	back := time.Now()
+	restoredAt := time.Now()
 	if err := r.wait(ctx, observePeriod+maxResumeDelay); err != nil {
 		return err
 	}
-	delays := r.deliveryDelays(back)
+	delays := r.deliveryDelays(restoredAt)
 	if len(delays) == 0 {
 		return errors.New("no new mail was accepted after the next hop recovered")
 	}
@@ -141,7 +143,7 @@ func (r *round) deliveryDelays(since time.Time) []time.Duration {
 	}
 	r.mu.Unlock()
 	var delays []time.Duration
-	_ = r.trial.Sink.Each(func(s sink.Seen) error {
+	_ = r.trial.Sink.Each(func(s sink.Arrival) error {
 		if at, ok := accepted[s.ID]; ok {
 			delays = append(delays, s.First.Sub(at))
 			delete(accepted, s.ID)

@@ -22,10 +22,10 @@ func kill(ctx context.Context, r *round, victims ...*member) error {
 	}
 	// The gap grows with the number of shards that lose their leader. The previous round may have left all of
 	// them on one node.
-	if ledShards := len(r.fault.Shards); ledShards > len(victims) {
+	if ledShards := len(r.fault.LedShards); ledShards > len(victims) {
 		r.note = fmt.Sprintf("%d shards lost their leader", ledShards)
 	}
-	return r.hold(ctx)
+	return r.waitFaultDuration(ctx)
 }
 
 // killLeader kills a random node that leads a shard.
@@ -68,7 +68,7 @@ func killAll(ctx context.Context, r *round) error {
 			return err
 		}
 	}
-	return r.hold(ctx)
+	return r.waitFaultDuration(ctx)
 }
 
 // pauseLeader suspends a leader with SIGSTOP for the hold time.
@@ -80,17 +80,17 @@ func pauseLeader(ctx context.Context, r *round) error {
 	if err := r.injectFault(ctx, func() error { return v.Signal(syscall.SIGSTOP) }, v); err != nil {
 		return err
 	}
-	held := r.hold(ctx)
+	waitErr := r.waitFaultDuration(ctx)
 	if err := v.Signal(syscall.SIGCONT); err != nil {
 		return err
 	}
-	return held
+	return waitErr
 }
 
 // pauseOften repeatedly suspends a leader for about one lease period, so that it resumes sometimes before and
 // sometimes after a new election.
 func pauseOften(ctx context.Context, r *round) error {
-	for until := time.Now().Add(r.o.hold()); time.Now().Before(until); {
+	for until := time.Now().Add(r.o.faultDuration()); time.Now().Before(until); {
 		v, err := r.pickLeader(ctx)
 		if err != nil {
 			return err
@@ -98,7 +98,7 @@ func pauseOften(ctx context.Context, r *round) error {
 		if err := v.Signal(syscall.SIGSTOP); err != nil {
 			return err
 		}
-		r.victim = append(r.victim, v.Name)
+		r.victimNames = append(r.victimNames, v.Name)
 		timeutil.Sleep(ctx, r.randomDuration(400*time.Millisecond, 2500*time.Millisecond))
 		if err := v.Signal(syscall.SIGCONT); err != nil {
 			return err
@@ -118,7 +118,7 @@ func (r *round) randomDuration(minimum, maximum time.Duration) time.Duration {
 // rollingRestart stops and starts each node in turn.
 func rollingRestart(ctx context.Context, r *round) error {
 	for _, m := range r.members {
-		r.victim = append(r.victim, m.Name)
+		r.victimNames = append(r.victimNames, m.Name)
 		if err := m.restart(ctx); err != nil {
 			return err
 		}

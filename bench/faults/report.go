@@ -15,8 +15,8 @@ import (
 // Result is the outcome of one round.
 type Result struct {
 	Fault string `json:"fault"`
-	// Skipped is the reason why the fault could not run. The other fields are then empty.
-	Skipped string `json:"skipped,omitempty"`
+	// SkipReason is the reason why the fault could not run. The other fields are then empty.
+	SkipReason string `json:"skipped,omitempty"`
 	// Victim names the affected nodes.
 	Victim string `json:"victim,omitempty"`
 	// Note gives details, such as relevant random choices.
@@ -25,23 +25,23 @@ type Result struct {
 	Outcome
 	// Differences counts replicas whose state differs from the others.
 	Differences int `json:"differences"`
-	// Gap is the longest time without a 250. Takeover is the time from the fault until another node first
+	// GapSeconds is the longest time without a 250. FailoverSeconds is the time from the fault until another node first
 	// delivered mail from a victim's shard, or negative if none did. Both are in seconds.
-	Gap      float64 `json:"gap_s"`
-	Takeover float64 `json:"takeover_s"`
+	GapSeconds      float64 `json:"gap_s"`
+	FailoverSeconds float64 `json:"takeover_s"`
 	// Restarted lists the nodes that had exited and were restarted.
 	Restarted []string `json:"restarted,omitempty"`
 	// Problem explains why the cluster did not recover or could not be queried.
 	Problem string `json:"problem,omitempty"`
 	// Refusals counts 4xx replies by node, stage and reply.
 	Refusals map[string]int `json:"refusals,omitempty"`
-	// Alarms names the alerts that fired during the round.
-	Alarms []string `json:"alarms,omitempty"`
+	// Alerts names the alerts that fired during the round.
+	Alerts []string `json:"alarms,omitempty"`
 	// Unmet lists the violated expectations of the month scenario.
 	Unmet []string `json:"unmet,omitempty"`
 	// Examples names some of the affected messages.
-	Examples []string `json:"examples,omitempty"`
-	Took     float64  `json:"took_s"`
+	Examples        []string `json:"examples,omitempty"`
+	DurationSeconds float64  `json:"took_s"`
 }
 
 // Outcome counts messages, duplicates and in-doubt recipients. Each message has one recipient.
@@ -53,36 +53,36 @@ type Outcome struct {
 	Transient int64 `json:"refused_4xx"`
 	Permanent int64 `json:"refused_5xx"`
 	Unknown   int64 `json:"unknown"`
-	// TurnedAway counts how often a client moved on to the next node.
-	TurnedAway int64 `json:"turned_away"`
+	// NodeSwitches counts how often a client moved on to the next node.
+	NodeSwitches int64 `json:"turned_away"`
 	// Unexpected counts messages that were delivered despite being refused.
-	Unexpected   int64 `json:"unexpected"`
-	SecondCopies int64 `json:"second_copies"`
-	OutsideDoubt int64 `json:"second_copies_outside_doubt"`
-	InDoubt      int64 `json:"in_doubt"`
-	// Wait is the longest time that a client of a surviving node spent on one message during the fault, in
+	Unexpected            int64 `json:"unexpected"`
+	Duplicates            int64 `json:"second_copies"`
+	UnexplainedDuplicates int64 `json:"second_copies_outside_doubt"`
+	InDoubt               int64 `json:"in_doubt"`
+	// MaxWaitSeconds is the longest time that a client of a surviving node spent on one message during the fault, in
 	// seconds. It is 0 or negative if no leader failed.
-	Wait float64 `json:"wait_s"`
+	MaxWaitSeconds float64 `json:"wait_s"`
 }
 
 // OK reports whether the cluster recovered and met all guarantees and expectations.
 func (r Result) OK() bool {
-	return r.Problem == "" && len(r.Unmet) == 0 && r.Lost == 0 && r.Permanent == 0 && r.Unexpected == 0 && r.OutsideDoubt == 0 && r.Differences == 0
+	return r.Problem == "" && len(r.Unmet) == 0 && r.Lost == 0 && r.Permanent == 0 && r.Unexpected == 0 && r.UnexplainedDuplicates == 0 && r.Differences == 0
 }
 
 // addLoadReports adds the reports of both kinds of client. The gap comes from the short-timeout clients, since
 // the others block on a failed node.
 func (r *Result) addLoadReports(impatient, patient load.Report) {
-	r.Gap = impatient.LongestGap.Seconds
+	r.GapSeconds = impatient.LongestGap.Seconds
 	for _, l := range []load.Report{impatient, patient} {
 		r.Acknowledged += l.Acknowledged
 		r.Transient += l.Transient
 		r.Permanent += l.Permanent
 		r.Unknown += l.Unknown
 		for _, t := range l.Targets {
-			r.TurnedAway += t.Refused + t.Broken
+			r.NodeSwitches += t.Refused + t.Broken
 		}
-		for _, rejection := range l.Refusals {
+		for _, rejection := range l.Rejections {
 			if rejection.Code/100 == 4 {
 				r.countRejection(rejection)
 			}
@@ -94,31 +94,31 @@ func (r *Result) addLoadReports(impatient, patient load.Report) {
 }
 
 // countRejection counts a 4xx reply by node, stage and text.
-func (r *Result) countRejection(by load.Refusal) {
+func (r *Result) countRejection(rejection load.Rejection) {
 	if r.Refusals == nil {
 		r.Refusals = map[string]int{}
 	}
-	r.Refusals[fmt.Sprintf("%s %s: %d %s", by.Target, by.Stage, by.Code, by.Text)]++
+	r.Refusals[fmt.Sprintf("%s %s: %d %s", rejection.Target, rejection.Stage, rejection.Code, rejection.Text)]++
 }
 
 // addVerdict copies the verdict's counts and examples into r.
 func (r *Result) addVerdict(v harness.Verdict) {
-	r.Lost, r.Unexpected, r.SecondCopies, r.OutsideDoubt = v.Lost, v.Unexpected, v.SecondCopies, v.OutsideDoubt
+	r.Lost, r.Unexpected, r.Duplicates, r.UnexplainedDuplicates = v.Lost, v.Unexpected, v.Duplicates, v.UnexplainedDuplicates
 	r.Examples = append(r.Examples, v.Examples...)
 }
 
-// line formats the result as one line of progress output.
-func (r Result) line() string {
-	if r.Skipped != "" {
-		return fmt.Sprintf("%s: skipped: %s", r.Fault, r.Skipped)
+// progressLine formats the result as one line of progress output.
+func (r Result) progressLine() string {
+	if r.SkipReason != "" {
+		return fmt.Sprintf("%s: skipped: %s", r.Fault, r.SkipReason)
 	}
 	label := "ok"
 	if !r.OK() {
 		label = "NOT OK"
 	}
 	text := fmt.Sprintf("%s: %s: acknowledged %d, lost %d, duplicates %d (%d not in doubt), 4xx %d, 5xx %d, gap %.2f s, wait %s, failover %s, %.0f s",
-		r.Fault, label, r.Acknowledged, r.Lost, r.SecondCopies, r.OutsideDoubt, r.Transient, r.Permanent, r.Gap, formatSeconds(r.Wait), formatSeconds(r.Takeover), r.Took)
-	for _, more := range []string{r.Note, strings.Join(r.Alarms, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
+		r.Fault, label, r.Acknowledged, r.Lost, r.Duplicates, r.UnexplainedDuplicates, r.Transient, r.Permanent, r.GapSeconds, formatSeconds(r.MaxWaitSeconds), formatSeconds(r.FailoverSeconds), r.DurationSeconds)
+	for _, more := range []string{r.Note, strings.Join(r.Alerts, " "), r.Problem, strings.Join(r.Unmet, "; ")} {
 		if more != "" {
 			text += ": " + more
 		}
@@ -128,11 +128,11 @@ func (r Result) line() string {
 
 // Report holds the results of all rounds, in order.
 type Report struct {
-	Seed    uint64   `json:"seed"`
-	Nodes   int      `json:"nodes"`
-	Rate    float64  `json:"rate"`
-	For     float64  `json:"for_s"`
-	Results []Result `json:"results"`
+	Seed         uint64   `json:"seed"`
+	Nodes        int      `json:"nodes"`
+	Rate         float64  `json:"rate"`
+	RoundSeconds float64  `json:"for_s"`
+	Results      []Result `json:"results"`
 }
 
 // OK reports whether every round passed.
@@ -147,12 +147,12 @@ func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "FAULT\tVICTIM\tACKNOWLEDGED\tLOST\t4XX\t5XX\tUNKNOWN\tDUPLICATES\tNOT IN DOUBT\tIN DOUBT\tDIFFERENCES\tGAP\tFAILOVER\tWAIT")
 	for _, f := range sorted {
-		if f.Skipped != "" {
-			fmt.Fprintf(t, "%s\tskipped: %s\n", f.Fault, strings.ReplaceAll(f.Skipped, "\n", "; "))
+		if f.SkipReason != "" {
+			fmt.Fprintf(t, "%s\tskipped: %s\n", f.Fault, strings.ReplaceAll(f.SkipReason, "\n", "; "))
 			continue
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%d\t%.2f s\t%s\t%s\n", f.Fault, f.Victim, f.Acknowledged, f.Lost,
-			f.Transient, f.Permanent, f.Unknown, f.SecondCopies, f.OutsideDoubt, f.InDoubt, f.Differences, f.Gap, formatSeconds(f.Takeover), formatSeconds(f.Wait))
+			f.Transient, f.Permanent, f.Unknown, f.Duplicates, f.UnexplainedDuplicates, f.InDoubt, f.Differences, f.GapSeconds, formatSeconds(f.FailoverSeconds), formatSeconds(f.MaxWaitSeconds))
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -88,7 +88,7 @@ func (r *round) killAndRestartLeader(ctx context.Context) error {
 func (r *round) submitRepeatedly(ctx context.Context, random *rand.Rand, id string) error {
 	text := fmt.Sprintf("X-Bench-ID: %s\r\nMessage-ID: <%s@bench.example>\r\nSubject: again\r\n\r\n%s\r\n",
 		id, id, strings.Repeat("hello\r\n", random.IntN(2000)))
-	nodes := r.trial.Cluster.SMTP()
+	nodes := r.trial.Cluster.SMTPAddresses()
 	at := random.IntN(len(nodes))
 	_, _ = submit(ctx, nodes[at], text, time.Duration(random.IntN(20))*time.Millisecond)
 	first := ""

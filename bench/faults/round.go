@@ -48,10 +48,10 @@ type round struct {
 	records []load.Record
 
 	// The remaining fields belong to the round's goroutine.
-	fault  nodeFailure
-	ended  time.Time // when the fault was reverted
-	victim []string
-	note   string // becomes Result.Note
+	fault       nodeFailure
+	revertedAt  time.Time // when the fault was reverted
+	victimNames []string
+	note        string // becomes Result.Note
 	// delegatedAfter is how long another node took to deliver new mail for a victim that kept running, or 0.
 	delegatedAfter time.Duration
 	// endLoad stops the clients and waits for them. It is idempotent.
@@ -64,14 +64,14 @@ func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Res
 	if f.needsOwnTestbed() || tb.o.Month {
 		timeout = largeRoundTimeout
 	}
-	timeout += max(0, tb.o.For-defaultRoundLength)
+	timeout += max(0, tb.o.Duration-defaultRoundLength)
 	if f.name == smarthostOutageFault {
-		timeout += 2 * tb.o.Away // the outage, and then draining the backlog
+		timeout += 2 * tb.o.SmarthostOutage // the outage, and then draining the backlog
 	}
 	recovering, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r := &round{testbed: tb, random: random, startedAt: time.Now()}
-	result := Result{Fault: f.name, Takeover: -1, Outcome: Outcome{Wait: -1}}
+	result := Result{Fault: f.name, FailoverSeconds: -1, Outcome: Outcome{MaxWaitSeconds: -1}}
 	err := r.run(recovering, f, &result)
 	if err == nil {
 		// Reading the whole history may be slow, and does not count as recovery time.
@@ -83,8 +83,8 @@ func (tb *testbed) runRound(ctx context.Context, f fault, random *rand.Rand) Res
 		result.Problem = err.Error()
 	}
 	result.Note = r.note
-	result.Victim = strings.Join(r.victim, " ")
-	result.Took = time.Since(r.startedAt).Seconds()
+	result.Victim = strings.Join(r.victimNames, " ")
+	result.DurationSeconds = time.Since(r.startedAt).Seconds()
 	return result
 }
 
@@ -100,16 +100,16 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 		stop()
 		result.addLoadReports(ended())
 	})
-	err = r.wait(ctx, r.o.before())
+	err = r.wait(ctx, r.o.durationBefore())
 	if err == nil {
 		err = f.inject(ctx, r)
-		r.ended = time.Now()
+		r.revertedAt = time.Now()
 	}
 	if err == nil {
 		err = r.restartStopped(ctx, result)
 	}
 	if err == nil {
-		err = r.wait(ctx, r.o.after())
+		err = r.wait(ctx, r.o.durationAfter())
 	}
 	r.endLoad()
 	if err != nil {
@@ -122,14 +122,14 @@ func (r *round) run(ctx context.Context, f fault, result *Result) error {
 func (r *round) startLoad(ctx context.Context) (ended func() (impatient, patient load.Report), err error) {
 	impatient, err := r.trial.NewLoad(load.Options{
 		Sessions: clientCount, Rate: r.o.Rate * (1 - patientShare), ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: shortTimeout,
-		Size: r.o.messageSize(), Record: r.record, Dial: r.dial,
+		Size: r.o.messageSize(), OnRecord: r.record, Dial: r.dial,
 	})
 	if err != nil {
 		return nil, err
 	}
 	patient, err := r.trial.NewLoad(load.Options{
 		Sessions: patientClients, Rate: r.o.Rate * patientShare, ConnectTimeout: shortTimeout, CommandTimeout: shortTimeout, DotTimeout: longTimeout,
-		Size: r.o.messageSize(), Record: r.record, Dial: r.dial,
+		Size: r.o.messageSize(), OnRecord: r.record, Dial: r.dial,
 	})
 	if err != nil {
 		return nil, err
@@ -160,7 +160,7 @@ func (r *round) restartStopped(ctx context.Context, result *Result) error {
 		return m.Start()
 	}
 	for _, m := range r.members {
-		if m.Running() {
+		if m.IsRunning() {
 			continue
 		}
 		if err := start(m); err != nil {
@@ -169,7 +169,7 @@ func (r *round) restartStopped(ctx context.Context, result *Result) error {
 	}
 	for _, m := range r.members {
 		err := m.WaitReady(ctx)
-		if err != nil && !m.Running() && slices.Contains(r.victim, m.Name) && !slices.Contains(result.Restarted, m.Name) {
+		if err != nil && !m.IsRunning() && slices.Contains(r.victimNames, m.Name) && !slices.Contains(result.Restarted, m.Name) {
 			if err = start(m); err == nil {
 				err = m.WaitReady(ctx)
 			}
@@ -185,7 +185,7 @@ func (r *round) restartStopped(ctx context.Context, result *Result) error {
 // logs.
 func (r *round) judge(ctx context.Context, result *Result) error {
 	// Compare replicas first: that waits for them to catch up, so their history is complete.
-	differences, err := r.trial.Differences(ctx)
+	differences, err := r.trial.CountDivergentReplicas(ctx)
 	if err != nil {
 		return err
 	}
@@ -197,7 +197,7 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 	if r.o.Month { // its history is long, and its clocks are never shifted
 		flags, r.inDoubt = []string{"--since", r.startedAt.Format(time.DateTime)}, 0
 	}
-	v, err := r.trial.JudgeOf(ctx, records, flags...)
+	v, err := r.trial.JudgeRecords(ctx, records, flags...)
 	if err != nil {
 		return err
 	}
@@ -210,16 +210,16 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 			acked[rec.ID] = rec
 		}
 	}
-	if len(r.fault.Shards) > 0 {
-		result.Takeover = r.fault.Takeover(r.trial.Sink, acked)
-		result.Wait = r.fault.LongestWait(records, r.ended)
+	if len(r.fault.LedShards) > 0 {
+		result.FailoverSeconds = r.fault.FailoverSeconds(r.trial.Sink, acked)
+		result.MaxWaitSeconds = r.fault.LongestWaitSeconds(records, r.revertedAt)
 	}
 	if r.delegatedAfter > 0 {
-		result.Takeover = r.delegatedAfter.Seconds()
+		result.FailoverSeconds = r.delegatedAfter.Seconds()
 	}
 	for _, m := range r.members {
 		for _, pattern := range forbiddenLogTexts {
-			n, err := m.Logged(pattern)
+			n, err := m.CountInLog(pattern)
 			if err != nil {
 				return err
 			}
@@ -228,7 +228,7 @@ func (r *round) judge(ctx context.Context, result *Result) error {
 			}
 		}
 	}
-	result.Alarms, err = r.newAlerts()
+	result.Alerts, err = r.newAlerts()
 	return err
 }
 
@@ -244,7 +244,7 @@ func (r *round) injectFault(ctx context.Context, action func() error, victims ..
 	var nodes []*harness.Node
 	for _, v := range victims {
 		nodes = append(nodes, v.Node)
-		r.victim = append(r.victim, v.Name)
+		r.victimNames = append(r.victimNames, v.Name)
 	}
 	if !r.o.Month { // its retry rules would delay deferred mail by 15 minutes
 		if err := r.setSinkMode(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt, Percent: 50, Delay: sink.Duration(hopDelay)}); err != nil {
@@ -263,10 +263,10 @@ func (r *round) injectFault(ctx context.Context, action func() error, victims ..
 	return errors.Join(err, r.setSinkMode(sink.Mode{Delay: sink.Duration(hopDelay)}))
 }
 
-// pickLeader returns a random member that leads a shard, or as many shards as Options.Leads asks for.
+// pickLeader returns a random member that leads a shard, or as many shards as Options.LedShards asks for.
 func (r *round) pickLeader(ctx context.Context) (*member, error) {
-	if r.o.Leads > 0 {
-		return r.pickLeaderOf(ctx, r.o.Leads)
+	if r.o.LedShards > 0 {
+		return r.pickLeaderOf(ctx, r.o.LedShards)
 	}
 	var s harness.ClusterStatus
 	if err := r.trial.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
@@ -323,8 +323,8 @@ func (r *round) pickMembers(n int) []*member {
 // majority returns the quorum size.
 func (r *round) majority() int { return len(r.members)/2 + 1 }
 
-// hold waits for the duration of a fault.
-func (r *round) hold(ctx context.Context) error { return r.wait(ctx, r.o.hold()) }
+// waitFaultDuration waits for the duration of a fault.
+func (r *round) waitFaultDuration(ctx context.Context) error { return r.wait(ctx, r.o.faultDuration()) }
 
 // wait sleeps for d and returns ctx.Err().
 func (r *round) wait(ctx context.Context, d time.Duration) error {

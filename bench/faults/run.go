@@ -13,7 +13,7 @@ import (
 // reports a failure of the test environment or of ctx. Failures of the cluster are in the report.
 func Run(ctx context.Context, o Options, logLine func(string)) (report Report, err error) {
 	o = o.withDefaults()
-	report = Report{Seed: o.Seed, Nodes: o.Nodes, Rate: o.Rate, For: o.For.Seconds()}
+	report = Report{Seed: o.Seed, Nodes: o.Nodes, Rate: o.Rate, RoundSeconds: o.Duration.Seconds()}
 	sequence, err := o.sequence()
 	if err != nil {
 		return report, err
@@ -45,7 +45,7 @@ func Run(ctx context.Context, o Options, logLine func(string)) (report Report, e
 		}
 		result, err := s.runRound(ctx, f, rand.New(rand.NewPCG(o.Seed, uint64(i+1))))
 		report.Results = append(report.Results, result)
-		logLine(result.line())
+		logLine(result.progressLine())
 		if err != nil {
 			return report, err
 		}
@@ -64,11 +64,11 @@ type series struct {
 
 // runRound runs or skips one round. It returns an error only if a testbed cannot be created or removed.
 func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Result, error) {
-	if err := f.needs.missing(s.o.Plain); err != nil {
-		return Result{Fault: f.name, Skipped: err.Error()}, nil
+	if err := f.needs.missing(s.o.LoopbackOnly); err != nil {
+		return Result{Fault: f.name, SkipReason: err.Error()}, nil
 	}
-	if f.oldBinary && s.o.Old == "" {
-		return Result{Fault: f.name, Skipped: "no older binary was given; specify one with --old"}, nil
+	if f.oldBinary && s.o.OldBinary == "" {
+		return Result{Fault: f.name, SkipReason: "no older binary was given; specify one with --old"}, nil
 	}
 	ownTestbed := f.needsOwnTestbed() && !s.o.Month
 	if ownTestbed {
@@ -84,7 +84,7 @@ func (s *series) runRound(ctx context.Context, f fault, random *rand.Rand) (Resu
 			f.prepare(&o)
 		}
 		if f.oldBinary {
-			o.initialBinary = s.o.Old
+			o.initialBinary = s.o.OldBinary
 		}
 		b, err := newTestbed(ctx, o, filepath.Join(s.dir, fmt.Sprint("bed", s.testbeds)))
 		if err != nil {

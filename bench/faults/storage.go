@@ -19,19 +19,19 @@ func withDiskFault(ctx context.Context, r *round, do, undo func(*inject.Disk) er
 	}
 	err = r.injectFault(ctx, func() error { return do(v.disk) }, v)
 	if err == nil {
-		err = r.hold(ctx)
+		err = r.waitFaultDuration(ctx)
 	}
 	return errors.Join(err, undo(v.disk))
 }
 
 // diskFull fills a leader's disk completely.
 func diskFull(ctx context.Context, r *round) error {
-	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Fill(0) }, (*inject.Disk).Empty)
+	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Fill(0) }, (*inject.Disk).Unfill)
 }
 
 // diskLow fills a leader's disk to half of the configured minimum free space.
 func diskLow(ctx context.Context, r *round) error {
-	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Fill(50_000_000) }, (*inject.Disk).Empty)
+	return withDiskFault(ctx, r, func(d *inject.Disk) error { return d.Fill(50_000_000) }, (*inject.Disk).Unfill)
 }
 
 // diskHangs freezes a leader's file system.
@@ -46,14 +46,14 @@ func diskSlow(ctx context.Context, r *round) error {
 	if err != nil {
 		return err
 	}
-	err = r.injectFault(ctx, func() error { return v.disk.Slow(20) }, v)
+	err = r.injectFault(ctx, func() error { return v.disk.Throttle(20) }, v)
 	if err == nil {
 		err = r.awaitFailover(ctx, v)
 	}
 	if err == nil {
-		err = r.hold(ctx)
+		err = r.waitFaultDuration(ctx)
 	}
-	return errors.Join(err, v.disk.Quick())
+	return errors.Join(err, v.disk.Unthrottle())
 }
 
 // awaitFailover waits until other nodes lead the victim's shards and deliver their mail. The failover is timed by
@@ -65,8 +65,8 @@ func (r *round) awaitFailover(ctx context.Context, v *member) error {
 			return false, nil
 		}
 		r.delegatedAfter = first.Sub(r.fault.At)
-		led, err := newNodeFailure(ctx, r.trial, v.Node)
-		return len(led.Shards) == 0, err
+		failure, err := newNodeFailure(ctx, r.trial, v.Node)
+		return len(failure.LedShards) == 0, err
 	})
 }
 
@@ -80,13 +80,13 @@ func diskFails(ctx context.Context, r *round) error {
 		return err
 	}
 	from := time.Now()
-	for v.Running() && time.Since(from) < r.o.hold() {
+	for v.IsRunning() && time.Since(from) < r.o.faultDuration() {
 		if err := r.wait(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 	}
-	running := v.Running()
-	if err := r.wait(ctx, time.Until(from.Add(r.o.hold()))); err != nil {
+	running := v.IsRunning()
+	if err := r.wait(ctx, time.Until(from.Add(r.o.faultDuration()))); err != nil {
 		return err
 	}
 	v.Kill()
@@ -94,7 +94,7 @@ func diskFails(ctx context.Context, r *round) error {
 		return err
 	}
 	if running {
-		return fmt.Errorf("%s was still running %v after its disk failed", v.Name, r.o.hold())
+		return fmt.Errorf("%s was still running %v after its disk failed", v.Name, r.o.faultDuration())
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func powerLoss(ctx context.Context, r *round, victims ...*member) error {
 		return errors.Join(errs...)
 	}, victims...)
 	if err == nil {
-		err = r.hold(ctx)
+		err = r.waitFaultDuration(ctx)
 	}
 	for _, v := range victims {
 		err = errors.Join(err, v.disk.Remount(ctx))

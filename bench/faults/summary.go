@@ -15,15 +15,15 @@ import (
 // SummaryRow aggregates the rounds of one fault.
 type SummaryRow struct {
 	Fault string `json:"fault"`
-	// Rounds counts the rounds that ran, and NotOK those that failed.
-	Rounds int `json:"rounds"`
-	NotOK  int `json:"not_ok"`
+	// Rounds counts the rounds that ran, and FailedRounds those that failed.
+	Rounds       int `json:"rounds"`
+	FailedRounds int `json:"not_ok"`
 	// Outcome is the sum over all rounds.
 	Outcome
 	Differences int `json:"differences"`
-	// Gap is the longest time without a 250. Takeover is the failover time, over the rounds that had one.
+	// Gap is the longest time without a 250. Failover is the failover time, over the rounds that had one.
 	Gap      Quantiles `json:"gap_s"`
-	Takeover Quantiles `json:"takeover_s"`
+	Failover Quantiles `json:"takeover_s"`
 	// Wait is the longest wait of one client, over the rounds in which a leader failed.
 	Wait Quantiles `json:"wait_s"`
 }
@@ -58,7 +58,7 @@ func Summarize(reports ...Report) []SummaryRow {
 	rounds := map[string][]Result{}
 	for _, report := range reports {
 		for _, r := range report.Results {
-			if r.Skipped == "" {
+			if r.SkipReason == "" {
 				rounds[r.Fault] = append(rounds[r.Fault], r)
 			}
 		}
@@ -81,27 +81,27 @@ func newSummaryRow(name string, results []Result) SummaryRow {
 		row.Transient += r.Transient
 		row.Permanent += r.Permanent
 		row.Unknown += r.Unknown
-		row.TurnedAway += r.TurnedAway
+		row.NodeSwitches += r.NodeSwitches
 		row.Unexpected += r.Unexpected
-		row.SecondCopies += r.SecondCopies
-		row.OutsideDoubt += r.OutsideDoubt
+		row.Duplicates += r.Duplicates
+		row.UnexplainedDuplicates += r.UnexplainedDuplicates
 		row.InDoubt += r.InDoubt
 		row.Differences += r.Differences
 		if !r.OK() {
-			row.NotOK++
+			row.FailedRounds++
 		}
 		if r.Problem != "" {
 			continue // an aborted round has no valid timings
 		}
-		gaps = append(gaps, r.Gap)
-		if r.Takeover >= 0 {
-			takeovers = append(takeovers, r.Takeover)
+		gaps = append(gaps, r.GapSeconds)
+		if r.FailoverSeconds >= 0 {
+			takeovers = append(takeovers, r.FailoverSeconds)
 		}
-		if r.Wait > 0 {
-			waits = append(waits, r.Wait)
+		if r.MaxWaitSeconds > 0 {
+			waits = append(waits, r.MaxWaitSeconds)
 		}
 	}
-	row.Gap, row.Takeover, row.Wait = newQuantiles(gaps), newQuantiles(takeovers), newQuantiles(waits)
+	row.Gap, row.Failover, row.Wait = newQuantiles(gaps), newQuantiles(takeovers), newQuantiles(waits)
 	return row
 }
 
@@ -110,9 +110,9 @@ func PrintSummary(w io.Writer, rows []SummaryRow) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "FAULT\tROUNDS\tNOT OK\t4XX\tGAP\tP99\tWORST\tFAILOVER\tP99\tWORST\tSEEN\tWAIT\tWORST")
 	for _, r := range rows {
-		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.Fault, r.Rounds, r.NotOK, r.Transient,
+		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%d\t%s\t%s\n", r.Fault, r.Rounds, r.FailedRounds, r.Transient,
 			r.Gap.seconds(r.Gap.Median), r.Gap.seconds(r.Gap.P99), r.Gap.seconds(r.Gap.Worst),
-			r.Takeover.seconds(r.Takeover.Median), r.Takeover.seconds(r.Takeover.P99), r.Takeover.seconds(r.Takeover.Worst), r.Takeover.Count,
+			r.Failover.seconds(r.Failover.Median), r.Failover.seconds(r.Failover.P99), r.Failover.seconds(r.Failover.Worst), r.Failover.Count,
 			r.Wait.seconds(r.Wait.Median), r.Wait.seconds(r.Wait.Worst))
 	}
 	return t.Flush()

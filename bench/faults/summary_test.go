@@ -29,14 +29,14 @@ func TestQuantiles(t *testing.T) {
 // twoReports returns the reports of two seeds, with one aborted and one skipped round.
 func twoReports() []Report {
 	return []Report{
-		{Seed: 1, Nodes: 3, Rate: 50, For: 15, Results: []Result{
-			{Fault: "kill-leader", Gap: 0.2, Takeover: 1, Outcome: Outcome{Wait: 0.5, Acknowledged: 1200, SecondCopies: 2}},
-			{Fault: "cut-off", Gap: 0.1, Takeover: -1, Outcome: Outcome{Acknowledged: 900}},
-			{Fault: "disk-full", Skipped: "no disks", Takeover: -1},
+		{Seed: 1, Nodes: 3, Rate: 50, RoundSeconds: 15, Results: []Result{
+			{Fault: "kill-leader", GapSeconds: 0.2, FailoverSeconds: 1, Outcome: Outcome{MaxWaitSeconds: 0.5, Acknowledged: 1200, Duplicates: 2}},
+			{Fault: "cut-off", GapSeconds: 0.1, FailoverSeconds: -1, Outcome: Outcome{Acknowledged: 900}},
+			{Fault: "disk-full", SkipReason: "no disks", FailoverSeconds: -1},
 		}},
-		{Seed: 2, Nodes: 3, Rate: 50, For: 15, Results: []Result{
-			{Fault: "kill-leader", Gap: 0.4, Takeover: 2, Outcome: Outcome{Acknowledged: 1000, SecondCopies: 1}},
-			{Fault: "kill-leader", Gap: 60, Takeover: -1, Problem: "no leader", Outcome: Outcome{Acknowledged: 10}},
+		{Seed: 2, Nodes: 3, Rate: 50, RoundSeconds: 15, Results: []Result{
+			{Fault: "kill-leader", GapSeconds: 0.4, FailoverSeconds: 2, Outcome: Outcome{Acknowledged: 1000, Duplicates: 1}},
+			{Fault: "kill-leader", GapSeconds: 60, FailoverSeconds: -1, Problem: "no leader", Outcome: Outcome{Acknowledged: 10}},
 		}},
 	}
 }
@@ -47,14 +47,14 @@ func TestRowsAggregateRounds(t *testing.T) {
 		t.Fatalf("rows = %+v, want cut-off and kill-leader", rows)
 	}
 	k := rows[1]
-	if k.Rounds != 3 || k.NotOK != 1 || k.Acknowledged != 2210 || k.SecondCopies != 3 {
+	if k.Rounds != 3 || k.FailedRounds != 1 || k.Acknowledged != 2210 || k.Duplicates != 3 {
 		t.Errorf("kill-leader row = %+v, want 3 rounds, 1 failed, 2210 acknowledged and 3 duplicates", k)
 	}
-	if k.Gap.Count != 2 || k.Gap.Worst != 0.4 || k.Takeover.Median != 1.5 {
-		t.Errorf("gap = %+v and takeover = %+v, want 2 gaps of at most 0.4 and a median takeover of 1.5", k.Gap, k.Takeover)
+	if k.Gap.Count != 2 || k.Gap.Worst != 0.4 || k.Failover.Median != 1.5 {
+		t.Errorf("gap = %+v and takeover = %+v, want 2 gaps of at most 0.4 and a median takeover of 1.5", k.Gap, k.Failover)
 	}
-	if rows[0].Takeover.Count != 0 {
-		t.Errorf("cut-off takeover = %+v, want no samples", rows[0].Takeover)
+	if rows[0].Failover.Count != 0 {
+		t.Errorf("cut-off takeover = %+v, want no samples", rows[0].Failover)
 	}
 }
 

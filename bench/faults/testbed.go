@@ -29,17 +29,17 @@ type testbed struct {
 	dir string
 	lab *inject.Lab // nil without namespaces
 	// members are in the order of the trial's nodes. former members have left.
-	members  []*member
-	former   []*member
-	resolver *inject.DNSServer // nil without namespaces
-	trial    *harness.Trial
+	members       []*member
+	formerMembers []*member
+	resolver      *inject.DNSServer // nil without namespaces
+	trial         *harness.Trial
 	// accounts and dial are nil unless the clients log in.
 	accounts *throughput.SubmissionSetup
 	dial     func(ctx context.Context, address string) (net.Conn, error)
 	// inDoubt is the number of recipients in doubt before this round.
 	inDoubt int64
-	// logRead is how many bytes of each node's log earlier rounds have read.
-	logRead map[string]int64
+	// logBytesRead is how many bytes of each node's log earlier rounds have read.
+	logBytesRead map[string]int64
 }
 
 // member is a node with its namespace and disk, which are nil on a plain testbed.
@@ -65,7 +65,7 @@ const (
 
 // newTestbed starts a cluster in dir. It cleans up if that fails.
 func newTestbed(ctx context.Context, o Options, dir string) (*testbed, error) {
-	b := &testbed{o: o, dir: dir, logRead: map[string]int64{}}
+	b := &testbed{o: o, dir: dir, logBytesRead: map[string]int64{}}
 	starting, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err := b.start(starting); err != nil {
@@ -91,7 +91,7 @@ func (tb *testbed) start(ctx context.Context) error {
 	}
 	to := harness.TrialOptions{Binary: cmp.Or(tb.o.initialBinary, tb.o.Binary), Dir: filepath.Join(tb.dir, "cluster"), Nodes: tb.o.Nodes, Trust: harness.LoopbackNetwork,
 		Sink: sink.Mode{Delay: sink.Duration(hopDelay)}, Edit: tb.configure, Smarthost: tb.o.Month || tb.o.smarthost}
-	if requirement(needsNamespaces).missing(tb.o.Plain) == nil {
+	if requirement(needsNamespaces).missing(tb.o.LoopbackOnly) == nil {
 		if err := tb.createNetwork(ctx, &to); err != nil {
 			return err
 		}
@@ -122,10 +122,10 @@ func (tb *testbed) start(ctx context.Context) error {
 
 // createDisk gives a member its own disk image, if disk images are available.
 func (tb *testbed) createDisk(ctx context.Context, m *member) (err error) {
-	if requirement(needsDisks).missing(tb.o.Plain) != nil {
+	if requirement(needsDisks).missing(tb.o.LoopbackOnly) != nil {
 		return nil
 	}
-	name := fmt.Sprintf("disk-%s-%d", m.name, len(tb.former)) // a lost member's name may be reused
+	name := fmt.Sprintf("disk-%s-%d", m.name, len(tb.formerMembers)) // a lost member's name may be reused
 	m.disk, err = inject.NewDisk(ctx, filepath.Join(tb.dir, name+".img"), filepath.Join(tb.dir, name), diskSize)
 	return err
 }
@@ -212,7 +212,7 @@ func (tb *testbed) configure(node string, config []byte) []byte {
 // killed.
 func (tb *testbed) close() error {
 	var errs []error
-	all := append(tb.former, tb.members...)
+	all := append(tb.formerMembers, tb.members...)
 	for _, m := range all {
 		if m.disk != nil {
 			errs = append(errs, m.disk.Thaw())

@@ -13,7 +13,7 @@ const statusInterval = 250 * time.Millisecond
 
 // joinWitness adds the third zone's node as a witness and waits until it votes in every shard.
 func (z *zoneCluster) joinWitness(ctx context.Context) error {
-	name, host := z.site.lab.Hosts[2].Name, z.site.hosts()[2]
+	name, host := z.wan.lab.Hosts[2].Name, z.wan.hosts()[2]
 	n, err := z.trial.Cluster.Join(ctx, name, host, "--witness")
 	if err != nil {
 		return err
@@ -22,14 +22,14 @@ func (z *zoneCluster) joinWitness(ctx context.Context) error {
 		return err
 	}
 	return harness.WaitFor(ctx, "the witness to become a voter", statusInterval, func() (bool, error) {
-		if !n.Running() {
+		if !n.IsRunning() {
 			return false, fmt.Errorf("the witness exited: see %s", n.LogFile)
 		}
 		var s harness.ClusterStatus
 		if err := z.trial.Cluster.Nodes[0].Query(ctx, &s, "cluster", "status"); err != nil {
 			return false, nil // retry
 		}
-		votes, _ := s.Votes(name)
+		votes, _ := s.CountReplicas(name)
 		return votes == len(s.Shards), nil
 	})
 }
@@ -49,6 +49,6 @@ func (z *zoneCluster) waitCaughtUp(ctx context.Context) error {
 		if before.Shards == nil {
 			before = now
 		}
-		return now.Missing(len(nodes), len(nodes)) == "" && now.Behind(before, nodes[0].Name) == "", nil
+		return now.DescribeInstability(len(nodes), len(nodes)) == "" && now.DescribeLag(before, nodes[0].Name) == "", nil
 	})
 }

@@ -29,21 +29,21 @@ type zoneOptions struct {
 	// by node name.
 	Config []string
 	Node   map[string][]string
-	// Lines describes the links between all nodes.
-	Lines inject.LinkShape
-	// Strike injects a fault into the first zone. If it is nil, only Lines applies.
-	Strike func(z *zoneCluster) (heal func(context.Context) error, err error)
-	// Apart gives each zone its own clients, which use no other zone.
-	Apart bool
+	// Links describes the links between all nodes.
+	Links inject.LinkShape
+	// Inject injects a fault into the first zone. If it is nil, only Links applies.
+	Inject func(z *zoneCluster) (heal func(context.Context) error, err error)
+	// ClientsPerZone gives each zone its own clients, which use no other zone.
+	ClientsPerZone bool
 	// Witness makes the third node a witness.
 	Witness bool
 	// Rate is the load in messages per second; 0 means the fraction Share of the maximum. Size is the message
 	// size in bytes, and Clients the number of concurrent sessions.
 	Rate, Share   float64
 	Size, Clients int
-	// For is the duration of the fault. The load also runs before and after it.
-	For time.Duration
-	Say func(string)
+	// Duration is the duration of the fault. The load also runs before and after it.
+	Duration time.Duration
+	Logf     func(string)
 }
 
 const (
@@ -59,41 +59,41 @@ const (
 
 // zoneCluster is a running cluster.
 type zoneCluster struct {
-	site    *WAN
+	wan     *WAN
 	trial   *harness.Trial
 	unshape func() error // unshape removes the link shaping
 }
 
 // runZoneScenario starts a three-zone cluster, runs the scenario and returns its report.
 func runZoneScenario(ctx context.Context, o zoneOptions) (r zoneReport, err error) {
-	site, err := NewWAN(ctx, 3)
+	wan, err := NewWAN(ctx, 3)
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, site.Close()) }()
-	names, err := inject.StartDNSServer(netip.AddrPortFrom(site.lab.Gateway, 53).String(), site.lab.Gateway)
+	defer func() { err = errors.Join(err, wan.Close()) }()
+	names, err := inject.StartDNSServer(netip.AddrPortFrom(wan.lab.Gateway, 53).String(), wan.lab.Gateway)
 	if err != nil {
 		return r, err
 	}
 	defer func() { err = errors.Join(err, names.Close()) }()
-	shorten, err := site.lab.Shape(ctx, o.Lines)
+	shorten, err := wan.lab.Shape(ctx, o.Links)
 	if err != nil {
 		return r, err
 	}
-	z := &zoneCluster{site: site, unshape: sync.OnceValue(shorten)}
+	z := &zoneCluster{wan: wan, unshape: sync.OnceValue(shorten)}
 	defer func() { err = errors.Join(err, z.unshape()) }()
 	starting, cancel := context.WithTimeout(ctx, zoneStartTimeout)
 	defer cancel()
-	to := harness.TrialOptions{Binary: o.Binary, Dir: filepath.Join(o.Dir, "cluster"), Nodes: 3, Launch: site.launch,
-		Hosts: site.hosts(), Trust: site.lab.Network.String(), SinkListen: netip.AddrPortFrom(site.lab.Gateway, 25).String(),
+	to := harness.TrialOptions{Binary: o.Binary, Dir: filepath.Join(o.Dir, "cluster"), Nodes: 3, Launch: wan.launch,
+		Hosts: wan.hosts(), Trust: wan.lab.Network.String(), SinkListen: netip.AddrPortFrom(wan.lab.Gateway, 25).String(),
 		Sink: o.sinkMode(), Edit: func(node string, config []byte) []byte {
 			for from, to := range map[string]string{"F 2h 15m": "F 2h 1s", ": 7d}": ": 7d, free_disk: 100MB}", "per_client: 50,": "per_client: 4000,"} {
 				config = bytes.Replace(config, []byte(from), []byte(to), 1)
 			}
-			if o.Witness && node == site.lab.Hosts[2].Name { // a joining node inherits the other settings
+			if o.Witness && node == wan.lab.Hosts[2].Name { // a joining node inherits the other settings
 				return harness.AddSettings(config, o.Node[node]...)
 			}
-			config = harness.AddSettings(config, fmt.Sprintf("dns: {servers: [\"%s:53\"]}", site.lab.Gateway))
+			config = harness.AddSettings(config, fmt.Sprintf("dns: {servers: [\"%s:53\"]}", wan.lab.Gateway))
 			return harness.AddSettings(config, append(o.Node[node], o.Config...)...)
 		}}
 	if o.Witness {
@@ -114,7 +114,7 @@ func runZoneScenario(ctx context.Context, o zoneOptions) (r zoneReport, err erro
 // sinkMode returns the next hop's behavior: slow enough for deliveries to be in flight during a fault, or
 // without delay if there is no fault.
 func (o zoneOptions) sinkMode() sink.Mode {
-	if o.Strike == nil {
+	if o.Inject == nil {
 		return sink.Mode{}
 	}
 	return sink.Mode{Delay: sink.Duration(100 * time.Millisecond)}
@@ -129,7 +129,7 @@ func (o zoneOptions) run(ctx context.Context, z *zoneCluster) (r zoneReport, err
 	}
 	r.Rate = o.Rate
 	w := watchElections(ctx, z.trial.Cluster.Nodes[1])
-	defer w.end()
+	defer w.stopPolling()
 	loading, stop := context.WithCancel(ctx)
 	defer stop()
 	clients, err := o.startClients(loading, z.trial)
@@ -139,7 +139,7 @@ func (o zoneOptions) run(ctx context.Context, z *zoneCluster) (r zoneReport, err
 	r.startedAt = time.Now()
 	err = timeutil.SleepErr(ctx, steadyDuration)
 	f := nodeFailure{}
-	if err == nil && o.Strike != nil {
+	if err == nil && o.Inject != nil {
 		f, err = newNodeFailure(ctx, z.trial, z.trial.Cluster.Nodes[0])
 	}
 	f.At = time.Now()
@@ -148,7 +148,7 @@ func (o zoneOptions) run(ctx context.Context, z *zoneCluster) (r zoneReport, err
 		err = o.injectFault(ctx, z)
 	}
 	r.healedAt = time.Now()
-	if err == nil && o.Strike != nil {
+	if err == nil && o.Inject != nil {
 		err = z.waitCaughtUp(ctx)
 	}
 	r.equal = time.Now()
@@ -166,19 +166,19 @@ func (o zoneOptions) run(ctx context.Context, z *zoneCluster) (r zoneReport, err
 	if err := z.trial.WaitEmpty(draining); err != nil {
 		return r, err
 	}
-	r.Drained = time.Since(r.ended).Seconds()
-	moves, err := readTransfers(z.trial.Cluster)
+	r.DrainSeconds = time.Since(r.ended).Seconds()
+	transfers, err := readTransfers(z.trial.Cluster)
 	if err != nil {
 		return r, err
 	}
-	r.Elections = w.end().elections(r.injectedAt, r.healedAt, o.Strike != nil, z.trial.Cluster.Nodes[0].Name, moves)
+	r.Elections = w.stopPolling().elections(r.injectedAt, r.healedAt, o.Inject != nil, z.trial.Cluster.Nodes[0].Name, transfers)
 	stalls, err := readStalls(z.trial.Cluster)
 	if err != nil {
 		return r, err
 	}
 	attributeToStalls(r.Elections, stalls)
 	r.computePhases(groups)
-	r.Takeover = f.Takeover(z.trial.Sink, acknowledgedRecords(groups))
+	r.FailoverSeconds = f.FailoverSeconds(z.trial.Sink, acknowledgedRecords(groups))
 	if err := z.unshape(); err != nil { // the final queries need not be slow
 		return r, err
 	}
@@ -187,27 +187,27 @@ func (o zoneOptions) run(ctx context.Context, z *zoneCluster) (r zoneReport, err
 
 // injectFault injects the fault, waits for o.For and heals it. Without a fault it only waits.
 func (o zoneOptions) injectFault(ctx context.Context, z *zoneCluster) error {
-	if o.Strike == nil {
-		return timeutil.SleepErr(ctx, o.For)
+	if o.Inject == nil {
+		return timeutil.SleepErr(ctx, o.Duration)
 	}
-	heal, err := o.Strike(z)
+	heal, err := o.Inject(z)
 	if err != nil {
 		return err
 	}
-	o.Say("the first zone is down")
-	err = timeutil.SleepErr(ctx, o.For)
+	o.Logf("the first zone is down")
+	err = timeutil.SleepErr(ctx, o.Duration)
 	err = errors.Join(err, heal(context.WithoutCancel(ctx)))
-	o.Say("the first zone is back")
+	o.Logf("the first zone is back")
 	return err
 }
 
 // calibrateRate measures the maximum rate and returns the fraction o.Share of it.
 func (o zoneOptions) calibrateRate(ctx context.Context, t *harness.Trial) (float64, error) {
-	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTP()[:2], Sessions: o.Clients, Size: o.Size, Duration: probeDuration, ConnectTimeout: probeDuration})
+	r, err := t.Load(ctx, load.Options{Targets: t.Cluster.SMTPAddresses()[:2], Sessions: o.Clients, Size: o.Size, Duration: probeDuration, ConnectTimeout: probeDuration})
 	if err != nil {
 		return 0, err
 	}
-	o.Say(fmt.Sprintf("maximum rate %.0f/s; offering %.0f/s", r.Rate, r.Rate*o.Share))
+	o.Logf(fmt.Sprintf("maximum rate %.0f/s; offering %.0f/s", r.Rate, r.Rate*o.Share))
 	draining, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	return r.Rate * o.Share, t.WaitEmpty(draining)
@@ -215,16 +215,16 @@ func (o zoneOptions) calibrateRate(ctx context.Context, t *harness.Trial) (float
 
 // startClients starts the load. The returned function waits for it to end.
 func (o zoneOptions) startClients(ctx context.Context, t *harness.Trial) (wait func() []clientGroup, err error) {
-	smtp := t.Cluster.SMTP()
+	smtp := t.Cluster.SMTPAddresses()
 	groups := []clientGroup{{Name: "both zones", targets: smtp[:2]}}
-	if o.Apart {
+	if o.ClientsPerZone {
 		groups = []clientGroup{{Name: "first zone", targets: smtp[:1]}, {Name: "second zone", targets: smtp[1:2]}}
 	}
 	ended := make(chan struct{}, len(groups))
 	for i := range groups {
 		g := &groups[i]
 		l, err := t.NewLoad(load.Options{Targets: g.targets, Sessions: o.Clients / len(groups), Rate: o.Rate / float64(len(groups)), Size: o.Size,
-			ConnectTimeout: 5 * time.Second, DotTimeout: time.Minute, Record: func(r load.Record) { g.records = append(g.records, r) }})
+			ConnectTimeout: 5 * time.Second, DotTimeout: time.Minute, OnRecord: func(r load.Record) { g.records = append(g.records, r) }})
 		if err != nil {
 			return nil, err
 		}
@@ -253,8 +253,8 @@ func (z *zoneCluster) Kill() (heal func(context.Context) error, err error) {
 	}, nil
 }
 
-// Cut partitions the first zone from the others, but not from its clients.
-func (z *zoneCluster) Cut() (heal func(context.Context) error, err error) {
-	lab := z.site.lab
-	return lab.Heal, lab.Cut(context.Background(), inject.PathsBetween(lab.Hosts[0], lab.Hosts[1:]...)...)
+// Partition partitions the first zone from the others, but not from its clients.
+func (z *zoneCluster) Partition() (heal func(context.Context) error, err error) {
+	lab := z.wan.lab
+	return lab.Heal, lab.Partition(context.Background(), inject.PathsBetween(lab.Hosts[0], lab.Hosts[1:]...)...)
 }

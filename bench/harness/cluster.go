@@ -159,17 +159,17 @@ func (n *Node) Move(host string) error {
 	return os.WriteFile(n.Config, bytes.ReplaceAll(text, []byte(old+":"), []byte(host+":")), 0o644)
 }
 
-// Use makes all nodes, including future ones, run binary from their next start.
-func (c *Cluster) Use(binary string) {
+// SetBinary makes all nodes, including future ones, run binary from their next start.
+func (c *Cluster) SetBinary(binary string) {
 	c.o.Binary = binary
 	for _, n := range c.Nodes {
-		n.Use(binary)
+		n.SetBinary(binary)
 	}
 }
 
-// Anew generates a new cluster with the same options and size in dir, on the given hosts or, if nil, on
+// Recreate generates a new cluster with the same options and size in dir, on the given hosts or, if nil, on
 // loopback.
-func (c *Cluster) Anew(ctx context.Context, dir string, hosts []string) (*Cluster, error) {
+func (c *Cluster) Recreate(ctx context.Context, dir string, hosts []string) (*Cluster, error) {
 	o := c.o
 	o.Dir, o.Hosts, o.Nodes = dir, hosts, len(c.Nodes)
 	return NewCluster(ctx, o)
@@ -208,7 +208,7 @@ func (c *Cluster) Join(ctx context.Context, name, host string, flags ...string) 
 
 // Remove removes a node from the cluster, stops it, and waits for it to exit.
 func (c *Cluster) Remove(ctx context.Context, leaving *Node) error {
-	runningIndex := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leaving && n.Running() })
+	runningIndex := slices.IndexFunc(c.Nodes, func(n *Node) bool { return n != leaving && n.IsRunning() })
 	if runningIndex < 0 {
 		return fmt.Errorf("remove %s: no other node is running", leaving.Name)
 	}
@@ -293,8 +293,8 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// SMTP returns the nodes' SMTP addresses.
-func (c *Cluster) SMTP() []string {
+// SMTPAddresses returns the nodes' SMTPAddresses addresses.
+func (c *Cluster) SMTPAddresses() []string {
 	var out []string
 	for _, n := range c.Nodes {
 		out = append(out, n.SMTP)
@@ -344,7 +344,7 @@ func (c *Cluster) Digest(ctx context.Context) (d Digest, err error) {
 func (c *Cluster) tryEachNode(ctx context.Context, timeout time.Duration, query func(context.Context, *Node) error) error {
 	last := errors.New("no node is running")
 	for _, n := range c.Nodes {
-		if !n.Running() {
+		if !n.IsRunning() {
 			continue
 		}
 		queryCtx, cancel := context.WithTimeout(ctx, timeout)

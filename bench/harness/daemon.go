@@ -21,8 +21,8 @@ type Daemon struct {
 	// Command returns the command to run. It is called for every Start.
 	Command func() *exec.Cmd
 
-	group *measure.Group
-	ended chan struct{}
+	group  *measure.Group
+	exited chan struct{}
 }
 
 // Start implements Subject.
@@ -41,14 +41,14 @@ func (d *Daemon) Start(ctx context.Context) error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", d.Name, err)
 	}
-	d.ended = make(chan struct{})
+	d.exited = make(chan struct{})
 	waiting, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	go func(ended chan struct{}) {
 		_ = cmd.Wait() // its output explains why it exited
 		close(ended)
 		cancel()
-	}(d.ended)
+	}(d.exited)
 	if err := WaitBanner(waiting, d.Address); err != nil {
 		text, _ := os.ReadFile(output)
 		return fmt.Errorf("%s: %w: %s", d.Name, err, text[max(0, len(text)-2000):])
@@ -62,10 +62,10 @@ func (d *Daemon) Stop() error {
 		return nil
 	}
 	err := d.group.Close()
-	if d.ended != nil {
-		<-d.ended
+	if d.exited != nil {
+		<-d.exited
 	}
-	d.group, d.ended = nil, nil
+	d.group, d.exited = nil, nil
 	return err
 }
 

@@ -23,8 +23,8 @@ func DiskUsage(dir string) int64 {
 	return sum
 }
 
-// Logged counts the occurrences of text in the node's log, over all its runs.
-func (n *Node) Logged(text string) (int, error) {
+// CountInLog counts the occurrences of text in the node's log, over all its runs.
+func (n *Node) CountInLog(text string) (int, error) {
 	lines, err := os.ReadFile(n.LogFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -32,8 +32,8 @@ func (n *Node) Logged(text string) (int, error) {
 	return bytes.Count(lines, []byte(text)), err
 }
 
-// Snapshots counts the snapshots that a node has fetched, according to the logs of all nodes.
-func (c *Cluster) Snapshots(node string) (int, error) {
+// CountSnapshots counts the snapshots that a node has fetched, according to the logs of all nodes.
+func (c *Cluster) CountSnapshots(node string) (int, error) {
 	count := 0
 	for _, n := range c.Nodes {
 		text, err := os.ReadFile(n.LogFile)

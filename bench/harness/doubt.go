@@ -80,10 +80,10 @@ func (j *Judge) ReadSink(r io.Reader) error {
 			return fmt.Errorf("line %d of the sink's results: %w", n, err)
 		}
 		if l.Sink != nil {
-			j.Stats(*l.Sink)
+			j.AddSinkStats(*l.Sink)
 		}
-		if l.Seen != nil {
-			j.Seen(*l.Seen)
+		if l.Arrival != nil {
+			j.AddArrival(*l.Arrival)
 		}
 	}
 }
@@ -100,6 +100,6 @@ func (j *Judge) ReadLoad(r io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("load's line %d: %w", n, err)
 		}
-		j.Record(rec)
+		j.AddRecord(rec)
 	}
 }

@@ -36,8 +36,8 @@ type Node struct {
 	err  error         // result of cmd.Wait
 }
 
-// Use makes the node run binary from its next start.
-func (n *Node) Use(binary string) {
+// SetBinary makes the node run binary from its next start.
+func (n *Node) SetBinary(binary string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.binary = binary
@@ -80,8 +80,8 @@ func (n *Node) Start() error {
 	return nil
 }
 
-// Running reports whether the process exists, even if it is suspended.
-func (n *Node) Running() bool {
+// IsRunning reports whether the process exists, even if it is suspended.
+func (n *Node) IsRunning() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.runningLocked()
@@ -191,7 +191,7 @@ func (n *Node) ready(ctx context.Context) bool {
 }
 
 // Memory returns the process's current and peak resident memory, in bytes.
-func (n *Node) Memory() (now, peak int64, err error) {
+func (n *Node) Memory() (current, peak int64, err error) {
 	pid := n.PID()
 	if pid == 0 {
 		return 0, 0, fmt.Errorf("node %s is not running", n.Name)
@@ -202,7 +202,7 @@ func (n *Node) Memory() (now, peak int64, err error) {
 	}
 	for line := range strings.Lines(string(text)) {
 		if v, ok := strings.CutPrefix(line, "VmRSS:"); ok {
-			now = parseKilobytes(v)
+			current = parseKilobytes(v)
 		}
 		if v, ok := strings.CutPrefix(line, "VmHWM:"); ok {
 			peak = parseKilobytes(v)
@@ -211,7 +211,7 @@ func (n *Node) Memory() (now, peak int64, err error) {
 	if peak == 0 {
 		return 0, 0, errors.New("no VmHWM in /proc/PID/status")
 	}
-	return now, peak, nil
+	return current, peak, nil
 }
 
 // CPU returns the CPU time that the process has used so far.

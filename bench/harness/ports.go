@@ -22,8 +22,8 @@ const (
 // ports is not enough, because nodes are killed and restarted. The reservation is a socket on the base port,
 // held until Cluster.Close or process exit.
 type portRange struct {
-	base int
-	held net.Listener
+	base        int
+	reservation net.Listener
 }
 
 // reservePorts reserves a free port range below the kernel's ephemeral ports.
@@ -49,7 +49,7 @@ func reservePorts(nodes int) (*portRange, error) {
 func (c *Cluster) Close() {
 	c.Kill()
 	if c.ports != nil {
-		_ = c.ports.held.Close()
+		_ = c.ports.reservation.Close()
 	}
 }
 

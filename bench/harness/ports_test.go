@@ -10,7 +10,7 @@ func TestPortRangesDoNotOverlap(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer func() { _ = c.held.Close() }()
+		defer func() { _ = c.reservation.Close() }()
 		for i := range maxNodes + 1 {
 			for hundred := range portBlocks {
 				if port := c.base + i + 100*hundred; used[port] {

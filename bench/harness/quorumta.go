@@ -24,13 +24,13 @@ type QuorumtaOptions struct {
 	Hosts  []string
 	Trust  string
 	Launch func(node string, cmd *exec.Cmd) error
-	// Under, if not nil, returns a wrapper command for a node, such as strace.
-	Under func(node string) []string
+	// Wrapper, if not nil, returns a wrapper command for a node, such as strace.
+	Wrapper func(node string) []string
 }
 
 // QuorumtaKind returns the SubjectKind for a QuorumTA cluster.
 func QuorumtaKind(name string, o QuorumtaOptions) SubjectKind {
-	return SubjectKind{Name: name, Durable: fmt.Sprintf("synced on %d of %d", o.Nodes/2+1, o.Nodes),
+	return SubjectKind{Name: name, Durability: fmt.Sprintf("synced on %d of %d", o.Nodes/2+1, o.Nodes),
 		New: func(p SubjectEnv) (Subject, error) { return NewClusterSubject(p, o) }}
 }
 
@@ -64,8 +64,8 @@ func (c *ClusterSubject) launch(node string, cmd *exec.Cmd) error {
 		g = measure.NewGroup(node)
 		c.groups[node] = g
 	}
-	if c.o.Under != nil {
-		under := c.o.Under(node)
+	if c.o.Wrapper != nil {
+		under := c.o.Wrapper(node)
 		path, err := exec.LookPath(under[0])
 		if err != nil {
 			return err
@@ -87,11 +87,11 @@ func (c *ClusterSubject) Start(ctx context.Context) error {
 	if err := c.Cluster.Start(ctx); err != nil {
 		return err
 	}
-	return c.WaitLed(ctx)
+	return c.WaitBalanced(ctx)
 }
 
-// WaitLed waits until every shard has a leader and no node leads more than its share.
-func (c *ClusterSubject) WaitLed(ctx context.Context) error {
+// WaitBalanced waits until every shard has a leader and no node leads more than its share.
+func (c *ClusterSubject) WaitBalanced(ctx context.Context) error {
 	for !c.leadershipBalanced(ctx) {
 		select {
 		case <-time.After(QueryInterval):
@@ -105,7 +105,7 @@ func (c *ClusterSubject) WaitLed(ctx context.Context) error {
 // leadershipBalanced reports whether every shard has a leader and leadership is balanced.
 func (c *ClusterSubject) leadershipBalanced(ctx context.Context) bool {
 	var s ClusterStatus
-	return c.Query(ctx, &s, "cluster", "status") == nil && s.EvenlyLed(len(c.Nodes))
+	return c.Query(ctx, &s, "cluster", "status") == nil && s.IsLeadershipBalanced(len(c.Nodes))
 }
 
 // Stop kills all nodes.
@@ -120,7 +120,7 @@ func (c *ClusterSubject) Stop() error {
 }
 
 // Addresses returns the nodes' SMTP addresses.
-func (c *ClusterSubject) Addresses() []string { return c.SMTP() }
+func (c *ClusterSubject) Addresses() []string { return c.SMTPAddresses() }
 
 // Groups returns each node's accounting group, in node order.
 func (c *ClusterSubject) Groups() []*measure.Group {

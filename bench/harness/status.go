@@ -15,9 +15,9 @@ type ClusterStatus struct {
 	Control ShardStatus `json:"control"`
 }
 
-// EvenlyLed reports whether every shard has a leader and no node leads more than its share, given the number
+// IsLeadershipBalanced reports whether every shard has a leader and no node leads more than its share, given the number
 // of nodes.
-func (s ClusterStatus) EvenlyLed(nodes int) bool {
+func (s ClusterStatus) IsLeadershipBalanced(nodes int) bool {
 	leaderships, maxPerNode := map[string]int{}, (len(s.Shards)+nodes-1)/nodes
 	for _, shard := range s.Shards {
 		if leaderships[shard.Leader]++; shard.Leader == "" || leaderships[shard.Leader] > maxPerNode {
@@ -47,10 +47,10 @@ type ShardStatus struct {
 	Stopped string `json:"stopped"`
 }
 
-// Missing describes the first way in which the cluster is not yet stable, or returns "". Stable means that it
+// DescribeInstability describes the first way in which the cluster is not yet stable, or returns "". Stable means that it
 // has the given number of members, all alive, and that every shard has a leader, min(members, replicas) voters
 // and no membership change in progress.
-func (s ClusterStatus) Missing(members, replicas int) string {
+func (s ClusterStatus) DescribeInstability(members, replicas int) string {
 	if len(s.Nodes) != members {
 		return fmt.Sprintf("%d members, expected %d", len(s.Nodes), members)
 	}
@@ -63,15 +63,15 @@ func (s ClusterStatus) Missing(members, replicas int) string {
 		}
 	}
 	for _, shard := range s.Shards {
-		if missing := shard.missing(min(members, replicas)); missing != "" {
+		if missing := shard.describeInstability(min(members, replicas)); missing != "" {
 			return fmt.Sprintf("shard %d: %s", shard.ID, missing)
 		}
 	}
 	return ""
 }
 
-// missing describes why the shard is not stable with the given number of replicas, or returns "".
-func (s ShardStatus) missing(replicas int) string {
+// describeInstability describes why the shard is not stable with the given number of replicas, or returns "".
+func (s ShardStatus) describeInstability(replicas int) string {
 	voters := 0
 	for _, r := range s.Replicas {
 		if r.Voter {
@@ -89,9 +89,9 @@ func (s ShardStatus) missing(replicas int) string {
 	return ""
 }
 
-// Behind describes a replica on node that has not applied everything committed in earlier. It returns "" if there
+// DescribeLag describes a replica on node that has not applied everything committed in earlier. It returns "" if there
 // is none.
-func (s ClusterStatus) Behind(earlier ClusterStatus, node string) string {
+func (s ClusterStatus) DescribeLag(earlier ClusterStatus, node string) string {
 	committed := map[int]uint64{}
 	for _, shard := range earlier.Shards {
 		committed[shard.ID] = shard.Commit
@@ -106,21 +106,21 @@ func (s ClusterStatus) Behind(earlier ClusterStatus, node string) string {
 	return ""
 }
 
-// Votes counts the node's voting and non-voting replicas.
-func (s ClusterStatus) Votes(node string) (votes, waits int) {
+// CountReplicas counts the node's voting and non-voting replicas.
+func (s ClusterStatus) CountReplicas(node string) (voters, nonVoters int) {
 	for _, shard := range s.Shards {
 		for _, r := range shard.Replicas {
 			if r.Node != node {
 				continue
 			}
 			if r.Voter {
-				votes++
+				voters++
 			} else {
-				waits++
+				nonVoters++
 			}
 		}
 	}
-	return votes, waits
+	return voters, nonVoters
 }
 
 // QueueCount is the output of "queue count --json".

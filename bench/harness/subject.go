@@ -42,14 +42,14 @@ type SubjectEnv struct {
 type SubjectKind struct {
 	// Name labels the subject in tables.
 	Name string
-	// Durable describes, if known, how a message is stored when it is acknowledged.
-	Durable string
+	// Durability describes, if known, how a message is stored when it is acknowledged.
+	Durability string
 	// New creates a subject without starting it.
 	New func(SubjectEnv) (Subject, error)
 }
 
-// Make creates a subject in a new directory under dir. remove deletes that directory.
-func (k SubjectKind) Make(dir, hop string) (s Subject, remove func(), err error) {
+// Create creates a subject in a new directory under dir. remove deletes that directory.
+func (k SubjectKind) Create(dir, hop string) (s Subject, remove func(), err error) {
 	dir, err = os.MkdirTemp(dir, k.Name+"-")
 	if err != nil {
 		return nil, nil, err

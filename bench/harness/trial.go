@@ -51,8 +51,8 @@ type TrialOptions struct {
 type Trial struct {
 	Cluster *Cluster
 	Sink    *sink.Sink
-	// Others are the caller's additional sinks, which Judge includes.
-	Others []*sink.Sink
+	// OtherSinks are the caller's additional sinks, which Judge includes.
+	OtherSinks []*sink.Sink
 
 	cancel   context.CancelFunc
 	sinkDone chan error // receives the result of Sink.Run
@@ -86,7 +86,7 @@ func StartTrial(ctx context.Context, o TrialOptions) (*Trial, error) {
 		err = t.Cluster.Start(ctx)
 	}
 	if err == nil {
-		err = t.WaitLed(ctx)
+		err = t.WaitBalanced(ctx)
 	}
 	if err != nil {
 		t.Close()
@@ -104,12 +104,12 @@ func (t *Trial) Close() {
 	<-t.sinkDone
 }
 
-// WaitLed waits until every shard has a leader and leadership is balanced.
-func (t *Trial) WaitLed(ctx context.Context) error {
+// WaitBalanced waits until every shard has a leader and leadership is balanced.
+func (t *Trial) WaitBalanced(ctx context.Context) error {
 	return t.wait(ctx, "balanced leadership of all shards", func() (bool, error) {
 		var s ClusterStatus
 		err := t.Cluster.Query(ctx, &s, "cluster", "status")
-		return err == nil && s.EvenlyLed(len(t.Cluster.Nodes)), nil // an error means that it is not up yet
+		return err == nil && s.IsLeadershipBalanced(len(t.Cluster.Nodes)), nil // an error means that it is not up yet
 	})
 }
 
@@ -125,15 +125,15 @@ func (t *Trial) Load(ctx context.Context, o load.Options) (load.Report, error) {
 // NewLoad is like Load, but returns the load for the caller to run and observe.
 func (t *Trial) NewLoad(o load.Options) (*load.Load, error) {
 	if o.Targets == nil {
-		o.Targets = t.Cluster.SMTP()
+		o.Targets = t.Cluster.SMTPAddresses()
 	}
-	also := o.Record
-	o.Record = func(r load.Record) {
+	onRecord := o.OnRecord
+	o.OnRecord = func(r load.Record) {
 		t.mu.Lock()
 		t.records = append(t.records, r)
 		t.mu.Unlock()
-		if also != nil {
-			also(r)
+		if onRecord != nil {
+			onRecord(r)
 		}
 	}
 	return load.New(o)
@@ -155,12 +155,12 @@ func (t *Trial) Judge(ctx context.Context) (Verdict, error) {
 	t.mu.Lock()
 	records := slices.Clone(t.records)
 	t.mu.Unlock()
-	return t.JudgeOf(ctx, records)
+	return t.JudgeRecords(ctx, records)
 }
 
-// JudgeOf is like Judge for the given records only. flags are passed to "quorumta events" to limit the history
+// JudgeRecords is like Judge for the given records only. flags are passed to "quorumta events" to limit the history
 // read.
-func (t *Trial) JudgeOf(ctx context.Context, records []load.Record, flags ...string) (Verdict, error) {
+func (t *Trial) JudgeRecords(ctx context.Context, records []load.Record, flags ...string) (Verdict, error) {
 	events, err := t.Cluster.Events(ctx, flags...)
 	if err != nil {
 		return Verdict{}, fmt.Errorf("query the recipients in doubt: %w", err)
@@ -175,22 +175,22 @@ func (t *Trial) JudgeOf(ctx context.Context, records []load.Record, flags ...str
 		if slices.Contains(r.To, unknown) { // it must bounce
 			r.Refused = append(slices.Clone(r.Refused), unknown)
 		}
-		j.Record(r)
+		j.AddRecord(r)
 	}
 	stats := t.Sink.Stats()
-	for _, s := range append([]*sink.Sink{t.Sink}, t.Others...) {
-		err = errors.Join(err, s.Each(func(s sink.Seen) error {
-			j.Seen(s)
+	for _, s := range append([]*sink.Sink{t.Sink}, t.OtherSinks...) {
+		err = errors.Join(err, s.Each(func(s sink.Arrival) error {
+			j.AddArrival(s)
 			return nil
 		}))
 		stats.Overflow = max(stats.Overflow, s.Stats().Overflow)
 	}
-	j.Stats(stats)
+	j.AddSinkStats(stats)
 	return j.Verdict(), err
 }
 
-// Differences waits until every replica responds, and counts those that differ from the others of their shard.
-func (t *Trial) Differences(ctx context.Context) (int, error) {
+// CountDivergentReplicas waits until every replica responds, and counts those that differ from the others of their shard.
+func (t *Trial) CountDivergentReplicas(ctx context.Context) (int, error) {
 	for {
 		d, err := t.Cluster.Digest(ctx)
 		missing := d.Unanswered()
@@ -207,9 +207,9 @@ func (t *Trial) Differences(ctx context.Context) (int, error) {
 	}
 }
 
-// Busiest returns the running node whose shards have the most queued mail, and whose failure therefore has the
+// BusiestNode returns the running node whose shards have the most queued mail, and whose failure therefore has the
 // most impact.
-func (t *Trial) Busiest(ctx context.Context) (*Node, error) {
+func (t *Trial) BusiestNode(ctx context.Context) (*Node, error) {
 	var s ClusterStatus
 	if err := t.Cluster.Query(ctx, &s, "cluster", "status"); err != nil {
 		return nil, err
@@ -217,7 +217,7 @@ func (t *Trial) Busiest(ctx context.Context) (*Node, error) {
 	var best *Node
 	highest := -1
 	for _, n := range t.Cluster.Nodes {
-		if !n.Running() {
+		if !n.IsRunning() {
 			continue
 		}
 		queued := 0
@@ -243,8 +243,8 @@ func (t *Trial) wait(ctx context.Context, desc string, condition func() (bool, e
 
 // WaitFor calls condition immediately and then at the given interval, until it returns true or an error or ctx is done.
 // A poll that starts a process takes CPU time from the cluster under test.
-func WaitFor(ctx context.Context, desc string, every time.Duration, condition func() (bool, error)) error {
-	tick := time.NewTicker(every)
+func WaitFor(ctx context.Context, desc string, interval time.Duration, condition func() (bool, error)) error {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		done, err := condition()

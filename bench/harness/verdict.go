@@ -29,10 +29,10 @@ type Verdict struct {
 	Lost int64 `json:"lost"`
 	// Unexpected counts deliveries that were refused, never sent, or for another recipient.
 	Unexpected int64 `json:"unexpected"`
-	// SecondCopies counts duplicates, and deliveries of deferred messages that are in doubt. OutsideDoubt
+	// Duplicates counts duplicates, and deliveries of deferred messages that are in doubt. UnexplainedDuplicates
 	// counts the duplicates that no in-doubt event explains.
-	SecondCopies int64 `json:"second_copies"`
-	OutsideDoubt int64 `json:"second_copies_outside_doubt"`
+	Duplicates            int64 `json:"second_copies"`
+	UnexplainedDuplicates int64 `json:"second_copies_outside_doubt"`
 	// InDoubt counts the in-doubt events.
 	InDoubt int64 `json:"in_doubt"`
 	// Recovered counts the delivered recipients of messages whose outcome the client never learned.
@@ -60,7 +60,7 @@ const maxExamples = 20
 // OK reports whether the delivery guarantees held: no mail was lost, no refused mail was delivered, and only
 // in-doubt recipients got duplicates. It is false after a sink overflow.
 func (v Verdict) OK() bool {
-	return v.Lost == 0 && v.Unexpected == 0 && v.OutsideDoubt == 0 && v.Overflow == 0
+	return v.Lost == 0 && v.Unexpected == 0 && v.UnexplainedDuplicates == 0 && v.Overflow == 0
 }
 
 // Print writes the verdict as a table.
@@ -77,8 +77,8 @@ func (v Verdict) Print(w io.Writer) error {
 		{v.Delivered, "delivered"},
 		{v.Lost, "lost"},
 		{v.Unexpected, "unexpected (delivered although refused or never sent)"},
-		{v.SecondCopies, "duplicates"},
-		{v.OutsideDoubt, "duplicates not listed as in doubt"},
+		{v.Duplicates, "duplicates"},
+		{v.UnexplainedDuplicates, "duplicates not listed as in doubt"},
 		{v.InDoubt, "in doubt"},
 		{v.Recovered, "delivered although the client got no reply"},
 		{v.OtherRuns, "from other runs"},
@@ -106,12 +106,12 @@ func (v Verdict) Print(w io.Writer) error {
 // Judge collects load records and deliveries in any order and computes a Verdict. It is not safe for
 // concurrent use.
 type Judge struct {
-	v       Verdict
-	seen    map[string][]arrival
-	records []load.Record
-	runs    map[string]bool
-	doubts  InDoubtCounts
-	delays  []float64 // milliseconds
+	v        Verdict
+	arrivals map[string][]arrival
+	records  []load.Record
+	runs     map[string]bool
+	doubts   InDoubtCounts
+	delays   []float64 // milliseconds
 }
 
 // arrival is the delivery of a message to one recipient.
@@ -124,26 +124,26 @@ type arrival struct {
 // NewJudge returns a Judge. doubts may be the zero value.
 func NewJudge(doubts InDoubtCounts) *Judge {
 	return &Judge{v: Verdict{Messages: map[load.Class]int64{}, InDoubt: doubts.count()},
-		seen: map[string][]arrival{}, runs: map[string]bool{}, doubts: doubts}
+		arrivals: map[string][]arrival{}, runs: map[string]bool{}, doubts: doubts}
 }
 
-// Stats takes the overflow count from the sink's counters.
-func (j *Judge) Stats(s sink.Stats) { j.v.Overflow = s.Overflow }
+// AddSinkStats takes the overflow count from the sink's counters.
+func (j *Judge) AddSinkStats(s sink.Stats) { j.v.Overflow = s.Overflow }
 
-// Seen adds a delivery.
-func (j *Judge) Seen(s sink.Seen) {
-	j.seen[s.ID] = append(j.seen[s.ID], arrival{s.Recipient, s.Copies, s.First})
+// AddArrival adds a delivery.
+func (j *Judge) AddArrival(s sink.Arrival) {
+	j.arrivals[s.ID] = append(j.arrivals[s.ID], arrival{s.Recipient, s.Copies, s.First})
 }
 
-// Record adds a load record.
-func (j *Judge) Record(r load.Record) { j.records = append(j.records, r) }
+// AddRecord adds a load record.
+func (j *Judge) AddRecord(r load.Record) { j.records = append(j.records, r) }
 
 // checkMessage compares one load record with its deliveries and updates the verdict.
 func (j *Judge) checkMessage(r load.Record) {
 	j.v.Messages[r.Class]++
 	j.runs[runID(r.ID)] = true
-	arrived := j.seen[r.ID]
-	delete(j.seen, r.ID)
+	arrived := j.arrivals[r.ID]
+	delete(j.arrivals, r.ID)
 	for _, to := range r.To {
 		i := slices.IndexFunc(arrived, func(a arrival) bool { return strings.EqualFold(a.recipient, to) })
 		wanted := !slices.Contains(r.Refused, to)
@@ -157,7 +157,7 @@ func (j *Judge) checkMessage(r load.Record) {
 		}
 	}
 	for _, a := range arrived {
-		j.unexpected(r.ID, a, "was not one of its recipients")
+		j.countUnexpected(r.ID, a, "was not one of its recipients")
 	}
 }
 
@@ -184,9 +184,9 @@ func (j *Judge) checkRecipient(r load.Record, to string, wanted bool, a *arrival
 		j.v.Recovered++
 		j.countDuplicates(r, *a)
 	case r.Class == load.Transient && wanted && a.copies <= j.doubts.timesInDoubt(r.ID, r.QueueID, a.recipient):
-		j.v.SecondCopies += int64(a.copies) // the client will resend it
+		j.v.Duplicates += int64(a.copies) // the client will resend it
 	default:
-		j.unexpected(r.ID, *a, "was refused or never sent: "+r.Reply)
+		j.countUnexpected(r.ID, *a, "was refused or never sent: "+r.Reply)
 	}
 }
 
@@ -196,15 +196,15 @@ func (j *Judge) countDuplicates(r load.Record, a arrival) {
 	if more <= 0 {
 		return
 	}
-	j.v.SecondCopies += int64(more)
+	j.v.Duplicates += int64(more)
 	if outside := more - j.doubts.timesInDoubt(r.ID, r.QueueID, a.recipient); outside > 0 {
-		j.v.OutsideDoubt += int64(outside)
+		j.v.UnexplainedDuplicates += int64(outside)
 		j.addExample("copies: %s (%s) reached %s %d times", r.ID, r.QueueID, a.recipient, a.copies)
 	}
 }
 
-// unexpected counts an unexpected delivery and records it as an example.
-func (j *Judge) unexpected(id string, a arrival, reason string) {
+// countUnexpected counts an unexpected delivery and records it as an example.
+func (j *Judge) countUnexpected(id string, a arrival, reason string) {
 	j.v.Unexpected++
 	j.addExample("unexpected: %s reached %s, which %s", id, a.recipient, reason)
 }
@@ -222,10 +222,10 @@ func (j *Judge) Verdict() Verdict {
 		j.checkMessage(r)
 	}
 	j.records = nil
-	for id, arrived := range j.seen {
+	for id, arrived := range j.arrivals {
 		for _, a := range arrived {
 			if j.runs[runID(id)] {
-				j.unexpected(id, a, "the load generator has no record of")
+				j.countUnexpected(id, a, "the load generator has no record of")
 			} else {
 				j.v.OtherRuns++
 			}

@@ -28,7 +28,7 @@ func run(t *testing.T, mode sink.Mode) harness.Verdict {
 	e := json.NewEncoder(&records)
 	l, err := load.New(load.Options{Targets: []string{s.Address()}, Sessions: 4, Count: 200, Recipients: 2,
 		Size: 2000, Domains: []string{"a.example", "b.example"},
-		Record: func(r load.Record) { e.Encode(r) }})
+		OnRecord: func(r load.Record) { e.Encode(r) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,10 +80,10 @@ func TestDeferredArrivingIsUnexpected(t *testing.T) {
 		t.Fatalf("verdict = %+v, want OK with 200 deferred messages", v)
 	}
 	j := harness.NewJudge(harness.InDoubtCounts{})
-	j.Seen(sink.Seen{ID: "x-1", Recipient: "a@b", Copies: 1})
-	j.Seen(sink.Seen{ID: "x-2", Recipient: "a@b", Copies: 1})
-	j.Seen(sink.Seen{ID: "y-2", Recipient: "a@b", Copies: 1})
-	j.Record(load.Record{ID: "x-1", Class: load.Transient, To: []string{"a@b"}})
+	j.AddArrival(sink.Arrival{ID: "x-1", Recipient: "a@b", Copies: 1})
+	j.AddArrival(sink.Arrival{ID: "x-2", Recipient: "a@b", Copies: 1})
+	j.AddArrival(sink.Arrival{ID: "y-2", Recipient: "a@b", Copies: 1})
+	j.AddRecord(load.Record{ID: "x-1", Class: load.Transient, To: []string{"a@b"}})
 	if v := j.Verdict(); v.Unexpected != 2 || v.OtherRuns != 1 || v.OK() {
 		t.Fatalf("verdict = %+v, want a failure with 2 unexpected deliveries and 1 from another run", v)
 	}
@@ -114,14 +114,14 @@ func TestDuplicatesRequireInDoubtEvent(t *testing.T) {
 				t.Fatal(err)
 			}
 			j := harness.NewJudge(d)
-			j.Seen(sink.Seen{ID: "x-2", Recipient: "a@b", Copies: c.copies})
+			j.AddArrival(sink.Arrival{ID: "x-2", Recipient: "a@b", Copies: c.copies})
 			class := load.Acknowledged
 			if c.queueID == "" {
 				class = load.Unknown
 			}
-			j.Record(load.Record{ID: "x-2", QueueID: c.queueID, Class: class, To: []string{"a@b"}, At: time.Now()})
+			j.AddRecord(load.Record{ID: "x-2", QueueID: c.queueID, Class: class, To: []string{"a@b"}, At: time.Now()})
 			v := j.Verdict()
-			if v.OutsideDoubt != c.outside || v.SecondCopies != int64(c.copies-1) || v.OK() != (c.outside == 0) {
+			if v.UnexplainedDuplicates != c.outside || v.Duplicates != int64(c.copies-1) || v.OK() != (c.outside == 0) {
 				t.Fatalf("verdict = %+v, want %d duplicates, %d of them outside doubt", v, c.copies-1, c.outside)
 			}
 		})
@@ -137,8 +137,8 @@ func TestDeferredMailMayArriveIfInDoubt(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := harness.NewJudge(d)
-		j.Seen(sink.Seen{ID: "x-2", Recipient: "a@b", Copies: copies})
-		j.Record(load.Record{ID: "x-2", Class: load.Transient, To: []string{"a@b"}})
+		j.AddArrival(sink.Arrival{ID: "x-2", Recipient: "a@b", Copies: copies})
+		j.AddRecord(load.Record{ID: "x-2", Class: load.Transient, To: []string{"a@b"}})
 		if v := j.Verdict(); v.Unexpected != unexpected || v.OK() != (unexpected == 0) {
 			t.Errorf("verdict for %d copies = %+v, want %d unexpected", copies, v, unexpected)
 		}

@@ -57,7 +57,7 @@ func countCompleted(t *testing.T, shard io.Reader) (ended int) {
 	if _, err := pairs.Header(); err != nil {
 		t.Fatal(err)
 	}
-	if err := pairs.Body(func(key, value []byte) error { rows.Insert(key, value); return nil }); err != nil {
+	if err := pairs.ReadPairs(func(key, value []byte) error { rows.Insert(key, value); return nil }); err != nil {
 		t.Fatal(err)
 	}
 	if days := state.HistoryDays(rows); len(days) != 4 || state.ReadCounts(rows) != (state.Counts{}) {
@@ -66,7 +66,7 @@ func countCompleted(t *testing.T, shard io.Reader) (ended int) {
 	for _, day := range state.HistoryDays(rows) {
 		state.EachCompleted(rows, day, "", "~", func(p state.CompletedMessage) bool {
 			history := p.History()
-			if accepted, ok := history[0].Event.(*event.Accepted); !ok || len(history) < 3 || keys.DayOf(p.Last()) != day || accepted.ID != p.ID {
+			if accepted, ok := history[0].Event.(*event.Accepted); !ok || len(history) < 3 || keys.DayOf(p.LastRecordAt()) != day || accepted.ID != p.ID {
 				t.Errorf("history of %s on day %d = %v, want its acceptance and at least 2 more events, ending that day", p.ID, day, history)
 			}
 			ended++

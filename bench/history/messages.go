@@ -9,15 +9,15 @@ import (
 	"quorumta/queue/event"
 )
 
-// messages generates the messages of one shard deterministically.
-type messages struct {
+// messageGenerator generates the messages of one shard deterministically.
+type messageGenerator struct {
 	Options
 	shard uint16
 	count int
 }
 
 // acceptedAt returns the acceptance time of the nth message.
-func (m *messages) acceptedAt(n int) time.Time {
+func (m *messageGenerator) acceptedAt(n int) time.Time {
 	between := float64(m.Until.Sub(m.From)) / float64(m.count+1)
 	return m.From.Add(time.Duration(float64(n+1) * between)).Truncate(time.Millisecond).UTC()
 }
@@ -44,7 +44,7 @@ type messageInfo struct {
 }
 
 // info returns the attributes of the nth message.
-func (m *messages) info(n int) messageInfo {
+func (m *messageGenerator) info(n int) messageInfo {
 	number := n*m.Shards + int(m.shard) - 1
 	mixed := uint32(number) * 2654435761 // hash, so that consecutive messages differ
 	s := senders[mixed>>16%uint32(len(senders))]
@@ -77,7 +77,7 @@ const (
 )
 
 // events returns all events of the nth message, from acceptance to completion.
-func (m *messages) events(n int) []event.Group {
+func (m *messageGenerator) events(n int) []event.Group {
 	o, at := m.info(n), m.acceptedAt(n)
 	node := fmt.Sprintf("n%d", m.shard%3+1)
 	by := event.Process{Node: node, Boot: 0x5eed5eed5eed}
@@ -87,7 +87,7 @@ func (m *messages) events(n int) []event.Group {
 	tried := func(number uint32, reply mail.Reply) event.Attempt {
 		host := "mx." + o.to.Domain
 		return event.Attempt{Number: number, Node: node, Router: "mx", Transport: "smtp", Host: host, IP: fmt.Sprintf("192.0.2.%d", len(host)+o.number%200),
-			TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256 verified", Reply: reply, Took: 40 * time.Millisecond}
+			TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256 verified", Reply: reply, Duration: 40 * time.Millisecond}
 	}
 	all := []uint32{0}
 	groups := []event.Group{
@@ -97,7 +97,7 @@ func (m *messages) events(n int) []event.Group {
 				Listener: "mx", Protocol: "ESMTPS", TLS: "TLSv1.3 TLS_AES_128_GCM_SHA256"},
 			Envelope: mail.Envelope{From: o.from, Recipients: []mail.Recipient{{Address: o.to}}},
 			HeaderID: fmt.Sprintf("<m%d@%s>", o.number, o.from.Domain), Size: 1, Content: []byte("x"), Rules: []string{"trusted"},
-			Inputs: o.inputs(), Assigned: mail.NamedApplication(o.from.Local),
+			Inputs: o.inputs(), AssignedApplication: mail.NamedApplication(o.from.Local),
 			// Real digests are all different, and do not compress.
 			Digest: event.Digest{Sum: sha256.Sum256([]byte(o.id))},
 		}),

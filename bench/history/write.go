@@ -24,8 +24,8 @@ type Options struct {
 	From, Until time.Time
 }
 
-// cluster is the made-up cluster ID of the backup.
-const cluster = "history"
+// clusterName is the made-up cluster ID of the backup.
+const clusterName = "history"
 
 // Write writes a backup to path, which must not exist. It stages one shard at a time in a temporary file next
 // to it.
@@ -36,7 +36,7 @@ func Write(ctx context.Context, path string, o Options) (err error) {
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
 	buffered := bufio.NewWriterSize(file, 1<<20)
-	out := backup.NewWriter(ctx, buffered, backup.Options{Cluster: cluster, Made: o.Until})
+	out := backup.NewWriter(ctx, buffered, backup.Options{Cluster: clusterName, CreatedAt: o.Until})
 	for n := range o.Shards {
 		if err := o.addShard(ctx, out, path+".shard", uint16(n+1)); err != nil {
 			return err
@@ -87,7 +87,7 @@ func (o Options) writeShard(ctx context.Context, to io.Writer, shard uint16) err
 	}
 	// The shard row comes first and lists the days with completed messages. One message per day is enough to
 	// compute it.
-	last := messages{Options: o, shard: shard, count: count}
+	last := messageGenerator{Options: o, shard: shard, count: count}
 	discarding := &streamingState{write: func(_, _ []byte) error { return nil }}
 	for n := range count {
 		if n == count-1 || keys.DayOf(last.acceptedAt(n)) != keys.DayOf(last.acceptedAt(n+1)) {
@@ -96,13 +96,13 @@ func (o Options) writeShard(ctx context.Context, to io.Writer, shard uint16) err
 			}
 		}
 	}
-	out := snapshot.NewWriter(to, snapshot.Header{Cluster: cluster, Shard: shard, Applied: uint64(count) + 1, Term: 1})
+	out := snapshot.NewWriter(to, snapshot.Header{Cluster: clusterName, Shard: shard, Applied: uint64(count) + 1, Term: 1})
 	if row, ok := discarding.Get(keys.ShardKey()); ok {
-		if err := out.Pair(keys.ShardKey(), row); err != nil {
+		if err := out.WritePair(keys.ShardKey(), row); err != nil {
 			return err
 		}
 	}
-	all := &streamingState{write: out.Pair}
+	all := &streamingState{write: out.WritePair}
 	for n := range count {
 		if err := errors.Join(last.applyEvents(n, all), ctx.Err()); err != nil {
 			return err
@@ -126,7 +126,7 @@ func (s *streamingState) Insert(key, value []byte) { s.Set(key, value) }
 
 // Set implements state.Writer.
 func (s *streamingState) Set(key, value []byte) {
-	if key[0] != keys.Closed {
+	if key[0] != keys.Completed {
 		s.MemoryRows.Set(key, value)
 	} else if err := s.write(key, value); s.err == nil {
 		s.err = err
@@ -134,7 +134,7 @@ func (s *streamingState) Set(key, value []byte) {
 }
 
 // applyEvents applies the events of the nth message to a state.
-func (m *messages) applyEvents(n int, into *streamingState) error {
+func (m *messageGenerator) applyEvents(n int, into *streamingState) error {
 	for _, group := range m.events(n) {
 		for _, result := range into.applier.Apply(into, into, uint64(n)+1, 1, event.Entry{Term: 1, Groups: []event.Group{group}}) {
 			if result != state.Applied {

@@ -22,9 +22,9 @@ type Disk struct {
 	// Dir is the mount point.
 	Dir string
 
-	image  string
-	frozen bool
-	slowed string // "major:minor" of the device while it is throttled
+	image           string
+	frozen          bool
+	throttledDevice string // "major:minor" of the device while it is throttled
 }
 
 // DisksAvailable returns an error if NewDisk cannot work on this machine.
@@ -125,7 +125,7 @@ func (d *Disk) ioctl(op string, request, argument uintptr) error {
 // diskThrottleFile is the cgroup file that limits write IOPS. It takes "major:minor n", where 0 means unlimited.
 const diskThrottleFile = "/sys/fs/cgroup/blkio/blkio.throttle.write_iops_device"
 
-// ThrottleAvailable returns an error if Slow cannot work on this machine.
+// ThrottleAvailable returns an error if Throttle cannot work on this machine.
 func ThrottleAvailable() error {
 	if _, err := os.Stat(diskThrottleFile); err != nil {
 		return errors.New("the kernel has no blkio throttling in cgroup v1")
@@ -133,30 +133,30 @@ func ThrottleAvailable() error {
 	return nil
 }
 
-// Slow limits the disk to the given number of writes per second, until Quick.
-func (d *Disk) Slow(writes int) error {
+// Throttle limits the disk to the given number of writes per second, until Unthrottle.
+func (d *Disk) Throttle(writesPerSecond int) error {
 	var s unix.Stat_t
 	if err := unix.Stat(d.Dir, &s); err != nil {
 		return fmt.Errorf("find the device of %s: %w", d.Dir, err)
 	}
-	d.slowed = fmt.Sprintf("%d:%d", unix.Major(uint64(s.Dev)), unix.Minor(uint64(s.Dev)))
-	return os.WriteFile(diskThrottleFile, fmt.Appendf(nil, "%s %d", d.slowed, writes), 0)
+	d.throttledDevice = fmt.Sprintf("%d:%d", unix.Major(uint64(s.Dev)), unix.Minor(uint64(s.Dev)))
+	return os.WriteFile(diskThrottleFile, fmt.Appendf(nil, "%s %d", d.throttledDevice, writesPerSecond), 0)
 }
 
-// Quick removes the limit set by Slow.
-func (d *Disk) Quick() error {
-	if d.slowed == "" {
+// Unthrottle removes the limit set by Throttle.
+func (d *Disk) Unthrottle() error {
+	if d.throttledDevice == "" {
 		return nil
 	}
-	device := d.slowed
-	d.slowed = ""
+	device := d.throttledDevice
+	d.throttledDevice = ""
 	return os.WriteFile(diskThrottleFile, fmt.Appendf(nil, "%s 0", device), 0)
 }
 
 const fillName = "fill"
 
-// Fill allocates all free space except leave bytes, until Empty.
-func (d *Disk) Fill(leave int64) error {
+// Fill allocates all free space except leave bytes, until Unfill.
+func (d *Disk) Fill(freeBytes int64) error {
 	var s unix.Statfs_t
 	if err := unix.Statfs(d.Dir, &s); err != nil {
 		return fmt.Errorf("query the free space of %s: %w", d.Dir, err)
@@ -172,22 +172,22 @@ func (d *Disk) Fill(leave int64) error {
 	}
 	// Metadata needs space too, so retry with half the size until nothing fits.
 	size := info.Size()
-	for want := int64(s.Bavail)*s.Bsize - leave; want >= 4096; want /= 2 {
+	for want := int64(s.Bavail)*s.Bsize - freeBytes; want >= 4096; want /= 2 {
 		err := unix.Fallocate(int(f.Fd()), 0, size, want)
 		if err == nil {
 			size += want
 		} else if !errors.Is(err, unix.ENOSPC) {
 			return fmt.Errorf("fill %s: %w", d.Dir, err)
 		}
-		if err == nil && leave > 0 {
+		if err == nil && freeBytes > 0 {
 			return nil
 		}
 	}
 	return nil
 }
 
-// Empty frees the space taken by Fill.
-func (d *Disk) Empty() error {
+// Unfill frees the space taken by Fill.
+func (d *Disk) Unfill() error {
 	if err := os.Remove(filepath.Join(d.Dir, fillName)); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
@@ -217,7 +217,7 @@ func (d *Disk) unmount(ctx context.Context) error {
 
 // Close undoes all faults, unmounts the file system and deletes the image. It must not be in use.
 func (d *Disk) Close() error {
-	err := errors.Join(d.Thaw(), d.Quick())
+	err := errors.Join(d.Thaw(), d.Unthrottle())
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if busy := d.unmount(ctx); busy != nil {

@@ -33,11 +33,11 @@ func StartDNSServer(address string, host netip.Addr) (*DNSServer, error) {
 	return n, nil
 }
 
-// Lose makes the server ignore queries, as if it were unreachable, until Find.
-func (n *DNSServer) Lose() { n.down.Store(true) }
+// StopResponding makes the server ignore queries, as if it were unreachable, until ResumeResponding.
+func (n *DNSServer) StopResponding() { n.down.Store(true) }
 
-// Find makes the server respond again after Lose.
-func (n *DNSServer) Find() { n.down.Store(false) }
+// ResumeResponding makes the server respond again after StopResponding.
+func (n *DNSServer) ResumeResponding() { n.down.Store(false) }
 
 // Deny makes the server answer one client with NXDOMAIN, until the returned function is called.
 func (n *DNSServer) Deny(client netip.Addr) (allow func()) {
@@ -52,7 +52,7 @@ func (n *DNSServer) Close() error {
 	return err
 }
 
-// serveDNS responds to MX and A queries, unless Lose is in effect.
+// serveDNS responds to MX and A queries, unless StopResponding is in effect.
 func (n *DNSServer) serveDNS(w dns.ResponseWriter, q *dns.Msg) {
 	if n.down.Load() || len(q.Question) != 1 {
 		return

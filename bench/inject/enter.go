@@ -19,8 +19,8 @@ func (h *Host) Do(f func() error) error {
 }
 
 // InNamespace is like Host.Do for the network namespace in the file space, such as /proc/PID/ns/net.
-func InNamespace(space string, f func() error) error {
-	target, err := os.Open(space)
+func InNamespace(namespacePath string, f func() error) error {
+	target, err := os.Open(namespacePath)
 	if err != nil {
 		return err
 	}
@@ -37,9 +37,9 @@ func InNamespace(space string, f func() error) error {
 		return fmt.Errorf("enter the network namespace: %w", err)
 	}
 	err = f()
-	if back := unix.Setns(int(original.Fd()), unix.CLONE_NEWNET); back != nil {
+	if restoreErr := unix.Setns(int(original.Fd()), unix.CLONE_NEWNET); restoreErr != nil {
 		// Leave the thread locked, so that no other goroutine runs in the wrong namespace.
-		return fmt.Errorf("leave the network namespace: %w", back)
+		return fmt.Errorf("leave the network namespace: %w", restoreErr)
 	}
 	runtime.UnlockOSThread()
 	return err

@@ -115,7 +115,7 @@ func TestFillCausesENOSPC(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(d.Dir, "x"), make([]byte, 1<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("write to a full disk = %v, want ENOSPC", err)
 	}
-	if err := errors.Join(d.Empty(), d.Empty()); err != nil {
+	if err := errors.Join(d.Unfill(), d.Unfill()); err != nil {
 		t.Fatal(err)
 	}
 	if err := write(d, "y", true); err != nil {
@@ -156,13 +156,13 @@ func TestSlowThrottlesWrites(t *testing.T) {
 		return time.Since(from)
 	}
 	measure() // the first writes initialize file system metadata
-	if err := d.Slow(20); err != nil {
+	if err := d.Throttle(20); err != nil {
 		t.Fatal(err)
 	}
 	if slow := measure(); slow < 300*time.Millisecond {
 		t.Errorf("five syncs at 20 writes a second took %v, want at least 300 ms", slow)
 	}
-	if err := d.Quick(); err != nil {
+	if err := d.Unthrottle(); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -253,11 +253,11 @@ func TestNamesResolveExceptDuringOutage(t *testing.T) {
 	if err != nil || len(none.Answer) != 0 || none.Rcode != dns.RcodeSuccess {
 		t.Errorf("AAAA query = %v, %v, want an empty answer", none, err)
 	}
-	n.Lose()
+	n.StopResponding()
 	if m, err := query("sink.example.", dns.TypeMX); err == nil {
 		t.Errorf("query after Lose = %v, want a timeout", m)
 	}
-	n.Find()
+	n.ResumeResponding()
 	if _, err := query("sink.example.", dns.TypeMX); err != nil {
 		t.Error(err)
 	}

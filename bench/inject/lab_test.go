@@ -124,7 +124,7 @@ func TestCutIsOneWay(t *testing.T) {
 	if _, err := l.dial(t, 10*time.Second); err != nil {
 		t.Fatal(err)
 	}
-	if err := l.Cut(t.Context(), PathsTo(l.Hosts[0], l.Hosts[1])...); err != nil {
+	if err := l.Partition(t.Context(), PathsTo(l.Hosts[0], l.Hosts[1])...); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := l.dial(t, 100*time.Millisecond); err == nil {

@@ -48,8 +48,8 @@ func (l *Lab) Others(excluded ...*Host) []*Host {
 	return others
 }
 
-// Cut drops all packets on the given paths, in addition to earlier cuts.
-func (l *Lab) Cut(ctx context.Context, links ...Path) error {
+// Partition drops all packets on the given paths, in addition to earlier cuts.
+func (l *Lab) Partition(ctx context.Context, links ...Path) error {
 	for _, h := range l.Hosts {
 		var rules strings.Builder
 		for _, w := range links {

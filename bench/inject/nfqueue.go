@@ -49,7 +49,7 @@ type nfQueue struct {
 
 // openQueue binds a queue. If whole is true, GSO packets of up to 64 KB are queued unsegmented. Otherwise
 // packets have their size on the wire.
-func openQueue(number uint16, whole bool) (*nfQueue, error) {
+func openQueue(number uint16, gso bool) (*nfQueue, error) {
 	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_NETFILTER)
 	if err != nil {
 		return nil, fmt.Errorf("netlink socket: %w", err)
@@ -63,7 +63,7 @@ func openQueue(number uint16, whole bool) (*nfQueue, error) {
 		q.configure(netlinkAttribute{configParams, []byte{0, 0, 0, copiedBytes, copyPacket}}),
 		q.configure(netlinkAttribute{configLength, length}),
 	)
-	if err == nil && whole {
+	if err == nil && gso {
 		err = q.configure(netlinkAttribute{configMask, []byte{0, 0, 0, flagGSO}}, netlinkAttribute{configFlags, []byte{0, 0, 0, flagGSO}})
 	}
 	if err != nil {

@@ -76,7 +76,7 @@ func (w Path) queue() uint16 {
 }
 
 // changeQueueRule adds ("-A") or deletes ("-D") the rule that queues the path's packets. The rule is in the
-// mangle table, which precedes the filter table used by Cut and Heal.
+// mangle table, which precedes the filter table used by Partition and Heal.
 func (w Path) changeQueueRule(ctx context.Context, action string) error {
 	return w.To.applyRules(ctx, "mangle", fmt.Sprintf("%s INPUT -s %s -j NFQUEUE --queue-num %d --queue-bypass\n", action, w.From.Address, w.queue()))
 }
@@ -85,9 +85,9 @@ func (w Path) changeQueueRule(ctx context.Context, action string) error {
 type linkShaper struct {
 	LinkShape
 	nfQueue
-	held packetHeap
-	free time.Time // when all accepted packets will have been transmitted
-	last time.Time // arrival time of the latest packet
+	held        packetHeap
+	idleAt      time.Time // when all accepted packets will have been transmitted
+	lastArrival time.Time // arrival time of the latest packet
 }
 
 // read takes the pending packets and either schedules or drops each.
@@ -108,20 +108,20 @@ func (l *linkShaper) schedule(size int, now time.Time) (due time.Time, ok bool) 
 	}
 	due = now
 	if l.Rate > 0 {
-		if l.free.Before(now) {
-			l.free = now
+		if l.idleAt.Before(now) {
+			l.idleAt = now
 		}
-		if l.free.Sub(now) > linkBufferTime {
+		if l.idleAt.Sub(now) > linkBufferTime {
 			return due, false
 		}
-		l.free = l.free.Add(time.Duration(float64(size) / l.Rate * float64(time.Second)))
-		due = l.free
+		l.idleAt = l.idleAt.Add(time.Duration(float64(size) / l.Rate * float64(time.Second)))
+		due = l.idleAt
 	}
 	due = due.Add(l.Delay + time.Duration(rand.Float64()*float64(l.Jitter)))
-	if l.Ordered && due.Before(l.last) {
-		due = l.last
+	if l.Ordered && due.Before(l.lastArrival) {
+		due = l.lastArrival
 	}
-	l.last = due
+	l.lastArrival = due
 	return due, true
 }
 

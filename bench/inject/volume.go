@@ -30,8 +30,8 @@ const (
 
 // Volume is a mounted ext4 file system. It is not safe for concurrent use.
 type Volume struct {
-	throttled string // name of the lower loop device
-	undo      []func() error
+	throttledDevice string // name of the lower loop device
+	undo            []func() error
 
 	// These are set by Limit.
 	writesPerSecond int
@@ -72,7 +72,7 @@ func (v *Volume) mount(dir string) error {
 	if err != nil {
 		return err
 	}
-	v.throttled = filepath.Base(lower)
+	v.throttledDevice = filepath.Base(lower)
 	upper, err := v.attach("--direct-io=on", lower)
 	if err != nil {
 		return err
@@ -149,7 +149,7 @@ func (v *Volume) RemoveLimit() error {
 }
 
 func (v *Volume) setThrottle(writesPerSecond int) error {
-	number, err := os.ReadFile(filepath.Join("/sys/block", v.throttled, "dev"))
+	number, err := os.ReadFile(filepath.Join("/sys/block", v.throttledDevice, "dev"))
 	if err != nil {
 		return err
 	}
@@ -158,13 +158,13 @@ func (v *Volume) setThrottle(writesPerSecond int) error {
 
 // countWrites returns the number of writes that the throttled device has completed.
 func (v *Volume) countWrites() (int, error) {
-	text, err := os.ReadFile(filepath.Join("/sys/block", v.throttled, "stat"))
+	text, err := os.ReadFile(filepath.Join("/sys/block", v.throttledDevice, "stat"))
 	if err != nil {
 		return 0, err
 	}
 	fields := strings.Fields(string(text))
 	if len(fields) <= completedWrites {
-		return 0, fmt.Errorf("unexpected statistics for %s: %q", v.throttled, text)
+		return 0, fmt.Errorf("unexpected statistics for %s: %q", v.throttledDevice, text)
 	}
 	return strconv.Atoi(fields[completedWrites])
 }

@@ -196,7 +196,7 @@ func (c *conn) readEHLOReply() (code int, text string, err error) {
 }
 
 // readReplyLines reads a reply and calls each with the text of every line.
-func (c *conn) readReplyLines(each func([]byte)) (code int, text string, err error) {
+func (c *conn) readReplyLines(onLine func([]byte)) (code int, text string, err error) {
 	for {
 		line, err := c.r.ReadSlice('\n')
 		if err != nil {
@@ -213,7 +213,7 @@ func (c *conn) readReplyLines(each func([]byte)) (code int, text string, err err
 		if len(line) == 3 {
 			return code, "", nil
 		}
-		each(line[4:])
+		onLine(line[4:])
 		if line[3] == ' ' {
 			return code, string(line[4:]), nil
 		}

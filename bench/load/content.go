@@ -74,11 +74,11 @@ func newContent(o Options) *content {
 }
 
 // sign pre-signs a fixed set of bodies with by.
-func (c *content) sign(by func(from, body string) (string, error)) error {
+func (c *content) sign(signer func(from, body string) (string, error)) error {
 	lines := max(1, (c.size-headRoom)/lineLength)
 	for n := range bodies {
 		text := c.text[n*lineLength:][:lines*lineLength]
-		fields, err := by("From: <"+c.from+">\r\n", string(text))
+		fields, err := signer("From: <"+c.from+">\r\n", string(text))
 		if err != nil {
 			return fmt.Errorf("sign the message: %w", err)
 		}

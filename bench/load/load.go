@@ -25,9 +25,9 @@ type Load struct {
 // target is a node, with health state shared by the sessions.
 type target struct {
 	address string
-	// failed is the time of the last connection failure, in Unix nanoseconds. Sessions do not return to the
+	// failedAtNanos is the time of the last connection failure, in Unix nanoseconds. Sessions do not return to the
 	// node for failedTargetBackoff after it.
-	failed atomic.Int64
+	failedAtNanos atomic.Int64
 }
 
 // failedTargetBackoff is how long sessions avoid returning to a failed target.

@@ -37,7 +37,7 @@ func startSink(t *testing.T, mode sink.Mode) *sink.Sink {
 func runLoad(t *testing.T, o Options) (Report, []Record) {
 	t.Helper()
 	var all []Record
-	o.Record = func(r Record) { all = append(all, r) }
+	o.OnRecord = func(r Record) { all = append(all, r) }
 	l, err := New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -60,10 +60,10 @@ func TestLoadFailsOverToNextTarget(t *testing.T) {
 	if report.Targets[0].Broken == 0 || report.Targets[1].Refused == 0 || report.Targets[2].Acknowledged != 300 {
 		t.Fatalf("targets = %+v, want broken connections, refusals and 300 acknowledged, in that order", report.Targets)
 	}
-	if len(report.Refusals) == 0 || report.Refusals[0].At.IsZero() {
+	if len(report.Rejections) == 0 || report.Rejections[0].At.IsZero() {
 		t.Fatalf("refusals are not listed")
 	}
-	if s := alive.Stats(); s.Messages != 300 || s.Copies != 300 || s.Foreign != 0 {
+	if s := alive.Stats(); s.Messages != 300 || s.Copies != 300 || s.WithoutID != 0 {
 		t.Fatalf("sink stats = %+v, want 300 messages without duplicates", s)
 	}
 }

@@ -36,9 +36,9 @@ type Options struct {
 	CommandTimeout time.Duration
 	// DotTimeout covers the content and the reply to the final dot; 0 means 60 s.
 	DotTimeout time.Duration
-	// Record, if not nil, is called with the outcome of each message. Calls come from the sessions'
+	// OnRecord, if not nil, is called with the outcome of each message. Calls come from the sessions'
 	// goroutines, one at a time.
-	Record func(Record)
+	OnRecord func(Record)
 	// Sign, if not nil, returns the signature headers for a From header and a body. The load then reuses a few
 	// bodies, each signed once before the run.
 	Sign func(from, body string) (fields string, err error)
@@ -82,17 +82,17 @@ type Record struct {
 	// To lists all recipients, and Refused those that were refused.
 	To      []string `json:"to"`
 	Refused []string `json:"refused,omitempty"`
-	// Began is when the first attempt started, and First is its target.
-	Began time.Time `json:"began,omitzero"`
-	First string    `json:"first,omitempty"`
-	// Sent is when the final dot was written, or zero if it was not.
-	Sent time.Time `json:"sent,omitzero"`
+	// StartedAt is when the first attempt started, and FirstTarget is its target.
+	StartedAt   time.Time `json:"began,omitzero"`
+	FirstTarget string    `json:"first,omitempty"`
+	// SentAt is when the final dot was written, or zero if it was not.
+	SentAt time.Time `json:"sent,omitzero"`
 	// At is when the outcome became known.
 	At time.Time `json:"at"`
-	// TookMicros is the time from Sent to the reply, in microseconds.
-	TookMicros int64 `json:"took_us,omitempty"`
-	// Tries counts the attempts, each at one target.
-	Tries int `json:"tries"`
+	// LatencyMicros is the time from SentAt to the reply, in microseconds.
+	LatencyMicros int64 `json:"took_us,omitempty"`
+	// Attempts counts the attempts, each at one target.
+	Attempts int `json:"tries"`
 }
 
 var errNoTargets = errors.New("no targets; specify the SMTP addresses of the nodes as host:port")
@@ -113,8 +113,8 @@ func (o Options) withDefaults() (Options, error) {
 	if len(o.Domains) == 0 {
 		o.Domains = []string{"sink.example"}
 	}
-	if o.Record == nil {
-		o.Record = func(Record) {}
+	if o.OnRecord == nil {
+		o.OnRecord = func(Record) {}
 	}
 	if o.Dial == nil {
 		var d net.Dialer
@@ -126,10 +126,10 @@ func (o Options) withDefaults() (Options, error) {
 }
 
 // defaultTo returns instead if v is zero, and otherwise v.
-func defaultTo[T comparable](v, instead T) T {
+func defaultTo[T comparable](v, fallback T) T {
 	var zero T
 	if v == zero {
-		return instead
+		return fallback
 	}
 	return v
 }

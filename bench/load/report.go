@@ -18,8 +18,8 @@ type Report struct {
 	Histogram []Bucket `json:"histogram,omitempty"`
 	// Targets are in the order of Options.
 	Targets []TargetReport `json:"targets"`
-	// Refusals lists the first maxRejections refusals. Targets has the full counts.
-	Refusals []Refusal `json:"refusals,omitempty"`
+	// Rejections lists the first maxRejections refusals. Targets has the full counts.
+	Rejections []Rejection `json:"refusals,omitempty"`
 }
 
 // Tally counts messages by outcome.
@@ -55,8 +55,8 @@ type Gap struct {
 	Seconds float64   `json:"seconds"`
 }
 
-// Refusal is one failed attempt at a target.
-type Refusal struct {
+// Rejection is one failed attempt at a target.
+type Rejection struct {
 	At     time.Time `json:"at"`
 	Target string    `json:"target"`
 	Stage  string    `json:"stage"`
@@ -76,7 +76,7 @@ type tally struct {
 	mu       sync.Mutex // guards all below
 	sum      Report
 	total    counter
-	each     []counter
+	byTarget []counter
 	finished bool
 }
 
@@ -87,7 +87,7 @@ type counter struct {
 }
 
 func newTally(run string, targets []string) *tally {
-	t := &tally{sum: Report{Run: run}, each: make([]counter, len(targets))}
+	t := &tally{sum: Report{Run: run}, byTarget: make([]counter, len(targets))}
 	for _, a := range targets {
 		t.sum.Targets = append(t.sum.Targets, TargetReport{Address: a})
 	}
@@ -102,14 +102,14 @@ func (t *tally) start(at time.Time) {
 }
 
 // record counts a message and passes it to the callback, under the lock.
-func (t *tally) record(rec Record, to func(Record)) {
+func (t *tally) record(rec Record, onRecord func(Record)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.sum.count(&t.total, rec)
 	if i := t.indexLocked(rec.Target); i >= 0 {
-		t.sum.Targets[i].count(&t.each[i], rec)
+		t.sum.Targets[i].count(&t.byTarget[i], rec)
 	}
-	to(rec)
+	onRecord(rec)
 }
 
 // indexLocked returns the index of the target with the given address, or -1.
@@ -123,7 +123,7 @@ func (t *Tally) count(c *counter, rec Record) {
 	case Acknowledged:
 		t.Acknowledged++
 		t.Recipients += int64(len(rec.To) - len(rec.Refused))
-		c.hist.add(time.Duration(rec.TookMicros) * time.Microsecond)
+		c.hist.add(time.Duration(rec.LatencyMicros) * time.Microsecond)
 		t.recordGap(c.last, rec.At)
 		c.last = rec.At
 	case Transient:
@@ -154,7 +154,7 @@ func (t *Tally) recordGap(from, to time.Time) {
 
 // recordRejection records a failed attempt at the target address.
 func (t *tally) recordRejection(address string, r result) {
-	rejection := Refusal{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
+	rejection := Rejection{At: time.Now(), Target: address, Stage: r.stage, Code: r.code, Text: r.text}
 	if r.err != nil {
 		rejection.Code, rejection.Text = 0, r.err.Error()
 	}
@@ -165,8 +165,8 @@ func (t *tally) recordRejection(address string, r result) {
 	} else if i >= 0 {
 		t.sum.Targets[i].Refused++
 	}
-	if len(t.sum.Refusals) < maxRejections {
-		t.sum.Refusals = append(t.sum.Refusals, rejection)
+	if len(t.sum.Rejections) < maxRejections {
+		t.sum.Rejections = append(t.sum.Rejections, rejection)
 	}
 }
 
@@ -176,8 +176,8 @@ func (t *tally) finish(at time.Time) Report {
 	if !t.finished {
 		t.finished = true
 		t.sum.recordGap(t.total.last, at)
-		for i := range t.each {
-			t.sum.Targets[i].recordGap(t.each[i].last, at)
+		for i := range t.byTarget {
+			t.sum.Targets[i].recordGap(t.byTarget[i].last, at)
 		}
 		t.sum.Ended = at
 	}
@@ -200,7 +200,7 @@ func (t *tally) report(now time.Time) Report {
 	r.Histogram = t.total.hist.buckets()
 	r.Targets = slices.Clone(r.Targets)
 	for i := range r.Targets {
-		r.Targets[i].Latency = t.each[i].hist.latency()
+		r.Targets[i].Latency = t.byTarget[i].hist.latency()
 	}
 	return r
 }

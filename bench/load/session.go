@@ -21,7 +21,7 @@ const allDownPause = 100 * time.Millisecond
 
 // run sends messages until the run is over.
 func (s *session) run(ctx context.Context) {
-	defer s.hangUp(true)
+	defer s.disconnect(true)
 	for {
 		n, ok := s.load.nextMessage(ctx)
 		if !ok {
@@ -34,16 +34,16 @@ func (s *session) run(ctx context.Context) {
 // send offers message n to the targets in turn until its outcome is known, and records it.
 func (s *session) send(ctx context.Context, n int64) {
 	m := s.load.content.message(s.load.run, n)
-	rec := Record{ID: m.id, To: m.to, Began: time.Now(), First: s.load.targets[s.current].address}
+	rec := Record{ID: m.id, To: m.to, StartedAt: time.Now(), FirstTarget: s.load.targets[s.current].address}
 	for {
-		rec.Tries++
+		rec.Attempts++
 		t := s.load.targets[s.current]
 		r := s.attempt(ctx, t, m)
 		if s.applyResult(&rec, t, r) {
 			break
 		}
 		s.nextTarget(t, r)
-		if rec.Tries%len(s.load.targets) != 0 {
+		if rec.Attempts%len(s.load.targets) != 0 {
 			continue
 		}
 		// Every target has been tried. Stop if any has replied, and otherwise retry.
@@ -60,10 +60,10 @@ func (s *session) send(ctx context.Context, n int64) {
 		}
 	}
 	rec.At = time.Now()
-	if !rec.Sent.IsZero() && rec.Class != Unknown {
-		rec.TookMicros = rec.At.Sub(rec.Sent).Microseconds()
+	if !rec.SentAt.IsZero() && rec.Class != Unknown {
+		rec.LatencyMicros = rec.At.Sub(rec.SentAt).Microseconds()
 	}
-	s.load.tally.record(rec, s.load.o.Record)
+	s.load.tally.record(rec, s.load.o.OnRecord)
 }
 
 // attempt runs one transaction, connecting first if necessary.
@@ -77,9 +77,9 @@ func (s *session) attempt(ctx context.Context, t *target, m message) result {
 	}
 	r := s.conn.transact(&s.load.o, m)
 	if r.err != nil || r.code == 421 {
-		s.hangUp(false)
+		s.disconnect(false)
 	} else if s.conn.transactions >= s.load.o.PerConnection {
-		s.hangUp(true)
+		s.disconnect(true)
 		s.returnToPreferred()
 	}
 	return r
@@ -87,7 +87,7 @@ func (s *session) attempt(ctx context.Context, t *target, m message) result {
 
 // applyResult updates rec with an attempt's result and reports whether the outcome is final.
 func (s *session) applyResult(rec *Record, t *target, r result) bool {
-	rec.Refused, rec.Sent = r.rejected, r.sent
+	rec.Refused, rec.SentAt = r.rejected, r.sent
 	if r.err == nil {
 		rec.Target, rec.Stage, rec.Code, rec.Reply = t.address, r.stage, r.code, r.text
 	}
@@ -121,9 +121,9 @@ func (s *session) applyResult(rec *Record, t *target, r result) bool {
 // connection.
 func (s *session) nextTarget(t *target, r result) {
 	if r.err != nil || r.stage == stageConnect {
-		t.failed.Store(time.Now().UnixNano())
+		t.failedAtNanos.Store(time.Now().UnixNano())
 	}
-	s.hangUp(r.err == nil)
+	s.disconnect(r.err == nil)
 	s.current = (s.current + 1) % len(s.load.targets)
 }
 
@@ -131,13 +131,13 @@ func (s *session) nextTarget(t *target, r result) {
 // recently.
 func (s *session) returnToPreferred() {
 	preferred := s.load.targets[s.preferred]
-	if time.Since(time.Unix(0, preferred.failed.Load())) > failedTargetBackoff {
+	if time.Since(time.Unix(0, preferred.failedAtNanos.Load())) > failedTargetBackoff {
 		s.current = s.preferred
 	}
 }
 
-// hangUp closes the connection, if any, after QUIT if sendQuit is true.
-func (s *session) hangUp(sendQuit bool) {
+// disconnect closes the connection, if any, after QUIT if sendQuit is true.
+func (s *session) disconnect(sendQuit bool) {
 	if s.conn == nil {
 		return
 	}

@@ -28,13 +28,13 @@ type Group struct {
 	cmds []*exec.Cmd // the commands passed to Wrap
 }
 
-// roots are the mount points of cgroups with CPU accounting: v1 first, then v2.
-var roots = []string{"/sys/fs/cgroup/cpuacct", "/sys/fs/cgroup/cpu,cpuacct", "/sys/fs/cgroup"}
+// cgroupRoots are the mount points of cgroups with CPU accounting: v1 first, then v2.
+var cgroupRoots = []string{"/sys/fs/cgroup/cpuacct", "/sys/fs/cgroup/cpu,cpuacct", "/sys/fs/cgroup"}
 
 // NewGroup returns an empty group. The name is only a label.
 func NewGroup(name string) *Group {
 	g := &Group{name: name}
-	for _, root := range roots {
+	for _, root := range cgroupRoots {
 		unified := exists(filepath.Join(root, "cgroup.controllers"))
 		if !unified && !exists(filepath.Join(root, "cpuacct.usage")) {
 			continue

@@ -24,11 +24,11 @@ func TestGroupCountsDescendants(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if u.CPU < 10*time.Millisecond || u.Processes == 0 || u.Memory == 0 {
+	if u.CPU < 10*time.Millisecond || u.Processes == 0 || u.MemoryBytes == 0 {
 		t.Errorf("usage %+v: the grandchild's time is missing", u)
 	}
-	if u.Written < 4<<20 {
-		t.Logf("written %d: a file system without a disk", u.Written)
+	if u.WrittenBytes < 4<<20 {
+		t.Logf("written %d: a file system without a disk", u.WrittenBytes)
 	}
 	done := make(chan struct{})
 	go func() { _ = cmd.Wait(); close(done) }()

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// Page maps each Prometheus metric name to the sum of its values over all labels.
-type Page map[string]float64
+// Metrics maps each Prometheus metric name to the sum of its values over all labels.
+type Metrics map[string]float64
 
-// ReadPage fetches and parses /metrics from address.
-func ReadPage(ctx context.Context, address string) (Page, error) {
+// ReadMetrics fetches and parses /metrics from address.
+func ReadMetrics(ctx context.Context, address string) (Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/metrics", nil)
@@ -30,12 +30,12 @@ func ReadPage(ctx context.Context, address string) (Page, error) {
 	if err != nil || res.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("metrics of %s: %s: %w", address, res.Status, err)
 	}
-	return parsePage(string(text)), nil
+	return parseMetrics(string(text)), nil
 }
 
-// parsePage parses the Prometheus text format.
-func parsePage(text string) Page {
-	p := Page{}
+// parseMetrics parses the Prometheus text format.
+func parseMetrics(text string) Metrics {
+	p := Metrics{}
 	for line := range strings.Lines(text) {
 		if strings.HasPrefix(line, "#") {
 			continue

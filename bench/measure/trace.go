@@ -18,10 +18,10 @@ import (
 
 // Syncs counts the sync system calls made for one message.
 type Syncs struct {
-	// Before counts the calls that returned between the server's 354 and its final reply. All counts those in
+	// BeforeReply counts the calls that returned between the server's 354 and its final reply. All counts those in
 	// the whole trace.
-	Before int `json:"before_250"`
-	All    int `json:"all"`
+	BeforeReply int `json:"before_250"`
+	All         int `json:"all"`
 }
 
 // syncCalls lists the system calls that flush file content.
@@ -46,8 +46,8 @@ func TraceSyncs(ctx context.Context, groups []*Group, send func() error) (s Sync
 	cmd := exec.CommandContext(ctx, "strace", args...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGINT) }
 	cmd.WaitDelay = 5 * time.Second
-	var complaints bytes.Buffer
-	cmd.Stderr = &complaints
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		return s, fmt.Errorf("strace: %w: install the package strace", err)
 	}
@@ -58,7 +58,7 @@ func TraceSyncs(ctx context.Context, groups []*Group, send func() error) (s Sync
 	_ = cmd.Process.Signal(syscall.SIGINT) // detaches
 	_ = cmd.Wait()
 	if err != nil {
-		return s, fmt.Errorf("trace syncs: %w: %s", err, bytes.TrimSpace(complaints.Bytes()))
+		return s, fmt.Errorf("trace syncs: %w: %s", err, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return readSyncs(file)
 }
@@ -109,7 +109,7 @@ func readSyncs(r io.Reader) (Syncs, error) {
 			}
 			s.All++
 			if saw354 && !saw250 {
-				s.Before++
+				s.BeforeReply++
 			}
 		case strings.Contains(rest, `"354`) || strings.Contains(rest, `\n354`): // pipelined: after other replies
 			saw354 = true

@@ -19,7 +19,7 @@ func TestReadSyncs(t *testing.T) {
 10 write(9, "250 2.0.0 Ok: queued as 1\r\n", 27) = 27
 11 fsync(8) = 0
 10 write(9, "250 2.0.0 Ok\r\n", 14) = 14
-`, Syncs{Before: 1, All: 3}},
+`, Syncs{BeforeReply: 1, All: 3}},
 		"none": {`
 10 sendto(9, "354 go on\r\n", 11, 0, NULL, 0) = 11
 10 writev(9, [{iov_base="250 ok\r\n", iov_len=8}], 1) = 8

@@ -15,24 +15,24 @@ import (
 type Usage struct {
 	// CPU is user plus system time.
 	CPU time.Duration
-	// Written is the bytes written to block devices. An exited process counts only if its parent in the group
+	// WrittenBytes is the bytes written to block devices. An exited process counts only if its parent in the group
 	// waited for it.
-	Written int64
-	// Memory is the anonymous memory of the live processes in bytes, and Processes their number.
-	Memory    int64
-	Processes int
+	WrittenBytes int64
+	// MemoryBytes is the anonymous memory of the live processes in bytes, and Processes their number.
+	MemoryBytes int64
+	Processes   int
 }
 
 // Since returns the usage since an earlier reading. Memory and Processes keep their current values.
 func (u Usage) Since(before Usage) Usage {
 	u.CPU -= before.CPU
-	u.Written -= before.Written
+	u.WrittenBytes -= before.WrittenBytes
 	return u
 }
 
 // Plus returns the sum of u and v.
 func (u Usage) Plus(v Usage) Usage {
-	return Usage{CPU: u.CPU + v.CPU, Written: u.Written + v.Written, Memory: u.Memory + v.Memory,
+	return Usage{CPU: u.CPU + v.CPU, WrittenBytes: u.WrittenBytes + v.WrittenBytes, MemoryBytes: u.MemoryBytes + v.MemoryBytes,
 		Processes: u.Processes + v.Processes}
 }
 
@@ -44,8 +44,8 @@ func (g *Group) Usage() (Usage, error) {
 		if s, err := readStat(pid); err == nil && g.dir == "" {
 			u.CPU += s.cpu
 		}
-		u.Written += ioField(pid, "write_bytes")
-		u.Memory += anonymousMemory(pid)
+		u.WrittenBytes += ioField(pid, "write_bytes")
+		u.MemoryBytes += anonymousMemory(pid)
 		u.Processes++
 	}
 	if g.dir == "" {
@@ -79,8 +79,8 @@ func (g *Group) cgroupCPU() (time.Duration, error) {
 	return 0, fmt.Errorf("no usage_usec in the control group of %s", g.name)
 }
 
-// Self returns the CPU time of this process, which runs the load and the sink.
-func Self() time.Duration {
+// SelfCPU returns the CPU time of this process, which runs the load and the sink.
+func SelfCPU() time.Duration {
 	s, err := readStat(os.Getpid())
 	if err != nil {
 		return 0

@@ -101,7 +101,7 @@ func (runs availabilityRuns) table(title string) string {
 	t := newMarkdownTable(1, title, "Refused", "Refused, impatient", "Lost", "Duplicated", "Longest delay (s)")
 	for _, name := range availability.Events() {
 		c, p := runs.total(name)
-		t.add(runs.results(name)[0].Description, compareCounts(c.RefusedPatient, p.RefusedPatient), compareCounts(c.Refused, p.Refused),
+		t.add(runs.results(name)[0].Description, compareCounts(c.RefusedWithLongTimeout, p.RefusedWithLongTimeout), compareCounts(c.Refused, p.Refused),
 			compareCounts(c.Lost, p.Lost), compareCounts(c.Duplicated, p.Duplicated), fmt.Sprintf("%.1f/%.1f", c.DelaySeconds, p.DelaySeconds))
 	}
 	return t.String()

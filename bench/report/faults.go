@@ -59,13 +59,13 @@ func rowsByFault(runs []FaultRun) map[string]faults.SummaryRow {
 func sumRounds(runs []FaultRun) (sum faults.SummaryRow) {
 	for _, row := range rowsByFault(runs) {
 		sum.Rounds += row.Rounds
-		sum.NotOK += row.NotOK
+		sum.FailedRounds += row.FailedRounds
 		sum.Acknowledged += row.Acknowledged
 		sum.Lost += row.Lost
 		sum.Permanent += row.Permanent
 		sum.Unexpected += row.Unexpected
-		sum.SecondCopies += row.SecondCopies
-		sum.OutsideDoubt += row.OutsideDoubt
+		sum.Duplicates += row.Duplicates
+		sum.UnexplainedDuplicates += row.UnexplainedDuplicates
 		sum.Differences += row.Differences
 	}
 	return sum
@@ -74,8 +74,8 @@ func sumRounds(runs []FaultRun) (sum faults.SummaryRow) {
 // describeLoss states how much mail was lost. It claims that none was only if all rounds passed, because the mail
 // of an aborted round is not checked.
 func describeLoss(sum faults.SummaryRow) string {
-	if sum.NotOK > 0 {
-		return fmt.Sprintf("%s failed, and at least %s of the %s acknowledged messages were lost", formatInteger(sum.NotOK), formatInteger(sum.Lost), formatInteger(sum.Acknowledged))
+	if sum.FailedRounds > 0 {
+		return fmt.Sprintf("%s failed, and at least %s of the %s acknowledged messages were lost", formatInteger(sum.FailedRounds), formatInteger(sum.Lost), formatInteger(sum.Acknowledged))
 	}
 	return fmt.Sprintf("none of the %s acknowledged messages was lost", formatInteger(sum.Acknowledged))
 }
@@ -86,15 +86,15 @@ func describeFaultRuns(runs []FaultRun) string {
 	var settings []string
 	for _, run := range runs {
 		records = append(records, run.Provenance)
-		settings = append(settings, fmt.Sprintf("%d nodes at %g messages/s in rounds of %g seconds", run.Nodes, run.Rate, run.For))
+		settings = append(settings, fmt.Sprintf("%d nodes at %g messages/s in rounds of %g seconds", run.Nodes, run.Rate, run.RoundSeconds))
 	}
 	sum := sumRounds(runs)
 	text := fmt.Sprintf("The runs covered %d faults, on %s. **In %s rounds, %s.** ", len(rowsByFault(runs)), joinDistinct(settings), formatInteger(sum.Rounds), describeLoss(sum))
-	if sum.NotOK > 0 {
+	if sum.FailedRounds > 0 {
 		text += fmt.Sprintf("There were %d 5xx replies, %d deliveries of rejected messages, %d diverged replicas and %d duplicates that were not recorded as in doubt.",
-			sum.Permanent, sum.Unexpected, sum.Differences, sum.OutsideDoubt)
+			sum.Permanent, sum.Unexpected, sum.Differences, sum.UnexplainedDuplicates)
 	} else {
-		text += fmt.Sprintf("No message got a 5xx reply, no rejected message was delivered, and no replicas diverged. Every duplicate (%s in total) was recorded as in doubt.", formatInteger(sum.SecondCopies))
+		text += fmt.Sprintf("No message got a 5xx reply, no rejected message was delivered, and no replicas diverged. Every duplicate (%s in total) was recorded as in doubt.", formatInteger(sum.Duplicates))
 	}
 	return joinParagraphs(describeRuns(records...), text, listExceptions(runs))
 }
@@ -105,7 +105,7 @@ func listExceptions(runs []FaultRun) string {
 	for _, run := range runs {
 		for _, result := range run.Results {
 			switch {
-			case result.Skipped != "":
+			case result.SkipReason != "":
 				lines = append(lines, fmt.Sprintf("- `%s` was skipped with seed %d.", result.Fault, run.Seed))
 			case !result.OK():
 				lines = append(lines, fmt.Sprintf("- `%s` failed with seed %d.", result.Fault, run.Seed))
@@ -117,7 +117,7 @@ func listExceptions(runs []FaultRun) string {
 
 func (r *Reports) faultsSection() string {
 	var notes, oldCommits []string
-	if n := rowsByFault(r.faults)["remote-closes"].SecondCopies; n > 0 {
+	if n := rowsByFault(r.faults)["remote-closes"].Duplicates; n > 0 {
 		notes = append(notes, fmt.Sprintf("A next hop that deliberately disconnected after the end of DATA caused %s of the duplicates.", formatInteger(n)))
 	}
 	for _, run := range r.faults {
@@ -136,7 +136,7 @@ func (r *Reports) faultTable() string {
 	t := newMarkdownTable(2, "Fault", "Description", "Gap", "Failover")
 	for _, label := range selectedFaults {
 		row := rows[label.fault]
-		t.add("`"+label.fault+"`", label.text, formatTimes(row.Gap), formatTimes(row.Takeover))
+		t.add("`"+label.fault+"`", label.text, formatTimes(row.Gap), formatTimes(row.Failover))
 	}
 	return t.String()
 }
@@ -146,7 +146,7 @@ func (r *Reports) oneNodeTable() string {
 	t := newMarkdownTable(2, "Fault", "Description", "Another node delivered after", "Duplicates")
 	for _, label := range oneNodeFaults {
 		if row, ok := rows[label.fault]; ok {
-			t.add("`"+label.fault+"`", label.text, formatTimes(row.Takeover), formatInteger(row.SecondCopies))
+			t.add("`"+label.fault+"`", label.text, formatTimes(row.Failover), formatInteger(row.Duplicates))
 		}
 	}
 	return t.String()
@@ -162,8 +162,8 @@ func (r *Reports) failoverSection() string {
 		if run.Login {
 			group = authenticated
 		}
-		group[run.Leads] = append(group[run.Leads], run)
-		shardCounts = append(shardCounts, run.Leads)
+		group[run.LedShards] = append(group[run.LedShards], run)
+		shardCounts = append(shardCounts, run.LedShards)
 	}
 	slices.Sort(shardCounts)
 	shardCounts = slices.Compact(shardCounts)
@@ -173,7 +173,7 @@ func (r *Reports) failoverSection() string {
 			without := rowsByFault(anonymous[shards])[label.fault]
 			with := rowsByFault(authenticated[shards])[label.fault]
 			both := rowsByFault(slices.Concat(anonymous[shards], authenticated[shards]))[label.fault]
-			t.add(label.text, formatInteger(shards), formatTimes(without.Wait), formatTimes(with.Wait), formatTimes(both.Takeover))
+			t.add(label.text, formatInteger(shards), formatTimes(without.Wait), formatTimes(with.Wait), formatTimes(both.Failover))
 		}
 	}
 	return joinParagraphs(describeFaultRuns(r.failover), t.String())

@@ -19,7 +19,7 @@ func newMarkdownTable(textColumns int, headings ...string) markdownTable {
 	return append(t, "|"+strings.Repeat(" --- |", textColumns)+strings.Repeat(" --: |", len(headings)-textColumns))
 }
 
-func (t *markdownTable) add(cells ...string) { *t = append(*t, "| "+strings.Join(cells, " | ")+" |") }
+func (t *markdownTable) add(values ...string) { *t = append(*t, "| "+strings.Join(values, " | ")+" |") }
 
 // String returns the table's Markdown.
 func (t *markdownTable) String() string { return strings.Join(*t, "\n") }

@@ -42,7 +42,7 @@ func (runs availabilityRuns) overviewTable() string {
 	for _, row := range failureRows {
 		installed, _ := off.total(row.events...)
 		label := fmt.Sprintf("Refused when %s, of %s sent", row.label, formatInteger(installed.Sent))
-		add(label, func(t availability.Tally) int { return t.RefusedPatient }, row.events...)
+		add(label, func(t availability.Tally) int { return t.RefusedWithLongTimeout }, row.events...)
 	}
 	return t.String()
 }
@@ -61,7 +61,7 @@ func (r *Reports) overviewRates() string {
 func (r *Reports) worstFailover() float64 {
 	var worst float64
 	for _, row := range rowsByFault(r.failover) {
-		worst = max(worst, row.Takeover.Worst)
+		worst = max(worst, row.Failover.Worst)
 	}
 	return math.Ceil(worst*10) / 10
 }

@@ -27,10 +27,10 @@ func exampleRecord(minute int) harness.Provenance {
 
 // exampleFaultRun returns a run in which every fault passes, with times that are proportional to the seed.
 func exampleFaultRun(seed int) FaultRun {
-	run := FaultRun{Provenance: exampleRecord(seed), Report: faults.Report{Seed: uint64(seed), Nodes: 3, Rate: 20, For: 10}}
+	run := FaultRun{Provenance: exampleRecord(seed), Report: faults.Report{Seed: uint64(seed), Nodes: 3, Rate: 20, RoundSeconds: 10}}
 	for _, name := range faults.Names() {
-		run.Results = append(run.Results, faults.Result{Fault: name, Gap: float64(seed) / 10, Takeover: float64(seed),
-			Outcome: faults.Outcome{Acknowledged: 1000, Wait: float64(seed) / 100}})
+		run.Results = append(run.Results, faults.Result{Fault: name, GapSeconds: float64(seed) / 10, FailoverSeconds: float64(seed),
+			Outcome: faults.Outcome{Acknowledged: 1000, MaxWaitSeconds: float64(seed) / 100}})
 	}
 	return run
 }
@@ -41,8 +41,8 @@ func exampleComparison(cells ...throughput.Workload) Comparison {
 	for round := 1; round <= 3; round++ {
 		for i, cell := range cells {
 			c.Results = append(c.Results,
-				throughput.Result{Subject: clusterSubject, Round: round, Cell: cell, RelayRate: float64(round * cell.Sessions * 20), Parts: []throughput.NodeUsage{{CPU: 1.5 * float64(i+1)}}},
-				throughput.Result{Subject: postfixSubject, Round: round, Cell: cell, RelayRate: float64(cell.Sessions * 10)})
+				throughput.Result{Subject: clusterSubject, Round: round, Workload: cell, RelayRate: float64(round * cell.Sessions * 20), Nodes: []throughput.NodeUsage{{CPU: 1.5 * float64(i+1)}}},
+				throughput.Result{Subject: postfixSubject, Round: round, Workload: cell, RelayRate: float64(cell.Sessions * 10)})
 		}
 	}
 	return c
@@ -53,7 +53,7 @@ func exampleAvailability() Availability {
 	a := Availability{Provenance: exampleRecord(0), OutageSeconds: 15}
 	for i, name := range availability.Events() {
 		a.Results = append(a.Results, availability.Result{Event: name, Description: name, Load: float64(i),
-			Cluster: availability.Tally{Sent: 100, Refused: i, RefusedPatient: i / 2, DelaySeconds: 2}, Postfix: availability.Tally{Sent: 100, Refused: 4, RefusedPatient: 1, Lost: 1, DelaySeconds: 3}})
+			Cluster: availability.Tally{Sent: 100, Refused: i, RefusedWithLongTimeout: i / 2, DelaySeconds: 2}, Postfix: availability.Tally{Sent: 100, Refused: 4, RefusedWithLongTimeout: 1, Lost: 1, DelaySeconds: 3}})
 	}
 	return a
 }
@@ -94,13 +94,13 @@ func exampleFiles(t *testing.T) fstest.MapFS {
 	for seed := 1; seed <= 3; seed++ {
 		run := exampleFaultRun(seed)
 		reports[fmt.Sprintf("faults-%d.json", seed)] = run
-		run.Leads = 3
+		run.LedShards = 3
 		run.Login = seed == 2
 		reports[fmt.Sprintf("failover-%d.json", seed)] = run
 		reports[fmt.Sprintf("availability-fallback-%d.json", seed)] = exampleAvailability()
 		plain := exampleAvailability()
 		plain.NoFallback = true
-		plain.Results[6].Cluster = availability.Tally{Sent: 100, Refused: 50, RefusedPatient: 40, Duplicated: 1, DelaySeconds: float64(10 - seed)}
+		plain.Results[6].Cluster = availability.Tally{Sent: 100, Refused: 50, RefusedWithLongTimeout: 40, Duplicated: 1, DelaySeconds: float64(10 - seed)}
 		reports[fmt.Sprintf("availability-default-%d.json", seed)] = plain
 	}
 	files := fstest.MapFS{}
@@ -164,7 +164,7 @@ func TestFiguresFollowFromReports(t *testing.T) {
 
 func TestOverviewRoundsFailoverTimeUp(t *testing.T) {
 	r := exampleReports(t)
-	r.failover[0].Results[0].Takeover = 3.01
+	r.failover[0].Results[0].FailoverSeconds = 3.01
 	if text := r.overview(); !strings.Contains(text, "within 3.1 s") {
 		t.Errorf("a failover of 3.01 s is not within the stated time:\n%s", text)
 	}
@@ -213,7 +213,7 @@ func TestViolationIsPublishedAndBlocksRelease(t *testing.T) {
 		"2 5xx replies":            func(r *faults.Result) { r.Permanent = 2 },
 		"2 deliveries of rejected": func(r *faults.Result) { r.Unexpected = 2 },
 		"2 diverged":               func(r *faults.Result) { r.Differences = 2 },
-		"2 duplicates":             func(r *faults.Result) { r.OutsideDoubt = 2 },
+		"2 duplicates":             func(r *faults.Result) { r.UnexplainedDuplicates = 2 },
 		"failed with seed 2":       func(r *faults.Result) { r.Problem = "the queue did not drain" },
 	} {
 		r := exampleReports(t)
@@ -244,7 +244,7 @@ func TestReleaseNeedsCurrentAndCompleteResults(t *testing.T) {
 		{"repeated seed", "only 2 of 3 seeds", func(r *Reports) { r.faults[1].Seed = 1 }},
 		{"interrupted run", "only 2 of 3 seeds", func(r *Reports) { r.faults[0].Results = r.faults[0].Results[:5] }},
 		{"skipped fault", "only 2 of 3 seeds", func(r *Reports) {
-			r.faults[0].Results[0] = faults.Result{Fault: faults.Names()[0], Skipped: "requires root"}
+			r.faults[0].Results[0] = faults.Result{Fault: faults.Names()[0], SkipReason: "requires root"}
 		}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -277,7 +277,7 @@ func TestRender(t *testing.T) {
 	wantError(t, err, `"typo"`)
 	_, err = r.Render("<!-- measured: chart -->\nProse.\n" + want)
 	wantError(t, err, "lacks its <!-- end -->")
-	r.throughput.Results = slices.DeleteFunc(r.throughput.Results, func(r throughput.Result) bool { return r.Cell.Sessions == 200 })
+	r.throughput.Results = slices.DeleteFunc(r.throughput.Results, func(r throughput.Result) bool { return r.Workload.Sessions == 200 })
 	_, err = r.Render(want)
 	wantError(t, err, "no comparison with Postfix for 10 KB × 200")
 }

@@ -16,9 +16,9 @@ type FaultRun struct {
 	Provenance harness.Provenance `json:"provenance"`
 	// OldCommit identifies the binary from which nodes were upgraded.
 	OldCommit string `json:"old_commit,omitempty"`
-	// Leads and Login are the options of the same names.
-	Leads int  `json:"leads,omitempty"`
-	Login bool `json:"login,omitempty"`
+	// LedShards and Login are the options of the same names.
+	LedShards int  `json:"leads,omitempty"`
+	Login     bool `json:"login,omitempty"`
 	faults.Report
 }
 

@@ -49,8 +49,8 @@ func (c *canvas) add(format string, args ...any) {
 }
 
 // text draws text at (x, y). more holds extra SVG attributes.
-func (c *canvas) text(x, y float64, anchor, fill, more, text string) {
-	c.add(`<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`, x, y, anchor, fill, more, html.EscapeString(text))
+func (c *canvas) text(x, y float64, anchor, fill, attributes, text string) {
+	c.add(`<text x="%.1f" y="%.1f" text-anchor="%s" fill="%s" %s>%s</text>`, x, y, anchor, fill, attributes, html.EscapeString(text))
 }
 
 // grid draws a labeled horizontal line for each tick of y.

@@ -18,7 +18,7 @@ const (
 	baselineSubject = "floor"
 )
 
-// The labels (throughput.Workload.With) of the variants of the reference workload.
+// The labels (throughput.Workload.Variant) of the variants of the reference workload.
 const (
 	plainRelay = ""
 	fixedRate  = "equal load"
@@ -43,42 +43,42 @@ var (
 
 // standardWorkload returns the cell for 10 KB messages on long-lived connections.
 func standardWorkload(sessions int, variant string) throughput.Workload {
-	return throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: 100, With: variant}
+	return throughput.Workload{Size: 10_000, Sessions: sessions, PerConnection: 100, Variant: variant}
 }
 
 // checkWorkloads returns an error if a workload that the manual quotes was not measured against Postfix.
 func (r *Reports) checkWorkloads() error {
-	quoted := r.throughput.cells()
+	quoted := r.throughput.workloads()
 	for _, sessions := range chartSessions {
 		quoted = append(quoted, standardWorkload(sessions, plainRelay))
 	}
 	for _, variant := range capacityVariants {
 		quoted = append(quoted, standardWorkload(referenceSessions, variant))
 	}
-	return errors.Join(r.throughput.checkCompared(quoted), r.disks.checkCompared(r.disks.cells()))
+	return errors.Join(r.throughput.checkCompared(quoted), r.disks.checkCompared(r.disks.workloads()))
 }
 
-func (c Comparison) checkCompared(cells []throughput.Workload) error {
-	for _, cell := range cells {
-		if len(c.ratios(cell, postfixSubject)) == 0 {
-			return fmt.Errorf("%q has no comparison with Postfix for %s", c.Provenance.Command, cell)
+func (c Comparison) checkCompared(workloads []throughput.Workload) error {
+	for _, workload := range workloads {
+		if len(c.ratios(workload, postfixSubject)) == 0 {
+			return fmt.Errorf("%q has no comparison with Postfix for %s", c.Provenance.Command, workload)
 		}
 	}
 	return nil
 }
 
-// cells returns the workloads in the order in which they ran.
-func (c Comparison) cells() (cells []throughput.Workload) {
+// workloads returns the workloads in the order in which they ran.
+func (c Comparison) workloads() (workloads []throughput.Workload) {
 	for _, m := range throughput.Medians(c.Results) {
-		cells = append(cells, m.Cell)
+		workloads = append(workloads, m.Workload)
 	}
-	return slices.Compact(cells)
+	return slices.Compact(workloads)
 }
 
 // medians returns a subject's medians for a workload, or the zero value if it has none.
-func (c Comparison) medians(cell throughput.Workload, subject string) throughput.Result {
+func (c Comparison) medians(workload throughput.Workload, subject string) throughput.Result {
 	for _, m := range throughput.Medians(c.Results) {
-		if m.Cell == cell && m.Subject == subject {
+		if m.Workload == workload && m.Subject == subject {
 			return m
 		}
 	}
@@ -86,8 +86,8 @@ func (c Comparison) medians(cell throughput.Workload, subject string) throughput
 }
 
 // ratios returns the cluster's speed relative to base in each round, in ascending order.
-func (c Comparison) ratios(cell throughput.Workload, base string) []float64 {
-	return slices.Sorted(slices.Values(throughput.Speeds(c.Results, cell, clusterSubject, base)))
+func (c Comparison) ratios(workload throughput.Workload, base string) []float64 {
+	return slices.Sorted(slices.Values(throughput.Speeds(c.Results, workload, clusterSubject, base)))
 }
 
 func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
@@ -102,15 +102,15 @@ func (c Comparison) section() string {
 	t := newMarkdownTable(1, headings...)
 	ahead := 0
 	slowerReply := 0
-	cells := c.cells()
-	for _, cell := range cells {
-		ours := c.medians(cell, clusterSubject)
-		theirs := c.medians(cell, postfixSubject)
-		ratios := c.ratios(cell, postfixSubject)
-		row := []string{workloadName(cell), formatInteger(ours.RelayRate), formatSpread(ratios), formatLatency(ours), formatLatency(theirs),
+	workloads := c.workloads()
+	for _, workload := range workloads {
+		ours := c.medians(workload, clusterSubject)
+		theirs := c.medians(workload, postfixSubject)
+		ratios := c.ratios(workload, postfixSubject)
+		row := []string{workloadName(workload), formatInteger(ours.RelayRate), formatSpread(ratios), formatLatency(ours), formatLatency(theirs),
 			fmt.Sprintf("%.2f", ours.CPU()), fmt.Sprintf("%.1f", ours.Written())}
 		if hasBaseline {
-			row = append(row, formatMedian(c.ratios(cell, baselineSubject)))
+			row = append(row, formatMedian(c.ratios(workload, baselineSubject)))
 		}
 		t.add(row...)
 		if median(ratios) > 1 {
@@ -121,19 +121,19 @@ func (c Comparison) section() string {
 		}
 	}
 	return joinParagraphs(describeRuns(*c.Provenance), t.String(),
-		fmt.Sprintf("The cluster is ahead of Postfix in %d of these %d workloads. Its median latency is higher than Postfix's in %d.", ahead, len(cells), slowerReply))
+		fmt.Sprintf("The cluster is ahead of Postfix in %d of these %d workloads. Its median latency is higher than Postfix's in %d.", ahead, len(workloads), slowerReply))
 }
 
-func workloadName(cell throughput.Workload) string {
-	name := fmt.Sprintf("%s × %d", throughput.FormatSize(int64(cell.Size)), cell.Sessions)
-	if cell.PerConnection == 1 {
+func workloadName(workload throughput.Workload) string {
+	name := fmt.Sprintf("%s × %d", throughput.FormatSize(int64(workload.Size)), workload.Sessions)
+	if workload.PerConnection == 1 {
 		name += ", reconnecting"
 	}
-	if cell.DeferredPercent > 0 {
-		name += fmt.Sprintf(", %d%% deferred", cell.DeferredPercent)
+	if workload.DeferredPercent > 0 {
+		name += fmt.Sprintf(", %d%% deferred", workload.DeferredPercent)
 	}
-	if cell.With != "" {
-		name += ", " + cmp.Or(variantNames[cell.With], cell.With)
+	if workload.Variant != "" {
+		name += ", " + cmp.Or(variantNames[workload.Variant], workload.Variant)
 	}
 	return name
 }

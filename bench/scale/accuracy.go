@@ -215,7 +215,7 @@ func scorePreview(before, after outcomes, predicted map[string]previewDecision, 
 // outcomes.
 func (tb *previewTestbed) send(ctx context.Context) (outcomes, error) {
 	seen := outcomes{}
-	nodes := tb.Cluster.SMTP()
+	nodes := tb.Cluster.SMTPAddresses()
 	for i, l := range tb.mail {
 		if err := l.send(nodes[i%len(nodes)], seen); err != nil {
 			return nil, err

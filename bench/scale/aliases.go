@@ -77,7 +77,7 @@ func (tb *largeTestbed) writeAliases(lines, round int) error {
 // waitForRecipient waits until a background message has reached recipient.
 func (tb *largeTestbed) waitForRecipient(ctx context.Context, recipient string) error {
 	return harness.WaitFor(ctx, "mail for "+recipient, 20*time.Millisecond, func() (arrived bool, err error) {
-		err = tb.backgroundHop.Each(func(seen sink.Seen) error {
+		err = tb.backgroundHop.Each(func(seen sink.Arrival) error {
 			arrived = arrived || strings.EqualFold(seen.Recipient, recipient)
 			return nil
 		})

@@ -17,7 +17,7 @@ import (
 type backgroundLoad struct {
 	hop    *sink.Sink
 	before int64 // the hop's message count at the start
-	end    context.CancelFunc
+	stop   context.CancelFunc
 	done   chan load.Report
 
 	mu   sync.Mutex
@@ -38,8 +38,8 @@ const (
 func startBackgroundLoad(ctx context.Context, t *harness.Trial, hop *sink.Sink) (*backgroundLoad, error) {
 	s := &backgroundLoad{hop: hop, before: hop.Stats().Messages, done: make(chan load.Report, 1), sent: map[string]bool{}}
 	l, err := load.New(load.Options{
-		Targets: t.Cluster.SMTP(), Sessions: 20, Rate: backgroundRate, PerConnection: 1, Size: 2000, Domains: []string{backgroundDomain},
-		Record: func(r load.Record) {
+		Targets: t.Cluster.SMTPAddresses(), Sessions: 20, Rate: backgroundRate, PerConnection: 1, Size: 2000, Domains: []string{backgroundDomain},
+		OnRecord: func(r load.Record) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			if r.Class == load.Acknowledged {
@@ -50,14 +50,14 @@ func startBackgroundLoad(ctx context.Context, t *harness.Trial, hop *sink.Sink) 
 	if err != nil {
 		return nil, err
 	}
-	ctx, s.end = context.WithCancel(ctx)
+	ctx, s.stop = context.WithCancel(ctx)
 	go func() { s.done <- l.Run(ctx) }()
 	return s, nil
 }
 
 // finish stops the load, waits until all messages have arrived, and summarizes them.
 func (bg *backgroundLoad) finish(ctx context.Context) (backgroundSummary, error) {
-	bg.end()
+	bg.stop()
 	r := <-bg.done
 	b := backgroundSummary{Sent: r.Acknowledged, Refused: r.Transient + r.Permanent + r.Unknown}
 	ctx, cancel := context.WithTimeout(ctx, backgroundTimeout)
@@ -68,7 +68,7 @@ func (bg *backgroundLoad) finish(ctx context.Context) (backgroundSummary, error)
 	if err != nil {
 		return b, err
 	}
-	return b, bg.hop.Each(func(seen sink.Seen) error {
+	return b, bg.hop.Each(func(seen sink.Arrival) error {
 		if !bg.sent[seen.ID] { // unacknowledged, or from another load
 			return nil
 		}

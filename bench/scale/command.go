@@ -63,7 +63,7 @@ func (c *LargeCommand) measure(ctx context.Context) (largeReport, error) {
 			return r, ctx.Err()
 		}
 		if err != nil {
-			row.Fault = err.Error()
+			row.Failure = err.Error()
 		}
 		r = append(r, row)
 	}

@@ -19,11 +19,11 @@ import (
 // compareWithPostfix sends one message with c.Postfix recipients, of which some fail, through three nodes and through
 // Postfix. It returns the CPU time of both.
 func (c *LargeCommand) compareWithPostfix(ctx context.Context) (*mailingComparison, error) {
-	rooms, err := throughput.InstallDir(c.Rooms)
+	installRoot, err := throughput.InstallDir(c.Rooms)
 	if err != nil {
 		return nil, err
 	}
-	postfix, err := throughput.InstallPeer(ctx, rooms, "postfix")
+	postfix, err := throughput.InstallPeer(ctx, installRoot, "postfix")
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (c *LargeCommand) measureMailing(ctx context.Context, kind harness.SubjectK
 		return 0, err
 	}
 	serving.Go(func() { _ = hop.Run(ctx) })
-	relay, remove, err := kind.Make("", hop.Address())
+	relay, remove, err := kind.Create("", hop.Address())
 	if err != nil {
 		return 0, err
 	}
@@ -83,7 +83,7 @@ func (c *LargeCommand) measureMailing(ctx context.Context, kind harness.SubjectK
 		return 0, err
 	}
 	if r := l.Run(ctx); r.Acknowledged != 1 {
-		return 0, fmt.Errorf("%s did not accept the mailing: %v", kind.Name, r.Refusals)
+		return 0, fmt.Errorf("%s did not accept the mailing: %v", kind.Name, r.Rejections)
 	}
 	if err := waitTried(ctx, hop, c.Postfix); err != nil {
 		return 0, fmt.Errorf("%s: %w", kind.Name, err)

@@ -154,10 +154,10 @@ func (p *sectionPlan) groupRows(rows []backupRow) {
 
 // findMessageID returns the offset of a message ID in key and the index of that message. The offset is -1 if
 // key has none.
-func (p *sectionPlan) findMessageID(key []byte) (at, of int) {
-	for at := 1; at+idLength <= len(key); at++ {
-		if n, ok := p.messages[string(key[at:at+idLength])]; ok {
-			return at, n
+func (p *sectionPlan) findMessageID(key []byte) (offset, index int) {
+	for offset := 1; offset+idLength <= len(key); offset++ {
+		if n, ok := p.messages[string(key[offset:offset+idLength])]; ok {
+			return offset, n
 		}
 	}
 	return -1, 0

@@ -90,7 +90,7 @@ func (s source) Size() (int64, error) { return s.WriteTo(io.Discard) }
 
 func (s source) WriteTo(w io.Writer) (int64, error) {
 	out := snapshot.NewWriter(w, s.header)
-	s.Scan(nil, nil, func(key, value []byte) bool { return out.Pair(key, value) == nil })
+	s.Scan(nil, nil, func(key, value []byte) bool { return out.WritePair(key, value) == nil })
 	return out.Close()
 }
 
@@ -98,7 +98,7 @@ func (s source) WriteTo(w io.Writer) (int64, error) {
 func save(t *testing.T, states ...memory) string {
 	t.Helper()
 	var b bytes.Buffer
-	w := backup.NewWriter(t.Context(), &b, backup.Options{Cluster: "c1", Made: epoch})
+	w := backup.NewWriter(t.Context(), &b, backup.Options{Cluster: "c1", CreatedAt: epoch})
 	for i, m := range states {
 		if _, err := w.Add(source{snapshot.Header{Cluster: "c1", Shard: uint16(i + 1), Applied: 9, Term: 4}, m}); err != nil {
 			t.Fatal(err)
@@ -141,7 +141,7 @@ func testLoad(t *testing.T, path string) (out []memory) {
 		if _, err := in.Header(); err != nil {
 			t.Fatal(err)
 		}
-		if err := in.Body(func(key, value []byte) error { m.Set(key, value); return nil }); err != nil {
+		if err := in.ReadPairs(func(key, value []byte) error { m.Set(key, value); return nil }); err != nil {
 			t.Fatal(err)
 		}
 		out = append(out, m)

@@ -32,16 +32,16 @@ type DepthOptions struct {
 	Deferred bool
 	Size     int
 	Sessions int
-	// Cell is the new mail whose rate is measured.
-	Cell throughput.Workload
-	Work throughput.Options
-	Say  func(string)
+	// Workload is the new mail whose rate is measured.
+	Workload throughput.Workload
+	Work     throughput.Options
+	Logf     func(string)
 }
 
 // FillMethod is how the queue was filled.
 type FillMethod string
 
-// Values of Way.
+// Values of FillMethod.
 const (
 	FilledBySMTP    FillMethod = "sent"     // by SMTP
 	FilledByRestore FillMethod = "restored" // from a backup
@@ -50,13 +50,13 @@ const (
 // DepthLevel is the performance of a cluster at one queue size.
 type DepthLevel struct {
 	Queued int64 `json:"queued"`
-	// Way is how the queue was filled, and Filled the rate of the last fill.
-	Way    FillMethod        `json:"way,omitempty"`
-	Filled float64           `json:"filled_per_s,omitempty"`
-	Result throughput.Result `json:"result"`
-	// Count and List are the durations of "queue count" and "queue list --limit 100", in seconds.
-	Count float64 `json:"count_s"`
-	List  float64 `json:"list_s"`
+	// FillMethod is how the queue was filled, and FillRate the rate of the last fill.
+	FillMethod FillMethod        `json:"way,omitempty"`
+	FillRate   float64           `json:"filled_per_s,omitempty"`
+	Result     throughput.Result `json:"result"`
+	// CountSeconds and ListSeconds are the durations of "queue count" and "queue list --limit 100", in seconds.
+	CountSeconds float64 `json:"count_s"`
+	ListSeconds  float64 `json:"list_s"`
 	// Memory and Disk are the largest anonymous memory and disk usage of any node, in bytes.
 	Memory int64 `json:"memory"`
 	Disk   int64 `json:"disk"`
@@ -73,9 +73,9 @@ const deadDomain = "dead.example"
 // depthTestbed holds the state shared by the clusters of one MeasureDepth call.
 type depthTestbed struct {
 	DepthOptions
-	hop  *throughput.Hop
-	dir  string
-	dead string // address of the dead domain
+	hop         *throughput.Hop
+	dir         string
+	deadAddress string // address of the dead domain
 }
 
 // MeasureDepth measures a cluster at each level.
@@ -90,7 +90,7 @@ func MeasureDepth(ctx context.Context, o DepthOptions) (report DepthReport, err 
 		return report, err
 	}
 	defer func() { _ = os.RemoveAll(g.dir) }()
-	if g.dead, err = harness.FreeAddress(); err != nil {
+	if g.deadAddress, err = harness.FreeAddress(); err != nil {
 		return report, err
 	}
 	few := 0
@@ -123,7 +123,7 @@ func (tb depthTestbed) newCluster(name, dead string) (c *harness.ClusterSubject,
 
 // measureSentLevels measures the levels that are reached by sending mail.
 func (tb depthTestbed) measureSentLevels(ctx context.Context, levels []int64, report *DepthReport) (err error) {
-	c, dir, err := tb.newCluster("sent", tb.dead)
+	c, dir, err := tb.newCluster("sent", tb.deadAddress)
 	if err != nil {
 		return err
 	}
@@ -135,8 +135,8 @@ func (tb depthTestbed) measureSentLevels(ctx context.Context, levels []int64, re
 	for _, level := range levels {
 		l := DepthLevel{Queued: level}
 		if level > queued {
-			l.Way = FilledBySMTP
-			if l.Filled, err = tb.fill(ctx, c, level-queued); err != nil {
+			l.FillMethod = FilledBySMTP
+			if l.FillRate, err = tb.fill(ctx, c, level-queued); err != nil {
 				return err
 			}
 			queued = level
@@ -153,7 +153,7 @@ func (tb depthTestbed) measureSentLevels(ctx context.Context, levels []int64, re
 func (tb depthTestbed) fill(ctx context.Context, c *harness.ClusterSubject, count int64) (rate float64, err error) {
 	r, err := tb.submit(ctx, c, count)
 	if err == nil && r.Acknowledged != count {
-		err = fmt.Errorf("%d of %d messages were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
+		err = fmt.Errorf("%d of %d messages were queued: %v", r.Acknowledged, count, r.Rejections[:min(1, len(r.Rejections))])
 	}
 	return r.Rate, err
 }
@@ -171,26 +171,26 @@ func (tb depthTestbed) submit(ctx context.Context, c *harness.ClusterSubject, co
 // measureLevel measures new mail, resource usage and query times at the current queue size, and stores the
 // results in l.
 func (tb depthTestbed) measureLevel(ctx context.Context, c *harness.ClusterSubject, dir string, l *DepthLevel) (err error) {
-	l.Result, err = throughput.Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, tb.hop, tb.Cell, tb.Work)
+	l.Result, err = throughput.Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, tb.hop, tb.Workload, tb.Work)
 	if err != nil {
 		return err
 	}
 	l.Result.Histogram = nil
-	for _, p := range l.Result.Parts {
+	for _, p := range l.Result.Nodes {
 		l.Memory = max(l.Memory, p.Memory)
 	}
 	for _, n := range c.Nodes {
 		l.Disk = max(l.Disk, harness.DiskUsage(filepath.Join(dir, n.Name)))
 	}
-	if l.Count, err = timeQueueCount(ctx, c, l.Queued); err != nil {
+	if l.CountSeconds, err = timeQueueCount(ctx, c, l.Queued); err != nil {
 		return err
 	}
-	l.List, err = timed(func() error {
+	l.ListSeconds, err = timed(func() error {
 		_, err := c.Nodes[0].Command(ctx, "queue", "list", "--limit", "100")
 		return err
 	})
-	tb.Say(fmt.Sprintf("%d queued: accepted %.0f/s, relayed %.0f/s, p99 %.1f ms, count %.2f s, list %.2f s, memory %d MB, disk %d MB",
-		l.Queued, l.Result.AcceptRate, l.Result.RelayRate, l.Result.Latency.P99, l.Count, l.List, l.Memory/1_000_000, l.Disk/1_000_000))
+	tb.Logf(fmt.Sprintf("%d queued: accepted %.0f/s, relayed %.0f/s, p99 %.1f ms, count %.2f s, list %.2f s, memory %d MB, disk %d MB",
+		l.Queued, l.Result.AcceptRate, l.Result.RelayRate, l.Result.Latency.P99, l.CountSeconds, l.ListSeconds, l.Memory/1_000_000, l.Disk/1_000_000))
 	return err
 }
 

@@ -26,7 +26,7 @@ func TestSmallScenariosComplete(t *testing.T) {
 	}
 	for _, row := range r {
 		// Check completion only, since timing is unreliable on a busy machine.
-		if row.Fault != "" || row.Took <= 0 || row.Memory == 0 || row.Beside.Sent == 0 || row.Beside.Refused != 0 || row.Beside.Slowest <= 0 {
+		if row.Failure != "" || row.Duration <= 0 || row.Memory == 0 || row.Background.Sent == 0 || row.Background.Refused != 0 || row.Background.Slowest <= 0 {
 			t.Errorf("row = %+v, want a completed scenario with measurements and no refused background mail", row)
 		}
 	}
@@ -35,17 +35,17 @@ func TestSmallScenariosComplete(t *testing.T) {
 
 // A row fails if it exceeds a time or memory limit or delays background mail.
 func TestRowIsOKOnlyWithinLimits(t *testing.T) {
-	good := scenarioResult{Took: time.Second, May: time.Minute, Memory: 100 * megabyte, Beside: backgroundSummary{Sent: 4, Slowest: time.Second / 10}}
+	good := scenarioResult{Duration: time.Second, TimeLimit: time.Minute, Memory: 100 * megabyte, Background: backgroundSummary{Sent: 4, Slowest: time.Second / 10}}
 	if !good.OK() || !(largeReport{good}).OK() {
 		t.Error("OK() = false for a row within all limits")
 	}
 	for name, spoil := range map[string]func(*scenarioResult){
-		"too long":    func(r *scenarioResult) { r.Took = time.Hour },
+		"too long":    func(r *scenarioResult) { r.Duration = time.Hour },
 		"too much":    func(r *scenarioResult) { r.Memory = 700 * megabyte },
-		"not done":    func(r *scenarioResult) { r.Fault = "3 of 4 recipients" },
-		"refused":     func(r *scenarioResult) { r.Beside.Refused = 1 },
-		"late":        func(r *scenarioResult) { r.Beside.Slowest = 2 * time.Second },
-		"none beside": func(r *scenarioResult) { r.Beside.Sent = 0 },
+		"not done":    func(r *scenarioResult) { r.Failure = "3 of 4 recipients" },
+		"refused":     func(r *scenarioResult) { r.Background.Refused = 1 },
+		"late":        func(r *scenarioResult) { r.Background.Slowest = 2 * time.Second },
+		"none beside": func(r *scenarioResult) { r.Background.Sent = 0 },
 	} {
 		bad := good
 		spoil(&bad)

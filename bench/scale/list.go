@@ -61,7 +61,7 @@ func waitTried(ctx context.Context, hop *sink.Sink, recipients int) error {
 	var s sink.Stats
 	err := harness.WaitFor(ctx, "the mailing and a DSN", 20*time.Millisecond, func() (bool, error) {
 		s = hop.Stats()
-		return s.Recipients+s.Deferred+s.Rejected >= int64(recipients) && s.Foreign > 0, nil
+		return s.Recipients+s.Deferred+s.Rejected >= int64(recipients) && s.WithoutID > 0, nil
 	})
 	if err != nil {
 		return fmt.Errorf("%d delivered, %d deferred and %d rejected of %d recipients: %w", s.Recipients, s.Deferred, s.Rejected, recipients, err)

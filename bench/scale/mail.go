@@ -43,7 +43,7 @@ var tokenPattern = regexp.MustCompile(`r\d+x\d`)
 func tokenOf(address string) string { return tokenPattern.FindString(address) }
 
 // pickRandom returns a random element of a slice.
-func pickRandom[T any](random *rand.Rand, of []T) T { return of[random.IntN(len(of))] }
+func pickRandom[T any](random *rand.Rand, items []T) T { return items[random.IntN(len(items))] }
 
 // generateMessages returns n random messages.
 func generateMessages(random *rand.Rand, n int) (all []testMessage) {

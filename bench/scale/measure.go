@@ -48,8 +48,8 @@ func firstWord(subject string) string {
 
 // withOtherSubject returns a message whose subject starts with a different word than k's, or k if there is
 // none.
-func withOtherSubject(k SampledMessage, known []SampledMessage) SampledMessage {
-	for _, other := range known {
+func withOtherSubject(k SampledMessage, samples []SampledMessage) SampledMessage {
+	for _, other := range samples {
 		if firstWord(other.Subject) != firstWord(k.Subject) {
 			return other
 		}
@@ -62,17 +62,17 @@ var errSearchTooSlow = errors.New("a search exceeded its time limit")
 
 // MeasureSearches runs each kind of search for each known message, on the nodes in turn, and prints the command's
 // duration. It fails if a median exceeds its limit.
-func MeasureSearches(ctx context.Context, nodes []*harness.Node, known []SampledMessage, to io.Writer) error {
+func MeasureSearches(ctx context.Context, nodes []*harness.Node, samples []SampledMessage, to io.Writer) error {
 	w := tabwriter.NewWriter(to, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(w, "search\tfound\tmedian ms\tworst ms\tlimit\t")
 	late := false
 	for _, sort := range searchQueries {
 		var latencies []time.Duration
 		var rows []int
-		for n, k := range known {
+		for n, k := range samples {
 			var f searchResult
 			start := time.Now()
-			err := nodes[n%len(nodes)].Query(ctx, &f, sort.args(k, withOtherSubject(k, known))...)
+			err := nodes[n%len(nodes)].Query(ctx, &f, sort.args(k, withOtherSubject(k, samples))...)
 			latencies = append(latencies, time.Since(start))
 			if err != nil {
 				return err

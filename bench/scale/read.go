@@ -69,10 +69,10 @@ func readBackup(path string) (header []byte, sections []backupSection, err error
 		stream := &backupCursor{rest: c.take(int(min(n, uint64(len(text)))))}
 		s := backupSection{header: stream.takeHeader(streamMagic, streamFixed)}
 		s.rows = stream.takeRows()
-		c.bad = c.bad || stream.bad || len(stream.rest) != 0
+		c.failed = c.failed || stream.failed || len(stream.rest) != 0
 		sections = append(sections, s)
 	}
-	if tag := c.take(1); c.bad || tag[0] != trailerTag || len(sections) == 0 {
+	if tag := c.take(1); c.failed || tag[0] != trailerTag || len(sections) == 0 {
 		return nil, nil, fmt.Errorf("read %s: %w", path, errBackupFormat)
 	}
 	return header, sections, nil
@@ -80,17 +80,17 @@ func readBackup(path string) (header []byte, sections []backupSection, err error
 
 // backupCursor parses a byte slice. Reading past the end returns zeros and sets bad.
 type backupCursor struct {
-	rest []byte
-	bad  bool
+	rest   []byte
+	failed bool
 }
 
 // ok reports whether unread bytes remain and no read has failed.
-func (c *backupCursor) ok() bool { return !c.bad && len(c.rest) > 0 }
+func (c *backupCursor) ok() bool { return !c.failed && len(c.rest) > 0 }
 
 // take consumes and returns the next n bytes.
 func (c *backupCursor) take(n int) []byte {
 	if n < 0 || n > len(c.rest) {
-		c.bad, c.rest = true, nil
+		c.failed, c.rest = true, nil
 		return make([]byte, max(n, 0))
 	}
 	b := c.rest[:n:n]
@@ -104,7 +104,7 @@ func (c *backupCursor) takeHeader(magic string, fixed int) []byte {
 	all := c.rest
 	begin := c.take(fixed)
 	c.take(int(binary.BigEndian.Uint16(c.take(2))) + sumSize)
-	c.bad = c.bad || string(begin[:len(magic)]) != magic
+	c.failed = c.failed || string(begin[:len(magic)]) != magic
 	return all[:len(all)-len(c.rest)]
 }
 
@@ -113,8 +113,8 @@ func (c *backupCursor) takeBackupHeader() []byte {
 	const versionAt = len(backupMagic) - 1
 	all := c.rest
 	c.takeHeader(backupMagic[:versionAt], backupFixed)
-	if c.bad || all[versionAt] < 1 || all[versionAt] > 3 {
-		c.bad = true
+	if c.failed || all[versionAt] < 1 || all[versionAt] > 3 {
+		c.failed = true
 		return nil
 	}
 	if all[versionAt] >= 2 {
@@ -141,7 +141,7 @@ func (c *backupCursor) takeRows() (rows []backupRow) {
 		for frame.ok() {
 			rows = append(rows, backupRow{key: frame.takePrefixed(), value: frame.takePrefixed()})
 		}
-		c.bad = c.bad || frame.bad
+		c.failed = c.failed || frame.failed
 	}
 	return rows
 }
@@ -150,7 +150,7 @@ func (c *backupCursor) takeRows() (rows []backupRow) {
 func (c *backupCursor) takePrefixed() []byte {
 	n, width := binary.Uvarint(c.rest)
 	if width <= 0 || n > uint64(len(c.rest)) {
-		c.bad, c.rest = true, nil
+		c.failed, c.rest = true, nil
 		return nil
 	}
 	c.take(width)

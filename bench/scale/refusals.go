@@ -117,7 +117,7 @@ func floodRejections(ctx context.Context, t *harness.Trial, count int64, pause t
 	var all errgroup.Group
 	var done atomic.Int64
 	start := time.Now()
-	for _, node := range slices.Repeat(t.Cluster.SMTP(), 2) {
+	for _, node := range slices.Repeat(t.Cluster.SMTPAddresses(), 2) {
 		all.Go(func() error {
 			return sendRejected(ctx, node, func() (string, bool) {
 				n := done.Add(1)
@@ -166,9 +166,9 @@ func (c *RejectionsCommand) measureRelayShare(ctx context.Context, t *harness.Tr
 		var rates [2]float64 // without and with
 		first := rand.IntN(2)
 		for _, flooded := range []int{first, 1 - first} {
-			var failed error
-			rates[flooded], failed = c.rate(ctx, t, flooded == 1)
-			err = errors.Join(err, failed)
+			var measureErr error
+			rates[flooded], measureErr = c.measureRate(ctx, t, flooded == 1)
+			err = errors.Join(err, measureErr)
 		}
 		d := rates[0] - rates[1]
 		baseline, lost, squares = baseline+rates[0], lost+d, squares+d*d
@@ -178,8 +178,8 @@ func (c *RejectionsCommand) measureRelayShare(ctx context.Context, t *harness.Tr
 	return 1 - lost/baseline, math.Sqrt((squares-lost*lost/n)*n/max(n-1, 1)) / baseline, errors.Join(err, <-sent)
 }
 
-// rate returns the messages relayed per second over c.For, with or without a flood.
-func (c *RejectionsCommand) rate(ctx context.Context, t *harness.Trial, flooded bool) (float64, error) {
+// measureRate returns the messages relayed per second over c.For, with or without a flood.
+func (c *RejectionsCommand) measureRate(ctx context.Context, t *harness.Trial, flooded bool) (float64, error) {
 	floodCtx, stop := context.WithCancel(ctx)
 	var flooding errgroup.Group
 	if flooded {

@@ -12,17 +12,17 @@ type scenarioResult struct {
 	Name string `json:"name"`
 	// Size is the number of the items that Name describes.
 	Size int `json:"size"`
-	// Took is the scenario's duration, and May its limit, or 0 for none.
-	Took time.Duration `json:"took_ns"`
-	May  time.Duration `json:"may_take_ns,omitempty"`
+	// Duration is the scenario's duration, and TimeLimit its limit, or 0 for none.
+	Duration  time.Duration `json:"took_ns"`
+	TimeLimit time.Duration `json:"may_take_ns,omitempty"`
 	// CPU is the node's CPU time, including that for the background messages.
 	CPU time.Duration `json:"cpu_ns"`
 	// Memory is the node's peak memory, in bytes.
 	Memory int64 `json:"memory"`
-	// Beside summarizes the background messages.
-	Beside backgroundSummary `json:"beside"`
-	// Fault is the error if the scenario did not complete.
-	Fault string `json:"fault,omitempty"`
+	// Background summarizes the background messages.
+	Background backgroundSummary `json:"beside"`
+	// Failure is the error if the scenario did not complete.
+	Failure string `json:"fault,omitempty"`
 }
 
 // backgroundSummary summarizes the background messages of a scenario.
@@ -43,8 +43,8 @@ const (
 
 // OK reports whether the scenario completed within all limits.
 func (r scenarioResult) OK() bool {
-	return r.Fault == "" && (r.May == 0 || r.Took <= r.May) && r.Memory <= maxMemoryBytes &&
-		r.Beside.Sent > 0 && r.Beside.Refused == 0 && r.Beside.Slowest <= maxBackgroundDelay
+	return r.Failure == "" && (r.TimeLimit == 0 || r.Duration <= r.TimeLimit) && r.Memory <= maxMemoryBytes &&
+		r.Background.Sent > 0 && r.Background.Refused == 0 && r.Background.Slowest <= maxBackgroundDelay
 }
 
 // largeReport has one row per scenario.
@@ -66,18 +66,18 @@ func (r largeReport) Print(w io.Writer) error {
 	fmt.Fprintln(t, "CASE\tSIZE\tTIME\tTIME LIMIT\tCPU\tMEMORY\tBACKGROUND MESSAGES\tREFUSED\tSLOWEST\tGOOD")
 	for _, row := range r {
 		limit := "-"
-		if row.May > 0 {
-			limit = fmt.Sprintf("%.1f s", row.May.Seconds())
+		if row.TimeLimit > 0 {
+			limit = fmt.Sprintf("%.1f s", row.TimeLimit.Seconds())
 		}
-		fmt.Fprintf(t, "%s\t%d\t%.1f s\t%s\t%.2f s\t%d MB\t%d\t%d\t%.2f s\t%v\n", row.Name, row.Size, row.Took.Seconds(), limit,
-			row.CPU.Seconds(), row.Memory/megabyte, row.Beside.Sent, row.Beside.Refused, row.Beside.Slowest.Seconds(), row.OK())
+		fmt.Fprintf(t, "%s\t%d\t%.1f s\t%s\t%.2f s\t%d MB\t%d\t%d\t%.2f s\t%v\n", row.Name, row.Size, row.Duration.Seconds(), limit,
+			row.CPU.Seconds(), row.Memory/megabyte, row.Background.Sent, row.Background.Refused, row.Background.Slowest.Seconds(), row.OK())
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	for _, row := range r {
-		if row.Fault != "" {
-			fmt.Fprintf(w, "%s, %d: %s\n", row.Name, row.Size, row.Fault)
+		if row.Failure != "" {
+			fmt.Fprintf(w, "%s, %d: %s\n", row.Name, row.Size, row.Failure)
 		}
 	}
 	_, err := fmt.Fprintf(w, "\ngood: within the time limit, at most %d MB, and no background message refused or delayed by more than %v\n", maxMemoryBytes/megabyte, maxBackgroundDelay)

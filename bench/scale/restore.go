@@ -23,13 +23,13 @@ func (tb depthTestbed) measureRestoredLevels(ctx context.Context, levels []int64
 	if len(levels) == 0 {
 		return nil
 	}
-	small := filepath.Join(tb.dir, "originals")
-	if err := tb.writeSeedBackup(ctx, min(maxOriginals, levels[len(levels)-1]), small); err != nil {
+	seedBackup := filepath.Join(tb.dir, "originals")
+	if err := tb.writeSeedBackup(ctx, min(maxOriginals, levels[len(levels)-1]), seedBackup); err != nil {
 		return fmt.Errorf("create the template messages: %w", err)
 	}
 	for _, level := range levels {
-		l := DepthLevel{Queued: level, Way: FilledByRestore}
-		if err := tb.measureRestored(ctx, small, &l); err != nil {
+		l := DepthLevel{Queued: level, FillMethod: FilledByRestore}
+		if err := tb.measureRestored(ctx, seedBackup, &l); err != nil {
 			return fmt.Errorf("%d queued: %w", level, err)
 		}
 		report.Levels = append(report.Levels, l)
@@ -40,7 +40,7 @@ func (tb depthTestbed) measureRestoredLevels(ctx context.Context, levels []int64
 // writeSeedBackup queues count messages in a temporary cluster and writes its backup to file. An overloaded
 // cluster may reject up to half of them.
 func (tb depthTestbed) writeSeedBackup(ctx context.Context, count int64, file string) (err error) {
-	address := tb.dead
+	address := tb.deadAddress
 	if tb.Deferred {
 		deferringHop, err := throughput.NewHop(sink.Mode{Action: sink.Defer, Stage: sink.AtRcpt})
 		if err != nil {
@@ -63,7 +63,7 @@ func (tb depthTestbed) writeSeedBackup(ctx context.Context, count int64, file st
 		return err
 	}
 	if r.Acknowledged < (count+1)/2 {
-		return fmt.Errorf("only %d of %d messages were queued: %v", r.Acknowledged, count, r.Refusals[:min(1, len(r.Refusals))])
+		return fmt.Errorf("only %d of %d messages were queued: %v", r.Acknowledged, count, r.Rejections[:min(1, len(r.Rejections))])
 	}
 	if err := tb.waitForQueueSize(ctx, c, r.Acknowledged, count, firstAttemptTimeout); err != nil {
 		return err
@@ -132,13 +132,13 @@ func (tb depthTestbed) waitUntilIdle(ctx context.Context, c *harness.ClusterSubj
 		}
 		var now time.Duration
 		if now, err = totalCPU(c); err == nil && (now-before).Seconds()/2 < idleCPU*float64(len(c.Nodes)) {
-			tb.Say(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(start).Seconds()))
+			tb.Logf(fmt.Sprintf("the nodes are idle after %.0f s", time.Since(start).Seconds()))
 			return nil
 		}
 		before = now
 	}
 	if err == nil {
-		tb.Say(fmt.Sprintf("the nodes are still busy after %s", idleTimeout))
+		tb.Logf(fmt.Sprintf("the nodes are still busy after %s", idleTimeout))
 	}
 	return err
 }
@@ -157,15 +157,15 @@ func totalCPU(c *harness.ClusterSubject) (sum time.Duration, err error) {
 
 // measureRestored restores a cluster with l.Queued copies of the messages in the backup small, and measures
 // it.
-func (tb depthTestbed) measureRestored(ctx context.Context, small string, l *DepthLevel) (err error) {
+func (tb depthTestbed) measureRestored(ctx context.Context, seedBackup string, l *DepthLevel) (err error) {
 	start := time.Now()
 	inflated := filepath.Join(tb.dir, "copies")
 	defer func() { err = errors.Join(err, os.RemoveAll(inflated)) }()
-	tb.Say(fmt.Sprintf("%d queued: writing the backup", l.Queued))
-	if err := inflateBackup(small, inflated, l.Queued); err != nil {
+	tb.Logf(fmt.Sprintf("%d queued: writing the backup", l.Queued))
+	if err := inflateBackup(seedBackup, inflated, l.Queued); err != nil {
 		return err
 	}
-	c, dir, err := tb.newCluster(fmt.Sprintf("restored-%d", l.Queued), tb.dead)
+	c, dir, err := tb.newCluster(fmt.Sprintf("restored-%d", l.Queued), tb.deadAddress)
 	if err != nil {
 		return err
 	}
@@ -186,8 +186,8 @@ func (tb depthTestbed) measureRestored(ctx context.Context, small string, l *Dep
 		return err
 	}
 	elapsed := time.Since(start)
-	l.Filled = float64(l.Queued) / elapsed.Seconds()
-	tb.Say(fmt.Sprintf("%d queued: restored in %.0f s", l.Queued, elapsed.Seconds()))
+	l.FillRate = float64(l.Queued) / elapsed.Seconds()
+	tb.Logf(fmt.Sprintf("%d queued: restored in %.0f s", l.Queued, elapsed.Seconds()))
 	if err := tb.waitUntilIdle(ctx, c); err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (tb depthTestbed) measureRestored(ctx context.Context, small string, l *Dep
 func (tb depthTestbed) restoreOnAllNodes(ctx context.Context, c *harness.ClusterSubject, file string) error {
 	start := time.Now()
 	if info, err := os.Stat(file); err == nil {
-		tb.Say(fmt.Sprintf("restoring %d MB on %d nodes", info.Size()/1_000_000, len(c.Nodes)))
+		tb.Logf(fmt.Sprintf("restoring %d MB on %d nodes", info.Size()/1_000_000, len(c.Nodes)))
 	}
 	failed := make(chan error, len(c.Nodes))
 	for _, n := range c.Nodes {
@@ -210,7 +210,7 @@ func (tb depthTestbed) restoreOnAllNodes(ctx context.Context, c *harness.Cluster
 	var err error
 	for i := range c.Nodes {
 		err = errors.Join(err, <-failed)
-		tb.Say(fmt.Sprintf("%d of %d nodes restored after %.0f s", i+1, len(c.Nodes), time.Since(start).Seconds()))
+		tb.Logf(fmt.Sprintf("%d of %d nodes restored after %.0f s", i+1, len(c.Nodes), time.Since(start).Seconds()))
 	}
 	return err
 }

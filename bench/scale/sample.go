@@ -74,10 +74,10 @@ func SampleMessages(ctx context.Context, nodes []*harness.Node, count int) ([]Sa
 		return nil, errors.New("the history contains no messages")
 	}
 	newest := all.Messages[0].At
-	known := make([]SampledMessage, 0, count)
-	for len(known) < count {
+	samples := make([]SampledMessage, 0, count)
+	for len(samples) < count {
 		at := newest.Add(-rand.N(newest.Sub(all.Since) + time.Second))
-		f, err := runSearch(ctx, nodes[len(known)%len(nodes)], "--limit", "1", "until:"+at.UTC().Format(time.RFC3339))
+		f, err := runSearch(ctx, nodes[len(samples)%len(nodes)], "--limit", "1", "until:"+at.UTC().Format(time.RFC3339))
 		if err != nil {
 			return nil, err
 		}
@@ -88,9 +88,9 @@ func SampleMessages(ctx context.Context, nodes []*harness.Node, count int) ([]Sa
 		if k.HeaderID, err = headerID(ctx, nodes, k.ID); err != nil {
 			return nil, err
 		}
-		known = append(known, k)
+		samples = append(samples, k)
 	}
-	return known, nil
+	return samples, nil
 }
 
 // headerID returns the Message-ID of a message, from the first node that can report its events.

@@ -53,7 +53,7 @@ func (tb *largeTestbed) listen(address string, m sink.Mode) (*sink.Sink, error) 
 
 // runScenario runs one scenario on a new node.
 func (c *LargeCommand) runScenario(ctx context.Context, w scenario) (row scenarioResult, err error) {
-	row = scenarioResult{Name: w.name, Size: w.size, May: w.timeLimit}
+	row = scenarioResult{Name: w.name, Size: w.size, TimeLimit: w.timeLimit}
 	dir, err := os.MkdirTemp("", "large-")
 	if err != nil {
 		return row, err
@@ -67,17 +67,17 @@ func (c *LargeCommand) runScenario(ctx context.Context, w scenario) (row scenari
 	if b.backgroundHop, err = b.listen("127.0.0.1:0", sink.Mode{}); err != nil {
 		return row, err
 	}
-	var prepared error
+	var prepareErr error
 	starting, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
 	b.Trial, err = harness.StartTrial(starting, harness.TrialOptions{Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: 1, Trust: harness.LoopbackNetwork, Edit: func(_ string, config []byte) []byte {
 		config = harness.PrependRouter(config, fmt.Sprintf("{name: beside, if: rcpt.domain == %q, hosts: [%q]}", backgroundDomain, b.backgroundHop.Address()))
 		if w.prepare != nil {
-			config, prepared = w.prepare(b, config)
+			config, prepareErr = w.prepare(b, config)
 		}
 		return config
 	}})
-	if err = errors.Join(prepared, err); err != nil {
+	if err = errors.Join(prepareErr, err); err != nil {
 		return row, err
 	}
 	defer b.Close()
@@ -99,13 +99,13 @@ func (tb *largeTestbed) measure(ctx context.Context, w scenario, wait time.Durat
 	}
 	node := tb.Cluster.Nodes[0]
 	before, beforeErr := node.CPU()
-	row.Took, err = w.run(working, tb)
+	row.Duration, err = w.run(working, tb)
 	after, afterErr := node.CPU()
 	row.CPU = after - before
-	var late, memErr error
-	row.Beside, late = background.finish(ctx)
+	var backgroundErr, memErr error
+	row.Background, backgroundErr = background.finish(ctx)
 	_, row.Memory, memErr = node.Memory()
-	return errors.Join(err, late, memErr, beforeErr, afterErr)
+	return errors.Join(err, backgroundErr, memErr, beforeErr, afterErr)
 }
 
 // waitDelivered waits until the next hops have seen the given number of recipients, and fails on duplicates.
@@ -133,7 +133,7 @@ func (tb *largeTestbed) waitDelivered(ctx context.Context, recipients int, hops 
 func (tb *largeTestbed) send(ctx context.Context, o load.Options) error {
 	r, err := tb.Load(ctx, o)
 	if err == nil && r.Acknowledged != o.Count {
-		err = fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Refusals[:min(3, len(r.Refusals))])
+		err = fmt.Errorf("%d of %d messages were acknowledged: %v", r.Acknowledged, o.Count, r.Rejections[:min(3, len(r.Rejections))])
 	}
 	return err
 }

@@ -36,8 +36,8 @@ func (r Rate) validate() error {
 	return nil
 }
 
-// Fastest returns the shortest time in which r allows n messages.
-func (r Rate) Fastest(n int) time.Duration {
+// MinDuration returns the shortest time in which r allows n messages.
+func (r Rate) MinDuration(n int) time.Duration {
 	if r.Window == Bucket {
 		return time.Duration(r.Per) * time.Duration(max(0, n-r.Messages)) / time.Duration(r.Messages)
 	}

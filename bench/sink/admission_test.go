@@ -24,7 +24,7 @@ func TestRateWindows(t *testing.T) {
 	}
 }
 
-// A client that tries all the time needs the time that Fastest returns.
+// A client that tries all the time needs the time that MinDuration returns.
 func TestFastestIsReachable(t *testing.T) {
 	for _, window := range []Window{Sliding, Fixed, Bucket} {
 		r := Rate{Messages: 4, Per: Duration(time.Second), Window: window}
@@ -37,7 +37,7 @@ func TestFastestIsReachable(t *testing.T) {
 				elapsed += 10 * time.Millisecond
 			}
 		}
-		if got := r.Fastest(10); got != elapsed {
+		if got := r.MinDuration(10); got != elapsed {
 			t.Errorf("%s window: Fastest(10) = %s, want %s", window, got, elapsed)
 		}
 	}

@@ -49,15 +49,15 @@ func writeJSON(w http.ResponseWriter, v any) {
 // recipient.
 type Line struct {
 	Sink *Stats `json:"sink,omitempty"`
-	*Seen
+	*Arrival
 }
 
 // WriteTo writes the result as JSON lines.
 func (s *Sink) WriteTo(w io.Writer) (int64, error) {
 	// Copy first, so that a slow reader does not hold the lock and block mail.
 	stats := s.Stats()
-	seen := make([]Seen, 0, stats.Recipients)
-	_ = s.Each(func(v Seen) error {
+	seen := make([]Arrival, 0, stats.Recipients)
+	_ = s.Each(func(v Arrival) error {
 		seen = append(seen, v)
 		return nil
 	})
@@ -68,7 +68,7 @@ func (s *Sink) WriteTo(w io.Writer) (int64, error) {
 		return c.n, err
 	}
 	for i := range seen {
-		if err := e.Encode(Line{Seen: &seen[i]}); err != nil {
+		if err := e.Encode(Line{Arrival: &seen[i]}); err != nil {
 			return c.n, err
 		}
 	}

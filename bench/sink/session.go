@@ -25,9 +25,9 @@ type session struct {
 	w   *bufio.Writer
 	// helo is the client's HELO name, truncated to maxHelo bytes.
 	helo string
-	// mail is set once MAIL is accepted. to lists the recipients accepted since.
-	mail bool
-	to   []string
+	// inTransaction is set once MAIL is accepted. to lists the recipients accepted since.
+	inTransaction bool
+	to            []string
 	// from is the argument of MAIL.
 	from []byte
 	// began is when MAIL was accepted.
@@ -115,7 +115,7 @@ func (s *session) readLine() ([]byte, error) {
 		if err := s.flush(); err != nil {
 			return nil, err
 		}
-		s.nc.SetDeadline(time.Now().Add(s.sink.o.Idle))
+		s.nc.SetDeadline(time.Now().Add(s.sink.o.IdleTimeout))
 	}
 	line, err := s.r.ReadSlice('\n')
 	if err != nil {
@@ -139,7 +139,7 @@ func (s *session) handleCommand(line []byte) error {
 		s.reply("250 sink.bench.example")
 	case "MAIL":
 		s.reset()
-		s.mail, s.began = true, time.Now()
+		s.inTransaction, s.began = true, time.Now()
 		s.from = append(s.from[:0], rest...)
 		s.reply("250 2.1.0 Ok")
 	case "RCPT":
@@ -197,7 +197,7 @@ func (s *session) greet(name []byte) {
 
 // reset clears the current transaction.
 func (s *session) reset() {
-	s.mail, s.headComplete, s.size = false, false, 0
+	s.inTransaction, s.headComplete, s.size = false, false, 0
 	s.to, s.head = s.to[:0], s.head[:0]
 }
 
@@ -207,7 +207,7 @@ func (s *session) rcpt(rest []byte) {
 	end := bytes.LastIndexByte(after, '>')
 	m := s.sink.Mode()
 	switch {
-	case !s.mail:
+	case !s.inTransaction:
 		s.reply("503 5.5.1 MAIL first")
 	case !ok || end <= 0:
 		s.reply("501 5.1.3 Bad address")
@@ -246,7 +246,7 @@ func (s *session) data() error {
 	if err := s.flush(); err != nil {
 		return err
 	}
-	s.nc.SetDeadline(time.Now().Add(s.sink.o.Idle))
+	s.nc.SetDeadline(time.Now().Add(s.sink.o.IdleTimeout))
 	start := true // at the start of a line
 	for {
 		line, err := s.r.ReadSlice('\n')
@@ -319,8 +319,8 @@ func (s *session) finishMessage() error {
 	}
 	defer s.reset()
 	tally := s.sink.tally
-	if s.sink.o.Header != nil {
-		s.sink.o.Header(s.head)
+	if s.sink.o.OnHeader != nil {
+		s.sink.o.OnHeader(s.head)
 	}
 	switch {
 	case m.hasError():

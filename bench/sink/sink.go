@@ -22,11 +22,11 @@ type Options struct {
 	Limit int
 	// TLS, if not nil, enables STARTTLS.
 	TLS *tls.Config
-	// Header, if not nil, is called concurrently with the header of each complete message. It must not retain
+	// OnHeader, if not nil, is called concurrently with the header of each complete message. It must not retain
 	// the slice.
-	Header func([]byte)
-	// Idle is the timeout for inactive connections; 0 means 5 min.
-	Idle time.Duration
+	OnHeader func([]byte)
+	// IdleTimeout is the timeout for inactive connections; 0 means 5 min.
+	IdleTimeout time.Duration
 }
 
 // Sink is an SMTP server that records and discards mail. It is safe for concurrent use.
@@ -54,8 +54,8 @@ func Listen(o Options) (*Sink, error) {
 	if o.Limit == 0 {
 		o.Limit = 4_000_000
 	}
-	if o.Idle == 0 {
-		o.Idle = 5 * time.Minute
+	if o.IdleTimeout == 0 {
+		o.IdleTimeout = 5 * time.Minute
 	}
 	l, err := net.Listen("tcp", o.Listen)
 	if err != nil {
@@ -74,7 +74,7 @@ func (s *Sink) Stats() Stats { return s.tally.snapshot() }
 
 // Each calls f for every message-recipient pair seen, in no particular order, until f fails. It blocks the
 // counting of new mail.
-func (s *Sink) Each(f func(Seen) error) error { return s.tally.each(f) }
+func (s *Sink) Each(f func(Arrival) error) error { return s.tally.each(f) }
 
 // Mode returns the current mode.
 func (s *Sink) Mode() Mode {
@@ -182,7 +182,7 @@ func (s *Sink) register(ctx context.Context, nc net.Conn) bool {
 	s.tally.update(func(t *Stats) {
 		t.Connections++
 		t.Open++
-		t.Peak = max(t.Peak, t.Open)
+		t.PeakConnections = max(t.PeakConnections, t.Open)
 	})
 	return true
 }

@@ -87,7 +87,7 @@ func TestCopiesAreCounted(t *testing.T) {
 		t.Fatalf("replies to a message without an ID = %s, want 250 250 250 354 250", got)
 	}
 	seen := map[string]int{}
-	s.Each(func(v Seen) error {
+	s.Each(func(v Arrival) error {
 		seen[v.ID+" "+v.Recipient] = v.Copies
 		return nil
 	})
@@ -95,7 +95,7 @@ func TestCopiesAreCounted(t *testing.T) {
 	if fmt.Sprint(seen) != fmt.Sprint(want) {
 		t.Fatalf("seen %v, want %v", seen, want)
 	}
-	if st := s.Stats(); st.Messages != 3 || st.Recipients != 3 || st.Copies != 5 || st.Foreign != 1 {
+	if st := s.Stats(); st.Messages != 3 || st.Recipients != 3 || st.Copies != 5 || st.WithoutID != 1 {
 		t.Fatalf("Stats() = %+v, want 3 messages, 3 recipients, 5 copies and 1 foreign", st)
 	}
 }
@@ -210,8 +210,8 @@ func TestMemoryIsBounded(t *testing.T) {
 	for i := range 10 {
 		z.count(fmt.Sprintf("id%d", i), "n1", []string{fmt.Sprintf("u%d@b", i)}, 1)
 	}
-	if len(z.list) > 4 || len(z.seen) > 4 || z.snapshot().Overflow == 0 {
-		t.Fatalf("the tally has %d names and %d pairs, want at most 4 each and an overflow", len(z.list), len(z.seen))
+	if len(z.list) > 4 || len(z.deliveries) > 4 || z.snapshot().Overflow == 0 {
+		t.Fatalf("the tally has %d names and %d pairs, want at most 4 each and an overflow", len(z.list), len(z.deliveries))
 	}
 }
 

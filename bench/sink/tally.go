@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Seen records the deliveries of one message to one recipient.
-type Seen struct {
+// Arrival records the deliveries of one message to one recipient.
+type Arrival struct {
 	ID        string    `json:"id"`
 	Recipient string    `json:"recipient"`
 	Copies    int       `json:"copies"`
@@ -24,8 +24,8 @@ type Stats struct {
 	Messages   int64 `json:"messages"`
 	Recipients int64 `json:"recipients"`
 	Copies     int64 `json:"copies"`
-	// Foreign counts messages without an id.
-	Foreign int64 `json:"foreign"`
+	// WithoutID counts messages without an id.
+	WithoutID int64 `json:"foreign"`
 	// Deferred, Rejected, Closed and Dropped count the effects of the modes.
 	Deferred int64 `json:"deferred"`
 	Rejected int64 `json:"rejected"`
@@ -35,20 +35,20 @@ type Stats struct {
 	// unreliable.
 	Overflow int64 `json:"overflow"`
 	// Connections counts accepted connections, and Bytes the content. Open is the number of connections that
-	// have not quit, and Peak its maximum.
-	Connections int64 `json:"connections"`
-	Bytes       int64 `json:"bytes"`
-	Open        int64 `json:"open"`
-	Peak        int64 `json:"peak"`
+	// have not quit, and PeakConnections its maximum.
+	Connections     int64 `json:"connections"`
+	Bytes           int64 `json:"bytes"`
+	Open            int64 `json:"open"`
+	PeakConnections int64 `json:"peak"`
 	// Busy is the total duration of the recorded transactions, from MAIL to the final reply.
 	Busy Duration `json:"busy,omitempty"`
 }
 
 // tally records deliveries in about 80 bytes each.
 type tally struct {
-	mu    sync.Mutex // guards all below
-	stats Stats
-	seen  map[pair]delivery
+	mu         sync.Mutex // guards all below
+	stats      Stats
+	deliveries map[pair]delivery
 	// names interns ID prefixes, recipients and HELO names as numbers. list maps them back.
 	names map[string]uint32
 	list  []string
@@ -71,7 +71,7 @@ type delivery struct {
 const plain = ^uint32(0)
 
 func newTally(limit int) *tally {
-	return &tally{seen: map[pair]delivery{}, names: map[string]uint32{}, start: time.Now(), limit: limit}
+	return &tally{deliveries: map[pair]delivery{}, names: map[string]uint32{}, start: time.Now(), limit: limit}
 }
 
 // count records one transaction. id is "" for a foreign message.
@@ -81,7 +81,7 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 	defer t.mu.Unlock()
 	t.stats.Bytes += bytes
 	if id == "" {
-		t.stats.Foreign++
+		t.stats.WithoutID++
 		return
 	}
 	t.stats.Messages++
@@ -89,8 +89,8 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 	by := t.internLocked(helo)
 	for _, r := range recipients {
 		p := pair{run, number, t.internLocked(r)}
-		v, known := t.seen[p]
-		if !known && len(t.seen) >= t.limit {
+		v, known := t.deliveries[p]
+		if !known && len(t.deliveries) >= t.limit {
 			t.stats.Overflow++
 			continue
 		}
@@ -100,7 +100,7 @@ func (t *tally) count(id, helo string, recipients []string, bytes int64) {
 		}
 		v.copies++
 		t.stats.Copies++
-		t.seen[p] = v
+		t.deliveries[p] = v
 	}
 }
 
@@ -148,10 +148,10 @@ func (t *tally) snapshot() Stats {
 }
 
 // each calls f for every recorded pair, in no particular order. It holds the lock, so f must be quick.
-func (t *tally) each(f func(Seen) error) error {
+func (t *tally) each(f func(Arrival) error) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for p, v := range t.seen {
+	for p, v := range t.deliveries {
 		if p.run == plain || p.recipient == plain {
 			continue
 		}
@@ -159,7 +159,7 @@ func (t *tally) each(f func(Seen) error) error {
 		if p.number != plain {
 			id += "-" + strconv.FormatUint(uint64(p.number), 10)
 		}
-		s := Seen{ID: id, Recipient: t.list[p.recipient], Copies: int(v.copies),
+		s := Arrival{ID: id, Recipient: t.list[p.recipient], Copies: int(v.copies),
 			First: t.start.Add(time.Duration(v.first)).UTC()}
 		if v.helo != plain {
 			s.Helo = t.list[v.helo]

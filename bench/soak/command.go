@@ -46,9 +46,9 @@ func (c *Command) Run(ctx context.Context) error {
 	}
 	r, err := Run(ctx, Options{
 		Binary: c.Binary, Dir: filepath.Join(dir, "cluster"), Nodes: c.Nodes, Rate: c.Rate, Sessions: c.Sessions,
-		For: c.For, Every: c.Every, Drain: c.Drain, Seed: c.Seed,
-		Down: c.Down, IdleShard: c.IdleShard, LogKeep: c.LogKeep * megabyte,
-		Say: func(line string) { fmt.Fprintln(os.Stderr, line) },
+		Duration: c.For, RestartInterval: c.Every, Drain: c.Drain, Seed: c.Seed,
+		LongOutage: c.Down, IdleShard: c.IdleShard, LogKeep: c.LogKeep * megabyte,
+		Logf: func(line string) { fmt.Fprintln(os.Stderr, line) },
 	})
 	if c.JSON != "" && len(r.Samples) > 0 {
 		text, _ := json.MarshalIndent(r, "", " ")
@@ -71,20 +71,20 @@ func (r Report) Print(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprintln(t, "largest node\tmemory MB\tgoroutines\tdisk MB\t")
 	for i, name := range []string{"first third", "second", "last"} {
-		s := r.Samples.Third(i)
+		s := r.Samples.PeakInThird(i)
 		fmt.Fprintf(t, "%s\t%d\t%d\t%d\t\n", name, s.Memory/megabyte, s.Goroutines, s.Disk/megabyte)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	killed := 0
-	for _, a := range r.Acts {
+	for _, a := range r.Restarts {
 		if a.Kill {
 			killed++
 		}
 	}
 	fmt.Fprintf(w, "seed %d: %d acknowledged, %d kills, %d restarts; refused, excluding sessions on the affected nodes: %d; longest time without 250: %.2f s; replicas that differ: %d\n",
-		r.Seed, r.Acknowledged, killed, len(r.Acts)-killed, len(r.Refused), r.Gap, r.Differences)
+		r.Seed, r.Acknowledged, killed, len(r.Restarts)-killed, len(r.Refused), r.GapSeconds, r.Differences)
 	for i, rejection := range r.Refused {
 		if i == 10 {
 			break

@@ -136,7 +136,7 @@ func (r *Report) bound(at time.Time, logKeep int64, shards int) int64 {
 	first, last := r.Samples[0].At.Add(-sampleInterval), r.Samples[len(r.Samples)-1].At
 	history := int64(float64(r.Acknowledged*historyBytes) * at.Sub(first).Seconds() / last.Sub(first).Seconds())
 	bound := 2*(queue+history) + 3*logKeep + fixedBytes + r.Disk.Baseline // the baseline is the ballast
-	if slices.ContainsFunc(r.Acts, func(a NodeRestart) bool { return a.At.Before(at) && a.Back.After(since) }) {
+	if slices.ContainsFunc(r.Restarts, func(a NodeRestart) bool { return a.At.Before(at) && a.ReadyAt.After(since) }) {
 		bound += 4 * logKeep * int64(shards)
 	}
 	return bound

@@ -19,7 +19,7 @@ func TestDiskBound(t *testing.T) {
 		"too much even then":         {ResourceSample{At: at(15), Disk: 1901 * megabyte}, false},
 		"the node has long returned": {ResourceSample{At: at(22), Disk: 701 * megabyte}, false},
 	} {
-		r := Report{Acts: []NodeRestart{{At: at(10), Back: at(20)}}, Samples: ResourceSamples{{At: at(0)}, c.sample, {At: at(30)}}}
+		r := Report{Restarts: []NodeRestart{{At: at(10), ReadyAt: at(20)}}, Samples: ResourceSamples{{At: at(0)}, c.sample, {At: at(30)}}}
 		if r.findClosest(logKeep, shards); r.Disk.OK() != c.want {
 			t.Errorf("%s: OK() = %v for %+v, want %v", name, r.Disk.OK(), r.Disk, c.want)
 		}
@@ -30,7 +30,7 @@ func TestDiskBound(t *testing.T) {
 }
 
 func TestNoRestartFallsIntoTheLongOutage(t *testing.T) {
-	plan := Options{Nodes: 3, For: 30 * time.Minute, Every: 4 * time.Minute, Down: 10 * time.Minute}.outages()
+	plan := Options{Nodes: 3, Duration: 30 * time.Minute, RestartInterval: 4 * time.Minute, LongOutage: 10 * time.Minute}.outages()
 	if len(plan) != 5 || plan[2].duration != 10*time.Minute {
 		t.Fatalf("outages() = %+v, want 5 with the long one third", plan)
 	}

@@ -64,11 +64,11 @@ func (r UptimeReport) Print(w io.Writer) error {
 		}
 	}
 	fmt.Fprintf(w, "%d messages accepted, %d delivered, %d duplicates, %d failed attempts, %d reloads, %d replicas that differ\n",
-		r.Acknowledged, r.Verdict.Delivered, r.Verdict.SecondCopies, r.Refused, r.Reloads, r.Differences)
+		r.Acknowledged, r.Verdict.Delivered, r.Verdict.Duplicates, r.Refused, r.Reloads, r.Differences)
 	for _, s := range r.Nodes {
-		live := s.floors(liveBytes)
+		live := s.minimaByThird(liveBytes)
 		fmt.Fprintf(w, "%s, lowest in each third: [%.1f %.1f %.1f] MB live, %d goroutines; %.0f MB resident at most\n",
-			s.Node, megabytes(live[0]), megabytes(live[1]), megabytes(live[2]), s.floors(goroutines), megabytes(s.peakResidentBytes()))
+			s.Node, megabytes(live[0]), megabytes(live[1]), megabytes(live[2]), s.minimaByThird(goroutines), megabytes(s.peakResidentBytes()))
 	}
 	return nil
 }
@@ -79,9 +79,9 @@ func goroutines(s HeapSample) int64 { return s.Goroutines }
 
 func (s HeapSeries) peakResidentBytes() int64 { return s.Samples[len(s.Samples)-1].PeakResidentBytes }
 
-// floors returns the lowest value in each third of the run. A leak raises it, but a buffer that fills and empties
+// minimaByThird returns the lowest value in each third of the run. A leak raises it, but a buffer that fills and empties
 // does not.
-func (s HeapSeries) floors(value func(HeapSample) int64) (lowest [3]int64) {
+func (s HeapSeries) minimaByThird(value func(HeapSample) int64) (lowest [3]int64) {
 	length := len(s.Samples) / len(lowest)
 	for i, sample := range s.Samples {
 		if i%length == 0 || value(sample) < lowest[i/length] {
@@ -93,6 +93,6 @@ func (s HeapSeries) floors(value func(HeapSample) int64) (lowest [3]int64) {
 
 // growth returns the rise from the second third of the run to the last. The first third lets caches fill.
 func (s HeapSeries) growth(value func(HeapSample) int64) int64 {
-	lowest := s.floors(value)
+	lowest := s.minimaByThird(value)
 	return lowest[2] - lowest[1]
 }

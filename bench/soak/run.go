@@ -86,16 +86,16 @@ func RunUptime(ctx context.Context, o UptimeOptions) (UptimeReport, error) {
 	}
 	comparing, cancelCompare := context.WithTimeout(ctx, compareTimeout)
 	defer cancelCompare()
-	r.report.Differences, err = t.Differences(comparing)
+	r.report.Differences, err = t.CountDivergentReplicas(comparing)
 	return r.report, err
 }
 
 // send sends a batch to the first node, amid reloads.
 func (r *uptimeRun) send(ctx context.Context, count int64) error {
 	l, err := load.New(load.Options{
-		Targets: r.trial.Cluster.SMTP()[:1], Sessions: r.o.Sessions, Count: count, Size: r.o.SizeBytes, PerConnection: 1,
+		Targets: r.trial.Cluster.SMTPAddresses()[:1], Sessions: r.o.Sessions, Count: count, Size: r.o.SizeBytes, PerConnection: 1,
 		ConnectTimeout: uptimeStepTimeout, CommandTimeout: uptimeStepTimeout, DotTimeout: uptimeStepTimeout,
-		Record: func(record load.Record) { r.records = append(r.records, record) },
+		OnRecord: func(record load.Record) { r.records = append(r.records, record) },
 	})
 	if err != nil {
 		return err
@@ -113,8 +113,8 @@ func (r *uptimeRun) send(ctx context.Context, count int64) error {
 	sent := l.Report()
 	r.report.Acknowledged += sent.Acknowledged
 	r.report.Refused += sent.Targets[0].Refused + sent.Targets[0].Broken
-	if len(sent.Refusals) > 0 {
-		first := sent.Refusals[0]
+	if len(sent.Rejections) > 0 {
+		first := sent.Rejections[0]
 		r.logf("first refusal of this batch, at %s: %s: %d %s", first.At.Format(time.TimeOnly), first.Stage, first.Code, first.Text)
 	}
 	return errors.Join(err, ctx.Err())
@@ -201,13 +201,13 @@ func (r *uptimeRun) judge(ctx context.Context) error {
 	}
 	j := harness.NewJudge(doubts)
 	for _, record := range r.records {
-		j.Record(record)
+		j.AddRecord(record)
 	}
-	err = r.trial.Sink.Each(func(s sink.Seen) error {
-		j.Seen(s)
+	err = r.trial.Sink.Each(func(s sink.Arrival) error {
+		j.AddArrival(s)
 		return nil
 	})
-	j.Stats(r.trial.Sink.Stats())
+	j.AddSinkStats(r.trial.Sink.Stats())
 	r.report.Verdict = j.Verdict()
 	return err
 }
@@ -215,7 +215,7 @@ func (r *uptimeRun) judge(ctx context.Context) error {
 // readDoubts returns the in-doubt events of the messages that arrived more than once.
 func (r *uptimeRun) readDoubts(ctx context.Context) (harness.InDoubtCounts, error) {
 	duplicated := map[string]bool{}
-	err := r.trial.Sink.Each(func(s sink.Seen) error {
+	err := r.trial.Sink.Each(func(s sink.Arrival) error {
 		if s.Copies > 1 {
 			duplicated[s.ID] = true
 		}

@@ -47,7 +47,7 @@ func takeSample(ctx context.Context, n *harness.Node, file string) (HeapSample, 
 	if err != nil {
 		return HeapSample{}, err
 	}
-	page, err := measure.ReadPage(ctx, n.Metrics)
+	page, err := measure.ReadMetrics(ctx, n.Metrics)
 	if err != nil {
 		return HeapSample{}, err
 	}

@@ -36,7 +36,7 @@ func collectSamples(ctx context.Context, nodes []*harness.Node) ResourceSamples 
 			if err != nil {
 				continue
 			}
-			page, err := measure.ReadPage(ctx, n.Metrics)
+			page, err := measure.ReadMetrics(ctx, n.Metrics)
 			if err != nil {
 				continue
 			}
@@ -47,8 +47,8 @@ func collectSamples(ctx context.Context, nodes []*harness.Node) ResourceSamples 
 	return all
 }
 
-// Third returns the peak usage of any node in one third of the run, numbered from 0.
-func (s ResourceSamples) Third(third int) ResourceSample {
+// PeakInThird returns the peak usage of any node in one third of the run, numbered from 0.
+func (s ResourceSamples) PeakInThird(third int) ResourceSample {
 	var peak ResourceSample
 	for _, one := range s[len(s)*third/3 : len(s)*(third+1)/3] {
 		peak.Memory = max(peak.Memory, one.Memory)
@@ -62,9 +62,9 @@ func (s ResourceSamples) Third(third int) ResourceSample {
 // are full.
 const maxGrowth = 1.2
 
-// Level reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
+// HasLeveledOff reports whether memory and goroutine counts have leveled off. Disk usage is not checked, since the
 // history keeps growing.
-func (s ResourceSamples) Level() bool {
-	earlier, now := s.Third(1), s.Third(2)
+func (s ResourceSamples) HasLeveledOff() bool {
+	earlier, now := s.PeakInThird(1), s.PeakInThird(2)
 	return float64(now.Memory) <= maxGrowth*float64(earlier.Memory) && float64(now.Goroutines) <= maxGrowth*float64(earlier.Goroutines)
 }

@@ -26,11 +26,11 @@ type Options struct {
 	// Rate is the messages per second, sent over at most Sessions connections per message size.
 	Rate     float64
 	Sessions int
-	// For is the duration of the load. Every is the interval between kills or restarts of a node; 0 disables
+	// Duration is the duration of the load. RestartInterval is the interval between kills or restarts of a node; 0 disables
 	// them.
-	For, Every time.Duration
-	// Down is how long the first node is down, starting a third of the way into the run.
-	Down time.Duration
+	Duration, RestartInterval time.Duration
+	// LongOutage is how long the first node is down, starting a third of the way into the run.
+	LongOutage time.Duration
 	// IdleShard sends the last node a single message, so that the shard it leads stays idle.
 	IdleShard bool
 	// LogKeep is cluster.log_keep in bytes; 0 means the default.
@@ -38,7 +38,7 @@ type Options struct {
 	// Drain is how long the remaining mail may take to be delivered.
 	Drain time.Duration
 	Seed  uint64
-	Say   func(string)
+	Logf  func(string)
 }
 
 // messageSizeMix is the distribution of message sizes, modeled on a company's relay.
@@ -60,29 +60,29 @@ const compareTime = 10 * time.Minute
 
 // NodeRestart records a kill or restart of a node, and when it was ready again.
 type NodeRestart struct {
-	Node string    `json:"node"`
-	Kill bool      `json:"kill"` // SIGKILL, else SIGTERM
-	At   time.Time `json:"at"`
-	Back time.Time `json:"back"`
+	Node    string    `json:"node"`
+	Kill    bool      `json:"kill"` // SIGKILL, else SIGTERM
+	At      time.Time `json:"at"`
+	ReadyAt time.Time `json:"back"`
 }
 
 // Report is the result of a soak test.
 type Report struct {
-	Seed    uint64          `json:"seed"`
-	Acts    []NodeRestart   `json:"acts"`
-	Samples ResourceSamples `json:"samples"`
+	Seed     uint64          `json:"seed"`
+	Restarts []NodeRestart   `json:"acts"`
+	Samples  ResourceSamples `json:"samples"`
 	// Acknowledged counts accepted messages. Refused lists the refusals and broken connections that no NodeRestart
 	// explains.
-	Acknowledged int64          `json:"acknowledged"`
-	Refused      []load.Refusal `json:"refused,omitempty"`
+	Acknowledged int64            `json:"acknowledged"`
+	Refused      []load.Rejection `json:"refused,omitempty"`
 	// Deferred and Rejected count the next hop's replies. BouncesDue is the number of acknowledged messages with an
 	// unknown recipient, and Bounces that of the DSNs that have arrived.
 	Deferred   int64 `json:"hop_deferred"`
 	Rejected   int64 `json:"hop_rejected"`
 	BouncesDue int64 `json:"bounces_due"`
 	Bounces    int64 `json:"bounces"`
-	// Gap is the longest time without a 250, seconds.
-	Gap         float64         `json:"longest_gap_s"`
+	// GapSeconds is the longest time without a 250, seconds.
+	GapSeconds  float64         `json:"longest_gap_s"`
 	Verdict     harness.Verdict `json:"verdict"`
 	Differences int             `json:"differences"`
 	Disk        DiskReport      `json:"disk"`
@@ -91,15 +91,15 @@ type Report struct {
 // OK reports whether no mail or bounce was lost, no mail was refused, the replicas are equal, the nodes have not
 // grown, and disk usage was as documented.
 func (r Report) OK() bool {
-	return r.Verdict.OK() && r.Bounces >= r.BouncesDue && len(r.Refused) == 0 && r.Differences == 0 && r.Samples.Level() && r.Disk.OK()
+	return r.Verdict.OK() && r.Bounces >= r.BouncesDue && len(r.Refused) == 0 && r.Differences == 0 && r.Samples.HasLeveledOff() && r.Disk.OK()
 }
 
 // validate rejects options that would leave the clients without a node or a quorum.
 func (o Options) validate() error {
 	switch {
-	case o.Down > 0 && o.Nodes < 3:
+	case o.LongOutage > 0 && o.Nodes < 3:
 		return errors.New("--down needs at least 3 nodes, so that a quorum remains")
-	case o.Down > o.For*2/3:
+	case o.LongOutage > o.Duration*2/3:
 		return errors.New("--down must not exceed two thirds of --for")
 	case o.IdleShard && o.Nodes < 2:
 		return errors.New("--idle-shard needs at least 2 nodes")
@@ -133,7 +133,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if err != nil {
 		return r, err
 	}
-	running, stop := context.WithTimeout(ctx, o.For)
+	running, stop := context.WithTimeout(ctx, o.Duration)
 	defer stop()
 	var wg sync.WaitGroup
 	reports := make([]load.Report, len(loads))
@@ -141,14 +141,14 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		wg.Go(func() { reports[i] = l.Run(running) })
 	}
 	wg.Go(func() { r.Samples = collectSamples(running, t.Cluster.Nodes) })
-	r.Acts, err = o.runOutages(running, t)
+	r.Restarts, err = o.runOutages(running, t)
 	stop()
 	wg.Wait()
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return r, err
 	}
 	r.addLoadReports(reports, t.Cluster.Nodes)
-	o.Say(fmt.Sprintf("%d acknowledged; waiting for the rest", r.Acknowledged))
+	o.Logf(fmt.Sprintf("%d acknowledged; waiting for the rest", r.Acknowledged))
 	waiting, cancelWait := context.WithTimeout(ctx, o.Drain)
 	defer cancelWait()
 	if err := t.WaitEmpty(waiting); err != nil {
@@ -157,7 +157,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	hop := t.Sink.Stats()
 	r.Deferred = hop.Deferred
 	r.Rejected = hop.Rejected
-	r.Bounces = hop.Foreign
+	r.Bounces = hop.WithoutID
 	if err := r.judgeDisk(ctx, o, t); err != nil {
 		return r, err
 	}
@@ -166,13 +166,13 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	}
 	comparing, cancelCompare := context.WithTimeout(ctx, compareTime)
 	defer cancelCompare()
-	r.Differences, err = t.Differences(comparing)
+	r.Differences, err = t.CountDivergentReplicas(comparing)
 	return r, err
 }
 
 // loads returns one load for each message size in mix, and lastly that with an unknown recipient.
 func (o Options) loads(t *harness.Trial) ([]*load.Load, error) {
-	targets := t.Cluster.SMTP()
+	targets := t.Cluster.SMTPAddresses()
 	if o.IdleShard {
 		targets = targets[:len(targets)-1]
 	}
@@ -205,13 +205,13 @@ type outage struct {
 // outages returns the planned stops in order of time. No restart falls into the long outage.
 func (o Options) outages() (plan []outage) {
 	random := rand.New(rand.NewPCG(o.Seed, 0))
-	long := outage{kill: true, at: o.For / 3, duration: o.Down}
-	if o.Down > 0 {
+	long := outage{kill: true, at: o.Duration / 3, duration: o.LongOutage}
+	if o.LongOutage > 0 {
 		plan = append(plan, long)
 	}
-	for at := o.Every; o.Every > 0 && at < o.For; at += o.Every {
+	for at := o.RestartInterval; o.RestartInterval > 0 && at < o.Duration; at += o.RestartInterval {
 		next := outage{node: random.IntN(o.Nodes), kill: random.IntN(2) == 0, at: at}
-		if o.Down == 0 || at < long.at || at > long.at+long.duration {
+		if o.LongOutage == 0 || at < long.at || at > long.at+long.duration {
 			plan = append(plan, next)
 		}
 	}
@@ -245,9 +245,9 @@ func (o Options) runOutages(ctx context.Context, t *harness.Trial) ([]NodeRestar
 		if err != nil {
 			return actions, err
 		}
-		action.Back = time.Now()
+		action.ReadyAt = time.Now()
 		actions = append(actions, action)
-		o.Say(fmt.Sprintf("%s %s, back after %.1f s", action.Node, map[bool]string{true: "killed", false: "restarted"}[action.Kill], action.Back.Sub(action.At).Seconds()))
+		o.Logf(fmt.Sprintf("%s %s, back after %.1f s", action.Node, map[bool]string{true: "killed", false: "restarted"}[action.Kill], action.ReadyAt.Sub(action.At).Seconds()))
 	}
 	<-ctx.Done()
 	return actions, nil
@@ -261,24 +261,24 @@ func (r *Report) addLoadReports(reports []load.Report, nodes []*harness.Node) {
 	}
 	for _, one := range reports {
 		r.Acknowledged += one.Acknowledged
-		for _, rejection := range one.Refusals {
-			if !r.explained(rejection, names[rejection.Target]) {
+		for _, rejection := range one.Rejections {
+			if !r.isExplained(rejection, names[rejection.Target]) {
 				r.Refused = append(r.Refused, rejection)
 			}
 		}
 	}
 	r.BouncesDue = reports[len(reports)-1].Acknowledged
 	// The smallest messages are the most frequent, so they measure the gap best.
-	r.Gap = reports[0].LongestGap.Seconds
+	r.GapSeconds = reports[0].LongestGap.Seconds
 }
 
 // noticeWindow is how long a session may take to notice that its node was stopped.
 const noticeWindow = 3 * time.Second
 
-// explained reports whether a refusal is a 421 or a broken connection caused by a planned stop of node.
-func (r *Report) explained(rejection load.Refusal, node string) bool {
-	return slices.ContainsFunc(r.Acts, func(a NodeRestart) bool {
-		return a.Node == node && !rejection.At.Before(a.At) && rejection.At.Before(a.Back.Add(noticeWindow)) &&
+// isExplained reports whether a refusal is a 421 or a broken connection caused by a planned stop of node.
+func (r *Report) isExplained(rejection load.Rejection, node string) bool {
+	return slices.ContainsFunc(r.Restarts, func(a NodeRestart) bool {
+		return a.Node == node && !rejection.At.Before(a.At) && rejection.At.Before(a.ReadyAt.Add(noticeWindow)) &&
 			(rejection.Code == 0 || rejection.Code == 421)
 	})
 }

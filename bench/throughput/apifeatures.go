@@ -146,7 +146,7 @@ func (r *featureRelay) sendBatch(ctx context.Context, addresses []string, attach
 		if failure == nil || attempt == maxBatchAttempts {
 			return failure
 		}
-		r.o.Say(failure.Error() + "; repeating the request")
+		r.o.Logf(failure.Error() + "; repeating the request")
 	}
 }
 

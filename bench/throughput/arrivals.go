@@ -24,38 +24,38 @@ type arrivals struct {
 	example string
 }
 
-// Look records which required strings a delivered message's header lacks. It is meant for sink.Options.Header.
-func (s *CheckedSetup) Look(head []byte) {
+// RecordHeader records which required strings a delivered message's header lacks. It is meant for sink.Options.OnHeader.
+func (s *CheckedSetup) RecordHeader(head []byte) {
 	var missing []string
 	for _, required := range s.requiredStrings() {
 		if !bytes.Contains(head, []byte(required)) {
 			missing = append(missing, required)
 		}
 	}
-	s.seen.mu.Lock()
-	defer s.seen.mu.Unlock()
-	s.seen.total++
+	s.arrivals.mu.Lock()
+	defer s.arrivals.mu.Unlock()
+	s.arrivals.total++
 	for _, required := range missing {
-		if s.seen.missing == nil {
-			s.seen.missing = map[string]int{}
+		if s.arrivals.missing == nil {
+			s.arrivals.missing = map[string]int{}
 		}
-		s.seen.missing[required]++
-		s.seen.example = string(head)
+		s.arrivals.missing[required]++
+		s.arrivals.example = string(head)
 	}
 }
 
-// Verdict returns an error if any message arrived unchecked or unsigned.
-func (s *CheckedSetup) Verdict() error {
-	s.seen.mu.Lock()
-	defer s.seen.mu.Unlock()
+// CheckArrivals returns an error if any message arrived unchecked or unsigned.
+func (s *CheckedSetup) CheckArrivals() error {
+	s.arrivals.mu.Lock()
+	defer s.arrivals.mu.Unlock()
 	var missing []string
 	for _, required := range s.requiredStrings() {
-		if n := s.seen.missing[required]; n > 0 {
+		if n := s.arrivals.missing[required]; n > 0 {
 			missing = append(missing, fmt.Sprintf("%d without %s", n, required))
 		}
 	}
 	if missing == nil {
 		return nil
 	}
-	return fmt.Errorf("of %d messages, these lacked a required header: %s; example:\n%s", s.seen.total, strings.Join(missing, ", "), s.seen.example)
+	return fmt.Errorf("of %d messages, these lacked a required header: %s; example:\n%s", s.arrivals.total, strings.Join(missing, ", "), s.arrivals.example)
 }

@@ -11,7 +11,7 @@ import (
 // InstallChecked installs Postfix with the site's checks: Dovecot for authentication, pypolicyd-spf, OpenDKIM
 // for verifying and signing, and OpenDMARC. Their resource usage is counted together. The site's DNS server
 // must listen on port 53.
-func InstallChecked(ctx context.Context, dir string, site *CheckedSetup) (harness.SubjectKind, error) {
+func InstallChecked(ctx context.Context, dir string, setup *CheckedSetup) (harness.SubjectKind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return harness.SubjectKind{}, err
@@ -21,7 +21,7 @@ func InstallChecked(ctx context.Context, dir string, site *CheckedSetup) (harnes
 	if err != nil {
 		return harness.SubjectKind{}, err
 	}
-	return harness.SubjectKind{Name: "postfix", New: func(p harness.SubjectEnv) (harness.Subject, error) { return newCheckedPostfix(r, p, site) }}, nil
+	return harness.SubjectKind{Name: "postfix", New: func(p harness.SubjectEnv) (harness.Subject, error) { return newCheckedPostfix(r, p, setup) }}, nil
 }
 
 // startWithHelpers is a script that starts the helper daemons, and Postfix once their sockets exist.
@@ -35,12 +35,12 @@ done
 exec postfix -c "$0/etc" start-fg`
 
 // newCheckedPostfix configures Postfix and its helper daemons for the site's checks.
-func newCheckedPostfix(r *sandbox, p harness.SubjectEnv, site *CheckedSetup) (harness.Subject, error) {
+func newCheckedPostfix(r *sandbox, p harness.SubjectEnv, setup *CheckedSetup) (harness.Subject, error) {
 	s, address, err := newPeerSettings(p)
 	if err != nil {
 		return nil, err
 	}
-	s.Site, s.Checks = site.SubmissionSetup, site
+	s.Site, s.Checks = setup.SubmissionSetup, setup
 	errs := []error{s.write("dovecot.conf", "dovecot.conf"), s.write("checked-resolv.conf", "resolv.conf"), preparePostfix(r, s)}
 	for _, name := range []string{"policyd-spf.conf", "opendkim-verify.conf", "opendkim-sign.conf", "opendkim-keys", "opendkim-senders", "opendkim-hosts",
 		"opendmarc.conf", "opendmarc-ignored"} {

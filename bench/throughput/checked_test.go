@@ -36,12 +36,12 @@ func TestSignatureVerifiesAgainstSiteDNS(t *testing.T) {
 func TestVerdictDetectsUncheckedMessage(t *testing.T) {
 	s := &CheckedSetup{Domain: "relay.bench.example"}
 	whole := "DKIM-Signature: d=relay.bench.example\r\nAuthentication-Results: x; spf=pass; dkim=pass; dmarc=pass\r\nX-Bench-Milter: 1\r\n"
-	s.Look([]byte(whole))
-	if err := s.Verdict(); err != nil {
+	s.RecordHeader([]byte(whole))
+	if err := s.CheckArrivals(); err != nil {
 		t.Error(err)
 	}
-	s.Look([]byte(strings.Replace(whole, "dmarc=pass", "dmarc=none", 1)))
-	if err := s.Verdict(); err == nil || !strings.Contains(err.Error(), "of 2 messages, these lacked a required header: 1 without dmarc=pass;") {
+	s.RecordHeader([]byte(strings.Replace(whole, "dmarc=pass", "dmarc=none", 1)))
+	if err := s.CheckArrivals(); err == nil || !strings.Contains(err.Error(), "of 2 messages, these lacked a required header: 1 without dmarc=pass;") {
 		t.Errorf("Verdict() = %v, want an error about 1 of 2 messages without dmarc=pass", err)
 	}
 }

@@ -22,24 +22,24 @@ import (
 // Plan describes a comparison in which every kind runs every cell once per round.
 type Plan struct {
 	// Dir is the parent of the subjects' directories.
-	Dir    string
-	Kinds  []harness.SubjectKind
-	Cells  []Workload
-	Rounds int
+	Dir       string
+	Kinds     []harness.SubjectKind
+	Workloads []Workload
+	Rounds    int
 	Options
 	// Share, if not 0, sets each cell's rate to that fraction of the maximum acceptance rate of the kind named
-	// Of, measured first in each round. This compares latencies at equal load.
-	Share float64
-	Of    string
-	// Then, if not 0, repeats each cell at that fraction of the relay rate just measured for the kind named
+	// Reference, measured first in each round. This compares latencies at equal load.
+	Share     float64
+	Reference string
+	// FollowUpShare, if not 0, repeats each cell at that fraction of the relay rate just measured for the kind named
 	// Of. The first pass saturates the machine; the second shows latency at normal load.
-	Then float64
-	// Say receives progress messages.
-	Say func(string)
+	FollowUpShare float64
+	// Logf receives progress messages.
+	Logf func(string)
 }
 
 // Compare runs the plans in turn, for the first plan's number of rounds. Within a cell, the kinds run back to
-// back in random order, so that noise affects all alike. A kind that fails is reported through Say and omitted
+// back in random order, so that noise affects all alike. A kind that fails is reported through Logf and omitted
 // from that cell. The only error returned is ctx.Err().
 func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 	var all []Result
@@ -53,17 +53,17 @@ func Compare(ctx context.Context, plans ...Plan) ([]Result, error) {
 
 // runRound runs every cell once, stopping early if ctx is done.
 func (p Plan) runRound(ctx context.Context, round int) (all []Result) {
-	for _, c := range p.Cells {
+	for _, c := range p.Workloads {
 		if ctx.Err() != nil {
 			break
 		}
 		c, err := p.withOfferedRate(ctx, c)
 		if err != nil {
-			p.Say(err.Error())
+			p.Logf(err.Error())
 			continue
 		}
 		results := p.runAllKinds(ctx, round, c)
-		if c, ok := p.followUpCell(c, results); ok {
+		if c, ok := p.followUpWorkload(c, results); ok {
 			results = append(results, p.runAllKinds(ctx, round, c)...)
 		}
 		all = append(all, results...)
@@ -82,25 +82,25 @@ func (p Plan) runAllKinds(ctx context.Context, round int, c Workload) []Result {
 			break
 		}
 		if err != nil {
-			p.Say(fmt.Sprintf("%s, %s: skipped: %v", k.Name, c, err))
+			p.Logf(fmt.Sprintf("%s, %s: skipped: %v", k.Name, c, err))
 			continue
 		}
 		r.Round = round
 		all = append(all, r)
-		p.Say(fmt.Sprintf("round %d, %s, %s: accepted %.0f/s, relayed %.0f/s, dot p50 %.1f ms, p99 %.1f ms, CPU %.2f ms",
+		p.Logf(fmt.Sprintf("round %d, %s, %s: accepted %.0f/s, relayed %.0f/s, dot p50 %.1f ms, p99 %.1f ms, CPU %.2f ms",
 			r.Round, c, k.Name, r.AcceptRate, r.RelayRate, r.Latency.P50, r.Latency.P99, r.CPU()))
 	}
 	return all
 }
 
-// followUpCell returns the cell at the reduced rate that Then requests, given the first pass's results. It
+// followUpWorkload returns the cell at the reduced rate that FollowUpShare requests, given the first pass's results. It
 // returns false if there is none.
-func (p Plan) followUpCell(c Workload, results []Result) (Workload, bool) {
-	i := slices.IndexFunc(results, func(r Result) bool { return r.Subject == p.Of })
-	if p.Then == 0 || i < 0 {
+func (p Plan) followUpWorkload(c Workload, results []Result) (Workload, bool) {
+	i := slices.IndexFunc(results, func(r Result) bool { return r.Subject == p.Reference })
+	if p.FollowUpShare == 0 || i < 0 {
 		return c, false
 	}
-	c.Share, c.Rate = p.Then, p.Then*results[i].RelayRate
+	c.Share, c.Rate = p.FollowUpShare, p.FollowUpShare*results[i].RelayRate
 	return c, true
 }
 
@@ -110,16 +110,16 @@ func (p Plan) withOfferedRate(ctx context.Context, c Workload) (Workload, error)
 	if p.Share == 0 {
 		return c, nil
 	}
-	i := slices.IndexFunc(p.Kinds, func(k harness.SubjectKind) bool { return k.Name == p.Of })
+	i := slices.IndexFunc(p.Kinds, func(k harness.SubjectKind) bool { return k.Name == p.Reference })
 	if i < 0 {
-		return c, fmt.Errorf("the load is defined as a fraction of the rate of %q, which is not being measured", p.Of)
+		return c, fmt.Errorf("the load is defined as a fraction of the rate of %q, which is not being measured", p.Reference)
 	}
 	r, err := p.runOnce(ctx, p.Kinds[i], c)
 	if err != nil {
-		return c, fmt.Errorf("measure the maximum acceptance rate of %s: %w", p.Of, err)
+		return c, fmt.Errorf("measure the maximum acceptance rate of %s: %w", p.Reference, err)
 	}
 	c.Rate = p.Share * r.AcceptRate
-	p.Say(fmt.Sprintf("%s accepts %.0f/s; offering %.0f/s to every server", p.Of, r.AcceptRate, c.Rate))
+	p.Logf(fmt.Sprintf("%s accepts %.0f/s; offering %.0f/s to every server", p.Reference, r.AcceptRate, c.Rate))
 	return c, nil
 }
 
@@ -130,7 +130,7 @@ func (p Plan) runOnce(ctx context.Context, k harness.SubjectKind, c Workload) (r
 		return r, err
 	}
 	defer hop.Close()
-	s, remove, err := k.Make(p.Dir, hop.Address())
+	s, remove, err := k.Create(p.Dir, hop.Address())
 	if err != nil {
 		return r, err
 	}
@@ -155,7 +155,7 @@ func medianResult(rs []Result) Result {
 	m.Latency.Max = medianOf(rs, func(r Result) float64 { return r.Latency.Max })
 	m.ToolCPU = medianOf(rs, func(r Result) float64 { return r.ToolCPU })
 	m.Sent = medianOf(rs, func(r Result) float64 { return r.Sent })
-	m.Parts = []NodeUsage{{
+	m.Nodes = []NodeUsage{{
 		Name:      "all",
 		CPU:       medianOf(rs, Result.CPU),
 		Written:   medianOf(rs, Result.Written),
@@ -175,17 +175,17 @@ func medianResult(rs []Result) Result {
 // Processes returns the number of processes on all nodes.
 func (r Result) Processes() int {
 	n := 0
-	for _, p := range r.Parts {
+	for _, p := range r.Nodes {
 		n += p.Processes
 	}
 	return n
 }
 
 // medianOf returns the median of one metric over rs.
-func medianOf(rs []Result, of func(Result) float64) float64 {
+func medianOf(rs []Result, metric func(Result) float64) float64 {
 	var v []float64
 	for _, r := range rs {
-		v = append(v, of(r))
+		v = append(v, metric(r))
 	}
 	return median(v)
 }
@@ -201,25 +201,25 @@ func median(v []float64) float64 {
 // Medians returns the medianResult for each cell and subject. Cells keep the order of their first result, with the
 // fastest subject first.
 func Medians(rs []Result) []Result {
-	var cells []Workload
+	var workloads []Workload
 	first := map[Workload]Workload{} // the cell with its first rate
 	groups := map[Workload]map[string][]Result{}
 	for _, r := range rs {
-		c := r.Cell
+		c := r.Workload
 		c.Rate = 0 // a derived rate differs between rounds
 		if groups[c] == nil {
 			groups[c] = map[string][]Result{}
-			cells = append(cells, c)
-			first[c] = r.Cell
+			workloads = append(workloads, c)
+			first[c] = r.Workload
 		}
 		groups[c][r.Subject] = append(groups[c][r.Subject], r)
 	}
 	var out []Result
-	for _, c := range cells {
+	for _, c := range workloads {
 		var of []Result
 		for _, group := range groups[c] {
 			m := medianResult(group)
-			m.Cell = first[c]
+			m.Workload = first[c]
 			of = append(of, m)
 		}
 		slices.SortFunc(of, func(a, b Result) int {

@@ -18,10 +18,10 @@ import (
 // CostOptions configures MeasureCost.
 type CostOptions struct {
 	// Cluster describes the cluster, and Dir is where it runs.
-	Cluster harness.QuorumtaOptions
-	Dir     string
-	Cell    Workload
-	Work    Options
+	Cluster  harness.QuorumtaOptions
+	Dir      string
+	Workload Workload
+	Work     Options
 	// Idle is how long to measure the idle cluster; 0 skips that.
 	Idle time.Duration
 	// NoSyncs skips the second run, which counts syncs under strace.
@@ -101,7 +101,7 @@ func measureCluster(ctx context.Context, o CostOptions, traced bool) (report Cos
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	if traced {
-		o.Cluster.Under = func(node string) []string {
+		o.Cluster.Wrapper = func(node string) []string {
 			return []string{"strace", "-f", "--seccomp-bpf", "-q", "-e", "trace=fsync,fdatasync,sync_file_range,syncfs",
 				"-e", "signal=none", "-o", traceFile(dir, node)}
 		}
@@ -114,18 +114,18 @@ func measureCluster(ctx context.Context, o CostOptions, traced bool) (report Cos
 	if err := c.Start(ctx); err != nil {
 		return report, err
 	}
-	if o.Work.Warm > 0 {
-		if _, err := Run(ctx, "warm-up", c, hop, o.Cell, Options{For: o.Work.Warm, Dial: o.Work.Dial}); err != nil {
+	if o.Work.WarmUp > 0 {
+		if _, err := Run(ctx, "warm-up", c, hop, o.Workload, Options{Duration: o.Work.WarmUp, Dial: o.Work.Dial}); err != nil {
 			return report, err
 		}
-		o.Work.Warm = 0
+		o.Work.WarmUp = 0
 	}
 	b := counterSampler{c: c, dir: dir, traced: traced, allocations: !traced && !o.NoAllocations}
 	before, err := b.read(ctx)
 	if err != nil {
 		return report, err
 	}
-	report.Result, err = Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, hop, o.Cell, o.Work)
+	report.Result, err = Run(ctx, fmt.Sprintf("quorumta-%d", len(c.Nodes)), c, hop, o.Workload, o.Work)
 	if err != nil {
 		return report, err
 	}
@@ -133,7 +133,7 @@ func measureCluster(ctx context.Context, o CostOptions, traced bool) (report Cos
 	if err != nil {
 		return report, err
 	}
-	report.Nodes = b.nodeCosts(report.Result, o.Cell, before, after)
+	report.Nodes = b.nodeCosts(report.Result, o.Workload, before, after)
 	if o.Idle > 0 && !traced {
 		return report, measureIdle(ctx, c, o.Idle, report.Nodes)
 	}
@@ -153,7 +153,7 @@ type counterSampler struct {
 
 // counterSample is one sample of the counters of all nodes.
 type counterSample struct {
-	pages   []measure.Page
+	pages   []measure.Metrics
 	traffic measure.Traffic
 	syncs   []int
 }
@@ -162,7 +162,7 @@ type counterSample struct {
 func (s counterSampler) read(ctx context.Context) (r counterSample, err error) {
 	var addresses []string
 	for _, n := range s.c.Nodes {
-		var page measure.Page
+		var page measure.Metrics
 		if s.allocations {
 			if page, err = readFreshMetrics(ctx, n.Metrics); err != nil {
 				return r, err
@@ -187,13 +187,13 @@ func (s counterSampler) read(ctx context.Context) (r counterSample, err error) {
 const allocationsMetric = "go_memory_allocations_total"
 
 // readFreshMetrics returns a node's metrics page right after its Go runtime metrics have been updated.
-func readFreshMetrics(ctx context.Context, address string) (measure.Page, error) {
+func readFreshMetrics(ctx context.Context, address string) (measure.Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	first, err := measure.ReadPage(ctx, address)
+	first, err := measure.ReadMetrics(ctx, address)
 	for err == nil {
-		var next measure.Page
-		next, err = measure.ReadPage(ctx, address)
+		var next measure.Metrics
+		next, err = measure.ReadMetrics(ctx, address)
 		if err == nil && next[allocationsMetric] != first[allocationsMetric] {
 			return next, nil
 		}
@@ -226,7 +226,7 @@ func (s counterSampler) nodeCosts(r Result, c Workload, before, after counterSam
 	messages := float64(max(1, r.Accepted))
 	sent := after.traffic.Since(before.traffic)
 	var out []NodeCost
-	for i, p := range r.Parts {
+	for i, p := range r.Nodes {
 		n := NodeCost{Name: p.Name, CPU: p.CPU, Written: p.Written, Memory: p.Memory}
 		n.Syncs = float64(after.syncs[i]-before.syncs[i]) / messages
 		for _, pid := range s.c.Groups()[i].PIDs() {

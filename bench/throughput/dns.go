@@ -26,7 +26,7 @@ func (s *CheckedSetup) startDNS(address string, texts map[string]string) error {
 	if err != nil {
 		return fmt.Errorf("open the DNS server's port: %w", err)
 	}
-	s.close = append(s.close, conn.Close, l.Close)
+	s.closers = append(s.closers, conn.Close, l.Close)
 	s.DNS = conn.LocalAddr().String()
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) { _ = w.WriteMsg(dnsResponse(q, texts)) }) // the client retries a lost response
 	go func() { _ = (&dns.Server{PacketConn: conn, Handler: handler}).ActivateAndServe() }()                     // until Close

@@ -25,8 +25,8 @@ type FeatureOptions struct {
 	Seed  uint64
 	// Idle is how long an idle relay is measured. Its rate is subtracted from other work. 0 skips both.
 	Idle time.Duration
-	// Say reports progress.
-	Say func(string)
+	// Logf reports progress.
+	Logf func(string)
 }
 
 // growthFactors are the multiples of its usual size at which a feature is measured.
@@ -140,7 +140,7 @@ func (o FeatureOptions) measureScenario(ctx context.Context, s featureScenario, 
 			continue
 		}
 		*result = used
-		o.Say(fmt.Sprintf("%s: %s", label, used))
+		o.Logf(fmt.Sprintf("%s: %s", label, used))
 	}
 	return errors.Join(failures...)
 }

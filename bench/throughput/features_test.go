@@ -14,7 +14,7 @@ import (
 func TestEveryFeatureIsMeasured(t *testing.T) {
 	o := FeatureOptions{
 		Cluster: harness.QuorumtaOptions{Binary: testenv.Binary(t), Nodes: 1},
-		Dir:     t.TempDir(), Scale: 0.01, Seed: 1, Idle: 100 * time.Millisecond, Say: func(string) {},
+		Dir:     t.TempDir(), Scale: 0.01, Seed: 1, Idle: 100 * time.Millisecond, Logf: func(string) {},
 	}
 	for _, s := range featureScenarios() {
 		rows := o.newRows(s)

@@ -54,7 +54,7 @@ func TestFloorRelays(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := l.Run(ctx); r.Acknowledged != 300 {
-		t.Fatalf("%d of 300 were acknowledged: %v", r.Acknowledged, r.Refusals)
+		t.Fatalf("%d of 300 were acknowledged: %v", r.Acknowledged, r.Rejections)
 	}
 	if _, got := hop.Wait(ctx, 0, 300, arrivalStallTimeout, arrivalStallTimeout); got != 300 {
 		t.Fatalf("%d of 300 arrived", got)

@@ -20,7 +20,7 @@ const BaselineCommandName = "floor-node"
 // BaselineKind returns the baseline relay as a subject, made of three bench processes. If held is true, it delivers
 // nothing.
 func BaselineKind(held bool) harness.SubjectKind {
-	return harness.SubjectKind{Name: "floor", Durable: "synced on 2 of 3", New: func(p harness.SubjectEnv) (harness.Subject, error) {
+	return harness.SubjectKind{Name: "floor", Durability: "synced on 2 of 3", New: func(p harness.SubjectEnv) (harness.Subject, error) {
 		f := &baselineRelay{place: p, held: held}
 		for range baselineNodes {
 			for _, list := range []*[]string{&f.smtp, &f.links} {

@@ -17,10 +17,10 @@ type replicationLink struct {
 	address string
 	wake    chan struct{}
 
-	mu      sync.Mutex
-	waiting []*baselineMessage // not yet sent
-	sent    []*baselineMessage // not yet acknowledged
-	done    uint64             // number acknowledged
+	mu           sync.Mutex
+	waiting      []*baselineMessage // not yet sent
+	sent         []*baselineMessage // not yet acknowledged
+	acknowledged uint64             // number acknowledged
 }
 
 func newReplicationLink(address string) *replicationLink {
@@ -86,9 +86,9 @@ func (l *replicationLink) readAcks(r io.Reader) {
 		}
 		n := binary.BigEndian.Uint64(b[:])
 		l.mu.Lock()
-		done := l.sent[:n-l.done]
-		l.sent = l.sent[n-l.done:]
-		l.done = n
+		done := l.sent[:n-l.acknowledged]
+		l.sent = l.sent[n-l.acknowledged:]
+		l.acknowledged = n
 		l.mu.Unlock()
 		for _, m := range done {
 			m.markSynced()

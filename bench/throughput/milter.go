@@ -24,7 +24,7 @@ func (s *CheckedSetup) startMilter() error {
 	if err != nil {
 		return fmt.Errorf("open the milter's port: %w", err)
 	}
-	s.close = append(s.close, l.Close)
+	s.closers = append(s.closers, l.Close)
 	s.Milter = l.Addr().String()
 	go func() {
 		for {

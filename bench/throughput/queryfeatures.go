@@ -114,7 +114,7 @@ func webPage(name, path string) feature {
 
 // readMetrics reads the metrics of the first node.
 func readMetrics(ctx context.Context, r *featureRelay, _ int) error {
-	_, err := measure.ReadPage(ctx, r.cluster.Nodes[0].Metrics)
+	_, err := measure.ReadMetrics(ctx, r.cluster.Nodes[0].Metrics)
 	return err
 }
 

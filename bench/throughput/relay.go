@@ -113,7 +113,7 @@ func (r *featureRelay) createCluster(ctx context.Context) error {
 	}
 	client := filepath.Join(filepath.Dir(binary), "quorumta-client")
 	if _, err := os.Stat(client); err != nil {
-		r.o.Say("there is no " + client + ", so the binary serves as sendmail and mailq, which makes their start slower")
+		r.o.Logf("there is no " + client + ", so the binary serves as sendmail and mailq, which makes their start slower")
 		client = binary
 	}
 	for name, target := range map[string]string{"quorumta": binary, "sendmail": client, "mailq": client} {

@@ -31,7 +31,7 @@ var ruleShapes = []struct {
 }
 
 // expandRules returns all rules. in selects the template syntax for shapes[i].
-func (s *SubmissionSetup) expandRules(in func(i int) string) []string {
+func (s *SubmissionSetup) expandRules(template func(i int) string) []string {
 	var all []string
 	for n := range ruleCount {
 		i := n % len(ruleShapes)
@@ -39,7 +39,7 @@ func (s *SubmissionSetup) expandRules(in func(i int) string) []string {
 		if tables := ruleShapes[i].tables; tables != nil {
 			table = tables[n/len(ruleShapes)%len(tables)]
 		}
-		all = append(all, strings.NewReplacer("@T", table, "@D", s.Dir, "@N", strconv.Itoa(n)).Replace(in(i)))
+		all = append(all, strings.NewReplacer("@T", table, "@D", s.Dir, "@N", strconv.Itoa(n)).Replace(template(i)))
 	}
 	return all
 }

@@ -14,9 +14,9 @@ import (
 
 // Result is the measurement of one subject in one cell.
 type Result struct {
-	Subject string   `json:"subject"`
-	Round   int      `json:"round"`
-	Cell    Workload `json:"cell"`
+	Subject  string   `json:"subject"`
+	Round    int      `json:"round"`
+	Workload Workload `json:"cell"`
 	// Accepted counts acknowledged messages, and Refused all others. AcceptRate is per second of sending.
 	// RelayRate is deliveries per second from the start of the load to the last awaited arrival.
 	Accepted   int64   `json:"accepted"`
@@ -28,9 +28,9 @@ type Result struct {
 	// Latency is the time from the final dot to its reply.
 	Latency   load.Latency  `json:"latency"`
 	Histogram []load.Bucket `json:"histogram,omitempty"`
-	// Parts holds each node's resource usage up to the last arrival. ToolCPU is the CPU time of the load and
+	// Nodes holds each node's resource usage up to the last arrival. ToolCPU is the CPU time of the load and
 	// sink, in milliseconds per message.
-	Parts   []NodeUsage `json:"parts"`
+	Nodes   []NodeUsage `json:"parts"`
 	ToolCPU float64     `json:"tool_cpu_ms"`
 	// Sent is the bytes that the nodes sent to each other per byte accepted, if the subject counts them.
 	Sent float64 `json:"sent_per_byte,omitempty"`
@@ -51,7 +51,7 @@ type NodeUsage struct {
 // CPU returns the CPU time of all nodes, in milliseconds per message.
 func (r Result) CPU() float64 {
 	var sum float64
-	for _, p := range r.Parts {
+	for _, p := range r.Nodes {
 		sum += p.CPU
 	}
 	return sum
@@ -60,7 +60,7 @@ func (r Result) CPU() float64 {
 // Written returns the bytes written by all nodes per byte accepted.
 func (r Result) Written() float64 {
 	var sum float64
-	for _, p := range r.Parts {
+	for _, p := range r.Nodes {
 		sum += p.Written
 	}
 	return sum
@@ -69,14 +69,14 @@ func (r Result) Written() float64 {
 // Memory returns the memory of all nodes, in bytes.
 func (r Result) Memory() int64 {
 	var sum int64
-	for _, p := range r.Parts {
+	for _, p := range r.Nodes {
 		sum += p.Memory
 	}
 	return sum
 }
 
-// Complete reports whether every accepted message was delivered exactly once.
-func (r Result) Complete() bool { return r.Delivered == r.Accepted && r.Copies == 0 }
+// IsComplete reports whether every accepted message was delivered exactly once.
+func (r Result) IsComplete() bool { return r.Delivered == r.Accepted && r.Copies == 0 }
 
 // arrivalStallTimeout is how long to wait without an arrival before giving up. settleTime is the time allowed for the
 // subject to record its last delivery.
@@ -91,8 +91,8 @@ func Run(ctx context.Context, name string, s harness.Subject, h *Hop, c Workload
 	if err := h.SetMode(sinkMode(c, o)); err != nil {
 		return Result{}, err
 	}
-	if o.Warm > 0 {
-		if _, _, err := sendWorkload(ctx, s, h, c, Options{For: o.Warm, Drain: o.Drain, Held: o.Held, Sign: o.Sign, Dial: o.Dial}); err != nil {
+	if o.WarmUp > 0 {
+		if _, _, err := sendWorkload(ctx, s, h, c, Options{Duration: o.WarmUp, Drain: o.Drain, HopRefuses: o.HopRefuses, Sign: o.Sign, Dial: o.Dial}); err != nil {
 			return Result{}, fmt.Errorf("%s: warm-up: %w", name, err)
 		}
 	}
@@ -104,7 +104,7 @@ func Run(ctx context.Context, name string, s harness.Subject, h *Hop, c Workload
 	if err != nil {
 		return Result{}, err
 	}
-	own, seen := measure.Self(), h.Stats()
+	own, seen := measure.SelfCPU(), h.Stats()
 	report, relayRate, err := sendWorkload(ctx, s, h, c, o)
 	if err != nil {
 		return Result{}, fmt.Errorf("%s: %w", name, err)
@@ -115,18 +115,18 @@ func Run(ctx context.Context, name string, s harness.Subject, h *Hop, c Workload
 	}
 	now := h.Stats()
 	r := Result{
-		Subject: name, Cell: c, Accepted: report.Acknowledged,
+		Subject: name, Workload: c, Accepted: report.Acknowledged,
 		Refused:   report.Transient + report.Permanent + report.Unknown + report.Unsent,
 		Delivered: now.Recipients - seen.Recipients, AcceptRate: report.Rate, RelayRate: relayRate,
 		Latency: report.Latency, Histogram: report.Histogram,
 	}
 	r.Copies = now.Copies - seen.Copies - r.Delivered
 	messages := float64(max(1, r.Accepted))
-	r.ToolCPU = milliseconds(measure.Self()-own) / messages
+	r.ToolCPU = milliseconds(measure.SelfCPU()-own) / messages
 	for i, g := range s.Groups() {
 		u := after[i].Since(before[i])
-		r.Parts = append(r.Parts, NodeUsage{Name: g.Name(), CPU: milliseconds(u.CPU) / messages,
-			Written: float64(u.Written) / messages / float64(c.Size), Memory: u.Memory, Processes: u.Processes})
+		r.Nodes = append(r.Nodes, NodeUsage{Name: g.Name(), CPU: milliseconds(u.CPU) / messages,
+			Written: float64(u.WrittenBytes) / messages / float64(c.Size), Memory: u.MemoryBytes, Processes: u.Processes})
 	}
 	sent, err := sentBytes(ctx, s)
 	r.Sent = (sent - sentBefore) / messages / float64(c.Size)
@@ -143,16 +143,16 @@ func sentBytes(ctx context.Context, s harness.Subject) (float64, error) {
 
 // sinkMode returns the next hop's mode for a cell.
 func sinkMode(c Workload, o Options) sink.Mode {
-	if o.Held {
+	if o.HopRefuses {
 		return sink.Mode{Action: sink.Refuse}
 	}
 	return sink.Mode{ErrorPercent: c.DeferredPercent}
 }
 
-// sendWorkload runs the load and waits for the acknowledged mail to arrive. relayRate is as in Result, or 0 with Held.
+// sendWorkload runs the load and waits for the acknowledged mail to arrive. relayRate is as in Result, or 0 with HopRefuses.
 func sendWorkload(ctx context.Context, s harness.Subject, h *Hop, c Workload, o Options) (r load.Report, relayRate float64, err error) {
 	l, err := load.New(load.Options{
-		Targets: s.Addresses(), Sessions: c.Sessions, Rate: c.Rate, Duration: o.For, Count: o.Count, Size: c.Size,
+		Targets: s.Addresses(), Sessions: c.Sessions, Rate: c.Rate, Duration: o.Duration, Count: o.Count, Size: c.Size,
 		PerConnection: c.PerConnection, ConnectTimeout: 30 * time.Second, CommandTimeout: time.Minute,
 		DotTimeout: 2 * time.Minute, Sign: o.Sign, Dial: o.Dial,
 	})
@@ -162,9 +162,9 @@ func sendWorkload(ctx context.Context, s harness.Subject, h *Hop, c Workload, o 
 	seen := h.Stats().Recipients
 	r = l.Run(ctx)
 	if r.Acknowledged == 0 {
-		return r, 0, fmt.Errorf("nothing was accepted: %v", r.Refusals[:min(1, len(r.Refusals))])
+		return r, 0, fmt.Errorf("nothing was accepted: %v", r.Rejections[:min(1, len(r.Rejections))])
 	}
-	if o.Held {
+	if o.HopRefuses {
 		return r, 0, nil
 	}
 	last, arrived := h.Wait(ctx, seen, c.awaited(r.Acknowledged), arrivalStallTimeout, o.Drain)

@@ -23,9 +23,9 @@ type CheckedSetup struct {
 	// Domain and Selector identify the relay's DKIM key.
 	Domain, Selector string
 
-	author *authorKey
-	seen   arrivals
-	close  []func() error
+	author   *authorKey
+	arrivals arrivals
+	closers  []func() error
 }
 
 // NewCheckedSetup writes the site's files into the existing directory dir and starts the DNS server and the milter. dns is
@@ -61,7 +61,7 @@ func (s *CheckedSetup) Nameserver() string {
 // Close stops the DNS server and the milter.
 func (s *CheckedSetup) Close() error {
 	var errs []error
-	for _, end := range s.close {
+	for _, end := range s.closers {
 		errs = append(errs, end())
 	}
 	return errors.Join(errs...)
@@ -86,8 +86,8 @@ func (s *CheckedSetup) Configure(config []byte) []byte {
 		s.DNS, s.Milter, s.Domain, s.Selector, s.SigningKey())
 }
 
-// Hop returns the next hop's TLS configuration. It reuses the relay's certificate, since nothing verifies it.
-func (s *CheckedSetup) Hop() (*tls.Config, error) {
+// HopTLS returns the next hop's TLS configuration. It reuses the relay's certificate, since nothing verifies it.
+func (s *CheckedSetup) HopTLS() (*tls.Config, error) {
 	cert, err := tls.LoadX509KeyPair(s.Cert(), s.Key())
 	if err != nil {
 		return nil, fmt.Errorf("read the certificate: %w", err)

@@ -40,7 +40,7 @@ func compareSpeeds(now, before []float64) string {
 
 // speed returns the relay rate or, if the offered rate is fixed, messages per CPU second.
 func (r Result) speed() float64 {
-	if r.Cell.Rate > 0 && r.CPU() > 0 {
+	if r.Workload.Rate > 0 && r.CPU() > 0 {
 		return 1000 / r.CPU()
 	}
 	return r.RelayRate
@@ -50,14 +50,14 @@ func (r Result) speed() float64 {
 // in the same round, which makes runs on different machines comparable.
 func Speeds(all []Result, c Workload, subject, base string) (speeds []float64) {
 	for _, r := range all {
-		if r.Subject != subject || !r.Cell.equalExceptRate(c) {
+		if r.Subject != subject || !r.Workload.equalExceptRate(c) {
 			continue
 		}
 		if base == "" {
 			speeds = append(speeds, r.speed())
 			continue
 		}
-		i := slices.IndexFunc(all, func(b Result) bool { return b.Subject == base && b.Cell.equalExceptRate(c) && b.Round == r.Round })
+		i := slices.IndexFunc(all, func(b Result) bool { return b.Subject == base && b.Workload.equalExceptRate(c) && b.Round == r.Round })
 		if i >= 0 && all[i].speed() > 0 {
 			speeds = append(speeds, r.speed()/all[i].speed())
 		}
@@ -77,8 +77,8 @@ type Comparison struct {
 	Subject string
 	Bases   []string
 	Older   string
-	// Kept holds the results of an earlier run. Subject is judged against them by its ratio to the first base.
-	Kept []Result
+	// Earlier holds the results of an earlier run. Subject is judged against them by its ratio to the first base.
+	Earlier []Result
 }
 
 // Print writes one line per cell, with the median and range over the rounds.
@@ -91,7 +91,7 @@ func (s Comparison) Print(w io.Writer, all []Result) error {
 	if s.Older != "" {
 		fmt.Fprintf(t, "\t× %s\tverdict", s.Older)
 	}
-	if len(s.Kept) > 0 {
+	if len(s.Earlier) > 0 {
 		fmt.Fprintf(t, "\tearlier run, × %s\tverdict", s.Bases[0])
 	}
 	fmt.Fprintln(t)
@@ -99,20 +99,20 @@ func (s Comparison) Print(w io.Writer, all []Result) error {
 		if m.Subject != s.Subject {
 			continue
 		}
-		of := func(base string) []float64 { return Speeds(all, m.Cell, s.Subject, base) }
+		of := func(base string) []float64 { return Speeds(all, m.Workload, s.Subject, base) }
 		unit := ""
-		if m.Cell.Rate > 0 {
+		if m.Workload.Rate > 0 {
 			unit = " per CPU second"
 		}
-		fmt.Fprintf(t, "%s\t%s%s", m.Cell, formatSpread("%.0f", of("")), unit)
+		fmt.Fprintf(t, "%s\t%s%s", m.Workload, formatSpread("%.0f", of("")), unit)
 		for _, b := range s.Bases {
 			fmt.Fprintf(t, "\t%s", formatSpread("%.2f", of(b)))
 		}
 		if s.Older != "" {
-			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", of(s.Older)), compareSpeeds(of(""), Speeds(all, m.Cell, s.Older, "")))
+			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", of(s.Older)), compareSpeeds(of(""), Speeds(all, m.Workload, s.Older, "")))
 		}
-		if len(s.Kept) > 0 {
-			earlier := Speeds(s.Kept, m.Cell, s.Subject, s.Bases[0])
+		if len(s.Earlier) > 0 {
+			earlier := Speeds(s.Earlier, m.Workload, s.Subject, s.Bases[0])
 			fmt.Fprintf(t, "\t%s\t%s", formatSpread("%.2f", earlier), compareSpeeds(of(s.Bases[0]), earlier))
 		}
 		fmt.Fprintln(t)

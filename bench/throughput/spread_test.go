@@ -25,21 +25,21 @@ func TestJudge(t *testing.T) {
 
 // A run on a machine of half the speed is compared by ratios, and a fixed-rate cell by CPU cost.
 func TestStanding(t *testing.T) {
-	full, paced := Workload{Size: 1000, Sessions: 5}, Workload{Size: 1000, Sessions: 5, With: "equal load"}
+	full, paced := Workload{Size: 1000, Sessions: 5}, Workload{Size: 1000, Sessions: 5, Variant: "equal load"}
 	run := func(peer, ours, cpu float64) (all []Result) {
 		for round := range 3 {
 			paced.Rate = 100 + float64(round)
 			all = append(all,
-				Result{Subject: "peer", Round: round, Cell: full, RelayRate: peer},
-				Result{Subject: "ours", Round: round, Cell: full, RelayRate: ours + 10*float64(round)},
-				Result{Subject: "older", Round: round, Cell: full, RelayRate: ours},
-				Result{Subject: "peer", Round: round, Cell: paced, RelayRate: 100, Parts: []NodeUsage{{CPU: 2}}},
-				Result{Subject: "ours", Round: round, Cell: paced, RelayRate: 100, Parts: []NodeUsage{{CPU: cpu}}})
+				Result{Subject: "peer", Round: round, Workload: full, RelayRate: peer},
+				Result{Subject: "ours", Round: round, Workload: full, RelayRate: ours + 10*float64(round)},
+				Result{Subject: "older", Round: round, Workload: full, RelayRate: ours},
+				Result{Subject: "peer", Round: round, Workload: paced, RelayRate: 100, Nodes: []NodeUsage{{CPU: 2}}},
+				Result{Subject: "ours", Round: round, Workload: paced, RelayRate: 100, Nodes: []NodeUsage{{CPU: cpu}}})
 		}
 		return all
 	}
 	var out strings.Builder
-	s := Comparison{Subject: "ours", Bases: []string{"peer"}, Older: "older", Kept: run(200, 400, 1)}
+	s := Comparison{Subject: "ours", Bases: []string{"peer"}, Older: "older", Earlier: run(200, 400, 1)}
 	if err := s.Print(&out, run(100, 300, 4)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 
 // InstallSubmission installs Postfix with the site's rules and Dovecot for authentication. Their resource
 // usage is counted together.
-func InstallSubmission(ctx context.Context, dir string, site *SubmissionSetup) (harness.SubjectKind, error) {
+func InstallSubmission(ctx context.Context, dir string, setup *SubmissionSetup) (harness.SubjectKind, error) {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return harness.SubjectKind{}, err
@@ -19,7 +19,7 @@ func InstallSubmission(ctx context.Context, dir string, site *SubmissionSetup) (
 	if err != nil {
 		return harness.SubjectKind{}, err
 	}
-	return harness.SubjectKind{Name: "postfix", New: func(p harness.SubjectEnv) (harness.Subject, error) { return newSubmissionPostfix(r, p, site) }}, nil
+	return harness.SubjectKind{Name: "postfix", New: func(p harness.SubjectEnv) (harness.Subject, error) { return newSubmissionPostfix(r, p, setup) }}, nil
 }
 
 // startWithDovecot is a script that starts Dovecot, and Postfix once its socket exists.
@@ -28,12 +28,12 @@ until [ -S /run/dovecot/postfix ]; do sleep 0.05; done
 exec postfix -c "$0/etc" start-fg`
 
 // newSubmissionPostfix configures Postfix and Dovecot for the site.
-func newSubmissionPostfix(r *sandbox, p harness.SubjectEnv, site *SubmissionSetup) (harness.Subject, error) {
+func newSubmissionPostfix(r *sandbox, p harness.SubjectEnv, setup *SubmissionSetup) (harness.Subject, error) {
 	s, address, err := newPeerSettings(p)
 	if err != nil {
 		return nil, err
 	}
-	s.Site = site
+	s.Site = setup
 	if err := errors.Join(s.write("dovecot.conf", "dovecot.conf"), preparePostfix(r, s)); err != nil {
 		return nil, err
 	}

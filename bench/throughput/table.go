@@ -16,7 +16,7 @@ func PrintMedians(w io.Writer, medians []Result, bases ...string) error {
 	fmt.Fprintln(t)
 	for _, r := range medians {
 		fmt.Fprintf(t, "%s\t%s\t%d\t%.0f\t%.0f\t%.1f\t%.1f\t%.1f\t%.0f\t%.2f\t%.1f\t%d\t%d\t%d\t%d\t%d\t%.2f\t",
-			r.Cell, r.Subject, r.Round, r.AcceptRate, r.RelayRate, r.Latency.P50, r.Latency.P95, r.Latency.P99, r.Latency.Max,
+			r.Workload, r.Subject, r.Round, r.AcceptRate, r.RelayRate, r.Latency.P50, r.Latency.P95, r.Latency.P99, r.Latency.Max,
 			r.CPU(), r.Written(), r.Memory()/1_000_000, r.Processes(), r.Accepted-r.Delivered, r.Copies, r.Refused, r.ToolCPU)
 		for _, b := range bases {
 			fmt.Fprintf(t, "%s\t", formatRateRatio(medians, r, b))
@@ -30,7 +30,7 @@ func PrintMedians(w io.Writer, medians []Result, bases ...string) error {
 // if base relayed nothing, and returns "" if base has no result.
 func formatRateRatio(medians []Result, r Result, base string) string {
 	for _, b := range medians {
-		if b.Subject != base || b.Cell != r.Cell {
+		if b.Subject != base || b.Workload != r.Workload {
 			continue
 		}
 		if b.RelayRate > 0 {

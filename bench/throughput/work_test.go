@@ -9,8 +9,8 @@ import (
 )
 
 func result(subject string, c Workload, rate, p99 float64) Result {
-	return Result{Subject: subject, Cell: c, AcceptRate: rate, RelayRate: rate, Latency: load.Latency{P99: p99}, Accepted: 10, Delivered: 10,
-		Parts: []NodeUsage{{CPU: 1, Memory: 1e6, Processes: 1}, {CPU: 2, Memory: 1e6, Processes: 1}}}
+	return Result{Subject: subject, Workload: c, AcceptRate: rate, RelayRate: rate, Latency: load.Latency{P99: p99}, Accepted: 10, Delivered: 10,
+		Nodes: []NodeUsage{{CPU: 1, Memory: 1e6, Processes: 1}, {CPU: 2, Memory: 1e6, Processes: 1}}}
 }
 
 // Medians are computed per cell, subject and metric, fastest subject first. A rate that differs between rounds
@@ -24,10 +24,10 @@ func TestMedians(t *testing.T) {
 		result("a", ten, 100, 9), result("b", ten, 300, 1), result("a", later, 120, 5), result("a", later, 900, 7),
 		result("b", later, 320, 3), result("a", one, 5, 5),
 	})
-	if len(got) != 3 || got[0].Subject != "b" || got[1].Subject != "a" || got[2].Cell != one {
+	if len(got) != 3 || got[0].Subject != "b" || got[1].Subject != "a" || got[2].Workload != one {
 		t.Fatalf("Medians = %+v, want b, a, and then the second cell", got)
 	}
-	if got[0].RelayRate != 310 || got[1].RelayRate != 120 || got[1].Latency.P99 != 7 || got[1].Round != 3 || got[1].Cell != ten {
+	if got[0].RelayRate != 310 || got[1].RelayRate != 120 || got[1].Latency.P99 != 7 || got[1].Round != 3 || got[1].Workload != ten {
 		t.Errorf("Medians = %+v, want relay rates 310 and 120, and for a p99 of 7 over 3 rounds", got[:2])
 	}
 	if got[1].CPU() != 3 || got[1].Memory() != 2e6 || got[1].Processes() != 2 || got[1].Accepted != 30 {

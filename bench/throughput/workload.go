@@ -23,8 +23,8 @@ type Workload struct {
 	Share float64 `json:"share,omitempty"`
 	// DeferredPercent is the share of the final dots that the next hop answers with a temporary system error.
 	DeferredPercent int `json:"deferred_percent,omitempty"`
-	// With labels any other difference from the other cells of the run.
-	With string `json:"with,omitempty"`
+	// Variant labels any other difference from the other cells of the run.
+	Variant string `json:"with,omitempty"`
 }
 
 // String returns the cell's label in tables.
@@ -39,8 +39,8 @@ func (c Workload) String() string {
 	if c.DeferredPercent > 0 {
 		s += fmt.Sprintf(", %d%% deferred", c.DeferredPercent)
 	}
-	if c.With != "" {
-		s += ", " + c.With
+	if c.Variant != "" {
+		s += ", " + c.Variant
 	}
 	return s
 }
@@ -64,12 +64,12 @@ func FormatSize(n int64) string {
 
 // Options configures the run of one cell. Zero values have defaults only where noted.
 type Options struct {
-	// For is how long clients send; 0 means 10 s. Warm is the unmeasured warm-up before that; 0 means none.
-	For, Warm time.Duration
+	// Duration is how long clients send; 0 means 10 s. WarmUp is the unmeasured warm-up before that; 0 means none.
+	Duration, WarmUp time.Duration
 	// Drain is how long delivery may take afterward; 0 means 30 s.
 	Drain time.Duration
-	// Held makes the next hop refuse connections, so that only acceptance is measured.
-	Held bool
+	// HopRefuses makes the next hop refuse connections, so that only acceptance is measured.
+	HopRefuses bool
 	// Count, if not 0, limits the number of messages.
 	Count int64
 	// Sign signs the messages; see load.Options.
@@ -81,7 +81,7 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	o.For = cmp.Or(o.For, 10*time.Second)
+	o.Duration = cmp.Or(o.Duration, 10*time.Second)
 	o.Drain = cmp.Or(o.Drain, 30*time.Second)
 	return o
 }

@@ -45,8 +45,8 @@ func (r Role) Unlimited() (Role, bool) {
 	return Role(base), limited
 }
 
-// maxAccess limits the number of Access entries in the map.
-const maxAccess = 1000
+// maxAccessEntries limits the number of Access entries in the map.
+const maxAccessEntries = 1000
 
 // FirstAdministrator is the name in the admin certificate that init creates. It has the admin role without an
 // Access entry, until it is revoked.
@@ -65,25 +65,25 @@ type Access struct {
 	Hash []byte `json:"hash,omitempty"`
 	// Token is set if Hash is that of a token.
 	Token bool `json:"token,omitempty"`
-	// Given and Expires are Unix seconds.
-	Given   int64 `json:"given,omitempty"`
-	Expires int64 `json:"expires,omitempty"`
+	// GrantedAt and Expires are Unix seconds.
+	GrantedAt int64 `json:"given,omitempty"`
+	Expires   int64 `json:"expires,omitempty"`
 	// By names the administrator who granted or revoked the access.
 	By string `json:"by,omitempty"`
 }
 
-var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertifiedLevel)
+var errOldFormat = fmt.Errorf("the cluster's upgrade is not finished: this feature needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", CertificatesVersion)
 
 // ErrBootstrapping is returned for decisions that must wait until a new cluster has chosen its format version,
 // which takes about a second.
 var ErrBootstrapping = errors.New("the cluster is still bootstrapping: try again in a moment")
 
-// requireCertifiedVersion returns an error if the map's format version is below CertifiedLevel.
+// requireCertifiedVersion returns an error if the map's format version is below CertificatesVersion.
 func (m Map) requireCertifiedVersion() error {
 	switch {
-	case m.Level == 0:
+	case m.FormatVersion == 0:
 		return ErrBootstrapping
-	case m.Level < CertifiedLevel:
+	case m.FormatVersion < CertificatesVersion:
 		return errOldFormat
 	}
 	return nil
@@ -91,7 +91,7 @@ func (m Map) requireCertifiedVersion() error {
 
 // Grant returns the events that give an administrator access and remove expired entries. It is idempotent.
 func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
-	a.Given = now.Unix()
+	a.GrantedAt = now.Unix()
 	_, member := m.Member(a.Name)
 	events := m.expiredAccessEvents(now)
 	if err := m.requireCertifiedVersion(); err != nil {
@@ -100,20 +100,20 @@ func (m Map) Grant(a Access, now time.Time) ([]Event, error) {
 	if err := m.checkRole(a); err != nil {
 		return nil, err
 	}
-	same := slices.IndexFunc(m.Access, func(x Access) bool { return bytes.Equal(x.Hash, a.Hash) })
+	existing := slices.IndexFunc(m.Access, func(x Access) bool { return bytes.Equal(x.Hash, a.Hash) })
 	switch {
 	case a.Name == "" || len(a.Hash) == 0:
 		return nil, errors.New("an administrator needs a name, and a certificate or token")
 	case member:
 		return nil, fmt.Errorf("%s is the name of a node: choose another name for the administrator", a.Name)
-	case a.Expires <= a.Given:
+	case a.Expires <= a.GrantedAt:
 		return nil, errors.New("the expiry time is in the past")
-	case same >= 0 && !m.Access[same].permitsSame(a):
-		return nil, fmt.Errorf("this key already gives %s other permissions: use a new key", m.Access[same].Name)
-	case same >= 0:
+	case existing >= 0 && !m.Access[existing].permitsSame(a):
+		return nil, fmt.Errorf("this key already gives %s other permissions: use a new key", m.Access[existing].Name)
+	case existing >= 0:
 		return nil, nil // a retry after a lost response
-	case len(m.Access)-len(events) >= maxAccess:
-		return nil, fmt.Errorf("the limit of %d administrators has been reached: revoke some first", maxAccess)
+	case len(m.Access)-len(events) >= maxAccessEntries:
+		return nil, fmt.Errorf("the limit of %d administrators has been reached: revoke some first", maxAccessEntries)
 	}
 	return append(events, Event{Kind: Granted, Access: &a}), nil
 }
@@ -130,11 +130,11 @@ func (m Map) checkRole(a Access) error {
 		return fmt.Errorf("unknown role %q: use viewer, operator or admin", a.Role)
 	case limited && role == RoleAdmin:
 		return errors.New("an admin cannot be limited to applications: use the viewer or operator role")
-	case limited && m.Level < LimitedAccessVersion:
+	case limited && m.FormatVersion < LimitedAccessVersion:
 		return fmt.Errorf("the cluster's upgrade is not finished: limiting access to applications needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", LimitedAccessVersion)
 	case len(a.Allow) > 0 && a.Role != RoleOperator.Limited():
 		return errors.New("--allow applies only to an operator who is limited to applications: use it with --role operator and --app")
-	case len(a.Allow) > 0 && m.Level < allowVersion:
+	case len(a.Allow) > 0 && m.FormatVersion < allowVersion:
 		return fmt.Errorf("the cluster's upgrade is not finished: --allow needs format version %d. Check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", allowVersion)
 	}
 	return nil
@@ -152,7 +152,7 @@ func (m Map) expiredAccessEvents(now time.Time) (events []Event) {
 
 // HasAccess reports whether anything that was issued for the name has not been revoked yet.
 func (m Map) HasAccess(name string) bool {
-	return (strings.EqualFold(name, FirstAdministrator) && m.Initial == 0) ||
+	return (strings.EqualFold(name, FirstAdministrator) && m.InitialAdminCutoff == 0) ||
 		slices.ContainsFunc(m.Access, func(a Access) bool { return strings.EqualFold(a.Name, name) })
 }
 
@@ -170,7 +170,7 @@ func (m Map) Revoke(name, by string, now time.Time) ([]Event, error) {
 		}
 	}
 	if strings.EqualFold(name, FirstAdministrator) {
-		events = append(events, Event{Kind: Revoked, Access: &Access{Name: name, Given: now.Unix() + 1, By: by}})
+		events = append(events, Event{Kind: Revoked, Access: &Access{Name: name, GrantedAt: now.Unix() + 1, By: by}})
 	}
 	if len(events) == 0 {
 		return nil, fmt.Errorf("cannot revoke %q: no certificate or token has this name; run quorumta cluster access list to see the names", name)
@@ -184,7 +184,7 @@ func (m *Map) applyAccess(e Event) error {
 		return errInconsistent
 	}
 	if e.Kind == Revoked && len(e.Access.Hash) == 0 {
-		m.Initial = max(m.Initial, e.Access.Given)
+		m.InitialAdminCutoff = max(m.InitialAdminCutoff, e.Access.GrantedAt)
 		return nil
 	}
 	i := slices.IndexFunc(m.Access, func(a Access) bool { return bytes.Equal(a.Hash, e.Access.Hash) })
@@ -207,16 +207,16 @@ func (m Map) RoleOf(c Certificate, hash []byte, now time.Time) Role {
 		return ""
 	case m.Admits(c):
 		return RoleAdmin
-	case c.Person:
-		return m.RoleByHash(hash, false, now).Role
-	case c.Name == FirstAdministrator && c.Issued >= m.Initial:
+	case c.IsAdministrator:
+		return m.AccessByHash(hash, false, now).Role
+	case c.Name == FirstAdministrator && c.Issued >= m.InitialAdminCutoff:
 		return RoleAdmin
 	}
 	return ""
 }
 
-// RoleByHash returns the unexpired Access for a token or public key hash, or the zero value if there is none.
-func (m Map) RoleByHash(hash []byte, token bool, now time.Time) Access {
+// AccessByHash returns the unexpired Access for a token or public key hash, or the zero value if there is none.
+func (m Map) AccessByHash(hash []byte, token bool, now time.Time) Access {
 	for _, a := range m.Access {
 		if bytes.Equal(a.Hash, hash) && a.Token == token && now.Unix() < a.Expires {
 			return a
@@ -230,7 +230,7 @@ const maxAuthorities = 4
 
 // Trust returns the event that replaces the trusted CAs (DER certificates). It fails if the current ones
 // differ from before, and is idempotent.
-func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
+func (m Map) Trust(current, authorities [][]byte) ([]Event, error) {
 	switch {
 	case m.requireCertifiedVersion() != nil:
 		return nil, m.requireCertifiedVersion()
@@ -238,8 +238,8 @@ func (m Map) Trust(before, authorities [][]byte) ([]Event, error) {
 		return nil, fmt.Errorf("cannot trust %d CAs: the cluster must trust from 1 to %d CAs", len(authorities), maxAuthorities)
 	case slices.EqualFunc(authorities, m.Authorities, bytes.Equal):
 		return nil, nil
-	case !slices.EqualFunc(before, m.Authorities, bytes.Equal):
+	case !slices.EqualFunc(current, m.Authorities, bytes.Equal):
 		return nil, errors.New("another CA rotation is in progress and has just changed the list of trusted CAs; wait for it to finish")
 	}
-	return []Event{{Kind: Trusted, Authorities: authorities}}, nil
+	return []Event{{Kind: AuthoritiesSet, Authorities: authorities}}, nil
 }

@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// CertifiedLevel is the first format version in which the map records certificates, administrators and
+	// CertificatesVersion is the first format version in which the map records certificates, administrators and
 	// CAs.
-	CertifiedLevel = 7
+	CertificatesVersion = 7
 
 	// Backdating is how long before its issue time a certificate becomes valid, to allow for clock skew. It
 	// applies to certificates that name an incarnation or a person.
@@ -29,14 +29,14 @@ type Certificate struct {
 	Incarnation string
 	// Issued is the time of issue, in Unix seconds.
 	Issued int64
-	// Person is set for an administrator's certificate, which is never a member's, whatever its name.
-	Person bool
+	// IsAdministrator is set for an administrator's certificate, which is never a member's, whatever its name.
+	IsAdministrator bool
 }
 
 // Subject returns the X.509 subject that encodes c.
 func (c Certificate) Subject() pkix.Name {
 	s := pkix.Name{CommonName: c.Name, Organization: []string{"quorumta"}, SerialNumber: c.Incarnation}
-	if c.Person {
+	if c.IsAdministrator {
 		s.OrganizationalUnit = []string{adminUnit}
 	}
 	return s
@@ -46,9 +46,9 @@ func (c Certificate) Subject() pkix.Name {
 func ReadCertificate(x *x509.Certificate) Certificate {
 	c := Certificate{
 		Name: x.Subject.CommonName, Incarnation: x.Subject.SerialNumber,
-		Issued: x.NotBefore.Unix(), Person: slices.Contains(x.Subject.OrganizationalUnit, adminUnit),
+		Issued: x.NotBefore.Unix(), IsAdministrator: slices.Contains(x.Subject.OrganizationalUnit, adminUnit),
 	}
-	if c.Incarnation != "" || c.Person {
+	if c.Incarnation != "" || c.IsAdministrator {
 		c.Issued = x.NotBefore.Add(Backdating).Unix()
 	}
 	return c
@@ -59,14 +59,14 @@ func ReadCertificate(x *x509.Certificate) Certificate {
 // older than that certificate, or it could belong to an earlier member with the same name. Until the map
 // records that certificate, the name is enough.
 func (m Map) Admits(c Certificate) bool {
-	x, has := m.Member(c.Name)
+	x, exists := m.Member(c.Name)
 	switch {
-	case !has || c.Person:
+	case !exists || c.IsAdministrator:
 		return false
 	case x.Issued == 0:
 		return true
 	case c.Incarnation != "":
-		return c.Incarnation == x.Incarnation || c.Incarnation == x.Certified
+		return c.Incarnation == x.Incarnation || c.Incarnation == x.CertifiedIncarnation
 	}
 	return c.Issued >= x.Issued
 }
@@ -81,8 +81,8 @@ func (m Map) MayHaveJoinedLater(c Certificate) bool {
 func (m Map) Departed(next Map) (ids []string) {
 	for _, x := range m.Members {
 		now, _ := next.Member(x.Name)
-		for _, incarnation := range slices.Compact([]string{x.Incarnation, x.Certified}) {
-			if incarnation != "" && incarnation != now.Incarnation && incarnation != now.Certified {
+		for _, incarnation := range slices.Compact([]string{x.Incarnation, x.CertifiedIncarnation}) {
+			if incarnation != "" && incarnation != now.Incarnation && incarnation != now.CertifiedIncarnation {
 				ids = append(ids, x.Name+"/"+incarnation)
 			}
 		}
@@ -93,25 +93,25 @@ func (m Map) Departed(next Map) (ids []string) {
 // Renewal returns the subject of a member's next certificate. An initial member keeps the subject
 // that init gave it, so that a read-only copy of its first certificate still lets it rejoin.
 func (m Map) Renewal(x Member) Certificate {
-	if x.Certified != "" && slices.Contains(m.Control.Founders, x.RaftID()) {
-		return Certificate{Name: x.Name, Incarnation: x.Certified}
+	if x.CertifiedIncarnation != "" && slices.Contains(m.Control.InitialReplicas, x.RaftID()) {
+		return Certificate{Name: x.Name, Incarnation: x.CertifiedIncarnation}
 	}
 	return Certificate{Name: x.Name, Incarnation: x.Incarnation}
 }
 
 // Inherit returns m, the first map of a cluster that replaces an earlier one, with that cluster's
 // administrators, CAs, certificate cutoffs and encryption keys.
-func (m Map) Inherit(before Map) Map {
+func (m Map) Inherit(previous Map) Map {
 	m = m.clone()
-	m.Access = slices.Clone(before.Access)
-	m.Initial = before.Initial
-	m.Authorities = before.Authorities
-	m.ActiveKey = before.ActiveKey
-	m.Keys = before.Keys
-	m.RetiredKeys = before.RetiredKeys
+	m.Access = slices.Clone(previous.Access)
+	m.InitialAdminCutoff = previous.InitialAdminCutoff
+	m.Authorities = previous.Authorities
+	m.ActiveKey = previous.ActiveKey
+	m.Keys = previous.Keys
+	m.RetiredKeys = previous.RetiredKeys
 	for i, x := range m.Members {
-		if old, has := before.Member(x.Name); has {
-			m.Members[i].Certified = old.Certified
+		if old, exists := previous.Member(x.Name); exists {
+			m.Members[i].CertifiedIncarnation = old.CertifiedIncarnation
 			m.Members[i].Issued = old.Issued
 		}
 	}
@@ -121,11 +121,11 @@ func (m Map) Inherit(before Map) Map {
 // stripUnsupported clears the fields of x that the map's format version lacks, because older binaries may
 // still be members.
 func (m Map) stripUnsupported(x Member) Member {
-	if m.Level < CertifiedLevel {
-		x.Certified = ""
+	if m.FormatVersion < CertificatesVersion {
+		x.CertifiedIncarnation = ""
 		x.Issued = 0
 		x.Zone = ""
-		x.Quiet = false
+		x.AcceptsNoMail = false
 		x.Witness = false
 	}
 	return x

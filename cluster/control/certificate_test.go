@@ -39,7 +39,7 @@ func threeMemberMap(t *testing.T, level int) control.Map {
 	t.Helper()
 	var members []control.Member
 	for _, name := range []string{"n1", "n2", "n3"} {
-		members = append(members, control.Member{Name: name, Incarnation: "i-" + name, Address: name + ":1", Level: level})
+		members = append(members, control.Member{Name: name, Incarnation: "i-" + name, Address: name + ":1", MaxFormatVersion: level})
 	}
 	first := control.Bootstrap(members, 3, 3)
 	return applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
@@ -52,18 +52,18 @@ func TestCertificateOfFormerMemberIsRejected(t *testing.T) {
 	for desc, old := range map[string]control.Certificate{
 		"naming its incarnation":  {Name: "n3", Incarnation: "i-n3", Issued: 100},
 		"of an older program":     {Name: "n3", Issued: 100},
-		"an administrator's":      {Name: "n3", Issued: 1000, Person: true},
+		"an administrator's":      {Name: "n3", Issued: 1000, IsAdministrator: true},
 		"of an incarnation to be": {Name: "n3", Incarnation: "i-n33", Issued: 1000},
 	} {
 		m := threeMemberMap(t, 7)
-		if !old.Person && old.Incarnation != "i-n33" && !m.Admits(old) {
+		if !old.IsAdministrator && old.Incarnation != "i-n33" && !m.Admits(old) {
 			t.Errorf("%s: Admits() = false for a member, want true", desc)
 		}
 		m = applyDecision(t, m, []control.Event{{Kind: control.Left, Name: "n3"}}, nil)
 		if m.Admits(old) {
 			t.Errorf("%s: Admits() = true after removal, want false", desc)
 		}
-		events, err := m.Join(control.Member{Name: "n3", Incarnation: "new", Address: "n9:1", Level: 7, Certified: "new", Issued: 500}, nobody)
+		events, err := m.Join(control.Member{Name: "n3", Incarnation: "new", Address: "n9:1", MaxFormatVersion: 7, CertifiedIncarnation: "new", Issued: 500}, nobody)
 		m = applyDecision(t, m, events, err)
 		if m.Admits(old) {
 			t.Errorf("%s: Admits() = true after the name was reused, want false", desc)
@@ -79,13 +79,13 @@ func TestCertificateOfFormerMemberIsRejected(t *testing.T) {
 // After an upgrade, a member keeps using its certificate, and older certificates for its name are rejected.
 func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 	m := threeMemberMap(t, 6)
-	own := control.Member{Name: "n3", Incarnation: "i-n3", Address: "n3:1", Level: 7, Issued: 300}
+	own := control.Member{Name: "n3", Incarnation: "i-n3", Address: "n3:1", MaxFormatVersion: 7, Issued: 300}
 	events, err := m.Announce(own)
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") {
 		t.Fatalf("Announce() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
 	m = applyDecision(t, m, events, err)
-	events, err = m.Join(control.Member{Name: "n4", Incarnation: "i-n4", Address: "n4:1", Level: 7, Certified: "i-n4", Issued: 400}, nobody)
+	events, err = m.Join(control.Member{Name: "n4", Incarnation: "i-n4", Address: "n4:1", MaxFormatVersion: 7, CertifiedIncarnation: "i-n4", Issued: 400}, nobody)
 	if text, _ := json.Marshal(events); err != nil || strings.Contains(string(text), "issued") || strings.Contains(string(text), "certified") {
 		t.Fatalf("Join() at format version 6 = %s, %v, want no certificate fields", text, err)
 	}
@@ -107,13 +107,13 @@ func TestUpgradedClusterKeepsItsCertificates(t *testing.T) {
 		}
 	}
 	// After a wipe it rejoins with its old certificate, which is valid until it announces a new one.
-	back := control.Member{Name: "n3", Incarnation: "second", Address: "n3:1", Level: 7, Issued: 300}
+	back := control.Member{Name: "n3", Incarnation: "second", Address: "n3:1", MaxFormatVersion: 7, Issued: 300}
 	events, err = m.Join(back, nobody)
 	m = applyDecision(t, m, events, err)
 	if !m.Admits(control.Certificate{Name: "n3", Issued: 300}) {
 		t.Error("Admits() = false for the certificate used to rejoin, want true")
 	}
-	back.Certified, back.Issued = "second", 800
+	back.CertifiedIncarnation, back.Issued = "second", 800
 	if !m.NeedsAnnouncement(back) {
 		t.Error("NeedsAnnouncement() = false for a renewed certificate, want true")
 	}
@@ -133,7 +133,7 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 		m = applyDecision(t, m, events, err)
 	}
 	role := func(c control.Certificate, hash string) control.Role { return m.RoleOf(c, []byte(hash), now) }
-	first, anna := control.Certificate{Name: "admin", Issued: 5_000}, control.Certificate{Name: "anna", Person: true}
+	first, anna := control.Certificate{Name: "admin", Issued: 5_000}, control.Certificate{Name: "anna", IsAdministrator: true}
 	if role(first, "x") != control.RoleAdmin || role(control.Certificate{Name: "n1"}, "x") != control.RoleAdmin {
 		t.Error("RoleOf() is not admin for the first administrator or for a member")
 	}
@@ -142,10 +142,10 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 	}
 	grant("anna", control.RoleOperator, "a", false)
 	grant("anna", control.RoleViewer, "t", true)
-	if role(anna, "a") != control.RoleOperator || role(anna, "t") != "" || m.RoleByHash([]byte("t"), true, now).Role != control.RoleViewer {
+	if role(anna, "a") != control.RoleOperator || role(anna, "t") != "" || m.AccessByHash([]byte("t"), true, now).Role != control.RoleViewer {
 		t.Error("RoleOf() or RoleByHash() does not match the granted roles")
 	}
-	if late := time.Unix(20_000, 0); m.RoleOf(anna, []byte("a"), late) != "" || m.RoleByHash([]byte("t"), true, late).Role != "" {
+	if late := time.Unix(20_000, 0); m.RoleOf(anna, []byte("a"), late) != "" || m.AccessByHash([]byte("t"), true, late).Role != "" {
 		t.Error("RoleOf() or RoleByHash() returned a role after its expiry")
 	}
 	for _, bad := range []control.Access{
@@ -158,7 +158,7 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 	}
 	events, err := m.Revoke("Anna", "boss", now)
 	m = applyDecision(t, m, events, err)
-	if role(anna, "a") != "" || m.RoleByHash([]byte("t"), true, now).Role != "" {
+	if role(anna, "a") != "" || m.AccessByHash([]byte("t"), true, now).Role != "" {
 		t.Error("RoleOf() or RoleByHash() returned a role after Revoke()")
 	}
 	events, err = m.Revoke("admin", "boss", now)
@@ -180,13 +180,13 @@ func TestAdministratorsHaveRoles(t *testing.T) {
 func TestRevocationsSurviveDisasterRecovery(t *testing.T) {
 	now := time.Unix(10_000, 0)
 	before := threeMemberMap(t, 7)
-	events, err := before.Announce(control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", Level: 7, Certified: "i-n1", Issued: 300})
+	events, err := before.Announce(control.Member{Name: "n1", Incarnation: "i-n1", Address: "n1:1", MaxFormatVersion: 7, CertifiedIncarnation: "i-n1", Issued: 300})
 	before = applyDecision(t, before, events, err)
 	events, err = before.Revoke("admin", "boss", now)
 	before = applyDecision(t, before, events, err)
 	events, err = before.Trust(nil, [][]byte{[]byte("a")})
 	before = applyDecision(t, before, events, err)
-	first := control.Bootstrap([]control.Member{{Name: "n1", Incarnation: "again", Address: "n1:1", Level: 7}}, 3, 1).Inherit(before)
+	first := control.Bootstrap([]control.Member{{Name: "n1", Incarnation: "again", Address: "n1:1", MaxFormatVersion: 7}}, 3, 1).Inherit(before)
 	m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
 	if m.RoleOf(control.Certificate{Name: "admin", Issued: 5_000}, nil, now) != "" || len(m.Authorities) != 1 {
 		t.Error("Inherit() lost the revocation or the trusted CAs")

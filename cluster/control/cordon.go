@@ -10,9 +10,9 @@ const cordonVersion = 12
 
 // Cordon returns the event that cordons or uncordons a member. It is idempotent.
 func (m Map) Cordon(name string, cordoned bool) ([]Event, error) {
-	x, has := m.Member(name)
+	x, exists := m.Member(name)
 	switch {
-	case !has:
+	case !exists:
 		return nil, fmt.Errorf("%s is not a member of the cluster", name)
 	case x.Cordoned == cordoned:
 		return nil, nil

@@ -19,107 +19,107 @@ var ErrToken = errors.New("the join token is unknown, used or expired: create a 
 
 // Join returns the events that add a member, or replace a member's incarnation if the old one is not alive. It
 // is idempotent.
-func (m Map) Join(x Member, alive func(name string) bool) ([]Event, error) {
-	if x.Name == "" || strings.ContainsAny(x.Name, "/ ") || x.Incarnation == "" || x.Address == "" {
-		return nil, fmt.Errorf("node %q cannot join: its join request must have a node ID, an address, and a name without slashes or spaces", x.Name)
+func (m Map) Join(member Member, alive func(name string) bool) ([]Event, error) {
+	if member.Name == "" || strings.ContainsAny(member.Name, "/ ") || member.Incarnation == "" || member.Address == "" {
+		return nil, fmt.Errorf("node %q cannot join: its join request must have a node ID, an address, and a name without slashes or spaces", member.Name)
 	}
-	if x.Level < m.Level {
-		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node", x.Name, x.Level, m.Level)
+	if member.MaxFormatVersion < m.FormatVersion {
+		return nil, fmt.Errorf("node %s cannot join: its version of quorumta is too old (it supports format version %d, but the cluster uses %d); upgrade the node", member.Name, member.MaxFormatVersion, m.FormatVersion)
 	}
-	if x.Witness && m.Level == 0 {
-		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", x.Name, ErrBootstrapping)
+	if member.Witness && m.FormatVersion == 0 {
+		return nil, fmt.Errorf("node %s cannot join as a witness until all initial members have started: %w", member.Name, ErrBootstrapping)
 	}
-	if x.Witness && m.Level < CertifiedLevel {
-		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", x.Name, CertifiedLevel)
+	if member.Witness && m.FormatVersion < CertificatesVersion {
+		return nil, fmt.Errorf("node %s cannot join: a witness requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", member.Name, CertificatesVersion)
 	}
-	x.Leaving = false
-	x = m.stripUnsupported(x)
+	member.Leaving = false
+	member = m.stripUnsupported(member)
 	for _, other := range m.Members {
-		if other.Name != x.Name && other.Address == x.Address {
+		if other.Name != member.Name && other.Address == member.Address {
 			return nil, fmt.Errorf("node %s cannot join: %s already has the address %s; to replace that node, run quorumta init --join with --name %s",
-				x.Name, other.Name, x.Address, other.Name)
+				member.Name, other.Name, member.Address, other.Name)
 		}
 	}
-	old, has := m.Member(x.Name)
-	x.Cordoned = old.Cordoned // only an operator changes it
+	old, exists := m.Member(member.Name)
+	member.Cordoned = old.Cordoned // only an operator changes it
 	switch {
-	case has && old == x:
+	case exists && old == member:
 		return nil, nil
-	case has && old.Incarnation == x.Incarnation && old.Leaving:
-		return nil, fmt.Errorf("node %s cannot join while it is leaving the cluster; wait until it has left, then join with an empty data directory", x.Name)
-	case has && old.Witness != x.Witness:
-		return nil, fmt.Errorf("node %s cannot join: the existing member with this name is %s; remove it first with quorumta cluster remove, or choose another name", x.Name, old.kind())
-	case has && old.Incarnation == x.Incarnation:
-		return []Event{{Kind: Announced, Member: &x}}, nil
-	case has && alive(x.Name):
-		return nil, fmt.Errorf("node %s cannot join: a member with this name is alive; stop it first, or choose another name", x.Name)
+	case exists && old.Incarnation == member.Incarnation && old.Leaving:
+		return nil, fmt.Errorf("node %s cannot join while it is leaving the cluster; wait until it has left, then join with an empty data directory", member.Name)
+	case exists && old.Witness != member.Witness:
+		return nil, fmt.Errorf("node %s cannot join: the existing member with this name is %s; remove it first with quorumta cluster remove, or choose another name", member.Name, old.kind())
+	case exists && old.Incarnation == member.Incarnation:
+		return []Event{{Kind: Announced, Member: &member}}, nil
+	case exists && alive(member.Name):
+		return nil, fmt.Errorf("node %s cannot join: a member with this name is alive; stop it first, or choose another name", member.Name)
 	}
-	return []Event{{Kind: Joined, Member: &x}}, nil
+	return []Event{{Kind: Joined, Member: &member}}, nil
 }
 
 // Announce returns the event that updates a member's own details, such as its address, version or zone. It
 // returns none if they are unchanged.
-func (m Map) Announce(x Member) ([]Event, error) {
-	x = m.stripUnsupported(x)
-	old, has := m.Member(x.Name)
+func (m Map) Announce(member Member) ([]Event, error) {
+	member = m.stripUnsupported(member)
+	old, exists := m.Member(member.Name)
 	switch {
-	case !has || old.Incarnation != x.Incarnation:
-		return nil, fmt.Errorf("node %s is not a member of this cluster; it may have been removed or replaced", x.RaftID())
-	case !x.differs(old):
+	case !exists || old.Incarnation != member.Incarnation:
+		return nil, fmt.Errorf("node %s is not a member of this cluster; it may have been removed or replaced", member.RaftID())
+	case !member.differs(old):
 		return nil, nil
 	}
-	return []Event{{Kind: Announced, Member: &x}}, nil
+	return []Event{{Kind: Announced, Member: &member}}, nil
 }
 
 // differs reports whether m, a member's description of itself, has anything to update in its map entry old.
 func (m Member) differs(old Member) bool {
-	return m.Address != old.Address || m.Version != old.Version || m.Level != old.Level || m.Zone != old.Zone || m.Quiet != old.Quiet ||
+	return m.Address != old.Address || m.Version != old.Version || m.MaxFormatVersion != old.MaxFormatVersion || m.Zone != old.Zone || m.AcceptsNoMail != old.AcceptsNoMail ||
 		(old.Issued == 0 && m.Issued != 0) || m.hasRenewedCertificate(old)
 }
 
 // hasRenewedCertificate reports whether a member that joined with another incarnation's certificate now has
 // one for its own.
 func (m Member) hasRenewedCertificate(old Member) bool {
-	return m.Certified == old.Incarnation && old.Certified != old.Incarnation
+	return m.CertifiedIncarnation == old.Incarnation && old.CertifiedIncarnation != old.Incarnation
 }
 
 // NeedsAnnouncement reports whether x is a current member whose details differ from the map, so that it should announce
 // them.
 func (m Map) NeedsAnnouncement(x Member) bool {
-	old, has := m.Member(x.Name)
-	return m.Version != 0 && has && old.RaftID() == x.RaftID() && m.stripUnsupported(x).differs(old)
+	old, exists := m.Member(x.Name)
+	return m.Version != 0 && exists && old.RaftID() == x.RaftID() && m.stripUnsupported(x).differs(old)
 }
 
 // Remove returns the event that marks a member as leaving. Unless force is set, a majority of the remaining
 // members must be alive.
 func (m Map) Remove(name string, force bool, alive func(name string) bool) ([]Event, error) {
-	x, has := m.Member(name)
+	x, exists := m.Member(name)
 	switch {
-	case !has:
+	case !exists:
 		return nil, fmt.Errorf("cannot remove %s: no such member", name)
 	case x.Leaving:
 		return nil, nil
 	}
-	remain := 0
+	remaining := 0
 	live := 0
-	mail := 0
+	fullMemberCount := 0
 	for _, other := range m.Members {
 		if other.Name == name || other.Leaving {
 			continue
 		}
-		remain++
-		mail += len(fullMembers([]Member{other}))
+		remaining++
+		fullMemberCount += len(fullMembers([]Member{other}))
 		if alive(other.Name) {
 			live++
 		}
 	}
 	switch {
-	case remain == 0:
+	case remaining == 0:
 		return nil, fmt.Errorf("cannot remove %s: it is the last member", name)
-	case mail == 0:
+	case fullMemberCount == 0:
 		return nil, fmt.Errorf("cannot remove %s: it is the last full node, and witnesses cannot hold the queue; add another full node first", name)
-	case !force && 2*live <= remain:
-		return nil, fmt.Errorf("cannot remove %s: %d members would remain, but only %d of them are alive, which is not a majority; start the others first, or use --force", name, remain, live)
+	case !force && 2*live <= remaining:
+		return nil, fmt.Errorf("cannot remove %s: %d members would remain, but only %d of them are alive, which is not a majority; start the others first, or use --force", name, remaining, live)
 	}
 	return []Event{{Kind: Leaving, Name: name}}, nil
 }
@@ -155,12 +155,12 @@ func (m Map) RaiseReplicas(count int) ([]Event, error) {
 }
 
 // checkFormatVersion returns an error if the cluster has not reached the format version that an operation requires.
-func (m Map) checkFormatVersion(level int, operation string) error {
+func (m Map) checkFormatVersion(required int, operation string) error {
 	switch {
-	case m.Level == 0:
+	case m.FormatVersion == 0:
 		return fmt.Errorf("%s is not possible until all initial members have started: %w", operation, ErrBootstrapping)
-	case m.Level < level:
-		return fmt.Errorf("%s requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", operation, level)
+	case m.FormatVersion < required:
+		return fmt.Errorf("%s requires format version %d; check quorumta cluster upgrade status, and finish the upgrade", operation, required)
 	}
 	return nil
 }
@@ -169,7 +169,7 @@ func (m Map) checkFormatVersion(level int, operation string) error {
 // binaries cannot be members afterward.
 func (m Map) Upgrade() ([]Event, error) {
 	lowest := lowestFormatVersion(m.Members)
-	if lowest <= m.Level {
+	if lowest <= m.FormatVersion {
 		return nil, nil
 	}
 	return []Event{{Kind: Upgraded, Count: lowest}}, nil
@@ -179,7 +179,7 @@ func (m Map) Upgrade() ([]Event, error) {
 // entry at which their replica has stopped. Unless force is set, one must have stopped at this entry, because
 // skipping a valid entry loses mail.
 func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]uint64) ([]Event, error) {
-	if _, has := m.Shard(shard); !has || shard == 0 {
+	if _, exists := m.Shard(shard); !exists || shard == 0 {
 		return nil, fmt.Errorf("there is no shard %d; quorumta cluster status lists the shards", shard)
 	}
 	if m.Skipped(shard, index) {
@@ -201,8 +201,8 @@ func (m Map) Skip(shard ShardID, index uint64, force bool, stopped map[string]ui
 	return []Event{{Kind: Skipped, Shard: shard, Index: index}}, nil
 }
 
-// MakeToken returns the events that add a join token and remove expired ones. It is idempotent.
-func (m Map) MakeToken(secret []byte, now, expires time.Time) ([]Event, error) {
+// CreateToken returns the events that add a join token and remove expired ones. It is idempotent.
+func (m Map) CreateToken(secret []byte, now, expires time.Time) ([]Event, error) {
 	hash := hashOf(secret)
 	if slices.ContainsFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, hash) }) {
 		return nil, nil // a retry after a lost response
@@ -211,20 +211,20 @@ func (m Map) MakeToken(secret []byte, now, expires time.Time) ([]Event, error) {
 	if len(m.Tokens)-len(events) >= maxTokens {
 		return nil, fmt.Errorf("too many unused join tokens (%d): wait for some to expire", maxTokens)
 	}
-	return append(events, Event{Kind: TokenMade, Token: &Token{hash, expires}}), nil
+	return append(events, Event{Kind: TokenCreated, Token: &Token{hash, expires}}), nil
 }
 
 // Redeem returns the events that add a member, as Join does, and consume its join token.
-func (m Map) Redeem(secret []byte, now time.Time, x Member, alive func(name string) bool) ([]Event, error) {
+func (m Map) Redeem(secret []byte, now time.Time, member Member, alive func(name string) bool) ([]Event, error) {
 	i := m.findToken(secret, now)
 	if i < 0 {
 		return nil, ErrToken
 	}
-	joined, err := m.Join(x, alive)
+	joined, err := m.Join(member, alive)
 	if err != nil {
 		return nil, err
 	}
-	return append(joined, Event{Kind: TokenGone, Token: &m.Tokens[i]}), nil
+	return append(joined, Event{Kind: TokenRemoved, Token: &m.Tokens[i]}), nil
 }
 
 // HasToken reports whether secret is that of a join token that has not expired.
@@ -236,11 +236,11 @@ func (m Map) findToken(secret []byte, now time.Time) int {
 	return slices.IndexFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, hash) && now.Before(t.Expires) })
 }
 
-// expiredTokenEvents returns a TokenGone event for each expired join token.
+// expiredTokenEvents returns a TokenRemoved event for each expired join token.
 func (m Map) expiredTokenEvents(now time.Time) (events []Event) {
 	for i := range m.Tokens {
 		if !now.Before(m.Tokens[i].Expires) {
-			events = append(events, Event{Kind: TokenGone, Token: &m.Tokens[i]})
+			events = append(events, Event{Kind: TokenRemoved, Token: &m.Tokens[i]})
 		}
 	}
 	return events

@@ -10,7 +10,7 @@ import (
 )
 
 func member(name, incarnation string, level int) control.Member {
-	return control.Member{Name: name, Incarnation: incarnation, Address: name + ":1", Level: level}
+	return control.Member{Name: name, Incarnation: incarnation, Address: name + ":1", MaxFormatVersion: level}
 }
 
 // founded returns a bootstrapped map of three members.
@@ -83,7 +83,7 @@ func TestTokensAreUsedOnce(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	alive := func(string) bool { return true }
 	m := founded(t)
-	created, err := m.MakeToken([]byte("secret"), now, now.Add(time.Hour))
+	created, err := m.CreateToken([]byte("secret"), now, now.Add(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,8 +114,8 @@ func TestTokensAreUsedOnce(t *testing.T) {
 
 func TestUpgradeStopsAtLowestMemberVersion(t *testing.T) {
 	m := founded(t)
-	if events, _ := m.Upgrade(); m.Level != 1 || len(events) != 0 {
-		t.Errorf("with n3 at version 1: Level = %d and Upgrade() = %+v, want 1 and no events", m.Level, events)
+	if events, _ := m.Upgrade(); m.FormatVersion != 1 || len(events) != 0 {
+		t.Errorf("with n3 at version 1: Level = %d and Upgrade() = %+v, want 1 and no events", m.FormatVersion, events)
 	}
 	x := member("n3", "c", 2)
 	events, err := m.Announce(x)
@@ -161,18 +161,18 @@ func TestSkipRequiresStoppedReplicaOrForce(t *testing.T) {
 // A change written by a newer version must stop an older one instead of being partly applied.
 func TestUnknownChangesAreNotApplied(t *testing.T) {
 	m := founded(t)
-	if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{{Kind: "renamed"}}}); !errors.Is(err, control.ErrUnknown) {
+	if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{{Kind: "renamed"}}}); !errors.Is(err, control.ErrUnknownChange) {
 		t.Errorf("Apply() of an unknown kind = %v, want ErrUnknown", err)
 	}
 	for _, entry := range []string{`{"base":1,"events":[{"kind":"left","name":"n1","why":"x"}]}`, "", "\x00", "[]"} {
-		if _, err := control.DecodeChange([]byte(entry)); !errors.Is(err, control.ErrUnknown) {
+		if _, err := control.DecodeChange([]byte(entry)); !errors.Is(err, control.ErrUnknownChange) {
 			t.Errorf("DecodeChange(%q) = %v, want ErrUnknown", entry, err)
 		}
 	}
 	for _, e := range []control.Event{
-		{Kind: control.Left, Name: "n9"}, {Kind: control.Opened, Shard: 2, Replicas: []string{"n1/a"}},
+		{Kind: control.Left, Name: "n9"}, {Kind: control.ShardOpened, Shard: 2, Replicas: []string{"n1/a"}},
 		{Kind: control.Assigned, Shard: 9, Replicas: []string{"n1/a"}}, {Kind: control.Assigned, Shard: 1},
-		{Kind: control.Closed, Shard: 0}, {Kind: control.TokenGone, Token: &control.Token{}}, {Kind: control.Joined}, {Kind: control.Bootstrapped},
+		{Kind: control.ShardClosed, Shard: 0}, {Kind: control.TokenRemoved, Token: &control.Token{}}, {Kind: control.Joined}, {Kind: control.Bootstrapped},
 	} {
 		if _, err := m.Apply(9, control.Change{Base: m.Version, Events: []control.Event{e}}); err == nil {
 			t.Errorf("Apply(%+v) succeeded, want an error", e)

@@ -17,30 +17,30 @@ type Kind string
 
 // The kinds, and the fields of Event that each one uses.
 const (
-	Bootstrapped  Kind = "founded"    // Map: the initial map
-	Joined        Kind = "joined"     // Member: a new member or a new incarnation
-	Announced     Kind = "announced"  // Member: its updated details
-	Leaving       Kind = "leaving"    // Name
-	Left          Kind = "left"       // Name
-	Opened        Kind = "opened"     // Shard, Replicas: a new shard
-	Assigned      Kind = "assigned"   // Shard, Replicas
-	Retired       Kind = "retired"    // Shard: accepts no new mail
-	Revived       Kind = "revived"    // Shard: accepts new mail again
-	Sealed        Kind = "sealed"     // Shard: accepts no more proposals
-	Unsealed      Kind = "unsealed"   // Shard: the seal is lifted
-	Closed        Kind = "closed"     // Shard: is deleted
-	ShardCountSet Kind = "counted"    // Count: how many shards accept new mail
-	TokenMade     Kind = "token_made" // Token
-	TokenGone     Kind = "token_gone" // Token: used or expired
-	Upgraded      Kind = "upgraded"   // Count: the format version
-	Skipped       Kind = "skipped"    // Shard, Index
-	Granted       Kind = "granted"    // Access (format version 7)
-	Revoked       Kind = "revoked"    // Access; without a hash, init's admin certificates issued before Given (format version 7)
-	Trusted       Kind = "trusted"    // Authorities: the new set (format version 7)
-	ItemStored    Kind = "kept"       // Item, Content (format version 7)
-	Dropped       Kind = "dropped"    // Item: its number (format version 7)
+	Bootstrapped   Kind = "founded"    // Map: the initial map
+	Joined         Kind = "joined"     // Member: a new member or a new incarnation
+	Announced      Kind = "announced"  // Member: its updated details
+	Leaving        Kind = "leaving"    // Name
+	Left           Kind = "left"       // Name
+	ShardOpened    Kind = "opened"     // Shard, Replicas: a new shard
+	Assigned       Kind = "assigned"   // Shard, Replicas
+	Retired        Kind = "retired"    // Shard: accepts no new mail
+	Revived        Kind = "revived"    // Shard: accepts new mail again
+	Sealed         Kind = "sealed"     // Shard: accepts no more proposals
+	Unsealed       Kind = "unsealed"   // Shard: the seal is lifted
+	ShardClosed    Kind = "closed"     // Shard: is deleted
+	ShardCountSet  Kind = "counted"    // Count: how many shards accept new mail
+	TokenCreated   Kind = "token_made" // Token
+	TokenRemoved   Kind = "token_gone" // Token: used or expired
+	Upgraded       Kind = "upgraded"   // Count: the format version
+	Skipped        Kind = "skipped"    // Shard, Index
+	Granted        Kind = "granted"    // Access (format version 7)
+	Revoked        Kind = "revoked"    // Access; without a hash, init's admin certificates issued before GrantedAt (format version 7)
+	AuthoritiesSet Kind = "trusted"    // Authorities: the new set (format version 7)
+	ItemStored     Kind = "kept"       // Item, Content (format version 7)
+	ItemDropped    Kind = "dropped"    // Item: its number (format version 7)
 
-	Keyed       Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11); RetiredKeys: additions (format version 12)
+	KeysChanged Kind = "keyed"       // ActiveKey, Keys: their new values (format version 11); RetiredKeys: additions (format version 12)
 	Reencrypted Kind = "reencrypted" // Item: its number, new key and Private; Content (format version 11)
 
 	Cordoned       Kind = "cordoned"        // Name (format version 12)
@@ -80,10 +80,10 @@ type Change struct {
 }
 
 var (
-	// ErrStale means that the map has changed since the decision, which must be made again.
-	ErrStale = errors.New("another operation changed the cluster map (membership and shard placement) at the same time; try again")
-	// ErrUnknown means that a newer version wrote the change. The replica must stop.
-	ErrUnknown = errors.New("the cluster's membership or settings were changed in a way that this version does not support; upgrade quorumta on this node")
+	// ErrStaleMap means that the map has changed since the decision, which must be made again.
+	ErrStaleMap = errors.New("another operation changed the cluster map (membership and shard placement) at the same time; try again")
+	// ErrUnknownChange means that a newer version wrote the change. The replica must stop.
+	ErrUnknownChange = errors.New("the cluster's membership or settings were changed in a way that this version does not support; upgrade quorumta on this node")
 	// errInconsistent means that an event is invalid for the map on which it claims to be based.
 	errInconsistent = errors.New("the requested change conflicts with the current cluster map (membership and shard placement)")
 )
@@ -91,22 +91,22 @@ var (
 // Encode returns the change as a log entry.
 func (c Change) Encode() ([]byte, error) { return json.Marshal(c) }
 
-// DecodeChange parses a log entry. Any error wraps ErrUnknown.
+// DecodeChange parses a log entry. Any error wraps ErrUnknownChange.
 func DecodeChange(entry []byte) (c Change, err error) {
 	d := json.NewDecoder(bytes.NewReader(entry))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&c); err != nil {
-		return c, fmt.Errorf("%w (%w)", ErrUnknown, err)
+		return c, fmt.Errorf("%w (%w)", ErrUnknownChange, err)
 	}
 	return c, nil
 }
 
 // Apply returns the map after the change at the given index of the control group's log. On error it returns
-// the map unchanged. After ErrUnknown the caller must stop; any other error, such as ErrStale, only rejects
+// the map unchanged. After ErrUnknownChange the caller must stop; any other error, such as ErrStaleMap, only rejects
 // the change.
 func (m Map) Apply(index uint64, c Change) (Map, error) {
 	if c.Base != m.Version {
-		return m, ErrStale
+		return m, ErrStaleMap
 	}
 	next := m.clone()
 	for _, e := range c.Events {
@@ -132,28 +132,28 @@ func (m *Map) applyEvent(e Event, index uint64) error {
 		return nil
 	case Joined, Announced, Leaving, Left, Cordoned, Uncordoned:
 		return m.applyMember(e)
-	case Opened:
-		return m.applyOpened(e)
-	case Assigned, Retired, Revived, Sealed, Unsealed, Closed, Skipped:
+	case ShardOpened:
+		return m.applyShardOpened(e)
+	case Assigned, Retired, Revived, Sealed, Unsealed, ShardClosed, Skipped:
 		return m.applyShard(e, index)
 	case ShardCountSet:
 		m.WantShards = e.Count
 	case ReplicasRaised:
 		m.Replication = e.Count
 	case Upgraded:
-		m.Level = max(m.Level, e.Count)
-	case TokenMade, TokenGone:
+		m.FormatVersion = max(m.FormatVersion, e.Count)
+	case TokenCreated, TokenRemoved:
 		return m.applyToken(e)
 	case Granted, Revoked:
 		return m.applyAccess(e)
-	case Trusted:
+	case AuthoritiesSet:
 		m.Authorities = e.Authorities
-	case ItemStored, Dropped, Reencrypted:
+	case ItemStored, ItemDropped, Reencrypted:
 		return m.applyItem(e, index)
-	case Keyed:
-		m.applyKeyed(e)
+	case KeysChanged:
+		m.applyKeysChanged(e)
 	default:
-		return fmt.Errorf("%w (type of change: %q)", ErrUnknown, e.Kind)
+		return fmt.Errorf("%w (type of change: %q)", ErrUnknownChange, e.Kind)
 	}
 	return nil
 }
@@ -164,23 +164,23 @@ func (m *Map) applyMember(e Event) error {
 	if e.Member != nil {
 		name = e.Member.Name
 	}
-	i, has := slices.BinarySearchFunc(m.Members, name, func(x Member, name string) int { return strings.Compare(x.Name, name) })
+	i, exists := slices.BinarySearchFunc(m.Members, name, func(x Member, name string) int { return strings.Compare(x.Name, name) })
 	switch {
-	case e.Kind == Joined && e.Member != nil && !has:
+	case e.Kind == Joined && e.Member != nil && !exists:
 		m.Members = slices.Insert(m.Members, i, *e.Member)
 	case e.Kind == Joined && e.Member != nil:
 		m.Members[i] = *e.Member
-	case !has:
+	case !exists:
 		return errInconsistent
 	case e.Kind == Announced && e.Member != nil:
 		x := &m.Members[i]
 		x.Address = e.Member.Address
 		x.Version = e.Member.Version
-		x.Level = e.Member.Level
+		x.MaxFormatVersion = e.Member.MaxFormatVersion
 		x.Zone = e.Member.Zone
-		x.Quiet = e.Member.Quiet
+		x.AcceptsNoMail = e.Member.AcceptsNoMail
 		if x.Issued == 0 || e.Member.hasRenewedCertificate(*x) {
-			x.Certified = e.Member.Certified
+			x.CertifiedIncarnation = e.Member.CertifiedIncarnation
 			x.Issued = e.Member.Issued
 		}
 	case e.Kind == Leaving:
@@ -195,13 +195,13 @@ func (m *Map) applyMember(e Event) error {
 	return nil
 }
 
-// applyOpened adds the shard that an Opened event creates.
-func (m *Map) applyOpened(e Event) error {
-	if e.Shard != m.Next || e.Shard > LastShard || len(e.Replicas) == 0 {
+// applyShardOpened adds the shard that an ShardOpened event creates.
+func (m *Map) applyShardOpened(e Event) error {
+	if e.Shard != m.NextShardID || e.Shard > LastShard || len(e.Replicas) == 0 {
 		return errInconsistent
 	}
-	m.Shards = append(m.Shards, Shard{ID: e.Shard, Replicas: e.Replicas, Founders: e.Replicas})
-	m.Next++
+	m.Shards = append(m.Shards, Shard{ID: e.Shard, Replicas: e.Replicas, InitialReplicas: e.Replicas})
+	m.NextShardID++
 	return nil
 }
 
@@ -221,12 +221,12 @@ func (m *Map) applyShard(e Event, index uint64) error {
 		s.Retiring = true
 	case Revived:
 		s.Retiring = false
-		s.Sealed = 0
+		s.SealedVersion = 0
 	case Sealed:
-		s.Sealed = index
+		s.SealedVersion = index
 	case Unsealed:
-		s.Sealed = 0
-	case Closed:
+		s.SealedVersion = 0
+	case ShardClosed:
 		m.Shards = slices.DeleteFunc(m.Shards, func(s Shard) bool { return s.ID == e.Shard })
 		m.Skips = slices.DeleteFunc(m.Skips, func(s Skip) bool { return s.Shard == e.Shard })
 	case Skipped:
@@ -237,16 +237,16 @@ func (m *Map) applyShard(e Event, index uint64) error {
 	return nil
 }
 
-// applyToken applies a TokenMade or TokenGone event.
+// applyToken applies a TokenCreated or TokenRemoved event.
 func (m *Map) applyToken(e Event) error {
 	if e.Token == nil {
 		return errInconsistent
 	}
 	i := slices.IndexFunc(m.Tokens, func(t Token) bool { return bytes.Equal(t.Hash, e.Token.Hash) })
 	switch {
-	case e.Kind == TokenMade && i < 0:
+	case e.Kind == TokenCreated && i < 0:
 		m.Tokens = append(m.Tokens, *e.Token)
-	case e.Kind == TokenGone && i >= 0:
+	case e.Kind == TokenRemoved && i >= 0:
 		m.Tokens = slices.Delete(m.Tokens, i, i+1)
 	default:
 		return errInconsistent

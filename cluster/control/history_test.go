@@ -63,7 +63,7 @@ func (h *history) found(count int) {
 
 func (h *history) newcomer(name string) control.Member {
 	h.generated++
-	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", Level: control.CertifiedLevel}
+	return control.Member{Name: name, Incarnation: fmt.Sprint("i", h.generated), Address: name + ":1", MaxFormatVersion: control.CertificatesVersion}
 }
 
 func (h *history) boot(x control.Member) {
@@ -115,7 +115,7 @@ func (h *history) happen() {
 	default:
 		for id := range h.config {
 			s, ok := h.m.Shard(id)
-			h.full[id] = ok && (s.Sealed == 0 || h.ended[id] != s.Sealed) && h.rand.IntN(3) == 0
+			h.full[id] = ok && (s.SealedVersion == 0 || h.ended[id] != s.SealedVersion) && h.rand.IntN(3) == 0
 		}
 	}
 }
@@ -134,22 +134,22 @@ func (h *history) quorate(id control.ShardID) bool {
 
 func (h *history) facts() control.ObservedState {
 	f := control.ObservedState{
-		Alive:  h.alive,
-		Serves: func(string) bool { return !h.stable && h.rand.IntN(2) == 0 },
-		Groups: map[control.ShardID]control.Report{},
+		Alive:       h.alive,
+		AcceptsMail: func(string) bool { return !h.stable && h.rand.IntN(2) == 0 },
+		Groups:      map[control.ShardID]control.Report{},
 	}
 	for id, servers := range h.config {
 		if h.quorate(id) && h.rand.IntN(8) > 0 {
-			r := control.Report{Voters: voters(servers), Settled: h.rand.IntN(8) > 0, Empty: !h.full[id], Seen: h.m.Version}
+			r := control.Report{Voters: voters(servers), Settled: h.rand.IntN(8) > 0, Empty: !h.full[id], MapVersion: h.m.Version}
 			if s, _ := h.m.Shard(id); !h.full[id] && h.allSealed(s, servers) && h.rand.IntN(3) == 0 {
-				h.ended[id] = s.Sealed
+				h.ended[id] = s.SealedVersion
 			}
 			if !h.full[id] {
-				r.Ended = h.ended[id]
+				r.SealedVersion = h.ended[id]
 			}
 			for _, s := range servers {
 				if !s.Voter {
-					r.Others = append(r.Others, s.ID)
+					r.Nonvoters = append(r.Nonvoters, s.ID)
 				}
 			}
 			f.Groups[id] = r
@@ -164,10 +164,10 @@ func (h *history) allSealed(s control.Shard, servers []controller.ConfigServer) 
 		!slices.ContainsFunc(servers, func(x controller.ConfigServer) bool { return !h.live(x.ID) })
 }
 
-// decide applies the events that control.Next returns.
+// decide applies the events that control.NextEvents returns.
 func (h *history) decide() {
 	if len(h.m.Members) > 0 {
-		h.apply(control.Next(h.m, h.facts()))
+		h.apply(control.NextEvents(h.m, h.facts()))
 	}
 }
 
@@ -186,7 +186,7 @@ func (h *history) apply(events []control.Event) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	if _, err := h.m.Apply(h.index, control.Change{Base: h.m.Version + 1, Events: events}); !errors.Is(err, control.ErrStale) {
+	if _, err := h.m.Apply(h.index, control.Change{Base: h.m.Version + 1, Events: events}); !errors.Is(err, control.ErrStaleMap) {
 		h.t.Fatalf("Apply() with the wrong base = %v, want ErrStale", err)
 	}
 	before := h.m
@@ -218,7 +218,7 @@ func (h *history) check(before control.Map, s control.Shard) {
 			h.t.Fatalf("shard ID %d was reused", s.ID)
 		}
 		h.used[s.ID] = true
-		for _, id := range s.Founders {
+		for _, id := range s.InitialReplicas {
 			h.config[s.ID] = append(h.config[s.ID], controller.ConfigServer{ID: id, Voter: true})
 		}
 		return

@@ -59,8 +59,8 @@ func (x Item) Decrypt(ring *encryption.Ring, stored []byte) ([]byte, error) {
 // ErrVersionConflict means that another version of the item was stored concurrently.
 var ErrVersionConflict = errors.New("another operation stored a new version of this configuration, certificate or token at the same time")
 
-// Newest returns the newest item with the name. Its Number is 0 if there is none.
-func (m Map) Newest(name string) (newest Item) {
+// NewestItem returns the newest item with the name. Its Number is 0 if there is none.
+func (m Map) NewestItem(name string) (newest Item) {
 	for _, x := range m.Items {
 		if x.Name == name {
 			newest = x
@@ -75,46 +75,46 @@ func (m Map) CheckItemsSupported() error { return m.requireCertifiedVersion() }
 // StoreItem returns the events that store a new version of an item and drop old ones, so that no more than retain
 // remain. It returns ErrVersionConflict unless before is the number of the newest version. If x.Key is set, x and
 // content are the results of Encrypt.
-func (m Map) StoreItem(x Item, content []byte, before uint64, retain int, now time.Time) ([]Event, error) {
-	newest := m.Newest(x.Name)
+func (m Map) StoreItem(item Item, content []byte, currentNumber uint64, retain int, now time.Time) ([]Event, error) {
+	newest := m.NewestItem(item.Name)
 	hash := hashOf(content)
 	size := len(content)
-	if x.Key != 0 {
-		hash = x.Hash
+	if item.Key != 0 {
+		hash = item.Hash
 		size -= encryptionAllowance
 	}
 	switch {
 	case m.requireCertifiedVersion() != nil:
 		return nil, m.requireCertifiedVersion()
-	case x.Name == "" || retain < 1:
+	case item.Name == "" || retain < 1:
 		return nil, errors.New("internal error: cannot store a configuration, certificate or token: its name or retention count is missing")
 	case size > MaxItemBytes:
-		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", x.Name, len(content), MaxItemBytes)
-	case newest.Number != before && !newest.Unreadable() && bytes.Equal(newest.Hash, hash) && newest.By == x.By:
+		return nil, fmt.Errorf("%s is %d bytes long, but the cluster can store at most %d", item.Name, len(content), MaxItemBytes)
+	case newest.Number != currentNumber && !newest.IsMetadataEncrypted() && bytes.Equal(newest.Hash, hash) && newest.By == item.By:
 		return nil, nil // a retry after a lost response
-	case newest.Number != before:
-		return nil, fmt.Errorf("%s: %w", x.Name, ErrVersionConflict)
+	case newest.Number != currentNumber:
+		return nil, fmt.Errorf("%s: %w", item.Name, ErrVersionConflict)
 	}
-	x.Number = 0
-	x.Hash = hash
-	if x.At == 0 {
-		x.At = now.Unix()
+	item.Number = 0
+	item.Hash = hash
+	if item.At == 0 {
+		item.At = now.Unix()
 	}
 	var events []Event
-	has := 0
+	versionCount := 0
 	for i := len(m.Items) - 1; i >= 0; i-- {
-		if m.Items[i].Name != x.Name {
+		if m.Items[i].Name != item.Name {
 			continue
 		}
-		has++
-		if has >= retain {
-			events = append(events, Event{Kind: Dropped, Item: &Item{Name: x.Name, Number: m.Items[i].Number}})
+		versionCount++
+		if versionCount >= retain {
+			events = append(events, Event{Kind: ItemDropped, Item: &Item{Name: item.Name, Number: m.Items[i].Number}})
 		}
 	}
-	return append(events, Event{Kind: ItemStored, Item: &x, Content: content}), nil
+	return append(events, Event{Kind: ItemStored, Item: &item, Content: content}), nil
 }
 
-// applyItem applies an ItemStored, Dropped or Reencrypted event. A new item gets index as its number.
+// applyItem applies an ItemStored, ItemDropped or Reencrypted event. A new item gets index as its number.
 func (m *Map) applyItem(e Event, index uint64) error {
 	if e.Item == nil {
 		return errInconsistent
@@ -125,7 +125,7 @@ func (m *Map) applyItem(e Event, index uint64) error {
 	case e.Kind == ItemStored && x.Number == 0:
 		x.Number = index
 		m.Items = append(m.Items, x)
-	case e.Kind == Dropped && i >= 0:
+	case e.Kind == ItemDropped && i >= 0:
 		m.Items = slices.Delete(m.Items, i, i+1)
 	case e.Kind == Reencrypted && i >= 0:
 		m.Items[i].Key = x.Key

@@ -23,8 +23,8 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 	if err := keep(0, "a", "anna"); err != nil {
 		t.Fatal(err)
 	}
-	first := m.Newest("configuration")
-	if first.Number == 0 || first.By != "anna" || first.At != now.Unix() || m.Newest("other").Number != 0 {
+	first := m.NewestItem("configuration")
+	if first.Number == 0 || first.By != "anna" || first.At != now.Unix() || m.NewestItem("other").Number != 0 {
 		t.Errorf("Newest() = %+v, want a numbered item by anna with the current time", first)
 	}
 	if err := keep(0, "b", "bob"); !errors.Is(err, control.ErrVersionConflict) {
@@ -33,10 +33,10 @@ func TestItemsAreVersionedAndRetained(t *testing.T) {
 	if err := errors.Join(keep(first.Number, "b", "bob"), keep(first.Number, "b", "bob")); err != nil || len(m.Items) != 2 {
 		t.Errorf("repeated StoreItem() = %v with items %+v, want nil and two items", err, m.Items)
 	}
-	if err := keep(m.Newest("configuration").Number, "c", "anna"); err != nil || len(m.Items) != 2 || m.Items[0].By != "bob" {
+	if err := keep(m.NewestItem("configuration").Number, "c", "anna"); err != nil || len(m.Items) != 2 || m.Items[0].By != "bob" {
 		t.Errorf("third StoreItem() = %v with items %+v, want the newest two", err, m.Items)
 	}
-	if err := keep(m.Newest("configuration").Number, strings.Repeat("x", control.MaxItemBytes+1), "anna"); err == nil {
+	if err := keep(m.NewestItem("configuration").Number, strings.Repeat("x", control.MaxItemBytes+1), "anna"); err == nil {
 		t.Error("StoreItem() of oversized content succeeded, want an error")
 	}
 	if _, err := threeMemberMap(t, 6).StoreItem(control.Item{Name: "x"}, nil, 0, 1, now); err == nil || !strings.Contains(err.Error(), "upgrade finish") {

@@ -8,8 +8,8 @@ import (
 	"quorumta/internal/encryption"
 )
 
-// EncryptionLevel is the first format version in which the map records encryption keys.
-const EncryptionLevel = 11
+// EncryptionVersion is the first format version in which the map records encryption keys.
+const EncryptionVersion = 11
 
 // PlaceholderIncarnation is the incarnation of an initial member that the others did not wait for.
 const PlaceholderIncarnation = "absent"
@@ -35,8 +35,8 @@ type Key struct {
 
 // KeyReports is what the live members report about encryption keys.
 type KeyReports struct {
-	// Held lists the keys of each live full member, oldest first. A member without keys has an empty entry.
-	Held map[string][]encryption.KeyID
+	// ByMember lists the keys of each live full member, oldest first. A member without keys has an empty entry.
+	ByMember map[string][]encryption.KeyID
 	// Stored lists the keys that the shards' leaders find in their states, and Writing those with which some
 	// member may still encrypt. ShardsKnown is set if both are complete.
 	Stored, Writing []encryption.KeyID
@@ -77,25 +77,25 @@ func (m Map) WithKeys(ids []encryption.KeyID) Map {
 
 // NextKey returns the key that should become active, given the keys of the live full members. It returns 0 if no
 // member has a newer key than the active one, and an error if one has but the key cannot be used yet.
-func (m Map) NextKey(held map[string][]encryption.KeyID) (encryption.KeyID, error) {
-	next := m.candidateKey(held)
+func (m Map) NextKey(keysByMember map[string][]encryption.KeyID) (encryption.KeyID, error) {
+	next := m.candidateKey(keysByMember)
 	if next == 0 {
 		return 0, nil
 	}
-	if m.Level < EncryptionLevel {
-		return next, fmt.Errorf("encryption needs format version %d; check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", EncryptionLevel)
+	if m.FormatVersion < EncryptionVersion {
+		return next, fmt.Errorf("encryption needs format version %d; check quorumta cluster upgrade status, then run quorumta cluster upgrade finish", EncryptionVersion)
 	}
-	return next, m.checkActivation(next, held, m.PreferredKey)
+	return next, m.checkActivation(next, keysByMember, m.PreferredKey)
 }
 
 // checkActivation returns an error unless every full member has the needed keys and prefers next. prefer chooses
 // among a member's keys, of which there is at least one.
-func (m Map) checkActivation(next encryption.KeyID, held map[string][]encryption.KeyID, prefer func([]encryption.KeyID) encryption.KeyID) error {
+func (m Map) checkActivation(next encryption.KeyID, keysByMember map[string][]encryption.KeyID, prefer func([]encryption.KeyID) encryption.KeyID) error {
 	var obstacles []string
 	for _, x := range fullMembers(m.Members) {
-		ids, alive := held[x.Name]
+		ids, alive := keysByMember[x.Name]
 		// A node whose only key is a wrong one must not be able to replace the right one.
-		lacks := slices.IndexFunc(m.Keys, func(k Key) bool { return k.State == KeyNeeded && !slices.Contains(ids, k.ID) })
+		missingIndex := slices.IndexFunc(m.Keys, func(k Key) bool { return k.State == KeyNeeded && !slices.Contains(ids, k.ID) })
 		if !alive && (x.Leaving || x.Incarnation == PlaceholderIncarnation) {
 			continue
 		}
@@ -106,8 +106,8 @@ func (m Map) checkActivation(next encryption.KeyID, held map[string][]encryption
 			obstacles = append(obstacles, x.Name+" lacks it")
 		case prefer(ids) != next:
 			obstacles = append(obstacles, x.Name+" lists another key last")
-		case lacks >= 0:
-			obstacles = append(obstacles, fmt.Sprintf("%s lacks the earlier key %s", x.Name, m.Keys[lacks].ID))
+		case missingIndex >= 0:
+			obstacles = append(obstacles, fmt.Sprintf("%s lacks the earlier key %s", x.Name, m.Keys[missingIndex].ID))
 		}
 	}
 	if len(obstacles) > 0 {
@@ -117,9 +117,9 @@ func (m Map) checkActivation(next encryption.KeyID, held map[string][]encryption
 }
 
 // candidateKey returns the first key that a member prefers and that is not the active one, or 0.
-func (m Map) candidateKey(held map[string][]encryption.KeyID) encryption.KeyID {
+func (m Map) candidateKey(keysByMember map[string][]encryption.KeyID) encryption.KeyID {
 	for _, x := range m.Members {
-		if id := m.PreferredKey(held[x.Name]); id != 0 && id != m.ActiveKey {
+		if id := m.PreferredKey(keysByMember[x.Name]); id != 0 && id != m.ActiveKey {
 			return id
 		}
 	}
@@ -128,15 +128,15 @@ func (m Map) candidateKey(held map[string][]encryption.KeyID) encryption.KeyID {
 
 // NextKeys returns the event that activates a new key and updates the states of the others, or none if nothing
 // changes.
-func (m Map) NextKeys(f KeyReports) []Event {
+func (m Map) NextKeys(reports KeyReports) []Event {
 	active := m.ActiveKey
-	if next, err := m.NextKey(f.Held); next != 0 && err == nil {
+	if next, err := m.NextKey(reports.ByMember); next != 0 && err == nil {
 		active = next
 	}
 	if active == 0 {
 		return nil
 	}
-	stored := slices.Clone(f.Stored)
+	stored := slices.Clone(reports.Stored)
 	for _, x := range m.Items {
 		stored = append(stored, x.Key)
 	}
@@ -145,13 +145,13 @@ func (m Map) NextKeys(f KeyReports) []Event {
 	for _, k := range m.Keys {
 		inUse := k.ID == m.ActiveKey || slices.Contains(stored, k.ID)
 		switch {
-		case inUse && k.State == KeyLogged, inUse && m.allHave(k.ID, f.Held):
+		case inUse && k.State == KeyLogged, inUse && m.allHave(k.ID, reports.ByMember):
 			k.State = KeyNeeded
-		case inUse || !f.ShardsKnown || slices.Contains(f.Writing, k.ID): // the key may still be in use, so it keeps its state
+		case inUse || !reports.ShardsKnown || slices.Contains(reports.Writing, k.ID): // the key may still be in use, so it keeps its state
 		case k.State == KeyNeeded:
 			k.State = KeyLogged
-		case f.MembersKnown && !slices.Contains(f.Logged, k.ID):
-			if m.Level >= retiredKeysLevel {
+		case reports.MembersKnown && !slices.Contains(reports.Logged, k.ID):
+			if m.FormatVersion >= retiredKeysVersion {
 				retired = append(retired, k.ID)
 			}
 			continue
@@ -164,7 +164,7 @@ func (m Map) NextKeys(f KeyReports) []Event {
 		}
 		// After a rollback of disks, a shard can use a key whose activation the map has lost. Listing it before
 		// it is active again would make it a former key, and so undo the rotation.
-		if id != active && m.majorityPrefers(id, f.Held) {
+		if id != active && m.majorityPrefers(id, reports.ByMember) {
 			continue
 		}
 		keys = append(keys, Key{id, KeyNeeded})
@@ -172,15 +172,15 @@ func (m Map) NextKeys(f KeyReports) []Event {
 	if active == m.ActiveKey && slices.Equal(keys, m.Keys) {
 		return nil
 	}
-	return []Event{{Kind: Keyed, ActiveKey: active, Keys: keys, RetiredKeys: retired}}
+	return []Event{{Kind: KeysChanged, ActiveKey: active, Keys: keys, RetiredKeys: retired}}
 }
 
 // majorityPrefers reports whether most full members want the key for new data.
-func (m Map) majorityPrefers(id encryption.KeyID, held map[string][]encryption.KeyID) bool {
+func (m Map) majorityPrefers(id encryption.KeyID, keysByMember map[string][]encryption.KeyID) bool {
 	members := fullMembers(m.Members)
 	count := 0
 	for _, x := range members {
-		if m.PreferredKey(held[x.Name]) == id {
+		if m.PreferredKey(keysByMember[x.Name]) == id {
 			count++
 		}
 	}
@@ -188,8 +188,8 @@ func (m Map) majorityPrefers(id encryption.KeyID, held map[string][]encryption.K
 }
 
 // allHave reports whether every full member is known to have the key, as when an abandoned one has been found.
-func (m Map) allHave(id encryption.KeyID, held map[string][]encryption.KeyID) bool {
-	return !slices.ContainsFunc(fullMembers(m.Members), func(x Member) bool { return !slices.Contains(held[x.Name], id) })
+func (m Map) allHave(id encryption.KeyID, keysByMember map[string][]encryption.KeyID) bool {
+	return !slices.ContainsFunc(fullMembers(m.Members), func(x Member) bool { return !slices.Contains(keysByMember[x.Name], id) })
 }
 
 // Abandoned reports whether an administrator has declared the key lost.
@@ -199,7 +199,7 @@ func (m Map) Abandoned(id encryption.KeyID) bool {
 
 // AbandonKey returns the events that declare a key lost and drop the items that it encrypts. Every full member
 // must be known to lack the key. It is idempotent.
-func (m Map) AbandonKey(id encryption.KeyID, held map[string][]encryption.KeyID) ([]Event, error) {
+func (m Map) AbandonKey(id encryption.KeyID, keysByMember map[string][]encryption.KeyID) ([]Event, error) {
 	i := slices.IndexFunc(m.Keys, func(k Key) bool { return k.ID == id })
 	if i < 0 {
 		return nil, fmt.Errorf("the cluster does not use key %s; quorumta cluster status lists its keys", id)
@@ -208,7 +208,7 @@ func (m Map) AbandonKey(id encryption.KeyID, held map[string][]encryption.KeyID)
 		return nil, nil
 	}
 	for _, x := range fullMembers(m.Members) {
-		switch ids, alive := held[x.Name]; {
+		switch ids, alive := keysByMember[x.Name]; {
 		case slices.Contains(ids, id):
 			return nil, fmt.Errorf("key %s is not lost: %s has it; copy it to the other full nodes", id, x.Name)
 		case !alive && !x.Leaving:
@@ -217,22 +217,22 @@ func (m Map) AbandonKey(id encryption.KeyID, held map[string][]encryption.KeyID)
 	}
 	keys := slices.Clone(m.Keys)
 	keys[i].State = KeyAbandoned
-	events := []Event{{Kind: Keyed, ActiveKey: m.ActiveKey, Keys: keys}}
+	events := []Event{{Kind: KeysChanged, ActiveKey: m.ActiveKey, Keys: keys}}
 	for _, x := range m.Items {
 		if x.Key == id {
-			events = append(events, Event{Kind: Dropped, Item: &Item{Name: x.Name, Number: x.Number}})
+			events = append(events, Event{Kind: ItemDropped, Item: &Item{Name: x.Name, Number: x.Number}})
 		}
 	}
 	return events, nil
 }
 
 // CheckKeysRemain returns an error if the named member has a needed key that no other live, staying member has.
-func (m Map) CheckKeysRemain(name string, held map[string][]encryption.KeyID) error {
+func (m Map) CheckKeysRemain(name string, keysByMember map[string][]encryption.KeyID) error {
 	for _, id := range m.NeededKeys() {
 		remains := slices.ContainsFunc(m.Members, func(x Member) bool {
-			return x.Name != name && !x.Leaving && slices.Contains(held[x.Name], id)
+			return x.Name != name && !x.Leaving && slices.Contains(keysByMember[x.Name], id)
 		})
-		if !remains && slices.Contains(held[name], id) {
+		if !remains && slices.Contains(keysByMember[name], id) {
 			return fmt.Errorf("cannot remove %s: no other running node has encryption key %s; give them the key first, or use --force", name, id)
 		}
 	}

@@ -14,16 +14,16 @@ type keyIDs = []encryption.KeyID
 
 // holding returns the facts of a quiet cluster whose members n1, n2 and so on have the given keys.
 func holding(keys ...keyIDs) control.KeyReports {
-	f := control.KeyReports{Held: map[string]keyIDs{}, ShardsKnown: true, MembersKnown: true}
+	f := control.KeyReports{ByMember: map[string]keyIDs{}, ShardsKnown: true, MembersKnown: true}
 	for i, ids := range keys {
-		f.Held["n"+string(rune('1'+i))] = ids
+		f.ByMember["n"+string(rune('1'+i))] = ids
 	}
 	return f
 }
 
 // PROTOCOL 67.
 func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
-	off := threeMemberMap(t, control.EncryptionLevel)
+	off := threeMemberMap(t, control.EncryptionVersion)
 	one, two := keyIDs{1}, keyIDs{1, 2}
 	on := applyDecision(t, off, off.NextKeys(holding(one, one, one)), nil)
 	for name, c := range map[string]struct {
@@ -36,14 +36,14 @@ func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
 		"one lacks it":         {off, holding(one, nil, one), 0, "n2 lacks it"},
 		"one has a wrong key":  {off, holding(one, one, keyIDs{9}), 0, "n3 lacks it"},
 		"one is down":          {off, holding(one, one), 0, "n3 is down"},
-		"an old format":        {threeMemberMap(t, control.EncryptionLevel-1), holding(one, one, one), 0, "upgrade finish"},
+		"an old format":        {threeMemberMap(t, control.EncryptionVersion-1), holding(one, one, one), 0, "upgrade finish"},
 		"a rotation":           {on, holding(two, two, two), 2, ""},
 		"half a rotation":      {on, holding(two, two, one), 1, "n3 lacks it"},
 		"another order":        {on, holding(two, two, keyIDs{2, 1}), 1, "n3 lists another key last"},
 		"all have a wrong key": {on, holding(keyIDs{9}, keyIDs{9}, keyIDs{9}), 1, "lacks the earlier key"},
 		"nobody has a key":     {on, holding(nil, nil, nil), 1, ""},
 	} {
-		_, err := c.m.NextKey(c.facts.Held)
+		_, err := c.m.NextKey(c.facts.ByMember)
 		got := applyDecision(t, c.m, c.m.NextKeys(c.facts), nil).ActiveKey
 		if got != c.want || (err == nil) != (c.obstacle == "") || err != nil && !strings.Contains(err.Error(), c.obstacle) {
 			t.Errorf("%s: the active key is %d (%v), want %d (%s)", name, got, err, c.want, c.obstacle)
@@ -53,7 +53,7 @@ func TestKeyBecomesActiveOnlyOnAllFullNodes(t *testing.T) {
 
 func TestKeyIsRetiredOnlyWhenNothingUsesIt(t *testing.T) {
 	both := keyIDs{1, 2}
-	start := threeMemberMap(t, control.EncryptionLevel).WithKeys(keyIDs{2, 1})
+	start := threeMemberMap(t, control.EncryptionVersion).WithKeys(keyIDs{2, 1})
 	for name, c := range map[string]struct {
 		edit func(*control.Map, *control.KeyReports)
 		want control.KeyState
@@ -84,22 +84,22 @@ func TestKeyIsRetiredOnlyWhenNothingUsesIt(t *testing.T) {
 }
 
 func TestOnlyALostKeyCanBeAbandoned(t *testing.T) {
-	m, fresh := threeMemberMap(t, control.EncryptionLevel).WithKeys(keyIDs{1}), keyIDs{2}
+	m, fresh := threeMemberMap(t, control.EncryptionVersion).WithKeys(keyIDs{1}), keyIDs{2}
 	m.Items = []control.Item{{Name: "token", Number: 1, Key: 1}}
 	for name, f := range map[string]control.KeyReports{"a node has it": holding(fresh, keyIDs{1}, fresh), "a node is down": holding(fresh, fresh)} {
-		if _, err := m.AbandonKey(1, f.Held); err == nil {
+		if _, err := m.AbandonKey(1, f.ByMember); err == nil {
 			t.Errorf("the key was abandoned although %s", name)
 		}
 	}
 	f := holding(fresh, fresh, fresh)
 	f.Stored = keyIDs{1}
-	events, err := m.AbandonKey(1, f.Held)
+	events, err := m.AbandonKey(1, f.ByMember)
 	m = applyDecision(t, m, events, err)
 	if m = applyDecision(t, m, m.NextKeys(f), nil); !slices.Equal(m.NeededKeys(), fresh) || !m.Abandoned(1) || len(m.Items) > 0 {
 		t.Errorf("after the key was abandoned, the keys are %v and the items %v; want only the new key to be needed", m.Keys, m.Items)
 	}
 	found := keyIDs{1, 2}
-	f.Held = holding(found, found, found).Held
+	f.ByMember = holding(found, found, found).ByMember
 	if m = applyDecision(t, m, m.NextKeys(f), nil); m.Abandoned(1) {
 		t.Error("the key stays abandoned although every node has it again")
 	}
@@ -108,14 +108,14 @@ func TestOnlyALostKeyCanBeAbandoned(t *testing.T) {
 // PROTOCOL 68: witnesses have no admin role, and cannot form the control group's quorum by themselves.
 func TestEncryptionRestrictsWitnesses(t *testing.T) {
 	for full := 1; full <= 3; full++ {
-		m := threeMemberMap(t, control.EncryptionLevel)
+		m := threeMemberMap(t, control.EncryptionVersion)
 		for _, name := range []string{"u", "v", "w"} {
-			events, err := m.Join(control.Member{Name: name, Incarnation: "i", Address: name + ":1", Level: m.Level, Witness: true}, nobody)
+			events, err := m.Join(control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: m.FormatVersion, Witness: true}, nobody)
 			m = applyDecision(t, m, events, err)
 		}
 		settle := func() {
 			for range 100 {
-				m = applyDecision(t, m, control.Next(m, settled(m)), nil)
+				m = applyDecision(t, m, control.NextEvents(m, settled(m)), nil)
 			}
 		}
 		for _, x := range m.Members[full:3] {
@@ -130,7 +130,7 @@ func TestEncryptionRestrictsWitnesses(t *testing.T) {
 		}
 		settle()
 		witnesses := slices.DeleteFunc(slices.Clone(m.Control.Replicas), func(id string) bool { return !m.Witness(control.NameOf(id)) })
-		if 2*len(witnesses) > len(m.Control.Replicas) || len(control.Next(m, settled(m))) > 0 {
+		if 2*len(witnesses) > len(m.Control.Replicas) || len(control.NextEvents(m, settled(m))) > 0 {
 			t.Errorf("with %d full nodes, the control group is %v, want a stable one without a majority of witnesses", full, m.Control.Replicas)
 		}
 	}

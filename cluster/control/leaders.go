@@ -41,7 +41,7 @@ func (m Map) eligibleLeaders() map[ShardID][]string {
 		}
 	}
 	m.excludeCordoned(names)
-	m.excludeQuiet(names)
+	m.excludeNonAccepting(names)
 	return names
 }
 

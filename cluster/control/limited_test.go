@@ -30,7 +30,7 @@ func TestLimitedAccessFailsClosed(t *testing.T) {
 		{"limited admin", LimitedAccessVersion, RoleAdmin.Limited(), shop, "new", false},
 		{"key that is already unlimited", LimitedAccessVersion, RoleOperator.Limited(), shop, "old", false},
 	} {
-		m := Map{Level: c.level, Access: []Access{existing}}
+		m := Map{FormatVersion: c.level, Access: []Access{existing}}
 		events, err := m.Grant(Access{Name: "ann", Role: c.role, Applications: c.apps, Hash: []byte(c.hash), Expires: 2000}, now)
 		if (err == nil) != c.granted || (len(events) == 1) != c.granted {
 			t.Errorf("%s: Grant() = %v, %v, want granted to be %t", c.name, events, err, c.granted)
@@ -50,7 +50,7 @@ func TestGrantOfPrivileges(t *testing.T) {
 		{allowVersion, RoleOperator, "new", true}, {allowVersion - 1, RoleOperator, "new", false},
 		{allowVersion, RoleViewer, "new", false}, {allowVersion, RoleOperator, "old", false},
 	} {
-		m := Map{Level: c.level, Access: []Access{existing}}
+		m := Map{FormatVersion: c.level, Access: []Access{existing}}
 		a := Access{Name: "ann", Role: c.role.Limited(), Applications: shop, Allow: []string{"new-recipients"}, Hash: []byte(c.hash), Expires: 2000}
 		if _, err := m.Grant(a, time.Unix(1000, 0)); (err == nil) != c.granted {
 			t.Errorf("%+v: Grant() = %v", c, err)

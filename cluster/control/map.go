@@ -33,24 +33,24 @@ type Map struct {
 	Control Shard `json:"control"`
 	// Shards is sorted by ID.
 	Shards []Shard `json:"shards"`
-	// Next is the ID of the next new shard.
-	Next ShardID `json:"next"`
+	// NextShardID is the ID of the next new shard.
+	NextShardID ShardID `json:"next"`
 	// Replication is the number of replicas per shard, given enough members. An even number is rounded down.
 	Replication int `json:"replication"`
 	// WantShards is how many shards should accept new mail; 0 means one per member.
 	WantShards int `json:"want_shards"`
 	// Tokens lists the unused join tokens.
 	Tokens []Token `json:"tokens,omitempty"`
-	// Level is the newest format version that may be written. It starts as the newest that all initial members
+	// FormatVersion is the newest format version that may be written. It starts as the newest that all initial members
 	// support. While it is 0, that is unknown, and only the oldest format may be written.
-	Level int `json:"level"`
+	FormatVersion int `json:"level"`
 	// Skips lists the entries that no replica applies (PROTOCOL 22).
 	Skips []Skip `json:"skips,omitempty"`
 	// Access lists the administrators' permissions. (Format version 7.)
 	Access []Access `json:"access,omitempty"`
-	// Initial is the earliest issue time, in Unix seconds, at which a FirstAdministrator certificate is still
+	// InitialAdminCutoff is the earliest issue time, in Unix seconds, at which a FirstAdministrator certificate is still
 	// accepted; 0 accepts all. (Format version 7.)
-	Initial int64 `json:"initial,omitempty"`
+	InitialAdminCutoff int64 `json:"initial,omitempty"`
 	// Authorities holds the DER certificates of the trusted CAs, newest last. There are several during a
 	// rotation. If it is empty, members trust their configured CA. (Format version 7.)
 	Authorities [][]byte `json:"authorities,omitempty"`
@@ -73,19 +73,19 @@ type Member struct {
 	Incarnation string `json:"incarnation"`
 	// Address is its cluster port, host:port.
 	Address string `json:"address"`
-	// Version is the version of its binary, and Level the newest format version that it supports.
-	Version string `json:"version"`
-	Level   int    `json:"level"`
+	// Version is the version of its binary, and MaxFormatVersion the newest format version that it supports.
+	Version          string `json:"version"`
+	MaxFormatVersion int    `json:"level"`
 	// Leaving is set while its replicas move away. It is dropped when it has none left.
 	Leaving bool `json:"leaving,omitempty"`
-	// Certified and Issued describe the certificate with which this incarnation joined: the incarnation that
+	// CertifiedIncarnation and Issued describe the certificate with which this incarnation joined: the incarnation that
 	// it names, and its issue time in Unix seconds, or 0 if unknown. (Format version 7.)
-	Certified string `json:"certified,omitempty"`
-	Issued    int64  `json:"issued,omitempty"`
+	CertifiedIncarnation string `json:"certified,omitempty"`
+	Issued               int64  `json:"issued,omitempty"`
 	// Zone names its failure zone, whose members may fail together. It may be empty. (Format version 7.)
 	Zone string `json:"zone,omitempty"`
-	// Quiet is set if it accepts no mail from clients. (Format version 7.)
-	Quiet bool `json:"quiet,omitempty"`
+	// AcceptsNoMail is set if it accepts no mail from clients. (Format version 7.)
+	AcceptsNoMail bool `json:"quiet,omitempty"`
 	// Witness is set if it votes and stores recent log entries, but holds no queue (PROTOCOL 48). (Format
 	// version 7.)
 	Witness bool `json:"witness,omitempty"`
@@ -108,14 +108,14 @@ type Shard struct {
 	ID ShardID `json:"id"`
 	// Replicas lists Raft IDs, sorted.
 	Replicas []string `json:"replicas"`
-	// Founders lists the Raft IDs of the initial configuration. Only they write it, when they first open the
+	// InitialReplicas lists the Raft IDs of the initial configuration. Only they write it, when they first open the
 	// shard.
-	Founders []string `json:"founders"`
+	InitialReplicas []string `json:"founders"`
 	// Retiring is set if the shard accepts no new mail.
 	Retiring bool `json:"retiring,omitempty"`
-	// Sealed is the map version from which the shard accepts no proposals, because its leader has reported it
+	// SealedVersion is the map version from which the shard accepts no proposals, because its leader has reported it
 	// empty. It is 0 if the shard is not sealed.
-	Sealed uint64 `json:"sealed,omitempty"`
+	SealedVersion uint64 `json:"sealed,omitempty"`
 }
 
 // Token is a join token, which admits one node.
@@ -134,12 +134,12 @@ type Skip struct {
 // Bootstrap returns the initial map of a new cluster, with its shards spread evenly over the members. If shards is
 // 0, there is one per member. A member's Level is 0 if unknown.
 func Bootstrap(members []Member, replication, shards int) Map {
-	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, Next: 1}
+	m := Map{Members: slices.Clone(members), Replication: replication, WantShards: shards, NextShardID: 1}
 	slices.SortFunc(m.Members, byName)
 	for i, x := range m.Members {
 		m.Members[i] = m.stripUnsupported(x) // an initial member may run an older version
 	}
-	m.Level = lowestFormatVersion(m.Members)
+	m.FormatVersion = lowestFormatVersion(m.Members)
 	if m.Replication == 0 {
 		m.Replication = DefaultReplication
 	}
@@ -153,11 +153,11 @@ func Bootstrap(members []Member, replication, shards int) Map {
 		return slices.Sorted(slices.Values(ids))
 	}
 	all := ring(0, replicaCount(controlReplicas, len(members), len(members)))
-	m.Control = Shard{Replicas: all, Founders: all}
+	m.Control = Shard{Replicas: all, InitialReplicas: all}
 	for i := range shards {
 		ids := ring(i, replicaCount(m.Replication, len(members), len(members)))
-		m.Shards = append(m.Shards, Shard{ID: m.Next, Replicas: ids, Founders: ids})
-		m.Next++
+		m.Shards = append(m.Shards, Shard{ID: m.NextShardID, Replicas: ids, InitialReplicas: ids})
+		m.NextShardID++
 	}
 	return m
 }
@@ -165,9 +165,9 @@ func Bootstrap(members []Member, replication, shards int) Map {
 // replicaCount returns how many replicas a group should have: the largest odd number that exceeds neither
 // limit nor members. If only two are possible, a second replica is not added, because either failure would
 // stop the group, but a group that has two keeps both.
-func replicaCount(limit, members, has int) int {
+func replicaCount(limit, members, current int) int {
 	n := min(limit, members)
-	if n == 2 && has >= 2 {
+	if n == 2 && current >= 2 {
 		return 2
 	}
 	if n%2 == 0 {
@@ -181,7 +181,7 @@ func lowestFormatVersion(members []Member) int {
 	if len(members) == 0 {
 		return 0
 	}
-	return slices.MinFunc(members, func(a, b Member) int { return a.Level - b.Level }).Level
+	return slices.MinFunc(members, func(a, b Member) int { return a.MaxFormatVersion - b.MaxFormatVersion }).MaxFormatVersion
 }
 
 // byName orders members by name.
@@ -202,8 +202,8 @@ func (m Map) Cordoned(name string) bool {
 	return x.Cordoned
 }
 
-// Current reports whether the Raft ID belongs to a member's current incarnation.
-func (m Map) Current(raftID string) bool {
+// IsCurrentIncarnation reports whether the Raft ID belongs to a member's current incarnation.
+func (m Map) IsCurrentIncarnation(raftID string) bool {
 	x, ok := m.Member(NameOf(raftID))
 	return ok && x.RaftID() == raftID
 }

@@ -9,30 +9,30 @@ import (
 type ObservedState struct {
 	// Alive reports whether the member responds and has the incarnation in the map.
 	Alive func(name string) bool
-	// Serves reports whether the member responds and may still accept mail.
-	Serves func(name string) bool
+	// AcceptsMail reports whether the member responds and may still accept mail.
+	AcceptsMail func(name string) bool
 	// Groups holds the reports of the groups' leaders, including the control group's.
 	Groups map[ShardID]Report
 }
 
 // Report is a group's status according to its leader.
 type Report struct {
-	// Voters and Others are the Raft IDs of the voters and non-voters. Settled is set if no configuration
+	// Voters and Nonvoters are the Raft IDs of the voters and non-voters. Settled is set if no configuration
 	// change is pending.
-	Voters, Others []string
-	Settled        bool
-	// Empty is set if the shard is retiring and holds no data. Seen is the leader's map version at the time of
+	Voters, Nonvoters []string
+	Settled           bool
+	// Empty is set if the shard is retiring and holds no data. MapVersion is the leader's map version at the time of
 	// the report.
-	Empty bool
-	Seen  uint64
-	// Ended is the map version that sealed the shard. It is set once the leader has found the shard empty
+	Empty      bool
+	MapVersion uint64
+	// SealedVersion is the map version that sealed the shard. It is set once the leader has found the shard empty
 	// after all proposals from before the seal had finished.
-	Ended uint64
+	SealedVersion uint64
 }
 
-// Next returns the events that move the map toward its desired state. They drop members that have finished
+// NextEvents returns the events that move the map toward its desired state. They drop members that have finished
 // leaving, open, retire and close shards, and move at most one replica per group.
-func Next(m Map, observed ObservedState) []Event {
+func NextEvents(m Map, observed ObservedState) []Event {
 	p := &plan{m: m.clone(), ObservedState: observed}
 	p.chooseInitialVersion()
 	p.dropMembers()
@@ -58,7 +58,7 @@ func (p *plan) emit(e Event) {
 
 // chooseInitialVersion sets a new cluster's format version once all initial members have reported theirs.
 func (p *plan) chooseInitialVersion() {
-	if minimum := lowestFormatVersion(p.m.Members); p.m.Level == 0 && minimum > 0 {
+	if minimum := lowestFormatVersion(p.m.Members); p.m.FormatVersion == 0 && minimum > 0 {
 		p.emit(Event{Kind: Upgraded, Count: minimum})
 	}
 }
@@ -66,7 +66,7 @@ func (p *plan) chooseInitialVersion() {
 // dropMembers drops leaving members that have no replicas left and have stopped accepting mail.
 func (p *plan) dropMembers() {
 	for _, x := range slices.Clone(p.m.Members) {
-		if x.Leaving && !p.mayHoldReplica(x.Name) && !p.Serves(x.Name) {
+		if x.Leaving && !p.mayHoldReplica(x.Name) && !p.AcceptsMail(x.Name) {
 			p.emit(Event{Kind: Left, Name: x.Name})
 		}
 	}
@@ -74,11 +74,11 @@ func (p *plan) dropMembers() {
 
 // mayHoldReplica reports whether any incarnation of the member is, or may be, a replica of any group.
 func (p *plan) mayHoldReplica(name string) bool {
-	named := func(id string) bool { return NameOf(id) == name }
+	isMemberID := func(id string) bool { return NameOf(id) == name }
 	for _, s := range p.m.Groups() {
 		r, known := p.Groups[s.ID]
-		if !known || !r.Settled || slices.ContainsFunc(s.Replicas, named) ||
-			slices.ContainsFunc(r.Voters, named) || slices.ContainsFunc(r.Others, named) {
+		if !known || !r.Settled || slices.ContainsFunc(s.Replicas, isMemberID) ||
+			slices.ContainsFunc(r.Voters, isMemberID) || slices.ContainsFunc(r.Nonvoters, isMemberID) {
 			return true
 		}
 	}
@@ -129,13 +129,13 @@ func (p *plan) adjustShardCount() {
 			activeShards++
 		}
 	}
-	n := replicaCount(p.m.Replication, p.countEligibleMembers(p.m.Next), 0)
-	for ; activeShards < minimum && p.m.Next <= LastShard; activeShards++ {
+	n := replicaCount(p.m.Replication, p.countEligibleMembers(p.m.NextShardID), 0)
+	for ; activeShards < minimum && p.m.NextShardID <= LastShard; activeShards++ {
 		ids := p.chooseInitialReplicas(alive, n)
 		if len(ids) < n {
 			return
 		}
-		p.emit(Event{Kind: Opened, Shard: p.m.Next, Replicas: ids})
+		p.emit(Event{Kind: ShardOpened, Shard: p.m.NextShardID, Replicas: ids})
 	}
 }
 
@@ -162,16 +162,16 @@ func (p *plan) closeShards() {
 		}
 		lostReplica := p.hasLostReplica(s, r)
 		switch {
-		case lostReplica && s.Sealed != 0:
+		case lostReplica && s.SealedVersion != 0:
 			p.emit(Event{Kind: Unsealed, Shard: s.ID})
 		case lostReplica: // stays unsealed until the replica is replaced
-		case s.Sealed == 0 && r.Empty:
+		case s.SealedVersion == 0 && r.Empty:
 			p.emit(Event{Kind: Sealed, Shard: s.ID})
-		case s.Sealed == 0 || r.Seen < s.Sealed: // wait until the shard is empty and its replicas know of the seal
+		case s.SealedVersion == 0 || r.MapVersion < s.SealedVersion: // wait until the shard is empty and its replicas know of the seal
 		case !r.Empty:
 			p.emit(Event{Kind: Unsealed, Shard: s.ID})
-		case r.Settled && r.Ended == s.Sealed:
-			p.emit(Event{Kind: Closed, Shard: s.ID})
+		case r.Settled && r.SealedVersion == s.SealedVersion:
+			p.emit(Event{Kind: ShardClosed, Shard: s.ID})
 		}
 	}
 }
@@ -179,7 +179,7 @@ func (p *plan) closeShards() {
 // hasLostReplica reports whether one of the shard's replicas is gone for good: it has been replaced or
 // removed, or is leaving and down.
 func (p *plan) hasLostReplica(s Shard, r Report) bool {
-	return slices.ContainsFunc(slices.Concat(s.Replicas, r.Voters, r.Others), func(id string) bool {
+	return slices.ContainsFunc(slices.Concat(s.Replicas, r.Voters, r.Nonvoters), func(id string) bool {
 		return !p.isStaying(id) && p.liveness(id) == 0
 	})
 }
@@ -189,7 +189,7 @@ func (p *plan) hasLostReplica(s Shard, r Report) bool {
 func (p *plan) placeReplicas() {
 	stable := true
 	for _, s := range p.m.Groups() {
-		if s.Sealed != 0 {
+		if s.SealedVersion != 0 {
 			continue
 		}
 		r, known := p.Groups[s.ID]
@@ -199,7 +199,7 @@ func (p *plan) placeReplicas() {
 		}
 		to := p.nextReplicas(s, r)
 		if sameSet(to, s.Replicas) {
-			stable = stable && sameSet(to, r.Voters) && len(r.Others) == 0
+			stable = stable && sameSet(to, r.Voters) && len(r.Nonvoters) == 0
 			continue
 		}
 		stable = false
@@ -275,7 +275,7 @@ func (p *plan) removalInProgress(s Shard, r Report, leaving []string) bool {
 
 // liveness returns 1 if the Raft ID belongs to a live member and 0 otherwise, for use as a sort key.
 func (p *plan) liveness(id string) int {
-	if p.m.Current(id) && p.Alive(NameOf(id)) {
+	if p.m.IsCurrentIncarnation(id) && p.Alive(NameOf(id)) {
 		return 1
 	}
 	return 0

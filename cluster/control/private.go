@@ -12,8 +12,8 @@ import (
 // and backups have the cluster map, so both fields are encrypted with the content. Item.Private holds the hash
 // followed by the label.
 
-// privateItemsLevel is the first format version that has Item.Private.
-const privateItemsLevel = 12
+// privateItemsVersion is the first format version that has Item.Private.
+const privateItemsVersion = 12
 
 // privateContext returns the encryption context of x.Private.
 func (x Item) privateContext() string { return "metadata of item " + x.Name }
@@ -29,12 +29,12 @@ func (x Item) MarshalJSON() ([]byte, error) {
 	return json.Marshal(fields(x))
 }
 
-// Unreadable reports whether the item's Hash and Label are empty because they have not been decrypted.
-func (x Item) Unreadable() bool { return x.Private != nil && x.Hash == nil }
+// IsMetadataEncrypted reports whether the item's Hash and Label are empty because they have not been decrypted.
+func (x Item) IsMetadataEncrypted() bool { return x.Private != nil && x.Hash == nil }
 
-// Reveal returns the item with its Hash and Label decrypted. Without the key, it stays Unreadable.
-func (x Item) Reveal(ring *encryption.Ring) Item {
-	if !x.Unreadable() {
+// DecryptMetadata returns the item with its Hash and Label decrypted. Without the key, it stays IsMetadataEncrypted.
+func (x Item) DecryptMetadata(ring *encryption.Ring) Item {
+	if !x.IsMetadataEncrypted() {
 		return x
 	}
 	plain, err := ring.Open(x.privateContext(), x.Private)
@@ -46,21 +46,21 @@ func (x Item) Reveal(ring *encryption.Ring) Item {
 	return x
 }
 
-// Reveal returns the map with Item.Reveal applied to a copy of its items.
-func (m Map) Reveal(ring *encryption.Ring) Map {
+// DecryptItemMetadata returns the map with Item.DecryptMetadata applied to a copy of its items.
+func (m Map) DecryptItemMetadata(ring *encryption.Ring) Map {
 	m.Items = slices.Clone(m.Items)
 	for i, x := range m.Items {
-		m.Items[i] = x.Reveal(ring)
+		m.Items[i] = x.DecryptMetadata(ring)
 	}
 	return m
 }
 
 // EncryptItem is Item.Encrypt, and also encrypts the hash and the label if the format version allows it. x must not
-// be Unreadable.
+// be IsMetadataEncrypted.
 func (m Map) EncryptItem(x Item, key *encryption.Key, content []byte) (Item, []byte) {
 	x, content = x.Encrypt(key, content)
 	x.Private = nil
-	if m.Level >= privateItemsLevel {
+	if m.FormatVersion >= privateItemsVersion {
 		x.Private = key.Seal(x.privateContext(), slices.Concat(x.Hash, []byte(x.Label)))
 	}
 	return x, content
@@ -72,5 +72,5 @@ func (m Map) NeedsEncryption(x Item) bool {
 		return false
 	}
 	privateKey, _ := encryption.SealingKeyID(x.Private)
-	return x.Key != m.ActiveKey || (m.Level >= privateItemsLevel && privateKey != m.ActiveKey)
+	return x.Key != m.ActiveKey || (m.FormatVersion >= privateItemsVersion && privateKey != m.ActiveKey)
 }

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// retiredKeysLevel is the first format version in which the map remembers keys that no data uses.
-	retiredKeysLevel = 12
+	// retiredKeysVersion is the first format version in which the map remembers keys that no data uses.
+	retiredKeysVersion = 12
 	// maxRetiredKeys limits Map.RetiredKeys. It must never change, or replicas would diverge.
 	maxRetiredKeys = 4096
 )
@@ -47,8 +47,8 @@ func (m Map) WithFormerKeys(ids []encryption.KeyID) Map {
 	return m
 }
 
-// applyKeyed applies a Keyed event.
-func (m *Map) applyKeyed(e Event) {
+// applyKeysChanged applies a KeysChanged event.
+func (m *Map) applyKeysChanged(e Event) {
 	m.ActiveKey = e.ActiveKey
 	m.Keys = e.Keys
 	m.AwaitsKey = false
@@ -57,7 +57,7 @@ func (m *Map) applyKeyed(e Event) {
 
 // ReactivateKey returns the event that makes a former key the active one. Like a new key, it must be the last key on
 // every full member. It is idempotent.
-func (m Map) ReactivateKey(id encryption.KeyID, held map[string][]encryption.KeyID) ([]Event, error) {
+func (m Map) ReactivateKey(id encryption.KeyID, keysByMember map[string][]encryption.KeyID) ([]Event, error) {
 	if m.Encrypted() && id == m.ActiveKey {
 		return nil, nil
 	}
@@ -65,9 +65,9 @@ func (m Map) ReactivateKey(id encryption.KeyID, held map[string][]encryption.Key
 		return nil, fmt.Errorf("the cluster has not retired key %s; a new key becomes active once it is the last key on every full node", id)
 	}
 	last := func(ids []encryption.KeyID) encryption.KeyID { return ids[len(ids)-1] }
-	if err := m.checkActivation(id, held, last); err != nil {
+	if err := m.checkActivation(id, keysByMember, last); err != nil {
 		return nil, err
 	}
 	keys := slices.DeleteFunc(slices.Clone(m.Keys), func(k Key) bool { return k.ID == id })
-	return []Event{{Kind: Keyed, ActiveKey: id, Keys: append(keys, Key{id, KeyNeeded})}}, nil
+	return []Event{{Kind: KeysChanged, ActiveKey: id, Keys: append(keys, Key{id, KeyNeeded})}}, nil
 }

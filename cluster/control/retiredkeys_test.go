@@ -31,10 +31,10 @@ func TestFormerKeyOnlyDecryptsUntilItIsReactivated(t *testing.T) {
 		if got := settleKeys(t, m, keyIDs{2, 3, 1}).ActiveKey; got != 3 {
 			t.Errorf("%s: with a new key before the former one, key %d is active, want 3", name, got)
 		}
-		if _, err := m.ReactivateKey(1, holding(appended, appended, keyIDs{2}).Held); err == nil {
+		if _, err := m.ReactivateKey(1, holding(appended, appended, keyIDs{2}).ByMember); err == nil {
 			t.Errorf("%s: a key that n3 lacks was reactivated", name)
 		}
-		events, err := m.ReactivateKey(1, holding(appended, appended, appended).Held)
+		events, err := m.ReactivateKey(1, holding(appended, appended, appended).ByMember)
 		m = settleKeys(t, applyDecision(t, m, events, err), appended)
 		if m.ActiveKey != 1 || !slices.Equal(m.FormerKeys(), keyIDs{2}) {
 			t.Errorf("%s: after the reactivation, key %d is active and %v are former keys, want 1 and 2", name, m.ActiveKey, m.FormerKeys())
@@ -74,7 +74,7 @@ func TestOlderFormatRecordsNoRetiredKeys(t *testing.T) {
 
 func TestLastHolderOfAKeyCannotLeave(t *testing.T) {
 	m := threeMemberMap(t, 12).WithKeys(keyIDs{2, 1})
-	held := holding(keyIDs{1, 2}, keyIDs{2}, keyIDs{2}).Held
+	held := holding(keyIDs{1, 2}, keyIDs{2}, keyIDs{2}).ByMember
 	if m.CheckKeysRemain("n1", held) == nil || m.CheckKeysRemain("n2", held) != nil {
 		t.Error("only the removal of n1 must be refused")
 	}

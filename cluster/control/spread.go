@@ -32,19 +32,19 @@ func (m Map) ZoneImbalance(raftIDs []string) (squares int) {
 	return squares
 }
 
-// excludeQuiet removes members that accept no mail from each shard's eligible leaders, if the cluster has
+// excludeNonAccepting removes members that accept no mail from each shard's eligible leaders, if the cluster has
 // zones and another leader remains. Mail can then go to a shard led where it arrives, and waits for one trip
 // between zones instead of two.
-func (m Map) excludeQuiet(names map[ShardID][]string) {
+func (m Map) excludeNonAccepting(names map[ShardID][]string) {
 	if !slices.ContainsFunc(m.Members, func(x Member) bool { return x.Zone != "" }) {
 		return
 	}
-	quiet := func(name string) bool {
+	acceptsNoMail := func(name string) bool {
 		x, _ := m.Member(name)
-		return x.Quiet
+		return x.AcceptsNoMail
 	}
 	for shard, eligible := range names {
-		if preferred := slices.DeleteFunc(slices.Clone(eligible), quiet); len(preferred) > 0 {
+		if preferred := slices.DeleteFunc(slices.Clone(eligible), acceptsNoMail); len(preferred) > 0 {
 			names[shard] = preferred
 		}
 	}
@@ -52,11 +52,11 @@ func (m Map) excludeQuiet(names map[ShardID][]string) {
 
 // chooseSpread returns the Raft IDs of n of the members, preferring the best spread across zones and then the
 // fewest replicas.
-func (p *plan) chooseSpread(from []Member, n int) (ids []string) {
+func (p *plan) chooseSpread(members []Member, n int) (ids []string) {
 	load := p.replicasPerMember()
 	for len(ids) < n {
-		left := slices.DeleteFunc(slices.Clone(from), func(x Member) bool { return slices.Contains(ids, x.RaftID()) })
-		ids = append(ids, slices.MinFunc(left, func(a, b Member) int {
+		remaining := slices.DeleteFunc(slices.Clone(members), func(x Member) bool { return slices.Contains(ids, x.RaftID()) })
+		ids = append(ids, slices.MinFunc(remaining, func(a, b Member) int {
 			return cmp.Or(p.m.ZoneImbalance(withID(ids, a.RaftID()))-p.m.ZoneImbalance(withID(ids, b.RaftID())), load[a.Name]-load[b.Name])
 		}).RaftID())
 	}
@@ -75,7 +75,7 @@ func (p *plan) rebalanceOne() {
 		spread, gain int
 	}{}
 	for _, s := range p.m.Groups() {
-		if s.Sealed != 0 {
+		if s.SealedVersion != 0 {
 			continue
 		}
 		for _, id := range s.Replicas {

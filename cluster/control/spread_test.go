@@ -12,9 +12,9 @@ import (
 // settled returns the facts of a cluster whose members are all alive and match the map.
 func settled(m control.Map) control.ObservedState {
 	yes := func(string) bool { return true }
-	f := control.ObservedState{Alive: yes, Serves: yes, Groups: map[control.ShardID]control.Report{}}
+	f := control.ObservedState{Alive: yes, AcceptsMail: yes, Groups: map[control.ShardID]control.Report{}}
 	for _, s := range m.Groups() {
-		f.Groups[s.ID] = control.Report{Voters: s.Replicas, Settled: true, Seen: m.Version}
+		f.Groups[s.ID] = control.Report{Voters: s.Replicas, Settled: true, MapVersion: m.Version}
 	}
 	return f
 }
@@ -44,7 +44,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 		var members []control.Member
 		for i := range 1 + rng.IntN(8) {
 			name := fmt.Sprint("n", i)
-			members = append(members, control.Member{Name: name, Incarnation: "i", Address: name + ":1", Level: 7})
+			members = append(members, control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: 7})
 		}
 		first := control.Bootstrap(members, []int{1, 3, 5}[rng.IntN(3)], 0)
 		m := applyDecision(t, control.Map{}, []control.Event{{Kind: control.Bootstrapped, Map: &first}}, nil)
@@ -58,7 +58,7 @@ func TestReplicasAreSpreadOverZones(t *testing.T) {
 			m = applyDecision(t, m, events, err)
 		}
 		for rounds := 0; ; rounds++ {
-			events := control.Next(m, settled(m))
+			events := control.NextEvents(m, settled(m))
 			if len(events) == 0 {
 				break
 			}

@@ -57,16 +57,16 @@ func (p *plan) maxReplicas(shard ShardID) int {
 // witness, and none would with one.
 func (p *plan) wantsWitness(shard ShardID) bool {
 	all, _ := p.stayingMembers()
-	mail := fullMembers(all)
-	if shard == 0 || len(mail) < 2 || len(mail) == len(all) {
+	full := fullMembers(all)
+	if shard == 0 || len(full) < 2 || len(full) == len(all) {
 		return false
 	}
-	if len(mail)%2 == 0 && len(mail) < p.maxReplicas(shard) {
+	if len(full)%2 == 0 && len(full) < p.maxReplicas(shard) {
 		return true
 	}
-	n := replicaCount(p.maxReplicas(shard), len(mail), 0)
-	return n > 1 && p.oneZoneHasMajority(p.chooseSpread(mail, n)) && slices.ContainsFunc(all, func(x Member) bool {
-		return x.Witness && !p.oneZoneHasMajority(withID(p.chooseSpread(mail, n-1), x.RaftID()))
+	n := replicaCount(p.maxReplicas(shard), len(full), 0)
+	return n > 1 && p.oneZoneHasMajority(p.chooseSpread(full, n)) && slices.ContainsFunc(all, func(x Member) bool {
+		return x.Witness && !p.oneZoneHasMajority(withID(p.chooseSpread(full, n-1), x.RaftID()))
 	})
 }
 
@@ -138,13 +138,13 @@ func (p *plan) mayReplace(s Shard, id string, x Member) bool {
 // chooseInitialReplicas returns n Raft IDs for a new shard: live full members, plus a witness if it needs one.
 // It returns fewer if too few members are alive.
 func (p *plan) chooseInitialReplicas(alive []Member, n int) []string {
-	mail := n
-	if p.wantsWitness(p.m.Next) {
-		mail--
+	fullCount := n
+	if p.wantsWitness(p.m.NextShardID) {
+		fullCount--
 	}
-	ids := p.chooseSpread(alive, min(mail, len(alive)))
-	if len(ids) == mail && mail < n {
-		if witness := p.chooseNewReplica(p.m.Next, ids, ids, ""); witness != "" {
+	ids := p.chooseSpread(alive, min(fullCount, len(alive)))
+	if len(ids) == fullCount && fullCount < n {
+		if witness := p.chooseNewReplica(p.m.NextShardID, ids, ids, ""); witness != "" {
 			ids = withID(ids, witness)
 		}
 	}

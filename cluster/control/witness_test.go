@@ -31,7 +31,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 		var members, witnesses []control.Member
 		for _, word := range strings.Fields(c.members) {
 			name, zone, _ := strings.Cut(word, "/")
-			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", Level: control.CertifiedLevel, Zone: zone, Witness: name >= "v"}
+			x := control.Member{Name: name, Incarnation: "i", Address: name + ":1", MaxFormatVersion: control.CertificatesVersion, Zone: zone, Witness: name >= "v"}
 			if x.Witness {
 				witnesses = append(witnesses, x)
 			} else {
@@ -49,7 +49,7 @@ func TestWitnessIsPlacedOnlyWhereNeeded(t *testing.T) {
 			m = applyDecision(t, m, events, err)
 		}
 		for rounds := 0; ; rounds++ {
-			events := control.Next(m, settled(m))
+			events := control.NextEvents(m, settled(m))
 			if len(events) == 0 {
 				break
 			}

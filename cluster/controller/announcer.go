@@ -39,7 +39,7 @@ func (a *Announcer) AnnounceChanges(ctx context.Context, m control.Map) {
 		defer func() { <-a.inFlight }()
 		ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 		defer cancel()
-		if err := a.controller.Submit(ctx, Command{Act: ActionAnnounce, Member: own}); err != nil && ctx.Err() == nil {
+		if err := a.controller.Submit(ctx, Command{Action: ActionAnnounce, Member: own}); err != nil && ctx.Err() == nil {
 			a.controller.o.Log.Warn("failed to update this node's entry in the cluster map", "err", err)
 		}
 	})

@@ -40,7 +40,7 @@ func Apply(view View, batch Batch, index uint64, entry []byte) (m control.Map, o
 		panic(err)
 	}
 	m, err = ReadMap(view).Apply(index, change)
-	if errors.Is(err, control.ErrUnknown) {
+	if errors.Is(err, control.ErrUnknownChange) {
 		panic(err)
 	}
 	if err != nil {
@@ -52,7 +52,7 @@ func Apply(view View, batch Batch, index uint64, entry []byte) (m control.Map, o
 			batch.Set(contentKey(index), e.Content)
 		case control.Reencrypted:
 			batch.Set(contentKey(e.Item.Number), e.Content)
-		case control.Dropped:
+		case control.ItemDropped:
 			batch.Delete(contentKey(e.Item.Number))
 		}
 	}

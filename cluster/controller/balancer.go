@@ -64,26 +64,26 @@ type BalancerOptions struct {
 	Self   string // the node's name
 	Peers  *health.PeerMonitor
 	Groups LeadershipGroups
-	// Preferred returns the name of the shard's preferred leader, or "". Leaving reports whether a member is
+	// PreferredLeader returns the name of the shard's preferred leader, or "". Leaving reports whether a member is
 	// leaving the cluster.
-	Preferred func(shard uint16) string
-	Leaving   func(name string) bool
-	// Unfit reports whether this node must not lead: its disk is too full or too slow, or it lacks an encryption key.
-	Unfit func() bool
+	PreferredLeader func(shard uint16) string
+	Leaving         func(name string) bool
+	// IneligibleToLead reports whether this node must not lead: its disk is too full or too slow, or it lacks an encryption key.
+	IneligibleToLead func() bool
 	// Cordoned reports whether a member should lead only if no other can.
 	Cordoned func(name string) bool
-	// Ask calls an RPC method on another node.
-	Ask func(ctx context.Context, node, method string, request, resp any) error
-	Log *slog.Logger
+	// Call calls an RPC method on another node.
+	Call func(ctx context.Context, node, method string, request, resp any) error
+	Log  *slog.Logger
 }
 
 // GroupStatus is the status of a Raft group, as far as leadership transfers need it.
 type GroupStatus struct {
-	Shard  uint16
-	Leads  bool // this node is the active leader
-	Commit uint64
-	Voters []string // Raft IDs
-	Term   uint64
+	Shard    uint16
+	IsLeader bool // this node is the active leader
+	Commit   uint64
+	Voters   []string // Raft IDs
+	Term     uint64
 }
 
 // TransferRequest asks a shard's leader to transfer leadership.
@@ -111,7 +111,7 @@ func (m *Balancer) Run(ctx context.Context) {
 	defer tick.Stop()
 	for {
 		for _, g := range m.o.Groups.All() {
-			if g.Leads && (m.mustEvacuate() || !m.transfers.transferredWithin(g.Shard, transferCooldown)) {
+			if g.IsLeader && (m.mustEvacuate() || !m.transfers.transferredWithin(g.Shard, transferCooldown)) {
 				m.rebalance(ctx, g)
 			}
 		}
@@ -127,12 +127,12 @@ func (m *Balancer) Run(ctx context.Context) {
 func (m *Balancer) mustEvacuate() bool { return m.cannotLead() || m.isCordoned(m.o.Self) }
 
 // cannotLead reports whether this node is draining or unfit, so that even a cordoned member is a better leader.
-func (m *Balancer) cannotLead() bool { return m.Draining() || m.o.Unfit() }
+func (m *Balancer) cannotLead() bool { return m.Draining() || m.o.IneligibleToLead() }
 
 // rebalance transfers a shard that this node leads to its preferred leader or, if this node must evacuate, to
 // the best available one.
 func (m *Balancer) rebalance(ctx context.Context, g GroupStatus) {
-	to := m.o.Preferred(g.Shard)
+	to := m.o.PreferredLeader(g.Shard)
 	if m.mustEvacuate() {
 		to = m.evacuationTarget(g)
 	}
@@ -161,8 +161,8 @@ func (m *Balancer) rebalance(ctx context.Context, g GroupStatus) {
 func (m *Balancer) isEligible(name string, g GroupStatus) bool {
 	o, alive := m.o.Peers.Get(name)
 	at := o.Report.Shards[g.Shard]
-	return alive && time.Since(o.Since) >= minUptime &&
-		!o.Report.Draining && !(o.Report.Witness && g.Shard != 0) && !o.Report.Slow && !o.Report.Slower && !o.Report.Low && !o.Report.Keyless && !at.Stopped &&
+	return alive && time.Since(o.AliveSince) >= minUptime &&
+		!o.Report.Draining && !(o.Report.Witness && g.Shard != 0) && !o.Report.SlowDisk && !o.Report.SlowerThanPeers && !o.Report.LowOnDisk && !o.Report.LacksKeys && !at.Stopped &&
 		at.Applied+maxTransferLag >= g.Commit && m.voterID(g, name) != ""
 }
 
@@ -186,13 +186,13 @@ func (m *Balancer) evacuationTarget(g GroupStatus) string {
 			continue
 		}
 		o, _ := m.o.Peers.Get(name)
-		leaderships := m.transfers.countLeaderships(name, o.Report.Leads())
+		leaderships := m.transfers.countLeaderships(name, o.Report.LedShards())
 		switch {
 		case m.isCordoned(name):
 			leaderships += cordonedPenalty
 		case m.o.Leaving(name):
 			leaderships += leavingPenalty
-		case name == m.o.Preferred(g.Shard):
+		case name == m.o.PreferredLeader(g.Shard):
 			leaderships = -1
 		}
 		if best == "" || leaderships < fewest {
@@ -218,7 +218,7 @@ func (m *Balancer) evacuate(ctx context.Context, shard uint16, to string) error 
 }
 
 // transfer validates the target, calls first, and then transfers the shard's leadership.
-func (m *Balancer) transfer(ctx context.Context, shard uint16, to string, first func(context.Context)) error {
+func (m *Balancer) transfer(ctx context.Context, shard uint16, to string, beforeTransfer func(context.Context)) error {
 	g, err := m.o.Groups.Get(shard)
 	if err != nil {
 		return err
@@ -233,7 +233,7 @@ func (m *Balancer) transfer(ctx context.Context, shard uint16, to string, first 
 	defer m.transfers.end(shard)
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	first(ctx)
+	beforeTransfer(ctx)
 	if err := m.o.Groups.Transfer(ctx, shard, id); err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ func (m *Balancer) transfer(ctx context.Context, shard uint16, to string, first 
 func (m *Balancer) notifyTarget(ctx context.Context, shard uint16, to string) {
 	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
 	defer cancel()
-	if _, err := TransferNoticeRPC.CallUntyped(ctx, m.o.Ask, to, shard); err != nil {
+	if _, err := TransferNoticeRPC.CallUntyped(ctx, m.o.Call, to, shard); err != nil {
 		m.o.Log.Info("failed to announce a leadership transfer to its target", "shard", shard, "to", to, "err", err)
 	}
 }
@@ -284,25 +284,25 @@ func (m *Balancer) Drain(ctx context.Context) error {
 	tick := time.NewTicker(drainInterval)
 	defer tick.Stop()
 	for {
-		left, err := m.drainOnce(ctx)
-		if left == 0 || !m.o.Peers.AnyCanLead() {
+		remaining, err := m.drainOnce(ctx)
+		if remaining == 0 || !m.o.Peers.AnyCanLead() {
 			return err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("the drain is incomplete because this node still leads %d of the shards: %w", left, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("the drain is incomplete because this node still leads %d of the shards: %w", remaining, errors.Join(err, ctx.Err()))
 		}
 	}
 }
 
 // drainOnce tries to transfer every group that this node leads, and returns how many it found.
-func (m *Balancer) drainOnce(ctx context.Context) (left int, err error) {
+func (m *Balancer) drainOnce(ctx context.Context) (remaining int, err error) {
 	for _, g := range m.o.Groups.All() {
-		if !g.Leads || len(g.Voters) == 1 { // no other node could ever lead a single-voter group
+		if !g.IsLeader || len(g.Voters) == 1 { // no other node could ever lead a single-voter group
 			continue
 		}
-		left++
+		remaining++
 		to := m.evacuationTarget(g)
 		if to == "" {
 			err = errors.New("no other member is able to take over leadership")
@@ -310,5 +310,5 @@ func (m *Balancer) drainOnce(ctx context.Context) (left int, err error) {
 		}
 		err = m.evacuate(ctx, g.Shard, to)
 	}
-	return left, err
+	return remaining, err
 }

@@ -42,7 +42,7 @@ func (s *fixture) All() (all []controller.GroupStatus) {
 func (s *fixture) Get(shard uint16) (controller.GroupStatus, error) { return *s.groups[shard], nil }
 
 func (s *fixture) Transfer(_ context.Context, shard uint16, id string) error {
-	s.groups[shard].Leads = false
+	s.groups[shard].IsLeader = false
 	s.moved = append(s.moved, fmt.Sprint(shard, " ", id))
 	return nil
 }
@@ -70,7 +70,7 @@ func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 			s.reports[name] = &health.Report{Boot: 1, Incarnation: "i", Shards: map[uint16]health.ReplicaReport{}}
 		}
 		for _, shard := range shards {
-			s.groups[shard] = &controller.GroupStatus{Shard: shard, Leads: true, Voters: []string{"n1/i", "n2/i", "n3/i"}}
+			s.groups[shard] = &controller.GroupStatus{Shard: shard, IsLeader: true, Voters: []string{"n1/i", "n2/i", "n3/i"}}
 		}
 		others := health.NewPeerMonitor(func(_ context.Context, name string) (health.Report, error) {
 			s.mu.Lock()
@@ -80,18 +80,18 @@ func withMover(t *testing.T, shards []uint16, f func(s *fixture)) {
 			}
 			return health.Report{}, errors.New("it does not answer")
 		}, func(context.Context, string, health.Report) {})
-		others.Set([]string{"n2", "n3"})
+		others.SetMembers([]string{"n2", "n3"})
 		s.mover = controller.NewBalancer(controller.BalancerOptions{
 			Self: "n1", Peers: others, Log: slog.New(slog.DiscardHandler),
-			Groups:    s,
-			Preferred: func(shard uint16) string { return s.prefer[shard] },
-			Unfit: func() bool {
+			Groups:          s,
+			PreferredLeader: func(shard uint16) string { return s.prefer[shard] },
+			IneligibleToLead: func() bool {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				return s.full
 			},
 			Leaving: func(name string) bool { return name == s.leaving },
-			Ask: func(_ context.Context, node, method string, request, _ any) error {
+			Call: func(_ context.Context, node, method string, request, _ any) error {
 				s.noticed = append(s.noticed, fmt.Sprint(request, " ", node))
 				return nil
 			},
@@ -165,7 +165,7 @@ func TestDrainFailsOnlyIfOtherVotersAreDown(t *testing.T) {
 // A node that is low on disk space gives up leadership and receives none.
 func TestNodeLowOnSpaceLeadsNothing(t *testing.T) {
 	withMover(t, []uint16{1, 2}, func(s *fixture) {
-		s.change(func() { s.reports["n2"].Low = true })
+		s.change(func() { s.reports["n2"].LowOnDisk = true })
 		advance(time.Second)
 		s.prefer[1], s.prefer[2] = "n1", "n2"
 		go s.mover.Run(s.ctx)
@@ -194,7 +194,7 @@ func TestPlannedTransferStartsCooldown(t *testing.T) {
 		if want := []string{"2 n3/i"}; !slices.Equal(s.moved, want) {
 			t.Errorf("at first moved %v, want %v", s.moved, want)
 		}
-		s.change(func() { s.groups[2].Leads = true }) // a failover brings it back during its cooldown
+		s.change(func() { s.groups[2].IsLeader = true }) // a failover brings it back during its cooldown
 		advance(20 * time.Second)
 		if len(s.moved) > 1 {
 			t.Errorf("moved %v within the cooldown, want only the first transfer", s.moved)

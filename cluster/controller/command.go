@@ -12,7 +12,7 @@ import (
 	"quorumta/internal/errutil"
 )
 
-// Values of Command.Act. They may change only with the cluster's format version.
+// Values of Command.Action. They may change only with the cluster's format version.
 const (
 	ActionJoin          = "join"
 	ActionRemove        = "remove"
@@ -36,7 +36,7 @@ const (
 
 // Command is a command for the leader of the control group.
 type Command struct {
-	Act     string          `json:"act"`
+	Action  string          `json:"act"`
 	Member  control.Member  `json:"member,omitzero"`
 	Name    string          `json:"name,omitempty"`
 	Force   bool            `json:"force,omitempty"`
@@ -48,8 +48,8 @@ type Command struct {
 	By      string          `json:"by,omitempty"`
 	Access  *control.Access `json:"access,omitempty"`
 
-	Before      [][]byte `json:"before,omitempty"`
-	Authorities [][]byte `json:"authorities,omitempty"`
+	PreviousAuthorities [][]byte `json:"before,omitempty"`
+	Authorities         [][]byte `json:"authorities,omitempty"`
 
 	Item *control.Item `json:"item,omitempty"`
 	// Content is the item's content. For ActionStoreItem, Index is the number of the previous version, and Count is how
@@ -61,11 +61,11 @@ type Command struct {
 
 // ExecuteLocally executes a command on this node, which must lead the control group. If the cluster is still
 // bootstrapping, it retries for up to bootstrapTimeout.
-func (c *Controller) ExecuteLocally(ctx context.Context, o Command) error {
+func (c *Controller) ExecuteLocally(ctx context.Context, command Command) error {
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
 	for {
-		err := c.execute(ctx, o)
+		err := c.execute(ctx, command)
 		if !errors.Is(err, control.ErrBootstrapping) {
 			return err
 		}
@@ -78,87 +78,87 @@ func (c *Controller) ExecuteLocally(ctx context.Context, o Command) error {
 }
 
 // execute turns a command into events and commits them.
-func (c *Controller) execute(ctx context.Context, o Command) error {
+func (c *Controller) execute(ctx context.Context, command Command) error {
 	return c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
-		switch o.Act {
+		switch command.Action {
 		case ActionJoin:
-			events, err := m.Join(o.Member, c.o.Sight.Alive)
-			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
+			events, err := m.Join(command.Member, c.o.Observation.Alive)
+			return events, cmp.Or(err, checkReplacement(m, command.Member, c.o.Observation.LiveReports(m)))
 		case ActionRemove:
-			events, err := m.Remove(o.Name, o.Force, c.o.Sight.Alive)
-			if len(events) > 0 && !o.Force {
-				err = m.CheckKeysRemain(o.Name, c.o.Sight.keyReports(m).Held)
+			events, err := m.Remove(command.Name, command.Force, c.o.Observation.Alive)
+			if len(events) > 0 && !command.Force {
+				err = m.CheckKeysRemain(command.Name, c.o.Observation.keyReports(m).ByMember)
 			}
 			return events, err
 		case ActionCreateToken:
-			return m.MakeToken(o.Secret, c.o.Now(), o.Expires)
+			return m.CreateToken(command.Secret, c.o.Now(), command.Expires)
 		case ActionRedeemToken:
-			events, err := m.Redeem(o.Secret, c.o.Now(), o.Member, c.o.Sight.Alive)
-			return events, cmp.Or(err, checkReplacement(m, o.Member, c.o.Sight.LiveReports(m)))
+			events, err := m.Redeem(command.Secret, c.o.Now(), command.Member, c.o.Observation.Alive)
+			return events, cmp.Or(err, checkReplacement(m, command.Member, c.o.Observation.LiveReports(m)))
 		case ActionSetShards:
-			return m.SetShardCount(o.Count)
+			return m.SetShardCount(command.Count)
 		case ActionRaiseReplicas:
-			return m.RaiseReplicas(o.Count)
+			return m.RaiseReplicas(command.Count)
 		case ActionCordon, ActionUncordon:
-			return m.Cordon(o.Name, o.Act == ActionCordon)
+			return m.Cordon(command.Name, command.Action == ActionCordon)
 		case ActionUpgrade:
 			return m.Upgrade()
 		case ActionSkip:
-			return m.Skip(o.Shard, o.Index, o.Force, c.o.Sight.poisonedReplicas(o.Shard))
+			return m.Skip(command.Shard, command.Index, command.Force, c.o.Observation.poisonedReplicas(command.Shard))
 		case ActionAnnounce:
-			return m.Announce(o.Member)
+			return m.Announce(command.Member)
 		case ActionGrant:
-			if o.Access == nil {
+			if command.Access == nil {
 				break
 			}
-			return m.Grant(*o.Access, c.o.Now())
+			return m.Grant(*command.Access, c.o.Now())
 		case ActionRevoke:
-			return m.Revoke(o.Name, o.By, c.o.Now())
+			return m.Revoke(command.Name, command.By, c.o.Now())
 		case ActionTrust:
-			return m.Trust(o.Before, o.Authorities)
+			return m.Trust(command.PreviousAuthorities, command.Authorities)
 		case ActionStoreItem:
-			if o.Item == nil {
+			if command.Item == nil {
 				break
 			}
-			return c.storeItem(m, o)
+			return c.storeItem(m, command)
 		case ActionReactivateKey:
-			return m.ReactivateKey(o.Key, c.o.Sight.keyReports(m).Held)
+			return m.ReactivateKey(command.Key, c.o.Observation.keyReports(m).ByMember)
 		case ActionAbandonKey:
-			return m.AbandonKey(o.Key, c.o.Sight.keyReports(m).Held)
+			return m.AbandonKey(command.Key, c.o.Observation.keyReports(m).ByMember)
 		}
-		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", o.Act)
+		return nil, fmt.Errorf("the leader of the control group is too old to support the command %q; upgrade all nodes, then try again", command.Action)
 	})
 }
 
 // Submit sends a command to the leader of the control group, and retries for up to commandTimeout while there is
 // none. A command may therefore be executed more than once. If an attempt had an unknown outcome, the returned
 // error wraps that attempt's error, whatever the later ones report.
-func (c *Controller) Submit(ctx context.Context, o Command) error {
+func (c *Controller) Submit(ctx context.Context, command Command) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	last := c.o.NotLeader
-	var unknown error
+	last := c.o.ErrNotLeader
+	var unknownOutcomeErr error
 	for {
 		if leader := c.o.Group.Leader(); leader != "" {
-			err := c.o.Ask(ctx, leader, o)
+			err := c.o.Forward(ctx, leader, command)
 			if err == nil {
 				return nil
 			}
 			last = err
-			if unknown != nil {
-				last = errutil.Mark(err, unknown)
+			if unknownOutcomeErr != nil {
+				last = errutil.Mark(err, unknownOutcomeErr)
 			}
-			if !c.o.Again(err) {
+			if !c.o.IsRetryable(err) {
 				return last
 			}
-			if unknown == nil && !errors.Is(err, c.o.NotLeader) {
-				unknown = err
+			if unknownOutcomeErr == nil && !errors.Is(err, c.o.ErrNotLeader) {
+				unknownOutcomeErr = err
 			}
 		}
 		select {
 		case <-time.After(commandRetryDelay):
 		case <-ctx.Done():
-			return errutil.Mark(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", last), c.o.NotLeader)
+			return errutil.Mark(fmt.Errorf("cannot change the cluster's membership or settings: the control group has no quorum; a majority of its members must be running (last error: %w)", last), c.o.ErrNotLeader)
 		}
 	}
 }

@@ -55,7 +55,7 @@ func NextConfigStep(servers []ConfigServer, wanted []string, observed ReplicaObs
 	return ConfigStep{}
 }
 
-// configPlanner is the input to Next.
+// configPlanner is the input to NextStep.
 type configPlanner struct {
 	servers  []ConfigServer
 	wanted   []string

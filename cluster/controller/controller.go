@@ -45,16 +45,16 @@ type ControlGroup interface {
 // Options configures a Controller. Every field except Now, Ring and Content is required.
 type Options struct {
 	Group ControlGroup
-	// First returns the initial cluster map.
-	First func() control.Map
-	// Sight provides this node's observations of the cluster.
-	Sight Observation
-	// Ask sends a command to the leader, which executes it with ExecuteLocally.
-	Ask func(ctx context.Context, leader string, o Command) error
-	// Again reports whether a command that failed with the error may be retried.
-	Again func(error) bool
-	// NotLeader is the error to return if the control group has no usable leader.
-	NotLeader error
+	// InitialMap returns the initial cluster map.
+	InitialMap func() control.Map
+	// Observation provides this node's observations of the cluster.
+	Observation Observation
+	// Forward sends a command to the leader, which executes it with ExecuteLocally.
+	Forward func(ctx context.Context, leader string, o Command) error
+	// IsRetryable reports whether a command that failed with the error may be retried.
+	IsRetryable func(error) bool
+	// ErrNotLeader is the error to return if the control group has no usable leader.
+	ErrNotLeader error
 	// Now returns the time by which tokens and permissions expire. Nil means this node's clock.
 	Now func() time.Time
 	// Ring returns this node's encryption keys, and Content an item's decrypted content from its replica. If they
@@ -78,18 +78,20 @@ func New(o Options) *Controller {
 	return &Controller{o}
 }
 
-// Run periodically commits the changes that control.Next calls for while this node leads the control group,
+// Run periodically commits the changes that control.NextEvents calls for while this node leads the control group,
 // until ctx is done.
 func (c *Controller) Run(ctx context.Context) {
 	tick := timeutil.NewAlignedTicker(controlInterval)
 	defer tick.Stop()
 	for {
 		if _, ok := c.o.Group.Term(); ok {
-			err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return control.Next(m, c.o.Sight.observedState()), nil })
+			err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
+				return control.NextEvents(m, c.o.Observation.observedState()), nil
+			})
 			if err == nil {
 				err = c.updateKeys(ctx)
 			}
-			if err != nil && ctx.Err() == nil && !c.o.Again(err) {
+			if err != nil && ctx.Err() == nil && !c.o.IsRetryable(err) {
 				c.o.Log.Warn("failed to update the cluster map", "err", err)
 			}
 		}
@@ -107,10 +109,10 @@ func (c *Controller) decideAndCommit(ctx context.Context, decision func(control.
 	for {
 		term, ok := c.o.Group.Term()
 		if !ok {
-			return errutil.Mark(errors.New("cannot change the cluster's membership or settings: this node is not the leader of the control group"), c.o.NotLeader)
+			return errutil.Mark(errors.New("cannot change the cluster's membership or settings: this node is not the leader of the control group"), c.o.ErrNotLeader)
 		}
 		m := c.o.Group.Map()
-		first := c.o.First()
+		first := c.o.InitialMap()
 		if err := ctx.Err(); err != nil {
 			return err
 		}

@@ -16,10 +16,10 @@ func (s Observation) keyReports(m control.Map) control.KeyReports {
 // updateKeys activates a key that all full nodes have, records which keys are still in use, and encrypts all items
 // with the active key (PROTOCOL 67). A witness does none of this.
 func (c *Controller) updateKeys(ctx context.Context) error {
-	if c.o.Content == nil || c.o.Sight.Map().Witness(c.o.Sight.Self) {
+	if c.o.Content == nil || c.o.Observation.Map().Witness(c.o.Observation.Self) {
 		return nil
 	}
-	err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return m.NextKeys(c.o.Sight.keyReports(m)), nil })
+	err := c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) { return m.NextKeys(c.o.Observation.keyReports(m)), nil })
 	for more := true; more && err == nil; {
 		err = c.decideAndCommit(ctx, func(m control.Map) ([]control.Event, error) {
 			events := c.reencryptOne(m)
@@ -41,8 +41,8 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 		if !m.NeedsEncryption(x) {
 			continue
 		}
-		x = x.Reveal(c.o.Ring())
-		if content, err := c.o.Content(x); err == nil && !x.Unreadable() {
+		x = x.DecryptMetadata(c.o.Ring())
+		if content, err := c.o.Content(x); err == nil && !x.IsMetadataEncrypted() {
 			x, content = m.EncryptItem(x, key, content)
 			return []control.Event{{Kind: control.Reencrypted, Item: &x, Content: content}}
 		}
@@ -52,11 +52,11 @@ func (c *Controller) reencryptOne(m control.Map) []control.Event {
 
 // storeItem returns the events for a ActionStoreItem command. The leader encrypts the content, so that no item is stored
 // unencrypted once a key is active, however old the map of the command's sender is.
-func (c *Controller) storeItem(m control.Map, o Command) ([]control.Event, error) {
+func (c *Controller) storeItem(m control.Map, command Command) ([]control.Event, error) {
 	ring := c.o.Ring()
-	x := o.Item.Reveal(ring)
-	content := o.Content
-	if x.Key != 0 && x.Key == m.ActiveKey && !x.Unreadable() { // from a backup, which may predate Item.Private
+	x := command.Item.DecryptMetadata(ring)
+	content := command.Content
+	if x.Key != 0 && x.Key == m.ActiveKey && !x.IsMetadataEncrypted() { // from a backup, which may predate Item.Private
 		if plain, err := x.Decrypt(ring, content); err == nil {
 			x.Key = 0
 			content = plain
@@ -74,5 +74,5 @@ func (c *Controller) storeItem(m control.Map, o Command) ([]control.Event, error
 			x, content = m.EncryptItem(x, key, content)
 		}
 	}
-	return m.Reveal(ring).StoreItem(x, content, o.Index, o.Count, c.o.Now())
+	return m.DecryptItemMetadata(ring).StoreItem(x, content, command.Index, command.Count, c.o.Now())
 }

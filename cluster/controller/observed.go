@@ -11,7 +11,7 @@ type Observation struct {
 	// Self and Incarnation identify this node.
 	Self, Incarnation string
 	Map               func() control.Map
-	Own               func() health.Report
+	OwnReport         func() health.Report
 	Peers             *health.PeerMonitor
 }
 
@@ -28,32 +28,32 @@ func (s Observation) Alive(name string) bool {
 	return alive && o.Report.Incarnation == x.Incarnation
 }
 
-// observedState collects the observed state on which control.Next bases its decisions.
+// observedState collects the observed state on which control.NextEvents bases its decisions.
 func (s Observation) observedState() control.ObservedState {
-	own := s.Own()
+	own := s.OwnReport()
 	observed := control.ObservedState{
 		Alive: s.Alive,
-		Serves: func(name string) bool {
+		AcceptsMail: func(name string) bool {
 			if name == s.Self {
-				return own.Serves
+				return own.AcceptsMail
 			}
 			o, alive := s.Peers.Get(name)
-			return alive && o.Report.Serves
+			return alive && o.Report.AcceptsMail
 		},
 		Groups: map[control.ShardID]control.Report{},
 	}
 	for _, g := range s.Map().Groups() {
 		leader, at := s.Peers.Leader(g.ID)
 		o, _ := s.Peers.Get(leader)
-		seen := o.Report.Map
-		if local := own.Shards[g.ID]; local.Office != nil && local.Term >= at.Term {
+		seen := o.Report.MapVersion
+		if local := own.Shards[g.ID]; local.Leadership != nil && local.Term >= at.Term {
 			at = local
-			seen = own.Map
+			seen = own.MapVersion
 		}
-		if at.Office != nil {
+		if at.Leadership != nil {
 			observed.Groups[g.ID] = control.Report{
-				Voters: at.Office.Voters, Others: at.Office.Others, Settled: at.Office.Settled,
-				Empty: at.Office.Empty, Ended: at.Office.Ended, Seen: seen,
+				Voters: at.Leadership.Voters, Nonvoters: at.Leadership.Nonvoters, Settled: at.Leadership.Settled,
+				Empty: at.Leadership.Empty, SealedVersion: at.Leadership.SealedVersion, MapVersion: seen,
 			}
 		}
 	}
@@ -65,11 +65,11 @@ func (s Observation) observedState() control.ObservedState {
 func (s Observation) poisonedReplicas(shard control.ShardID) map[string]uint64 {
 	all := map[string]uint64{}
 	record := func(name string, r health.Report) {
-		if at := r.Shards[shard].Poison; at != 0 {
+		if at := r.Shards[shard].PoisonIndex; at != 0 {
 			all[name] = at
 		}
 	}
-	record(s.Self, s.Own())
+	record(s.Self, s.OwnReport())
 	for _, name := range s.Peers.Names() {
 		if o, alive := s.Peers.Get(name); alive {
 			record(name, o.Report)

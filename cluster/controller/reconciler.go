@@ -25,12 +25,12 @@ const openRetryDelay = 30 * time.Second
 type Replica interface {
 	// Shard returns the replica's shard.
 	Shard() uint16
-	// Sealed returns the version of the cluster map that had sealed the shard when the replica was opened, or
+	// SealedVersion returns the version of the cluster map that had sealed the shard when the replica was opened, or
 	// 0.
-	Sealed() uint64
-	// Stopped returns why the replica has stopped, or nil. poison is the index of the entry that panicked, if
+	SealedVersion() uint64
+	// StopReason returns why the replica has stopped, or nil. poison is the index of the entry that panicked, if
 	// that is the reason.
-	Stopped() (poison uint64, reason error)
+	StopReason() (poison uint64, reason error)
 	// Resume restarts a stopped replica.
 	Resume() error
 }
@@ -52,9 +52,9 @@ type ReplicaHost interface {
 type ReconcilerOptions struct {
 	Self     string // the node's Raft ID
 	Identity *identity.Identity
-	Node     ReplicaHost
-	// Released sends the request to the shard's leader. It returns false if there is no response.
-	Released func(ctx context.Context, r ReleaseRequest) bool
+	Host     ReplicaHost
+	// IsReleased sends the request to the shard's leader. It returns false if there is no response.
+	IsReleased func(ctx context.Context, r ReleaseRequest) bool
 	// SetAside preserves the data of a closed replica and returns its location. It may be nil if the replicas
 	// hold nothing that must outlive them.
 	SetAside func(shard uint16, now time.Time) (string, error)
@@ -85,10 +85,10 @@ func (rc *Reconciler) Reconcile(ctx context.Context, m control.Map) {
 // reopenSealed reopens the replicas of newly sealed shards, so that no earlier proposal is still in flight. A
 // shard is deleted if its leader finds it empty after that.
 func (rc *Reconciler) reopenSealed(m control.Map) {
-	for _, r := range rc.o.Node.Replicas() {
+	for _, r := range rc.o.Host.Replicas() {
 		s, ok := m.Shard(r.Shard())
-		if ok && s.Sealed != 0 && r.Sealed() != s.Sealed {
-			rc.o.Node.Close(s.ID)
+		if ok && s.SealedVersion != 0 && r.SealedVersion() != s.SealedVersion {
+			rc.o.Host.Close(s.ID)
 			rc.openReplica(s)
 		}
 	}
@@ -97,14 +97,14 @@ func (rc *Reconciler) reopenSealed(m control.Map) {
 // openAssigned opens the replicas that the map assigns to this node and that are not open yet.
 func (rc *Reconciler) openAssigned(m control.Map) {
 	open := map[uint16]bool{}
-	for _, r := range rc.o.Node.Replicas() {
+	for _, r := range rc.o.Host.Replicas() {
 		open[r.Shard()] = true
 	}
 	for _, s := range m.Groups() {
 		if open[s.ID] || !slices.Contains(s.Replicas, rc.o.Self) || time.Now().Before(rc.retryAt[s.ID]) {
 			continue
 		}
-		if stage := rc.o.Identity.Stage(s.ID); stage != identity.Damaged && stage != identity.Dropping {
+		if stage := rc.o.Identity.Stage(s.ID); stage != identity.StageDamaged && stage != identity.StageDropping {
 			rc.openReplica(s)
 		}
 	}
@@ -112,7 +112,7 @@ func (rc *Reconciler) openAssigned(m control.Map) {
 
 // openReplica opens one replica. After a failure, it delays the next attempt by openRetryDelay.
 func (rc *Reconciler) openReplica(s control.Shard) {
-	if err := rc.o.Node.Open(s); err != nil {
+	if err := rc.o.Host.Open(s); err != nil {
 		rc.o.Log.Error("cannot open a replica", "shard", s.ID, "err", err)
 		rc.retryAt[s.ID] = time.Now().Add(openRetryDelay)
 	}
@@ -120,8 +120,8 @@ func (rc *Reconciler) openReplica(s control.Shard) {
 
 // resumeSkipped resumes replicas that stopped at an entry that the map now marks as skipped.
 func (rc *Reconciler) resumeSkipped(m control.Map) {
-	for _, r := range rc.o.Node.Replicas() {
-		if poison, _ := r.Stopped(); poison != 0 && m.Skipped(r.Shard(), poison) {
+	for _, r := range rc.o.Host.Replicas() {
+		if poison, _ := r.StopReason(); poison != 0 && m.Skipped(r.Shard(), poison) {
 			if err := r.Resume(); err != nil {
 				rc.o.Log.Info("failed to resume a replica", "shard", r.Shard(), "err", err)
 			}
@@ -132,16 +132,16 @@ func (rc *Reconciler) resumeSkipped(m control.Map) {
 // closeDamaged marks replicas that stopped with store.ErrDamaged as damaged and closes them, so that they are
 // rebuilt.
 func (rc *Reconciler) closeDamaged() {
-	for _, r := range rc.o.Node.Replicas() {
-		_, reason := r.Stopped()
+	for _, r := range rc.o.Host.Replicas() {
+		_, reason := r.StopReason()
 		if !errors.Is(reason, store.ErrDamaged) {
 			continue
 		}
-		if err := rc.o.Identity.Set(identity.Damaged, r.Shard()); err != nil {
+		if err := rc.o.Identity.SetStage(identity.StageDamaged, r.Shard()); err != nil {
 			rc.o.Log.Error("a replica is damaged, and the damage could not be recorded on disk", "shard", r.Shard(), "err", err)
 			continue
 		}
 		rc.o.Log.Error("a replica is damaged; rebuilding it from the other replicas", "shard", r.Shard(), "err", reason)
-		rc.o.Node.Close(r.Shard())
+		rc.o.Host.Close(r.Shard())
 	}
 }

@@ -19,7 +19,7 @@ import (
 
 const self = "n1/i"
 
-// node is a fake Node with a replica of shard 1. It records the keeper's calls.
+// node is a fake Host with a replica of shard 1. It records the keeper's calls.
 type node struct {
 	t        *testing.T
 	identity *identity.Identity
@@ -38,9 +38,9 @@ type replica struct {
 	resumed bool
 }
 
-func (r *replica) Shard() uint16            { return r.shard }
-func (r *replica) Sealed() uint64           { return r.sealed }
-func (r *replica) Stopped() (uint64, error) { return r.poison, r.reason }
+func (r *replica) Shard() uint16               { return r.shard }
+func (r *replica) SealedVersion() uint64       { return r.sealed }
+func (r *replica) StopReason() (uint64, error) { return r.poison, r.reason }
 func (r *replica) Resume() error {
 	r.resumed = true
 	return nil
@@ -48,9 +48,9 @@ func (r *replica) Resume() error {
 
 func newNode(t *testing.T) *node {
 	t.Helper()
-	p, err := identity.Open(identity.Owner{FS: vfs.NewMem(), Dir: "data", Name: "n1", Cluster: "c", Incarnation: "i"})
+	p, err := identity.Open(identity.Options{FS: vfs.NewMem(), Dir: "data", Name: "n1", Cluster: "c", Incarnation: "i"})
 	if err == nil {
-		err = p.Set(identity.Held, 1)
+		err = p.SetStage(identity.StagePresent, 1)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -58,12 +58,12 @@ func newNode(t *testing.T) *node {
 	n := &node{t: t, identity: p, open: map[uint16]*replica{1: {shard: 1}}}
 	n.keeper = controller.NewReconciler(controller.ReconcilerOptions{
 		Self: self, Identity: p, Log: slog.New(slog.DiscardHandler),
-		Node: n,
+		Host: n,
 		SetAside: func(shard uint16, _ time.Time) (string, error) {
 			n.record("set aside", shard)
 			return "", n.asideErr
 		},
-		Released: func(context.Context, controller.ReleaseRequest) bool {
+		IsReleased: func(context.Context, controller.ReleaseRequest) bool {
 			n.record("ask", 1)
 			yes := len(n.answers) > 0 && n.answers[0]
 			n.answers = n.answers[min(1, len(n.answers)):]
@@ -82,7 +82,7 @@ func (n *node) Replicas() (all []controller.Replica) {
 
 func (n *node) Open(s control.Shard) error {
 	n.record("open", s.ID)
-	n.open[s.ID] = &replica{shard: s.ID, sealed: s.Sealed}
+	n.open[s.ID] = &replica{shard: s.ID, sealed: s.SealedVersion}
 	return nil
 }
 
@@ -97,7 +97,7 @@ func (n *node) Close(shard uint16) bool {
 
 func (n *node) Drop(shard uint16) error {
 	n.record("drop", shard)
-	if stage := n.identity.Stage(shard); stage != identity.Dropping {
+	if stage := n.identity.Stage(shard); stage != identity.StageDropping {
 		n.t.Errorf("Drop() was called at stage %q, want Dropping", stage)
 	}
 	return nil
@@ -110,7 +110,7 @@ func (n *node) record(desc string, shard uint16) {
 // action runs the keeper on a map with only shard 1, and returns its calls.
 func (n *node) action(s control.Shard) []string {
 	s.ID, n.done = 1, nil
-	n.keeper.Reconcile(n.t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{s}})
+	n.keeper.Reconcile(n.t.Context(), control.Map{Version: 9, NextShardID: 2, Shards: []control.Shard{s}})
 	return n.done
 }
 
@@ -133,12 +133,12 @@ func TestReplicaIsClosedBeforeReleaseIsConfirmed(t *testing.T) {
 	n.want(n.action(theirs), "ask 1")
 	n.answers = []bool{true, false}
 	n.want(n.action(theirs), "ask 1", "close 1", "ask 1", "open 1")
-	if stage := n.identity.Stage(1); stage != identity.Held {
+	if stage := n.identity.Stage(1); stage != identity.StagePresent {
 		t.Errorf("stage after being needed again = %q, want Held", stage)
 	}
 	n.answers = []bool{true, true}
 	n.want(n.action(theirs), "ask 1", "close 1", "ask 1", "drop 1")
-	if stage := n.identity.Stage(1); stage != identity.Gone {
+	if stage := n.identity.Stage(1); stage != identity.StageDeleted {
 		t.Errorf("stage after deletion = %q, want Gone", stage)
 	}
 	n.want(n.action(ours), "open 1")
@@ -148,12 +148,12 @@ func TestReplicaIsClosedBeforeReleaseIsConfirmed(t *testing.T) {
 func TestInterruptedDeletionIsCompleted(t *testing.T) {
 	n := newNode(t)
 	delete(n.open, 1)
-	if err := n.identity.Set(identity.Dropping, 1); err != nil {
+	if err := n.identity.SetStage(identity.StageDropping, 1); err != nil {
 		t.Fatal(err)
 	}
-	n.keeper.Reconcile(t.Context(), control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}})
+	n.keeper.Reconcile(t.Context(), control.Map{Version: 9, NextShardID: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}})
 	n.want(n.done, "drop 1")
-	if n.identity.Stage(1) != identity.Gone {
+	if n.identity.Stage(1) != identity.StageDeleted {
 		t.Errorf("stage = %q, want Gone", n.identity.Stage(1))
 	}
 }
@@ -162,11 +162,11 @@ func TestInterruptedDeletionIsCompleted(t *testing.T) {
 func TestSealedShardIsReopenedOnce(t *testing.T) {
 	n := newNode(t)
 	s := ours
-	for _, s.Sealed = range []uint64{5, 8} {
+	for _, s.SealedVersion = range []uint64{5, 8} {
 		n.want(n.action(s), "close 1", "open 1")
 		n.want(n.action(s))
-		if got := n.open[1].Sealed(); got != s.Sealed {
-			t.Errorf("Sealed() = %d, want %d", got, s.Sealed)
+		if got := n.open[1].SealedVersion(); got != s.SealedVersion {
+			t.Errorf("Sealed() = %d, want %d", got, s.SealedVersion)
 		}
 	}
 	n.want(n.action(ours))
@@ -179,7 +179,7 @@ func TestOnlyDamagedReplicasAreRebuilt(t *testing.T) {
 	n.want(n.action(ours))
 	n.open[1].reason = fmt.Errorf("stopped: %w", fmt.Errorf("the log has lost its tail: %w", store.ErrDamaged))
 	n.want(n.action(ours), "close 1", "ask 1")
-	if stage := n.identity.Stage(1); stage != identity.Damaged {
+	if stage := n.identity.Stage(1); stage != identity.StageDamaged {
 		t.Errorf("stage = %q, want Damaged", stage)
 	}
 	n.want(n.action(ours), "ask 1")
@@ -195,7 +195,7 @@ func TestReplicaResumesWhenItsEntryIsSkipped(t *testing.T) {
 	n := newNode(t)
 	r := n.open[1]
 	r.reason, r.poison = errors.New("applying an entry panicked"), 7
-	m := control.Map{Version: 9, Next: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}, Skips: []control.Skip{{Shard: 1, Index: 6}}}
+	m := control.Map{Version: 9, NextShardID: 2, Shards: []control.Shard{{ID: 1, Replicas: []string{self}}}, Skips: []control.Skip{{Shard: 1, Index: 6}}}
 	n.keeper.Reconcile(t.Context(), m)
 	if r.resumed {
 		t.Error("the replica resumed although another entry was skipped")

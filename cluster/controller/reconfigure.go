@@ -19,11 +19,11 @@ const (
 type ReconfigureOptions struct {
 	// Groups returns the groups that have a replica on this node.
 	Groups func() []uint16
-	// Next returns the group's next step. Its action is StepNone if this node is not the leader.
-	Next func(group uint16) ConfigStep
-	// Change executes the step, and returns when it is committed.
-	Change func(ctx context.Context, group uint16, s ConfigStep) error
-	Log    *slog.Logger
+	// NextStep returns the group's next step. Its action is StepNone if this node is not the leader.
+	NextStep func(group uint16) ConfigStep
+	// ExecuteStep executes the step, and returns when it is committed.
+	ExecuteStep func(ctx context.Context, group uint16, s ConfigStep) error
+	Log         *slog.Logger
 }
 
 // RunReconfiguration executes the steps of all groups until ctx is done. Groups proceed independently, each with one step at
@@ -43,7 +43,7 @@ func RunReconfiguration(ctx context.Context, o ReconfigureOptions) {
 			if waits {
 				continue
 			}
-			step := o.Next(group)
+			step := o.NextStep(group)
 			if step.Action == StepNone {
 				continue
 			}
@@ -53,7 +53,7 @@ func RunReconfiguration(ctx context.Context, o ReconfigureOptions) {
 			changing.Go(func() {
 				changeCtx, cancel := context.WithTimeout(ctx, configChangeTimeout)
 				defer cancel()
-				if err := o.Change(changeCtx, group, step); err != nil && ctx.Err() == nil {
+				if err := o.ExecuteStep(changeCtx, group, step); err != nil && ctx.Err() == nil {
 					o.Log.Info("failed to change the shard's Raft configuration", "shard", group, "err", err)
 				}
 				mu.Lock()

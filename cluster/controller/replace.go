@@ -11,7 +11,7 @@ import (
 
 // LiveReports returns the reports of the live members, by name.
 func (s Observation) LiveReports(m control.Map) map[string]health.Report {
-	reports := map[string]health.Report{s.Self: s.Own()}
+	reports := map[string]health.Report{s.Self: s.OwnReport()}
 	for _, x := range m.Members {
 		if o, alive := s.Peers.Get(x.Name); alive && x.Name != s.Self && o.Report.Incarnation == x.Incarnation {
 			reports[x.Name] = o.Report
@@ -35,7 +35,7 @@ func checkReplacement(m control.Map, x control.Member, live map[string]health.Re
 		var unusable []string
 		for _, id := range g.Replicas {
 			// A replica that stopped at a poison entry resumes once the entry is skipped.
-			if r := live[control.NameOf(id)].Shards[g.ID]; id != old.RaftID() && (r.Blank || (r.Stopped && r.Poison == 0)) {
+			if r := live[control.NameOf(id)].Shards[g.ID]; id != old.RaftID() && (r.Blank || (r.Stopped && r.PoisonIndex == 0)) {
 				unusable = append(unusable, control.NameOf(id))
 			}
 		}
@@ -51,7 +51,7 @@ func checkReplacement(m control.Map, x control.Member, live map[string]health.Re
 // hasLeader reports whether a live member is the shard's active leader.
 func hasLeader(shard control.ShardID, live map[string]health.Report) bool {
 	for _, r := range live {
-		if r.Shards[shard].Office != nil {
+		if r.Shards[shard].Leadership != nil {
 			return true
 		}
 	}

@@ -27,7 +27,7 @@ type ReplicaSet[R ReplicaRunner] struct {
 type replicaSetEntry[R ReplicaRunner] struct {
 	replica R
 	stop    context.CancelFunc // nil until the replica runs
-	ended   chan struct{}      // closed when Run has returned
+	done    chan struct{}      // closed when Run has returned
 }
 
 // NewReplicaSet returns an empty set.
@@ -61,7 +61,7 @@ func (s *ReplicaSet[R]) All() []R {
 func (s *ReplicaSet[R]) Add(r R) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	e := &replicaSetEntry[R]{replica: r, ended: make(chan struct{})}
+	e := &replicaSetEntry[R]{replica: r, done: make(chan struct{})}
 	s.open[r.Shard()] = e
 	if s.ctx != nil {
 		s.runLocked(e)
@@ -83,7 +83,7 @@ func (s *ReplicaSet[R]) runLocked(e *replicaSetEntry[R]) {
 	ctx, stop := context.WithCancel(s.ctx)
 	e.stop = stop
 	s.running.Go(func() {
-		defer close(e.ended)
+		defer close(e.done)
 		defer stop()
 		e.replica.Run(ctx)
 	})
@@ -102,6 +102,6 @@ func (s *ReplicaSet[R]) Remove(shard uint16) (r R, ok bool) {
 		return r, false
 	}
 	e.stop()
-	<-e.ended
+	<-e.done
 	return e.replica, true
 }

@@ -11,10 +11,10 @@ const reportDelay = 2 * time.Second
 
 // transferTracker tracks recent and pending leadership transfers.
 type transferTracker struct {
-	mu         sync.Mutex // guards the rest; not held during a transfer
-	last       map[uint16]time.Time
-	handovers  map[uint16]handover
-	inProgress map[uint16]bool
+	mu             sync.Mutex // guards the rest; not held during a transfer
+	lastTransferAt map[uint16]time.Time
+	handovers      map[uint16]handover
+	inProgress     map[uint16]bool
 }
 
 // handover is a completed transfer from this node.
@@ -24,7 +24,7 @@ type handover struct {
 }
 
 func newTransferTracker() *transferTracker {
-	return &transferTracker{last: map[uint16]time.Time{}, handovers: map[uint16]handover{}, inProgress: map[uint16]bool{}}
+	return &transferTracker{lastTransferAt: map[uint16]time.Time{}, handovers: map[uint16]handover{}, inProgress: map[uint16]bool{}}
 }
 
 // begin marks a transfer of the shard as in progress. It returns false if one already is.
@@ -42,7 +42,7 @@ func (m *transferTracker) begin(shard uint16) bool {
 func (m *transferTracker) startCooldown(shard uint16) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.last[shard] = time.Now()
+	m.lastTransferAt[shard] = time.Now()
 }
 
 // end marks the shard's transfer as finished.
@@ -56,7 +56,7 @@ func (m *transferTracker) end(shard uint16) {
 func (m *transferTracker) transferredWithin(shard uint16, d time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	last, moved := m.last[shard]
+	last, moved := m.lastTransferAt[shard]
 	return moved && time.Since(last) < d
 }
 

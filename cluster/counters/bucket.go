@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// buckets is the number of partitions of the key space. It must be the same on all members.
-const buckets = 256
+// numBuckets is the number of partitions of the key space. It must be the same on all members.
+const numBuckets = 256
 
 // bucketOf returns the bucket to which a key hashes.
 func bucketOf(k Key) int {
@@ -14,7 +14,7 @@ func bucketOf(k Key) int {
 	var buf [128]byte
 	_, _ = h.Write(append(append(append(buf[:0], k.Set...), 0), k.Name...))
 	sum := h.Sum32()
-	return int((sum ^ sum>>16) % buckets)
+	return int((sum ^ sum>>16) % numBuckets)
 }
 
 // bucket holds the records of one partition of the key space.
@@ -22,39 +22,39 @@ type bucket struct {
 	mu      sync.Mutex // guards the rest
 	records map[Key]*record
 	// size is the approximate memory used by the records, and sets breaks it down by set.
-	size int
-	sets map[string]int
+	size       int
+	bytesBySet map[string]int
 	// sentTo lists the members that have this bucket's complete content, and receivedFrom those that have sent
 	// all of theirs. Both map a name to a boot ID.
 	sentTo, receivedFrom map[string]uint64
-	dropped              int64
+	evicted              int64
 }
 
 func newBucket() *bucket {
-	return &bucket{records: map[Key]*record{}, sets: map[string]int{}, sentTo: map[string]uint64{}, receivedFrom: map[string]uint64{}}
+	return &bucket{records: map[Key]*record{}, bytesBySet: map[string]int{}, sentTo: map[string]uint64{}, receivedFrom: map[string]uint64{}}
 }
 
 // changeLocked applies change to the key's record, creating it if necessary, and updates the memory
 // accounting.
 func (b *bucket) changeLocked(k Key, change func(*record)) {
 	r := b.records[k]
-	before := 0
+	oldSize := 0
 	if r == nil {
 		r = &record{Key: k}
 		b.records[k] = r
 	} else {
-		before = r.size()
+		oldSize = r.size()
 	}
 	change(r)
-	b.growLocked(k.Set, r.size()-before)
+	b.growLocked(k.Set, r.size()-oldSize)
 }
 
 // growLocked adjusts the memory accounting of the bucket and the set by a number of bytes.
-func (b *bucket) growLocked(set string, by int) {
-	b.size += by
-	b.sets[set] += by
-	if b.sets[set] <= 0 {
-		delete(b.sets, set)
+func (b *bucket) growLocked(set string, deltaBytes int) {
+	b.size += deltaBytes
+	b.bytesBySet[set] += deltaBytes
+	if b.bytesBySet[set] <= 0 {
+		delete(b.bytesBySet, set)
 	}
 }
 
@@ -67,7 +67,7 @@ func (b *bucket) dropLocked(r *record) {
 // expireLocked deletes the expired records.
 func (b *bucket) expireLocked(now int64) {
 	for _, r := range b.records {
-		if r.Until <= now {
+		if r.ExpiresAt <= now {
 			b.dropLocked(r)
 		}
 	}
@@ -80,34 +80,34 @@ const evictionSample = 16
 func (b *bucket) trimLocked(limit int, now int64) {
 	for b.size > limit && len(b.records) > 1 {
 		var victim *record
-		seen := 0
+		sampled := 0
 		for _, r := range b.records { // map order is random
 			if victim == nil || b.evictsBeforeLocked(r, victim, now) {
 				victim = r
 			}
-			seen++
-			if seen == evictionSample {
+			sampled++
+			if sampled == evictionSample {
 				break
 			}
 		}
 		b.dropLocked(victim)
-		b.dropped++
+		b.evicted++
 	}
 }
 
 // evictsBeforeLocked reports whether x should be evicted before y. Expired records go first, then those of the
 // larger set, then those that have used less of their limit, then those that expire sooner.
 func (b *bucket) evictsBeforeLocked(x, y *record, now int64) bool {
-	if expired := x.Until <= now; expired != (y.Until <= now) {
+	if expired := x.ExpiresAt <= now; expired != (y.ExpiresAt <= now) {
 		return expired
 	}
 	if x.Set != y.Set {
-		return b.sets[x.Set] > b.sets[y.Set]
+		return b.bytesBySet[x.Set] > b.bytesBySet[y.Set]
 	}
 	usedX := x.usedFraction(now)
 	usedY := y.usedFraction(now)
 	if usedX != usedY {
 		return usedX < usedY
 	}
-	return x.Until < y.Until
+	return x.ExpiresAt < y.ExpiresAt
 }

@@ -39,7 +39,7 @@ func TestCountsSurviveARollingRestart(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 		for i := range 300 {
-			if x, err := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 4, time.Hour, 10); err != nil || !x.Over || x.Used != 7 {
+			if x, err := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 4, time.Hour, 10); err != nil || !x.Exceeded || x.Used != 7 {
 				t.Fatalf("Add(key %d) = %+v, %v, want Over with Used 7", i, x, err)
 			}
 			if _, known, _ := w.node("n1").Seen(ctx, Key{"greylist", fmt.Sprint(i)}, time.Hour); !known {
@@ -93,7 +93,7 @@ func TestMembersWithOlderVersionsAreSkipped(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, w *testCluster) {
 		w.set(w.old, "n1", true)
 		w.set(w.old, "n2", true)
-		w.node("n3").refreshView()
+		w.node("n3").refreshMembership()
 		ctx := t.Context()
 		for i := range 50 {
 			for range 3 {
@@ -101,7 +101,7 @@ func TestMembersWithOlderVersionsAreSkipped(t *testing.T) {
 					t.Fatalf("Add() = %+v, %v, want Used at most 2", x, err)
 				}
 			}
-			if x, _ := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 0, time.Hour, 2); !x.Over || x.Used != 2 {
+			if x, _ := w.node("n3").Add(ctx, Key{"accounts", fmt.Sprint(i)}, 0, time.Hour, 2); !x.Exceeded || x.Used != 2 {
 				t.Fatalf("Add(0) = %+v, want Over with Used 2", x)
 			}
 		}
@@ -147,7 +147,7 @@ func TestListAndReset(t *testing.T) {
 			}
 		}
 		list, err := w.node("n2").List(ctx, "accounts", "", 10)
-		if err != nil || len(list) != 10 || list[0].Name != "39" || list[0].Used != 40 || list[0].Most != 100 || list[0].Per != time.Hour {
+		if err != nil || len(list) != 10 || list[0].Name != "39" || list[0].Used != 40 || list[0].Limit != 100 || list[0].Window != time.Hour {
 			t.Fatalf("List() = %+v, %v, want 10 items, starting with key 39 at 40 of 100 per hour", list, err)
 		}
 		if err := w.node("n3").Reset(ctx, list[0].Key); err != nil {
@@ -187,7 +187,7 @@ func TestResetNeedsTheOwner(t *testing.T) {
 
 // A flood of keys in one set stays within the memory limit, and does not evict other sets.
 func TestLargeSetDoesNotEvictOthers(t *testing.T) {
-	c, err := New(Options{Memory: 8 << 20})
+	c, err := New(Options{MemoryBytes: 8 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}

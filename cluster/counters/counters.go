@@ -21,18 +21,18 @@ import (
 const (
 	methodCount rpc.Method[[]op, []opResult]          = "counters.count"
 	methodSync  rpc.Method[syncRequest, syncResponse] = "counters.hand"
-	methodList  rpc.Method[query, []Item]             = "counters.list"
+	methodList  rpc.Method[listQuery, []Item]         = "counters.list"
 )
 
 // Count is the result of counting under a key.
 type Count struct {
 	// Used is the total within the window, including what was just added.
 	Used int64
-	// Over is set if the limit would have been exceeded. Nothing was added in that case.
-	Over bool
-	// Fits is when the amount will fit within the limit. It is zero if Over is false or the amount can never
+	// Exceeded is set if the limit would have been exceeded. Nothing was added in that case.
+	Exceeded bool
+	// RetryAt is when the amount will fit within the limit. It is zero if OverLimit is false or the amount can never
 	// fit.
-	Fits time.Time
+	RetryAt time.Time
 }
 
 // Options configures a node's counters. A zero value selects a default only where documented.
@@ -46,8 +46,8 @@ type Options struct {
 	Call func(ctx context.Context, node, method string, request []byte) ([]byte, error)
 	// Now returns the time on which all nodes agree; nil means time.Now.
 	Now func() time.Time
-	// Memory is the approximate limit for the records, in bytes; 0 means 64 MiB.
-	Memory int
+	// MemoryBytes is the approximate limit for the records, in bytes; 0 means 64 MiB.
+	MemoryBytes int
 	// Log receives messages about unresponsive members; nil means slog.Default.
 	Log *slog.Logger
 	// Meter is optional.
@@ -58,11 +58,11 @@ type Options struct {
 // blocks for long, because the node counts locally while others are unresponsive, and it fails only if ctx is
 // done.
 type Counters struct {
-	o       Options
-	call    rpc.Transport
-	buckets [buckets]*bucket
-	credits credits
-	view    atomic.Pointer[view]
+	o          Options
+	call       rpc.Transport
+	buckets    [numBuckets]*bucket
+	credits    credits
+	membership atomic.Pointer[membership]
 
 	mu             sync.Mutex // guards the rest
 	backoffs       map[string]backoff
@@ -81,8 +81,8 @@ func New(o Options) (*Counters, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if o.Memory == 0 {
-		o.Memory = 64 << 20
+	if o.MemoryBytes == 0 {
+		o.MemoryBytes = 64 << 20
 	}
 	if o.Log == nil {
 		o.Log = slog.Default()
@@ -97,7 +97,7 @@ func New(o Options) (*Counters, error) {
 	for i := range c.buckets {
 		c.buckets[i] = newBucket()
 	}
-	c.refreshView()
+	c.refreshMembership()
 	return c, c.registerMetrics()
 }
 
@@ -119,14 +119,14 @@ func (c *Counters) Run(ctx context.Context) error {
 	running.Go(func() { runPeriodically(ctx, c.syncBuckets) })
 	next := 0
 	runPeriodically(ctx, func(ctx context.Context) {
-		c.refreshView()
+		c.refreshMembership()
 		c.flushCredits(ctx, false)
 		for _, b := range c.buckets[next : next+8] {
 			b.mu.Lock()
 			b.expireLocked(c.o.Now().UnixMilli())
 			b.mu.Unlock()
 		}
-		next = (next + 8) % buckets
+		next = (next + 8) % numBuckets
 	})
 	running.Wait()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), opTimeout)
@@ -155,8 +155,8 @@ func (c *Counters) flushCredits(ctx context.Context, all bool) {
 // Add counts n under a key, unless the total within the window per would then exceed limit. A negative limit
 // means no limit, and a negative n refunds an earlier count. If n is 0, it only reports whether one more would
 // fit.
-func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, limit int64) (Count, error) {
-	o := op{Key: k, What: opCount, N: n, Per: per.Milliseconds(), Most: limit}
+func (c *Counters) Add(ctx context.Context, k Key, n int64, window time.Duration, limit int64) (Count, error) {
+	o := op{Key: k, Kind: opCount, Amount: n, WindowMillis: window.Milliseconds(), Limit: limit}
 	if used, ok := c.credits.take(&o); ok {
 		return Count{Used: used}, nil
 	}
@@ -165,31 +165,31 @@ func (c *Counters) Add(ctx context.Context, k Key, n int64, per time.Duration, l
 		return Count{}, err
 	}
 	c.credits.grant(&o, &a)
-	count := Count{Used: a.Used, Over: a.Over}
-	if a.Fits != 0 {
-		count.Fits = time.UnixMilli(a.Fits)
+	count := Count{Used: a.Used, Exceeded: a.OverLimit}
+	if a.FitsAt != 0 {
+		count.RetryAt = time.UnixMilli(a.FitsAt)
 	}
 	return count, nil
 }
 
 // Get returns the total under a key within the window per, without changing it.
-func (c *Counters) Get(ctx context.Context, k Key, per time.Duration) (int64, error) {
-	a, err := c.callOwner(ctx, op{Key: k, What: opCount, Per: per.Milliseconds(), Most: -1})
+func (c *Counters) Get(ctx context.Context, k Key, window time.Duration) (int64, error) {
+	a, err := c.callOwner(ctx, op{Key: k, Kind: opCount, WindowMillis: window.Milliseconds(), Limit: -1})
 	return a.Used, err
 }
 
 // Seen records that a key was seen, and retains it for at least keep from now. It returns when the key was
 // first seen, and whether it was already known.
-func (c *Counters) Seen(ctx context.Context, k Key, keep time.Duration) (first time.Time, known bool, err error) {
-	a, err := c.callOwner(ctx, op{Key: k, What: opSeen, Keep: keep.Milliseconds()})
-	return time.UnixMilli(a.First), a.Known, err
+func (c *Counters) Seen(ctx context.Context, k Key, retention time.Duration) (first time.Time, known bool, err error) {
+	a, err := c.callOwner(ctx, op{Key: k, Kind: opSeen, RetentionMillis: retention.Milliseconds()})
+	return time.UnixMilli(a.FirstSeen), a.Known, err
 }
 
 // Reset clears a key. It returns an error unless the key's owner has confirmed that. The other members then clear
 // the key without it, and it may go on using the old count.
 func (c *Counters) Reset(ctx context.Context, k Key) error {
 	owner := c.ownerAmongAll(k)
-	_, by, err := c.execute(ctx, op{Key: k, What: opReset})
+	_, by, err := c.execute(ctx, op{Key: k, Kind: opReset})
 	if err == nil && by != owner {
 		err = fmt.Errorf("member %s, which owns the counter %s of %s, did not respond", owner, k.Set, k.Name)
 	}
@@ -216,9 +216,9 @@ func (c *Counters) callOwner(ctx context.Context, o op) (opResult, error) {
 
 // execute executes an operation at the key's owner, and returns the member that did. An unresponsive owner is
 // skipped, and after two failures the operation is executed locally.
-func (c *Counters) execute(ctx context.Context, o op) (a opResult, by string, err error) {
+func (c *Counters) execute(ctx context.Context, o op) (result opResult, executedBy string, err error) {
 	for range 2 {
-		owner := c.view.Load().order[bucketOf(o.Key)][0].Name
+		owner := c.membership.Load().order[bucketOf(o.Key)][0].Name
 		if owner == c.o.Node || ctx.Err() != nil {
 			break
 		}
@@ -231,7 +231,7 @@ func (c *Counters) execute(ctx context.Context, o op) (a opResult, by string, er
 	return c.executeLocally(ctx, []op{o})[0], c.o.Node, ctx.Err()
 }
 
-var errShort = errors.New("cannot read another node's rate limit counters: its response is incomplete")
+var errShortResponse = errors.New("cannot read another node's rate limit counters: its response is incomplete")
 
 // opBatcher returns the batcher for operations sent to an owner.
 func (c *Counters) opBatcher(node string) *batcher[op, opResult] {
@@ -240,7 +240,7 @@ func (c *Counters) opBatcher(node string) *batcher[op, opResult] {
 		defer cancel()
 		responses, err = methodCount.Call(ctx, c.call, node, ops)
 		if err == nil && len(responses) != len(ops) {
-			err = errShort
+			err = errShortResponse
 		}
 		return responses, err
 	})
@@ -256,13 +256,13 @@ func (c *Counters) updateBatcher(node string) *batcher[recordUpdate, struct{}] {
 }
 
 // batcherFor returns the node's batcher from lines, creating it with call if necessary.
-func batcherFor[Q, A any](c *Counters, lines map[string]*batcher[Q, A], node string, call func(context.Context, []Q) ([]A, error)) *batcher[Q, A] {
+func batcherFor[Q, A any](c *Counters, batchers map[string]*batcher[Q, A], node string, call func(context.Context, []Q) ([]A, error)) *batcher[Q, A] {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	l := lines[node]
+	l := batchers[node]
 	if l == nil {
 		l = &batcher[Q, A]{call: call}
-		lines[node] = l
+		batchers[node] = l
 	}
 	return l
 }

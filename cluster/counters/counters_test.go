@@ -28,10 +28,10 @@ func TestALimitHoldsInEveryWindow(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !x.Over {
+			if !x.Exceeded {
 				accepted = append(accepted, time.Now())
-			} else if time.Until(x.Fits) > time.Hour+time.Minute || !x.Fits.After(time.Now()) {
-				t.Fatalf("Fits is %v from now, want within 61 minutes", time.Until(x.Fits))
+			} else if time.Until(x.RetryAt) > time.Hour+time.Minute || !x.RetryAt.After(time.Now()) {
+				t.Fatalf("Fits is %v from now, want within 61 minutes", time.Until(x.RetryAt))
 			}
 			time.Sleep(7 * time.Second)
 		}
@@ -58,13 +58,13 @@ func TestRefundAndResetFreeCapacity(t *testing.T) {
 			}
 			return x
 		}
-		if add(3).Over || !add(1).Over || add(-2).Used != 1 || add(2).Over || !add(0).Over {
+		if add(3).Exceeded || !add(1).Exceeded || add(-2).Used != 1 || add(2).Exceeded || !add(0).Exceeded {
 			t.Error("Add() with refunds does not enforce a limit of 3")
 		}
-		if x := add(4); !x.Over || !x.Fits.IsZero() {
+		if x := add(4); !x.Exceeded || !x.RetryAt.IsZero() {
 			t.Errorf("Add(4) with a limit of 3 = %+v, want Over and a zero Fits", x)
 		}
-		if err := c.Reset(ctx, k); err != nil || add(3).Over {
+		if err := c.Reset(ctx, k); err != nil || add(3).Exceeded {
 			t.Error("Reset() failed or did not clear the count")
 		}
 	})
@@ -137,7 +137,7 @@ func TestCountsFromTheFutureAreDropped(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return x.Over
+		return x.Exceeded
 	}
 	running, restarted := start(), start()
 	var saved bytes.Buffer

@@ -17,15 +17,15 @@ type credits struct {
 // credit is the local allowance for one key. left is what may still be counted, owed is what has been counted
 // but not reported, and used is the owner's total at the time of the grant.
 type credit struct {
-	per, limit             int64
-	left, unreported, used int64
-	until                  time.Time
+	windowMillis, limit         int64
+	remaining, unreported, used int64
+	expiresAt                   time.Time
 }
 
 // take counts o locally if the key has enough credit. Otherwise it ends the credit and moves the unreported
 // amount to o.Owed.
 func (c *credits) take(o *op) (used int64, ok bool) {
-	if o.N <= 0 || o.Most < 0 {
+	if o.Amount <= 0 || o.Limit < 0 {
 		return 0, false
 	}
 	c.mu.Lock()
@@ -34,28 +34,28 @@ func (c *credits) take(o *op) (used int64, ok bool) {
 	if x == nil {
 		return 0, false
 	}
-	if o.N > x.left || x.per != o.Per || x.limit != o.Most || time.Now().After(x.until) {
-		o.Owed = x.unreported
+	if o.Amount > x.remaining || x.windowMillis != o.WindowMillis || x.limit != o.Limit || time.Now().After(x.expiresAt) {
+		o.Unreported = x.unreported
 		delete(c.keys, o.Key)
 		return 0, false
 	}
-	x.left -= o.N
-	x.unreported += o.N
+	x.remaining -= o.Amount
+	x.unreported += o.Amount
 	return x.used + x.unreported, true
 }
 
 // grant stores the allowance in an owner's response. A concurrent request may have been granted one too, whose
 // unreported amount is carried over.
-func (c *credits) grant(o *op, by *opResult) {
-	if by.Spare <= 0 {
+func (c *credits) grant(o *op, result *opResult) {
+	if result.Credit <= 0 {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	x := &credit{per: o.Per, limit: o.Most, left: by.Spare, used: by.Used, until: time.Now().Add(creditTTL)}
-	if before := c.keys[o.Key]; before != nil {
-		x.unreported = before.unreported
-		x.left -= x.unreported
+	x := &credit{windowMillis: o.WindowMillis, limit: o.Limit, remaining: result.Credit, used: result.Used, expiresAt: time.Now().Add(creditTTL)}
+	if previous := c.keys[o.Key]; previous != nil {
+		x.unreported = previous.unreported
+		x.remaining -= x.unreported
 	}
 	c.keys[o.Key] = x
 }
@@ -67,12 +67,12 @@ func (c *credits) takeExpired(all bool) []op {
 	defer c.mu.Unlock()
 	var list []op
 	for k, x := range c.keys {
-		if !all && time.Now().Before(x.until) {
+		if !all && time.Now().Before(x.expiresAt) {
 			continue
 		}
 		delete(c.keys, k)
 		if x.unreported > 0 {
-			list = append(list, op{Key: k, What: opCount, Owed: x.unreported, Per: x.per, Most: x.limit})
+			list = append(list, op{Key: k, Kind: opCount, Unreported: x.unreported, WindowMillis: x.windowMillis, Limit: x.limit})
 		}
 	}
 	return list

@@ -39,7 +39,7 @@
 // The owner timestamps counts with the time on which the nodes agree. Clocks may still differ by a minute.
 // When the owner changes, windows shift by the difference, but nothing is lost.
 //
-// # Memory
+// # MemoryBytes
 //
 // The size of a bucket is limited. When it is full, the largest set loses the records that have used the least
 // of their limit or expire soonest. A client that sends from a million addresses therefore cannot evict the

@@ -15,26 +15,26 @@ import (
 // Item describes a key returned by List, with the limit that was last applied to it.
 type Item struct {
 	Key
-	// Used is the total within the window Per. Most is the limit, or negative if there was none.
-	Used int64         `json:"used"`
-	Most int64         `json:"most"`
-	Per  time.Duration `json:"per"`
-	// First is when the key was first seen. It is zero for keys that are only counted.
-	First time.Time `json:"first,omitzero"`
-	// Until is when the key expires.
-	Until time.Time `json:"until"`
+	// Used is the total within the window Window. Limit is the limit, or negative if there was none.
+	Used   int64         `json:"used"`
+	Limit  int64         `json:"most"`
+	Window time.Duration `json:"per"`
+	// FirstSeen is when the key was first seen. It is zero for keys that are only counted.
+	FirstSeen time.Time `json:"first,omitzero"`
+	// Expires is when the key expires.
+	Expires time.Time `json:"until"`
 }
 
-// query requests the matching keys that a node owns.
-type query struct {
-	Set  string `json:"set,omitempty"`
-	Name string `json:"name,omitempty"`
-	Most int    `json:"most"`
+// listQuery requests the matching keys that a node owns.
+type listQuery struct {
+	Set      string `json:"set,omitempty"`
+	Name     string `json:"name,omitempty"`
+	MaxItems int    `json:"most"`
 }
 
 // matches reports whether the query selects a key. A set includes its subsets: "accounts" matches
 // "accounts.messages".
-func (q query) matches(k Key) bool {
+func (q listQuery) matches(k Key) bool {
 	return (q.Name == "" || strings.EqualFold(q.Name, k.Name)) && (q.Set == "" || q.Set == k.Set || strings.HasPrefix(k.Set, q.Set+"."))
 }
 
@@ -42,9 +42,9 @@ func (q query) matches(k Key) bool {
 // used the most of their limit. If some members do not respond, it returns the others' keys together with an
 // error that names them.
 func (c *Counters) List(ctx context.Context, set, name string, limit int) ([]Item, error) {
-	q := query{Set: set, Name: name, Most: limit}
+	q := listQuery{Set: set, Name: name, MaxItems: limit}
 	var nodes []string
-	for _, n := range c.view.Load().all {
+	for _, n := range c.membership.Load().usable {
 		if n.Name != c.o.Node {
 			nodes = append(nodes, n.Name)
 		}
@@ -79,11 +79,11 @@ func topItems(list []Item, limit int) []Item {
 }
 
 // usedFraction returns the fraction of the item's limit that is used.
-func (it *Item) usedFraction() float64 { return float64(it.Used) / float64(max(it.Most, 1)) }
+func (it *Item) usedFraction() float64 { return float64(it.Used) / float64(max(it.Limit, 1)) }
 
 // listLocal returns the keys that match the query and that this node owns.
-func (c *Counters) listLocal(_ context.Context, q query) ([]Item, error) {
-	v := c.view.Load()
+func (c *Counters) listLocal(_ context.Context, q listQuery) ([]Item, error) {
+	v := c.membership.Load()
 	now := c.o.Now().UnixMilli()
 	var list []Item
 	for i, b := range c.buckets {
@@ -92,20 +92,20 @@ func (c *Counters) listLocal(_ context.Context, q query) ([]Item, error) {
 		}
 		b.mu.Lock()
 		for k, r := range b.records {
-			if used := r.used(r.Per, now); r.Until > now && (used > 0 || r.First != 0) && q.matches(k) {
+			if used := r.used(r.WindowMillis, now); r.ExpiresAt > now && (used > 0 || r.FirstSeen != 0) && q.matches(k) {
 				list = append(list, r.item(used))
 			}
 		}
 		b.mu.Unlock()
 	}
-	return topItems(list, q.Most), nil
+	return topItems(list, q.MaxItems), nil
 }
 
 // item converts the record to an Item with the given total.
 func (r *record) item(used int64) Item {
-	x := Item{Key: r.Key, Used: used, Most: r.Most, Per: time.Duration(r.Per) * time.Millisecond, Until: time.UnixMilli(r.Until)}
-	if r.First != 0 {
-		x.First = time.UnixMilli(r.First)
+	x := Item{Key: r.Key, Used: used, Limit: r.Limit, Window: time.Duration(r.WindowMillis) * time.Millisecond, Expires: time.UnixMilli(r.ExpiresAt)}
+	if r.FirstSeen != 0 {
+		x.FirstSeen = time.UnixMilli(r.FirstSeen)
 	}
 	return x
 }
@@ -124,7 +124,7 @@ func (c *Counters) registerMetrics() error {
 		for _, b := range c.buckets {
 			b.mu.Lock()
 			stored += int64(len(b.records))
-			evicted += b.dropped
+			evicted += b.evicted
 			b.mu.Unlock()
 		}
 		o.ObserveInt64(keys, stored)

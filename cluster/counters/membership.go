@@ -28,14 +28,14 @@ const (
 	logInterval = time.Minute
 )
 
-// view is an immutable snapshot of the cluster's membership.
-type view struct {
-	// all lists the usable members, including this node.
-	all []Member
-	// size is the number of all members, usable or not.
-	size int
+// membership is an immutable snapshot of the cluster's membership.
+type membership struct {
+	// usable lists the usable members, including this node.
+	usable []Member
+	// memberCount is the number of all members, usable or not.
+	memberCount int
 	// order lists the usable members for each bucket, owner first.
-	order [buckets][]Member
+	order [numBuckets][]Member
 }
 
 // rendezvousHash returns the sort key that gives each bucket its own order of members.
@@ -44,10 +44,10 @@ func rendezvousHash(name string, bucket int) string {
 	return string(sum[:])
 }
 
-// newView computes the order of the members for every bucket. It must be cheap, because an overloaded cluster rebuilds
+// newMembership computes the order of the members for every bucket. It must be cheap, because an overloaded cluster rebuilds
 // its membership snapshot after RPC timeouts.
-func newView(all []Member, size int) *view {
-	v := &view{all: all, size: size}
+func newMembership(all []Member, size int) *membership {
+	v := &membership{usable: all, memberCount: size}
 	hashes := make(map[string]string, len(all))
 	for i := range v.order {
 		for _, m := range all {
@@ -63,7 +63,7 @@ func newView(all []Member, size int) *view {
 
 // partner returns the member to which self sends its changes to a bucket: the owner or, if self is the owner,
 // the holder of the copy.
-func (v *view) partner(bucket int, self string) (Member, bool) {
+func (v *membership) partner(bucket int, self string) (Member, bool) {
 	for _, m := range v.order[bucket] {
 		if m.Name != self {
 			return m, true
@@ -73,20 +73,20 @@ func (v *view) partner(bucket int, self string) (Member, bool) {
 }
 
 // isHolder reports whether the member is the bucket's owner or holds its copy.
-func (v *view) isHolder(bucket int, name string) bool {
+func (v *membership) isHolder(bucket int, name string) bool {
 	first := v.order[bucket]
 	return slices.ContainsFunc(first[:min(2, len(first))], func(m Member) bool { return m.Name == name })
 }
 
 // backoff records how long one run of a member is skipped.
 type backoff struct {
-	boot          uint64
-	duration      time.Duration
-	until, logged time.Time
+	boot            uint64
+	duration        time.Duration
+	until, loggedAt time.Time
 }
 
-// refreshView rebuilds the view if the set of usable members has changed.
-func (c *Counters) refreshView() {
+// refreshMembership rebuilds the view if the set of usable members has changed.
+func (c *Counters) refreshMembership() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	members := c.o.Members()
@@ -99,8 +99,8 @@ func (c *Counters) refreshView() {
 		all = append(all, Member{Name: c.o.Node, Boot: c.o.Boot, Alive: true})
 	}
 	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
-	if old := c.view.Load(); old == nil || !slices.Equal(old.all, all) || old.size != len(members) {
-		c.view.Store(newView(all, max(len(members), 1)))
+	if old := c.membership.Load(); old == nil || !slices.Equal(old.usable, all) || old.memberCount != len(members) {
+		c.membership.Store(newMembership(all, max(len(members), 1)))
 	}
 }
 
@@ -110,8 +110,8 @@ func (c *Counters) backOffMember(node string, err error) {
 	c.mu.Lock()
 	x := c.backoffs[node]
 	now := time.Now()
-	if i := slices.IndexFunc(c.view.Load().all, func(m Member) bool { return m.Name == node }); i >= 0 {
-		x.boot = c.view.Load().all[i].Boot
+	if i := slices.IndexFunc(c.membership.Load().usable, func(m Member) bool { return m.Name == node }); i >= 0 {
+		x.boot = c.membership.Load().usable[i].Boot
 	}
 	switch {
 	case old:
@@ -123,13 +123,13 @@ func (c *Counters) backOffMember(node string, err error) {
 		x.duration = minBackoff
 	}
 	x.until = now.Add(x.duration)
-	shouldLog := now.Sub(x.logged) > logInterval
+	shouldLog := now.Sub(x.loggedAt) > logInterval
 	if shouldLog {
-		x.logged = now
+		x.loggedAt = now
 	}
 	c.backoffs[node] = x
 	c.mu.Unlock()
-	c.refreshView()
+	c.refreshMembership()
 	if !shouldLog {
 		return
 	}

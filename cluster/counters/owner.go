@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Values of op.What.
+// Values of op.Kind.
 const (
 	opCount = "count"
 	opSeen  = "see"
@@ -16,38 +16,38 @@ const (
 // field may change its meaning. Times are in milliseconds.
 type op struct {
 	Key
-	What string `json:"what"`
-	// N is counted if it fits within Most. Owed is counted unconditionally.
-	N    int64 `json:"n,omitempty"`
-	Owed int64 `json:"owed,omitempty"`
-	Per  int64 `json:"per,omitempty"`
-	Most int64 `json:"most,omitempty"`
-	// Keep is how long a seen key is retained.
-	Keep int64 `json:"keep,omitempty"`
+	Kind string `json:"what"`
+	// Amount is counted if it fits within Limit. Unreported is counted unconditionally.
+	Amount       int64 `json:"n,omitempty"`
+	Unreported   int64 `json:"owed,omitempty"`
+	WindowMillis int64 `json:"per,omitempty"`
+	Limit        int64 `json:"most,omitempty"`
+	// RetentionMillis is how long a seen key is retained.
+	RetentionMillis int64 `json:"keep,omitempty"`
 }
 
 // opResult is the owner's response to an op.
 type opResult struct {
-	Used int64 `json:"used,omitempty"`
-	Over bool  `json:"over,omitempty"`
-	Fits int64 `json:"fits,omitempty"`
-	// Spare is how much the caller may count locally.
-	Spare int64 `json:"spare,omitempty"`
-	First int64 `json:"first,omitempty"`
-	Known bool  `json:"known,omitempty"`
+	Used      int64 `json:"used,omitempty"`
+	OverLimit bool  `json:"over,omitempty"`
+	FitsAt    int64 `json:"fits,omitempty"`
+	// Credit is how much the caller may count locally.
+	Credit    int64 `json:"spare,omitempty"`
+	FirstSeen int64 `json:"first,omitempty"`
+	Known     bool  `json:"known,omitempty"`
 }
 
-// recordUpdate is a changed part of a record, or all of it, sent to another node. If Want is set, it is a
+// recordUpdate is a changed part of a record, or all of it, sent to another node. If WantsRecord is set, it is a
 // query for that node's record instead.
 type recordUpdate struct {
 	record
-	Want bool `json:"want,omitempty"`
+	WantsRecord bool `json:"want,omitempty"`
 }
 
 // executeLocally executes operations on this node as their owner. It first fetches missing records from its
 // partners, and afterward replicates the changes to them.
 func (c *Counters) executeLocally(ctx context.Context, ops []op) []opResult {
-	v := c.view.Load()
+	v := c.membership.Load()
 	c.replicate(ctx, v, c.missingRecords(v, ops))
 	responses := make([]opResult, len(ops))
 	var updates []recordUpdate
@@ -61,7 +61,7 @@ func (c *Counters) executeLocally(ctx context.Context, ops []op) []opResult {
 }
 
 // missingRecords returns a query for each key that this node lacks and that its partner may have.
-func (c *Counters) missingRecords(v *view, ops []op) []recordUpdate {
+func (c *Counters) missingRecords(v *membership, ops []op) []recordUpdate {
 	var list []recordUpdate
 	for i := range ops {
 		at := bucketOf(ops[i].Key)
@@ -72,7 +72,7 @@ func (c *Counters) missingRecords(v *view, ops []op) []recordUpdate {
 		b := c.buckets[at]
 		b.mu.Lock()
 		if b.records[ops[i].Key] == nil && b.receivedFrom[m.Name] != m.Boot {
-			list = append(list, recordUpdate{record: record{Key: ops[i].Key}, Want: true})
+			list = append(list, recordUpdate{record: record{Key: ops[i].Key}, WantsRecord: true})
 		}
 		b.mu.Unlock()
 	}
@@ -80,25 +80,25 @@ func (c *Counters) missingRecords(v *view, ops []op) []recordUpdate {
 }
 
 // executeOp executes one operation and fills in a. If the record has changed, it returns the change.
-func (c *Counters) executeOp(v *view, o *op, a *opResult) (change record, changed bool) {
+func (c *Counters) executeOp(v *membership, o *op, result *opResult) (change record, changed bool) {
 	b := c.buckets[bucketOf(o.Key)]
 	now := c.o.Now().UnixMilli()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.records[o.Key] == nil && (o.What == opReset || (o.What == opCount && o.N == 0 && o.Owed == 0)) {
-		a.Over = o.Most == 0
+	if b.records[o.Key] == nil && (o.Kind == opReset || (o.Kind == opCount && o.Amount == 0 && o.Unreported == 0)) {
+		result.OverLimit = o.Limit == 0
 		return change, false
 	}
 	b.changeLocked(o.Key, func(r *record) {
 		r.dropFuture(now)
-		switch o.What {
+		switch o.Kind {
 		case opCount:
-			change, changed = r.count(o, a, c.o.Boot, now)
-			if len(v.all) > 1 {
-				a.Spare = max(o.Most-a.Used, 0) / int64(100*v.size)
+			change, changed = r.count(o, result, c.o.Boot, now)
+			if len(v.usable) > 1 {
+				result.Credit = max(o.Limit-result.Used, 0) / int64(100*v.memberCount)
 			}
 		case opSeen:
-			change = r.markSeen(o, a, now)
+			change = r.markSeen(o, result, now)
 			changed = true
 		case opReset:
 			r.clear(now)
@@ -106,53 +106,53 @@ func (c *Counters) executeOp(v *view, o *op, a *opResult) (change record, change
 			changed = true
 		}
 	})
-	b.trimLocked(c.o.Memory/buckets, now)
+	b.trimLocked(c.o.MemoryBytes/numBuckets, now)
 	return change, changed
 }
 
 // count executes a count operation in the row of the run by, as far as the limit allows.
-func (r *record) count(o *op, a *opResult, by uint64, now int64) (change record, changed bool) {
-	if o.N != 0 || o.Owed != 0 {
-		r.Per = o.Per
+func (r *record) count(o *op, result *opResult, boot uint64, now int64) (change record, changed bool) {
+	if o.Amount != 0 || o.Unreported != 0 {
+		r.WindowMillis = o.WindowMillis
 	}
-	if o.Most >= 0 {
-		r.Most = o.Most
+	if o.Limit >= 0 {
+		r.Limit = o.Limit
 	}
 	r.prune(now)
-	n := o.Owed
-	a.Used = r.used(o.Per, now) + n
-	if o.Most >= 0 && o.N >= 0 && a.Used+max(o.N, 1) > o.Most {
-		a.Over = true
+	n := o.Unreported
+	result.Used = r.used(o.WindowMillis, now) + n
+	if o.Limit >= 0 && o.Amount >= 0 && result.Used+max(o.Amount, 1) > o.Limit {
+		result.OverLimit = true
 	} else {
-		n += o.N
+		n += o.Amount
 	}
 	if n != 0 {
-		touched := r.add(by, n, now)
-		a.Used = r.used(o.Per, now)
-		change = record{Key: r.Key, Per: r.Per, Most: r.Most, Until: r.Until, Rows: []nodeCounts{{By: by, Slots: []slot{touched}}}}
+		touched := r.add(boot, n, now)
+		result.Used = r.used(o.WindowMillis, now)
+		change = record{Key: r.Key, WindowMillis: r.WindowMillis, Limit: r.Limit, ExpiresAt: r.ExpiresAt, Rows: []nodeCounts{{Boot: boot, Slots: []slot{touched}}}}
 	}
-	if a.Over {
-		a.Fits = r.fitsAt(max(o.N, 1), now)
+	if result.OverLimit {
+		result.FitsAt = r.fitsAt(max(o.Amount, 1), now)
 	}
 	return change, n != 0
 }
 
 // markSeen records that the key was seen, and returns the change.
-func (r *record) markSeen(o *op, a *opResult, now int64) (change record) {
-	if r.First != 0 && r.Until <= now {
-		r.clear(r.Until)
+func (r *record) markSeen(o *op, result *opResult, now int64) (change record) {
+	if r.FirstSeen != 0 && r.ExpiresAt <= now {
+		r.clear(r.ExpiresAt)
 	}
-	a.Known = r.First != 0
-	if !a.Known {
-		r.First = max(now, r.Cleared+1)
+	result.Known = r.FirstSeen != 0
+	if !result.Known {
+		r.FirstSeen = max(now, r.ClearedAt+1)
 	}
-	r.Until = max(r.Until, now+o.Keep)
-	a.First = r.First
-	return record{Key: r.Key, First: r.First, Until: r.Until, Cleared: r.Cleared}
+	r.ExpiresAt = max(r.ExpiresAt, now+o.RetentionMillis)
+	result.FirstSeen = r.FirstSeen
+	return record{Key: r.Key, FirstSeen: r.FirstSeen, ExpiresAt: r.ExpiresAt, ClearedAt: r.ClearedAt}
 }
 
 // replicate sends updates to the partners of their buckets, and waits until each has responded or failed.
-func (c *Counters) replicate(ctx context.Context, v *view, updates []recordUpdate) {
+func (c *Counters) replicate(ctx context.Context, v *membership, updates []recordUpdate) {
 	byNode := map[Member][]recordUpdate{}
 	for _, x := range updates {
 		at := bucketOf(x.Key)

@@ -11,8 +11,8 @@ type Key struct {
 	Name string `json:"name"`
 }
 
-// slots is the number of parts into which a window is divided. Counts expire one slot at a time.
-const slots = 60
+// slotsPerWindow is the number of parts into which a window is divided. Counts expire one slot at a time.
+const slotsPerWindow = 60
 
 // record is the state stored under a key. Times are in Unix milliseconds.
 //
@@ -20,67 +20,67 @@ const slots = 60
 type record struct {
 	Key
 	Rows []nodeCounts `json:"rows,omitempty"`
-	// Per and Most are the window and limit that were last applied.
-	Per  int64 `json:"per,omitempty"`
-	Most int64 `json:"most,omitempty"`
-	// First is when the key was first seen.
-	First int64 `json:"first,omitempty"`
-	// Until is when the record expires.
-	Until int64 `json:"until,omitempty"`
-	// Cleared is when the key was last reset. Nothing from before counts.
-	Cleared int64 `json:"cleared,omitempty"`
+	// WindowMillis and Limit are the window and limit that were last applied.
+	WindowMillis int64 `json:"per,omitempty"`
+	Limit        int64 `json:"most,omitempty"`
+	// FirstSeen is when the key was first seen.
+	FirstSeen int64 `json:"first,omitempty"`
+	// ExpiresAt is when the record expires.
+	ExpiresAt int64 `json:"until,omitempty"`
+	// ClearedAt is when the key was last reset. Nothing from before counts.
+	ClearedAt int64 `json:"cleared,omitempty"`
 }
 
 // nodeCounts holds the counts made by one run of a node, oldest slot first.
 type nodeCounts struct {
-	By    uint64 `json:"by"`
+	Boot  uint64 `json:"by"`
 	Slots []slot `json:"slots"`
 }
 
-// slot holds the amounts added and refunded in the period that starts at At. Both only grow.
+// slot holds the amounts added and refunded in the period that starts at StartsAt. Both only grow.
 type slot struct {
-	At    int64 `json:"at"`
-	Added int64 `json:"n"`
-	Back  int64 `json:"back,omitempty"`
+	StartsAt int64 `json:"at"`
+	Added    int64 `json:"n"`
+	Refunded int64 `json:"back,omitempty"`
 }
 
 // slotWidth returns the length of one slot of the window per.
-func slotWidth(per int64) int64 { return max(per/slots, 1) }
+func slotWidth(window int64) int64 { return max(window/slotsPerWindow, 1) }
 
 // expiry returns when the slot stops counting toward the window per.
-func (s slot) expiry(per int64) int64 { return s.At + slotWidth(per) + per }
+func (s slot) expiry(window int64) int64 { return s.StartsAt + slotWidth(window) + window }
 
 // row returns the row of a run, creating it if necessary.
-func (r *record) row(by uint64) *nodeCounts {
-	i := slices.IndexFunc(r.Rows, func(x nodeCounts) bool { return x.By == by })
+func (r *record) row(boot uint64) *nodeCounts {
+	i := slices.IndexFunc(r.Rows, func(x nodeCounts) bool { return x.Boot == boot })
 	if i < 0 {
 		i = len(r.Rows)
-		r.Rows = append(r.Rows, nodeCounts{By: by})
+		r.Rows = append(r.Rows, nodeCounts{Boot: boot})
 	}
 	return &r.Rows[i]
 }
 
 // add counts n in the row of a run, and returns the updated slot.
-func (r *record) add(by uint64, n, now int64) slot {
-	x := r.row(by)
-	at := max(now-now%slotWidth(r.Per), r.Cleared+1)
-	if last := len(x.Slots) - 1; last < 0 || x.Slots[last].At < at {
-		x.Slots = append(x.Slots, slot{At: at})
+func (r *record) add(boot uint64, n, now int64) slot {
+	x := r.row(boot)
+	at := max(now-now%slotWidth(r.WindowMillis), r.ClearedAt+1)
+	if last := len(x.Slots) - 1; last < 0 || x.Slots[last].StartsAt < at {
+		x.Slots = append(x.Slots, slot{StartsAt: at})
 	}
 	s := &x.Slots[len(x.Slots)-1]
 	s.Added += max(n, 0)
-	s.Back -= min(n, 0)
-	r.Until = max(r.Until, s.expiry(r.Per))
+	s.Refunded -= min(n, 0)
+	r.ExpiresAt = max(r.ExpiresAt, s.expiry(r.WindowMillis))
 	return *s
 }
 
 // used returns the total within the window per that ends now.
-func (r *record) used(per, now int64) int64 {
+func (r *record) used(window, now int64) int64 {
 	var sum int64
 	for _, x := range r.Rows {
 		for _, s := range x.Slots {
-			if s.expiry(per) > now {
-				sum += s.Added - s.Back
+			if s.expiry(window) > now {
+				sum += s.Added - s.Refunded
 			}
 		}
 	}
@@ -89,19 +89,19 @@ func (r *record) used(per, now int64) int64 {
 
 // fitsAt returns when n more will fit within the limit, or 0 if they never will.
 func (r *record) fitsAt(n, now int64) int64 {
-	if n > r.Most {
+	if n > r.Limit {
 		return 0
 	}
 	var all []slot
 	for _, x := range r.Rows {
 		all = append(all, x.Slots...)
 	}
-	slices.SortFunc(all, func(a, b slot) int { return cmp.Compare(a.At, b.At) })
-	used := r.used(r.Per, now)
+	slices.SortFunc(all, func(a, b slot) int { return cmp.Compare(a.StartsAt, b.StartsAt) })
+	used := r.used(r.WindowMillis, now)
 	for _, s := range all {
-		if end := s.expiry(r.Per); end > now {
-			used -= s.Added - s.Back
-			if used+n <= r.Most {
+		if end := s.expiry(r.WindowMillis); end > now {
+			used -= s.Added - s.Refunded
+			if used+n <= r.Limit {
 				return end
 			}
 		}
@@ -113,74 +113,74 @@ func (r *record) fitsAt(n, now int64) int64 {
 func (r *record) prune(now int64) {
 	for i := range r.Rows {
 		x := &r.Rows[i]
-		x.Slots = slices.DeleteFunc(x.Slots, func(s slot) bool { return s.expiry(r.Per) <= now || s.At <= r.Cleared })
+		x.Slots = slices.DeleteFunc(x.Slots, func(s slot) bool { return s.expiry(r.WindowMillis) <= now || s.StartsAt <= r.ClearedAt })
 	}
 	r.Rows = slices.DeleteFunc(r.Rows, func(x nodeCounts) bool { return len(x.Slots) == 0 })
 }
 
-// maxSkew is how far a member's clock may be ahead of this node's, in milliseconds.
-const maxSkew = 60_000
+// maxSkewMillis is how far a member's clock may be ahead of this node's, in milliseconds.
+const maxSkewMillis = 60_000
 
 // dropFuture removes what was recorded by a clock that was ahead. Otherwise it would use up the
 // limit until the right time has reached it.
 func (r *record) dropFuture(now int64) {
-	limit := now + maxSkew
-	dropped := r.Cleared > limit || r.First > limit
-	if r.Cleared > limit {
-		r.Cleared = 0
+	limit := now + maxSkewMillis
+	dropped := r.ClearedAt > limit || r.FirstSeen > limit
+	if r.ClearedAt > limit {
+		r.ClearedAt = 0
 	}
-	if r.First > limit {
-		r.First = 0
+	if r.FirstSeen > limit {
+		r.FirstSeen = 0
 	}
 	for i := range r.Rows {
 		x := &r.Rows[i]
-		for len(x.Slots) > 0 && x.Slots[len(x.Slots)-1].At > limit {
+		for len(x.Slots) > 0 && x.Slots[len(x.Slots)-1].StartsAt > limit {
 			x.Slots = x.Slots[:len(x.Slots)-1]
 			dropped = true
 		}
 	}
-	if dropped && r.First == 0 {
-		r.Until = min(r.Until, limit+slotWidth(r.Per)+r.Per)
+	if dropped && r.FirstSeen == 0 {
+		r.ExpiresAt = min(r.ExpiresAt, limit+slotWidth(r.WindowMillis)+r.WindowMillis)
 	}
 }
 
 // clear discards all counts, and makes later merges ignore anything up to the given time.
 func (r *record) clear(before int64) {
-	r.Cleared = max(r.Cleared, before)
+	r.ClearedAt = max(r.ClearedAt, before)
 	r.Rows = nil
-	if r.First <= r.Cleared {
-		r.First = 0
+	if r.FirstSeen <= r.ClearedAt {
+		r.FirstSeen = 0
 	}
 }
 
 // merge merges another node's record for the key, and reports whether that added any information.
 func (r *record) merge(o *record) (changed bool) {
-	if o.Per != 0 {
-		r.Per = o.Per
-		r.Most = o.Most
+	if o.WindowMillis != 0 {
+		r.WindowMillis = o.WindowMillis
+		r.Limit = o.Limit
 	}
-	if o.Cleared > r.Cleared {
-		r.Cleared = o.Cleared
+	if o.ClearedAt > r.ClearedAt {
+		r.ClearedAt = o.ClearedAt
 		changed = true
 		for i := range r.Rows {
-			r.Rows[i].Slots = slices.DeleteFunc(r.Rows[i].Slots, func(s slot) bool { return s.At <= r.Cleared })
+			r.Rows[i].Slots = slices.DeleteFunc(r.Rows[i].Slots, func(s slot) bool { return s.StartsAt <= r.ClearedAt })
 		}
-		if r.First <= r.Cleared {
-			r.First = 0
+		if r.FirstSeen <= r.ClearedAt {
+			r.FirstSeen = 0
 		}
 	}
-	if o.First > r.Cleared && (r.First == 0 || o.First < r.First) {
-		r.First = o.First
+	if o.FirstSeen > r.ClearedAt && (r.FirstSeen == 0 || o.FirstSeen < r.FirstSeen) {
+		r.FirstSeen = o.FirstSeen
 		changed = true
 	}
-	if o.Until > r.Until {
-		r.Until = o.Until
+	if o.ExpiresAt > r.ExpiresAt {
+		r.ExpiresAt = o.ExpiresAt
 		changed = true
 	}
 	for _, remote := range o.Rows {
-		local := r.row(remote.By)
+		local := r.row(remote.Boot)
 		for _, s := range remote.Slots {
-			changed = (s.At > r.Cleared && local.merge(s)) || changed
+			changed = (s.StartsAt > r.ClearedAt && local.merge(s)) || changed
 		}
 	}
 	return changed
@@ -188,15 +188,15 @@ func (r *record) merge(o *record) (changed bool) {
 
 // merge merges a slot into the row by taking the larger amounts, and reports whether the row has changed.
 func (n *nodeCounts) merge(s slot) (changed bool) {
-	i, found := slices.BinarySearchFunc(n.Slots, s.At, func(s slot, at int64) int { return cmp.Compare(s.At, at) })
+	i, found := slices.BinarySearchFunc(n.Slots, s.StartsAt, func(s slot, at int64) int { return cmp.Compare(s.StartsAt, at) })
 	if !found {
 		n.Slots = slices.Insert(n.Slots, i, s)
 		return true
 	}
 	local := &n.Slots[i]
-	changed = s.Added > local.Added || s.Back > local.Back
+	changed = s.Added > local.Added || s.Refunded > local.Refunded
 	local.Added = max(s.Added, local.Added)
-	local.Back = max(s.Back, local.Back)
+	local.Refunded = max(s.Refunded, local.Refunded)
 	return changed
 }
 
@@ -222,5 +222,5 @@ func (r *record) size() int {
 // usedFraction returns the fraction of the limit that is used, which measures what eviction would lose. It is
 // 0 for a key that was only seen.
 func (r *record) usedFraction(now int64) float64 {
-	return float64(r.used(r.Per, now)) / float64(max(r.Most, 1))
+	return float64(r.used(r.WindowMillis, now)) / float64(max(r.Limit, 1))
 }

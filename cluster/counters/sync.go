@@ -8,10 +8,10 @@ import (
 // syncRequest carries record updates and queries to another node, and lists the buckets that it transfers
 // completely.
 type syncRequest struct {
-	From    string         `json:"from"`
-	Boot    uint64         `json:"boot"`
-	Records []recordUpdate `json:"records,omitempty"`
-	Whole   []int          `json:"whole,omitempty"`
+	From            string         `json:"from"`
+	Boot            uint64         `json:"boot"`
+	Records         []recordUpdate `json:"records,omitempty"`
+	CompleteBuckets []int          `json:"whole,omitempty"`
 }
 
 // syncResponse holds the records that a syncRequest queried.
@@ -24,8 +24,8 @@ const syncBatchSize = 5000
 
 // syncBuckets sends each member the buckets that it should hold and that it has not received completely.
 func (c *Counters) syncBuckets(ctx context.Context) {
-	v := c.view.Load()
-	for _, m := range v.all {
+	v := c.membership.Load()
+	for _, m := range v.usable {
 		if m.Name == c.o.Node {
 			continue
 		}
@@ -39,7 +39,7 @@ func (c *Counters) syncBuckets(ctx context.Context) {
 				batch = syncRequest{}
 			}
 		}
-		if len(batch.Whole) > 0 {
+		if len(batch.CompleteBuckets) > 0 {
 			c.sendBuckets(ctx, m, batch)
 		}
 	}
@@ -51,14 +51,14 @@ func (c *Counters) addBucket(bucket int, m Member, batch *syncRequest) bool {
 	b := c.buckets[bucket]
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if run, ok := b.sentTo[m.Name]; ok && run == m.Boot {
+	if boot, ok := b.sentTo[m.Name]; ok && boot == m.Boot {
 		return false
 	}
 	b.sentTo[m.Name] = m.Boot
 	for _, r := range b.records {
 		batch.Records = append(batch.Records, recordUpdate{record: r.clone()})
 	}
-	batch.Whole = append(batch.Whole, bucket)
+	batch.CompleteBuckets = append(batch.CompleteBuckets, bucket)
 	return true
 }
 
@@ -67,7 +67,7 @@ func (c *Counters) sendBuckets(ctx context.Context, m Member, batch syncRequest)
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
 	if err := c.sendSync(ctx, m.Name, batch); err != nil {
-		for _, i := range batch.Whole {
+		for _, i := range batch.CompleteBuckets {
 			b := c.buckets[i]
 			b.mu.Lock()
 			delete(b.sentTo, m.Name)
@@ -96,7 +96,7 @@ func (c *Counters) mergeRecord(from string, x *record) {
 	b := c.buckets[bucketOf(x.Key)]
 	now := c.o.Now().UnixMilli()
 	x.dropFuture(now)
-	if x.Until <= now {
+	if x.ExpiresAt <= now {
 		return
 	}
 	b.mu.Lock()
@@ -110,7 +110,7 @@ func (c *Counters) mergeRecord(from string, x *record) {
 			}
 		}
 	}
-	b.trimLocked(c.o.Memory/buckets, now)
+	b.trimLocked(c.o.MemoryBytes/numBuckets, now)
 }
 
 // serveSync serves a syncRequest: it merges the updates and returns the queried records.
@@ -118,19 +118,19 @@ func (c *Counters) serveSync(_ context.Context, x syncRequest) (syncResponse, er
 	var k syncResponse
 	for i := range x.Records {
 		r := &x.Records[i]
-		if !r.Want {
+		if !r.WantsRecord {
 			c.mergeRecord(x.From, &r.record)
 			continue
 		}
 		b := c.buckets[bucketOf(r.Key)]
 		b.mu.Lock()
-		if have := b.records[r.Key]; have != nil {
-			k.Records = append(k.Records, have.clone())
+		if stored := b.records[r.Key]; stored != nil {
+			k.Records = append(k.Records, stored.clone())
 		}
 		b.mu.Unlock()
 	}
-	for _, i := range x.Whole {
-		if i >= 0 && i < buckets {
+	for _, i := range x.CompleteBuckets {
+		if i >= 0 && i < numBuckets {
 			b := c.buckets[i]
 			b.mu.Lock()
 			b.receivedFrom[x.From] = x.Boot

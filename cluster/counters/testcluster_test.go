@@ -158,7 +158,7 @@ func (w *testCluster) load(k Key, clients, times int, pause time.Duration, per t
 					n = w.node(w.names[(i+1)%len(w.names)])
 				}
 				x, err := n.Add(w.t.Context(), k, 1, per, limit)
-				if err == nil && !x.Over {
+				if err == nil && !x.Exceeded {
 					mu.Lock()
 					accepted++
 					mu.Unlock()

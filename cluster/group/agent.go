@@ -46,27 +46,27 @@ type snapshotStore interface {
 	HasData(id string) bool
 }
 
-// snapshotAgentOptions configures an snapshotAgent. Every field but Retain is required.
+// snapshotAgentOptions configures an snapshotAgent. Every field but OnRetentionChanged is required.
 type snapshotAgentOptions struct {
 	Shard     uint16
 	Snapshots snapshotStore
 	Chunks    chunkStore
 	Fetcher   *snapshotFetcher // downloads snapshots from other replicas
-	// Begin is called before a snapshot is stored.
-	Begin func() error
-	// Leads reports whether this replica leads in the term.
-	Leads func(term uint64) bool
-	// Member reports whether the peer is in the shard's newest configuration.
-	Member func(peer raft.ServerID) bool
-	// Outdated reports whether a snapshot at index and term must be rejected, because the replica is further
+	// BeforeStore is called before a snapshot is stored.
+	BeforeStore func() error
+	// IsLeader reports whether this replica leads in the term.
+	IsLeader func(term uint64) bool
+	// IsMember reports whether the peer is in the shard's newest configuration.
+	IsMember func(peer raft.ServerID) bool
+	// MustReject reports whether a snapshot at index and term must be rejected, because the replica is further
 	// ahead or lacks disk space.
-	Outdated func(index, term uint64) bool
-	// Unread is called when a received snapshot cannot be opened. Raft then continues without it, although the
+	MustReject func(index, term uint64) bool
+	// OnOpenFailed is called when a received snapshot cannot be opened. Raft then continues without it, although the
 	// replica is assumed to have it.
-	Unread func()
-	// Retain is called when a snapshot is opened for sending, which can raise the result of snapshotAgent.Trailing.
-	Retain func()
-	Log    *slog.Logger
+	OnOpenFailed func()
+	// OnRetentionChanged is called when a snapshot is opened for sending, which can raise the result of snapshotAgent.TrailingEntries.
+	OnRetentionChanged func()
+	Log                *slog.Logger
 }
 
 // snapshotAgent sends and receives snapshots for one open replica. It is safe for concurrent use.
@@ -101,10 +101,10 @@ func newSnapshotAgent(o snapshotAgentOptions, stream replicaCaller) *snapshotAge
 // Handle serves a snapshot request from the replica with the Raft ID from.
 func (a *snapshotAgent) Handle(from string, request []byte) ([]byte, error) {
 	if len(request) > 0 && request[0] == kindCompressedChunk {
-		return a.servePackedChunk(from, request)
+		return a.serveCompressedChunk(from, request)
 	}
-	back := func(ctx context.Context, request []byte) ([]byte, error) { return a.callSource(ctx, from, request) }
-	return a.o.Fetcher.serve(request, back, a.startDownload)
+	callSender := func(ctx context.Context, request []byte) ([]byte, error) { return a.callSource(ctx, from, request) }
+	return a.o.Fetcher.serve(request, callSender, a.startDownload)
 }
 
 // Call sends a request to another replica of the shard.
@@ -134,10 +134,10 @@ func (a *snapshotAgent) startDownload(f func(context.Context)) bool {
 	return true
 }
 
-// Send makes the follower fetch a snapshot before Raft's InstallSnapshot request is sent, and returns the body
+// PrepareSend makes the follower fetch a snapshot before Raft's InstallSnapshot request is sent, and returns the body
 // for that request. If the follower does not support fetching, the body is the complete snapshot, and
 // args.Size is updated to match.
-func (a *snapshotAgent) Send(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
+func (a *snapshotAgent) PrepareSend(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 	p, ok := data.(*manifestReader)
 	if !ok {
 		return data, nil
@@ -165,8 +165,8 @@ type manifestBody struct {
 
 var _ transport.SnapshotPlaceholder = manifestBody{}
 
-// StandsFor implements transport.SnapshotPlaceholder.
-func (b manifestBody) StandsFor() int64 { return b.size }
+// SnapshotSize implements transport.SnapshotPlaceholder.
+func (b manifestBody) SnapshotSize() int64 { return b.size }
 
 // awaitFetch tells the follower to fetch the snapshot, and polls it until it has finished. It gives up if this
 // node loses leadership, or if the follower is removed or stalls. Raft then retries with its newest snapshot, which
@@ -188,13 +188,13 @@ func (a *snapshotAgent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapsho
 		case at.Error != "":
 			return errors.New(at.Error)
 		case at.Done:
-			a.o.Log.Info("the snapshot has been fetched", "shard", a.o.Shard, "by", peer, "chunks", at.Have)
+			a.o.Log.Info("the snapshot has been fetched", "shard", a.o.Shard, "by", peer, "chunks", at.StoredChunks)
 			return nil
 		case pause == minFetchPollInterval:
 			a.o.Log.Info("a follower is fetching a snapshot", "shard", a.o.Shard, "follower", peer)
 		}
-		if at.Have > chunks {
-			chunks = at.Have
+		if at.StoredChunks > chunks {
+			chunks = at.StoredChunks
 			progressed = time.Now()
 		}
 		select {
@@ -203,11 +203,11 @@ func (a *snapshotAgent) awaitFetch(peer raft.ServerID, args *raft.InstallSnapsho
 			return a.ctx.Err()
 		}
 		switch {
-		case !a.o.Leads(args.Term):
+		case !a.o.IsLeader(args.Term):
 			return errors.New("the transfer was canceled because this node is no longer the shard's leader")
 		case time.Since(progressed) > fetchStallTimeout:
 			return fmt.Errorf("the transfer was canceled because it has made no progress for %v", fetchStallTimeout)
-		case !a.o.Member(peer):
+		case !a.o.IsMember(peer):
 			return fmt.Errorf("the transfer was canceled because %s is no longer a member of the shard", peer)
 		}
 	}
@@ -225,8 +225,8 @@ func (a *snapshotAgent) holdLog(index uint64) (release func()) {
 	a.mu.Lock()
 	a.open = append(a.open, index)
 	a.mu.Unlock()
-	if a.o.Retain != nil {
-		a.o.Retain()
+	if a.o.OnRetentionChanged != nil {
+		a.o.OnRetentionChanged()
 	}
 	return sync.OnceFunc(func() {
 		a.mu.Lock()
@@ -246,9 +246,9 @@ func (a *snapshotAgent) OldestOpen() uint64 {
 	return slices.Min(a.open)
 }
 
-// Trailing returns how many entries a log that ends at last must retain for followers that are fetching a
+// TrailingEntries returns how many entries a log that ends at last must retain for followers that are fetching a
 // snapshot.
-func (a *snapshotAgent) Trailing(last uint64) uint64 {
+func (a *snapshotAgent) TrailingEntries(last uint64) uint64 {
 	oldest := a.OldestOpen()
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -27,16 +27,16 @@ func (polledFollower) Zone(string) string { return "" }
 func leaderOf(report func() fetchProgress) *snapshotAgent {
 	start := time.Now()
 	return newSnapshotAgent(snapshotAgentOptions{
-		Leads:  func(uint64) bool { return time.Since(start) < 2*time.Hour },
-		Member: func(raft.ServerID) bool { return true },
-		Log:    slog.New(slog.DiscardHandler),
+		IsLeader: func(uint64) bool { return time.Since(start) < 2*time.Hour },
+		IsMember: func(raft.ServerID) bool { return true },
+		Log:      slog.New(slog.DiscardHandler),
 	}, polledFollower{report: report})
 }
 
 // Raft retries a failed transfer with its newest snapshot, so the log that a stalled follower retains stays bounded.
 func TestStalledFollowerDoesNotRetainLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := leaderOf(func() fetchProgress { return fetchProgress{Have: 3} })
+		a := leaderOf(func() fetchProgress { return fetchProgress{StoredChunks: 3} })
 		defer a.Close()
 		for _, index := range []uint64{100, 5000} {
 			start := time.Now()
@@ -44,7 +44,7 @@ func TestStalledFollowerDoesNotRetainLog(t *testing.T) {
 			if err == nil || time.Since(start) > 11*time.Minute {
 				t.Errorf("awaitFetch() = %v after %v, want an error after 10 minutes", err, time.Since(start))
 			}
-			if got := a.Trailing(index + 10); got != 10+retainSlack {
+			if got := a.TrailingEntries(index + 10); got != 10+retainSlack {
 				t.Errorf("snapshot %d: %d entries are retained, want only the 10 after it", index, got-retainSlack)
 			}
 		}
@@ -56,7 +56,7 @@ func TestSlowFollowerFinishesAndRetainsLog(t *testing.T) {
 		start := time.Now()
 		a := leaderOf(func() fetchProgress {
 			chunks := int(time.Since(start) / (9 * time.Minute))
-			return fetchProgress{Have: chunks, Done: chunks >= 5}
+			return fetchProgress{StoredChunks: chunks, Done: chunks >= 5}
 		})
 		defer a.Close()
 		for i, peer := range []raft.ServerID{"n2", "n3"} {
@@ -64,11 +64,11 @@ func TestSlowFollowerFinishesAndRetainsLog(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := a.Trailing(200); got != 100+retainSlack {
+		if got := a.TrailingEntries(200); got != 100+retainSlack {
 			t.Errorf("%d entries are retained, want the 100 after the older snapshot", got-retainSlack)
 		}
 		time.Sleep(retainAfterPoll + time.Second)
-		if got := a.Trailing(200); got != 0 {
+		if got := a.TrailingEntries(200); got != 0 {
 			t.Errorf("%d entries are retained long after the transfers, want 0", got)
 		}
 	})

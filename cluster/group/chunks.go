@@ -64,7 +64,7 @@ func (s sharedSnapshots) Resume(manifest []byte) (id [16]byte, d chunkDownload, 
 	if err != nil {
 		return id, nil, err
 	}
-	fs, path := s.snapshots.Incoming()
+	fs, path := s.snapshots.DownloadFile()
 	down, err := snapshot.ResumeDownload(fs, path, m)
 	return m.ID, checkedDownload{down}, err
 }
@@ -81,8 +81,8 @@ func (d checkedDownload) Add(chunk []byte) error {
 	return err
 }
 
-// Take implements chunkStore.
-func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
+// Adopt implements chunkStore.
+func (s sharedSnapshots) Adopt(sink raft.SnapshotSink, manifest []byte) error {
 	m, err := snapshot.DecodeManifest(manifest)
 	if err != nil {
 		return err
@@ -94,5 +94,5 @@ func (s sharedSnapshots) Take(sink raft.SnapshotSink, manifest []byte) error {
 	if err := s.state.CheckOrigin(m.Header); err != nil {
 		return fmt.Errorf("cannot install the downloaded snapshot: %w", err)
 	}
-	return adopter.Take(snapshot.StreamPosition{Applied: m.Header.Applied, Lineage: m.Header.Lineage}, m.Size())
+	return adopter.Take(snapshot.StreamPosition{Applied: m.Header.Applied, StateID: m.Header.StateID}, m.Size())
 }

@@ -25,8 +25,8 @@ const (
 
 // replicaLag is the applied index of a replica, and when it was last seen to make progress.
 type replicaLag struct {
-	applied uint64
-	since   time.Time
+	applied      uint64
+	progressedAt time.Time
 }
 
 // CompactLog takes a snapshot and deletes the log entries that no replica needs (PROTOCOL 9),
@@ -38,10 +38,10 @@ func (g *Group) CompactLog() {
 	case err == nil:
 		needed = g.firstNeeded(r.latestServers())
 		applied, _ := g.o.State.Applied()
-		if label, _ := g.o.Snapshots.Label(); applied > label && !r.hasPendingSnapshot() {
-			r.snapshot()
+		if snapshotIndex, _ := g.o.Snapshots.LastIncluded(); applied > snapshotIndex && !r.hasPendingSnapshot() {
+			r.takeSnapshot()
 		}
-		if g.o.Low == nil || !g.o.Low() {
+		if g.o.LowOnDisk == nil || !g.o.LowOnDisk() {
 			// This follows the snapshot, during which Raft may have opened the previous one for a follower.
 			needed = min(needed, r.agent.OldestOpen())
 		}
@@ -52,7 +52,7 @@ func (g *Group) CompactLog() {
 	}
 	g.chunks.pins.ReleaseUpTo(g.o.Shard, needed)
 	err = errors.Join(g.deleteBefore(needed), g.fetcher.Discard(snapshot.PinIdleTimeout, g.removeIncoming))
-	if err != nil && g.o.Failed() == nil && !errors.Is(err, raftlog.ErrDropped) {
+	if err != nil && g.o.StoreErr() == nil && !errors.Is(err, raftlog.ErrDropped) {
 		g.o.Log.Warn("failed to compact the log; the next pass will retry", "shard", g.o.Shard, "err", err)
 	}
 }
@@ -75,7 +75,7 @@ func (r *replica) releaseInstalledSnapshot() {
 	slowest := uint64(math.MaxUint64)
 	for _, s := range r.latestServers() {
 		if s.ID != g.o.Self {
-			applied, _ := g.o.Applied(s.ID) // 0 if unknown
+			applied, _ := g.o.PeerApplied(s.ID) // 0 if unknown
 			slowest = min(slowest, applied)
 		}
 	}
@@ -95,7 +95,7 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		if s.ID == g.o.Self {
 			continue
 		}
-		applied, _ := g.o.Applied(s.ID) // 0 if unknown
+		applied, _ := g.o.PeerApplied(s.ID) // 0 if unknown
 		if applied >= own {
 			continue
 		}
@@ -103,27 +103,27 @@ func (g *Group) firstNeeded(replicas []raft.Server) uint64 {
 		if !seen || l.applied != applied {
 			l = replicaLag{applied, now}
 		}
-		if transferred.After(l.since) {
-			l.since = transferred
+		if transferred.After(l.progressedAt) {
+			l.progressedAt = transferred
 		}
 		lagging[s.ID] = l
 		slowest = min(slowest, applied)
 		// A witness has no snapshot to offer instead, so it never gives up (PROTOCOL 48).
-		if g.isWitness() || now.Sub(transferred) < transferGap || g.retains(l, now) {
+		if g.isWitness() || now.Sub(transferred) < transferGap || g.retainsLogFor(l, now) {
 			needed = min(needed, applied)
 		}
 	}
 	g.lags = lagging
-	g.confirmed.Store(max(g.confirmed.Load(), slowest))
+	g.appliedByAll.Store(max(g.appliedByAll.Load(), slowest))
 	return needed
 }
 
-// retains reports whether the log is still retained for a lagging replica.
-func (g *Group) retains(l replicaLag, now time.Time) bool {
-	switch stalled := now.Sub(l.since); {
+// retainsLogFor reports whether the log is still retained for a lagging replica.
+func (g *Group) retainsLogFor(l replicaLag, now time.Time) bool {
+	switch stalled := now.Sub(l.progressedAt); {
 	case stalled < shortRetention:
 		return true
-	case stalled >= longRetention || (g.o.Low != nil && g.o.Low()):
+	case stalled >= longRetention || (g.o.LowOnDisk != nil && g.o.LowOnDisk()):
 		return false
 	}
 	snapshot, err := g.o.State.DiskBytes()
@@ -133,10 +133,10 @@ func (g *Group) retains(l replicaLag, now time.Time) bool {
 // deleteBefore deletes the entries before the index, as far as the snapshot covers them. The
 // entry at the snapshot's label stays, because prepare uses it to recognize the log.
 func (g *Group) deleteBefore(index uint64) error {
-	label, _ := g.o.Snapshots.Label()
+	snapshotIndex, _ := g.o.Snapshots.LastIncluded()
 	last, _ := g.o.Entries.Tail()
-	keep := min(index, label, last)
-	if keep <= 1 || g.o.State.Durable() < label {
+	keep := min(index, snapshotIndex, last)
+	if keep <= 1 || g.o.State.Durable() < snapshotIndex {
 		return nil
 	}
 	return g.o.Entries.DeleteRange(0, keep-1)
@@ -144,7 +144,7 @@ func (g *Group) deleteBefore(index uint64) error {
 
 // removeIncoming deletes the partial download of a snapshot, if there is one.
 func (g *Group) removeIncoming() error {
-	disk, path := g.o.Snapshots.Incoming()
+	disk, path := g.o.Snapshots.DownloadFile()
 	if err := disk.Remove(path); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -16,7 +16,7 @@ func TestInstalledSnapshotIsReleasedWithoutCompaction(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		var reported atomic.Uint64
 		for _, b := range all {
-			b.g.o.Applied = func(raft.ServerID) (uint64, bool) { return reported.Load(), true }
+			b.g.o.PeerApplied = func(raft.ServerID) (uint64, bool) { return reported.Load(), true }
 			b.run()
 		}
 		l := leader(t, all)

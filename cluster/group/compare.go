@@ -36,14 +36,14 @@ type historyReport struct {
 	HistorySummary
 	// Full is set unless older terms are omitted.
 	Full bool `json:"full,omitempty"`
-	// Stored is the last committed entry that the sender has on disk. Seen is the last one that it has seen the
+	// StoredIndex is the last committed entry that the sender has on disk. Seen is the last one that it has seen the
 	// recipient store.
-	Stored uint64 `json:"stored"`
-	Seen   uint64 `json:"seen"`
-	// Leads is set if the sender is the active leader and the recipient is in its configuration. Voter is set if
+	StoredIndex uint64 `json:"stored"`
+	Seen        uint64 `json:"seen"`
+	// IsLeader is set if the sender is the active leader and the recipient is in its configuration. IsVoter is set if
 	// the recipient also votes there.
-	Leads bool `json:"leads,omitempty"`
-	Voter bool `json:"voter,omitempty"`
+	IsLeader bool `json:"leads,omitempty"`
+	IsVoter  bool `json:"voter,omitempty"`
 }
 
 // compareLoop compares histories with all other replicas, at once and then periodically, until ctx is done.
@@ -70,7 +70,7 @@ func (r *replica) compareBeforeSend(peer raft.ServerID) error {
 	}
 	err := r.compareWith(r.closing, peer, true)
 	if refused := (*wire.CallError)(nil); errors.As(err, &refused) || errors.Is(err, rpc.ErrNoMethod) {
-		r.g.observed.Extend(peer)
+		r.g.peerHistories.Extend(peer)
 		return nil
 	}
 	return err
@@ -78,9 +78,9 @@ func (r *replica) compareBeforeSend(peer raft.ServerID) error {
 
 // compareWith exchanges reports with a peer. They are full if full is set or the two do not agree yet.
 func (r *replica) compareWith(ctx context.Context, peer raft.ServerID, full bool) error {
-	ctx, cancel := context.WithTimeout(ctx, transport.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, transport.ExchangeTimeout)
 	defer cancel()
-	request, err := json.Marshal(r.reportHistory(peer, full || !r.g.observed.Agrees(peer)))
+	request, err := json.Marshal(r.reportHistory(peer, full || !r.g.peerHistories.Agrees(peer)))
 	if err != nil {
 		return err
 	}
@@ -103,20 +103,20 @@ func (r *replica) handleComparison(peer raft.ServerID, request []byte) ([]byte, 
 		return nil, fmt.Errorf("cannot parse a request to compare Raft logs: %w", err)
 	}
 	r.evaluateReport(peer, report)
-	return json.Marshal(r.reportHistory(peer, report.Full || !r.g.observed.Agrees(peer)))
+	return json.Marshal(r.reportHistory(peer, report.Full || !r.g.peerHistories.Agrees(peer)))
 }
 
 // reportHistory returns this replica's report for a peer.
 func (r *replica) reportHistory(peer raft.ServerID, full bool) historyReport {
 	g := r.g
-	report := historyReport{HistorySummary: g.history.Summary(), Full: full, Seen: g.observed.Stored(peer)}
-	report.Stored = min(report.Committed.Index, g.history.Stored())
+	report := historyReport{HistorySummary: g.history.Summary(), Full: full, Seen: g.peerHistories.Stored(peer)}
+	report.StoredIndex = min(report.Committed.Index, g.history.LastStoredIndex())
 	if !full {
 		report.Starts = report.Starts[max(len(report.Starts)-recentStarts, 0):]
 	}
 	if r.isActiveLeader(r.activeTerm.Load()) {
-		report.Leads = r.isMember(peer)
-		report.Voter = slices.Contains(r.voters(), peer)
+		report.IsLeader = r.isMember(peer)
+		report.IsVoter = slices.Contains(r.voters(), peer)
 	}
 	return report
 }
@@ -127,25 +127,25 @@ func (r *replica) evaluateReport(peer raft.ServerID, report historyReport) {
 	g := r.g
 	own := g.history.Summary()
 	if conflict := compareHistories(own, report.HistorySummary); conflict != nil {
-		r.resolveConflict(peer, report.Leads, conflict)
+		r.resolveConflict(peer, report.IsLeader, conflict)
 		return
 	}
-	if !report.Full && !g.observed.Agrees(peer) {
+	if !report.Full && !g.peerHistories.Agrees(peer) {
 		return // the omitted terms may conflict
 	}
-	g.observed.RecordAgreement(peer, report.Committed, own.Committed.Index)
-	g.observed.RecordStored(peer, report.Stored)
-	g.history.Complete(report.Committed)
+	g.peerHistories.RecordAgreement(peer, report.Committed, own.Committed.Index)
+	g.peerHistories.RecordStored(peer, report.StoredIndex)
+	g.history.FillPreviousTerm(report.Committed)
 	if _, leader := r.raft.LeaderWithID(); leader == peer {
 		g.history.Adopt(report.Starts)
 	}
 	// The peer read Seen before this replica reads its log, so progress in between cannot look like a loss.
-	stored := g.history.Stored()
+	stored := g.history.LastStoredIndex()
 	catchingUp := g.catchingUp.Load()
 	switch {
-	case stored < report.Seen && (report.Voter || !catchingUp) && !r.isSoleVoter():
+	case stored < report.Seen && (report.IsVoter || !catchingUp) && !r.isSoleVoter():
 		g.disqualify(rollbackError(peer, report.Seen, stored))
-	case catchingUp && report.Voter && !g.pausedForSpace():
+	case catchingUp && report.IsVoter && !g.pausedForSpace():
 		_ = g.setCatchingUp(false) // an error fails the store
 	}
 }
@@ -155,14 +155,14 @@ func (r *replica) evaluateReport(peer raft.ServerID, report historyReport) {
 // must stop, and they only ignore each other.
 func (r *replica) resolveConflict(peer raft.ServerID, peerLeads bool, conflict error) {
 	g := r.g
-	if g.observed.RecordConflict(peer) {
+	if g.peerHistories.RecordConflict(peer) {
 		g.o.Log.Error("the Raft logs of two replicas contradict each other, so they exchange no entries or votes; "+
 			"start all nodes, so that the replica in the minority can be identified", "shard", g.o.Shard, "peer", peer, "err", conflict)
 	}
 	voters := r.voters()
 	opposed := 0
 	for _, id := range voters {
-		if g.observed.Conflicts(id) {
+		if g.peerHistories.Conflicts(id) {
 			opposed++
 		}
 	}
@@ -186,17 +186,17 @@ func (g *Group) loadCatchingUp(blank bool) error {
 }
 
 // setCatchingUp durably sets the flag.
-func (g *Group) setCatchingUp(is bool) error {
-	g.catchingUp.Store(is)
-	return g.o.Entries.SetUint64([]byte(catchingUpKey), uint64(boolToInt(is)))
+func (g *Group) setCatchingUp(catchingUp bool) error {
+	g.catchingUp.Store(catchingUp)
+	return g.o.Entries.SetUint64([]byte(catchingUpKey), uint64(boolToInt(catchingUp)))
 }
 
 // saveCommittedLoop makes the log's note of the last committed entry durable whenever the log has stopped
 // growing, until ctx is done. While it grows, the appends do that.
 func (r *replica) saveCommittedLoop(ctx context.Context) {
 	log := r.g.o.Entries
-	for size := log.Size(); timeutil.Sleep(ctx, timeutil.UntilAlignedTick(watchInterval)); size = log.Size() {
-		if log.Size() == size && !r.g.pausedForSpace() {
+	for size := log.AppendedBytes(); timeutil.Sleep(ctx, timeutil.UntilAlignedTick(watchInterval)); size = log.AppendedBytes() {
+		if log.AppendedBytes() == size && !r.g.pausedForSpace() {
 			_ = log.SaveCommitted() // an error fails the store
 		}
 	}

@@ -43,17 +43,17 @@ func (a *snapshotAgent) callSource(ctx context.Context, peer string, request []b
 	if size == 0 {
 		return chunk, nil
 	}
-	return zones.Packer().Decompress(chunk, size)
+	return zones.Compressor().Decompress(chunk, size)
 }
 
-// servePackedChunk handles a kindCompressedChunk request.
-func (a *snapshotAgent) servePackedChunk(from string, request []byte) ([]byte, error) {
+// serveCompressedChunk handles a kindCompressedChunk request.
+func (a *snapshotAgent) serveCompressedChunk(from string, request []byte) ([]byte, error) {
 	chunk, err := a.o.Fetcher.serve(append([]byte{kindChunk}, request[1:]...), nil, nil)
 	if err != nil {
 		return nil, err
 	}
 	if zones := a.zonesIfRemote(from); zones != nil {
-		if resp, ok := zones.Packer().Compress(binary.BigEndian.AppendUint32(nil, uint32(len(chunk))), chunk); ok {
+		if resp, ok := zones.Compressor().Compress(binary.BigEndian.AppendUint32(nil, uint32(len(chunk))), chunk); ok {
 			return resp, nil
 		}
 	}

@@ -17,9 +17,9 @@ type testLayer struct {
 	answered int
 }
 
-func (*testLayer) Serve(wire.Handler)             {}
-func (w *testLayer) Zone(string) string           { return w.zone }
-func (w *testLayer) Packer() *compress.Compressor { return w.packer }
+func (*testLayer) Serve(wire.Handler)                 {}
+func (w *testLayer) Zone(string) string               { return w.zone }
+func (w *testLayer) Compressor() *compress.Compressor { return w.packer }
 func (w *testLayer) Call(_ context.Context, _ string, request []byte) ([]byte, error) {
 	resp, err := w.other.Handle("n2/i", request)
 	w.answered = len(resp)
@@ -46,7 +46,7 @@ func TestChunksAreCompressedBetweenZones(t *testing.T) {
 		{"b", []byte("short"), len("short") + 4},
 		{"", text, len(text)},
 	} {
-		w := &testLayer{zone: c.zone, packer: compress.New()}
+		w := &testLayer{zone: c.zone, packer: compress.NewCompressor()}
 		w.other = &snapshotAgent{o: snapshotAgentOptions{Fetcher: newSnapshotFetcher(singleChunk{chunk: c.chunk})}, layer: w}
 		near := &snapshotAgent{layer: w}
 		got, err := near.callSource(t.Context(), "n1/i", append([]byte{kindChunk}, make([]byte, 20)...))

@@ -30,8 +30,8 @@ func (g *Group) committedConfig() committedConfiguration {
 	if newest := g.fsm.LatestConfiguration(); newest != nil {
 		c = *newest
 	}
-	if labels, err := g.o.Snapshots.List(); err == nil && len(labels) > 0 && labels[0].ConfigurationIndex > c.Index {
-		c = committedConfiguration{Index: labels[0].ConfigurationIndex, Servers: labels[0].Configuration.Servers}
+	if snapshotMetas, err := g.o.Snapshots.List(); err == nil && len(snapshotMetas) > 0 && snapshotMetas[0].ConfigurationIndex > c.Index {
+		c = committedConfiguration{Index: snapshotMetas[0].ConfigurationIndex, Servers: snapshotMetas[0].Configuration.Servers}
 	}
 	return c
 }
@@ -55,13 +55,13 @@ func (r *replica) isMember(id raft.ServerID) bool {
 // mayBeNewVoter reports whether a candidate may have been made a voter by entries that this replica lacks: it
 // has a longer log, and the cluster map assigns the shard to it (PROTOCOL 56). now is nil until Raft has
 // started.
-func (r *replica) mayBeNewVoter(now *raft.Raft, candidate raft.ServerID, end logPosition) bool {
-	if now == nil || r.g.o.Assigned == nil {
+func (r *replica) mayBeNewVoter(instance *raft.Raft, candidate raft.ServerID, end logPosition) bool {
+	if instance == nil || r.g.o.IsAssigned == nil {
 		return false
 	}
-	voters, _ := splitVoters(now.GetConfiguration().Configuration().Servers)
+	voters, _ := splitVoters(instance.GetConfiguration().Configuration().Servers)
 	own := r.lastPosition()
-	return !slices.Contains(voters, candidate) && own.Later(end) != own && r.g.o.Assigned(candidate)
+	return !slices.Contains(voters, candidate) && own.Later(end) != own && r.g.o.IsAssigned(candidate)
 }
 
 // Configuration returns the servers and log index of the newest configuration that this replica knows to be
@@ -124,7 +124,7 @@ func hasID(id raft.ServerID) func(raft.Server) bool {
 
 // reconfigure performs one change of the Raft configuration. next computes the resulting configuration, and
 // make submits the change to Raft.
-func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raft.Server, error), make func(r *raft.Raft, base uint64) raft.Future) error {
+func (g *Group) reconfigure(ctx context.Context, nextServers func([]raft.Server) ([]raft.Server, error), submit func(r *raft.Raft, base uint64) raft.Future) error {
 	r, err := g.replica()
 	if err != nil {
 		return err
@@ -137,15 +137,15 @@ func (g *Group) reconfigure(ctx context.Context, next func([]raft.Server) ([]raf
 	if !settled {
 		return errutil.Mark(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
 	}
-	target, err := next(slices.Clone(servers))
+	target, err := nextServers(slices.Clone(servers))
 	if err != nil || slices.Equal(target, servers) {
 		return err
 	}
-	if !r.change.begin(r, target) {
+	if !r.configChange.begin(r, target) {
 		return errutil.Mark(fmt.Errorf("another change to the replicas of shard %d is in progress", g.o.Shard), ErrNotLeader)
 	}
 	g.o.Log.Info("changing the shard's configuration", "shard", g.o.Shard, "from", formatServers(servers), "to", formatServers(target))
-	_, err = r.awaitThen(ctx, func() { r.change.end(r) }, func() raft.Future { return make(r.raft, base) })
+	_, err = r.awaitThen(ctx, func() { r.configChange.end(r) }, func() raft.Future { return submit(r.raft, base) })
 	if err != nil {
 		return r.classifyError(err)
 	}

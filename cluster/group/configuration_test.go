@@ -60,7 +60,7 @@ func addVoter(t *testing.T, all []*testReplica, b *testReplica) {
 	reconfigure(t, all, "add "+b.name, func(g *Group) error { return g.AddNonvoter(ctx, b.o.Self) })
 	wait(t, b.name+" catches up", func() bool {
 		s := b.g.Status()
-		return s.Last > 0 && s.Applied+10 > leader(t, all).g.Status().Commit
+		return s.LastIndex > 0 && s.Applied+10 > leader(t, all).g.Status().Commit
 	})
 	reconfigure(t, all, b.name+" votes", func(g *Group) error { return g.AddVoter(ctx, b.o.Self) })
 	time.Sleep(time.Second)
@@ -120,7 +120,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 		}
 		term := last.g.Status().Term
 		time.Sleep(20 * time.Second) // the removed replicas must not campaign
-		if s := last.g.Status(); s.Term != term || !s.Leads {
+		if s := last.g.Status(); s.Term != term || !s.IsLeader {
 			t.Errorf("term = %d, want %d with the same leader", s.Term, term)
 		}
 		for _, err := range bad {
@@ -148,7 +148,7 @@ func TestLeaseFollowsTheConfiguration(t *testing.T) {
 		addVoter(t, all, all[1])
 		term := all[0].g.Status().Term
 		time.Sleep(10 * time.Second)
-		if now := all[0].g.Status(); now.Term != term || !now.Leads {
+		if now := all[0].g.Status(); now.Term != term || !now.IsLeader {
 			t.Errorf("term after adding a voter = %d, want %d with the same leader", now.Term, term)
 		}
 		net.Partition("n1", "n2")
@@ -190,7 +190,7 @@ func TestRemovedReplicaCausesNoElection(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		gone.g.Reopen("test")
 		time.Sleep(10 * time.Second)
-		if now := first.g.Status(); now.Term != term || !now.Leads {
+		if now := first.g.Status(); now.Term != term || !now.IsLeader {
 			t.Errorf("term = %d, want %d with the same leader", now.Term, term)
 		}
 		if gone.g.Leader() == gone.o.Self {
@@ -250,7 +250,7 @@ func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
 		ctx := context.Background()
 		first := leader(t, all)
 		second := all[1-slices.Index(all, first)]
-		base := first.g.Status().Last
+		base := first.g.Status().LastIndex
 		for help, err := range map[string]error{
 			"a vote for a stranger":   first.g.AddVoter(ctx, "n3/i"),
 			"removal of the leader":   first.g.RemoveServer(ctx, first.o.Self),
@@ -269,7 +269,7 @@ func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
 				t.Errorf("%s: got %v, want nil", help, err)
 			}
 		}
-		if now := first.g.Status().Last; now != base {
+		if now := first.g.Status().LastIndex; now != base {
 			t.Errorf("repeated changes wrote %d entries, want 0", now-base)
 		}
 		if err := second.g.AddNonvoter(ctx, "n3/i"); !errors.Is(err, ErrNotLeader) {
@@ -288,12 +288,12 @@ func TestInvalidAndRepeatedConfigurationChanges(t *testing.T) {
 	})
 }
 
-// An empty replica starts only while joining, and Joined is called before it stores anything.
+// An empty replica starts only while joining, and OnJoined is called before it stores anything.
 func TestJoinedIsCalledBeforeFirstEntry(t *testing.T) {
 	inGrowingGroup(t, 2, 1, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		joiner := all[1]
 		joiner.stopGroup()
-		joiner.o.Joining = func() bool { return false }
+		joiner.o.IsJoining = func() bool { return false }
 		var err error
 		if joiner.g, err = New(joiner.o); err != nil {
 			t.Fatal(err)
@@ -304,8 +304,8 @@ func TestJoinedIsCalledBeforeFirstEntry(t *testing.T) {
 		var noted atomic.Int32
 		var fails atomic.Bool
 		fails.Store(true)
-		joiner.o.Joining = func() bool { return true }
-		joiner.o.Joined = func() error {
+		joiner.o.IsJoining = func() bool { return true }
+		joiner.o.OnJoined = func() error {
 			noted.Add(1)
 			if last, _ := joiner.o.Entries.Tail(); last != 0 {
 				t.Error("entries were stored before Joined was called")
@@ -344,7 +344,7 @@ func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 			joiner.stopGroup()
 			var fails atomic.Bool
 			fails.Store(true)
-			joiner.o.Joined = func() error {
+			joiner.o.OnJoined = func() error {
 				if fails.Load() {
 					return errors.New("it dies here")
 				}
@@ -369,7 +369,7 @@ func TestReturningReplicaGetsSnapshotWithoutBackoff(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.snapshot()
+			r.takeSnapshot()
 			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(100 * time.Millisecond)
 			joiner.stopGroup()
@@ -396,7 +396,7 @@ func TestStaleVoterElectsNewlyAddedVoter(t *testing.T) {
 				first, added := leader(t, all), all[3]
 				others := except(all[:3], first)
 				downtime, removed := others[0], others[1]
-				wait(t, "all have a log", func() bool { return downtime.g.Status().Last > 1 })
+				wait(t, "all have a log", func() bool { return downtime.g.Status().LastIndex > 1 })
 				time.Sleep(time.Second) // otherwise the append stuck in the cut connection could add the new voter
 				downtime.unassigned.Store(!assigned)
 				for _, b := range except(all, downtime) {

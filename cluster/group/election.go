@@ -44,18 +44,18 @@ type suspicion struct {
 }
 
 // electsEarly reports whether every member waits for earlier leases when it becomes the leader.
-func (g *Group) electsEarly() bool { return g.o.Early != nil && g.o.Early() }
+func (g *Group) electsEarly() bool { return g.o.EarlyElections != nil && g.o.EarlyElections() }
 
-// shareOfTimeout returns a percentage of this replica's heartbeat timeout.
-func (r *replica) shareOfTimeout(percent time.Duration) time.Duration {
-	return r.g.promise.Timeout() * percent / 100
+// percentOfTimeout returns a percentage of this replica's heartbeat timeout.
+func (r *replica) percentOfTimeout(percent time.Duration) time.Duration {
+	return r.g.timeoutPromise.Timeout() * percent / 100
 }
 
 // watchLeader checks the leader whenever its connection breaks or it falls silent, and replaces it if it has
 // failed. It returns when ctx is done.
 func (r *replica) watchLeader(ctx context.Context) {
 	for {
-		limit := r.shareOfTimeout(silencePercent)
+		limit := r.percentOfTimeout(silencePercent)
 		wait := time.Until(r.raft.LastContact().Add(limit))
 		switch {
 		case isLeader(r.raft): // stepping down counts as contact, so no silence can reach the limit earlier
@@ -65,7 +65,7 @@ func (r *replica) watchLeader(ctx context.Context) {
 		}
 		var lost raft.ServerID
 		select {
-		case lost = <-r.lost:
+		case lost = <-r.disconnectedPeers:
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
@@ -89,11 +89,11 @@ func (r *replica) checkLeader(ctx context.Context, lost raft.ServerID) *suspicio
 	if s.leader == "" || s.leader == r.g.o.Self {
 		return nil
 	}
-	timedOut := time.Since(s.contact) >= r.shareOfTimeout(silencePercent)
+	timedOut := time.Since(s.contact) >= r.percentOfTimeout(silencePercent)
 	if (!timedOut && lost != s.leader) || !slices.Contains(r.voters(), r.g.o.Self) {
 		return nil
 	}
-	probeCtx, cancel := context.WithTimeout(ctx, r.shareOfTimeout(probePercent))
+	probeCtx, cancel := context.WithTimeout(ctx, r.percentOfTimeout(probePercent))
 	defer cancel()
 	switch {
 	case timedOut:
@@ -135,30 +135,30 @@ func (r *replica) stillSuspects(s *suspicion) bool {
 	return r.raft.LastContact().Equal(s.contact) && r.raft.State() != raft.Leader && r.raft.CurrentTerm() <= s.term+1
 }
 
-// asSuspecting reports whether this replica suspects the leader of term and could vote, and where its log ends.
-func (r *replica) asSuspecting(term uint64) successor {
+// suspicionResponse reports whether this replica suspects the leader of term and could vote, and where its log ends.
+func (r *replica) suspicionResponse(term uint64) successor {
 	s := r.suspicion.Load()
-	if s == nil || s.term != term || !r.stillSuspects(s) || r.g.DiskAge() > maxHealthyDiskAge {
+	if s == nil || s.term != term || !r.stillSuspects(s) || r.g.OldestPendingIO() > maxHealthyDiskAge {
 		return successor{}
 	}
 	at := r.lastPosition()
-	return successor{Able: true, Draining: r.g.avoidsLeadership(), Term: at.Term, Index: at.Index, id: r.g.o.Self}
+	return successor{Eligible: true, Draining: r.g.avoidsLeadership(), Term: at.Term, Index: at.Index, id: r.g.o.Self}
 }
 
 // replaceLeader polls the other voters until a majority shares the suspicion, and campaigns if this replica is
 // the best candidate among them. It gives up when the suspicion ends, or after a heartbeat timeout, when Raft
 // holds its own election.
 func (r *replica) replaceLeader(ctx context.Context, s *suspicion) {
-	ctx, cancel := context.WithTimeout(ctx, r.g.promise.Timeout())
+	ctx, cancel := context.WithTimeout(ctx, r.g.timeoutPromise.Timeout())
 	defer cancel()
 	voters := r.voters()
 	others := slices.DeleteFunc(slices.Clone(voters), func(id raft.ServerID) bool { return id == r.g.o.Self || id == s.leader })
 	for r.stillSuspects(s) {
-		agreeing := r.pollVoters(ctx, successionRequest(querySuspicion, s.term), others, r.shareOfTimeout(probePercent))
-		own := r.asSuspecting(s.term)
+		agreeing := r.pollVoters(ctx, successionRequest(querySuspicion, s.term), others, r.percentOfTimeout(probePercent))
+		own := r.suspicionResponse(s.term)
 		best := !slices.ContainsFunc(agreeing, func(other successor) bool { return compareCandidates(other, own) < 0 })
-		if own.Able && best && len(agreeing) >= len(voters)/2 && r.raft.State() == raft.Follower {
-			err := r.trans.Campaign(ctx, r.raft.CurrentTerm())
+		if own.Eligible && best && len(agreeing) >= len(voters)/2 && r.raft.State() == raft.Follower {
+			err := r.transport.Campaign(ctx, r.raft.CurrentTerm())
 			r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", s.leader, "best", true, "err", err)
 			r.g.metrics.countFailover()
 			return
@@ -179,21 +179,21 @@ func (g *Group) LeaderFailed() bool {
 	return s != nil && r.stillSuspects(s)
 }
 
-// Silent reports whether this replica has not heard from a leader for at least d.
-func (g *Group) Silent(d time.Duration) bool {
+// LeaderSilentFor reports whether this replica has not heard from a leader for at least d.
+func (g *Group) LeaderSilentFor(d time.Duration) bool {
 	r, err := g.replica()
 	return err == nil && time.Since(r.raft.LastContact()) >= d
 }
 
-// Suspect returns the leader that has failed to respond to this replica within the last two heartbeat
+// SuspectedLeader returns the leader that has failed to respond to this replica within the last two heartbeat
 // timeouts, or "".
-func (g *Group) Suspect() raft.ServerID {
+func (g *Group) SuspectedLeader() raft.ServerID {
 	r, err := g.replica()
 	if err != nil {
 		return ""
 	}
 	s := r.suspicion.Load()
-	if s == nil || s.responded || time.Since(s.at) > 2*g.promise.Timeout() || g.Leader() == s.leader {
+	if s == nil || s.responded || time.Since(s.at) > 2*g.timeoutPromise.Timeout() || g.Leader() == s.leader {
 		return ""
 	}
 	return s.leader

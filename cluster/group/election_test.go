@@ -25,7 +25,7 @@ func (b *testReplica) connectPromises() {
 		}
 		return json.Marshal(p)
 	})
-	b.o.Early = func() bool { return !b.older.Load() }
+	b.o.EarlyElections = func() bool { return !b.older.Load() }
 	b.o.Promises = func(ctx context.Context, voter raft.ServerID, term uint64) (p Promises, err error) {
 		name, _, _ := strings.Cut(string(voter), "/")
 		response, err := b.port.Call(ctx, name, method, binary.BigEndian.AppendUint64(nil, term))
@@ -108,7 +108,7 @@ func TestWrongSuspicionLeavesOneExclusiveLeader(t *testing.T) {
 		for _, b := range rest[:2] {
 			r, err := b.g.replica()
 			if err == nil {
-				err = r.trans.Campaign(t.Context(), r.raft.CurrentTerm())
+				err = r.transport.Campaign(t.Context(), r.raft.CurrentTerm())
 			}
 			if err != nil {
 				t.Fatal(err)

@@ -24,7 +24,7 @@ func forceSnapshotTransfer(t *testing.T, net *sim.Network, all []*testReplica, b
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.snapshot()
+	r.takeSnapshot()
 	net.Heal()
 	return ldr, follower
 }
@@ -66,7 +66,7 @@ func TestAnOldSnapshotDoesNotHideANewOne(t *testing.T) {
 			slow.Store(true)
 			go func() {
 				defer close(done)
-				r.snapshot()
+				r.takeSnapshot()
 			}()
 			wait(t, "it waits for the disk", func() bool { return !slow.Load() })
 		})

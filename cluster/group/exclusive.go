@@ -21,7 +21,7 @@ import (
 
 const (
 	// promisePercent is the percentage of its heartbeat timeout for which a follower assumes that an append
-	// sustains a lease. The leader counts on less (transport.LeaseOf), which allows for clock drift.
+	// sustains a lease. The leader counts on less (transport.LeaseDuration), which allows for clock drift.
 	promisePercent = 90
 	// promisesPause separates two requests to a voter that has not reached the new term or did not respond.
 	promisesPause = 20 * time.Millisecond
@@ -69,7 +69,7 @@ func (l *promiseLedger) remaining(now time.Time) map[raft.ServerID]time.Duration
 
 // recordPromise must be called before an append from the leader is acknowledged.
 func (r *replica) recordPromise(leader raft.ServerID) {
-	r.promises.extend(leader, time.Now().Add(r.shareOfTimeout(promisePercent)))
+	r.promises.extend(leader, time.Now().Add(r.percentOfTimeout(promisePercent)))
 }
 
 // Promises permanently ends this replica's own leases of terms before term, and reports the leases of others
@@ -214,7 +214,7 @@ func (r *replica) requestPromises(ctx context.Context, voter raft.ServerID, term
 	if voter == r.g.o.Self {
 		return r.reportPromises(term), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, transport.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, transport.ExchangeTimeout)
 	defer cancel()
 	p, err := r.g.o.Promises(ctx, voter, term)
 	if errors.Is(err, rpc.ErrNoMethod) {

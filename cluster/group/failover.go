@@ -48,8 +48,8 @@ type LeaderAssessment struct {
 	Index uint64 `json:"index"`
 	// Witness is set for a witness or a cordoned replica, which should win only if no other has an equally long log.
 	Witness bool `json:"witness,omitempty"`
-	// Wait is how long the leader's lease may still be valid, by this replica's clock.
-	Wait time.Duration `json:"wait"`
+	// LeaseRemaining is how long the leader's lease may still be valid, by this replica's clock.
+	LeaseRemaining time.Duration `json:"wait"`
 }
 
 // startFailover starts a fast failover in the background if the peer whose connection broke is the leader. It
@@ -85,16 +85,16 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 		if _, now := r.raft.LeaderWithID(); now != leader && now != "" {
 			return false
 		}
-		if time.Since(r.raft.LastContact()) < transport.LeaseOf(r.g.promise.Timeout()) || (o.best && r.anyStillWaiting(ctx, leader, o.agreeing)) {
+		if time.Since(r.raft.LastContact()) < transport.LeaseDuration(r.g.timeoutPromise.Timeout()) || (o.isBest && r.anyStillWaiting(ctx, leader, o.agreeing)) {
 			continue
 		}
-		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.best)
-		if o.best && r.g.isLastChoice() {
-			r.trans.SkipCampaignDelay()
+		r.g.o.Log.Info("the leader is down; starting an election", "shard", r.g.o.Shard, "leader", leader, "best", o.isBest)
+		if o.isBest && r.g.isLastChoice() {
+			r.transport.SkipCampaignDelay()
 		}
 		r.g.metrics.countFailover()
 		r.failover.Store(&failover{leader: leader, term: term, since: time.Now(), shortened: true})
-		r.setTimeouts(transport.LeaseOf)
+		r.setTimeouts(transport.LeaseDuration)
 		return true
 	}
 	return false
@@ -104,7 +104,7 @@ func (r *replica) runFailover(ctx context.Context, leader raft.ServerID) bool {
 // expire. It would deny its vote, and the next election would start late.
 func (r *replica) anyStillWaiting(ctx context.Context, leader raft.ServerID, agreeing []raft.ServerID) bool {
 	for _, s := range r.pollReplicas(ctx, leader, agreeing, assessmentTimeout) {
-		if s.Wait > 0 {
+		if s.LeaseRemaining > 0 {
 			return true
 		}
 	}
@@ -114,33 +114,33 @@ func (r *replica) anyStillWaiting(ctx context.Context, leader raft.ServerID, agr
 // campaignPlan is this replica's turn among the replicas that find the leader dead.
 type campaignPlan struct {
 	at       time.Time // when to campaign
-	best     bool      // this replica should win
+	isBest   bool      // this replica should win
 	agreeing []raft.ServerID
 }
 
 // planCampaign decides when this replica campaigns; ok is false if it does not find the leader dead. The
 // replica with the longest log goes last. The others cannot beat it, but campaigning makes them forget the
 // dead leader, and a follower that knows a leader grants no pre-vote.
-func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (o campaignPlan, ok bool) {
+func (r *replica) planCampaign(ctx context.Context, leader raft.ServerID) (plan campaignPlan, ok bool) {
 	own := r.assessLeader(ctx, leader)
 	if !own.Agrees {
 		return campaignPlan{}, false
 	}
-	last := time.Now().Add(own.Wait)
-	o = campaignPlan{at: last, best: true}
-	for id, other := range r.pollReplicas(ctx, leader, r.voters(), max(own.Wait, minPollTimeout)) {
+	last := time.Now().Add(own.LeaseRemaining)
+	plan = campaignPlan{at: last, isBest: true}
+	for id, other := range r.pollReplicas(ctx, leader, r.voters(), max(own.LeaseRemaining, minPollTimeout)) {
 		comparison := cmp.Or(cmp.Compare(other.Term, own.Term), cmp.Compare(other.Index, own.Index),
 			int(boolToInt(own.Witness)-boolToInt(other.Witness)), cmp.Compare(r.g.o.Self, id))
-		o.best = o.best && comparison < 0
-		o.agreeing = append(o.agreeing, id)
+		plan.isBest = plan.isBest && comparison < 0
+		plan.agreeing = append(plan.agreeing, id)
 		if other.expires.After(last) {
 			last = other.expires
 		}
 	}
-	if o.best {
-		o.at = last.Add(candidateHeadStart)
+	if plan.isBest {
+		plan.at = last.Add(candidateHeadStart)
 	}
-	return o, true
+	return plan, true
 }
 
 // agreeingAssessment is the assessment of another replica that also finds the leader dead.
@@ -162,13 +162,13 @@ func (r *replica) pollReplicas(ctx context.Context, leader raft.ServerID, replic
 			continue
 		}
 		queries.Go(func() {
-			s, err := r.g.o.Peers.Standing(ctx, id, r.g.o.Shard, leader)
+			s, err := r.g.o.Peers.AssessLeader(ctx, id, r.g.o.Shard, leader)
 			if err != nil || !s.Agrees {
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			all[id] = agreeingAssessment{s, time.Now().Add(s.Wait)}
+			all[id] = agreeingAssessment{s, time.Now().Add(s.LeaseRemaining)}
 		})
 	}
 	queries.Wait()
@@ -188,19 +188,19 @@ func (r *replica) assessLeader(ctx context.Context, leader raft.ServerID) Leader
 	if !r.refusesConnections(ctx, leader) {
 		return LeaderAssessment{}
 	}
-	end := r.raft.LastContact().Add(transport.LeaseOf(r.g.promise.Timeout()))
-	if r.grace.After(end) {
-		end = r.grace
+	end := r.raft.LastContact().Add(transport.LeaseDuration(r.g.timeoutPromise.Timeout()))
+	if r.noVoteBefore.After(end) {
+		end = r.noVoteBefore
 	}
 	at := r.lastPosition()
-	return LeaderAssessment{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.isLastChoice(), Wait: max(time.Until(end), 0)}
+	return LeaderAssessment{Agrees: true, Term: at.Term, Index: at.Index, Witness: r.g.isLastChoice(), LeaseRemaining: max(time.Until(end), 0)}
 }
 
 // refusesConnections reports whether the leader's port refuses connections, which shows that its process is
 // gone.
 func (r *replica) refusesConnections(ctx context.Context, leader raft.ServerID) bool {
 	for range maxLeaderProbes {
-		if r.g.o.Peers.Refused(ctx, leader) {
+		if r.g.o.Peers.RefusesConnections(ctx, leader) {
 			return true
 		}
 		if !timeutil.Sleep(ctx, probePause) {
@@ -218,7 +218,7 @@ func (r *replica) finishFailover() {
 	}
 	_, leader := r.raft.LeaderWithID()
 	elected := leader != "" && (leader != f.leader || r.raft.CurrentTerm() > f.term)
-	if !elected && time.Since(f.since) < 10*r.g.promise.Timeout() {
+	if !elected && time.Since(f.since) < 10*r.g.timeoutPromise.Timeout() {
 		return
 	}
 	r.setTimeouts(unscaled)

@@ -20,11 +20,11 @@ type testPeers struct {
 	mu      sync.Mutex // guards the rest
 	dead    raft.ServerID
 	closing int // how many probes the dead replica's port still accepts
-	queried int // calls of Standing
+	queried int // calls of AssessLeader
 	waits   []time.Duration
 }
 
-func (g *testPeers) Refused(_ context.Context, id raft.ServerID) bool {
+func (g *testPeers) RefusesConnections(_ context.Context, id raft.ServerID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if id != g.dead {
@@ -34,14 +34,14 @@ func (g *testPeers) Refused(_ context.Context, id raft.ServerID) bool {
 	return g.closing < 0
 }
 
-func (g *testPeers) Standing(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (LeaderAssessment, error) {
+func (g *testPeers) AssessLeader(ctx context.Context, id raft.ServerID, _ uint16, dead raft.ServerID) (LeaderAssessment, error) {
 	g.mu.Lock()
 	g.queried++
 	if len(g.waits) > 0 {
 		wait := g.waits[0]
 		g.waits = g.waits[1:]
 		g.mu.Unlock()
-		return LeaderAssessment{Agrees: true, Wait: wait}, nil
+		return LeaderAssessment{Agrees: true, LeaseRemaining: wait}, nil
 	}
 	g.mu.Unlock()
 	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })

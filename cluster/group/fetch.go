@@ -62,8 +62,8 @@ type chunkStore interface {
 	Chunk(id [16]byte, i int) ([]byte, error)
 	// Resume starts the download that the manifest describes, or continues it where it stopped.
 	Resume(manifest []byte) (id [16]byte, d chunkDownload, err error)
-	// Take makes the completed download the data of a new snapshot.
-	Take(sink raft.SnapshotSink, manifest []byte) error
+	// Adopt makes the completed download the data of a new snapshot.
+	Adopt(sink raft.SnapshotSink, manifest []byte) error
 }
 
 // chunkDownload is a snapshot that is arriving in chunks. It is used by one goroutine.
@@ -80,9 +80,9 @@ type chunkDownload interface {
 
 // fetchProgress is a follower's report on its download.
 type fetchProgress struct {
-	Have  int    `json:"have"` // chunks
-	Done  bool   `json:"done"`
-	Error string `json:"error,omitempty"` // why the download stopped; the next poll resumes it
+	StoredChunks int    `json:"have"` // chunks
+	Done         bool   `json:"done"`
+	Error        string `json:"error,omitempty"` // why the download stopped; the next poll resumes it
 }
 
 // callFunc sends a request to a particular replica of the shard.
@@ -101,14 +101,14 @@ func pollFetch(ctx context.Context, call callFunc, manifest []byte) (p fetchProg
 type snapshotFetcher struct {
 	chunks chunkStore
 
-	mu           sync.Mutex // guards the rest
-	manifestHash [32]byte   // SHA-256 of the manifest
-	status       fetchProgress
-	lastPoll     time.Time // when the leader last polled this download
-	running      bool
-	installing   bool // the download is being turned into a snapshot
-	cancel       context.CancelFunc
-	taken        int
+	mu             sync.Mutex // guards the rest
+	manifestHash   [32]byte   // SHA-256 of the manifest
+	status         fetchProgress
+	lastPoll       time.Time // when the leader last polled this download
+	running        bool
+	installing     bool // the download is being turned into a snapshot
+	cancel         context.CancelFunc
+	installedCount int
 }
 
 // newSnapshotFetcher returns a Fetcher that stores its downloads in c.
@@ -228,15 +228,15 @@ func fetchChunk(ctx context.Context, d chunkDownload, id [16]byte, i int, call c
 }
 
 // setProgress records how many chunks have been downloaded.
-func (f *snapshotFetcher) setProgress(have int) {
+func (f *snapshotFetcher) setProgress(storedChunks int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.status.Have = have
+	f.status.StoredChunks = storedChunks
 }
 
-// take calls use to turn the completed download of the manifest into a snapshot. Nothing else is fetched
+// installDownload calls use to turn the completed download of the manifest into a snapshot. Nothing else is fetched
 // during the call, and a download can be taken only once.
-func (f *snapshotFetcher) take(manifest []byte, use func() error) error {
+func (f *snapshotFetcher) installDownload(manifest []byte, use func() error) error {
 	f.mu.Lock()
 	if f.manifestHash != sha256.Sum256(manifest) || !f.status.Done || f.installing {
 		f.mu.Unlock()
@@ -250,17 +250,17 @@ func (f *snapshotFetcher) take(manifest []byte, use func() error) error {
 	defer f.mu.Unlock()
 	f.installing = false
 	if err == nil {
-		f.taken++
+		f.installedCount++
 	}
 	return err
 }
 
 // Discard calls remove to delete an abandoned download if no leader has asked about it for
 // the given time. Nothing is fetched during the call.
-func (f *snapshotFetcher) Discard(after time.Duration, remove func() error) error {
+func (f *snapshotFetcher) Discard(idleFor time.Duration, remove func() error) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.running || f.installing || time.Since(f.lastPoll) < after {
+	if f.running || f.installing || time.Since(f.lastPoll) < idleFor {
 		return nil
 	}
 	f.status = fetchProgress{}
@@ -271,5 +271,5 @@ func (f *snapshotFetcher) Discard(after time.Duration, remove func() error) erro
 func (f *snapshotFetcher) InstalledCount() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.taken
+	return f.installedCount
 }

@@ -57,7 +57,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r.snapshot()
+			r.takeSnapshot()
 			reconfigure(t, all, "add", func(g *Group) error { return g.AddNonvoter(context.Background(), joiner.o.Self) })
 			time.Sleep(40 * time.Millisecond)
 			last := 99
@@ -74,7 +74,7 @@ func TestLargeStateIsFetched(t *testing.T) {
 				all[1] = joiner
 			case "growth":
 				founder.load(100, 130)
-				r.snapshot()
+				r.takeSnapshot()
 				last = 129
 			}
 			start := time.Now()
@@ -116,7 +116,7 @@ func compactWithOpenSnapshot(t *testing.T, when string) {
 		b.run()
 		leader(t, all).load(0, 100)
 		r := b.g.mustReplica(t)
-		r.snapshot()
+		r.takeSnapshot()
 		labels, err := b.o.Snapshots.List()
 		if err != nil {
 			t.Fatal(err)
@@ -131,7 +131,7 @@ func compactWithOpenSnapshot(t *testing.T, when string) {
 		synctest.Wait() // the manifest's rate limit blocks Open
 		switch when {
 		case "manifest":
-			r.snapshot()
+			r.takeSnapshot()
 		case "running snapshot": // it has chosen its trailing entries before Open
 			if err := r.raft.Snapshot().Error(); err != nil {
 				t.Error(err)
@@ -160,7 +160,7 @@ func TestLowDiskCompactsPastOpenSnapshot(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, _ *sim.Network, all []*testReplica) {
 		b := all[0]
 		var low atomic.Bool
-		b.o.Low = low.Load
+		b.o.LowOnDisk = low.Load
 		var err error
 		b.g, err = New(b.o)
 		if err != nil {
@@ -169,7 +169,7 @@ func TestLowDiskCompactsPastOpenSnapshot(t *testing.T) {
 		b.run()
 		leader(t, all).load(0, 100)
 		r := b.g.mustReplica(t)
-		r.snapshot()
+		r.takeSnapshot()
 		labels, err := b.o.Snapshots.List()
 		if err != nil {
 			t.Fatal(err)
@@ -230,7 +230,7 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 		}
 		send := func(index, term uint64) (resp raft.InstallSnapshotResponse, err error) {
 			self := first.o.Self
-			return resp, leading.trans.InstallSnapshot(follower.o.Self, raft.ServerAddress(follower.o.Self), &raft.InstallSnapshotRequest{
+			return resp, leading.transport.InstallSnapshot(follower.o.Self, raft.ServerAddress(follower.o.Self), &raft.InstallSnapshotRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(self), Addr: []byte(self)}, SnapshotVersion: 1,
 				Term: term, LastLogIndex: index, LastLogTerm: term, Size: int64(stream.Len()),
 				Configuration: raft.EncodeConfiguration(raft.Configuration{Servers: leading.latestServers()}), ConfigurationIndex: 1,
@@ -240,7 +240,7 @@ func TestOutdatedSnapshotIsNotInstalled(t *testing.T) {
 		if resp, err := send(index, term); err != nil || !resp.Success {
 			t.Errorf("InstallSnapshot() of entries in the log = %+v, %v, want success", resp, err)
 		}
-		r.snapshot()
+		r.takeSnapshot()
 		if err := follower.o.Entries.DeleteRange(1, index); err != nil { // as its own compaction would
 			t.Fatal(err)
 		}
@@ -319,7 +319,7 @@ func TestResentCompactedEntriesAreAccepted(t *testing.T) {
 			}
 		}
 		put("a", "b", "c", "d", "e", "f", "g", "h")
-		follower.g.mustReplica(t).snapshot()
+		follower.g.mustReplica(t).takeSnapshot()
 		put("i", "j")
 		begin, _ := follower.o.Entries.FirstIndex()
 		last, _ := first.o.Entries.LastIndex()
@@ -330,7 +330,7 @@ func TestResentCompactedEntriesAreAccepted(t *testing.T) {
 				t.Fatalf("the follower's log starts at %d and GetLog() = %v, want at least 7 and nil", begin, err)
 			}
 		}
-		trans, to, term := first.g.mustReplica(t).trans, follower.o.Self, logs[0].Term
+		trans, to, term := first.g.mustReplica(t).transport, follower.o.Self, logs[0].Term
 		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(first.o.Self), Addr: []byte(first.o.Self)}
 		for _, entries := range [][]*raft.Log{logs[1:3], logs[1:]} {
 			var resp raft.AppendEntriesResponse

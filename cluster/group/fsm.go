@@ -39,19 +39,19 @@ type FSMOptions struct {
 	Snapshots *snapshot.Store
 	// Flush makes the state durable.
 	Flush func() error
-	// Skip reports whether the cluster has decided to skip the entry. Nil means never.
-	Skip func(index uint64) bool
-	// Poison saves an entry that panicked and returns its location. If it is nil, the entry is not saved.
-	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
-	// Durable waits until the log is synced up to index, which Raft may report as committed earlier. An error
+	// ShouldSkip reports whether the cluster has decided to skip the entry. Nil means never.
+	ShouldSkip func(index uint64) bool
+	// SavePoison saves an entry that panicked and returns its location. If it is nil, the entry is not saved.
+	SavePoison func(shard uint16, index uint64, data []byte) (place string, err error)
+	// AwaitDurable waits until the log is synced up to index, which Raft may report as committed earlier. An error
 	// means that it never will be.
-	Durable func(index uint64) error
-	// Kept returns a reference to an entry's data if it is stored outside the log.
-	Kept func(l *raft.Log) (statedb.Ref, bool)
-	// Applied is called with the duration and size of each batch, and Skipped for each skipped entry.
-	Applied func(elapsed time.Duration, entries int)
-	Skipped func()
-	Log     *slog.Logger
+	AwaitDurable func(index uint64) error
+	// BulkRef returns a reference to an entry's data if it is stored outside the log.
+	BulkRef func(l *raft.Log) (statedb.Ref, bool)
+	// OnApplied is called with the duration and size of each batch, and OnSkipped for each skipped entry.
+	OnApplied func(elapsed time.Duration, entries int)
+	OnSkipped func()
+	Log       *slog.Logger
 }
 
 // FSM applies the committed entries of one shard. Raft calls its methods from one goroutine. Age, LatestConfiguration,
@@ -67,11 +67,11 @@ type FSM struct {
 	fatal  chan error
 	failed atomic.Bool
 
-	epoch time.Time    // the origin of since
-	since atomic.Int64 // when the current entry began to be applied; 0 while idle
+	epoch          time.Time    // the origin of since
+	applyStartedAt atomic.Int64 // when the current entry began to be applied; 0 while idle
 
-	// newest is the newest committed configuration seen in a log entry.
-	newest atomic.Pointer[committedConfiguration]
+	// newestConfig is the newest committed configuration seen in a log entry.
+	newestConfig atomic.Pointer[committedConfiguration]
 
 	mu sync.Mutex // held while the applied index changes
 }
@@ -89,7 +89,7 @@ type committedConfiguration struct {
 
 // positionedSink is a snapshot sink that exposes the index and term of its snapshot.
 type positionedSink interface {
-	Label() (index, term uint64)
+	LastIncluded() (index, term uint64)
 }
 
 // NewFSM returns the FSM for a shard.
@@ -116,7 +116,7 @@ func (f *FSM) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
 // machine or the batch failed.
 func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
-	if err := f.o.Durable(logs[len(logs)-1].Index); err != nil {
+	if err := f.o.AwaitDurable(logs[len(logs)-1].Index); err != nil {
 		f.fail(fmt.Errorf("cannot apply Raft log entries that have not been written to disk: %w", err))
 		return responses
 	}
@@ -128,21 +128,21 @@ func (f *FSM) ApplyBatch(logs []*raft.Log) []any {
 	}
 	start := time.Now()
 	f.beginEntry()
-	defer f.since.Store(0)
+	defer f.applyStartedAt.Store(0)
 	if err := f.applyLogs(logs, responses); err != nil {
 		f.fail(err)
 		clear(responses)
 	}
-	f.o.Applied(time.Since(start), len(logs))
+	f.o.OnApplied(time.Since(start), len(logs))
 	return responses
 }
 
-// beginEntry restarts the timer that Age reads.
-func (f *FSM) beginEntry() { f.since.Store(max(int64(time.Since(f.epoch)), 1)) }
+// beginEntry restarts the timer that ApplyAge reads.
+func (f *FSM) beginEntry() { f.applyStartedAt.Store(max(int64(time.Since(f.epoch)), 1)) }
 
-// Age returns how long the current entry has taken to apply so far, or 0 if the FSM is idle.
-func (f *FSM) Age() time.Duration {
-	since := f.since.Load()
+// ApplyAge returns how long the current entry has taken to apply so far, or 0 if the FSM is idle.
+func (f *FSM) ApplyAge() time.Duration {
+	since := f.applyStartedAt.Load()
 	if since == 0 {
 		return 0
 	}
@@ -168,7 +168,7 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 		}
 	}()
 	applied, term := f.o.State.Applied()
-	chain := f.o.State.Chain()
+	chain := f.o.State.RunningDigest()
 	pending := false
 	for i, l := range logs {
 		if l.Index <= applied && l.Term > term {
@@ -196,10 +196,10 @@ func (f *FSM) applyLogs(logs []*raft.Log, responses []any) (err error) {
 			u = f.o.State.Update()
 			pending = false
 		case l.Type == raft.LogCommand:
-			ref, stored := f.o.Kept(l)
-			u.From(l.Data, ref)
+			ref, stored := f.o.BulkRef(l)
+			u.SetEntryData(l.Data, ref)
 			results := f.apply(u, Entry{Index: l.Index, Term: l.Term, Data: l.Data})
-			sum := statedb.SumOf(ref)
+			sum := statedb.ChecksumOf(ref)
 			if !stored {
 				sum = xxhash.Sum64(l.Data)
 			}
@@ -246,13 +246,13 @@ func extendDigest(chain [32]byte, l *raft.Log, sum uint64, results []Result) [32
 }
 
 // LatestConfiguration returns the newest committed configuration seen in a log entry since startup, or nil.
-func (f *FSM) LatestConfiguration() *committedConfiguration { return f.newest.Load() }
+func (f *FSM) LatestConfiguration() *committedConfiguration { return f.newestConfig.Load() }
 
 // recordConfigurations remembers the newest configuration among the committed entries.
 func (f *FSM) recordConfigurations(logs []*raft.Log) {
 	for _, l := range logs {
-		if known := f.newest.Load(); l.Type == raft.LogConfiguration && (known == nil || l.Index > known.Index) {
-			f.newest.Store(&committedConfiguration{l.Index, raft.DecodeConfiguration(l.Data).Servers})
+		if known := f.newestConfig.Load(); l.Type == raft.LogConfiguration && (known == nil || l.Index > known.Index) {
+			f.newestConfig.Store(&committedConfiguration{l.Index, raft.DecodeConfiguration(l.Data).Servers})
 		}
 	}
 }

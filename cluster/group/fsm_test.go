@@ -42,7 +42,7 @@ func TestApplyIsIndependentOfBatching(t *testing.T) {
 			other.Apply(l)
 			other.ApplyBatch(logs[:i/2+1])
 		}
-		if state.Chain() != otherState.Chain() {
+		if state.RunningDigest() != otherState.RunningDigest() {
 			t.Error("the running digests differ")
 		}
 		v, w := state.View(), otherState.View()
@@ -66,7 +66,7 @@ func TestEachEntryHasItsOwnAge(t *testing.T) {
 		}
 		go all[0].g.fsm.ApplyBatch(logs)
 		time.Sleep(7 * time.Second)
-		if age := all[0].g.fsm.Age(); age != time.Second {
+		if age := all[0].g.fsm.ApplyAge(); age != time.Second {
 			t.Errorf("Age() one second into the third entry = %v, want 1s", age)
 		}
 		time.Sleep(3 * time.Second)
@@ -97,7 +97,7 @@ func TestRunningDigestCoversEntriesOrderAndResults(t *testing.T) {
 			for _, l := range logs {
 				b.g.fsm.Apply(&l)
 			}
-			chain := b.o.State.Chain()
+			chain := b.o.State.RunningDigest()
 			if other, ok := seen[chain]; ok {
 				t.Errorf("%s and %s have the same digest", name, other)
 			}

@@ -14,7 +14,7 @@ import (
 type futureTracker struct {
 	mu      sync.Mutex // guards closing, and every Begin
 	closing bool
-	open    sync.WaitGroup
+	pending sync.WaitGroup
 }
 
 // Begin registers a future, which the caller must end with Done. It returns false after Close.
@@ -24,12 +24,12 @@ func (f *futureTracker) Begin() bool {
 	if f.closing {
 		return false
 	}
-	f.open.Add(1)
+	f.pending.Add(1)
 	return true
 }
 
 // Done marks a future as complete.
-func (f *futureTracker) Done() { f.open.Done() }
+func (f *futureTracker) Done() { f.pending.Done() }
 
 // Close makes all later calls of Begin fail.
 func (f *futureTracker) Close() {
@@ -39,21 +39,21 @@ func (f *futureTracker) Close() {
 }
 
 // Wait blocks until all futures are complete. Call it after Close.
-func (f *futureTracker) Wait() { f.open.Wait() }
+func (f *futureTracker) Wait() { f.pending.Wait() }
 
 // transferTracker tracks this node's leadership transfers and keeps proposals from overlapping them, because such a
 // proposal would have an unknown outcome.
 type transferTracker struct {
-	open      atomic.Int32
-	proposals atomic.Int64 // pending proposals
+	inProgress atomic.Int32
+	proposals  atomic.Int64 // pending proposals
 
-	mu    sync.Mutex // guards ended
-	ended time.Time
+	mu      sync.Mutex // guards ended
+	endedAt time.Time
 }
 
 // Begin registers a transfer, and waits at most timeout for pending proposals to complete.
 func (t *transferTracker) Begin(timeout time.Duration) {
-	t.open.Add(1)
+	t.inProgress.Add(1)
 	for start := time.Now(); t.proposals.Load() > 0 && time.Since(start) < timeout; {
 		time.Sleep(time.Millisecond)
 	}
@@ -63,30 +63,30 @@ func (t *transferTracker) Begin(timeout time.Duration) {
 func (t *transferTracker) End() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.ended = time.Now()
-	t.open.Add(-1)
+	t.endedAt = time.Now()
+	t.inProgress.Add(-1)
 }
 
-// Refused unregisters a transfer that Raft did not start.
-func (t *transferTracker) Refused() { t.open.Add(-1) }
+// Cancel unregisters a transfer that Raft did not start.
+func (t *transferTracker) Cancel() { t.inProgress.Add(-1) }
 
-// None reports whether no transfer has been in progress during the last d.
-func (t *transferTracker) None(d time.Duration) bool {
+// NoneWithin reports whether no transfer has been in progress during the last d.
+func (t *transferTracker) NoneWithin(d time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.open.Load() == 0 && time.Since(t.ended) > d
+	return t.inProgress.Load() == 0 && time.Since(t.endedAt) > d
 }
 
-// Propose registers a proposal, which the caller must end with Proposed. It returns false if a transfer is in
+// BeginProposal registers a proposal, which the caller must end with EndProposal. It returns false if a transfer is in
 // progress.
-func (t *transferTracker) Propose() bool {
+func (t *transferTracker) BeginProposal() bool {
 	t.proposals.Add(1) // increment before checking, as Begin does
-	if t.open.Load() == 0 {
+	if t.inProgress.Load() == 0 {
 		return true
 	}
-	t.Proposed()
+	t.EndProposal()
 	return false
 }
 
-// Proposed marks a proposal as complete.
-func (t *transferTracker) Proposed() { t.proposals.Add(-1) }
+// EndProposal marks a proposal as complete.
+func (t *transferTracker) EndProposal() { t.proposals.Add(-1) }

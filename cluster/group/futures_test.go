@@ -10,26 +10,26 @@ import (
 func TestProposalsAndTransfersDoNotOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var all transferTracker
-		if !all.Propose() {
+		if !all.BeginProposal() {
 			t.Fatal("Propose() = false without a transfer, want true")
 		}
 		go func() {
 			time.Sleep(20 * time.Millisecond)
-			if all.Propose() {
+			if all.BeginProposal() {
 				t.Error("Propose() = true during a transfer, want false")
 			}
-			all.Proposed()
+			all.EndProposal()
 		}()
 		start := time.Now()
 		all.Begin(time.Second)
 		if elapsed := time.Since(start); elapsed < 20*time.Millisecond || elapsed > 25*time.Millisecond {
 			t.Errorf("Begin() returned after %v, want 20ms", elapsed)
 		}
-		if all.None(0) {
+		if all.NoneWithin(0) {
 			t.Error("None() = true during a transfer, want false")
 		}
 		all.End()
-		if !all.Propose() {
+		if !all.BeginProposal() {
 			t.Error("Propose() = false after the transfer, want true")
 		}
 		start = time.Now()

@@ -38,86 +38,86 @@ type Options struct {
 	Shard uint16
 	// Self is this replica's Raft ID, name/incarnation.
 	Self raft.ServerID
-	// Entries, State, Snapshots and Mark are the shard's stores. Flush makes the state durable, and Failed
+	// Entries, State, Snapshots and HighWaterMark are the shard's stores. Flush makes the state durable, and Failed
 	// returns the store's fatal error, or nil.
-	Entries   *raftlog.Log
-	State     *store.State
-	Snapshots *snapshot.Store
-	Mark      *raftlog.HighWaterMark
-	Flush     func() error
-	Failed    func() error
+	Entries       *raftlog.Log
+	State         *store.State
+	Snapshots     *snapshot.Store
+	HighWaterMark *raftlog.HighWaterMark
+	Flush         func() error
+	StoreErr      func() error
 	// Machine is nil for a witness, which votes and stores recent log entries but applies nothing (PROTOCOL
 	// 48).
 	Machine Machine
-	// Applied returns the applied index that another replica has reported; known is false if it has reported
+	// PeerApplied returns the applied index that another replica has reported; known is false if it has reported
 	// none.
-	Applied func(peer raft.ServerID) (index uint64, known bool)
-	// Low reports whether disk space is low, in which case less log is retained for lagging replicas. Nil
+	PeerApplied func(peer raft.ServerID) (index uint64, known bool)
+	// LowOnDisk reports whether disk space is low, in which case less log is retained for lagging replicas. Nil
 	// means never.
-	Low func() bool
-	// Joining reports whether the replica may be empty, because the shard is newly assigned to this node. Nil
+	LowOnDisk func() bool
+	// IsJoining reports whether the replica may be empty, because the shard is newly assigned to this node. Nil
 	// means never.
-	Joining func() bool
-	// Joined is called before such a replica stores its first entry or snapshot. It must durably record that
+	IsJoining func() bool
+	// OnJoined is called before such a replica stores its first entry or snapshot. It must durably record that
 	// an empty log now means data loss. It may be nil if that has already been recorded.
-	Joined func() error
-	// Disqualified is called when the replica has stopped because it has diverged (ErrDiverged) or was rolled
+	OnJoined func() error
+	// OnDisqualified is called when the replica has stopped because it has diverged (ErrDiverged) or was rolled
 	// back (store.ErrDamaged). It must durably record that the replica may not start again. It may be nil.
-	Disqualified func(reason error)
-	// Assigned reports whether the cluster map assigns the shard to a node (PROTOCOL 56). Nil means to no
+	OnDisqualified func(reason error)
+	// IsAssigned reports whether the cluster map assigns the shard to a node (PROTOCOL 56). Nil means to no
 	// node.
-	Assigned func(raft.ServerID) bool
+	IsAssigned func(raft.ServerID) bool
 	// Connect opens the stream layer each time the replica is opened. lost is called when an inbound
 	// connection from a peer breaks, and does not block.
 	Connect func(lost func(peer string)) *wire.Layer
 	// Framed reports whether every member supports our own AppendEntries framing (see transport.Options).
 	Framed func() bool
 	Peers  Peers
-	// Promises calls Group.Promises on another voter. Early reports whether every member supports that, so that
+	// Promises calls Group.Promises on another voter. EarlyElections reports whether every member supports that, so that
 	// a failed leader may be replaced before its lease has ended (PROTOCOL 26). Both may be nil.
-	Promises func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
-	Early    func() bool
-	// Heartbeat is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
-	// unresponsive leader. A leader may request up to MaxTimeout (PROTOCOL 50) once Patient reports that
+	Promises       func(ctx context.Context, voter raft.ServerID, term uint64) (Promises, error)
+	EarlyElections func() bool
+	// HeartbeatTimeout is Raft's heartbeat and election timeout, the minimum time that a follower waits for an
+	// unresponsive leader. A leader may request up to MaxTimeout (PROTOCOL 50) once AdaptiveTimeout reports that
 	// every member supports such requests.
-	Heartbeat, MostHeartbeat time.Duration
-	Patient                  func() bool
+	HeartbeatTimeout, MaxHeartbeatTimeout time.Duration
+	AdaptiveTimeout                       func() bool
 	// TrailingBytes is how much log is retained before a snapshot. A snapshot is taken whenever the log has
 	// grown by SnapshotBytes.
 	TrailingBytes int64
 	SnapshotBytes int64
-	// Excused reports whether a majority of the nodes have slow disks, so that stepping down would not help.
+	// MajorityHasSlowDisks reports whether a majority of the nodes have slow disks, so that stepping down would not help.
 	// Passive reports whether this node should avoid leadership, for example while draining.
-	Excused func() bool
-	Passive func() bool
+	MajorityHasSlowDisks func() bool
+	Passive              func() bool
 	// Restricted reports whether the replica, although it has a Machine, must hand over leadership like a witness
 	// (PROTOCOL 68). Nil means never.
 	Restricted func() bool
 	// Cordoned, if set, reports whether this replica should win a failover only if no other has an equally long log.
 	Cordoned func() bool
-	// Rests reports whether the replica should reject entries because its disk is nearly full and the others
+	// RejectAppends reports whether the replica should reject entries because its disk is nearly full and the others
 	// form a quorum without it. Nil means never.
-	Rests func() bool
-	// Skip reports whether the cluster has decided to skip an entry (PROTOCOL 22), which then goes to the
+	RejectAppends func() bool
+	// ShouldSkip reports whether the cluster has decided to skip an entry (PROTOCOL 22), which then goes to the
 	// machine's Skipped instead of Apply. The result must be the same on every replica. Nil means that nothing
 	// is skipped.
-	Skip func(index uint64) bool
-	// Poison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
+	ShouldSkip func(index uint64) bool
+	// SavePoison saves an entry that panicked when applied, so that an operator can inspect it, and returns its
 	// location (see Saver). If it is nil, the entry is not saved.
-	Poison func(shard uint16, index uint64, data []byte) (place string, err error)
-	Log    *slog.Logger
-	Meter  metric.Meter
+	SavePoison func(shard uint16, index uint64, data []byte) (place string, err error)
+	Log        *slog.Logger
+	Meter      metric.Meter
 	// Tracer creates spans for appends. It may be nil.
 	Tracer trace.Tracer
 }
 
 // Peers queries the other replicas outside Raft.
 type Peers interface {
-	// Refused reports whether a connection to the peer is refused, which shows that its machine is up and its
+	// RefusesConnections reports whether a connection to the peer is refused, which shows that its machine is up and its
 	// process is gone.
-	Refused(ctx context.Context, peer raft.ServerID) bool
-	// Standing requests the peer's assessment of a leader that is suspected to be dead.
-	Standing(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (LeaderAssessment, error)
+	RefusesConnections(ctx context.Context, peer raft.ServerID) bool
+	// AssessLeader requests the peer's assessment of a leader that is suspected to be dead.
+	AssessLeader(ctx context.Context, peer raft.ServerID, shard uint16, dead raft.ServerID) (LeaderAssessment, error)
 }
 
 // Group is one shard on this node. Its methods are safe for concurrent use.
@@ -131,27 +131,27 @@ type Group struct {
 	warnings witnessWarnings  // owned by the replica's main loop
 
 	// These fields hold the state from which Raft's timeouts are derived. They outlive each replica.
-	reloads   sync.Mutex // held while Raft's configuration is read and changed
-	promise   *timeoutPromise
-	roundTrip atomic.Int64 // returned by RoundTrip
+	reloadMu       sync.Mutex // held while Raft's configuration is read and changed
+	timeoutPromise *timeoutPromise
+	roundTrip      atomic.Int64 // returned by RoundTrip
 
 	// These fields record what CompactLog has observed of the other replicas.
 	lags map[raft.ServerID]replicaLag // replicas that are behind this one; owned by CompactLog
-	// confirmed is an index that all replicas have applied. A replica reports less for a
+	// appliedByAll is an index that all replicas have applied. A replica reports less for a
 	// while after a restart, but still has those entries in its log.
-	confirmed atomic.Uint64
+	appliedByAll atomic.Uint64
 
-	history      *termHistory
-	observed     peerHistories
-	catchingUp   atomic.Bool           // see catchingUpKey
-	disqualified atomic.Pointer[error] // set by disqualify
+	history       *termHistory
+	peerHistories peerHistories
+	catchingUp    atomic.Bool           // see catchingUpKey
+	disqualified  atomic.Pointer[error] // set by disqualify
 
 	mu      sync.Mutex    // guards the rest
 	current *replica      // nil while no replica is open
-	stopped error         // why the replica has stopped, or nil
+	stopErr error         // why the replica has stopped, or nil
 	wake    chan struct{} // signaled by Resume
 	halted  chan struct{} // closed by Stop
-	halt    error         // the reason given to Stop
+	haltErr error         // the reason given to Stop
 }
 
 // New creates a group. Nothing runs until Run is called.
@@ -160,7 +160,7 @@ func New(o Options) (*Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	promise, err := openTimeoutPromise(o.Entries, o.Heartbeat)
+	promise, err := openTimeoutPromise(o.Entries, o.HeartbeatTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -169,30 +169,30 @@ func New(o Options) (*Group, error) {
 		return nil, err
 	}
 	g := &Group{
-		history:  h,
-		o:        o,
-		metrics:  m,
-		promise:  promise,
-		inFlight: semaphore.NewWeighted(maxLargeBytesInFlight),
-		chunks:   newSharedSnapshots(o.Shard, o.State, o.Snapshots),
-		wake:     make(chan struct{}, 1),
-		halted:   make(chan struct{}),
+		history:        h,
+		o:              o,
+		metrics:        m,
+		timeoutPromise: promise,
+		inFlight:       semaphore.NewWeighted(maxLargeBytesInFlight),
+		chunks:         newSharedSnapshots(o.Shard, o.State, o.Snapshots),
+		wake:           make(chan struct{}, 1),
+		halted:         make(chan struct{}),
 	}
 	_, chunked := g.snapshotStores()
 	g.fetcher = newSnapshotFetcher(chunked)
 	g.fsm = NewFSM(FSMOptions{
-		Shard:     o.Shard,
-		Machine:   o.Machine,
-		State:     o.State,
-		Snapshots: o.Snapshots,
-		Flush:     g.flushForSnapshot,
-		Skip:      o.Skip,
-		Poison:    o.Poison,
-		Durable:   o.Entries.Await,
-		Kept:      o.Entries.RefOf,
-		Applied:   g.recordApplied,
-		Skipped:   m.countSkip,
-		Log:       o.Log,
+		Shard:        o.Shard,
+		Machine:      o.Machine,
+		State:        o.State,
+		Snapshots:    o.Snapshots,
+		Flush:        g.flushForSnapshot,
+		ShouldSkip:   o.ShouldSkip,
+		SavePoison:   o.SavePoison,
+		AwaitDurable: o.Entries.AwaitSynced,
+		BulkRef:      o.Entries.RefOf,
+		OnApplied:    g.recordApplied,
+		OnSkipped:    m.countSkip,
+		Log:          o.Log,
 	})
 	return g, nil
 }
@@ -220,14 +220,14 @@ func (g *Group) Run(ctx context.Context) {
 	defer g.metrics.setDiverged(false)
 	g.metrics.setDiverged(false)
 	for ctx.Err() == nil {
-		again := g.runReplica(ctx)
-		if again == nil {
+		runErr := g.runReplica(ctx)
+		if runErr == nil {
 			continue
 		}
 		var reopen *reopenError
-		if !errors.As(again, &reopen) {
-			g.reportDisqualified(again)
-			g.waitForResume(ctx, again)
+		if !errors.As(runErr, &reopen) {
+			g.reportDisqualified(runErr)
+			g.waitForResume(ctx, runErr)
 			continue
 		}
 		g.o.Log.Warn("reopening the shard's replica", "shard", g.o.Shard, "reason", reopen.reason)
@@ -248,7 +248,7 @@ func (e *reopenError) Error() string { return e.reason }
 // runReplica opens a replica, runs it and closes it. It returns nil if it stopped because ctx is done.
 func (g *Group) runReplica(ctx context.Context) error {
 	if g.isHalted() {
-		return g.halt
+		return g.haltErr
 	}
 	opened := g.logSlowOpening()
 	r, err := g.open()
@@ -273,8 +273,8 @@ func (g *Group) replica() (*replica, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case g.stopped != nil:
-		return nil, fmt.Errorf("%w: %w", ErrStopped, g.stopped)
+	case g.stopErr != nil:
+		return nil, fmt.Errorf("%w: %w", ErrStopped, g.stopErr)
 	case g.current == nil:
 		return nil, errutil.Mark(errors.New("this node's replica of the shard is not running"), ErrNotLeader)
 	}
@@ -297,13 +297,13 @@ func (g *Group) Row(key []byte) []byte {
 	return row
 }
 
-// DiskAge returns how long the oldest pending write or apply has been waiting for the disk.
-func (g *Group) DiskAge() time.Duration {
-	applyAge := g.fsm.Age()
+// OldestPendingIO returns how long the oldest pending write or apply has been waiting for the disk.
+func (g *Group) OldestPendingIO() time.Duration {
+	applyAge := g.fsm.ApplyAge()
 	if applyAge > 0 && applyAge < stuckApplyAge { // on a busy machine it may only be waiting for CPU time
 		applyAge = min(applyAge, g.o.State.OldestRead())
 	}
-	return max(time.Duration(g.o.Entries.Oldest()), time.Duration(g.o.State.Oldest()), applyAge)
+	return max(time.Duration(g.o.Entries.OldestWriteNanos()), time.Duration(g.o.State.OldestCommitNanos()), applyAge)
 }
 
 // HasUnsyncedEntries reports whether entries that this replica appended as the leader are still unsynced. It may have lost
@@ -312,7 +312,9 @@ func (g *Group) HasUnsyncedEntries() bool { return g.o.Entries.Synced() != math.
 
 // mustStepDown reports whether this replica's disk is so slow that it must stop acting as the leader and let
 // the others elect a new one (PROTOCOL 30).
-func (g *Group) mustStepDown() bool { return g.DiskAge() > SlowDiskAge && !g.o.Excused() }
+func (g *Group) mustStepDown() bool {
+	return g.OldestPendingIO() > SlowDiskAge && !g.o.MajorityHasSlowDisks()
+}
 
 // stuckApplyAge is the time after which applying an entry counts as a stalled disk, whatever the cause.
 const stuckApplyAge = 5 * time.Second

@@ -28,7 +28,7 @@ import (
 // testMachine stores each entry's data as a key. Some special entries make it panic or stall.
 type testMachine struct {
 	mu    sync.Mutex
-	terms []uint64 // the argument of every Lead call
+	terms []uint64 // the argument of every LeadershipAcquired call
 	leads bool
 	// restored counts the calls of Restored.
 	restored atomic.Int32
@@ -54,7 +54,7 @@ func (s *testMachine) Apply(view View, batch Batch, e Entry) []Result {
 	return []Result{Result(len(e.Data))}
 }
 
-func (s *testMachine) Lead(term uint64) {
+func (s *testMachine) LeadershipAcquired(term uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leads {
@@ -63,7 +63,7 @@ func (s *testMachine) Lead(term uint64) {
 	s.leads, s.terms = true, append(s.terms, term)
 }
 
-func (s *testMachine) Unlead() {
+func (s *testMachine) LeadershipLost() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.leads {
@@ -75,9 +75,9 @@ func (s *testMachine) Unlead() {
 // noPeers implements Peers without reaching any peer.
 type noPeers struct{}
 
-func (noPeers) Refused(context.Context, raft.ServerID) bool { return false }
+func (noPeers) RefusesConnections(context.Context, raft.ServerID) bool { return false }
 
-func (noPeers) Standing(context.Context, raft.ServerID, uint16, raft.ServerID) (LeaderAssessment, error) {
+func (noPeers) AssessLeader(context.Context, raft.ServerID, uint16, raft.ServerID) (LeaderAssessment, error) {
 	return LeaderAssessment{}, errors.New("not asked")
 }
 
@@ -93,9 +93,9 @@ type testReplica struct {
 	g       *Group
 	machine *testMachine
 	passive bool
-	// unassigned makes Options.Assigned return false.
+	// unassigned makes Options.IsAssigned return false.
 	unassigned atomic.Bool
-	// older makes Options.Early return false.
+	// older makes Options.EarlyElections return false.
 	older atomic.Bool
 	stop  func()
 	// stopGroup stops the replica but not its port, which cannot be started again.
@@ -159,13 +159,13 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	meter := noop.NewMeterProvider().Meter("")
 	b.port, err = wire.New(wire.Options{Self: name + "/i", Cluster: "c", Listen: name + ":1", Members: members, Network: net.Host(name), Log: log, Meter: meter})
 	must(err)
-	b.store, err = store.Open(store.Options{Dir: "d", FS: errorfs.Wrap(fs, &b.disk), MemoryBytes: 8 << 20, Log: log, Fatal: func(err error) { t.Error(err) }})
+	b.store, err = store.Open(store.Options{Dir: "d", FS: errorfs.Wrap(fs, &b.disk), MemoryBytes: 8 << 20, Log: log, OnFatal: func(err error) { t.Error(err) }})
 	must(err)
 	b.o = Options{
-		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, Failed: func() error { return nil },
-		Machine: b.machine, Peers: noPeers{}, Heartbeat: time.Second, MostHeartbeat: MaxTimeout, Patient: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
+		Shard: 1, Self: raft.ServerID(name + "/i"), Flush: b.store.FlushState, StoreErr: func() error { return nil },
+		Machine: b.machine, Peers: noPeers{}, HeartbeatTimeout: time.Second, MaxHeartbeatTimeout: MaxTimeout, AdaptiveTimeout: func() bool { return true }, TrailingBytes: 1 << 20, SnapshotBytes: 1 << 30,
 		Connect: func(lost func(string)) *wire.Layer { return b.port.Open(1, lost) }, Framed: func() bool { return true },
-		Excused: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
+		MajorityHasSlowDisks: func() bool { return false }, Passive: func() bool { return b.passive }, Log: log, Meter: meter,
 	}
 	b.connectPromises()
 	b.o.Entries, err = b.store.Log(1)
@@ -174,14 +174,14 @@ func newMember(t *testing.T, net *sim.Network, name string, names, founders []st
 	must(err)
 	b.o.Snapshots, err = b.store.Snapshots(1, b.o.State)
 	must(err)
-	b.o.Mark, err = b.store.Mark(1)
+	b.o.HighWaterMark, err = b.store.Mark(1)
 	must(err)
 	if last, _ := b.o.Entries.Tail(); last == 0 && slices.Contains(founders, name) {
 		must(Bootstrap(b.o, servers))
 	}
-	b.o.Assigned = func(raft.ServerID) bool { return !b.unassigned.Load() }
-	b.o.Joining = func() bool { return !slices.Contains(founders, name) }
-	b.o.Applied = func(raft.ServerID) (uint64, bool) { return 0, false }
+	b.o.IsAssigned = func(raft.ServerID) bool { return !b.unassigned.Load() }
+	b.o.IsJoining = func() bool { return !slices.Contains(founders, name) }
+	b.o.PeerApplied = func(raft.ServerID) (uint64, bool) { return 0, false }
 	b.g, err = New(b.o)
 	must(err)
 	return b
@@ -468,7 +468,7 @@ func TestReplicaRecoversFromSnapshotOverLongerLog(t *testing.T) {
 				t.Fatal(err)
 			}
 			wait(t, "the pair is equal", func() bool { return b.has("k19") })
-			r.snapshot()
+			r.takeSnapshot()
 			if begin, _ := b.o.Entries.FirstIndex(); begin < 10 {
 				t.Fatalf("the log starts at %d, want it compacted to at least 10", begin)
 			}
@@ -533,7 +533,7 @@ func TestLostStateDoesNotStart(t *testing.T) {
 		}
 		lost := newInitialMember(t, net, "n1", []string{"n1"}, empty.fs)
 		lost.run()
-		wait(t, "it stops", func() bool { return strings.Contains(lost.g.Status().Stopped, "the replica's data ends at") })
+		wait(t, "it stops", func() bool { return strings.Contains(lost.g.Status().StopReason, "the replica's data ends at") })
 		if err := lost.g.Err(); !errors.Is(err, store.ErrDamaged) {
 			t.Errorf("Err() = %v, want ErrDamaged", err)
 		}
@@ -555,7 +555,7 @@ func TestBootstrapIsIdempotentAndResumable(t *testing.T) {
 		if !bytes.Contains(e.Data, []byte("n1/i")) {
 			t.Error("the second bootstrap replaced the first")
 		}
-		if err := b.o.Mark.Lower(0, 0); err != nil {
+		if err := b.o.HighWaterMark.Lower(0, 0); err != nil {
 			t.Fatal(err)
 		}
 		if err := b.o.Entries.Drop(); err != nil { // the term is written, but the entry is not

@@ -36,7 +36,7 @@ type sender struct {
 func newSender(t *testing.T) *sender {
 	t.Helper()
 	st, err := store.Open(store.Options{
-		Dir: "d", FS: vfs.NewMem(), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) },
+		Dir: "d", FS: vfs.NewMem(), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { t.Error(err) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -99,7 +99,7 @@ func (r testChunks) Resume(manifest []byte) (id [16]byte, d chunkDownload, err e
 	return m.ID, download{down}, err
 }
 
-func (testChunks) Take(raft.SnapshotSink, []byte) error { return errors.ErrUnsupported }
+func (testChunks) Adopt(raft.SnapshotSink, []byte) error { return errors.ErrUnsupported }
 
 type download struct{ *snapshot.Download }
 
@@ -184,22 +184,22 @@ func TestInterruptedDownloadResumes(t *testing.T) {
 	}
 	s.fails, s.damage = 4, 2
 	f := newSnapshotFetcher(testChunks{fs: fs})
-	if at := s.receive(t, f); at.Done || at.Error == "" || at.Have != 2 {
+	if at := s.receive(t, f); at.Done || at.Error == "" || at.StoredChunks != 2 {
 		t.Fatalf("progress after the interruption = %+v, want an error after 2 chunks", at)
 	}
 	use := func() error { return nil }
-	if f.take(s.encoded(t), use) == nil {
+	if f.installDownload(s.encoded(t), use) == nil {
 		t.Error("take() of a partial download succeeded, want an error")
 	}
 	f = newSnapshotFetcher(testChunks{fs: fs}) // the receiver has restarted
-	if at := s.receive(t, f); !at.Done || at.Have != chunks {
+	if at := s.receive(t, f); !at.Done || at.StoredChunks != chunks {
 		t.Fatalf("progress after resuming = %+v, want all chunks", at)
 	}
 	s.arrived(t, fs)
 	if s.asked != chunks+2 {
 		t.Errorf("%d chunks were requested, want %d plus 2 retries", s.asked, chunks)
 	}
-	if f.take([]byte("QTSM"), use) == nil || f.take(s.encoded(t), use) != nil || f.take(s.encoded(t), use) == nil {
+	if f.installDownload([]byte("QTSM"), use) == nil || f.installDownload(s.encoded(t), use) != nil || f.installDownload(s.encoded(t), use) == nil {
 		t.Error("take() must succeed exactly once, and only for the right manifest")
 	}
 }
@@ -250,7 +250,7 @@ func TestSecondTransferWaits(t *testing.T) {
 		if at := f.fetch(second, s.call, start); !at.Done {
 			t.Fatalf("progress of the second download = %+v, want it done after the first was abandoned", at)
 		}
-		err := f.take(second, func() error {
+		err := f.installDownload(second, func() error {
 			time.Sleep(2 * fetchPollExpiry)
 			if f.fetch(first, s.call, start); f.running {
 				t.Error("a download started during take()")

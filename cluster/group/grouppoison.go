@@ -14,15 +14,15 @@ import (
 // skipped.
 type EntryPanicError struct {
 	Index uint64
-	Place string // where the entry was saved, or ""
+	Path  string // where the entry was saved, or ""
 	Panic any
 }
 
 // Error implements error.
 func (e *EntryPanicError) Error() string {
 	text := fmt.Sprintf("entry %d: internal error while applying it: %v", e.Index, e.Panic)
-	if e.Place != "" {
-		text += "; the entry is in " + e.Place
+	if e.Path != "" {
+		text += "; the entry is in " + e.Path
 	}
 	return text
 }

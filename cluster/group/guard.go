@@ -65,7 +65,7 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 	if err := g.history.Check(EntryID{Index: req.PrevLogEntry, Term: req.PrevLogTerm}); err != nil {
 		return err
 	}
-	known := max(g.history.Stored(), g.history.Committed().Index)
+	known := max(g.history.LastStoredIndex(), g.history.Committed().Index)
 	for _, l := range req.Entries {
 		if l.Index > known {
 			break
@@ -74,7 +74,7 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 			return err
 		}
 	}
-	g.observed.RecordStored(raft.ServerID(req.ID), req.LeaderCommitIndex)
+	g.peerHistories.RecordStored(raft.ServerID(req.ID), req.LeaderCommitIndex)
 	return nil
 }
 
@@ -83,22 +83,22 @@ func (g *Group) checkAppend(req *raft.AppendEntriesRequest) error {
 // replica that has been rolled back, so refusing it never delays a legitimate election.
 func (d historyGuard) MayVote(candidate raft.ServerID, index, term uint64) bool {
 	g := d.r.g
-	committed := g.observed.LastCommitted(g.history.Committed())
+	committed := g.peerHistories.LastCommitted(g.history.Committed())
 	end := logPosition{Term: term, Index: index}
-	return !g.observed.Conflicts(candidate) && end.Compare(logPosition{Term: committed.Term, Index: committed.Index}) >= 0
+	return !g.peerHistories.Conflicts(candidate) && end.Compare(logPosition{Term: committed.Term, Index: committed.Index}) >= 0
 }
 
 // BeforeSend implements transport.Guard. It compares histories with the peer, unless they agreed recently. A
 // snapshot overwrites the peer's data, so it always needs a comparison.
 func (d historyGuard) BeforeSend(peer raft.ServerID, snapshot bool) error {
 	g := d.r.g
-	if !snapshot && g.observed.Agrees(peer) {
+	if !snapshot && g.peerHistories.Agrees(peer) {
 		return nil
 	}
 	if err := d.r.compareBeforeSend(peer); err != nil {
 		return fmt.Errorf("cannot compare Raft logs with %s: %w", peer, err)
 	}
-	if g.observed.Conflicts(peer) {
+	if g.peerHistories.Conflicts(peer) {
 		return fmt.Errorf("the Raft log of %s contradicts this replica's", peer)
 	}
 	return g.disqualification()
@@ -107,7 +107,7 @@ func (d historyGuard) BeforeSend(peer raft.ServerID, snapshot bool) error {
 // AfterAppend implements transport.Guard. A follower that may have restarted, or that has lost entries, is
 // compared again before it gets more.
 func (d historyGuard) AfterAppend(peer raft.ServerID, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) {
-	observed := &d.r.g.observed
+	observed := &d.r.g.peerHistories
 	switch {
 	case resp != nil && resp.Success:
 		observed.RecordStored(peer, args.LeaderCommitIndex) // which is never beyond the append's last entry
@@ -157,7 +157,7 @@ func (g *Group) reportDisqualified(reason error) {
 	default:
 		return
 	}
-	if g.o.Disqualified != nil {
-		g.o.Disqualified(reason)
+	if g.o.OnDisqualified != nil {
+		g.o.OnDisqualified(reason)
 	}
 }

@@ -151,7 +151,7 @@ func TestForkedReplicaStopsAndKeepsItsData(t *testing.T) {
 				late := all[2]
 				log, state := logOf(t, late), keys(late)
 				recorded := make(chan error, 1)
-				late.o.Disqualified = func(reason error) { recorded <- reason }
+				late.o.OnDisqualified = func(reason error) { recorded <- reason }
 				late.restart()
 				wait(t, "the third replica stops", func() bool { return late.g.Err() != nil })
 				if err := <-recorded; !errors.Is(err, ErrDiverged) || errors.Is(err, store.ErrDamaged) {
@@ -197,7 +197,7 @@ func TestContradictingRequestStopsTheReplica(t *testing.T) {
 				change(req, &last)
 				var resp raft.AppendEntriesResponse
 				to := follower.o.Self
-				if err := first.g.mustReplica(t).trans.AppendEntries(to, raft.ServerAddress(to), req, &resp); err == nil {
+				if err := first.g.mustReplica(t).transport.AppendEntries(to, raft.ServerAddress(to), req, &resp); err == nil {
 					t.Errorf("AppendEntries() = %+v, want an error", resp)
 				}
 				wait(t, "the follower stops", func() bool { return errors.Is(follower.g.Err(), ErrDiverged) })

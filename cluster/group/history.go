@@ -69,18 +69,18 @@ func (h *termHistory) Save() error {
 // the log knows of later entries than the state.
 func (h *termHistory) Committed() EntryID {
 	index, term := h.state.Applied()
-	if noted, notedTerm := h.log.Committed(); noted > index {
-		index = noted
-		term = notedTerm
+	if recordedIndex, recordedTerm := h.log.Committed(); recordedIndex > index {
+		index = recordedIndex
+		term = recordedTerm
 	}
 	return EntryID{Index: index, Term: term}
 }
 
-// Stored returns the last index in the replica's log or snapshot.
-func (h *termHistory) Stored() uint64 {
+// LastStoredIndex returns the last index in the replica's log or snapshot.
+func (h *termHistory) LastStoredIndex() uint64 {
 	last, _ := h.log.Tail() // read first, because a snapshot is stored before it replaces the log
-	label, _ := h.snapshots.Label()
-	return max(last, label)
+	snapshotIndex, _ := h.snapshots.LastIncluded()
+	return max(last, snapshotIndex)
 }
 
 // Summary describes the history as it is now.
@@ -104,7 +104,7 @@ func (h *termHistory) Check(e EntryID) error {
 	if err := checkEntryConflict(e, committed); err != nil {
 		return err
 	}
-	if e.Index >= committed.Index && e.Stamp == 0 {
+	if e.Index >= committed.Index && e.AppendedAtNanos == 0 {
 		return nil
 	}
 	final := e.Index <= h.scan().Index // a later entry of the log may be replaced by one of another term
@@ -124,8 +124,8 @@ func (h *termHistory) Adopt(starts []TermStart) {
 		i, found := slices.BinarySearchFunc(merged, s.Term, func(s TermStart, term uint64) int { return cmp.Compare(s.Term, term) })
 		if !found {
 			merged = slices.Insert(merged, i, s)
-		} else if merged[i].EntryID == s.EntryID && merged[i].Previous == 0 {
-			merged[i].Previous = s.Previous
+		} else if merged[i].EntryID == s.EntryID && merged[i].PreviousTerm == 0 {
+			merged[i].PreviousTerm = s.PreviousTerm
 		}
 	}
 	merged = merged[max(len(merged)-maxTermStarts, 0):]
@@ -135,10 +135,10 @@ func (h *termHistory) Adopt(starts []TermStart) {
 	}
 }
 
-// Complete fills in the term before a start if that is unknown, and committed is the entry there.
-func (h *termHistory) Complete(committed EntryID) {
+// FillPreviousTerm fills in the term before a start if that is unknown, and committed is the entry there.
+func (h *termHistory) FillPreviousTerm(committed EntryID) {
 	for _, s := range h.startsUpTo(committed.Index + 1) {
-		if s.Index == committed.Index+1 && s.Previous == 0 {
+		if s.Index == committed.Index+1 && s.PreviousTerm == 0 {
 			h.Adopt([]TermStart{{s.EntryID, committed.Term}})
 		}
 	}
@@ -154,7 +154,7 @@ func (h *termHistory) TermBefore(index uint64) (term uint64, ok bool) {
 	h.scan()
 	for _, s := range h.startsUpTo(index) {
 		if s.EntryID == e {
-			return s.Previous, s.Previous != 0
+			return s.PreviousTerm, s.PreviousTerm != 0
 		}
 	}
 	return 0, false
@@ -176,8 +176,8 @@ func (h *termHistory) scan() EntryID {
 	h.mu.Lock()
 	from := h.scanned
 	h.mu.Unlock()
-	label, labelTerm := h.snapshots.Label()
-	for _, committed := range []EntryID{h.Committed(), {Index: label, Term: labelTerm}} {
+	snapshotIndex, snapshotTerm := h.snapshots.LastIncluded()
+	for _, committed := range []EntryID{h.Committed(), {Index: snapshotIndex, Term: snapshotTerm}} {
 		if committed.Index <= from.Index {
 			break
 		}
@@ -218,7 +218,7 @@ func (h *termHistory) findStarts(lo, hi uint64) (found []TermStart) {
 
 // termAt returns the term of an entry in the log or at the end of the snapshot, or 0 if there is none.
 func (h *termHistory) termAt(index uint64) uint64 {
-	if label, term := h.snapshots.Label(); label == index {
+	if snapshotIndex, term := h.snapshots.LastIncluded(); snapshotIndex == index {
 		return term
 	}
 	e, _, _ := h.read(index)
@@ -227,7 +227,7 @@ func (h *termHistory) termAt(index uint64) uint64 {
 
 // read returns an entry of the log, and whether it starts a term: every leader first appends a no-op, and
 // never another.
-func (h *termHistory) read(index uint64) (e EntryID, starts, ok bool) {
+func (h *termHistory) read(index uint64) (e EntryID, startsTerm, ok bool) {
 	var l raft.Log
 	if h.log.GetLog(index, &l) != nil {
 		return EntryID{}, false, false

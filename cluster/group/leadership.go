@@ -16,7 +16,7 @@ import (
 // within milliseconds.
 const proposalDrainTimeout = 100 * time.Millisecond
 
-// leadershipLoop calls the machine's Lead and Unlead as leadership changes, until ctx is done. It must receive
+// leadershipLoop calls the machine's LeadershipAcquired and LeadershipLost as leadership changes, until ctx is done. It must receive
 // every value from notify, or Raft's main loop would block.
 func (r *replica) leadershipLoop(ctx context.Context) {
 	defer r.endExclusivity()
@@ -25,7 +25,7 @@ func (r *replica) leadershipLoop(ctx context.Context) {
 	var reclaimed time.Time
 	for {
 		select {
-		case won := <-r.notify:
+		case won := <-r.leadershipChanged:
 			if term := r.deactivateLeadership(); !won && term != 0 && time.Since(reclaimed) > regainInterval {
 				reclaimed = time.Now()
 				r.helpers.Go(func() { r.regainLeadership(ctx, term) })
@@ -92,7 +92,7 @@ func (r *replica) startBarrier(ctx context.Context) chan barrierResult {
 	return reached
 }
 
-// activateLeadership makes this node the active leader and calls Lead, unless it has already lost leadership
+// activateLeadership makes this node the active leader and calls LeadershipAcquired, unless it has already lost leadership
 // of the term.
 func (r *replica) activateLeadership(ctx context.Context, term uint64) {
 	if !r.isRaftLeader(term) || r.lease.Ended(term) {
@@ -100,21 +100,21 @@ func (r *replica) activateLeadership(ctx context.Context, term uint64) {
 	}
 	// All configurations before the term's barrier are committed, and only the active leader proposes new
 	// ones.
-	r.change.updateLease(r)
+	r.configChange.updateLease(r)
 	r.startExclusivity(ctx, term)
 	r.activeTerm.Store(term)
 	r.g.metrics.countLeadership()
 	r.g.o.Log.Info("leads", "shard", r.g.o.Shard, "term", term)
-	r.g.o.Machine.Lead(term)
+	r.g.o.Machine.LeadershipAcquired(term)
 }
 
-// deactivateLeadership ends the active leadership and calls Unlead. It returns the term, or 0 if this node was
+// deactivateLeadership ends the active leadership and calls LeadershipLost. It returns the term, or 0 if this node was
 // not the active leader.
 func (r *replica) deactivateLeadership() (term uint64) {
 	term = r.activeTerm.Swap(0)
 	if term != 0 {
 		r.g.o.Log.Info("this node is no longer the shard's leader", "shard", r.g.o.Shard, "term", term)
-		r.g.o.Machine.Unlead()
+		r.g.o.Machine.LeadershipLost()
 	}
 	return term
 }
@@ -191,14 +191,14 @@ func (r *replica) finishTransfer(err error) {
 		r.transfers.End()
 		return
 	}
-	r.transfers.Refused()
+	r.transfers.Cancel()
 	r.reopenIfTransferStuck(err)
 }
 
 // reopenIfTransferStuck reopens the replica if err reports a leadership transfer in progress that this node
 // has not started recently. Such a transfer never completes (hashicorp/raft#696).
 func (r *replica) reopenIfTransferStuck(err error) {
-	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.transfers.None(r.heartbeatTimeout()+transport.Timeout) {
+	if errors.Is(err, raft.ErrLeadershipTransferInProgress) && r.transfers.NoneWithin(r.heartbeatTimeout()+transport.ExchangeTimeout) {
 		r.requestReopen("Raft reports a leadership transfer that this node did not start")
 	}
 }

@@ -40,8 +40,8 @@ func highWaterPosition(m highWaterMark) logPosition {
 type shardLog interface {
 	raft.MonotonicLogStore
 	raft.LogStore
-	// StoreSoon appends entries that are readable when it returns, and calls done once they are synced.
-	StoreSoon(logs []*raft.Log, done func()) error
+	// StoreAsync appends entries that are readable when it returns, and calls done once they are synced.
+	StoreAsync(logs []*raft.Log, done func()) error
 	// Tail returns the position of the last entry, or zeros if the log is empty.
 	Tail() (index, term uint64)
 }
@@ -58,39 +58,39 @@ type highWaterMark interface {
 
 // snapshotPositioner provides the position of the newest snapshot.
 type snapshotPositioner interface {
-	Label() (index, term uint64)
+	LastIncluded() (index, term uint64)
 }
 
 // guardedLogStore wraps a shard's log for Raft. It maintains the high-water mark, and retains the entry at the
 // snapshot's index, which shows at the next start that the log continues from the snapshot.
 type guardedLogStore struct {
 	shardLog
-	Mark  highWaterMark
-	Snaps snapshotPositioner
-	// Begin is called before entries are stored.
-	Begin func() error
-	// Stored is called with the index of the last entry after a leader has stored entries. It may be nil.
-	Stored func(lastIndex uint64)
-	// Installed is called when a snapshot was installed over a log that extended beyond it or had a different
+	Mark      highWaterMark
+	Snapshots snapshotPositioner
+	// BeforeStore is called before entries are stored.
+	BeforeStore func() error
+	// OnStored is called with the index of the last entry after a leader has stored entries. It may be nil.
+	OnStored func(lastIndex uint64)
+	// OnSnapshotInstalled is called when a snapshot was installed over a log that extended beyond it or had a different
 	// entry there. Raft then still assumes that the deleted entries exist (hashicorp/raft#697), so the
 	// follower rejects what follows the snapshot, and the leader resends the snapshot in a tight loop.
-	Installed func()
-	// Rests reports whether the replica should reject entries because its disk is nearly full. Nil means
+	OnSnapshotInstalled func()
+	// RejectAppends reports whether the replica should reject entries because its disk is nearly full. Nil means
 	// never.
-	Rests func() bool
-	// Needed returns the first entry to retain for other replicas. If it is nil, Raft's own retention is
+	RejectAppends func() bool
+	// FirstNeeded returns the first entry to retain for other replicas. If it is nil, Raft's own retention is
 	// sufficient.
-	Needed func() uint64
-	// Leads reports whether the replica is the leader. It is called on every append.
-	Leads func() bool
-	// Folded returns the last entry applied to the state. A follower never rereads entries up to it, and calls
+	FirstNeeded func() uint64
+	// IsLeader reports whether the replica is the leader. It is called on every append.
+	IsLeader func() bool
+	// LastApplied returns the last entry applied to the state. A follower never rereads entries up to it, and calls
 	// Uncache to evict them from memory.
-	Folded  func() (index, term uint64)
-	Uncache func(index uint64)
+	LastApplied func() (index, term uint64)
+	Uncache     func(index uint64)
 
-	// replaces is set after entries have been truncated from the end, until their replacements are stored. It
+	// replacingTail is set after entries have been truncated from the end, until their replacements are stored. It
 	// is owned by Raft's main loop.
-	replaces bool
+	replacingTail bool
 }
 
 var _ raft.MonotonicLogStore = (*guardedLogStore)(nil)
@@ -110,60 +110,60 @@ func (j *guardedLogStore) StoreLog(log *raft.Log) error { return j.StoreLogs([]*
 // Entries that replace truncated ones are stored even if the disk is nearly full. Until then Raft assumes that
 // the truncated entries still exist, and after an error it would reject everything that follows.
 func (j *guardedLogStore) StoreLogs(logs []*raft.Log) error {
-	if err := j.Begin(); err != nil {
+	if err := j.BeforeStore(); err != nil {
 		return fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err)
 	}
-	isLeader := j.Leads()
-	if !isLeader && !j.replaces && j.pausedForSpace() {
+	isLeader := j.IsLeader()
+	if !isLeader && !j.replacingTail && j.pausedForSpace() {
 		return errLowDiskSpace
 	}
 	tail := logs[len(logs)-1]
-	if isLeader && j.Stored != nil {
-		defer j.Stored(tail.Index)
+	if isLeader && j.OnStored != nil {
+		defer j.OnStored(tail.Index)
 	}
 	synced := func() { j.Mark.Raise(tail.Term, tail.Index) }
 	if isLeader && !slices.ContainsFunc(logs, needsImmediateSync) {
-		return j.shardLog.StoreSoon(logs, synced)
+		return j.shardLog.StoreAsync(logs, synced)
 	}
 	if err := j.shardLog.StoreLogs(logs); err != nil {
 		return err
 	}
-	j.replaces = false
+	j.replacingTail = false
 	synced()
 	if !isLeader {
-		applied, _ := j.Folded()
+		applied, _ := j.LastApplied()
 		j.Uncache(applied)
 	}
 	return nil
 }
 
 // pausedForSpace reports whether entries must be rejected because the disk is nearly full.
-func (j *guardedLogStore) pausedForSpace() bool { return j.Rests != nil && j.Rests() }
+func (j *guardedLogStore) pausedForSpace() bool { return j.RejectAppends != nil && j.RejectAppends() }
 
 // needsImmediateSync reports whether Raft itself acts on the entry, which must therefore be synced first.
 func needsImmediateSync(log *raft.Log) bool { return log.Type != raft.LogCommand }
 
 // DeleteRange implements raft.guardedLogStore.
 func (j *guardedLogStore) DeleteRange(lo, hi uint64) error {
-	label, labelTerm := j.Snaps.Label()
+	snapshotIndex, snapshotTerm := j.Snapshots.LastIncluded()
 	last, lastTerm := j.Tail()
 	if hi < last {
-		if j.Needed != nil {
-			hi = min(hi, max(j.Needed(), 1)-1)
+		if j.FirstNeeded != nil {
+			hi = min(hi, max(j.FirstNeeded(), 1)-1)
 		}
-		hi = min(hi, label-1)
-		if label == 0 || hi < lo {
+		hi = min(hi, snapshotIndex-1)
+		if snapshotIndex == 0 || hi < lo {
 			return nil
 		}
 		return j.shardLog.DeleteRange(lo, hi)
 	}
-	if lo > label { // a leader's entries will replace these
+	if lo > snapshotIndex { // a leader's entries will replace these
 		if j.pausedForSpace() {
 			return errLowDiskSpace
 		}
-		j.replaces = true
+		j.replacingTail = true
 	}
-	remains := logPosition{labelTerm, label}
+	remains := logPosition{snapshotTerm, snapshotIndex}
 	var before raft.Log
 	if err := j.GetLog(lo-1, &before); err == nil {
 		remains = remains.Later(logPosition{before.Term, before.Index})
@@ -174,8 +174,8 @@ func (j *guardedLogStore) DeleteRange(lo, hi uint64) error {
 		}
 	}
 	err := j.shardLog.DeleteRange(lo, hi)
-	if lo <= label && (label < last || (label == last && labelTerm != lastTerm)) {
-		j.Installed()
+	if lo <= snapshotIndex && (snapshotIndex < last || (snapshotIndex == last && snapshotTerm != lastTerm)) {
+		j.OnSnapshotInstalled()
 	}
 	return err
 }

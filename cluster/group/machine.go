@@ -7,11 +7,11 @@ import (
 // Machine is a shard's replicated state machine.
 type Machine interface {
 	Applier
-	// Lead is called when this node has become the leader in term and has applied all entries of earlier
-	// terms. It must not block. Unlead is called when that leadership ends. The calls alternate and come from
+	// LeadershipAcquired is called when this node has become the leader in term and has applied all entries of earlier
+	// terms. It must not block. LeadershipLost is called when that leadership ends. The calls alternate and come from
 	// one goroutine per shard.
-	Lead(term uint64)
-	Unlead()
+	LeadershipAcquired(term uint64)
+	LeadershipLost()
 }
 
 // Errors returned by the methods of Group.

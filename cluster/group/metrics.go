@@ -97,18 +97,18 @@ func (i *instruments) recordApply(d time.Duration, entries int) {
 	i.entries.Add(context.Background(), int64(entries), i.shard)
 }
 
-func (i *instruments) countLeadership()  { i.leaderships.Add(context.Background(), 1, i.shard) }
-func (i *instruments) countFailover()    { i.failovers.Add(context.Background(), 1, i.shard) }
-func (i *instruments) countResignation() { i.stepDowns.Add(context.Background(), 1, i.shard) }
-func (i *instruments) countSkip()        { i.skips.Add(context.Background(), 1, i.shard) }
-func (i *instruments) countReopen()      { i.reopens.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countLeadership() { i.leaderships.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countFailover()   { i.failovers.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countStepDown()   { i.stepDowns.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countSkip()       { i.skips.Add(context.Background(), 1, i.shard) }
+func (i *instruments) countReopen()     { i.reopens.Add(context.Background(), 1, i.shard) }
 
-func (i *instruments) setDiverged(is bool) {
-	i.diverged.Record(context.Background(), boolToInt(is), i.shard)
+func (i *instruments) setDiverged(diverged bool) {
+	i.diverged.Record(context.Background(), boolToInt(diverged), i.shard)
 }
 
-func (i *instruments) setRolledBack(is bool) {
-	i.rolledBack.Record(context.Background(), boolToInt(is), i.shard)
+func (i *instruments) setRolledBack(rolledBack bool) {
+	i.rolledBack.Record(context.Background(), boolToInt(rolledBack), i.shard)
 }
 
 // updateGauges sets the gauges from the replica's current state.

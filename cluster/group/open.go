@@ -21,14 +21,14 @@ func Bootstrap(o Options, servers []raft.Server) error {
 	if err != nil {
 		return fmt.Errorf("cannot bootstrap shard %d: %w", o.Shard, err)
 	}
-	log := &guardedLogStore{shardLog: o.Entries, Mark: o.Mark, Snaps: o.Snapshots, Folded: o.State.Applied, Uncache: o.Entries.Uncache,
-		Begin: func() error { return nil }, Leads: func() bool { return false }}
+	log := &guardedLogStore{shardLog: o.Entries, Mark: o.HighWaterMark, Snapshots: o.Snapshots, LastApplied: o.State.Applied, Uncache: o.Entries.Uncache,
+		BeforeStore: func() error { return nil }, IsLeader: func() bool { return false }}
 	last, _ := o.Entries.Tail()
-	label, _ := o.Snapshots.Label()
+	snapshotIndex, _ := o.Snapshots.LastIncluded()
 	switch {
 	case !has:
 		err = raft.BootstrapCluster(raftConfig(o), log, o.Entries, o.Snapshots, nil, configuration)
-	case last == 0 && label == 0:
+	case last == 0 && snapshotIndex == 0:
 		err = log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(configuration)})
 	}
 	if err != nil {
@@ -44,11 +44,11 @@ const slowOpening = 10 * time.Second
 // first reads all entries after the last snapshot.
 func (g *Group) logSlowOpening() (done func()) {
 	start := time.Now()
-	label, _ := g.o.Snapshots.Label()
+	snapshotIndex, _ := g.o.Snapshots.LastIncluded()
 	last, _ := g.o.Entries.Tail()
 	slow := time.AfterFunc(slowOpening, func() {
 		g.o.Log.Warn("a replica is still reading its log and is unavailable until it finishes; leave the node running",
-			"shard", g.o.Shard, "entries", last-min(label, last))
+			"shard", g.o.Shard, "entries", last-min(snapshotIndex, last))
 	})
 	return func() {
 		if !slow.Stop() {
@@ -57,43 +57,43 @@ func (g *Group) logSlowOpening() (done func()) {
 	}
 }
 
-// prepare makes the log, snapshots and state consistent before Raft opens them, and fails if the replica has
+// prepareStores makes the log, snapshots and state consistent before Raft opens them, and fails if the replica has
 // lost data (PROTOCOL 2, 3, 6, 7). An empty replica is allowed only while the node is joining.
-func (g *Group) prepare() (empty bool, err error) {
+func (g *Group) prepareStores() (empty bool, err error) {
 	if err := g.restoreReceived(); err != nil {
 		return false, err
 	}
 	log := g.o.Entries
-	snaps := g.o.Snapshots
-	label, labelTerm := snaps.Label()
+	snapshots := g.o.Snapshots
+	snapshotIndex, snapshotTerm := snapshots.LastIncluded()
 	last, lastTerm := log.Tail()
 	empty = g.isEmpty()
-	if empty && (g.o.Joining == nil || !g.o.Joining()) {
+	if empty && (g.o.IsJoining == nil || !g.o.IsJoining()) {
 		return false, fmt.Errorf("the replica has neither a log nor a snapshot: %w", errRejoin)
 	}
-	have := logPosition{Term: lastTerm, Index: last}.Later(logPosition{Term: labelTerm, Index: label})
-	if highWater := highWaterPosition(g.o.Mark); have.Compare(highWater) < 0 {
+	stored := logPosition{Term: lastTerm, Index: last}.Later(logPosition{Term: snapshotTerm, Index: snapshotIndex})
+	if highWater := highWaterPosition(g.o.HighWaterMark); stored.Compare(highWater) < 0 {
 		return false, fmt.Errorf("the Raft log has lost entries: it ends at entry %d of term %d, although entry %d of term %d had been written to disk: %w",
-			have.Index, have.Term, highWater.Index, highWater.Term, errRejoin)
+			stored.Index, stored.Term, highWater.Index, highWater.Term, errRejoin)
 	}
 	// The state may be ahead of the log: a received snapshot can be newer than its metadata says.
-	if applied, _ := g.o.State.Applied(); applied < label {
-		return false, fmt.Errorf("the replica's data ends at log entry %d, but its snapshot was taken at entry %d: %w", applied, label, errRejoin)
+	if applied, _ := g.o.State.Applied(); applied < snapshotIndex {
+		return false, fmt.Errorf("the replica's data ends at log entry %d, but its snapshot was taken at entry %d: %w", applied, snapshotIndex, errRejoin)
 	}
-	return empty, g.dropDivergedLog(label, labelTerm)
+	return empty, g.dropDivergedLog(snapshotIndex, snapshotTerm)
 }
 
 // isEmpty reports whether the replica has neither a log nor a snapshot.
 func (g *Group) isEmpty() bool {
-	label, _ := g.o.Snapshots.Label()
+	snapshotIndex, _ := g.o.Snapshots.LastIncluded()
 	last, _ := g.o.Entries.Tail()
-	return label == 0 && last == 0
+	return snapshotIndex == 0 && last == 0
 }
 
 // hasEntry reports whether the log contains the entry or the snapshot ends at it. If so, the replica also has
 // all earlier entries.
 func (g *Group) hasEntry(index, term uint64) bool {
-	if label, labelTerm := g.o.Snapshots.Label(); label == index && labelTerm == term {
+	if snapshotIndex, snapshotTerm := g.o.Snapshots.LastIncluded(); snapshotIndex == index && snapshotTerm == term {
 		return true
 	}
 	var at raft.Log
@@ -103,8 +103,8 @@ func (g *Group) hasEntry(index, term uint64) bool {
 // isSnapshotOutdated reports whether a snapshot at index and term must not be installed, because the replica
 // already has its content and would lose later entries.
 func (g *Group) isSnapshotOutdated(index, term uint64) bool {
-	label, _ := g.o.Snapshots.Label()
-	return index < label || g.hasEntry(index, term)
+	snapshotIndex, _ := g.o.Snapshots.LastIncluded()
+	return index < snapshotIndex || g.hasEntry(index, term)
 }
 
 // mustRejectSnapshot reports whether a snapshot at index and term is outdated, or the disk is too full for one.
@@ -114,7 +114,7 @@ func (g *Group) mustRejectSnapshot(index, term uint64) bool {
 
 // restoreReceived restores a received snapshot that has not been restored yet, if there is one.
 func (g *Group) restoreReceived() error {
-	id, index, _, ok := g.o.Snapshots.Received()
+	id, index, _, ok := g.o.Snapshots.PendingRestore()
 	if !ok {
 		if g.o.State.Restoring() {
 			return fmt.Errorf("a restore from a snapshot was interrupted, and the snapshot is missing: %w", errRejoin)
@@ -126,9 +126,9 @@ func (g *Group) restoreReceived() error {
 		return wrapRestoreError(fmt.Errorf("cannot open the received snapshot: %w", err))
 	}
 	err = errors.Join(g.o.State.Restore(r), r.Close())
-	g.fsm.Replaced()
+	g.fsm.NotifyRestored()
 	if err == nil {
-		err = g.o.Snapshots.Restored(id)
+		err = g.o.Snapshots.MarkRestored(id)
 	}
 	if err != nil {
 		return wrapRestoreError(fmt.Errorf("cannot restore the received snapshot (log entry %d): %w", index, err))
@@ -138,22 +138,22 @@ func (g *Group) restoreReceived() error {
 
 // dropDivergedLog deletes a log that does not continue from the snapshot, because its entry at the snapshot's
 // index is missing or has another term. A log that starts immediately after the snapshot is kept.
-func (g *Group) dropDivergedLog(label, term uint64) error {
+func (g *Group) dropDivergedLog(snapshotIndex, snapshotTerm uint64) error {
 	log := g.o.Entries
 	first, err := log.FirstIndex()
-	if err != nil || first == 0 || label == 0 || first == label+1 {
+	if err != nil || first == 0 || snapshotIndex == 0 || first == snapshotIndex+1 {
 		return err
 	}
 	var at raft.Log
-	err = log.GetLog(label, &at)
-	if err == nil && at.Term == term {
+	err = log.GetLog(snapshotIndex, &at)
+	if err == nil && at.Term == snapshotTerm {
 		return nil
 	}
 	if err != nil && !errors.Is(err, raft.ErrLogNotFound) {
 		return err
 	}
-	g.o.Log.Info("discarding a Raft log that is inconsistent with the snapshot", "shard", g.o.Shard, "label", label, "term", term)
-	if err := g.o.Mark.Lower(term, label); err != nil {
+	g.o.Log.Info("discarding a Raft log that is inconsistent with the snapshot", "shard", g.o.Shard, "label", snapshotIndex, "term", snapshotTerm)
+	if err := g.o.HighWaterMark.Lower(snapshotTerm, snapshotIndex); err != nil {
 		return fmt.Errorf("cannot discard a Raft log that is inconsistent with the snapshot: %w", err)
 	}
 	return log.Drop()

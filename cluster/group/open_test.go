@@ -14,8 +14,8 @@ import (
 )
 
 func (b *testReplica) journal() *guardedLogStore {
-	return &guardedLogStore{shardLog: b.o.Entries, Mark: b.o.Mark, Snaps: b.o.Snapshots, Folded: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
-		Begin: func() error { return nil }, Installed: func() {}, Leads: func() bool { return false }}
+	return &guardedLogStore{shardLog: b.o.Entries, Mark: b.o.HighWaterMark, Snapshots: b.o.Snapshots, LastApplied: b.o.State.Applied, Uncache: b.o.Entries.Uncache,
+		BeforeStore: func() error { return nil }, OnSnapshotInstalled: func() {}, IsLeader: func() bool { return false }}
 }
 
 // fill appends entries of a term up to last.
@@ -73,16 +73,16 @@ func TestFollowerUncachesAppliedEntries(t *testing.T) {
 func TestTruncationLowersHighWaterMark(t *testing.T) {
 	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 59)
-		if at := highWaterPosition(b.o.Mark); at != (logPosition{Term: 1, Index: 59}) {
+		if at := highWaterPosition(b.o.HighWaterMark); at != (logPosition{Term: 1, Index: 59}) {
 			t.Fatalf("mark = %v, want entry 59", at)
 		}
 		if err := b.journal().DeleteRange(30, 59); err != nil {
 			t.Fatal(err)
 		}
-		if at := highWaterPosition(b.o.Mark); at != (logPosition{Term: 1, Index: 29}) {
+		if at := highWaterPosition(b.o.HighWaterMark); at != (logPosition{Term: 1, Index: 29}) {
 			t.Errorf("mark after a conflict = %v, want entry 29", at)
 		}
-		if _, err := b.g.prepare(); err != nil {
+		if _, err := b.g.prepareStores(); err != nil {
 			t.Error(err)
 		}
 		// Installing a snapshot deletes the whole log.
@@ -90,10 +90,10 @@ func TestTruncationLowersHighWaterMark(t *testing.T) {
 		if err := b.journal().DeleteRange(1, 29); err != nil {
 			t.Fatal(err)
 		}
-		if at := highWaterPosition(b.o.Mark); at != (logPosition{Term: 1, Index: 20}) {
+		if at := highWaterPosition(b.o.HighWaterMark); at != (logPosition{Term: 1, Index: 20}) {
 			t.Errorf("mark after installing a snapshot = %v, want entry 20", at)
 		}
-		if _, err := b.g.prepare(); err != nil {
+		if _, err := b.g.prepareStores(); err != nil {
 			t.Error(err)
 		}
 	})
@@ -110,7 +110,7 @@ func TestSnapshotOverConflictingLogReopens(t *testing.T) {
 			b.fill(1, 59)
 			b.label(c.label, c.term)
 			j, reopens := b.journal(), false
-			j.Installed = func() { reopens = true }
+			j.OnSnapshotInstalled = func() { reopens = true }
 			if err := j.DeleteRange(1, 59); err != nil {
 				t.Fatal(err)
 			}
@@ -132,7 +132,7 @@ func TestCompactionKeepsEntryAtSnapshotIndex(t *testing.T) {
 		if first, _ := b.o.Entries.FirstIndex(); first != 23 {
 			t.Errorf("FirstIndex() = %d, want 23", first)
 		}
-		if _, err := b.g.prepare(); err != nil {
+		if _, err := b.g.prepareStores(); err != nil {
 			t.Fatal(err)
 		}
 		if last, _ := b.o.Entries.Tail(); last != 59 {
@@ -150,13 +150,13 @@ func TestDivergedLogIsDropped(t *testing.T) {
 		withSingleReplica(t, func(t *testing.T, b *testReplica) {
 			b.fill(1, 59)
 			b.label(c.label, c.term)
-			if _, err := b.g.prepare(); err != nil {
+			if _, err := b.g.prepareStores(); err != nil {
 				t.Fatal(err)
 			}
 			if last, _ := b.o.Entries.Tail(); (last == 59) != c.kept {
 				t.Errorf("snapshot at %d of term %d: Tail() = %d, want the log kept = %t", c.label, c.term, last, c.kept)
 			}
-			if _, err := b.g.prepare(); err != nil {
+			if _, err := b.g.prepareStores(); err != nil {
 				t.Errorf("snapshot at %d of term %d: second prepare() = %v, want nil", c.label, c.term, err)
 			}
 		})
@@ -167,7 +167,7 @@ func TestDivergedLogIsDropped(t *testing.T) {
 func TestSlowDiskForcesStepDownUnlessExcused(t *testing.T) {
 	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		excused := false
-		b.g.o.Excused = func() bool { return excused }
+		b.g.o.MajorityHasSlowDisks = func() bool { return excused }
 		b.disk.begin()
 		written := make(chan error)
 		go func() { written <- b.o.Entries.SetUint64([]byte("test"), 1) }()
@@ -223,13 +223,13 @@ func TestCloseDrainsLeadershipNotifications(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if won := <-r.notify; !won {
+		if won := <-r.leadershipChanged; !won {
 			t.Fatal("n1 does not lead")
 		}
 		if err := r.raft.Apply([]byte("1"), time.Second).Error(); err != nil {
 			t.Fatal(err)
 		}
-		r.notify <- true // fill the channel
+		r.leadershipChanged <- true // fill the channel
 		net.Partition("n1", "n2")
 		time.Sleep(5 * time.Second) // virtual time, until leadership is lost
 		closed := make(chan struct{})
@@ -241,7 +241,7 @@ func TestCloseDrainsLeadershipNotifications(t *testing.T) {
 		case <-closed:
 		case <-time.After(time.Minute):
 			t.Error("close() is blocked on the leadership notification")
-			<-r.notify
+			<-r.leadershipChanged
 			<-closed
 		}
 		closePort()
@@ -256,7 +256,7 @@ func TestCloseDrainsLeadershipNotifications(t *testing.T) {
 func TestNothingIsAcknowledgedOnAFailedStore(t *testing.T) {
 	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		var failed atomic.Bool
-		b.o.Failed = func() error {
+		b.o.StoreErr = func() error {
 			if failed.Load() {
 				return errors.New("the disk is gone")
 			}

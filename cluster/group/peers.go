@@ -21,12 +21,12 @@ type peerHistories struct {
 type peerHistory struct {
 	// stored is the highest index of a committed entry that the peer has had on disk.
 	stored uint64
-	// agreed is when the histories were last known to agree, and conflicted when they last contradicted each
+	// agreedAt is when the histories were last known to agree, and conflicted when they last contradicted each
 	// other. At most one of them is set.
-	agreed, conflicted time.Time
+	agreedAt, conflictedAt time.Time
 	// committed is the peer's last committed entry, reported while this replica had committed up to own.
-	committed EntryID
-	own       uint64
+	committed    EntryID
+	ownCommitted uint64
 }
 
 // update calls f with the peer's record.
@@ -58,19 +58,19 @@ func (p *peerHistories) Stored(id raft.ServerID) (index uint64) {
 // replica has committed up to own.
 func (p *peerHistories) RecordAgreement(id raft.ServerID, committed EntryID, own uint64) {
 	p.update(id, func(o *peerHistory) {
-		o.agreed = time.Now()
-		o.conflicted = time.Time{}
+		o.agreedAt = time.Now()
+		o.conflictedAt = time.Time{}
 		o.committed = committed
-		o.own = own
+		o.ownCommitted = own
 	})
 }
 
 // RecordConflict records that the peer has another history, and reports whether that is new.
 func (p *peerHistories) RecordConflict(id raft.ServerID) (first bool) {
 	p.update(id, func(o *peerHistory) {
-		first = o.conflicted.IsZero()
-		o.agreed = time.Time{}
-		o.conflicted = time.Now()
+		first = o.conflictedAt.IsZero()
+		o.agreedAt = time.Time{}
+		o.conflictedAt = time.Now()
 		o.committed = EntryID{}
 	})
 	return first
@@ -79,27 +79,27 @@ func (p *peerHistories) RecordConflict(id raft.ServerID) (first bool) {
 // Extend treats the peer as agreeing from now on, unless it is in conflict.
 func (p *peerHistories) Extend(id raft.ServerID) {
 	p.update(id, func(o *peerHistory) {
-		if !isRecentComparison(o.conflicted) {
-			o.agreed = time.Now()
-			o.conflicted = time.Time{}
+		if !isRecentComparison(o.conflictedAt) {
+			o.agreedAt = time.Now()
+			o.conflictedAt = time.Time{}
 		}
 	})
 }
 
 // Expire ends an agreement, because the peer may have restarted with other data.
 func (p *peerHistories) Expire(id raft.ServerID) {
-	p.update(id, func(o *peerHistory) { o.agreed = time.Time{} })
+	p.update(id, func(o *peerHistory) { o.agreedAt = time.Time{} })
 }
 
 // Agrees reports whether the peer was recently known to have the same history.
 func (p *peerHistories) Agrees(id raft.ServerID) (agrees bool) {
-	p.update(id, func(o *peerHistory) { agrees = isRecentComparison(o.agreed) })
+	p.update(id, func(o *peerHistory) { agrees = isRecentComparison(o.agreedAt) })
 	return agrees
 }
 
 // Conflicts reports whether the peer was recently known to have another history.
 func (p *peerHistories) Conflicts(id raft.ServerID) (conflicts bool) {
-	p.update(id, func(o *peerHistory) { conflicts = isRecentComparison(o.conflicted) })
+	p.update(id, func(o *peerHistory) { conflicts = isRecentComparison(o.conflictedAt) })
 	return conflicts
 }
 
@@ -111,7 +111,7 @@ func (p *peerHistories) LastCommitted(own EntryID) EntryID {
 	defer p.mu.Unlock()
 	last := own
 	for _, o := range p.all {
-		if o.own == own.Index && o.committed.Index > last.Index {
+		if o.ownCommitted == own.Index && o.committed.Index > last.Index {
 			last = o.committed
 		}
 	}

@@ -12,11 +12,11 @@ import (
 func (f *FSM) savePoison(l *raft.Log, panicked any) error {
 	f.log.Error("internal error while applying a Raft log entry", "entry", l.Index, "panic", panicked, "stack", string(debug.Stack()))
 	e := &EntryPanicError{Index: l.Index, Panic: panicked}
-	if f.o.Poison == nil {
+	if f.o.SavePoison == nil {
 		return e
 	}
 	var err error
-	e.Place, err = f.o.Poison(f.o.Shard, l.Index, l.Data)
+	e.Path, err = f.o.SavePoison(f.o.Shard, l.Index, l.Data)
 	if err != nil {
 		f.log.Error("failed to save a copy of the log entry that could not be applied", "entry", l.Index, "err", err)
 	}
@@ -25,11 +25,11 @@ func (f *FSM) savePoison(l *raft.Log, panicked any) error {
 
 // apply passes an entry to the machine's Apply, or to its Skipped if the cluster has decided to skip it.
 func (f *FSM) apply(u *store.Update, e Entry) []Result {
-	if f.o.Skip == nil || !f.o.Skip(e.Index) {
+	if f.o.ShouldSkip == nil || !f.o.ShouldSkip(e.Index) {
 		return f.o.Machine.Apply(u, u, e)
 	}
 	f.log.Warn("skipping a log entry", "entry", e.Index, "bytes", len(e.Data))
-	f.o.Skipped()
+	f.o.OnSkipped()
 	return f.o.Machine.Skipped(u, u, e)
 }
 

@@ -30,14 +30,14 @@ func (g *Group) Propose(ctx context.Context, term uint64, data []byte) ([]Result
 		release = func() { g.inFlight.Release(n) }
 	}
 	r, err := g.replica()
-	if err == nil && (!r.isActiveLeader(term) || !r.transfers.Propose()) {
+	if err == nil && (!r.isActiveLeader(term) || !r.transfers.BeginProposal()) {
 		err = ErrNotLeader
 	}
 	if err != nil {
 		release()
 		return nil, err
 	}
-	defer r.transfers.Proposed()
+	defer r.transfers.EndProposal()
 	start := time.Now()
 	resp, err := r.propose(ctx, raft.Log{Data: data, Extensions: encodeSpans(ctx)}, release)
 	if err != nil {
@@ -67,7 +67,7 @@ func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (
 	if err != nil {
 		return nil, r.classifyError(err)
 	}
-	if err := r.g.o.Failed(); err != nil {
+	if err := r.g.o.StoreErr(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 	return future.Response(), nil
@@ -77,8 +77,8 @@ func (r *replica) propose(ctx context.Context, entry raft.Log, release func()) (
 // (PROTOCOL 19).
 func (r *replica) classifyError(err error) error {
 	r.reopenIfTransferStuck(err)
-	for _, not := range []error{raft.ErrNotLeader, raft.ErrEnqueueTimeout, raft.ErrLeadershipTransferInProgress, errClosing} {
-		if errors.Is(err, not) {
+	for _, notProposedErr := range []error{raft.ErrNotLeader, raft.ErrEnqueueTimeout, raft.ErrLeadershipTransferInProgress, errClosing} {
+		if errors.Is(err, notProposedErr) {
 			return fmt.Errorf("%w: %w", ErrNotLeader, err)
 		}
 	}
@@ -111,10 +111,10 @@ func (r *replica) await(ctx context.Context, start func() raft.Future) (uint64, 
 }
 
 // awaitThen is like await, but also calls after when the future completes, which can be long after ctx is done.
-func (r *replica) awaitThen(ctx context.Context, after func(), start func() raft.Future) (uint64, error) {
+func (r *replica) awaitThen(ctx context.Context, onComplete func(), start func() raft.Future) (uint64, error) {
 	if !r.futures.Begin() {
-		if after != nil {
-			after()
+		if onComplete != nil {
+			onComplete()
 		}
 		return 0, errClosing
 	}
@@ -130,8 +130,8 @@ func (r *replica) awaitThen(ctx context.Context, after func(), start func() raft
 		if indexed, ok := future.(raft.IndexFuture); ok && a.err == nil {
 			a.index = indexed.Index()
 		}
-		if after != nil {
-			after()
+		if onComplete != nil {
+			onComplete()
 		}
 		done <- a
 	}()

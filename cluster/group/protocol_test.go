@@ -32,8 +32,8 @@ func TestSnapshotAfterBarrierRaisesAppliedIndex(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.snapshot()
-		label, term := b.o.Snapshots.Label()
+		r.takeSnapshot()
+		label, term := b.o.Snapshots.LastIncluded()
 		if label <= applied {
 			t.Fatalf("snapshot index = %d, want more than the applied index %d", label, applied)
 		}
@@ -82,7 +82,7 @@ func TestStateBehindItsSnapshotIsNotSent(t *testing.T) {
 
 // Raft's configuration has the values that the protocol relies on (PROTOCOL 26, 27, 29).
 func TestRaftSettings(t *testing.T) {
-	c := raftConfig(Options{Self: "n1/i", Heartbeat: time.Second, Log: slog.New(slog.DiscardHandler)})
+	c := raftConfig(Options{Self: "n1/i", HeartbeatTimeout: time.Second, Log: slog.New(slog.DiscardHandler)})
 	if c.HeartbeatTimeout != time.Second || c.ElectionTimeout != time.Second || c.LeaderLeaseTimeout != 800*time.Millisecond {
 		t.Errorf("heartbeat %v, election %v, lease %v, want 1s, 1s, 800ms", c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout)
 	}
@@ -114,8 +114,8 @@ func TestLeaderToleratesShortSilence(t *testing.T) {
 			net.Resume(only.name)
 			time.Sleep(2 * time.Second)
 		}
-		if now := first.g.Status(); now.Term != term || !now.Leads {
-			t.Errorf("term = %d, want %d; Leads = %t, want true", now.Term, term, now.Leads)
+		if now := first.g.Status(); now.Term != term || !now.IsLeader {
+			t.Errorf("term = %d, want %d; Leads = %t, want true", now.Term, term, now.IsLeader)
 		}
 		if err := first.put("a"); err != nil && !errors.Is(err, ErrUnknownOutcome) {
 			t.Error(err)
@@ -143,8 +143,8 @@ func TestPausedLeaderRegainsLeadership(t *testing.T) {
 			}
 			time.Sleep(12 * time.Second)
 		}
-		if now := first.g.Status(); now.Term == term || !now.Leads {
-			t.Errorf("term = %d, want more than %d; Leads = %t, want true", now.Term, term, now.Leads)
+		if now := first.g.Status(); now.Term == term || !now.IsLeader {
+			t.Errorf("term = %d, want more than %d; Leads = %t, want true", now.Term, term, now.IsLeader)
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 // are routine for an operator.
 type raftLogger struct {
 	hclog.Logger // provides the methods that Raft does not use
-	to           *slog.Logger
+	log          *slog.Logger
 }
 
 // newRaftLogger returns an hclog.Logger that writes to a slog.Logger.
@@ -38,7 +38,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 	case hclog.Trace, hclog.Debug:
 		to = slog.LevelDebug - 4
 	}
-	if !l.to.Enabled(context.Background(), to) {
+	if !l.log.Enabled(context.Background(), to) {
 		return
 	}
 	for i, a := range args {
@@ -46,7 +46,7 @@ func (l *raftLogger) Log(level hclog.Level, msg string, args ...any) {
 			args[i] = f[1:]
 		}
 	}
-	l.to.Log(context.Background(), to, "raft: "+msg, args...)
+	l.log.Log(context.Background(), to, "raft: "+msg, args...)
 }
 
 // networkFailurePrefixes lists the prefixes of Raft's log messages about failed communication with a peer.
@@ -90,7 +90,9 @@ func (l *raftLogger) Warn(msg string, args ...any) { l.Log(hclog.Warn, msg, args
 func (l *raftLogger) Error(msg string, args ...any) { l.Log(hclog.Error, msg, args...) }
 
 // With implements hclog.Logger.
-func (l *raftLogger) With(args ...any) hclog.Logger { return &raftLogger{l.Logger, l.to.With(args...)} }
+func (l *raftLogger) With(args ...any) hclog.Logger {
+	return &raftLogger{l.Logger, l.log.With(args...)}
+}
 
 // Named implements hclog.Logger.
 func (l *raftLogger) Named(string) hclog.Logger { return l }

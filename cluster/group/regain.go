@@ -17,7 +17,7 @@ const regainInterval = 10 * time.Second
 // reading the followers' responses. The old lease ends, so the replica acts again only after a quorum has
 // responded in the new term.
 func (r *replica) regainLeadership(ctx context.Context, term uint64) {
-	if r.raft.CurrentTerm() != term || r.lease.Ended(term) || r.g.avoidsLeadership() || r.g.DiskAge() > maxHealthyDiskAge {
+	if r.raft.CurrentTerm() != term || r.lease.Ended(term) || r.g.avoidsLeadership() || r.g.OldestPendingIO() > maxHealthyDiskAge {
 		return
 	}
 	voters := r.voters()
@@ -28,7 +28,7 @@ func (r *replica) regainLeadership(ctx context.Context, term uint64) {
 	if len(r.pollSuccessors(ctx, term, others)) < len(voters)/2 {
 		return
 	}
-	r.trans.StepDown(term)
-	err := r.trans.Campaign(ctx, term)
+	r.transport.StepDown(term)
+	err := r.transport.Campaign(ctx, term)
 	r.g.o.Log.Info("lost leadership although a majority still follows this node; starting an election", "shard", r.g.o.Shard, "term", term, "err", err)
 }

@@ -25,10 +25,10 @@ const (
 
 // replica is one Raft instance of a group, from opening to closing.
 type replica struct {
-	g     *Group
-	raft  *raft.Raft
-	trans *transport.Transport
-	agent *snapshotAgent // transfers snapshots
+	g         *Group
+	raft      *raft.Raft
+	transport *transport.Transport
+	agent     *snapshotAgent // transfers snapshots
 
 	// These fields hold the leader's lease and the timeout requests on which its length depends.
 	lease           *transport.Lease
@@ -38,17 +38,17 @@ type replica struct {
 	exclusivity atomic.Pointer[exclusivity] // nil unless this replica is the leader
 
 	// These fields hold what a replica owes its leaders, and what it knows about their failure.
-	grace     time.Time // no vote is granted before this time
-	promises  promiseLedger
-	lost      chan raft.ServerID        // peers whose connection broke
-	suspicion atomic.Pointer[suspicion] // the latest one, which may have ended
-	failover  atomic.Pointer[failover]  // the failover in progress, while elections cannot be early
+	noVoteBefore      time.Time // no vote is granted before this time
+	promises          promiseLedger
+	disconnectedPeers chan raft.ServerID        // peers whose connection broke
+	suspicion         atomic.Pointer[suspicion] // the latest one, which may have ended
+	failover          atomic.Pointer[failover]  // the failover in progress, while elections cannot be early
 
-	notify     chan bool     // from Raft: leadership won or lost
-	reopen     chan string   // reasons to reopen the replica
-	activeTerm atomic.Uint64 // the term in which Lead was called, or 0
-	transfers  transferTracker
-	change     configChange // the configuration change in progress
+	leadershipChanged chan bool     // from Raft: leadership won or lost
+	reopen            chan string   // reasons to reopen the replica
+	activeTerm        atomic.Uint64 // the term in which LeadershipAcquired was called, or 0
+	transfers         transferTracker
+	configChange      configChange // the configuration change in progress
 
 	opened  chan struct{}   // closed once raft is set
 	closing context.Context // done once the replica begins to close
@@ -62,9 +62,9 @@ type replica struct {
 func raftConfig(o Options) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = o.Self
-	c.HeartbeatTimeout = o.Heartbeat
-	c.ElectionTimeout = o.Heartbeat
-	c.LeaderLeaseTimeout = transport.LeaseOf(o.Heartbeat)
+	c.HeartbeatTimeout = o.HeartbeatTimeout
+	c.ElectionTimeout = o.HeartbeatTimeout
+	c.LeaderLeaseTimeout = transport.LeaseDuration(o.HeartbeatTimeout)
 	// CommitTimeout keeps its default. The empty appends that it causes also renew the lease between heartbeats, so
 	// with longer gaps, a shorter stall would cause an election. The transport paces them on an idle shard (PROTOCOL 26).
 	c.MaxAppendEntries = 64
@@ -80,7 +80,7 @@ func raftConfig(o Options) *raft.Config {
 
 // open checks the stores and starts a Raft instance on them.
 func (g *Group) open() (*replica, error) {
-	empty, err := g.prepare()
+	empty, err := g.prepareStores()
 	if err == nil {
 		err = g.loadCatchingUp(empty)
 	}
@@ -88,42 +88,42 @@ func (g *Group) open() (*replica, error) {
 		return nil, err
 	}
 	config := raftConfig(g.o)
-	config.HeartbeatTimeout = g.promise.Timeout()
+	config.HeartbeatTimeout = g.timeoutPromise.Timeout()
 	config.ElectionTimeout = config.HeartbeatTimeout
 	r := &replica{
-		g:      g,
-		opened: make(chan struct{}),
-		reopen: make(chan string, 1),
-		notify: make(chan bool, 1),
-		lost:   make(chan raft.ServerID, 1), grace: time.Now().Add(config.HeartbeatTimeout),
+		g:                 g,
+		opened:            make(chan struct{}),
+		reopen:            make(chan string, 1),
+		leadershipChanged: make(chan bool, 1),
+		disconnectedPeers: make(chan raft.ServerID, 1), noVoteBefore: time.Now().Add(config.HeartbeatTimeout),
 		lease: transport.NewLease(config.LeaderLeaseTimeout, g.o.Self), steppedDown: make(chan uint64, 1),
 	}
 	r.closing, r.cancel = context.WithCancel(context.Background())
-	r.promises.extend("", r.grace)
-	config.NotifyCh = r.notify
+	r.promises.extend("", r.noVoteBefore)
+	config.NotifyCh = r.leadershipChanged
 	begin := func() error { return nil }
-	if empty && g.o.Joined != nil {
-		begin = onceSuccessful(g.o.Joined)
+	if empty && g.o.OnJoined != nil {
+		begin = onceSuccessful(g.o.OnJoined)
 	}
 	stream := g.o.Connect(r.connectionLost)
 	snapshots, chunked := g.snapshotStores()
 	r.agent = newSnapshotAgent(snapshotAgentOptions{
-		Shard: g.o.Shard, Snapshots: snapshots, Chunks: chunked, Fetcher: g.fetcher, Begin: begin,
-		Leads: r.isRaftLeader, Member: r.isMember, Outdated: g.mustRejectSnapshot, Log: g.o.Log,
-		Retain: r.updateTrailingLogs,
-		Unread: func() { r.requestReopen("a snapshot was received and cannot be opened") },
+		Shard: g.o.Shard, Snapshots: snapshots, Chunks: chunked, Fetcher: g.fetcher, BeforeStore: begin,
+		IsLeader: r.isRaftLeader, IsMember: r.isMember, MustReject: g.mustRejectSnapshot, Log: g.o.Log,
+		OnRetentionChanged: r.updateTrailingLogs,
+		OnOpenFailed:       func() { r.requestReopen("a snapshot was received and cannot be opened") },
 	}, stream)
-	r.timeoutRequests = newTimeoutRequester(r.lease, r.agent.Call, transport.Timeout)
+	r.timeoutRequests = newTimeoutRequester(r.lease, r.agent.Call, transport.ExchangeTimeout)
 	var started atomic.Pointer[raft.Raft] // requests may arrive before NewRaft returns
-	r.trans = r.newTransport(stream, &started, config.Logger)
-	log := &guardedLogStore{shardLog: g.o.Entries, Mark: g.o.Mark, Snaps: g.o.Snapshots, Begin: begin, Rests: g.pausedForSpace, Needed: g.witnessRetention(&started),
-		Folded: g.o.State.Applied, Uncache: g.o.Entries.Uncache, Stored: r.trans.RecordStored,
-		Installed: func() { r.requestReopen("a snapshot was installed over a longer log") }, Leads: func() bool { return isLeader(started.Load()) }}
-	r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.trans)
+	r.transport = r.newTransport(stream, &started, config.Logger)
+	log := &guardedLogStore{shardLog: g.o.Entries, Mark: g.o.HighWaterMark, Snapshots: g.o.Snapshots, BeforeStore: begin, RejectAppends: g.pausedForSpace, FirstNeeded: g.witnessRetention(&started),
+		LastApplied: g.o.State.Applied, Uncache: g.o.Entries.Uncache, OnStored: r.transport.RecordStored,
+		OnSnapshotInstalled: func() { r.requestReopen("a snapshot was installed over a longer log") }, IsLeader: func() bool { return isLeader(started.Load()) }}
+	r.raft, err = raft.NewRaft(config, g.fsm, g.logStore(log), g.newStableStore(stream), r.agent.Store(), r.transport)
 	if err != nil {
 		r.cancel()
 		r.agent.Close()
-		_ = r.trans.Close()
+		_ = r.transport.Close()
 		return nil, fmt.Errorf("cannot start Raft: %w", err)
 	}
 	started.Store(r.raft)
@@ -138,30 +138,30 @@ func (r *replica) newTransport(stream *wire.Layer, started *atomic.Pointer[raft.
 	g := r.g
 	storedTerm, _ := g.o.Entries.GetUint64([]byte(termKey)) // 0 if it is missing; a read error fails the store
 	return transport.New(transport.Options{
-		Stream:    stream,
-		Framed:    g.o.Framed,
-		Lease:     r.lease,
-		Term:      func() uint64 { return raftTerm(started.Load()) },
-		Silent:    g.mustStepDown,
-		Passive:   g.avoidsLeadership,
-		Ahead:     g.witnessIsAhead,
-		Patience:  r.heartbeatTimeout,
-		Grace:     r.grace,
-		Promising: r.recordPromise,
-		Blank:     g.isEmpty,
-		Member:    r.isMember,
-		Holds:     g.hasEntry,
-		Snapshot:  func() uint64 { index, _ := g.o.Snapshots.Label(); return index },
-		Synced:    g.o.Entries.Synced,
-		Settle:    g.o.Entries.AwaitAllSynced,
-		Entry:     g.o.Entries.GetLog,
-		Committed: func() uint64 { return raftCommitIndex(started.Load()) },
-		Guard:     historyGuard{r, started, storedTerm},
-		Zones:     stream,
-		Send:      g.snapshotSender(r.agent),
-		Traced:    g.startAppendSpans,
-		Log:       log,
-		NewVoter: func(id raft.ServerID, term, index uint64) bool {
+		Stream:           stream,
+		Framed:           g.o.Framed,
+		Lease:            r.lease,
+		Term:             func() uint64 { return raftTerm(started.Load()) },
+		MustStopSending:  g.mustStepDown,
+		Passive:          g.avoidsLeadership,
+		IsAheadOf:        g.witnessIsAhead,
+		HeartbeatTimeout: r.heartbeatTimeout,
+		NoVoteBefore:     r.noVoteBefore,
+		OnPromise:        r.recordPromise,
+		IsEmpty:          g.isEmpty,
+		IsMember:         r.isMember,
+		HasEntry:         g.hasEntry,
+		SnapshotIndex:    func() uint64 { index, _ := g.o.Snapshots.LastIncluded(); return index },
+		SyncedIndex:      g.o.Entries.Synced,
+		AwaitSynced:      g.o.Entries.AwaitAllSynced,
+		ReadEntry:        g.o.Entries.GetLog,
+		CommitIndex:      func() uint64 { return raftCommitIndex(started.Load()) },
+		Guard:            historyGuard{r, started, storedTerm},
+		Zones:            stream,
+		BeforeSnapshot:   g.snapshotSender(r.agent),
+		TraceAppend:      g.startAppendSpans,
+		Log:              log,
+		MayBeNewVoter: func(id raft.ServerID, term, index uint64) bool {
 			return r.mayBeNewVoter(started.Load(), id, logPosition{Term: term, Index: index})
 		},
 	})
@@ -214,7 +214,7 @@ func (r *replica) campaignIfSoleVoter() {
 // connectionLost signals watchLeader that a peer's connection has broken. It does not block.
 func (r *replica) connectionLost(peer string) {
 	select {
-	case r.lost <- raft.ServerID(peer):
+	case r.disconnectedPeers <- raft.ServerID(peer):
 	default: // one signal is enough; a peer's connections break together
 	}
 }
@@ -238,7 +238,7 @@ func (r *replica) run(ctx context.Context) error {
 	r.helpers.Go(func() { r.negotiateTimeoutLoop(ctx) })
 	r.helpers.Go(func() { r.compareLoop(ctx) })
 	r.helpers.Go(func() { r.saveCommittedLoop(ctx) })
-	size := r.g.o.Entries.Size()
+	size := r.g.o.Entries.AppendedBytes()
 	for {
 		select {
 		case <-ctx.Done():
@@ -248,12 +248,12 @@ func (r *replica) run(ctx context.Context) error {
 		case err := <-r.g.fsm.Failures():
 			return err
 		case <-r.g.halted:
-			return r.g.halt
+			return r.g.haltErr
 		case <-time.After(timeutil.UntilAlignedTick(watchInterval)):
 			r.runPeriodicChecks()
-			if now := r.g.o.Entries.Size(); now-size >= r.g.o.SnapshotBytes {
+			if now := r.g.o.Entries.AppendedBytes(); now-size >= r.g.o.SnapshotBytes {
 				size = now
-				r.helpers.Go(r.snapshot)
+				r.helpers.Go(r.takeSnapshot)
 			}
 		}
 	}
@@ -269,8 +269,8 @@ func (r *replica) runPeriodicChecks() {
 	r.g.metrics.updateGauges(r)
 }
 
-// snapshot takes a Raft snapshot, which makes the state durable and compacts the log.
-func (r *replica) snapshot() {
+// takeSnapshot takes a Raft snapshot, which makes the state durable and compacts the log.
+func (r *replica) takeSnapshot() {
 	if !r.futures.Begin() {
 		return
 	}
@@ -279,7 +279,7 @@ func (r *replica) snapshot() {
 	err := r.raft.Snapshot().Error()
 	// Another snapshot was installed meanwhile, but Raft considers this one the newest and would reject the
 	// entries that follow the other.
-	if label, _ := r.g.o.Snapshots.Label(); r.raft.LastIndex() < label && !r.hasPendingSnapshot() {
+	if snapshotIndex, _ := r.g.o.Snapshots.LastIncluded(); r.raft.LastIndex() < snapshotIndex && !r.hasPendingSnapshot() {
 		r.requestReopen("a newer snapshot was installed while one was taken")
 	}
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown) {
@@ -290,20 +290,20 @@ func (r *replica) snapshot() {
 // updateTrailingLogs sets how many entries Raft retains when it finishes a snapshot.
 func (r *replica) updateTrailingLogs() {
 	r.reloadConfig(func(c *raft.ReloadableConfig) {
-		c.TrailingLogs = max(r.g.trailingEntries(), r.agent.Trailing(r.raft.LastIndex()), 1)
+		c.TrailingLogs = max(r.g.trailingEntries(), r.agent.TrailingEntries(r.raft.LastIndex()), 1)
 	})
 }
 
 // hasPendingSnapshot reports whether a received snapshot has not been restored yet.
 func (r *replica) hasPendingSnapshot() bool {
-	_, _, _, pending := r.g.o.Snapshots.Received()
+	_, _, _, pending := r.g.o.Snapshots.PendingRestore()
 	return pending
 }
 
 // reloadConfig applies change to Raft's reloadable configuration.
 func (r *replica) reloadConfig(change func(*raft.ReloadableConfig)) {
-	r.g.reloads.Lock()
-	defer r.g.reloads.Unlock()
+	r.g.reloadMu.Lock()
+	defer r.g.reloadMu.Unlock()
 	c := r.raft.ReloadableConfig()
 	change(&c)
 	if err := r.raft.ReloadConfig(c); err != nil {
@@ -318,7 +318,7 @@ func (r *replica) close() {
 	go func() { // drain notify, or Raft's main loop would block
 		for {
 			select {
-			case <-r.notify:
+			case <-r.leadershipChanged:
 			case <-stopped:
 				return
 			}
@@ -328,13 +328,13 @@ func (r *replica) close() {
 	r.helpers.Wait()
 	r.agent.Close()
 	applied, _ := r.g.o.State.Applied()
-	label, _ := r.g.o.Snapshots.Label()
-	if applied > label && !r.g.fsm.Failed() && r.g.disqualification() == nil && r.g.o.Failed() == nil {
-		r.snapshot() // leaves less to replay at the next start
+	snapshotIndex, _ := r.g.o.Snapshots.LastIncluded()
+	if applied > snapshotIndex && !r.g.fsm.Failed() && r.g.disqualification() == nil && r.g.o.StoreErr() == nil {
+		r.takeSnapshot() // leaves less to replay at the next start
 	}
 	r.futures.Close()
 	// Without connections a leader steps down, which completes its pending futures.
-	_ = r.trans.Close()
+	_ = r.transport.Close()
 	r.futures.Wait()
 	if err := r.raft.Shutdown().Error(); err != nil {
 		r.g.o.Log.Error("cannot stop Raft", "shard", r.g.o.Shard, "err", err)

@@ -10,7 +10,7 @@ func (g *Group) RoundTrip() time.Duration { return time.Duration(g.roundTrip.Loa
 func (r *replica) updateRoundTrip() {
 	var d time.Duration
 	if r.activeTerm.Load() != 0 {
-		d = r.trans.RoundTrip(r.voters())
+		d = r.transport.RoundTrip(r.voters())
 	}
 	r.g.roundTrip.Store(int64(d))
 }

@@ -55,7 +55,7 @@ func TestRejectedAppendDoesNotStallPipeline(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, net *sim.Network, all []*testReplica) {
 		var rests [3]atomic.Bool
 		for i, b := range all {
-			b.o.Rests = rests[i].Load
+			b.o.RejectAppends = rests[i].Load
 			g, err := New(b.o)
 			if err != nil {
 				t.Fatal(err)

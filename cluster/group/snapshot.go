@@ -23,7 +23,7 @@ func (f *FSM) Snapshot() (raft.FSMSnapshot, error) {
 func (f *FSM) Restore(r io.ReadCloser) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	defer f.Replaced()
+	defer f.NotifyRestored()
 	if err := f.o.State.Restore(r); err != nil {
 		err = wrapRestoreError(fmt.Errorf("cannot restore a received snapshot: %w", err))
 		f.fail(err)
@@ -31,15 +31,15 @@ func (f *FSM) Restore(r io.ReadCloser) error {
 	}
 	// The snapshot's data is no longer needed, and is as large as the state.
 	if labels, err := f.o.Snapshots.List(); err == nil && len(labels) > 0 {
-		if err := f.o.Snapshots.Restored(labels[0].ID); err != nil {
+		if err := f.o.Snapshots.MarkRestored(labels[0].ID); err != nil {
 			f.log.Warn("failed to remove a restored snapshot; it will be removed at the next start", "err", err)
 		}
 	}
 	return nil
 }
 
-// Replaced notifies the machine that its state has been replaced. No entry may be applied during the call.
-func (f *FSM) Replaced() {
+// NotifyRestored notifies the machine that its state has been replaced. No entry may be applied during the call.
+func (f *FSM) NotifyRestored() {
 	if f.o.Machine != nil {
 		f.o.Machine.Restored()
 	}
@@ -48,7 +48,7 @@ func (f *FSM) Replaced() {
 // wrapRestoreError wraps a restore error in store.ErrDamaged, unless it is already one of the store's sentinel
 // errors. A retry would not help: the snapshot is corrupt or missing, and the old state may be gone too.
 func wrapRestoreError(err error) error {
-	for _, other := range []error{store.ErrDamaged, store.ErrDead, raftlog.ErrDropped, store.ErrForeign} {
+	for _, other := range []error{store.ErrDamaged, store.ErrFailed, raftlog.ErrDropped, store.ErrForeign} {
 		if errors.Is(err, other) {
 			return err
 		}
@@ -66,7 +66,7 @@ func (m metadataSnapshot) Persist(sink raft.SnapshotSink) error {
 	if !ok {
 		return fmt.Errorf("internal error: cannot save a snapshot: its destination (type %T) has no snapshot metadata", sink)
 	}
-	index, term := s.Label()
+	index, term := s.LastIncluded()
 	m.fsm.mu.Lock()
 	err := m.fsm.o.State.RaiseApplied(index, term)
 	m.fsm.mu.Unlock()

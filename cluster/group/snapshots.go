@@ -54,7 +54,7 @@ func (s manifestSnapshotStore) open(id string) (*raft.SnapshotMeta, io.ReadClose
 	if s.HasData(id) {
 		meta, r, err := s.openStream(id)
 		if err != nil {
-			s.agent.o.Unread()
+			s.agent.o.OnOpenFailed()
 		}
 		return meta, r, err
 	}
@@ -132,8 +132,8 @@ type manifestSink struct {
 	isStream bool   // the input is a full snapshot stream
 }
 
-// Label returns the index and term of the snapshot's last entry.
-func (s *manifestSink) Label() (index, term uint64) { return s.index, s.term }
+// LastIncluded returns the index and term of the snapshot's last entry.
+func (s *manifestSink) LastIncluded() (index, term uint64) { return s.index, s.term }
 
 // Write implements raft.SnapshotSink.
 func (s *manifestSink) Write(b []byte) (int, error) {
@@ -141,7 +141,7 @@ func (s *manifestSink) Write(b []byte) (int, error) {
 		return s.SnapshotSink.Write(b)
 	}
 	// Only received snapshots have data. This runs in Raft's main loop, so no append can intervene.
-	if s.agent.o.Outdated(s.index, s.term) {
+	if s.agent.o.MustReject(s.index, s.term) {
 		return 0, fmt.Errorf("this replica rejected the snapshot (log entry %d, Raft term %d): either it already has that data or its disk is too full", s.index, s.term)
 	}
 	s.head = append(s.head, b...)
@@ -162,18 +162,18 @@ func (s *manifestSink) Write(b []byte) (int, error) {
 // Close implements raft.SnapshotSink.
 func (s *manifestSink) Close() error {
 	if len(s.head) > 0 {
-		if err := s.takeDownload(); err != nil {
+		if err := s.adoptDownload(); err != nil {
 			return errors.Join(err, s.Cancel())
 		}
 	}
 	// This comes last, because a replica that is recorded as started but holds nothing is treated as damaged.
-	if err := s.agent.o.Begin(); err != nil {
+	if err := s.agent.o.BeforeStore(); err != nil {
 		return errors.Join(fmt.Errorf("cannot mark the new replica as initialized on disk: %w", err), s.Cancel())
 	}
 	return s.SnapshotSink.Close()
 }
 
-// takeDownload makes the completed download the data of this snapshot.
-func (s *manifestSink) takeDownload() error {
-	return s.agent.o.Fetcher.take(s.head, func() error { return s.agent.o.Chunks.Take(s.SnapshotSink, s.head) })
+// adoptDownload makes the completed download the data of this snapshot.
+func (s *manifestSink) adoptDownload() error {
+	return s.agent.o.Fetcher.installDownload(s.head, func() error { return s.agent.o.Chunks.Adopt(s.SnapshotSink, s.head) })
 }

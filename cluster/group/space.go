@@ -7,7 +7,7 @@ import (
 )
 
 // pausedForSpace reports whether the replica accepts no entries because its disk is nearly full.
-func (g *Group) pausedForSpace() bool { return g.o.Rests != nil && g.o.Rests() }
+func (g *Group) pausedForSpace() bool { return g.o.RejectAppends != nil && g.o.RejectAppends() }
 
 // lacksSpaceFor reports whether a snapshot of the size must be rejected (PROTOCOL 31). A paused replica never
 // learns that its mail was delivered, so it accepts a snapshot that frees space: one that is less than half of
@@ -20,7 +20,7 @@ func (g *Group) lacksSpaceFor(size int64) bool {
 	if err != nil || 2*size > state {
 		return true
 	}
-	disk, path := g.o.Snapshots.Incoming()
+	disk, path := g.o.Snapshots.DownloadFile()
 	usage, err := disk.GetDiskUsage(disk.PathDir(path))
 	return err != nil || usage.AvailBytes < 3*uint64(size)
 }

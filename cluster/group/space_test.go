@@ -21,7 +21,7 @@ func TestEntriesAreReplacedWhenThereIsRoom(t *testing.T) {
 		full := map[*testReplica]*atomic.Bool{}
 		for _, b := range all {
 			full[b] = new(atomic.Bool)
-			b.o.Rests = full[b].Load
+			b.o.RejectAppends = full[b].Load
 			var err error
 			if b.g, err = New(b.o); err != nil {
 				t.Fatal(err)
@@ -62,7 +62,7 @@ func TestFullDiskDoesNotInterruptReplacement(t *testing.T) {
 	withSingleReplica(t, func(t *testing.T, b *testReplica) {
 		b.fill(1, 59)
 		j, full := b.journal(), true
-		j.Rests = func() bool { return full }
+		j.RejectAppends = func() bool { return full }
 		if err := j.DeleteRange(50, 59); !errors.Is(err, errLowDiskSpace) {
 			t.Errorf("DeleteRange() on a full disk = %v, want ErrRests", err)
 		}

@@ -57,7 +57,7 @@ func TestReplicaStopsIfItCannotSaveItsTerm(t *testing.T) {
 			t.Fatal(err)
 		}
 		old.end()
-		wait(t, "the replica stops", func() bool { return broken.g.Status().Stopped != "" })
+		wait(t, "the replica stops", func() bool { return broken.g.Status().StopReason != "" })
 		if err := healthy.g.Barrier(context.Background()); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("Barrier() on the remaining replica = %v, want ErrNotLeader", err)
 		}

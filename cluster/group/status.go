@@ -10,27 +10,27 @@ import (
 
 // Status is the state of a group as this node knows it.
 type Status struct {
-	Leader  raft.ServerID // "" while there is none
-	Term    uint64
-	Commit  uint64
-	Applied uint64
-	Last    uint64
+	Leader    raft.ServerID // "" while there is none
+	Term      uint64
+	Commit    uint64
+	Applied   uint64
+	LastIndex uint64
 	// Voters and Nonvoters are the members of the newest configuration in this
 	// replica's log, which may not be committed.
 	Voters, Nonvoters []raft.ServerID
-	// Leads is set if this node is the active leader.
-	Leads bool
+	// IsLeader is set if this node is the active leader.
+	IsLeader bool
 	// Heartbeat is how long this replica waits for an unresponsive leader or, on the leader, the timeout
 	// requested from the followers.
 	Heartbeat time.Duration
 	// Contacts records when each follower last accepted an append from this replica.
 	Contacts map[raft.ServerID]time.Time
-	// Lacking lists the voters that need entries that this replica, a witness, has already discarded.
-	Lacking []raft.ServerID
-	// Stopped is the reason why the replica has stopped, or "" while it runs.
-	Stopped string
-	// Poison is the index of the entry that stopped the replica by panicking, or 0.
-	Poison uint64
+	// StrandedVoters lists the voters that need entries that this replica, a witness, has already discarded.
+	StrandedVoters []raft.ServerID
+	// StopReason is the reason why the replica has stopped, or "" while it runs.
+	StopReason string
+	// PoisonIndex is the index of the entry that stopped the replica by panicking, or 0.
+	PoisonIndex uint64
 }
 
 // Status returns the group's current state.
@@ -41,32 +41,32 @@ func (g *Group) Status() Status {
 		// A restored state can be ahead of the log. Witnesses compact their logs up to this
 		// index, so it must not exceed the index from which replication will resume.
 		last, _ := g.o.Entries.Tail()
-		label, _ := g.o.Snapshots.Label()
-		s := Status{Applied: min(applied, max(last, label))}
+		snapshotIndex, _ := g.o.Snapshots.LastIncluded()
+		s := Status{Applied: min(applied, max(last, snapshotIndex))}
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if g.stopped != nil {
-			s.Stopped = g.stopped.Error()
+		if g.stopErr != nil {
+			s.StopReason = g.stopErr.Error()
 		}
-		if poison := (*EntryPanicError)(nil); errors.As(g.stopped, &poison) {
-			s.Poison = poison.Index
+		if poison := (*EntryPanicError)(nil); errors.As(g.stopErr, &poison) {
+			s.PoisonIndex = poison.Index
 		}
 		return s
 	}
 	_, leader := r.raft.LeaderWithID()
 	voters, nonvoters := splitVoters(r.latestServers())
 	return Status{
-		Leader:    leader,
-		Term:      r.raft.CurrentTerm(),
-		Commit:    r.raft.CommitIndex(),
-		Applied:   r.appliedIndex(),
-		Last:      r.raft.LastIndex(),
-		Voters:    voters,
-		Nonvoters: nonvoters,
-		Leads:     r.activeTerm.Load() != 0,
-		Heartbeat: r.heartbeatTimeout(),
-		Contacts:  r.lease.Contacts(r.raft.CurrentTerm()),
-		Lacking:   r.strandedVoters(),
+		Leader:         leader,
+		Term:           r.raft.CurrentTerm(),
+		Commit:         r.raft.CommitIndex(),
+		Applied:        r.appliedIndex(),
+		LastIndex:      r.raft.LastIndex(),
+		Voters:         voters,
+		Nonvoters:      nonvoters,
+		IsLeader:       r.activeTerm.Load() != 0,
+		Heartbeat:      r.heartbeatTimeout(),
+		Contacts:       r.lease.Contacts(r.raft.CurrentTerm()),
+		StrandedVoters: r.strandedVoters(),
 	}
 }
 
@@ -78,7 +78,7 @@ func (r *replica) appliedIndex() uint64 {
 		return dispatched // avoids Stats, which formats about twenty values
 	}
 	pending, _ := strconv.Atoi(r.raft.Stats()["fsm_pending"])
-	if pending == 0 && r.g.fsm.Age() == 0 {
+	if pending == 0 && r.g.fsm.ApplyAge() == 0 {
 		return dispatched
 	}
 	applied, _ := r.g.o.State.Applied()

@@ -31,7 +31,7 @@ func (r *replica) registerHandler(layer *wire.Layer) {
 			return r.handleComparison(raft.ServerID(from), request)
 		}
 		if isTimeoutRequest(request) {
-			return nil, r.g.promise.Handle(ctx, timeoutFollower{r}, request)
+			return nil, r.g.timeoutPromise.Handle(ctx, timeoutFollower{r}, request)
 		}
 		return r.agent.Handle(from, request)
 	})
@@ -50,7 +50,7 @@ func (r *replica) watchDisk(ctx context.Context) {
 
 // diskCheckInterval returns diskInterval, or watchInterval if no pending work can reach SlowDiskAge within that time.
 func (r *replica) diskCheckInterval() time.Duration {
-	if max(r.g.DiskAge(), r.g.fsm.Age())+watchInterval < SlowDiskAge {
+	if max(r.g.OldestPendingIO(), r.g.fsm.ApplyAge())+watchInterval < SlowDiskAge {
 		return watchInterval
 	}
 	return diskInterval
@@ -65,20 +65,20 @@ func (r *replica) stepDown(ctx context.Context, term uint64) bool {
 	if len(candidates) <= len(voters)/2 || !r.g.mustStepDown() {
 		return false
 	}
-	r.trans.StepDown(term)
+	r.transport.StepDown(term)
 	select {
 	case r.steppedDown <- term:
 	case <-ctx.Done():
 	}
 	to, err := r.offerLeadership(ctx, term, candidates)
-	r.g.metrics.countResignation()
-	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard, "term", term, "age", r.g.DiskAge(), "to", to, "err", err)
+	r.g.metrics.countStepDown()
+	r.g.o.Log.Warn("the disk is unresponsive; offering leadership to another replica", "shard", r.g.o.Shard, "term", term, "age", r.g.OldestPendingIO(), "to", to, "err", err)
 	return true
 }
 
 // lastPosition returns the end of this replica's log or snapshot, whichever is later.
 func (r *replica) lastPosition() logPosition {
 	last, term := r.g.o.Entries.Tail()
-	label, labelTerm := r.g.o.Snapshots.Label()
-	return logPosition{Term: term, Index: last}.Later(logPosition{Term: labelTerm, Index: label})
+	snapshotIndex, snapshotTerm := r.g.o.Snapshots.LastIncluded()
+	return logPosition{Term: term, Index: last}.Later(logPosition{Term: snapshotTerm, Index: snapshotIndex})
 }

@@ -134,8 +134,8 @@ func TestSlowApplyCountsAsSlowDiskOnlyIfReadingOrStuck(t *testing.T) {
 				}
 				first.write(c.entry)
 				time.Sleep(c.after)
-				if age := first.g.DiskAge(); age > SlowDiskAge != c.slow || first.g.fsm.Age() == 0 {
-					t.Errorf("DiskAge() = %v and Age() = %v, want slow = %t and a nonzero Age", age, first.g.fsm.Age(), c.slow)
+				if age := first.g.OldestPendingIO(); age > SlowDiskAge != c.slow || first.g.fsm.ApplyAge() == 0 {
+					t.Errorf("DiskAge() = %v and Age() = %v, want slow = %t and a nonzero Age", age, first.g.fsm.ApplyAge(), c.slow)
 				}
 			})
 		})
@@ -151,7 +151,7 @@ func TestLeaderKeepsLeaseWhenAllDisksHang(t *testing.T) {
 		}
 		first.write("late")
 		for _, b := range except(all, first) {
-			go func() { _ = b.o.Mark.Lower(b.o.Mark.Value()) }()
+			go func() { _ = b.o.HighWaterMark.Lower(b.o.HighWaterMark.Value()) }()
 			go func() { _ = b.o.Entries.SetUint64([]byte("test"), 1) }()
 		}
 		time.Sleep(SlowDiskAge + 300*time.Millisecond)
@@ -178,11 +178,11 @@ func TestFalseOfferIsRefused(t *testing.T) {
 			from raft.ServerID
 			term uint64
 		}{{first.o.Self, term - 1}, {first.o.Self, term + 1}, {others[1].o.Self, term}} {
-			if h := r.asSuccessor(c.from, c.term); h.Able {
+			if h := r.successorResponse(c.from, c.term); h.Eligible {
 				t.Errorf("asSuccessor(%s, %d) is Able, want not", c.from, c.term)
 			}
 		}
-		if err := r.trans.Campaign(context.Background(), term-1); err == nil {
+		if err := r.transport.Campaign(context.Background(), term-1); err == nil {
 			t.Error("Campaign() for a past term succeeded, want an error")
 		}
 		time.Sleep(3 * time.Second)
@@ -200,7 +200,7 @@ func TestResignationWithoutSuccessorCausesElection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.trans.StepDown(term)
+		r.transport.StepDown(term)
 		if err := first.put("refused"); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("Propose() after StepDown() = %v, want ErrNotLeader", err)
 		}
@@ -284,7 +284,7 @@ func TestSyncedBeforeAcknowledged(t *testing.T) {
 			synced := 0
 			last, _ := first.o.Entries.Tail()
 			for _, b := range all {
-				s, err := store.Open(store.Options{Dir: "d", FS: b.fs.CrashClone(vfs.CrashCloneCfg{}), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
+				s, err := store.Open(store.Options{Dir: "d", FS: b.fs.CrashClone(vfs.CrashCloneCfg{}), MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { t.Error(err) }})
 				if err != nil {
 					t.Fatal(err)
 				}

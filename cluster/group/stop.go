@@ -10,7 +10,7 @@ import (
 func (g *Group) waitForResume(ctx context.Context, reason error) {
 	g.o.Log.Error("the shard's replica has stopped", "shard", g.o.Shard, "err", reason)
 	g.mu.Lock()
-	g.stopped = reason
+	g.stopErr = reason
 	g.mu.Unlock()
 	halted := g.halted
 	if g.isHalted() {
@@ -21,7 +21,7 @@ func (g *Group) waitForResume(ctx context.Context, reason error) {
 		g.o.Log.Info("resuming the shard's replica", "shard", g.o.Shard)
 		g.fsm.ClearFailure()
 		g.mu.Lock()
-		g.stopped = nil
+		g.stopErr = nil
 		g.mu.Unlock()
 	case <-halted:
 	case <-ctx.Done():
@@ -33,7 +33,7 @@ func (g *Group) waitForResume(ctx context.Context, reason error) {
 func (g *Group) Err() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.stopped
+	return g.stopErr
 }
 
 // isHalted reports whether Stop has been called.
@@ -52,9 +52,9 @@ func (g *Group) Resume() error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case g.halt != nil:
-		return fmt.Errorf("%w permanently: %w", ErrStopped, g.halt)
-	case g.stopped == nil:
+	case g.haltErr != nil:
+		return fmt.Errorf("%w permanently: %w", ErrStopped, g.haltErr)
+	case g.stopErr == nil:
 		return errors.New("cannot resume this node's replica of the shard: it is not stuck at a Raft log entry")
 	}
 	select {
@@ -68,9 +68,9 @@ func (g *Group) Resume() error {
 func (g *Group) Stop(reason error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.halt != nil {
+	if g.haltErr != nil {
 		return
 	}
-	g.halt = reason
+	g.haltErr = reason
 	close(g.halted)
 }

@@ -29,8 +29,8 @@ func runWithSkipper(t *testing.T, all []*testReplica, skip *atomic.Uint64) {
 	t.Helper()
 	for _, b := range all {
 		b.o.Machine = &skippingMachine{}
-		b.o.Skip = func(index uint64) bool { return index == skip.Load() }
-		b.o.Poison = Saver(b.fs, "d/poison")
+		b.o.ShouldSkip = func(index uint64) bool { return index == skip.Load() }
+		b.o.SavePoison = Saver(b.fs, "d/poison")
 		var err error
 		if b.g, err = New(b.o); err != nil {
 			t.Fatal(err)
@@ -52,14 +52,14 @@ func TestPoisonIsSkipped(t *testing.T) {
 		if err := first.put("panic"); !errors.Is(err, ErrUnknownOutcome) {
 			t.Fatalf("Propose() of the poison entry = %v, want ErrUnknownOutcome", err)
 		}
-		wait(t, "the leader stops", func() bool { return first.g.Status().Poison != 0 })
-		index := first.g.Status().Poison
-		if reason := first.g.Status().Stopped; !strings.Contains(reason, "d/poison/1-") {
+		wait(t, "the leader stops", func() bool { return first.g.Status().PoisonIndex != 0 })
+		index := first.g.Status().PoisonIndex
+		if reason := first.g.Status().StopReason; !strings.Contains(reason, "d/poison/1-") {
 			t.Errorf("Stopped = %s, want it to name the saved entry", reason)
 		}
 		for _, b := range all { // a replica that has not learned of the commit keeps running
-			if s := b.g.Status(); s.Poison != 0 && s.Poison != index {
-				t.Errorf("%s stops at entry %d, the leader at %d", b.name, s.Poison, index)
+			if s := b.g.Status(); s.PoisonIndex != 0 && s.PoisonIndex != index {
+				t.Errorf("%s stops at entry %d, the leader at %d", b.name, s.PoisonIndex, index)
 			}
 		}
 		f, err := first.fs.Open("d/poison/1-" + fmt.Sprint(index) + ".bin")
@@ -80,8 +80,8 @@ func TestPoisonIsSkipped(t *testing.T) {
 		}
 		skip.Store(index)
 		for _, b := range all {
-			if b.g.Status().Stopped != "" {
-				wait(t, b.name+" resumes", func() bool { _ = b.g.Resume(); return b.g.Status().Stopped == "" })
+			if b.g.Status().StopReason != "" {
+				wait(t, b.name+" resumes", func() bool { _ = b.g.Resume(); return b.g.Status().StopReason == "" })
 			}
 		}
 		wait(t, "mail goes on", func() bool { return leader(t, all).put("after") == nil })
@@ -90,7 +90,7 @@ func TestPoisonIsSkipped(t *testing.T) {
 			if !b.has("before") || !b.has("held") || b.has("panic") {
 				t.Errorf("%s: want the poison entry passed to Skipped and the earlier one applied", b.name)
 			}
-			wait(t, b.name+" has the same running digest", func() bool { return b.o.State.Chain() == all[0].o.State.Chain() })
+			wait(t, b.name+" has the same running digest", func() bool { return b.o.State.RunningDigest() == all[0].o.State.RunningDigest() })
 		}
 	})
 }
@@ -110,7 +110,7 @@ func TestStopIsPermanent(t *testing.T) {
 		}
 		first.g.Stop(errors.New("its digest differs"))
 		first.g.Stop(errors.New("another reason"))
-		wait(t, "it stops", func() bool { return strings.Contains(first.g.Status().Stopped, "digest differs") })
+		wait(t, "it stops", func() bool { return strings.Contains(first.g.Status().StopReason, "digest differs") })
 		if err := first.put("b"); !errors.Is(err, ErrNotLeader) {
 			t.Errorf("Propose() = %v, want ErrNotLeader", err)
 		}

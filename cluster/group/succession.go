@@ -41,8 +41,8 @@ const successionTimeout = 500 * time.Millisecond
 
 // successor is a voter's response to a leader that is looking for a successor.
 type successor struct {
-	// Able is set if the voter follows this leader in this term and has a healthy disk.
-	Able bool `json:"able"`
+	// Eligible is set if the voter follows this leader in this term and has a healthy disk.
+	Eligible bool `json:"able"`
 	// Draining is set if the voter should lead only when no other can.
 	Draining bool `json:"modest,omitempty"`
 	// Term and Index are the end of its log.
@@ -69,25 +69,25 @@ func (r *replica) handleSuccession(ctx context.Context, leader raft.ServerID, re
 	case queryLeader:
 		return json.Marshal(r.isRaftLeader(term))
 	case querySuspicion:
-		return json.Marshal(r.asSuspecting(term))
+		return json.Marshal(r.suspicionResponse(term))
 	case querySuccessor:
-		return json.Marshal(r.asSuccessor(leader, term))
+		return json.Marshal(r.successorResponse(leader, term))
 	}
-	if !r.asSuccessor(leader, term).Able {
+	if !r.successorResponse(leader, term).Eligible {
 		return nil, fmt.Errorf("this replica cannot take over leadership from %s in Raft term %d: it is not following that leader, or is not eligible to lead", leader, term)
 	}
-	return nil, r.trans.Campaign(ctx, term)
+	return nil, r.transport.Campaign(ctx, term)
 }
 
-// asSuccessor reports whether this replica could succeed the leader of term, and where its log ends.
-func (r *replica) asSuccessor(leader raft.ServerID, term uint64) successor {
+// successorResponse reports whether this replica could succeed the leader of term, and where its log ends.
+func (r *replica) successorResponse(leader raft.ServerID, term uint64) successor {
 	_, known := r.raft.LeaderWithID()
 	if known != leader || r.raft.State() != raft.Follower || r.raft.CurrentTerm() != term ||
-		!slices.Contains(r.voters(), r.g.o.Self) || r.g.DiskAge() > maxHealthyDiskAge {
+		!slices.Contains(r.voters(), r.g.o.Self) || r.g.OldestPendingIO() > maxHealthyDiskAge {
 		return successor{}
 	}
 	at := r.lastPosition()
-	return successor{Able: true, Draining: r.g.avoidsLeadership(), Term: at.Term, Index: at.Index}
+	return successor{Eligible: true, Draining: r.g.avoidsLeadership(), Term: at.Term, Index: at.Index}
 }
 
 // pollSuccessors queries the voters, which must not include this node, and returns those that could succeed
@@ -108,7 +108,7 @@ func compareCandidates(a, b successor) int {
 	return cmp.Or(bt.Compare(at), cmp.Compare(boolToInt(a.Draining), boolToInt(b.Draining)), cmp.Compare(b.id, a.id))
 }
 
-// pollVoters sends a request to the voters, and returns the responses that arrive in time and have Able set.
+// pollVoters sends a request to the voters, and returns the responses that arrive in time and have Eligible set.
 func (r *replica) pollVoters(ctx context.Context, request []byte, voters []raft.ServerID, timeout time.Duration) []successor {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -122,7 +122,7 @@ func (r *replica) pollVoters(ctx context.Context, request []byte, voters []raft.
 			if err == nil {
 				err = json.Unmarshal(resp, &s)
 			}
-			if err != nil || !s.Able {
+			if err != nil || !s.Eligible {
 				return
 			}
 			mu.Lock()

@@ -19,22 +19,22 @@ import (
 type EntryID struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	// Stamp is when the leader appended the entry, in Unix nanoseconds, or 0 if that is unknown. It is only
+	// AppendedAtNanos is when the leader appended the entry, in Unix nanoseconds, or 0 if that is unknown. It is only
 	// compared for equality.
-	Stamp int64 `json:"stamp,omitempty"`
+	AppendedAtNanos int64 `json:"stamp,omitempty"`
 }
 
 // entryIDOf returns the identity of a log entry.
 func entryIDOf(l *raft.Log) EntryID {
 	e := EntryID{Index: l.Index, Term: l.Term}
 	if !l.AppendedAt.IsZero() {
-		e.Stamp = l.AppendedAt.UnixNano()
+		e.AppendedAtNanos = l.AppendedAt.UnixNano()
 	}
 	return e
 }
 
-// excludes reports whether no log can contain both entries.
-func (e EntryID) excludes(other EntryID) bool {
+// conflictsWith reports whether no log can contain both entries.
+func (e EntryID) conflictsWith(other EntryID) bool {
 	switch {
 	case e.Index == 0 || other.Index == 0:
 		return false
@@ -43,14 +43,14 @@ func (e EntryID) excludes(other EntryID) bool {
 	case e.Index > other.Index:
 		return e.Term < other.Term
 	}
-	return e.Term != other.Term || (e.Stamp != other.Stamp && e.Stamp != 0 && other.Stamp != 0)
+	return e.Term != other.Term || (e.AppendedAtNanos != other.AppendedAtNanos && e.AppendedAtNanos != 0 && other.AppendedAtNanos != 0)
 }
 
 // TermStart is the first entry of a term.
 type TermStart struct {
 	EntryID
-	// Previous is the term of the entry before it, or 0 if that is unknown.
-	Previous uint64 `json:"previous,omitempty"`
+	// PreviousTerm is the term of the entry before it, or 0 if that is unknown.
+	PreviousTerm uint64 `json:"previous,omitempty"`
 }
 
 // HistorySummary describes a replica's history. Its JSON is sent to other nodes.
@@ -68,8 +68,8 @@ func (s HistorySummary) committedEntries() []EntryID {
 	all := []EntryID{s.Committed}
 	for _, start := range s.Starts {
 		all = append(all, start.EntryID)
-		if start.Previous != 0 {
-			all = append(all, EntryID{Index: start.Index - 1, Term: start.Previous})
+		if start.PreviousTerm != 0 {
+			all = append(all, EntryID{Index: start.Index - 1, Term: start.PreviousTerm})
 		}
 	}
 	return all
@@ -81,7 +81,7 @@ func compareHistories(own, other HistorySummary) error {
 	otherStarts := slices.Concat(other.Starts, other.Pending)
 	for _, a := range slices.Concat(own.Starts, own.Pending) {
 		for _, b := range otherStarts {
-			if a.Term == b.Term && (a.Index != b.Index || a.excludes(b.EntryID)) {
+			if a.Term == b.Term && (a.Index != b.Index || a.conflictsWith(b.EntryID)) {
 				return fmt.Errorf("term %d was started twice, at entry %d here and at entry %d there", a.Term, a.Index, b.Index)
 			}
 		}
@@ -98,7 +98,7 @@ func compareHistories(own, other HistorySummary) error {
 // checkEntryConflict returns an error if one of this replica's entries excludes another replica's.
 func checkEntryConflict(other EntryID, own ...EntryID) error {
 	for _, e := range own {
-		if e.excludes(other) {
+		if e.conflictsWith(other) {
 			return fmt.Errorf("entry %d of term %d here contradicts entry %d of term %d there", e.Index, e.Term, other.Index, other.Term)
 		}
 	}

@@ -11,7 +11,7 @@ func extend(random *rand.Rand, log []EntryID, stamp int64) []EntryID {
 	for range 1 + random.IntN(3) {
 		term := log[len(log)-1].Term + 1 + random.Uint64N(2)
 		for range 1 + random.IntN(3) {
-			log = append(log, EntryID{Index: uint64(len(log) + 1), Term: term, Stamp: stamp})
+			log = append(log, EntryID{Index: uint64(len(log) + 1), Term: term, AppendedAtNanos: stamp})
 		}
 	}
 	return log
@@ -20,10 +20,10 @@ func extend(random *rand.Rand, log []EntryID, stamp int64) []EntryID {
 // summarize returns the summary of a log whose first committed entries are committed.
 func summarize(log []EntryID, committed int) HistorySummary {
 	s := HistorySummary{Committed: log[committed-1]}
-	s.Committed.Stamp = 0 // as after compaction
+	s.Committed.AppendedAtNanos = 0 // as after compaction
 	for i := 1; i < len(log); i++ {
 		start := TermStart{log[i], log[i-1].Term}
-		if start.Term == start.Previous {
+		if start.Term == start.PreviousTerm {
 			continue
 		}
 		if i < committed {

@@ -20,10 +20,10 @@ func unscaled(d time.Duration) time.Duration { return d }
 // a follower with the minimum timeout.
 func (r *replica) setTimeouts(adjust func(timeout time.Duration) time.Duration) {
 	r.reloadConfig(func(c *raft.ReloadableConfig) {
-		c.ElectionTimeout = adjust(r.g.promise.Timeout())
+		c.ElectionTimeout = adjust(r.g.timeoutPromise.Timeout())
 		c.HeartbeatTimeout = c.ElectionTimeout
 		if r.raft.State() == raft.Leader {
-			c.HeartbeatTimeout = min(r.g.o.Heartbeat, c.ElectionTimeout)
+			c.HeartbeatTimeout = min(r.g.o.HeartbeatTimeout, c.ElectionTimeout)
 		}
 	})
 }
@@ -36,30 +36,30 @@ func (r *replica) heartbeatTimeout() time.Duration {
 			return wanted
 		}
 	}
-	return r.g.promise.Timeout()
+	return r.g.timeoutPromise.Timeout()
 }
 
 // negotiateTimeoutLoop adapts the followers' heartbeat timeout to the round-trip time while this replica is
 // the leader (PROTOCOL 50).
 func (r *replica) negotiateTimeoutLoop(ctx context.Context) {
-	pace := timeoutEstimator{Least: r.g.o.Heartbeat, Most: max(r.g.o.Heartbeat, r.g.o.MostHeartbeat)}
+	estimator := timeoutEstimator{Min: r.g.o.HeartbeatTimeout, Max: max(r.g.o.HeartbeatTimeout, r.g.o.MaxHeartbeatTimeout)}
 	var ledTerm uint64
 	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(watchInterval)) {
 		term := r.activeTerm.Load()
 		// A follower that restarts knows only its latest timeout, so that must cover every valid lease.
-		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.Patient() {
+		if term == 0 || !r.isRaftLeader(term) || !r.isExclusive(term) || !r.g.o.AdaptiveTimeout() {
 			continue
 		}
 		if term != ledTerm {
 			ledTerm = term
-			pace.Begin(time.Now(), r.g.promise.Timeout())
+			estimator.Reset(time.Now(), r.g.timeoutPromise.Timeout())
 		}
-		before := pace.Timeout()
+		before := estimator.Timeout()
 		latency, known := r.quorumLatency()
-		if known && pace.Next(time.Now(), latency) != before {
-			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", latency, "from", before, "to", pace.Timeout())
+		if known && estimator.Update(time.Now(), latency) != before {
+			r.g.o.Log.Info("adjusted the heartbeat timeout to the round-trip time", "shard", r.g.o.Shard, "round_trip", latency, "from", before, "to", estimator.Timeout())
 		}
-		r.timeoutRequests.Want(term, pace.Timeout())
+		r.timeoutRequests.SetWanted(term, estimator.Timeout())
 		for _, id := range r.voters() {
 			if id != r.g.o.Self {
 				r.helpers.Go(func() { r.timeoutRequests.Request(ctx, id) })
@@ -77,7 +77,7 @@ func (r *replica) quorumLatency() (d time.Duration, known bool) {
 	voters := r.voters()
 	var all []time.Duration
 	for _, id := range voters {
-		if d, ok := r.trans.HeartbeatLatency(id, r.heartbeatTimeout()); ok && id != r.g.o.Self {
+		if d, ok := r.transport.HeartbeatLatency(id, r.heartbeatTimeout()); ok && id != r.g.o.Self {
 			all = append(all, d)
 		}
 	}
@@ -104,5 +104,5 @@ func (f timeoutFollower) Term() (uint64, error) {
 	return f.raft.CurrentTerm(), nil
 }
 
-// Wait implements timeoutVoter.
-func (f timeoutFollower) Wait() { f.setTimeouts(unscaled) }
+// ApplyTimeout implements timeoutVoter.
+func (f timeoutFollower) ApplyTimeout() { f.setTimeouts(unscaled) }

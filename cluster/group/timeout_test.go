@@ -19,7 +19,7 @@ func setLatencyWithJitter(net *sim.Network, all []*testReplica, delay, jitter ti
 	}
 }
 
-// countLeaderships returns the total number of Lead calls on all replicas.
+// countLeaderships returns the total number of LeadershipAcquired calls on all replicas.
 func countLeaderships(all []*testReplica) (count int) {
 	for _, b := range all {
 		b.machine.mu.Lock()

@@ -19,38 +19,38 @@ const MaxTimeout = 5 * time.Second
 // timeoutEstimator computes the heartbeat timeout that a leader needs. The timeout grows immediately, and shrinks once a
 // shorter one has been sufficient for a minute.
 type timeoutEstimator struct {
-	// Least and Most are the minimum and maximum timeout.
-	Least, Most time.Duration
+	// Min and Max are the minimum and maximum timeout.
+	Min, Max time.Duration
 
-	length time.Duration
-	needed time.Duration // the longest timeout needed after since
-	since  time.Time
+	timeout time.Duration
+	needed  time.Duration // the longest timeout needed after since
+	since   time.Time
 }
 
-// Begin resets the timeout to length, the value agreed with the previous leader.
-func (p *timeoutEstimator) Begin(now time.Time, length time.Duration) {
-	p.length = min(max(length, p.Least), p.Most)
+// Reset resets the timeout to length, the value agreed with the previous leader.
+func (p *timeoutEstimator) Reset(now time.Time, timeout time.Duration) {
+	p.timeout = min(max(timeout, p.Min), p.Max)
 	p.needed = 0
 	p.since = now
 }
 
 // Timeout returns the current timeout.
-func (p *timeoutEstimator) Timeout() time.Duration { return p.length }
+func (p *timeoutEstimator) Timeout() time.Duration { return p.timeout }
 
-// Next updates and returns the timeout, given the time that a quorum currently takes to respond.
-func (p *timeoutEstimator) Next(now time.Time, latency time.Duration) time.Duration {
-	need := p.Most
+// Update updates and returns the timeout, given the time that a quorum currently takes to respond.
+func (p *timeoutEstimator) Update(now time.Time, latency time.Duration) time.Duration {
+	need := p.Max
 	for _, step := range timeoutSteps {
 		if step >= roundTripsPerTimeout*latency {
-			need = min(max(step, p.Least), p.Most)
+			need = min(max(step, p.Min), p.Max)
 			break
 		}
 	}
 	p.needed = max(p.needed, need)
-	if p.needed >= p.length || now.Sub(p.since) >= timeoutShrinkDelay {
-		p.length = p.needed
+	if p.needed >= p.timeout || now.Sub(p.since) >= timeoutShrinkDelay {
+		p.timeout = p.needed
 		p.needed = 0
 		p.since = now
 	}
-	return p.length
+	return p.timeout
 }

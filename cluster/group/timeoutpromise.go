@@ -35,7 +35,7 @@ var errStaleTimeoutRequest = errors.New("ignored an outdated request to change t
 // timeoutRequest is a leader's request for a heartbeat timeout.
 type timeoutRequest struct {
 	term, number uint64
-	length       time.Duration
+	timeout      time.Duration
 }
 
 // isTimeoutRequest reports whether b is a timeout request, which timeoutPromise.Handle can serve.
@@ -47,7 +47,7 @@ func isTimeoutRequest(b []byte) bool {
 func (r timeoutRequest) encode() []byte {
 	b := binary.BigEndian.AppendUint64([]byte{timeoutRequestKind}, r.term)
 	b = binary.BigEndian.AppendUint64(b, r.number)
-	return binary.BigEndian.AppendUint64(b, uint64(r.length))
+	return binary.BigEndian.AppendUint64(b, uint64(r.timeout))
 }
 
 // decodeTimeoutRequest parses a request for which isTimeoutRequest is true.
@@ -93,8 +93,8 @@ func (p *timeoutPromise) Timeout() time.Duration { return time.Duration(p.curren
 type timeoutVoter interface {
 	// Term returns the replica's current term, or an error if it cannot make promises.
 	Term() (uint64, error)
-	// Wait sets the replica's timeouts to the value of timeoutPromise.Timeout.
-	Wait()
+	// ApplyTimeout sets the replica's timeouts to the value of timeoutPromise.Timeout.
+	ApplyTimeout()
 }
 
 // Handle serves a request for which isTimeoutRequest is true. If it returns nil, the replica waits at least the
@@ -118,7 +118,7 @@ func (p *timeoutPromise) accept(v timeoutVoter, r timeoutRequest) error {
 	if r.term != term || (r.term == p.term && r.number < p.number) {
 		return errStaleTimeoutRequest
 	}
-	stored := max(r.length, p.minimum)
+	stored := max(r.timeout, p.minimum)
 	if stored != p.Timeout() {
 		if err := p.store.SetUint64([]byte(promisedTimeoutKey), uint64(stored)); err != nil {
 			return fmt.Errorf("cannot store the heartbeat timeout: %w", err)
@@ -127,7 +127,7 @@ func (p *timeoutPromise) accept(v timeoutVoter, r timeoutRequest) error {
 	}
 	p.term = r.term
 	p.number = r.number
-	v.Wait()
+	v.ApplyTimeout()
 	// The write can be slow. If the replica was closed meanwhile, it may have been reopened with the old
 	// timeouts.
 	_, err = v.Term()

@@ -32,7 +32,7 @@ type voter struct {
 
 func (v *voter) Term() (uint64, error) { return v.term, nil }
 
-func (v *voter) Wait() { v.waits = v.promise.Timeout() }
+func (v *voter) ApplyTimeout() { v.waits = v.promise.Timeout() }
 
 // A follower accepts the latest request from the leader of its term, and remembers it after a restart.
 func TestPromiseAcceptsLatestRequestAndPersists(t *testing.T) {
@@ -178,7 +178,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 		return nil, err
 	}, time.Second)
 	query := func(length time.Duration) {
-		l.Want(5, length)
+		l.SetWanted(5, length)
 		check("when it is wanted")
 		l.Request(t.Context(), "n2/i")
 		check("at the end")
@@ -196,7 +196,7 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 		t.Errorf("without a response the lease relies on %s, want 1s", lease.agreed)
 	}
 	fails = false
-	between = func() { l.Want(5, 1500*time.Millisecond) }
+	between = func() { l.SetWanted(5, 1500*time.Millisecond) }
 	query(3 * time.Second)
 	if lease.agreed != time.Second {
 		t.Errorf("after a superseded response the lease relies on %s, want 1s", lease.agreed)
@@ -211,8 +211,8 @@ func TestLeaderCountsOnWhatIsKept(t *testing.T) {
 // The timeout grows at once, shrinks after a minute in which less was enough, and stays within its limits.
 func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 	start := time.Now()
-	p := timeoutEstimator{Least: time.Second, Most: MaxTimeout}
-	p.Begin(start, time.Second)
+	p := timeoutEstimator{Min: time.Second, Max: MaxTimeout}
+	p.Reset(start, time.Second)
 	for _, c := range []struct {
 		at      time.Duration
 		latency time.Duration
@@ -228,14 +228,14 @@ func TestTimeoutGrowsAtOnceAndShrinksSlowly(t *testing.T) {
 		{122, time.Millisecond, time.Second},
 		{123, 10 * time.Second, 5 * time.Second},
 	} {
-		if got := p.Next(start.Add(c.at*time.Second), c.latency); got != c.want {
+		if got := p.Update(start.Add(c.at*time.Second), c.latency); got != c.want {
 			t.Errorf("at %d s, Next(%s) = %s, want %s", c.at, c.latency, got, c.want)
 		}
 	}
-	fixed := timeoutEstimator{Least: 3 * time.Second, Most: 3 * time.Second}
-	fixed.Begin(start, 5*time.Second)
+	fixed := timeoutEstimator{Min: 3 * time.Second, Max: 3 * time.Second}
+	fixed.Reset(start, 5*time.Second)
 	for _, d := range []time.Duration{0, time.Second} {
-		if got := fixed.Next(start, d); got != 3*time.Second {
+		if got := fixed.Update(start, d); got != 3*time.Second {
 			t.Errorf("Next() with a fixed timeout = %s, want 3s", got)
 		}
 	}

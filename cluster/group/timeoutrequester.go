@@ -25,9 +25,9 @@ type peerCallFunc func(ctx context.Context, peer string, request []byte) ([]byte
 
 // timeoutRequester requests heartbeat timeouts from a shard's followers. It is safe for concurrent use.
 type timeoutRequester struct {
-	lease   adjustableLease
-	call    peerCallFunc
-	timeout time.Duration // limits one request
+	lease       adjustableLease
+	call        peerCallFunc
+	callTimeout time.Duration // limits one request
 
 	mu       sync.Mutex // guards the rest, and orders the updates of the lease
 	current  timeoutRequest
@@ -36,31 +36,31 @@ type timeoutRequester struct {
 
 // newTimeoutRequester returns a timeoutRequester that has not requested anything yet.
 func newTimeoutRequester(lease adjustableLease, call peerCallFunc, timeout time.Duration) *timeoutRequester {
-	return &timeoutRequester{lease: lease, call: call, timeout: timeout, inFlight: map[raft.ServerID]bool{}}
+	return &timeoutRequester{lease: lease, call: call, callTimeout: timeout, inFlight: map[raft.ServerID]bool{}}
 }
 
-// Want sets the timeout that the leader of the term needs from now on, and reports whether it has changed.
-func (l *timeoutRequester) Want(term uint64, length time.Duration) bool {
+// SetWanted sets the timeout that the leader of the term needs from now on, and reports whether it has changed.
+func (l *timeoutRequester) SetWanted(term uint64, timeout time.Duration) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if term == l.current.term && length == l.current.length {
+	if term == l.current.term && timeout == l.current.timeout {
 		return false
 	}
 	if term != l.current.term {
 		l.current = timeoutRequest{term: term}
 	}
 	// Shorten the lease before any follower learns of the shorter timeout.
-	l.lease.Shorten(length)
+	l.lease.Shorten(timeout)
 	l.current.number++
-	l.current.length = length
+	l.current.timeout = timeout
 	return true
 }
 
-// Wanted returns the timeout set by Want; ok is false if none was set in the term.
-func (l *timeoutRequester) Wanted(term uint64) (length time.Duration, ok bool) {
+// Wanted returns the timeout set by SetWanted; ok is false if none was set in the term.
+func (l *timeoutRequester) Wanted(term uint64) (timeout time.Duration, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.current.length, term == l.current.term && l.current.number > 0
+	return l.current.timeout, term == l.current.term && l.current.number > 0
 }
 
 // Request sends the wanted timeout to a follower, unless it has already agreed or a request is in flight. If
@@ -70,7 +70,7 @@ func (l *timeoutRequester) Request(ctx context.Context, peer raft.ServerID) {
 	if !ok {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, l.timeout)
+	ctx, cancel := context.WithTimeout(ctx, l.callTimeout)
 	defer cancel()
 	_, err := l.call(ctx, string(peer), r.encode())
 	l.mu.Lock()
@@ -78,7 +78,7 @@ func (l *timeoutRequester) Request(ctx context.Context, peer raft.ServerID) {
 	delete(l.inFlight, peer)
 	// The agreement is void if the wanted timeout has changed since.
 	if err == nil && r == l.current {
-		l.lease.Lengthen(r.term, peer, r.length, r.number)
+		l.lease.Lengthen(r.term, peer, r.timeout, r.number)
 	}
 }
 

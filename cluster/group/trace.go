@@ -31,7 +31,7 @@ const (
 
 // encodeSpans encodes the sampled spans in ctx for an entry's Extensions. It returns nil if there are none.
 func encodeSpans(ctx context.Context) (encoded []byte) {
-	spans := tracing.Batch(ctx)
+	spans := tracing.BatchSpans(ctx)
 	for _, c := range spans[:min(len(spans), maxSpans)] {
 		id := c.TraceID()
 		span := c.SpanID()

@@ -65,7 +65,7 @@ func (r *replica) transferFromWitness(ctx context.Context, term uint64) {
 			_, err := r.await(ctx, func() raft.Future { return r.raft.LeadershipTransferToServer(to, raft.ServerAddress(to)) })
 			r.transfers.End()
 			r.g.o.Log.Info("the witness is transferring leadership", "shard", r.g.o.Shard, "term", term, "to", to, "err", err)
-			if watchdog.isStuck(err, r.heartbeatTimeout()+2*transport.Timeout) {
+			if watchdog.isStuck(err, r.heartbeatTimeout()+2*transport.ExchangeTimeout) {
 				r.requestReopen("a leadership transfer is stuck in Raft")
 			}
 		}
@@ -136,12 +136,12 @@ func (l witnessLog) GetLog(index uint64, entry *raft.Log) error {
 // entry, because it first looks for the one before it. Entry 1 has no predecessor, and is therefore excluded.
 func (g *Group) entryBeforeLog() (before logPosition, ok bool) {
 	first, _ := g.o.Entries.FirstIndex()
-	label, term := g.o.Snapshots.Label()
+	snapshotIndex, term := g.o.Snapshots.LastIncluded()
 	switch {
 	case first <= 2:
 		return before, false
-	case first == label+1:
-		return logPosition{Term: term, Index: label}, true
+	case first == snapshotIndex+1:
+		return logPosition{Term: term, Index: snapshotIndex}, true
 	}
 	term, ok = g.history.TermBefore(first)
 	return logPosition{Term: term, Index: first - 1}, ok
@@ -155,12 +155,12 @@ func (g *Group) witnessFirstNeeded(replicas []raft.Server) uint64 {
 	from := last + 1 - min(g.o.Entries.EntriesWithin(witnessTailBytes), last)
 	for _, s := range replicas {
 		if s.ID != g.o.Self {
-			applied, _ := g.o.Applied(s.ID)
+			applied, _ := g.o.PeerApplied(s.ID)
 			from = min(from, applied) // the leader checks the next entry against this one
 		}
 	}
 	bound := g.o.TrailingBytes
-	if g.o.Low != nil && g.o.Low() {
+	if g.o.LowOnDisk != nil && g.o.LowOnDisk() {
 		bound = min(bound, witnessTailBytes)
 	}
 	return max(from, last+1-min(g.o.Entries.EntriesWithin(bound), last))
@@ -182,16 +182,16 @@ func (r *replica) strandedVoters() (ids []raft.ServerID) {
 		return nil
 	}
 	first, _ := r.g.o.Entries.FirstIndex()
-	if first <= max(r.g.confirmed.Load(), 1) {
+	if first <= max(r.g.appliedByAll.Load(), 1) {
 		return nil
 	}
 	for _, id := range r.voters() {
-		applied, known := r.g.o.Applied(id)
+		applied, known := r.g.o.PeerApplied(id)
 		if id == r.g.o.Self || !known || applied >= first {
 			continue
 		}
 		// A replica that has the entry just before the log needs only that entry's term.
-		if max(applied, r.g.confirmed.Load()) == first-1 {
+		if max(applied, r.g.appliedByAll.Load()) == first-1 {
 			if _, ok := r.g.entryBeforeLog(); ok {
 				continue
 			}
@@ -255,5 +255,5 @@ func (g *Group) snapshotSender(a *snapshotAgent) func(raft.ServerID, *raft.Insta
 	if g.isWitness() {
 		return refuseSnapshotSend
 	}
-	return a.Send
+	return a.PrepareSend
 }

@@ -27,7 +27,7 @@ func withWitnessAmong(t *testing.T, count int, f func(t *testing.T, net *sim.Net
 		g := &testPeers{all: all}
 		for i, b := range all {
 			b.o.Peers = g
-			if b.o.Applied = g.applied; i == count-1 {
+			if b.o.PeerApplied = g.applied; i == count-1 {
 				b.o.Machine, b.o.TrailingBytes = nil, 8<<20
 			}
 			var err error
@@ -40,7 +40,7 @@ func withWitnessAmong(t *testing.T, count int, f func(t *testing.T, net *sim.Net
 	})
 }
 
-// applied implements Options.Applied by reading the other replica's state.
+// applied implements Options.PeerApplied by reading the other replica's state.
 func (g *testPeers) applied(id raft.ServerID) (uint64, bool) {
 	i := slices.IndexFunc(g.all, func(b *testReplica) bool { return b.o.Self == id })
 	index, _ := g.all[i].o.State.Applied()
@@ -174,7 +174,7 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
-			r.snapshot()
+			r.takeSnapshot()
 			begin, _ := b.o.Entries.FirstIndex()
 			return begin
 		}
@@ -190,11 +190,11 @@ func TestAWitnessKeepsTheEndOfTheLog(t *testing.T) {
 		if begin := compact(w); begin > has {
 			t.Errorf("the witness's log starts at %d, after the lagging replica's applied index %d", begin, has)
 		}
-		if stranded := w.g.Status().Lacking; len(stranded) > 0 {
+		if stranded := w.g.Status().StrandedVoters; len(stranded) > 0 {
 			t.Errorf("Lacking = %v, want none", stranded)
 		}
 		first.load(160, 360) // exceed the witness's limit
-		if begin, stranded := compact(w), w.g.Status().Lacking; begin <= has || !slices.Equal(stranded, []raft.ServerID{other.o.Self}) {
+		if begin, stranded := compact(w), w.g.Status().StrandedVoters; begin <= has || !slices.Equal(stranded, []raft.ServerID{other.o.Self}) {
 			t.Errorf("the witness's log starts at %d, the other replica applied %d and Lacking = %v, want a gap that is reported", begin, has, stranded)
 		}
 	})
@@ -212,7 +212,7 @@ func compact(t *testing.T, replicas ...*testReplica) {
 	t.Helper()
 	time.Sleep(time.Second)
 	for _, b := range replicas {
-		b.g.mustReplica(t).snapshot()
+		b.g.mustReplica(t).takeSnapshot()
 		if err := b.g.deleteBefore(math.MaxUint64); err != nil {
 			t.Fatal(err)
 		}
@@ -236,7 +236,7 @@ func TestWitnessHandsOverTheLogAfterItsSnapshot(t *testing.T) {
 				compact(t, full...)
 				end, _ := other.o.Entries.Tail()
 				w.restart()
-				wait(t, "the witness has the snapshot", func() bool { label, _ := w.o.Snapshots.Label(); return label == end })
+				wait(t, "the witness has the snapshot", func() bool { label, _ := w.o.Snapshots.LastIncluded(); return label == end })
 				other.stopGroup()
 				if c.newTerm {
 					first.g.Reopen("test")
@@ -244,11 +244,11 @@ func TestWitnessHandsOverTheLogAfterItsSnapshot(t *testing.T) {
 				}
 				leader(t, full).putAll("only", "copy")
 				time.Sleep(time.Second)
-				w.g.mustReplica(t).snapshot()
+				w.g.mustReplica(t).takeSnapshot()
 				if begin, _ := w.o.Entries.FirstIndex(); begin != end+1 {
 					t.Fatalf("the witness's log starts at %d, want %d", begin, end+1)
 				}
-				if stranded := w.g.Status().Lacking; len(stranded) > 0 {
+				if stranded := w.g.Status().StrandedVoters; len(stranded) > 0 {
 					t.Errorf("Lacking = %v, want none", stranded)
 				}
 				g.kill(net, first, 0)
@@ -283,7 +283,7 @@ func TestWitnessHandsOverBeforeItCanCommit(t *testing.T) {
 		first.putAll("a", "b", "c")
 		compact(t, first, second, recent)
 		w.restart()
-		wait(t, "the witness has the snapshot", func() bool { label, _ := w.o.Snapshots.Label(); return label > 3 })
+		wait(t, "the witness has the snapshot", func() bool { label, _ := w.o.Snapshots.LastIncluded(); return label > 3 })
 		recent.stopGroup()
 		first.putAll("only")
 		second.stopGroup()

@@ -111,8 +111,8 @@ func (noChunks) Resume(manifest []byte) (id [16]byte, d chunkDownload, err error
 	return m.ID, completedDownload{}, nil
 }
 
-// Take implements chunkStore.
-func (noChunks) Take(sink raft.SnapshotSink, manifest []byte) error {
+// Adopt implements chunkStore.
+func (noChunks) Adopt(sink raft.SnapshotSink, manifest []byte) error {
 	m, err := snapshot.DecodeManifest(manifest)
 	if err != nil {
 		return err

@@ -29,8 +29,8 @@ var ErrDiverged = errors.New("the replica differs from a majority of the others;
 type ComparedReplicas interface {
 	// Checkpoint proposes a checkpoint in a shard that this node leads.
 	Checkpoint(ctx context.Context, shard uint16, id [16]byte, deep bool) (checkpoint []byte, err error)
-	// At waits until the replica has reached the checkpoint, and returns its digest there.
-	At(ctx context.Context, shard uint16, checkpoint []byte) (ReplicaDigest, error)
+	// DigestAt waits until the replica has reached the checkpoint, and returns its digest there.
+	DigestAt(ctx context.Context, shard uint16, checkpoint []byte) (ReplicaDigest, error)
 	// Applied returns the replica's applied index.
 	Applied(shard uint16) uint64
 	// Stop stops the replica permanently.
@@ -40,24 +40,24 @@ type ComparedReplicas interface {
 // ComparerOptions configures a Comparer. Every field is required.
 type ComparerOptions struct {
 	Self string // the node's name
-	// Led returns the shards of which this node is the active leader.
-	Led func() []LedShard
+	// LedShards returns the shards of which this node is the active leader.
+	LedShards func() []LedShard
 	// Voters returns the voters to compare in a shard that this node leads.
 	Voters   func(shard uint16) []ComparedVoter
 	Replicas ComparedReplicas
-	// Ask calls an RPC method on any node, including this one.
-	Ask func(ctx context.Context, node, method string, request, resp any) error
-	// Scrub is the interval between comparisons of complete states.
-	Scrub time.Duration
-	Log   *slog.Logger
-	Meter metric.Meter
+	// Call calls an RPC method on any node, including this one.
+	Call func(ctx context.Context, node, method string, request, resp any) error
+	// ScrubInterval is the interval between comparisons of complete states.
+	ScrubInterval time.Duration
+	Log           *slog.Logger
+	Meter         metric.Meter
 }
 
-// ComparedVoter is a voting replica. Gone is set if its node now has another incarnation, and Silent if the node has
+// ComparedVoter is a voting replica. Gone is set if its node now has another incarnation, and Unresponsive if the node has
 // not responded recently.
 type ComparedVoter struct {
-	Node         string
-	Gone, Silent bool
+	Node                   string
+	Replaced, Unresponsive bool
 }
 
 // LedShard is a shard of which this node is the active leader.
@@ -70,23 +70,23 @@ type LedShard struct {
 // Comparer periodically compares the replicas of the shards that this node leads. It is safe for concurrent
 // use.
 type Comparer struct {
-	o      ComparerOptions
-	differ metric.Int64Gauge
+	o               ComparerOptions
+	divergenceGauge metric.Int64Gauge
 
-	mu       sync.Mutex // guards the rest
-	suspect  map[uint16]bool
-	differed map[uint16]bool
-	scrubbed map[uint16]time.Time
+	mu         sync.Mutex // guards the rest
+	disputed   map[uint16]bool
+	differed   map[uint16]bool
+	scrubbedAt map[uint16]time.Time
 }
 
 // ComparisonVerdict is the result of a comparison, as sent to each replica.
 type ComparisonVerdict struct {
 	Shard uint16 `json:"shard"`
 	Deep  bool   `json:"deep"`
-	// Doubt is set if the replicas differ and no majority agrees.
-	Doubt bool `json:"doubt"`
-	// Wrong is set if the recipient's replica differs from the majority.
-	Wrong bool `json:"wrong"`
+	// Disputed is set if the replicas differ and no majority agrees.
+	Disputed bool `json:"doubt"`
+	// Diverged is set if the recipient's replica differs from the majority.
+	Diverged bool `json:"wrong"`
 }
 
 // NewComparer returns a Comparer.
@@ -96,7 +96,7 @@ func NewComparer(o ComparerOptions) (*Comparer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot register metrics: %w", err)
 	}
-	return &Comparer{o: o, differ: differ, suspect: map[uint16]bool{}, differed: map[uint16]bool{}, scrubbed: map[uint16]time.Time{}}, nil
+	return &Comparer{o: o, divergenceGauge: differ, disputed: map[uint16]bool{}, differed: map[uint16]bool{}, scrubbedAt: map[uint16]time.Time{}}, nil
 }
 
 // lastComparison records a shard's position at its most recent comparison.
@@ -106,7 +106,7 @@ type lastComparison struct {
 }
 
 // Run compares replicas periodically until ctx is done. As long as the nodes keep running, each shard's
-// complete states are compared once per Options.Scrub, even if its leader changes.
+// complete states are compared once per Options.ScrubInterval, even if its leader changes.
 func (c *Comparer) Run(ctx context.Context) {
 	compared := map[uint16]lastComparison{}
 	tick := time.NewTicker(compareCheckInterval)
@@ -117,7 +117,7 @@ func (c *Comparer) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		for _, l := range c.o.Led() {
+		for _, l := range c.o.LedShards() {
 			old := compared[l.Shard]
 			deep := c.scrubDue(l.Shard)
 			unchanged := old.term == l.Term && (old.commit == l.Commit || time.Since(old.at) < compareInterval)
@@ -138,10 +138,10 @@ func (c *Comparer) Run(ctx context.Context) {
 func (c *Comparer) scrubDue(shard uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.scrubbed[shard].IsZero() {
-		c.scrubbed[shard] = time.Now()
+	if c.scrubbedAt[shard].IsZero() {
+		c.scrubbedAt[shard] = time.Now()
 	}
-	return time.Since(c.scrubbed[shard]) >= c.o.Scrub
+	return time.Since(c.scrubbedAt[shard]) >= c.o.ScrubInterval
 }
 
 // compareAndNotify compares a shard's replicas and sends the verdict to each of them.
@@ -160,11 +160,11 @@ func (c *Comparer) compareAndNotify(ctx context.Context, r CompareRequest) error
 		notifications.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, verdictTimeout)
 			defer cancel()
-			v := ComparisonVerdict{Shard: r.Shard, Deep: r.Deep, Doubt: inconclusive}
+			v := ComparisonVerdict{Shard: r.Shard, Deep: r.Deep, Disputed: inconclusive}
 			for _, name := range diverged {
-				v.Wrong = v.Wrong || name == replica.Node
+				v.Diverged = v.Diverged || name == replica.Node
 			}
-			if _, err := VerdictRPC.CallUntyped(ctx, c.o.Ask, replica.Node, v); err != nil {
+			if _, err := VerdictRPC.CallUntyped(ctx, c.o.Call, replica.Node, v); err != nil {
 				c.o.Log.Info("failed to send the result of a replica comparison to a node", "shard", r.Shard, "member", replica.Node, "err", err)
 			}
 		})
@@ -184,26 +184,26 @@ func (c *Comparer) updateGauge(ctx context.Context, d ShardDigest) {
 	if c.differed[d.ID] {
 		is = 1
 	}
-	c.differ.Record(ctx, is, metric.WithAttributes(attribute.Int("shard", int(d.ID))))
+	c.divergenceGauge.Record(ctx, is, metric.WithAttributes(attribute.Int("shard", int(d.ID))))
 }
 
 // HandleVerdict serves methodVerdict. It stops this node's replica if that has diverged, and pauses or resumes delivery
 // according to v.Doubt.
 func (c *Comparer) HandleVerdict(_ context.Context, v ComparisonVerdict) (struct{}, error) {
 	c.mu.Lock()
-	wasSuspect := c.suspect[v.Shard]
-	c.suspect[v.Shard] = v.Doubt
+	wasDisputed := c.disputed[v.Shard]
+	c.disputed[v.Shard] = v.Disputed
 	if v.Deep {
-		c.scrubbed[v.Shard] = time.Now()
+		c.scrubbedAt[v.Shard] = time.Now()
 	}
 	c.mu.Unlock()
 	switch {
-	case v.Wrong:
+	case v.Diverged:
 		c.o.Replicas.Stop(v.Shard, ErrDiverged)
-	case v.Doubt && !wasSuspect:
+	case v.Disputed && !wasDisputed:
 		c.o.Log.Error("the replicas of a shard differ and no majority of them agrees: mail is accepted, but delivery is paused; "+
 			"compare them with quorumta cluster digest --deep", "shard", v.Shard)
-	case wasSuspect && !v.Doubt:
+	case wasDisputed && !v.Disputed:
 		c.o.Log.Info("a majority of the shard's replicas agrees again; delivery has resumed", "shard", v.Shard)
 	}
 	return struct{}{}, nil
@@ -213,5 +213,5 @@ func (c *Comparer) HandleVerdict(_ context.Context, v ComparisonVerdict) (struct
 func (c *Comparer) IsDisputed(shard uint16) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.suspect[shard]
+	return c.disputed[shard]
 }

@@ -58,8 +58,8 @@ type ReplicaDigest struct {
 	Chain   string `json:"Chain"`  // hex
 	SHA256  string `json:"SHA256"` // hex, or ""
 	Error   string `json:"Error"`
-	// Passed is set if the replica installed a snapshot that is past the checkpoint.
-	Passed bool `json:"Passed,omitempty"`
+	// PastCheckpoint is set if the replica installed a snapshot that is past the checkpoint.
+	PastCheckpoint bool `json:"Passed,omitempty"`
 }
 
 // CompareRequest asks a shard's leader to compare its replicas.
@@ -74,9 +74,9 @@ type CheckpointRequest struct {
 	Checkpoint []byte `json:"mark"`
 	Index      uint64 `json:"index"`
 	Deep       bool   `json:"deep"`
-	// Within limits how long the replica may take to reach the checkpoint; 0 means the timeout of the
+	// Timeout limits how long the replica may take to reach the checkpoint; 0 means the timeout of the
 	// comparison.
-	Within time.Duration `json:"within,omitempty"`
+	Timeout time.Duration `json:"within,omitempty"`
 }
 
 // Differs reports whether any two replicas provided different digests.
@@ -88,15 +88,15 @@ func (s ShardDigest) groupByDigest() [][]string {
 		applied       uint64
 		chain, sha256 string
 	}
-	kinds := map[digest][]string{}
+	groups := map[digest][]string{}
 	for _, r := range s.Replicas {
 		if r.Error == "" {
 			at := digest{r.Applied, r.Chain, r.SHA256}
-			kinds[at] = append(kinds[at], r.Node)
+			groups[at] = append(groups[at], r.Node)
 		}
 	}
 	var all [][]string
-	for _, names := range kinds {
+	for _, names := range groups {
 		all = append(all, names)
 	}
 	slices.SortFunc(all, func(a, b []string) int {
@@ -108,14 +108,14 @@ func (s ShardDigest) groupByDigest() [][]string {
 // findDiverged returns the replicas that differ from a majority of all compared replicas. inconclusive is set if they
 // differ and no majority agrees.
 func (s ShardDigest) findDiverged() (diverged []string, inconclusive bool) {
-	kinds := s.groupByDigest()
-	if len(kinds) < 2 {
+	groups := s.groupByDigest()
+	if len(groups) < 2 {
 		return nil, false
 	}
-	if 2*len(kinds[0]) <= len(s.Replicas) {
+	if 2*len(groups[0]) <= len(s.Replicas) {
 		return nil, true
 	}
-	return slices.Concat(kinds[1:]...), false
+	return slices.Concat(groups[1:]...), false
 }
 
 // Compare serves methodCompare. It compares the replicas of a shard that this node leads, and reports a
@@ -136,7 +136,7 @@ func (c *Comparer) compare(ctx context.Context, r CompareRequest, timeout time.D
 	defer cancel()
 	for tries := 1; ; tries++ {
 		d, err := c.compareOnce(ctx, r, timeout)
-		passed := slices.ContainsFunc(d.Replicas, func(r ReplicaDigest) bool { return r.Passed })
+		passed := slices.ContainsFunc(d.Replicas, func(r ReplicaDigest) bool { return r.PastCheckpoint })
 		if err != nil || !passed || tries == maxCompareAttempts {
 			return d, err
 		}
@@ -152,8 +152,8 @@ func (c *Comparer) compareOnce(ctx context.Context, r CompareRequest, timeout ti
 	if err != nil {
 		return d, err
 	}
-	at := CheckpointRequest{Shard: r.Shard, Checkpoint: checkpoint, Deep: r.Deep, Within: timeout}
-	own, err := c.At(ctx, at)
+	at := CheckpointRequest{Shard: r.Shard, Checkpoint: checkpoint, Deep: r.Deep, Timeout: timeout}
+	own, err := c.DigestAt(ctx, at)
 	if err != nil {
 		return d, err
 	}
@@ -167,7 +167,7 @@ func (c *Comparer) compareOnce(ctx context.Context, r CompareRequest, timeout ti
 			d.Replicas[i] = own
 			continue
 		}
-		if v.Gone {
+		if v.Replaced {
 			d.Replicas[i] = ReplicaDigest{Node: v.Node, Error: "the node has been replaced by a new node with the same name"}
 			continue
 		}
@@ -182,31 +182,31 @@ func (c *Comparer) compareOnce(ctx context.Context, r CompareRequest, timeout ti
 
 // queryVoter requests a voter's digest at the checkpoint. It uses a short timeout if the voter is
 // unresponsive, or for a shallow on-demand comparison; hashing a complete state takes longer.
-func (c *Comparer) queryVoter(ctx context.Context, v ComparedVoter, at CheckpointRequest) (found ReplicaDigest) {
-	if v.Silent || (at.Within > 0 && !at.Deep) {
+func (c *Comparer) queryVoter(ctx context.Context, v ComparedVoter, request CheckpointRequest) (result ReplicaDigest) {
+	if v.Unresponsive || (request.Timeout > 0 && !request.Deep) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, replicaTimeout+responseSlack)
 		defer cancel()
 	}
-	found, err := DigestAtRPC.CallUntyped(ctx, c.o.Ask, v.Node, at)
+	result, err := DigestAtRPC.CallUntyped(ctx, c.o.Call, v.Node, request)
 	if err != nil {
-		found = ReplicaDigest{Error: err.Error()}
+		result = ReplicaDigest{Error: err.Error()}
 	}
-	found.Node = v.Node
-	return found
+	result.Node = v.Node
+	return result
 }
 
-// At serves methodDigestAt. It waits for this node's replica to reach the checkpoint, and returns its digest there.
-func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (ReplicaDigest, error) {
+// DigestAt serves methodDigestAt. It waits for this node's replica to reach the checkpoint, and returns its digest there.
+func (c *Comparer) DigestAt(ctx context.Context, r CheckpointRequest) (ReplicaDigest, error) {
 	limit := checkpointTimeout
 	if r.Deep {
 		limit = deepCompareTimeout
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Within, limit))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.Timeout, limit))
 	defer cancel()
 	for {
 		timeout, stop := context.WithTimeout(ctx, checkpointPollInterval) // limits reaching the checkpoint, not hashing
-		found, err := c.o.Replicas.At(timeout, r.Shard, r.Checkpoint)
+		found, err := c.o.Replicas.DigestAt(timeout, r.Shard, r.Checkpoint)
 		stop()
 		switch {
 		case err == nil:
@@ -214,7 +214,7 @@ func (c *Comparer) At(ctx context.Context, r CheckpointRequest) (ReplicaDigest, 
 		case ctx.Err() != nil || !errors.Is(err, context.DeadlineExceeded):
 			return found, fmt.Errorf("cannot compare checksums because the replica did not reach the leader's log position: %w", err)
 		case c.hasPassed(r):
-			return ReplicaDigest{Passed: true, Error: "the replica was not compared because it installed a newer snapshot during the check"}, nil
+			return ReplicaDigest{PastCheckpoint: true, Error: "the replica was not compared because it installed a newer snapshot during the check"}, nil
 		}
 	}
 }

@@ -29,44 +29,44 @@ const (
 
 // DiskOptions configures a DiskMonitor. Every field is required.
 type DiskOptions struct {
-	// Ages returns the age of each group's oldest pending write.
-	Ages func() []PendingWrite
-	// Slow is the age above which the disk counts as slow.
-	Slow time.Duration
-	// Excused reports whether writes are waiting for free space, or a majority of the members have slow disks,
+	// PendingWrites returns the age of each group's oldest pending write.
+	PendingWrites func() []PendingWrite
+	// SlowThreshold is the age above which the disk counts as slow.
+	SlowThreshold time.Duration
+	// IsStallTolerated reports whether writes are waiting for free space, or a majority of the members have slow disks,
 	// as during a storage failover. Such time does not count toward failing the node.
-	Excused func() bool
+	IsStallTolerated func() bool
 	// Fail is called when a write has stalled for too long.
 	Fail func(error)
-	// Free returns the disk's free space in bytes.
-	Free func() uint64
-	// Floor is the minimum free space for accepting mail, in bytes; 0 means no minimum.
-	Floor uint64
-	// Others returns the fsync latencies that the other members have reported.
-	Others func() []time.Duration
-	Dir    string
-	Log    *slog.Logger
-	Meter  metric.Meter
+	// FreeBytes returns the disk's free space in bytes.
+	FreeBytes func() uint64
+	// MinFreeBytes is the minimum free space for accepting mail, in bytes; 0 means no minimum.
+	MinFreeBytes uint64
+	// PeerSyncLatencies returns the fsync latencies that the other members have reported.
+	PeerSyncLatencies func() []time.Duration
+	Dir               string
+	Log               *slog.Logger
+	Meter             metric.Meter
 }
 
 // PendingWrite is the age of a group's oldest pending write.
 type PendingWrite struct {
-	Age   time.Duration
-	Leads bool // the node leads the group, or did when the write began
+	Age      time.Duration
+	IsLeader bool // the node leads the group, or did when the write began
 }
 
 // DiskMonitor monitors a disk. It is safe for concurrent use.
 type DiskMonitor struct {
 	o DiskOptions
 	diskMeters
-	latency syncLatency
-	slow    atomic.Bool
-	slower  atomic.Bool
-	low     atomic.Bool // the last logged result of Low
-	space   atomic.Pointer[spaceSample]
+	latency         syncLatency
+	slow            atomic.Bool
+	slowerThanPeers atomic.Bool
+	low             atomic.Bool // the last logged result of Low
+	space           atomic.Pointer[spaceSample]
 	// The rest is owned by Run.
-	excusedAt time.Time // when a slow disk was last excused
-	pauses    processPauses
+	toleratedAt time.Time // when a slow disk was last excused
+	pauses      processPauses
 }
 
 // diskMeters holds the metrics. Each gauge is 1 while its condition holds.
@@ -109,38 +109,38 @@ func NewDiskMonitor(o DiskOptions) (*DiskMonitor, error) {
 	return &DiskMonitor{o: o, diskMeters: x}, nil
 }
 
-// Synced records the duration of one fsync of the log.
-func (w *DiskMonitor) Synced(latency time.Duration) {
+// RecordSync records the duration of one fsync of the log.
+func (w *DiskMonitor) RecordSync(latency time.Duration) {
 	w.latency.record(latency)
 	w.syncs.Record(context.Background(), latency.Seconds())
 }
 
-// Sync returns the median of the recent fsync latencies, or 0 if there are too few samples.
-func (w *DiskMonitor) Sync() time.Duration { return w.latency.median() }
+// SyncLatency returns the median of the recent fsync latencies, or 0 if there are too few samples.
+func (w *DiskMonitor) SyncLatency() time.Duration { return w.latency.median() }
 
-// Slower reports whether fsync is much slower on this node than on the other members.
-func (w *DiskMonitor) Slower() bool { return w.slower.Load() }
+// IsSlowerThanPeers reports whether fsync is much slower on this node than on the other members.
+func (w *DiskMonitor) IsSlowerThanPeers() bool { return w.slowerThanPeers.Load() }
 
-// Slow reports whether a write has been pending for longer than DiskOptions.Slow.
-func (w *DiskMonitor) Slow() bool { return w.slow.Load() }
+// IsSlow reports whether a write has been pending for longer than DiskOptions.SlowThreshold.
+func (w *DiskMonitor) IsSlow() bool { return w.slow.Load() }
 
-// Free returns the disk's free space in bytes. The value is cached for 100 ms, because it is needed for every
+// FreeBytes returns the disk's free space in bytes. The value is cached for 100 ms, because it is needed for every
 // message.
-func (w *DiskMonitor) Free() uint64 {
+func (w *DiskMonitor) FreeBytes() uint64 {
 	s := w.space.Load()
 	if s == nil || time.Since(s.at) > diskCheckInterval {
-		s = &spaceSample{at: time.Now(), bytes: w.o.Free()}
+		s = &spaceSample{at: time.Now(), bytes: w.o.FreeBytes()}
 		w.space.Store(s)
 	}
 	return s.bytes
 }
 
-// Low reports whether free space is below DiskOptions.Floor.
-func (w *DiskMonitor) Low() bool { return w.Free() < w.o.Floor }
+// IsLowOnSpace reports whether free space is below DiskOptions.MinFreeBytes.
+func (w *DiskMonitor) IsLowOnSpace() bool { return w.FreeBytes() < w.o.MinFreeBytes }
 
-// CriticallyLow reports whether free space is below half of DiskOptions.Floor, so that only data that cannot go elsewhere
+// IsCriticallyLow reports whether free space is below half of DiskOptions.MinFreeBytes, so that only data that cannot go elsewhere
 // should be written.
-func (w *DiskMonitor) CriticallyLow() bool { return w.Free() < w.o.Floor/2 }
+func (w *DiskMonitor) IsCriticallyLow() bool { return w.FreeBytes() < w.o.MinFreeBytes/2 }
 
 // Run monitors the disk until ctx is done.
 func (w *DiskMonitor) Run(ctx context.Context) {
@@ -154,18 +154,18 @@ func (w *DiskMonitor) Run(ctx context.Context) {
 func (w *DiskMonitor) check(ctx context.Context) {
 	w.logFreeSpace(ctx)
 	w.compareWithPeers(ctx)
-	var oldest, leading time.Duration
-	for _, a := range w.o.Ages() {
+	var oldest, oldestAsLeader time.Duration
+	for _, a := range w.o.PendingWrites() {
 		oldest = max(oldest, a.Age)
-		if a.Leads {
-			leading = max(leading, a.Age)
+		if a.IsLeader {
+			oldestAsLeader = max(oldestAsLeader, a.Age)
 		}
 	}
 	now := time.Now() // after the ages, so that a pause that they include is noticed
 	w.pauses.tick(now, oldest)
 	oldest = w.pauses.runningTime(oldest)
-	leading = w.pauses.runningTime(leading)
-	slow := oldest > w.o.Slow
+	oldestAsLeader = w.pauses.runningTime(oldestAsLeader)
+	slow := oldest > w.o.SlowThreshold
 	if w.slow.Swap(slow) != slow {
 		is := int64(0)
 		if slow {
@@ -176,28 +176,28 @@ func (w *DiskMonitor) check(ctx context.Context) {
 		}
 		w.diskMeters.slow.Record(ctx, is, w.dirLabel())
 	}
-	if slow && w.o.Excused() {
-		w.excusedAt = now
+	if slow && w.o.IsStallTolerated() {
+		w.toleratedAt = now
 	}
-	counted := w.pauses.runningTime(now.Sub(w.excusedAt))
-	if min(leading, counted) > leaderStallLimit || min(oldest, counted) > followerStallLimit {
+	counted := w.pauses.runningTime(now.Sub(w.toleratedAt))
+	if min(oldestAsLeader, counted) > leaderStallLimit || min(oldest, counted) > followerStallLimit {
 		w.o.Fail(fmt.Errorf("a disk write has been blocked for %s; check the disk that holds %s", oldest, w.o.Dir))
 	}
 }
 
 // compareWithPeers updates, logs and exports whether this disk is much slower than those of the other members.
 func (w *DiskMonitor) compareWithPeers(ctx context.Context) {
-	slower, changed := w.latency.compare(time.Now(), w.o.Others())
+	slower, changed := w.latency.compare(time.Now(), w.o.PeerSyncLatencies())
 	if !changed {
 		return
 	}
-	w.slower.Store(slower)
+	w.slowerThanPeers.Store(slower)
 	if slower {
-		w.o.Log.Warn("the disk is much slower than those of the other nodes: check what else uses it; this node will not lead shards until it recovers", "dir", w.o.Dir, "sync", w.Sync())
+		w.o.Log.Warn("the disk is much slower than those of the other nodes: check what else uses it; this node will not lead shards until it recovers", "dir", w.o.Dir, "sync", w.SyncLatency())
 		w.diskMeters.slower.Record(ctx, 1, w.dirLabel())
 		return
 	}
-	w.o.Log.Info("the disk is as fast as those of the other nodes again", "dir", w.o.Dir, "sync", w.Sync())
+	w.o.Log.Info("the disk is as fast as those of the other nodes again", "dir", w.o.Dir, "sync", w.SyncLatency())
 	w.diskMeters.slower.Record(ctx, 0, w.dirLabel())
 }
 
@@ -208,15 +208,15 @@ func (w *DiskMonitor) dirLabel() metric.RecordOption {
 
 // logFreeSpace logs and exports each time free space crosses the minimum.
 func (w *DiskMonitor) logFreeSpace(ctx context.Context) {
-	low := w.Low()
+	low := w.IsLowOnSpace()
 	if w.low.Swap(low) == low {
 		return
 	}
 	if low {
-		w.o.Log.Warn("the disk is nearly full: free up space; this node will not lead shards until then", "dir", w.o.Dir, "free", w.Free(), "free_disk", w.o.Floor)
+		w.o.Log.Warn("the disk is nearly full: free up space; this node will not lead shards until then", "dir", w.o.Dir, "free", w.FreeBytes(), "free_disk", w.o.MinFreeBytes)
 		w.lowSpace.Record(ctx, 1)
 		return
 	}
-	w.o.Log.Info("the disk has enough free space again", "dir", w.o.Dir, "free", w.Free())
+	w.o.Log.Info("the disk has enough free space again", "dir", w.o.Dir, "free", w.FreeBytes())
 	w.lowSpace.Record(ctx, 0)
 }

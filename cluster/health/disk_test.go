@@ -18,14 +18,14 @@ func TestExcusedTimeDoesNotCount(t *testing.T) {
 			start := time.Now()
 			var failed atomic.Bool
 			w, err := NewDiskMonitor(DiskOptions{
-				Ages:    func() []PendingWrite { return []PendingWrite{{Age: time.Since(start), Leads: isLeader}} },
-				Slow:    time.Second,
-				Excused: func() bool { return time.Since(start) <= time.Minute },
-				Fail:    func(error) { failed.Store(true) },
-				Free:    func() uint64 { return 0 },
-				Others:  func() []time.Duration { return nil },
-				Log:     slog.New(slog.DiscardHandler),
-				Meter:   noop.Meter{},
+				PendingWrites:     func() []PendingWrite { return []PendingWrite{{Age: time.Since(start), IsLeader: isLeader}} },
+				SlowThreshold:     time.Second,
+				IsStallTolerated:  func() bool { return time.Since(start) <= time.Minute },
+				Fail:              func(error) { failed.Store(true) },
+				FreeBytes:         func() uint64 { return 0 },
+				PeerSyncLatencies: func() []time.Duration { return nil },
+				Log:               slog.New(slog.DiscardHandler),
+				Meter:             noop.Meter{},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -48,14 +48,14 @@ func TestPauseIsNotAStall(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			start, failed := time.Now(), false
 			w, err := NewDiskMonitor(DiskOptions{
-				Ages:    func() []PendingWrite { return []PendingWrite{{Age: time.Since(start), Leads: true}} },
-				Slow:    time.Second,
-				Excused: func() bool { return false },
-				Fail:    func(error) { failed = true },
-				Free:    func() uint64 { return 0 },
-				Others:  func() []time.Duration { return nil },
-				Log:     slog.New(slog.DiscardHandler),
-				Meter:   noop.Meter{},
+				PendingWrites:     func() []PendingWrite { return []PendingWrite{{Age: time.Since(start), IsLeader: true}} },
+				SlowThreshold:     time.Second,
+				IsStallTolerated:  func() bool { return false },
+				Fail:              func(error) { failed = true },
+				FreeBytes:         func() uint64 { return 0 },
+				PeerSyncLatencies: func() []time.Duration { return nil },
+				Log:               slog.New(slog.DiscardHandler),
+				Meter:             noop.Meter{},
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -67,13 +67,13 @@ func TestPauseIsNotAStall(t *testing.T) {
 			}
 			run(diskCheckInterval)
 			time.Sleep(pause)
-			if run(diskCheckInterval); failed || w.Slow() {
-				t.Errorf("after a pause of %v: failed = %t, slow = %t, want neither", pause, failed, w.Slow())
+			if run(diskCheckInterval); failed || w.IsSlow() {
+				t.Errorf("after a pause of %v: failed = %t, slow = %t, want neither", pause, failed, w.IsSlow())
 			}
 			run(leaderStallLimit / 2)
 			time.Sleep(pause)
-			if run(diskCheckInterval); failed || !w.Slow() {
-				t.Errorf("after a stall and another pause of %v: failed = %t, slow = %t, want only slow", pause, failed, w.Slow())
+			if run(diskCheckInterval); failed || !w.IsSlow() {
+				t.Errorf("after a stall and another pause of %v: failed = %t, slow = %t, want only slow", pause, failed, w.IsSlow())
 			}
 			if run(leaderStallLimit / 2); !failed {
 				t.Errorf("pauses of %v: Fail was not called after the stall limit", pause)

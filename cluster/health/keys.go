@@ -4,14 +4,14 @@ import "quorumta/internal/encryption"
 
 // KeyUse is what a node reports about the encryption keys in its data (PROTOCOL 67).
 type KeyUse struct {
-	// Map is the version of the node's cluster map when it checked.
-	Map uint64 `json:"map"`
+	// MapVersion is the version of the node's cluster map when it checked.
+	MapVersion uint64 `json:"map"`
 	// Writing lists the keys that were active on the node within the last seconds.
 	Writing []encryption.KeyID `json:"writing,omitempty"`
 	// Logged lists the keys that any of its replicas may still have in a log or state.
 	Logged []encryption.KeyID `json:"logged,omitempty"`
-	// Led describes the states of the shards that it leads.
-	Led map[uint16]KeyCounts `json:"led,omitempty"`
+	// LedShards describes the states of the shards that it leads.
+	LedShards map[uint16]KeyCounts `json:"led,omitempty"`
 }
 
 // KeyCounts counts the messages with content, and the secrets, in a shard's state by key. Key 0 counts the

@@ -22,12 +22,12 @@ type tickGap struct {
 }
 
 // tick records that the process is running, and drops the gaps that ended more than keep ago.
-func (p *processPauses) tick(now time.Time, keep time.Duration) {
+func (p *processPauses) tick(now time.Time, retention time.Duration) {
 	if elapsed := now.Sub(p.now); !p.now.IsZero() && elapsed > maxTickGap {
 		p.gaps = append(p.gaps, tickGap{now, elapsed - maxTickGap})
 	}
 	p.now = now
-	p.gaps = slices.DeleteFunc(p.gaps, func(g tickGap) bool { return now.Sub(g.end) > keep })
+	p.gaps = slices.DeleteFunc(p.gaps, func(g tickGap) bool { return now.Sub(g.end) > retention })
 }
 
 // runningTime returns for how much of the period before the latest tick the process was running.

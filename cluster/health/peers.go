@@ -40,9 +40,9 @@ type PeerMonitor struct {
 // Peer is the last known status of one member.
 type Peer struct {
 	Report Report
-	// Answered is the time of its last response. Since is the start of its current period of uninterrupted
+	// RespondedAt is the time of its last response. AliveSince is the start of its current period of uninterrupted
 	// responses.
-	Answered, Since time.Time
+	RespondedAt, AliveSince time.Time
 	// Exited is set if its process was seen to exit after that response.
 	Exited bool
 }
@@ -58,8 +58,8 @@ func NewPeerMonitor(fetchReport func(ctx context.Context, name string) (Report, 
 	return &PeerMonitor{fetchReport: fetchReport, onReport: onReport, others: map[string]*peerState{}}
 }
 
-// Set replaces the set of monitored members.
-func (p *PeerMonitor) Set(names []string) {
+// SetMembers replaces the set of monitored members.
+func (p *PeerMonitor) SetMembers(names []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	maps.DeleteFunc(p.others, func(name string, _ *peerState) bool { return !slices.Contains(names, name) })
@@ -111,78 +111,80 @@ func (p *PeerMonitor) beginPoll(name string) *peerState {
 }
 
 // poll fetches and records one report from a member.
-func (p *PeerMonitor) poll(ctx context.Context, name string, o *peerState) {
+func (p *PeerMonitor) poll(ctx context.Context, name string, peer *peerState) {
 	pollCtx, cancel := context.WithTimeout(ctx, peerPollTimeout)
 	r, err := p.fetchReport(pollCtx, name)
 	cancel()
-	p.recordResult(o, r, err)
+	p.recordResult(peer, r, err)
 	if err == nil {
 		p.onReport(ctx, name, r)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	o.polling = false
+	peer.polling = false
 }
 
 // recordResult updates a member's state with the result of a poll.
-func (p *PeerMonitor) recordResult(o *peerState, r Report, err error) {
+func (p *PeerMonitor) recordResult(peer *peerState, r Report, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
-		if errors.Is(err, ErrExited) && o.alive() {
-			o.Exited = true
+		if errors.Is(err, ErrExited) && peer.alive() {
+			peer.Exited = true
 		}
 		if errors.Is(err, syscall.ECONNREFUSED) {
-			o.Answered = time.Time{} // its process is gone
+			peer.RespondedAt = time.Time{} // its process is gone
 		}
 		return
 	}
 	now := time.Now()
-	if now.Sub(o.Answered) > aliveTimeout || o.Report.Boot != r.Boot {
-		o.Since = now
+	if now.Sub(peer.RespondedAt) > aliveTimeout || peer.Report.Boot != r.Boot {
+		peer.AliveSince = now
 	}
-	o.Answered = now
-	o.Exited = false
-	o.Report = r
+	peer.RespondedAt = now
+	peer.Exited = false
+	peer.Report = r
 }
 
 // Get returns a member's last known status, and whether it has responded recently.
-func (p *PeerMonitor) Get(name string) (o Peer, alive bool) {
+func (p *PeerMonitor) Get(name string) (peer Peer, alive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if known := p.others[name]; known != nil {
-		o = known.Peer
+		peer = known.Peer
 	}
-	return o, o.alive()
+	return peer, peer.alive()
 }
 
 // alive reports whether the member has responded recently.
-func (p *Peer) alive() bool { return !p.Answered.IsZero() && time.Since(p.Answered) < aliveTimeout }
+func (p *Peer) alive() bool {
+	return !p.RespondedAt.IsZero() && time.Since(p.RespondedAt) < aliveTimeout
+}
 
-// Overdue reports whether a member has not responded for two poll intervals.
-func (p *PeerMonitor) Overdue(name string) bool {
+// IsOverdue reports whether a member has not responded for two poll intervals.
+func (p *PeerMonitor) IsOverdue(name string) bool {
 	o, _ := p.Get(name)
-	return time.Since(o.Answered) >= 2*peerPollInterval
+	return time.Since(o.RespondedAt) >= 2*peerPollInterval
 }
 
 // Leader returns the live member that reports being the shard's active leader in the highest term, and its
 // replica's status. leader is "" if there is none.
-func (p *PeerMonitor) Leader(shard uint16) (leader string, at ReplicaReport) {
+func (p *PeerMonitor) Leader(shard uint16) (leader string, replica ReplicaReport) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for name, o := range p.others {
-		if r := o.Report.Shards[shard]; r.Leads && o.alive() && (leader == "" || r.Term > at.Term) {
+		if r := o.Report.Shards[shard]; r.IsLeader && o.alive() && (leader == "" || r.Term > replica.Term) {
 			leader = name
-			at = r
+			replica = r
 		}
 	}
-	return leader, at
+	return leader, replica
 }
 
-// Slow returns how many live members report a slow disk.
-func (p *PeerMonitor) Slow() (count int) {
+// CountSlowDisks returns how many live members report a slow disk.
+func (p *PeerMonitor) CountSlowDisks() (count int) {
 	for _, name := range p.Names() {
-		if o, alive := p.Get(name); alive && o.Report.Slow {
+		if o, alive := p.Get(name); alive && o.Report.SlowDisk {
 			count++
 		}
 	}
@@ -203,7 +205,7 @@ func (p *PeerMonitor) SyncLatencies() (all []time.Duration) {
 // witness, and has the encryption keys.
 func (p *PeerMonitor) AnyCanLead() bool {
 	for _, name := range p.Names() {
-		if o, alive := p.Get(name); alive && !o.Report.Draining && !o.Report.Witness && !o.Report.Keyless {
+		if o, alive := p.Get(name); alive && !o.Report.Draining && !o.Report.Witness && !o.Report.LacksKeys {
 			return true
 		}
 	}

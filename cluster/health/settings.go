@@ -34,7 +34,7 @@ func (d SettingDifference) String() string {
 func SettingDifferences(nodes []NodeStatus) (all []SettingDifference) {
 	settings := map[string][]SettingValue{}
 	for _, n := range nodes {
-		for setting, value := range n.Alike {
+		for setting, value := range n.SharedSettings {
 			if !n.Alive {
 				continue
 			}

@@ -9,7 +9,7 @@ import (
 
 func TestDifferencesIgnoreDeadAndOlderMembers(t *testing.T) {
 	has := func(name, acknowledge string) health.NodeStatus {
-		return health.NodeStatus{Name: name, Alive: true, Alike: map[string]string{"cluster.acknowledge": acknowledge, "cluster.heartbeat": "2s"}}
+		return health.NodeStatus{Name: name, Alive: true, SharedSettings: map[string]string{"cluster.acknowledge": acknowledge, "cluster.heartbeat": "2s"}}
 	}
 	dead := has("n4", "majority")
 	dead.Alive = false

@@ -22,14 +22,14 @@ type NodeStatus struct {
 	Boot uint64
 	// Version is the version of its binary.
 	Version string
-	// Free is the free space on its data directory's disk, in bytes.
-	Free uint64
-	// Low is set if Free is below the minimum, so that it avoids leadership.
-	Low bool
+	// FreeBytes is the free space on its data directory's disk, in bytes.
+	FreeBytes uint64
+	// LowOnDisk is set if FreeBytes is below the minimum, so that it avoids leadership.
+	LowOnDisk bool
 	// SlowDisk is set if its disk has stalled or is much slower than the others, so that it avoids leadership.
 	SlowDisk bool
-	// Leads lists the shards that it leads. It is empty if the member is not alive.
-	Leads []control.ShardID
+	// LedShards lists the shards that it leads. It is empty if the member is not alive.
+	LedShards []control.ShardID
 	// Stopped lists the shards whose replicas on it have stopped, with 0 for the control group. It is empty if
 	// the member is not alive.
 	Stopped []control.ShardID
@@ -37,15 +37,15 @@ type NodeStatus struct {
 	Draining bool
 	// Leaving is set while its replicas move away before its removal.
 	Leaving bool
-	// Level is the newest format version that its binary supports.
-	Level int
-	// Witness is set if it votes and stores recent log entries, but holds no queue. Lacking names the members
+	// MaxFormatVersion is the newest format version that its binary supports.
+	MaxFormatVersion int
+	// Witness is set if it votes and stores recent log entries, but holds no queue. StrandedMembers names the members
 	// that need entries that this witness has discarded.
-	Witness bool
-	Lacking []string
-	// Alike holds its values of the settings that must be the same on all members, or nil if it does not
+	Witness         bool
+	StrandedMembers []string
+	// SharedSettings holds its values of the settings that must be the same on all members, or nil if it does not
 	// report them.
-	Alike map[string]string
+	SharedSettings map[string]string
 }
 
 // ReplicaStatus is one member's replica of a shard as its leader sees it.
@@ -78,29 +78,29 @@ type ShardStatus struct {
 }
 
 // NewNodeStatus builds a member's status from its entry in the cluster map and its last report.
-func NewNodeStatus(x control.Member, r Report, alive bool) NodeStatus {
+func NewNodeStatus(member control.Member, r Report, alive bool) NodeStatus {
 	var leaderships, stopped []control.ShardID
 	if alive { // other nodes have taken over a dead member's shards
-		leaderships = r.Leads()
+		leaderships = r.LedShards()
 		stopped = stoppedShards(r)
 	}
 	return NodeStatus{
-		Name:     x.Name,
-		Address:  x.Address,
-		Alive:    alive,
-		Boot:     r.Boot,
-		Version:  cmp.Or(r.Version, x.Version),
-		Level:    max(r.Level, x.Level),
-		Free:     r.Free,
-		Low:      r.Low,
-		SlowDisk: r.Slow || r.Slower,
-		Leads:    leaderships,
-		Stopped:  stopped,
-		Draining: r.Draining,
-		Leaving:  x.Leaving,
-		Witness:  x.Witness,
-		Lacking:  strandedMembers(r),
-		Alike:    r.Alike,
+		Name:             member.Name,
+		Address:          member.Address,
+		Alive:            alive,
+		Boot:             r.Boot,
+		Version:          cmp.Or(r.Version, member.Version),
+		MaxFormatVersion: max(r.MaxFormatVersion, member.MaxFormatVersion),
+		FreeBytes:        r.FreeBytes,
+		LowOnDisk:        r.LowOnDisk,
+		SlowDisk:         r.SlowDisk || r.SlowerThanPeers,
+		LedShards:        leaderships,
+		Stopped:          stopped,
+		Draining:         r.Draining,
+		Leaving:          member.Leaving,
+		Witness:          member.Witness,
+		StrandedMembers:  strandedMembers(r),
+		SharedSettings:   r.SharedSettings,
 	}
 }
 
@@ -119,7 +119,7 @@ func stoppedShards(r Report) (ids []control.ShardID) {
 // discarded.
 func strandedMembers(r Report) (names []string) {
 	for _, at := range r.Shards {
-		for _, id := range at.Lacking {
+		for _, id := range at.StrandedVoters {
 			if name := control.NameOf(id); !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -134,7 +134,7 @@ type ShardObservation struct {
 	Leader                string
 	Term, Commit, Applied uint64
 	Heartbeat             time.Duration
-	Voters, Others        []string // Raft IDs
+	Voters, Nonvoters     []string // Raft IDs
 	// Contacts returns when a replica last responded to this node as the leader. It may be nil.
 	Contacts func(id string) time.Time
 	// Stopped is the reason why the local replica has stopped, or "".
@@ -146,30 +146,30 @@ type ShardObservation struct {
 }
 
 // ObservationFromReport builds an ShardObservation from the report of the shard's leader.
-func ObservationFromReport(leader string, at ReplicaReport) ShardObservation {
-	s := ShardObservation{Leader: leader, Term: at.Term, Commit: at.Commit, Applied: at.Applied, Heartbeat: time.Duration(at.HeartbeatMS) * time.Millisecond}
-	if at.Office != nil {
-		s.Voters = at.Office.Voters
-		s.Others = at.Office.Others
+func ObservationFromReport(leader string, replica ReplicaReport) ShardObservation {
+	s := ShardObservation{Leader: leader, Term: replica.Term, Commit: replica.Commit, Applied: replica.Applied, Heartbeat: time.Duration(replica.HeartbeatMS) * time.Millisecond}
+	if replica.Leadership != nil {
+		s.Voters = replica.Leadership.Voters
+		s.Nonvoters = replica.Leadership.Nonvoters
 	}
 	return s
 }
 
 // NewShardStatus builds a shard's status from its entry in the cluster map and its observed state.
-func NewShardStatus(id control.ShardID, s control.Shard, seen ShardObservation) ShardStatus {
-	all := ShardStatus{
-		ID: id, Leader: seen.Leader, Term: seen.Term, Commit: seen.Commit, Applied: seen.Applied,
-		Retiring: s.Retiring, Stopped: seen.Stopped, OneZone: seen.OneZone,
-		Heartbeat: seen.Heartbeat,
+func NewShardStatus(id control.ShardID, s control.Shard, observed ShardObservation) ShardStatus {
+	status := ShardStatus{
+		ID: id, Leader: observed.Leader, Term: observed.Term, Commit: observed.Commit, Applied: observed.Applied,
+		Retiring: s.Retiring, Stopped: observed.Stopped, OneZone: observed.OneZone,
+		Heartbeat: observed.Heartbeat,
 	}
-	for _, id := range slices.Concat(seen.Voters, seen.Others) {
+	for _, id := range slices.Concat(observed.Voters, observed.Nonvoters) {
 		name, incarnation, _ := strings.Cut(id, "/")
-		r := ReplicaStatus{Node: name, Incarnation: incarnation, Applied: seen.AppliedOn(name), Voter: slices.Contains(seen.Voters, id)}
-		if seen.Contacts != nil {
-			r.Contact = seen.Contacts(id)
+		r := ReplicaStatus{Node: name, Incarnation: incarnation, Applied: observed.AppliedOn(name), Voter: slices.Contains(observed.Voters, id)}
+		if observed.Contacts != nil {
+			r.Contact = observed.Contacts(id)
 		}
-		all.Replicas = append(all.Replicas, r)
+		status.Replicas = append(status.Replicas, r)
 	}
-	slices.SortFunc(all.Replicas, func(a, b ReplicaStatus) int { return strings.Compare(a.Node, b.Node) })
-	return all
+	slices.SortFunc(status.Replicas, func(a, b ReplicaStatus) int { return strings.Compare(a.Node, b.Node) })
+	return status
 }

@@ -39,18 +39,18 @@ type KeyStatus struct {
 
 // SummarizeKeyReports summarizes what the live members report about encryption keys. reports is keyed by name.
 func SummarizeKeyReports(m control.Map, reports map[string]Report) control.KeyReports {
-	f := control.KeyReports{Held: map[string][]encryption.KeyID{}, ShardsKnown: true, MembersKnown: true}
+	f := control.KeyReports{ByMember: map[string][]encryption.KeyID{}, ShardsKnown: true, MembersKnown: true}
 	for _, x := range m.Members {
 		r, alive := reports[x.Name]
 		if alive && !x.Witness {
-			f.Held[x.Name] = r.Keys
+			f.ByMember[x.Name] = r.Keys
 		}
 		if r.KeyUse == nil {
 			f.MembersKnown = false
 			f.ShardsKnown = f.ShardsKnown && (!alive || x.Witness)
 			continue
 		}
-		f.MembersKnown = f.MembersKnown && r.KeyUse.Map >= m.Version
+		f.MembersKnown = f.MembersKnown && r.KeyUse.MapVersion >= m.Version
 		f.Writing = append(f.Writing, r.KeyUse.Writing...)
 		f.Logged = append(f.Logged, r.KeyUse.Logged...)
 	}
@@ -67,9 +67,9 @@ func SummarizeKeyReports(m control.Map, reports map[string]Report) control.KeyRe
 func leaderKeyCounts(shard control.ShardID, reports map[string]Report) (counts KeyCounts, known bool) {
 	var term uint64
 	for _, r := range reports {
-		if at := r.Shards[shard]; r.KeyUse != nil && at.Leads && at.Term >= term {
+		if at := r.Shards[shard]; r.KeyUse != nil && at.IsLeader && at.Term >= term {
 			term = at.Term
-			counts, known = r.KeyUse.Led[shard]
+			counts, known = r.KeyUse.LedShards[shard]
 		}
 	}
 	return counts, known
@@ -78,7 +78,7 @@ func leaderKeyCounts(shard control.ShardID, reports map[string]Report) (counts K
 // NewEncryptionStatus returns the status of the keys, given the reports of the live members by name.
 func NewEncryptionStatus(m control.Map, reports map[string]Report) EncryptionStatus {
 	e := EncryptionStatus{Active: m.ActiveKey}
-	held := SummarizeKeyReports(m, reports).Held
+	held := SummarizeKeyReports(m, reports).ByMember
 	var err error
 	e.Next, err = m.NextKey(held)
 	if err != nil {

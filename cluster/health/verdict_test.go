@@ -55,7 +55,7 @@ type fake struct {
 func (f fake) Checkpoint(context.Context, uint16, [16]byte, bool) ([]byte, error) {
 	return f.checkpoint(), nil
 }
-func (f fake) At(ctx context.Context, _ uint16, checkpoint []byte) (ReplicaDigest, error) {
+func (f fake) DigestAt(ctx context.Context, _ uint16, checkpoint []byte) (ReplicaDigest, error) {
 	return f.at(ctx, checkpoint)
 }
 func (f fake) Applied(uint16) uint64 { return f.applied }
@@ -69,7 +69,7 @@ func TestPassedCheckpointIsRetried(t *testing.T) {
 		options := ComparerOptions{
 			Self: "n1",
 			Voters: func(uint16) []ComparedVoter {
-				return []ComparedVoter{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Gone: true}}
+				return []ComparedVoter{{Node: "n1"}, {Node: "n2"}, {Node: "n3", Replaced: true}}
 			},
 			Replicas: fake{
 				checkpoint: func() []byte {
@@ -81,8 +81,8 @@ func TestPassedCheckpointIsRetried(t *testing.T) {
 				},
 				applied: 9,
 			},
-			Ask: func(ctx context.Context, node, _ string, request, resp any) error {
-				found, err := behind.At(ctx, request.(CheckpointRequest))
+			Call: func(ctx context.Context, node, _ string, request, resp any) error {
+				found, err := behind.DigestAt(ctx, request.(CheckpointRequest))
 				*resp.(*ReplicaDigest) = found
 				return err
 			},
@@ -129,7 +129,7 @@ func TestAtTimesOutForStalledReplica(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.At(t.Context(), CheckpointRequest{Shard: 1, Index: 4}); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := c.DigestAt(t.Context(), CheckpointRequest{Shard: 1, Index: 4}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("At() = %v, want DeadlineExceeded", err)
 		}
 	})

@@ -19,7 +19,7 @@ type ZoneStatus struct {
 
 // ZoneStatuses returns the members' zones, sorted by name. across specifies that new mail must be stored in two
 // zones.
-func ZoneStatuses(members []control.Member, alive func(name string) bool, shards []control.Shard, across bool) (all []ZoneStatus) {
+func ZoneStatuses(members []control.Member, alive func(name string) bool, shards []control.Shard, acrossZones bool) (all []ZoneStatus) {
 	for _, x := range members {
 		if x.Zone == "" {
 			continue
@@ -37,22 +37,22 @@ func ZoneStatuses(members []control.Member, alive func(name string) bool, shards
 	for i := range all {
 		z := &all[i]
 		for _, s := range shards {
-			left := 0
+			remaining := 0
 			others := map[string]bool{}
 			for _, id := range s.Replicas {
 				name := control.NameOf(id)
 				if zones[name] == z.Name || !alive(name) {
 					continue
 				}
-				left++
+				remaining++
 				if zones[name] != "" {
 					others[zones[name]] = true
 				}
 			}
 			switch {
-			case 2*left <= len(s.Replicas):
+			case 2*remaining <= len(s.Replicas):
 				z.Stopped = append(z.Stopped, s.ID)
-			case across && len(others) < 2:
+			case acrossZones && len(others) < 2:
 				z.Refusing = append(z.Refusing, s.ID)
 			}
 		}

@@ -24,7 +24,7 @@ func addChecksum(text []byte) []byte {
 
 // verifyChecksum checks and removes the checksum line. sealed is false if there is none, as in files written
 // by older versions.
-func verifyChecksum(path string, text []byte) (content []byte, sealed bool, err error) {
+func verifyChecksum(path string, text []byte) (content []byte, hasChecksum bool, err error) {
 	i := bytes.LastIndex(text, []byte("\n"+checksumPrefix))
 	if i < 0 {
 		return text, false, nil
@@ -43,14 +43,14 @@ func checksumError(path string) error {
 }
 
 // path returns the path of a file in the data directory.
-func (i *Identity) path(name string) string { return i.owner.FS.PathJoin(i.owner.Dir, name) }
+func (i *Identity) path(name string) string { return i.options.FS.PathJoin(i.options.Dir, name) }
 
 // readFile reads a file in the data directory and verifies its checksum. It returns fs.ErrNotExist if the file
 // is missing.
-func (i *Identity) readFile(name string) (text []byte, sealed bool, err error) {
-	f, err := i.owner.FS.Open(i.path(name))
+func (i *Identity) readFile(name string) (text []byte, hasChecksum bool, err error) {
+	f, err := i.options.FS.Open(i.path(name))
 	if err != nil {
-		if _, absent := i.owner.FS.Stat(i.path(name)); absent != nil {
+		if _, statErr := i.options.FS.Stat(i.path(name)); statErr != nil {
 			return nil, false, fs.ErrNotExist
 		}
 		return nil, false, err
@@ -65,8 +65,8 @@ func (i *Identity) readFile(name string) (text []byte, sealed bool, err error) {
 
 // replaceFile atomically and durably replaces a file in the data directory with text and its checksum.
 func (i *Identity) replaceFile(name string, text []byte) error {
-	files := i.owner.FS
-	if err := files.MkdirAll(i.owner.Dir, 0o700); err != nil {
+	files := i.options.FS
+	if err := files.MkdirAll(i.options.Dir, 0o700); err != nil {
 		return err
 	}
 	f, err := files.Create(i.path(name+".new"), vfs.WriteCategoryUnspecified)
@@ -81,12 +81,12 @@ func (i *Identity) replaceFile(name string, text []byte) error {
 	if err := files.Rename(i.path(name+".new"), i.path(name)); err != nil {
 		return err
 	}
-	return i.syncDir(i.owner.Dir)
+	return i.syncDir(i.options.Dir)
 }
 
 // syncDir makes a directory's entries durable.
 func (i *Identity) syncDir(dir string) error {
-	d, err := i.owner.FS.OpenDir(dir)
+	d, err := i.options.FS.OpenDir(dir)
 	if err != nil {
 		return err
 	}

@@ -26,16 +26,16 @@ func TestReadersDoNotWaitForTheDisk(t *testing.T) {
 	disk := blockingFS{mem, make(chan struct{}), make(chan struct{})}
 	p := mustOpen(t, owner(disk))
 	set := make(chan error)
-	go func() { set <- p.Set(Held, 1) }()
+	go func() { set <- p.SetStage(StagePresent, 1) }()
 	<-disk.came
-	if s := p.Stage(1); s != None {
+	if s := p.Stage(1); s != StageNone {
 		t.Errorf("Stage() before the write is durable = %q, want None", s)
 	}
 	close(disk.let)
 	if err := <-set; err != nil {
 		t.Fatal(err)
 	}
-	if s := p.Stage(1); s != Held {
+	if s := p.Stage(1); s != StagePresent {
 		t.Errorf("Stage() after Set() = %q, want Held", s)
 	}
 }

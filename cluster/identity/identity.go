@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Owner describes the node whose identity is opened.
-type Owner struct {
+// Options describes the node whose identity is opened.
+type Options struct {
 	FS   vfs.FS
 	Dir  string
 	Name string
@@ -27,8 +27,8 @@ type Owner struct {
 	Restored bool
 	// Recovered marks a new identity as the result of a disaster recovery.
 	Recovered bool
-	// Alone is set for a standalone node, which generates both its cluster ID and its incarnation.
-	Alone bool
+	// Standalone is set for a standalone node, which generates both its cluster ID and its incarnation.
+	Standalone bool
 	// Witness is set if the node is a witness. This cannot change later.
 	Witness bool
 }
@@ -68,39 +68,39 @@ type record struct {
 	// Departed lists the Raft IDs that this node has seen leave the map, oldest first.
 	Departed []string `json:"departed,omitempty"`
 
-	// Shards and Founded replace Replicas in older files, where every node has shards 1 to Shards.
-	Shards  int  `json:"shards,omitempty"`
-	Founded bool `json:"founded,omitempty"`
+	// Shards and Bootstrapped replace Replicas in older files, where every node has shards 1 to Shards.
+	Shards       int  `json:"shards,omitempty"`
+	Bootstrapped bool `json:"founded,omitempty"`
 }
 
 // Identity is a node's durable record of itself. It is safe for concurrent use.
 type Identity struct {
-	owner Owner
-	fresh bool
-	old   bool
+	options     Options
+	fresh       bool
+	predatesMap bool
 
-	// files is held while the files are accessed. It is separate from mu so that readers of id do not wait for
+	// filesLock is held while the files are accessed. It is separate from mu so that readers of id do not wait for
 	// a stalled disk. It is a channel, because virtual time stops while a goroutine waits for a mutex.
-	files chan struct{}
-	mu    sync.Mutex // guards id; writers also hold files
-	id    record
+	filesLock chan struct{}
+	mu        sync.Mutex // guards id; writers also hold files
+	id        record
 }
 
 // Open reads the identity and checks it against o. In an empty directory it creates one, if o provides enough
 // information.
-func Open(o Owner) (*Identity, error) {
+func Open(o Options) (*Identity, error) {
 	i := newIdentity(o)
-	text, sealed, err := i.readFile("id")
+	text, hasChecksum, err := i.readFile("id")
 	if err == nil {
 		if err := json.Unmarshal(text, &i.id); err != nil {
 			return nil, fmt.Errorf("cannot read the node's identity file %s: %w", i.path("id"), err)
 		}
-		if !sealed && i.id.Shards == 0 {
+		if !hasChecksum && i.id.Shards == 0 {
 			return nil, checksumError(i.path("id"))
 		}
-		i.old = i.id.Shards > 0
+		i.predatesMap = i.id.Shards > 0
 		i.id.upgradeLegacyFields()
-		return i, i.checkOwner()
+		return i, i.checkOptions()
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot read the node's identity file: %w", err)
@@ -108,7 +108,7 @@ func Open(o Owner) (*Identity, error) {
 	if names, err := o.FS.List(o.Dir); err == nil && slices.Contains(names, "log") {
 		return nil, fmt.Errorf("%s contains data, but the node's identity file \"id\" is missing: restore the file, or move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory", o.Dir)
 	}
-	if o.Alone {
+	if o.Standalone {
 		o.Cluster = rand.Text()
 		o.Incarnation = rand.Text()
 	}
@@ -142,25 +142,25 @@ func NewIncarnation() string {
 	return hex.EncodeToString(b[:])
 }
 
-// upgradeLegacyFields converts the Shards and Founded fields of older files to Replicas.
+// upgradeLegacyFields converts the Shards and Bootstrapped fields of older files to Replicas.
 func (r *record) upgradeLegacyFields() {
 	if r.Replicas == nil {
 		r.Replicas = map[uint16]Stage{}
 	}
-	stage := Bootstrapping
-	if r.Founded {
-		stage = Held
+	stage := StageBootstrapping
+	if r.Bootstrapped {
+		stage = StagePresent
 	}
 	for shard := 1; shard <= r.Shards; shard++ {
 		r.Replicas[uint16(shard)] = stage
 	}
 	r.Shards = 0
-	r.Founded = false
+	r.Bootstrapped = false
 }
 
-// checkOwner returns an error if the stored identity does not match the Owner passed to Open.
-func (i *Identity) checkOwner() error {
-	o := i.owner
+// checkOptions returns an error if the stored identity does not match the Options passed to Open.
+func (i *Identity) checkOptions() error {
+	o := i.options
 	id := i.id
 	switch {
 	case id.Node != o.Name:
@@ -178,8 +178,8 @@ func (i *Identity) checkOwner() error {
 	return nil
 }
 
-// Fresh reports whether Open created the identity, which means that this is the node's first start.
-func (i *Identity) Fresh() bool { return i.fresh }
+// IsNew reports whether Open created the identity, which means that this is the node's first start.
+func (i *Identity) IsNew() bool { return i.fresh }
 
 // Admitted reports whether the node has ever seen itself on a cluster map. If so, a later map without it means
 // that it has been removed.
@@ -198,9 +198,9 @@ func (i *Identity) Admit() error {
 	})
 }
 
-// Restore returns the directory's restore ID, which is empty unless it was filled from a backup, and
+// RestoreState returns the directory's restore ID, which is empty unless it was filled from a backup, and
 // the list that ConfirmRestores recorded.
-func (i *Identity) Restore() (id, list string) {
+func (i *Identity) RestoreState() (id, list string) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return i.id.RestoreID, i.id.Restores
@@ -238,8 +238,8 @@ func (i *Identity) UpdateAddresses(edit func(addresses map[string]string)) error
 // maxDeparted limits the list of departed members.
 const maxDeparted = 256
 
-// NoteDepartures durably records that these Raft IDs have left the map.
-func (i *Identity) NoteDepartures(ids []string) error {
+// RecordDepartures durably records that these Raft IDs have left the map.
+func (i *Identity) RecordDepartures(ids []string) error {
 	return i.update(func(id *record) bool {
 		all := slices.Concat(id.Departed, ids)
 		id.Departed = all[max(0, len(all)-maxDeparted):]
@@ -262,7 +262,7 @@ func (i *Identity) Departures() []string {
 }
 
 // PredatesMap reports whether the identity was written by a version that had no cluster map.
-func (i *Identity) PredatesMap() bool { return i.old }
+func (i *Identity) PredatesMap() bool { return i.predatesMap }
 
 // Cluster returns the cluster's ID.
 func (i *Identity) Cluster() string { return i.id.Cluster }
@@ -274,12 +274,14 @@ func (i *Identity) Incarnation() string { return i.id.Incarnation }
 func (i *Identity) RaftID() string { return i.id.Node + "/" + i.id.Incarnation }
 
 // newIdentity returns an Identity whose record has not been read.
-func newIdentity(o Owner) *Identity { return &Identity{owner: o, files: make(chan struct{}, 1)} }
+func newIdentity(o Options) *Identity {
+	return &Identity{options: o, filesLock: make(chan struct{}, 1)}
+}
 
 // lockFiles locks i.files and returns the function that unlocks it.
 func (i *Identity) lockFiles() (unlock func()) {
-	i.files <- struct{}{}
-	return func() { <-i.files }
+	i.filesLock <- struct{}{}
+	return func() { <-i.filesLock }
 }
 
 // update applies f to a copy of the record. If f reports a change, the copy is written to disk before readers
@@ -323,16 +325,16 @@ func (i *Identity) write(id record) error {
 
 // SetFS switches to another handle for the same file system. It must be called before the identity is used
 // concurrently.
-func (i *Identity) SetFS(fs vfs.FS) { i.owner.FS = fs }
+func (i *Identity) SetFS(fs vfs.FS) { i.options.FS = fs }
 
 // Map returns the encoded cluster map that SaveMap stored last, or nil if there is none.
 func (i *Identity) Map() ([]byte, error) {
 	defer i.lockFiles()()
-	text, sealed, err := i.readFile("map")
+	text, hasChecksum, err := i.readFile("map")
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil
-	case err == nil && !sealed:
+	case err == nil && !hasChecksum:
 		return nil, checksumError(i.path("map"))
 	}
 	return text, err

@@ -10,11 +10,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-func owner(files vfs.FS) Owner {
-	return Owner{FS: files, Dir: "data", Name: "n1", Cluster: "c1", Incarnation: "i1"}
+func owner(files vfs.FS) Options {
+	return Options{FS: files, Dir: "data", Name: "n1", Cluster: "c1", Incarnation: "i1"}
 }
 
-func mustOpen(t *testing.T, o Owner) *Identity {
+func mustOpen(t *testing.T, o Options) *Identity {
 	t.Helper()
 	p, err := Open(o)
 	if err != nil {
@@ -56,11 +56,11 @@ func read(t *testing.T, files vfs.FS, path string) []byte {
 func TestStagesSurviveALossOfPower(t *testing.T) {
 	files := vfs.NewCrashableMem()
 	p := mustOpen(t, owner(files))
-	if !p.Fresh() || p.RaftID() != "n1/i1" {
-		t.Errorf("Fresh() = %v, RaftID() = %s, want true, n1/i1", p.Fresh(), p.RaftID())
+	if !p.IsNew() || p.RaftID() != "n1/i1" {
+		t.Errorf("Fresh() = %v, RaftID() = %s, want true, n1/i1", p.IsNew(), p.RaftID())
 	}
-	for shard, stage := range map[uint16]Stage{0: Bootstrapping, 1: Held, 2: Blank, 3: Gone, 4: Diverged} {
-		if err := p.Set(stage, shard); err != nil {
+	for shard, stage := range map[uint16]Stage{0: StageBootstrapping, 1: StagePresent, 2: StageBlank, 3: StageDeleted, 4: StageDiverged} {
+		if err := p.SetStage(stage, shard); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -70,7 +70,7 @@ func TestStagesSurviveALossOfPower(t *testing.T) {
 	again := owner(files.CrashClone(vfs.CrashCloneCfg{}))
 	again.Cluster, again.Incarnation = "", "" // the first-start data has been consumed
 	q := mustOpen(t, again)
-	if q.Fresh() || q.Cluster() != "c1" || q.RaftID() != "n1/i1" || !maps.Equal(q.id.Replicas, p.id.Replicas) {
+	if q.IsNew() || q.Cluster() != "c1" || q.RaftID() != "n1/i1" || !maps.Equal(q.id.Replicas, p.id.Replicas) {
 		t.Errorf("identity after the crash = %+v, want it unchanged", q.id)
 	}
 	if got := q.Replicas(); !slices.Equal(got, []uint16{0, 1, 2, 4}) {
@@ -88,7 +88,7 @@ func TestOldIdentitiesAreRead(t *testing.T) {
 	}
 	write(t, files, "data/id", []byte(`{"cluster":"c1","node":"n1","incarnation":"i1","shards":2,"founded":true}`))
 	p := mustOpen(t, owner(files))
-	if !p.PredatesMap() || p.Stage(1) != Held || p.Stage(2) != Held || p.Stage(0) != None {
+	if !p.PredatesMap() || p.Stage(1) != StagePresent || p.Stage(2) != StagePresent || p.Stage(0) != StageNone {
 		t.Errorf("identity = %+v, want an old one with shards 1 and 2 held", p.id)
 	}
 }
@@ -97,7 +97,7 @@ func TestOldIdentitiesAreRead(t *testing.T) {
 func TestDamagedIdentitiesAreRefused(t *testing.T) {
 	files := vfs.NewMem()
 	p := mustOpen(t, owner(files))
-	if err := p.Set(Held, 1, 2); err != nil {
+	if err := p.SetStage(StagePresent, 1, 2); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.SaveMap([]byte(`{"version":7}`)); err != nil {
@@ -131,13 +131,13 @@ func TestOpenRejectsAnotherOwnersDirectory(t *testing.T) {
 	files := vfs.NewMem()
 	mustOpen(t, owner(files))
 	for _, c := range []struct {
-		change   func(*Owner)
+		change   func(*Options)
 		wantText string
 	}{
-		{func(o *Owner) { o.Name = "n2" }, "belongs to node n1"},
-		{func(o *Owner) { o.Cluster = "c2" }, "belongs to cluster c1"},
-		{func(o *Owner) { o.Incarnation = "i2" }, "a different node with the same name"},
-		{func(o *Owner) { o.FS, o.Cluster = vfs.NewMem(), "" }, "cluster join"},
+		{func(o *Options) { o.Name = "n2" }, "belongs to node n1"},
+		{func(o *Options) { o.Cluster = "c2" }, "belongs to cluster c1"},
+		{func(o *Options) { o.Incarnation = "i2" }, "a different node with the same name"},
+		{func(o *Options) { o.FS, o.Cluster = vfs.NewMem(), "" }, "cluster join"},
 	} {
 		o := owner(files)
 		c.change(&o)

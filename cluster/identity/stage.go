@@ -9,24 +9,24 @@ import (
 type Stage string
 
 const (
-	// None means that the node has never had a replica.
-	None Stage = ""
-	// Bootstrapping means that the node is writing the shard's initial configuration.
-	Bootstrapping Stage = "founding"
-	// Blank means that the shard is assigned to the node, which has no data for it yet.
-	Blank Stage = "blank"
-	// Held means that the node has a replica. If its data is missing, it has been lost.
-	Held Stage = "held"
-	// Diverged means that the replica differed from a majority of the replicas, or from its leader. It is never
+	// StageNone means that the node has never had a replica.
+	StageNone Stage = ""
+	// StageBootstrapping means that the node is writing the shard's initial configuration.
+	StageBootstrapping Stage = "founding"
+	// StageBlank means that the shard is assigned to the node, which has no data for it yet.
+	StageBlank Stage = "blank"
+	// StagePresent means that the node has a replica. If its data is missing, it has been lost.
+	StagePresent Stage = "held"
+	// StageDiverged means that the replica differed from a majority of the replicas, or from its leader. It is never
 	// started again.
-	Diverged Stage = "wrong"
-	// Damaged means that the replica is unusable. It is deleted once it has been removed from the shard's
+	StageDiverged Stage = "wrong"
+	// StageDamaged means that the replica is unusable. It is deleted once it has been removed from the shard's
 	// configuration, and then rebuilt.
-	Damaged Stage = "damaged"
-	// Dropping means that the replica is being deleted.
-	Dropping Stage = "dropping"
-	// Gone means that the replica has been deleted. The node must not bootstrap the shard again.
-	Gone Stage = "gone"
+	StageDamaged Stage = "damaged"
+	// StageDropping means that the replica is being deleted.
+	StageDropping Stage = "dropping"
+	// StageDeleted means that the replica has been deleted. The node must not bootstrap the shard again.
+	StageDeleted Stage = "gone"
 )
 
 // Stage returns the stage of the node's replica of the shard.
@@ -41,12 +41,12 @@ func (i *Identity) Replicas() []uint16 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(i.id.Replicas)), func(shard uint16) bool {
-		return i.id.Replicas[shard] == Gone
+		return i.id.Replicas[shard] == StageDeleted
 	})
 }
 
-// Set durably records the stage of the given shards.
-func (i *Identity) Set(stage Stage, shards ...uint16) error {
+// SetStage durably records the stage of the given shards.
+func (i *Identity) SetStage(stage Stage, shards ...uint16) error {
 	return i.update(func(id *record) bool {
 		old := maps.Clone(id.Replicas)
 		for _, shard := range shards {

@@ -4,7 +4,7 @@ import "github.com/cockroachdb/pebble/v2/vfs"
 
 // StoredMap is like Identity.Map for a data directory that a node may be using. It writes nothing.
 func StoredMap(fs vfs.FS, dir string) ([]byte, error) {
-	return newIdentity(Owner{FS: fs, Dir: dir}).Map()
+	return newIdentity(Options{FS: fs, Dir: dir}).Map()
 }
 
 // ReadMap is StoredMap on the operating system's file system.

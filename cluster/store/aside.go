@@ -52,7 +52,7 @@ func (s *Store) linkFiles(dir string, shard uint16) error {
 	if err := s.o.FS.RemoveAll(dir); err != nil {
 		return err
 	}
-	if err := s.rows.Files.Seal(); err != nil { // a recycled file would be overwritten
+	if err := s.db.Files.Seal(); err != nil { // a recycled file would be overwritten
 		return err
 	}
 	if err := s.linkImmutable(s.path("bulk"), to("bulk")); err != nil {
@@ -152,5 +152,5 @@ func (s *Store) protectSetAside() error {
 	if errors.Is(err, fs.ErrNotExist) || (err == nil && len(names) == 0) {
 		return nil
 	}
-	return s.rows.Files.Seal()
+	return s.db.Files.Seal()
 }

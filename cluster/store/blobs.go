@@ -48,10 +48,10 @@ func (b *blobRewrites) garbageRatio() float64 {
 // inRound reports whether a round of rewrites is running.
 func (b *blobRewrites) inRound() bool { return b.written.Load() < b.roundEnd.Load() }
 
-// count records a finished rewrite. One that freed nothing stops rewriting until the next
+// recordRewrite records a finished rewrite. One that freed nothing stops rewriting until the next
 // pass, because Pebble would repeat it at once. That happens after a failure, and for a
 // virtual table, whose share of a blob file Pebble only estimates.
-func (b *blobRewrites) count(i pebble.BlobFileRewriteInfo) {
+func (b *blobRewrites) recordRewrite(i pebble.BlobFileRewriteInfo) {
 	b.written.Add(max(int64(i.Output.Size), 64<<10)) // a tiny file still costs its syncs
 	if i.Err != nil || i.Output.ValueSize >= i.Input.ValueSize {
 		b.stop()

@@ -25,9 +25,9 @@ type BootstrapOptions struct {
 	Cluster string
 	// Configuration is the shard's initial Raft configuration, identical on all members.
 	Configuration raft.Configuration
-	// Lineage distinguishes the state from that of the cluster that was backed up (PROTOCOL 4). See
-	// backup.Lineage.
-	Lineage [16]byte
+	// StateID distinguishes the state from that of the cluster that was backed up (PROTOCOL 4). See
+	// backup.StateID.
+	StateID [16]byte
 }
 
 // Bootstrap bootstraps a shard of a new cluster from a snapshot stream. The stream may come from another cluster,
@@ -37,29 +37,29 @@ type BootstrapOptions struct {
 // The log starts empty, after a snapshot at the stream's applied index and term. Thus neither goes backward,
 // and the log can never be replayed onto an empty state. Everything is durable when Bootstrap returns. After an
 // error or crash, the shard is refused at startup with ErrPartlyRestored, and Bootstrap may be called again.
-func (s *Store) Bootstrap(shard uint16, f BootstrapOptions, r io.Reader) error {
-	if err := s.bootstrapFromStream(shard, f, r); err != nil {
+func (s *Store) Bootstrap(shard uint16, options BootstrapOptions, r io.Reader) error {
+	if err := s.bootstrapFromStream(shard, options, r); err != nil {
 		return fmt.Errorf("cannot bootstrap shard %d: %w", shard, err)
 	}
 	return nil
 }
 
 // bootstrapFromStream implements Bootstrap.
-func (s *Store) bootstrapFromStream(shard uint16, f BootstrapOptions, r io.Reader) error {
+func (s *Store) bootstrapFromStream(shard uint16, options BootstrapOptions, r io.Reader) error {
 	log, err := s.Log(shard)
 	if err != nil {
 		return err
 	}
-	state, err := s.State(shard, f.Cluster)
+	state, err := s.State(shard, options.Cluster)
 	if err != nil {
 		return err
 	}
-	snaps, err := s.openSnapshots(shard, state)
+	snapshots, err := s.openSnapshots(shard, state)
 	if err != nil {
 		return err
 	}
-	label, _ := snaps.Label()
-	if last, _ := log.Tail(); last != 0 || label != 0 {
+	snapshotIndex, _ := snapshots.LastIncluded()
+	if last, _ := log.Tail(); last != 0 || snapshotIndex != 0 {
 		return ErrNotEmpty
 	}
 	in := snapshot.NewReader(r)
@@ -72,12 +72,12 @@ func (s *Store) bootstrapFromStream(shard uint16, f BootstrapOptions, r io.Reade
 	}
 	index := max(h.Applied, 1)
 	term := max(h.Term, 1)
-	now := statedb.Head{Cluster: f.Cluster, Lineage: f.Lineage, Applied: index, Term: term, Chain: h.Chain}
+	now := statedb.Head{Cluster: options.Cluster, StateID: options.StateID, Applied: index, Term: term, Chain: h.Chain}
 	if err := state.replace(in, now); err != nil {
 		return err
 	}
 	if err := log.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		return err
 	}
-	return snaps.Bootstrap(index, term, f.Configuration, f.Lineage)
+	return snapshots.Bootstrap(index, term, options.Configuration, options.StateID)
 }

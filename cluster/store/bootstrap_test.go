@@ -18,7 +18,7 @@ import (
 
 // founding returns the bootstrap parameters of another cluster.
 func founding(lineage byte) BootstrapOptions {
-	return BootstrapOptions{Cluster: "c2", Configuration: configuration, Lineage: [16]byte{lineage}}
+	return BootstrapOptions{Cluster: "c2", Configuration: configuration, StateID: [16]byte{lineage}}
 }
 
 // A backup of one cluster bootstraps another, with the same mail, its own identity, and a log that starts
@@ -29,7 +29,7 @@ func TestBootstrapFromBackup(t *testing.T) {
 	r := replicaOf(t, from, 3)
 	r.fill(t)
 	var file bytes.Buffer
-	w := backup.NewWriter(t.Context(), &file, backup.Options{Cluster: "c1", Made: time.Now()})
+	w := backup.NewWriter(t.Context(), &file, backup.Options{Cluster: "c1", CreatedAt: time.Now()})
 	v := r.state.View()
 	if _, err := w.Add(v); err != nil {
 		t.Fatal(err)
@@ -55,7 +55,7 @@ func TestBootstrapFromBackup(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	s := open(t, fs)
 	f := founding(0)
-	f.Lineage = backup.Lineage("c2", sections[0])
+	f.StateID = backup.StateID("c2", sections[0])
 	if err := s.Bootstrap(3, f, section); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestBootstrapFromBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if sum(st) != sections[0].Digest || st.Lineage() != f.Lineage || st.Restoring() {
+	if sum(st) != sections[0].Digest || st.StateID() != f.StateID || st.Restoring() {
 		t.Error("the state's digest or lineage is wrong, or its restore is unfinished")
 	}
 	if index, term := st.Applied(); index != 40 || term != 3 {
@@ -120,7 +120,7 @@ func TestCrashWhileBootstrapping(t *testing.T) {
 		case err != nil:
 			t.Fatal(err)
 		case index == 100 && cmp.Equal(want, viewed(st)):
-			if label, _ := n.Label(); label != 100 {
+			if label, _ := n.LastIncluded(); label != 100 {
 				t.Fatal("the restored shard has no snapshot at 100")
 			}
 			whole++

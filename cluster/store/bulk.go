@@ -15,13 +15,13 @@ import (
 	"quorumta/cluster/store/statedb"
 )
 
-// openLarge opens the bulk files. The databases must already be open.
-func (s *Store) openLarge() error {
-	files, err := statedb.OpenFiles(s.o.FS, s.path("bulk"), s.o.MemoryBytes, filesystem.MaxCachedFiles())
+// openBulkFiles opens the bulk files. The databases must already be open.
+func (s *Store) openBulkFiles() error {
+	files, err := statedb.OpenBulkFiles(s.o.FS, s.path("bulk"), s.o.MemoryBytes, filesystem.MaxCachedFiles())
 	if err != nil {
 		return err
 	}
-	s.rows, err = statedb.Open(s.state, files)
+	s.db, err = statedb.Open(s.state, files)
 	if err != nil {
 		return fmt.Errorf("error reading the shard's data: %w", s.withDamagedPath("state", err))
 	}
@@ -29,11 +29,11 @@ func (s *Store) openLarge() error {
 }
 
 const (
-	// moveBatch is the number of bytes moved before their old files are removed. It limits
+	// moveBatchBytes is the number of bytes moved before their old files are removed. It limits
 	// the extra space that collecting needs.
-	moveBatch = 32 << 20
-	// smallLogs is the total size of logs whose entries are always cheap to move.
-	smallLogs = 64 << 20
+	moveBatchBytes = 32 << 20
+	// smallLogsBytes is the total size of logs whose entries are always cheap to move.
+	smallLogsBytes = 64 << 20
 	// readerWait is how long a pass waits for open views before it gives up.
 	readerWait = 2 * time.Second
 )
@@ -43,8 +43,8 @@ const (
 type movePolicy struct {
 	// Live values are moved out of files sealed before this time, and out of younger files
 	// until allowance bytes have been moved.
-	sealedBefore time.Time
-	allowance    int64
+	sealedBefore   time.Time
+	allowanceBytes int64
 	// largeLogs also moves entries of large logs, which are retained for a lagging replica.
 	// Otherwise these stay for as long as they fill half of the bulk files.
 	largeLogs bool
@@ -67,7 +67,7 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 		ids = append(ids, shard)
 		return nil
 	}
-	if err := errors.Join(statedb.Shards(s.log, add), statedb.Shards(s.state, add)); err != nil {
+	if err := errors.Join(statedb.ForEachShard(s.log, add), statedb.ForEachShard(s.state, add)); err != nil {
 		return nil, false, fmt.Errorf("cannot list the shards in the data directory: %w", err)
 	}
 	slices.Sort(ids)
@@ -83,11 +83,11 @@ func (s *Store) shards() (all []shardData, complete bool, err error) {
 	return all, complete, nil
 }
 
-// collect removes sealed bulk files, oldest first, after moving their live values into the
+// collectBulkFiles removes sealed bulk files, oldest first, after moving their live values into the
 // Pebbles. It stops at the first file that the policy retains. Every step is idempotent, so
 // an interrupted call leaves no state behind.
-func (s *Store) collect(ctx context.Context, p movePolicy) error {
-	sealed := s.rows.Files.Sealed() // first: a shard that is opened later refers to none of them
+func (s *Store) collectBulkFiles(ctx context.Context, p movePolicy) error {
+	sealed := s.db.Files.Sealed() // first: a shard that is opened later refers to none of them
 	if len(sealed) == 0 {
 		return nil
 	}
@@ -98,8 +98,8 @@ func (s *Store) collect(ctx context.Context, p movePolicy) error {
 	var empty []uint64
 	var total, batch int64
 	for _, file := range sealed {
-		move := file.At.Before(p.sealedBefore) || total < p.allowance
-		moved, err := s.evacuate(ctx, shards, file.Number, move, move && (p.largeLogs || s.logsAreSparse(shards)))
+		move := file.SealedAt.Before(p.sealedBefore) || total < p.allowanceBytes
+		moved, err := s.evacuateBulkFiles(ctx, shards, file.Number, move, move && (p.largeLogs || s.logsAreSparse(shards)))
 		if errors.Is(err, statedb.ErrInUse) {
 			break
 		}
@@ -109,29 +109,29 @@ func (s *Store) collect(ctx context.Context, p movePolicy) error {
 		empty = append(empty, file.Number)
 		total += moved
 		batch += moved
-		if batch >= moveBatch {
-			if err := s.removeEmpty(ctx, empty); err != nil {
+		if batch >= moveBatchBytes {
+			if err := s.removeEvacuatedFiles(ctx, empty); err != nil {
 				return err
 			}
 			empty = nil
 			batch = 0
 		}
 	}
-	return s.removeEmpty(ctx, empty)
+	return s.removeEvacuatedFiles(ctx, empty)
 }
 
 // logsAreSparse reports whether the logs are small, or fill less than half of the bulk files.
 func (s *Store) logsAreSparse(shards []shardData) bool {
-	var held int64
+	var logBytes int64
 	for _, shard := range shards {
-		held += shard.log.BytesFrom(0)
+		logBytes += shard.log.BytesFrom(0)
 	}
-	return held <= smallLogs || 2*held < s.rows.Files.Size()
+	return logBytes <= smallLogsBytes || 2*logBytes < s.db.Files.Size()
 }
 
-// evacuate removes all references to the bulk files up to the given one and returns the
+// evacuateBulkFiles removes all references to the bulk files up to the given one and returns the
 // bytes moved. It fails with statedb.ErrInUse if it finds a value that it may not move.
-func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, moveRows, moveEntries bool) (total int64, err error) {
+func (s *Store) evacuateBulkFiles(ctx context.Context, shards []shardData, file uint64, moveRows, moveEntries bool) (total int64, err error) {
 	inFile := func(r statedb.Ref) bool { return statedb.FileOf(r) <= file }
 	for _, shard := range shards {
 		ref, found, err := shard.log.OldestRef()
@@ -158,7 +158,7 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 		if err := shard.state.writeChanges(); err != nil {
 			return total, err
 		}
-		moved, err := s.rows.Inline(shard.id, lockableState{shard.state}, file, moveRows)
+		moved, err := s.db.Inline(shard.id, lockableState{shard.state}, file, moveRows)
 		total += moved
 		if err != nil {
 			return total, err
@@ -167,9 +167,9 @@ func (s *Store) evacuate(ctx context.Context, shards []shardData, file uint64, m
 	return total, nil
 }
 
-// removeEmpty removes evacuated bulk files. Both Pebbles are made durable first, so that a
+// removeEvacuatedFiles removes evacuated bulk files. Both Pebbles are made durable first, so that a
 // crash cannot bring a reference back. The files stay if a view may still read them.
-func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
+func (s *Store) removeEvacuatedFiles(ctx context.Context, files []uint64) error {
 	if len(files) == 0 {
 		return nil
 	}
@@ -183,7 +183,7 @@ func (s *Store) removeEmpty(ctx context.Context, files []uint64) error {
 		return nil
 	}
 	for _, file := range files {
-		if err := s.rows.Files.Remove(file); err != nil {
+		if err := s.db.Files.Remove(file); err != nil {
 			return err
 		}
 	}

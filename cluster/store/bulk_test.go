@@ -23,7 +23,7 @@ func useEntry(t testing.TB, l *raftlog.Log, u *Update, index uint64) *raft.Log {
 		t.Fatal(err)
 	}
 	ref, _ := l.RefOf(e)
-	u.From(e.Data, ref)
+	u.SetEntryData(e.Data, ref)
 	return e
 }
 
@@ -56,7 +56,7 @@ func mailbox(t testing.TB, s *Store, l *raftlog.Log, st *State, from, to uint64)
 		}
 		u.Commit(i, 1, chainOf(i))
 		if i%20 == 0 {
-			if err := errors.Join(s.FlushState(), l.DeleteRange(1, i-5), s.collect(t.Context(), movePolicy{allowance: 1 << 40})); err != nil {
+			if err := errors.Join(s.FlushState(), l.DeleteRange(1, i-5), s.collectBulkFiles(t.Context(), movePolicy{allowanceBytes: 1 << 40})); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -191,19 +191,19 @@ func TestChecksumTravelsWithEntry(t *testing.T) {
 	l := logOf(t, follower)
 	store(t, l, sent)
 	got, ok := l.RefOf(sent)
-	if !ok || statedb.SumOf(got) != statedb.SumOf(ref) {
+	if !ok || statedb.ChecksumOf(got) != statedb.ChecksumOf(ref) {
 		t.Fatalf("the follower's reference is %x, want the checksum of the leader's %x", got, ref)
 	}
-	if whole, err := follower.rows.Files.Whole(got); whole || err != nil {
+	if whole, err := follower.db.Files.IsIntact(got); whole || err != nil {
 		t.Errorf("Whole of corrupted data returned true or failed: %v", err)
 	}
 }
 
-// Older binaries cannot read bulk files, so none is written until Options.Apart allows it.
+// Older binaries cannot read bulk files, so none is written until Options.UseBulkFiles allows it.
 func TestBulkFilesAreUsedOnlyWhenAllowed(t *testing.T) {
 	o := options(t, vfs.NewMem())
 	allowed := false
-	o.Apart = func() bool { return allowed }
+	o.UseBulkFiles = func() bool { return allowed }
 	s := openWith(t, o)
 	defer mustClose(t, s)
 	l := logOf(t, s)
@@ -254,7 +254,7 @@ func TestVerifyDetectsDamagedBulkValue(t *testing.T) {
 	})
 	o := options(t, fs)
 	var failed error
-	o.Fatal = func(err error) { failed = err }
+	o.OnFatal = func(err error) { failed = err }
 	s = openWith(t, o)
 	defer func() { _ = s.Close() }()
 	err := s.verifyShard(1)
@@ -274,7 +274,7 @@ func TestEntriesRestoredByCrashKeepBulkData(t *testing.T) {
 	if err := l.DeleteRange(1, 70); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.collect(t.Context(), movePolicy{}); err != nil { // nothing else syncs the log
+	if err := s.collectBulkFiles(t.Context(), movePolicy{}); err != nil { // nothing else syncs the log
 		t.Fatal(err)
 	}
 	if files := largeFiles(t, s); files[0] == "000001.bulk" {

@@ -92,7 +92,7 @@ func checkCrashed(t *testing.T, fs vfs.FS, first, last, flushed uint64) {
 	if applied < flushed || applied > last {
 		t.Fatalf("applied index is %d, want between the flushed %d and the last %d", applied, flushed, last)
 	}
-	if applied > 0 && st.Chain() != chainOf(applied) {
+	if applied > 0 && st.RunningDigest() != chainOf(applied) {
 		t.Fatal("Chain() does not match the applied index")
 	}
 	pairs := viewed(st)
@@ -140,7 +140,7 @@ func install(s *Store, b []byte) error {
 
 // restoreReceived restores a pending snapshot, as a node does at startup.
 func restoreReceived(st *State, n *snapshot.Store) error {
-	id, _, _, ok := n.Received()
+	id, _, _, ok := n.PendingRestore()
 	if !ok {
 		return nil
 	}
@@ -151,7 +151,7 @@ func restoreReceived(st *State, n *snapshot.Store) error {
 	if err := errors.Join(st.Restore(r), r.Close()); err != nil {
 		return err
 	}
-	return n.Restored(id)
+	return n.MarkRestored(id)
 }
 
 // Power fails at each write of a snapshot installation. Afterward the state is the old or the new one, or can
@@ -175,7 +175,7 @@ func TestCrashWhileInstalling(t *testing.T) {
 		s := open(t, clone)
 		st := stateOf(t, s)
 		n := snapshotsOf(t, s)
-		_, _, _, received := n.Received()
+		_, _, _, received := n.PendingRestore()
 		if st.Restoring() && !received {
 			t.Fatalf("crash %d: the state is half restored and no received snapshot exists", i)
 		}
@@ -203,15 +203,15 @@ func TestCrashWhileInstalling(t *testing.T) {
 }
 
 // broken opens a store whose matching file operations fail once fault is switched on. fatal returns the number
-// of calls to Options.Fatal.
+// of calls to Options.OnFatal.
 func broken(t *testing.T, mem vfs.FS, when errorfs.Predicate) (s *Store, fault *errorfs.Toggle, fatal func() int) {
 	t.Helper()
 	fault = &errorfs.Toggle{Injector: errorfs.ErrInjected.If(when)}
 	calls := make(chan error, 100)
 	o := options(t, errorfs.Wrap(mem, fault))
-	o.Fatal = func(err error) { calls <- err }
+	o.OnFatal = func(err error) { calls <- err }
 	return openWith(t, o), fault, func() int {
-		select { // the store is marked dead just before Fatal is called
+		select { // the store is marked dead just before OnFatal is called
 		case <-calls:
 			return 1 + len(calls)
 		case <-time.After(time.Minute):
@@ -273,7 +273,7 @@ func failWhileAppending(t *testing.T, when errorfs.Predicate) {
 		"flush":  s.FlushState(),
 		"raise":  stateOf(t, s).RaiseApplied(9, 9),
 	} {
-		if !errors.Is(err, ErrDead) {
+		if !errors.Is(err, ErrFailed) {
 			t.Errorf("%s on a dead store = %v, want ErrDead", op, err)
 		}
 	}
@@ -299,7 +299,7 @@ func TestFailedFlushIsFatal(t *testing.T) {
 	st := stateOf(t, s)
 	put(st, 1, "a", "1")
 	fault.On()
-	if err, n := s.FlushState(), fatal(); !errors.Is(err, ErrDead) || n != 1 {
+	if err, n := s.FlushState(), fatal(); !errors.Is(err, ErrFailed) || n != 1 {
 		t.Errorf("FlushState() = %v with %d calls to Fatal, want ErrDead and one call", err, n)
 	}
 	if st.Durable() != 0 {
@@ -326,7 +326,7 @@ func TestOpenNamesTheDamagedFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := options(t, fs)
-	o.Fatal = func(error) {}
+	o.OnFatal = func(error) {}
 	if _, err := Open(o); err == nil || !bytes.Contains([]byte(err.Error()), []byte(names[i])) {
 		t.Errorf("Open without a MANIFEST = %v, want an error that names it", err)
 	}
@@ -348,7 +348,7 @@ func TestStoreRunsInVirtualTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Minute)
-		if l.Oldest() != 0 || st.Oldest() != 0 {
+		if l.OldestWriteNanos() != 0 || st.OldestCommitNanos() != 0 {
 			t.Error("Oldest() is not 0 on an idle store")
 		}
 		k := create(t, n, 200)
@@ -380,7 +380,7 @@ func TestOldestReportsHungWrite(t *testing.T) {
 		done := make(chan error)
 		go func() { done <- l.StoreLog(newEntry(2, 1, 1)) }()
 		time.Sleep(3 * time.Second)
-		if d := time.Duration(l.Oldest()); d != 3*time.Second {
+		if d := time.Duration(l.OldestWriteNanos()); d != 3*time.Second {
 			t.Errorf("Oldest() = %v, want 3s", d)
 		}
 		if last, _ := l.LastIndex(); last != 1 {
@@ -394,7 +394,7 @@ func TestOldestReportsHungWrite(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
-		if l.Oldest() != 0 {
+		if l.OldestWriteNanos() != 0 {
 			t.Error("Oldest() is not 0 after the write has finished")
 		}
 		mustClose(t, s)
@@ -492,7 +492,7 @@ func TestStoreOnRealFileSystem(t *testing.T) {
 	}
 }
 
-// Entries from StoreSoon are readable at once, but are reported as synced only after the sync. Then they
+// Entries from StoreAsync are readable at once, but are reported as synced only after the sync. Then they
 // survive a crash, with all earlier entries.
 func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -511,22 +511,22 @@ func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 		hang.Store(true)
 		var done atomic.Int32
 		for _, logs := range [][]*raft.Log{entries(2, 4, 1, 10), entries(5, 5, 1, 10)} {
-			if err := l.StoreSoon(logs, func() { done.Add(1) }); err != nil {
+			if err := l.StoreAsync(logs, func() { done.Add(1) }); err != nil {
 				t.Fatal(err)
 			}
 		}
 		awaited := make(chan error, 2)
-		go func() { awaited <- l.Await(3) }()
+		go func() { awaited <- l.AwaitSynced(3) }()
 		go func() { awaited <- l.AwaitAllSynced(nil) }()
-		if err := l.Await(1); err != nil {
+		if err := l.AwaitSynced(1); err != nil {
 			t.Error(err)
 		}
 		time.Sleep(3 * time.Second)
 		if last, _ := l.LastIndex(); last != 5 || l.GetLog(4, new(raft.Log)) != nil {
 			t.Errorf("LastIndex() = %d, want 5 with all entries readable", last)
 		}
-		if l.Synced() != 1 || done.Load() != 0 || len(awaited) != 0 || time.Duration(l.Oldest()) != 3*time.Second {
-			t.Errorf("during the sync: Synced() = %d, %d done calls, %d finished waits, Oldest() = %v, want 1, 0, 0, 3s", l.Synced(), done.Load(), len(awaited), time.Duration(l.Oldest()))
+		if l.Synced() != 1 || done.Load() != 0 || len(awaited) != 0 || time.Duration(l.OldestWriteNanos()) != 3*time.Second {
+			t.Errorf("during the sync: Synced() = %d, %d done calls, %d finished waits, Oldest() = %v, want 1, 0, 0, 3s", l.Synced(), done.Load(), len(awaited), time.Duration(l.OldestWriteNanos()))
 		}
 		lastAfterCrash(t, mem, 1)
 		hang.Store(false)
@@ -537,7 +537,7 @@ func TestStoreSoonIsReadableBeforeSync(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		if l.Synced() != math.MaxUint64 || done.Load() != 2 || l.Oldest() != 0 {
+		if l.Synced() != math.MaxUint64 || done.Load() != 2 || l.OldestWriteNanos() != 0 {
 			t.Errorf("after the sync: Synced() = %d with %d done calls, want MaxUint64, 2 and no write in progress", l.Synced(), done.Load())
 		}
 		lastAfterCrash(t, mem, 5)
@@ -555,7 +555,7 @@ func lastAfterCrash(t *testing.T, fs *vfs.MemFS, want uint64) {
 	}
 }
 
-// A sync that fails after StoreSoon has returned fails the store and its waiters.
+// A sync that fails after StoreAsync has returned fails the store and its waiters.
 func TestFailedBackgroundSyncIsFatal(t *testing.T) {
 	var fails atomic.Bool
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -566,13 +566,13 @@ func TestFailedBackgroundSyncIsFatal(t *testing.T) {
 	}))
 	o := options(t, fs)
 	fatal := make(chan error, 10)
-	o.Fatal = func(err error) { fatal <- err }
+	o.OnFatal = func(err error) { fatal <- err }
 	s := openWith(t, o)
 	l := logOf(t, s)
 	fails.Store(true)
 	for i := range uint64(2) { // the second append finds the store dead
-		_ = l.StoreSoon(entries(1+i, 1+i, 1, 10), func() { t.Error("done was called although the sync failed") })
-		if err := l.Await(1 + i); err == nil || s.Err() == nil {
+		_ = l.StoreAsync(entries(1+i, 1+i, 1, 10), func() { t.Error("done was called although the sync failed") })
+		if err := l.AwaitSynced(1 + i); err == nil || s.Err() == nil {
 			t.Errorf("Await = %v and Err() = %v, want errors from both", err, s.Err())
 		}
 	}

@@ -41,8 +41,8 @@ func (s *Store) Damaged(shard uint16) error {
 }
 
 // recordDamage durably records that the shard is damaged, so that the next start refuses it.
-func (s *Store) recordDamage(shard uint16, found error) error {
-	return s.damageRecords().write(strconv.Itoa(int(shard)), found.Error())
+func (s *Store) recordDamage(shard uint16, cause error) error {
+	return s.damageRecords().write(strconv.Itoa(int(shard)), cause.Error())
 }
 
 // failRead fails the store after a read error in a shard. Unlike an I/O error, corruption would stop the node
@@ -121,8 +121,8 @@ func (s *Store) verifyShard(shard uint16) error {
 		op   string
 		db   *pebble.DB
 		find func(row []byte) (statedb.Ref, bool)
-	}{{"log", s.log, raftlog.RefOf}, {"state", s.state, s.rows.Ref}} {
-		err := s.rows.Files.ReadThrough(part.db, shard, part.find)
+	}{{"log", s.log, raftlog.RefOf}, {"state", s.state, s.db.Ref}} {
+		err := s.db.Files.VerifyShard(part.db, shard, part.find)
 		if err == nil {
 			continue
 		}

@@ -111,13 +111,13 @@ func (i image) kinds() (names []string, files map[string][]string) {
 type contents map[uint16]string
 
 // read opens the store and reads all of it, with the checks that a node and its groups would make. Errors
-// passed to Fatal are returned too.
+// passed to OnFatal are returned too.
 func read(t testing.TB, fs vfs.FS) (got contents, err error) {
 	t.Helper()
 	o := options(t, fs)
 	var mu sync.Mutex
 	var fatal error
-	o.Fatal = func(e error) {
+	o.OnFatal = func(e error) {
 		mu.Lock()
 		defer mu.Unlock()
 		fatal = errors.Join(fatal, e)
@@ -149,15 +149,15 @@ func readShard(s *Store, shard uint16) (text string, err error) {
 	}
 	var b strings.Builder
 	last, term := r.log.Tail()
-	label, _ := r.snaps.Label()
+	label, _ := r.snaps.LastIncluded()
 	markTerm, marked := r.mark.Value()
 	applied, _ := r.state.Applied()
-	_, received, _, pending := r.snaps.Received()
+	_, received, _, pending := r.snaps.PendingRestore()
 	if (term < markTerm || term == markTerm && last < marked) && label < marked {
 		return "", fmt.Errorf("the log in %s ends at %d, and %d was synced; let the node rejoin as new", s.path("log"), last, marked)
 	}
 	if pending {
-		id, _, _, _ := r.snaps.Received()
+		id, _, _, _ := r.snaps.PendingRestore()
 		_, in, err := r.snaps.Open(id)
 		if err != nil {
 			return "", err
@@ -182,7 +182,7 @@ func readShard(s *Store, shard uint16) (text string, err error) {
 		fmt.Fprintf(&b, "%s %x %v\n", key, v, err)
 	}
 	index, applyTerm := r.state.Applied()
-	fmt.Fprintf(&b, "state %d %d %x %x\n", index, applyTerm, r.state.Chain(), sum(r.state))
+	fmt.Fprintf(&b, "state %d %d %x %x\n", index, applyTerm, r.state.RunningDigest(), sum(r.state))
 	return b.String(), s.Err()
 }
 
@@ -262,7 +262,7 @@ func shardOf(t testing.TB, b []byte, shard uint16) []byte {
 // settle waits until the marks are on disk, about 100 ms after the last write.
 func settle(t testing.TB, s *Store) {
 	t.Helper()
-	testenv.WaitFor(t, time.Minute, "the marks to be written", func() bool { return s.logWatermarks.Written() && s.fileWatermarks.Written() })
+	testenv.WaitFor(t, time.Minute, "the marks to be written", func() bool { return s.logWatermarks.IsFlushed() && s.fileWatermarks.IsFlushed() })
 }
 
 // damage describes a corruption of a file.
@@ -399,12 +399,12 @@ func refuseOne(t *testing.T, kind string, at func(size int) int) {
 
 	o := options(t, fs)
 	fatal := make(chan error, 1)
-	o.Fatal = func(err error) { fatal <- err }
+	o.OnFatal = func(err error) { fatal <- err }
 	s = openWith(t, o)
 	if _, err := readShard(s, 1); err == nil || !strings.Contains(err.Error(), file) {
 		t.Fatalf("readShard = %v, want an error that names the damaged file", err)
 	}
-	select { // background work may find the damage first, and records it before calling Fatal
+	select { // background work may find the damage first, and records it before calling OnFatal
 	case <-fatal:
 	case <-time.After(time.Minute):
 		t.Fatal("Fatal was not called")
@@ -465,7 +465,7 @@ func TestDamageFoundByACompaction(t *testing.T) {
 	})
 	o := options(t, fs)
 	fatal := make(chan error, 1)
-	o.Fatal = func(err error) { fatal <- err }
+	o.OnFatal = func(err error) { fatal <- err }
 	s = openWith(t, o)
 	put(replicaOf(t, s, 0).state, 2, "something", "to compact with")
 	if err := s.FlushState(); err != nil {

@@ -23,9 +23,9 @@ const (
 	logWAL        = 2
 )
 
-// openPebbles opens both databases and the bulk files, after checking for damage that Pebble would miss (see
+// openDatabases opens both databases and the bulk files, after checking for damage that Pebble would miss (see
 // package filesystem).
-func (s *Store) openPebbles() (err error) {
+func (s *Store) openDatabases() (err error) {
 	path := s.path("marks", "files")
 	s.fileWatermarks, err = raftlog.OpenMarkFile(raftlog.MarkFileOptions{FS: s.o.FS, Path: path, Log: s.o.Log, Fail: s.fail})
 	if err != nil {
@@ -36,12 +36,12 @@ func (s *Store) openPebbles() (err error) {
 	s.erasure.wals = filesystem.NewWALs(options.FS, s.path("log"))
 	options.FS = s.erasure.wals
 	options.EventListener.WALCreated = func(i pebble.WALCreateInfo) { created.Store(uint64(i.FileNum)) }
-	since, err := s.fileWatermarks.Shard(logWAL, false)
+	since, err := s.fileWatermarks.OpenMark(logWAL, false)
 	if err != nil {
 		return err
 	}
 	wal, _ := since.Value()
-	s.log, err = s.openPebble("log", options, logManifest, wal)
+	s.log, err = s.openDatabase("log", options, logManifest, wal)
 	if err != nil {
 		return err
 	}
@@ -49,30 +49,30 @@ func (s *Store) openPebbles() (err error) {
 	if err := since.Lower(created.Load(), 0); err != nil {
 		return err
 	}
-	s.state, err = s.openPebble("state", s.stateOptions(), stateManifest, 0)
+	s.state, err = s.openDatabase("state", s.stateOptions(), stateManifest, 0)
 	if err != nil {
 		return err
 	}
-	if err := s.openLarge(); err != nil {
+	if err := s.openBulkFiles(); err != nil {
 		return err
 	}
 	return s.findDamagedShards()
 }
 
-// openPebble checks and opens one database, and keeps the mark of its MANIFEST up to date.
-func (s *Store) openPebble(name string, o *pebble.Options, manifest uint16, wal uint64) (*pebble.DB, error) {
+// openDatabase checks and opens one database, and keeps the mark of its MANIFEST up to date.
+func (s *Store) openDatabase(name string, o *pebble.Options, manifest uint16, wal uint64) (*pebble.DB, error) {
 	dir := s.path(name)
-	m, err := s.fileWatermarks.Shard(manifest, false)
+	m, err := s.fileWatermarks.OpenMark(manifest, false)
 	if err != nil {
 		return nil, err
 	}
 	number, bytes := m.Value()
-	known := filesystem.Known{Manifest: filesystem.Length{Number: number, Bytes: int64(bytes)}, WAL: wal}
+	known := filesystem.Expected{Manifest: filesystem.ManifestLength{Number: number, Bytes: int64(bytes)}, WAL: wal}
 	if err := filesystem.Check(s.o.FS, dir, known); err != nil {
 		return nil, fmt.Errorf("cannot open the %s database: %w", name, err)
 	}
-	o.FS = filesystem.Watch(o.FS, func(l filesystem.Length) { m.Raise(l.Number, uint64(l.Bytes)) })
-	db, err := s.openOrGiveUp(dir, o)
+	o.FS = filesystem.WatchManifests(o.FS, func(l filesystem.ManifestLength) { m.Raise(l.Number, uint64(l.Bytes)) })
+	db, err := s.openUnlessFlushFails(dir, o)
 	if errors.Is(err, syscall.EAGAIN) { // the directory is locked
 		return nil, inUseError(s.o.Dir)
 	}
@@ -86,10 +86,10 @@ func (s *Store) openPebble(name string, o *pebble.Options, manifest uint16, wal 
 // until the process exits.
 var ErrNoFlush = errors.New("failed to flush the newest Raft log entries to a database file")
 
-// openOrGiveUp is like pebble.Open, but returns ErrNoFlush if the initial flush fails. Pebble would retry that
+// openUnlessFlushFails is like pebble.Open, but returns ErrNoFlush if the initial flush fails. Pebble would retry that
 // flush forever and cannot be canceled, so this ends the flush's goroutine and leaks the one that waits for
 // it.
-func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) {
+func (s *Store) openUnlessFlushFails(dir string, o *pebble.Options) (*pebble.DB, error) {
 	type result struct {
 		db  *pebble.DB
 		err error
@@ -131,8 +131,8 @@ func (s *Store) openOrGiveUp(dir string, o *pebble.Options) (*pebble.DB, error) 
 // UpgradeFormat upgrades both databases to the file format of the given cluster format version, which older binaries
 // may be unable to read. It is called when an upgrade is finalized, and does nothing if the format is
 // unchanged.
-func (s *Store) UpgradeFormat(level int) error {
-	want := formatAt(level)
+func (s *Store) UpgradeFormat(formatVersion int) error {
+	want := pebbleFormatFor(formatVersion)
 	for _, db := range []*pebble.DB{s.log, s.state} {
 		if db.FormatMajorVersion() >= want {
 			continue
@@ -148,7 +148,7 @@ func (s *Store) UpgradeFormat(level int) error {
 // locked until the process exits.
 var ErrAbandoned = errors.New("the databases cannot be closed after the storage failure")
 
-// closePebbles closes whatever openPebbles has opened, even if that failed.
+// closePebbles closes whatever openDatabases has opened, even if that failed.
 func (s *Store) closePebbles() (err error) {
 	closed := make(chan error, 1)
 	select {
@@ -170,19 +170,19 @@ func (s *Store) closePebbles() (err error) {
 // closeDatabases closes both databases and the bulk files, as far as they are open.
 func (s *Store) closeDatabases() (err error) {
 	if s.state != nil {
-		err = s.closePebble("state", s.state)
+		err = s.closeDatabase("state", s.state)
 	}
 	if s.log != nil {
-		err = errors.Join(err, s.closePebble("log", s.log))
+		err = errors.Join(err, s.closeDatabase("log", s.log))
 	}
-	if s.rows != nil {
-		err = errors.Join(err, s.rows.Files.Close())
+	if s.db != nil {
+		err = errors.Join(err, s.db.Files.Close())
 	}
 	return err
 }
 
-// closePebble closes one database and converts a panic into an error.
-func (s *Store) closePebble(name string, db *pebble.DB) (err error) {
+// closeDatabase closes one database and converts a panic into an error.
+func (s *Store) closeDatabase(name string, db *pebble.DB) (err error) {
 	// After a failed read, Pebble may panic because it thinks that a reader is still open.
 	defer func() {
 		if p := recover(); p != nil {

@@ -19,15 +19,15 @@ const (
 	lockPollInterval = 50 * time.Millisecond
 )
 
-// AwaitOwner waits until no other process has locked the data directory. After 20 seconds it fails with an
+// AwaitUnlocked waits until no other process has locked the data directory. After 20 seconds it fails with an
 // error that names that process. Nothing in the directory may be read before it returns, since the other
 // process is still writing.
-func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
-	owner, has := lockHolder(dir)
-	if !has {
+func AwaitUnlocked(ctx context.Context, dir string, log *slog.Logger) error {
+	holder, locked := lockHolder(dir)
+	if !locked {
 		return nil
 	}
-	log.Warn("the data directory is in use; wait for the other process to exit", "dir", dir, "owner", owner, "at_most", lockTimeout)
+	log.Warn("the data directory is in use; wait for the other process to exit", "dir", dir, "owner", holder, "at_most", lockTimeout)
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	tick := time.NewTicker(lockPollInterval)
@@ -38,7 +38,7 @@ func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
 		case <-ctx.Done():
 			return inUseError(dir)
 		}
-		if _, has := lockHolder(dir); !has {
+		if _, locked := lockHolder(dir); !locked {
 			return nil
 		}
 	}
@@ -46,12 +46,12 @@ func AwaitOwner(ctx context.Context, dir string, log *slog.Logger) error {
 
 // inUseError returns the error for a data directory that another process has locked.
 func inUseError(dir string) error {
-	owner, _ := lockHolder(dir)
-	return fmt.Errorf("%s is in use: another quorumta process is running on it (%s); stop that process first", dir, owner)
+	holder, _ := lockHolder(dir)
+	return fmt.Errorf("%s is in use: another quorumta process is running on it (%s); stop that process first", dir, holder)
 }
 
 // lockHolder describes the process that holds the lock on the log database, if there is one.
-func lockHolder(dir string) (owner string, has bool) {
+func lockHolder(dir string) (holder string, locked bool) {
 	f, err := os.Open(filepath.Join(dir, "log", "LOCK"))
 	if err != nil {
 		return "", false // the directory has never been used

@@ -10,8 +10,8 @@
 //     therefore leaves a valid earlier state, and entries at or below its index are not applied again.
 //   - A State is durable up to the index that it had applied when FlushState was called.
 //   - A Mark is never ahead of the log, unless the log is damaged.
-//   - After the first failed write, sync or read of its files, the Store is dead: it has called Options.Fatal,
-//     every later write fails with ErrDead, and nothing more is acknowledged.
+//   - After the first failed write, sync or read of its files, the Store is dead: it has called Options.OnFatal,
+//     every later write fails with ErrFailed, and nothing more is acknowledged.
 //   - A read returns what was written, or an error that names the file.
 //
 // # Detecting damage

@@ -22,7 +22,7 @@ import (
 func (s *Store) Drop(shard uint16) error {
 	s.mu.Lock()
 	if l := s.logs[shard]; l != nil {
-		l.Retire()
+		l.MarkDropped()
 	}
 	st := s.states[shard]
 	if st != nil {
@@ -70,7 +70,7 @@ func (s *Store) Drop(shard uint16) error {
 
 // deleteShardKeys deletes all of a shard's keys from one database.
 func (s *Store) deleteShardKeys(op string, db *pebble.DB, shard uint16, o *pebble.WriteOptions) error {
-	from, to := statedb.Span(shard)
+	from, to := statedb.ShardKeyRange(shard)
 	batch := db.NewBatch()
 	if err := batch.DeleteRange(from, to, nil); err != nil {
 		return errors.Join(err, batch.Close())
@@ -81,7 +81,7 @@ func (s *Store) deleteShardKeys(op string, db *pebble.DB, shard uint16, o *pebbl
 // excise immediately removes a shard's deleted keys from the database's files, which frees the space and keeps
 // compactions from reading damaged data. If it fails or is skipped, later compactions do the same.
 func (s *Store) excise(op string, db *pebble.DB, shard uint16) {
-	from, to := statedb.Span(shard)
+	from, to := statedb.ShardKeyRange(shard)
 	err := db.Excise(context.Background(), pebble.KeyRange{Start: from, End: to})
 	if err != nil {
 		s.o.Log.Warn("failed to remove the files of a dropped shard; later compactions will free the space", "store", op, "shard", shard, "err", err)

@@ -75,7 +75,7 @@ func (r replica) empty(t testing.TB) {
 	if index, _ := r.state.Applied(); index != 0 || len(viewed(r.state)) != 0 {
 		t.Errorf("the state has applied %d or has rows, want an empty state", index)
 	}
-	if index, _ := r.snaps.Label(); index != 0 {
+	if index, _ := r.snaps.LastIncluded(); index != 0 {
 		t.Errorf("there is a snapshot at %d, want none", index)
 	}
 	if _, index := r.mark.Value(); index != 0 {
@@ -119,7 +119,7 @@ func TestDropLeavesTheOtherShards(t *testing.T) {
 		if index, _ := r.log.Tail(); index != 50 {
 			t.Errorf("the log of shard %d ends at %d, want 50", shard, index)
 		}
-		if label, _ := r.snaps.Label(); label != 30 {
+		if label, _ := r.snaps.LastIncluded(); label != 30 {
 			t.Errorf("the snapshot of shard %d is at %d, want 30", shard, label)
 		}
 		if _, index := r.mark.Value(); index != 50 {

@@ -22,26 +22,26 @@ import (
 // Pebble's own compactions.
 const ContentPrefix = 'c'
 
-// eraseSpace is the free space, in bytes, below which the Pebbles are left alone. Pebble
+// minEraseFreeBytes is the free space, in bytes, below which the Pebbles are left alone. Pebble
 // cannot recover from a failure to switch to a new WAL.
-const eraseSpace = 4 << 20
+const minEraseFreeBytes = 4 << 20
 
 // erasure is the state of the erase passes.
 type erasure struct {
 	writes atomic.Uint64 // commits to either Pebble
-	// erased is the value of writes at the start of the last complete pass, if complete is
+	// writesAtLastPass is the value of writes at the start of the last complete pass, if complete is
 	// set. The reclaimer owns both.
-	erased   uint64
-	complete bool
-	// blocked is the total time that the reclaimer has waited for open views.
-	blocked time.Duration
+	writesAtLastPass uint64
+	complete         bool
+	// blockedFor is the total time that the reclaimer has waited for open views.
+	blockedFor time.Duration
 
 	// switching is set while the log's Pebble switches to a new WAL, and closed afterward.
 	switching atomic.Pointer[chan struct{}]
 
 	wals                 *filesystem.WALs
 	logBlobs, stateBlobs blobRewrites
-	overwritten          overwritten
+	overwritten          overwrittenRanges
 }
 
 // erase removes deleted log entries and deleted content from the bulk files, WALs, tables and
@@ -50,11 +50,11 @@ type erasure struct {
 func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	e := &s.erasure
 	writes := e.writes.Load()
-	if e.complete && e.erased == writes {
+	if e.complete && e.writesAtLastPass == writes {
 		return nil
 	}
 	e.complete = false
-	if err := errors.Join(s.collect(ctx, p), s.Err()); err != nil || !s.hasSpace() {
+	if err := errors.Join(s.collectBulkFiles(ctx, p), s.Err()); err != nil || !s.hasSpaceToErase() {
 		return err
 	}
 	shards, _, err := s.shards()
@@ -81,22 +81,22 @@ func (s *Store) erase(ctx context.Context, p movePolicy) error {
 	if err != nil {
 		return fmt.Errorf("cannot erase deleted log entries: %w", err)
 	}
-	e.erased = writes
-	e.complete = stateClean && logClean && s.rows.Files.Empty()
+	e.writesAtLastPass = writes
+	e.complete = stateClean && logClean && s.db.Files.Empty()
 	return nil
 }
 
 // awaitReaders reports whether all views that are open now are closed within readerWait.
 func (s *Store) awaitReaders(ctx context.Context) bool {
 	start := time.Now()
-	defer func() { s.erasure.blocked += time.Since(start) }()
-	return s.rows.Readers.Wait(ctx, readerWait)
+	defer func() { s.erasure.blockedFor += time.Since(start) }()
+	return s.db.Readers.Wait(ctx, readerWait)
 }
 
-// hasSpace reports whether the disk can take the writes of an erase pass.
-func (s *Store) hasSpace() bool {
+// hasSpaceToErase reports whether the disk can take the writes of an erase pass.
+func (s *Store) hasSpaceToErase() bool {
 	usage, err := s.o.FS.GetDiskUsage(s.o.Dir)
-	return !s.Waits() && (err != nil || usage.AvailBytes >= eraseSpace)
+	return !s.IsWaitingForSpace() && (err != nil || usage.AvailBytes >= minEraseFreeBytes)
 }
 
 // flushLog switches the log's Pebble to a new WAL and flushes the earlier ones.
@@ -217,7 +217,7 @@ func isRemnant(t pebble.SSTableInfo) bool {
 
 // contentKeys returns the range of a shard's content in the state's Pebble.
 func contentKeys(shard uint16) pebble.KeyRange {
-	from, to := statedb.Bounds(shard, statedb.Shared, []byte{ContentPrefix}, []byte{ContentPrefix + 1})
+	from, to := statedb.KeyBounds(shard, statedb.KindReplicated, []byte{ContentPrefix}, []byte{ContentPrefix + 1})
 	return pebble.KeyRange{Start: from, End: to}
 }
 

@@ -127,7 +127,7 @@ func reclaimFor(s *Store, d time.Duration, compactLogs func()) {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	never := func() bool { return false }
-	s.Reclaim(ctx, ReclaimOptions{CompactLogs: compactLogs, StepBytes: 1 << 20, Low: never, Slow: never})
+	s.Reclaim(ctx, ReclaimOptions{CompactLogs: compactLogs, StepBytes: 1 << 20, LowOnDisk: never, SlowDisk: never})
 	synctest.Wait()
 }
 
@@ -272,7 +272,7 @@ func TestABusyStoreIsReclaimed(t *testing.T) {
 			turn <- struct{}{}
 			busy.remove(busy.accept(800_000))
 			<-turn
-			if size := s.rows.Files.Size(); size > 8<<20 {
+			if size := s.db.Files.Size(); size > 8<<20 {
 				t.Fatalf("the bulk files take %d bytes, want at most 8 MiB", size)
 			}
 			time.Sleep(499 * time.Millisecond)

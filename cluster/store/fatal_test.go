@@ -27,7 +27,7 @@ func (brokenReader) Get([]byte) ([]byte, io.Closer, error) { return nil, nil, sy
 func TestFailedReadsWaitForFatal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, exited := options(t, vfs.NewMem()), make(chan struct{})
-		o.Fatal = func(error) { <-exited }
+		o.OnFatal = func(error) { <-exited }
 		s := openWith(t, o)
 		defer s.Close()
 		const readers = 3
@@ -38,7 +38,7 @@ func TestFailedReadsWaitForFatal(t *testing.T) {
 					err, _ := recover().(error)
 					panics <- err
 				}()
-				mustGet(s, brokenReader{}, statedb.Name(1, statedb.Shared, []byte("key")))
+				mustGet(s, brokenReader{}, statedb.Key(1, statedb.KindReplicated, []byte("key")))
 			}()
 		}
 		synctest.Wait()
@@ -47,7 +47,7 @@ func TestFailedReadsWaitForFatal(t *testing.T) {
 		}
 		close(exited)
 		for range readers {
-			if err := <-panics; !errors.Is(err, ErrDead) {
+			if err := <-panics; !errors.Is(err, ErrFailed) {
 				t.Errorf("a read panicked with %v, want ErrDead", err)
 			}
 		}
@@ -66,7 +66,7 @@ func TestFailureAtTheEndOfABlobFileDoesNotPanic(t *testing.T) {
 		return nil
 	})
 	o := options(t, errorfs.Wrap(mem, breakBlobSyncs))
-	o.Fatal = func(error) {}
+	o.OnFatal = func(error) {}
 	s := openWith(t, o)
 	entry := &raft.Log{Index: 1, Term: 1, Data: bytes.Repeat([]byte("x"), 2*minSeparatedBytes)}
 	if err := logOf(t, s).StoreLog(entry); err != nil {
@@ -96,7 +96,7 @@ func TestFailureAtTheEndOfABlobFileDoesNotPanic(t *testing.T) {
 // Pebble reports a flush that an excise has canceled as a background error, and then repeats it.
 func TestCanceledFlushIsNotFatal(t *testing.T) {
 	o := options(t, vfs.NewMem())
-	o.Fatal = func(error) {}
+	o.OnFatal = func(error) {}
 	s := openWith(t, o)
 	defer s.Close()
 	report := s.commonOptions("state", new(blobRewrites)).EventListener.BackgroundError

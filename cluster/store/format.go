@@ -15,14 +15,16 @@ type format struct {
 	pebble  pebble.FormatMajorVersion
 }
 
-// formatAt returns the Pebble format allowed at a cluster format version.
-func formatAt(level int) pebble.FormatMajorVersion { return selectFormat(formats, level) }
+// pebbleFormatFor returns the Pebble format allowed at a cluster format version.
+func pebbleFormatFor(formatVersion int) pebble.FormatMajorVersion {
+	return selectFormat(formats, formatVersion)
+}
 
 // selectFormat returns the last format in all that is allowed at level, or else the first.
-func selectFormat(all []format, level int) pebble.FormatMajorVersion {
+func selectFormat(all []format, formatVersion int) pebble.FormatMajorVersion {
 	newest := all[0].pebble
 	for _, f := range all {
-		if f.version <= level {
+		if f.version <= formatVersion {
 			newest = f.pebble
 		}
 	}

@@ -12,15 +12,15 @@ func TestRaiseUpgradesFileFormat(t *testing.T) {
 	s := open(t, vfs.NewMem())
 	defer mustClose(t, s)
 	before := s.log.FormatMajorVersion()
-	if before != formatAt(0) || before > pebble.FormatNewest {
-		t.Errorf("new files have format %d, and the first level allows %d", before, formatAt(0))
+	if before != pebbleFormatFor(0) || before > pebble.FormatNewest {
+		t.Errorf("new files have format %d, and the first level allows %d", before, pebbleFormatFor(0))
 	}
 	if err := s.UpgradeFormat(1000); err != nil {
 		t.Fatal(err)
 	}
 	for name, db := range map[string]*pebble.DB{"log": s.log, "state": s.state} {
-		if got := db.FormatMajorVersion(); got != formatAt(1000) {
-			t.Errorf("%s: format %d after the upgrade, want %d", name, got, formatAt(1000))
+		if got := db.FormatMajorVersion(); got != pebbleFormatFor(1000) {
+			t.Errorf("%s: format %d after the upgrade, want %d", name, got, pebbleFormatFor(1000))
 		}
 	}
 }
@@ -34,7 +34,7 @@ func TestTheFormatWaitsForTheUpgrade(t *testing.T) {
 		}
 	}
 	// Nodes of the first version that pinned the format have this one on disk.
-	if got := formatAt(0); got != 24 {
+	if got := pebbleFormatFor(0); got != 24 {
 		t.Errorf("formatAt(0) = %d, want 24", got)
 	}
 }

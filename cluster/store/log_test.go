@@ -224,7 +224,7 @@ func TestLogEntriesWithin(t *testing.T) {
 	round(600)
 	store(t, l, entries(901, 1000, 2, size)...)
 	round(700)
-	if got := l.Size(); got < 100*size || got > 101*size {
+	if got := l.AppendedBytes(); got < 100*size || got > 101*size {
 		t.Errorf("Size() = %d, want the size of about 100 entries", got)
 	}
 }

@@ -67,12 +67,12 @@ func (o observables) observe(to metric.Observer, u Usage) {
 			to.ObserveInt64(o.written, int64(n), storeAttr, metric.WithAttributes(attribute.String("what", desc)))
 		}
 	}
-	to.ObserveInt64(o.size, u.Large, metric.WithAttributes(attribute.String("store", "large")))
+	to.ObserveInt64(o.size, u.BulkBytes, metric.WithAttributes(attribute.String("store", "large")))
 	to.ObserveInt64(o.cache, u.Cache)
 	if u.Total > 0 {
 		to.ObserveInt64(o.free, int64(u.Free))
 	}
 	to.ObserveInt64(o.reserve, int64(u.Reserve))
 	to.ObserveInt64(o.stalls, u.Stalls)
-	to.ObserveInt64(o.filled, u.Full)
+	to.ObserveInt64(o.filled, u.DiskFullCount)
 }

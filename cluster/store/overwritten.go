@@ -10,9 +10,9 @@ import (
 	"quorumta/cluster/store/statedb"
 )
 
-// overwritten lists the key ranges of the state whose earlier values must be erased. An overwritten value leaves
+// overwrittenRanges lists the key ranges of the state whose earlier values must be erased. An overwritten value leaves
 // no tombstone, so an erase pass cannot find it by itself.
-type overwritten struct {
+type overwrittenRanges struct {
 	mu     sync.Mutex // guards ranges
 	ranges []pebble.KeyRange
 }
@@ -22,7 +22,7 @@ type overwritten struct {
 func (s *Store) EraseOverwritten(shard uint16, prefix []byte) {
 	end := slices.Clone(prefix)
 	end[len(end)-1]++
-	from, to := statedb.Bounds(shard, statedb.Shared, prefix, end)
+	from, to := statedb.KeyBounds(shard, statedb.KindReplicated, prefix, end)
 	o := &s.erasure.overwritten
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -14,24 +14,24 @@ const (
 	// reclaimTick is how often the reclaimer checks whether a pass is due.
 	reclaimTick = 250 * time.Millisecond
 
-	// An erase pass runs every quietInterval, every busyInterval on a busy node, and every
-	// lowInterval while the disk is low. The first one follows the start after lowInterval.
-	quietInterval = 10 * time.Second
-	busyInterval  = 45 * time.Second
-	lowInterval   = 2 * time.Second
-	// erasePause is the ratio of the pause after an erase pass to its duration. It stretches
-	// quietInterval up to busyInterval if passes are expensive.
-	erasePause = 20
+	// An erase pass runs every idleEraseInterval, every busyEraseInterval on a busy node, and every
+	// lowSpaceEraseInterval while the disk is low. The first one follows the start after lowSpaceEraseInterval.
+	idleEraseInterval     = 10 * time.Second
+	busyEraseInterval     = 45 * time.Second
+	lowSpaceEraseInterval = 2 * time.Second
+	// erasePauseFactor is the ratio of the pause after an erase pass to its duration. It stretches
+	// idleEraseInterval up to busyEraseInterval if passes are expensive.
+	erasePauseFactor = 20
 
 	// A node is busy if its logs have grown by busyBytes within busyWindow.
 	busyBytes  = 2 << 20
 	busyWindow = 2 * time.Second
 
 	// moveAge is the age at which live values are moved out of a bulk file. Younger values
-	// belong to mail that is likely to leave soon, so a quiet node moves only quietAllowance
+	// belong to mail that is likely to leave soon, so a quiet node moves only idleMoveBytes
 	// bytes of them per pass, and a busy node none.
-	moveAge        = 40 * time.Second
-	quietAllowance = 64 << 20
+	moveAge       = 40 * time.Second
+	idleMoveBytes = 64 << 20
 )
 
 // ReclaimOptions configures Reclaim. Every field is required.
@@ -41,10 +41,10 @@ type ReclaimOptions struct {
 	// StepBytes is the growth of all logs together after which bulk files are collected,
 	// however busy the node is.
 	StepBytes int64
-	// Low reports whether free space is below the configured minimum.
-	Low func() bool
-	// Slow reports whether writes are stalled. Reclaiming pauses then, unless the disk is low.
-	Slow func() bool
+	// LowOnDisk reports whether free space is below the configured minimum.
+	LowOnDisk func() bool
+	// SlowDisk reports whether writes are stalled. Reclaiming pauses then, unless the disk is low.
+	SlowDisk func() bool
 }
 
 // Reclaim frees the disk space of deleted data until ctx ends (PROTOCOL 9 and 10). It must
@@ -66,8 +66,8 @@ func (s *Store) Reclaim(ctx context.Context, o ReclaimOptions) {
 	}()
 	now := time.Now()
 	r := reclaimer{
-		store: s, o: o, pause: lowInterval,
-		erased: now, collected: growth{at: now}, burst: growth{at: now},
+		store: s, o: o, pause: lowSpaceEraseInterval,
+		erasedAt: now, atLastCollect: logGrowth{at: now}, atWindowStart: logGrowth{at: now},
 	}
 	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(reclaimTick)) {
 		err := r.runDuePass(ctx)
@@ -82,52 +82,52 @@ type reclaimer struct {
 	store *Store
 	o     ReclaimOptions
 
-	erased    time.Time     // end of the last erase pass
-	pause     time.Duration // between that and the next one on a quiet node
-	collected growth        // start of the last collect pass
-	burst     growth        // start of the current busyWindow
-	busyAt    time.Time     // when the node was last found busy
+	erasedAt      time.Time     // end of the last erase pass
+	pause         time.Duration // between that and the next one on a quiet node
+	atLastCollect logGrowth     // start of the last collect pass
+	atWindowStart logGrowth     // start of the current busyWindow
+	busyAt        time.Time     // when the node was last found busy
 }
 
-// growth is the number of bytes that had been appended to the logs at a given time.
-type growth struct {
+// logGrowth is the number of bytes that had been appended to the logs at a given time.
+type logGrowth struct {
 	at    time.Time
 	bytes int64
 }
 
 // runDuePass runs the pass that is due, if any.
 func (r *reclaimer) runDuePass(ctx context.Context) error {
-	now := growth{time.Now(), r.store.appendedBytes()}
-	r.collected.bytes = min(r.collected.bytes, now.bytes) // a dropped log leaves the sum
-	quiet := r.quiet(now)
-	low := r.o.Low()
-	waited := now.at.Sub(r.erased)
+	now := logGrowth{time.Now(), r.store.appendedBytes()}
+	r.atLastCollect.bytes = min(r.atLastCollect.bytes, now.bytes) // a dropped log leaves the sum
+	idle := r.sampleIdle(now)
+	low := r.o.LowOnDisk()
+	waited := now.at.Sub(r.erasedAt)
 	switch {
-	case low && waited >= lowInterval:
-		return r.erase(ctx, movePolicy{allowance: math.MaxInt64, largeLogs: true})
-	case r.o.Slow():
+	case low && waited >= lowSpaceEraseInterval:
+		return r.erase(ctx, movePolicy{allowanceBytes: math.MaxInt64, largeLogs: true})
+	case r.o.SlowDisk():
 		return nil
-	case quiet && waited >= r.pause:
-		return r.erase(ctx, movePolicy{sealedBefore: now.at.Add(-moveAge), allowance: quietAllowance, largeLogs: true})
-	case waited >= busyInterval:
+	case idle && waited >= r.pause:
+		return r.erase(ctx, movePolicy{sealedBefore: now.at.Add(-moveAge), allowanceBytes: idleMoveBytes, largeLogs: true})
+	case waited >= busyEraseInterval:
 		return r.erase(ctx, movePolicy{sealedBefore: now.at.Add(-moveAge)})
-	case now.bytes-r.collected.bytes >= r.o.StepBytes:
-		previous := r.collected.at
-		r.collected = now
+	case now.bytes-r.atLastCollect.bytes >= r.o.StepBytes:
+		previous := r.atLastCollect.at
+		r.atLastCollect = now
 		r.o.CompactLogs()
-		return r.store.collect(ctx, movePolicy{sealedBefore: previous})
+		return r.store.collectBulkFiles(ctx, movePolicy{sealedBefore: previous})
 	}
 	return nil
 }
 
-// quiet records the growth of the logs and reports whether the node is not busy.
-func (r *reclaimer) quiet(now growth) bool {
-	busy := now.bytes-r.burst.bytes >= busyBytes
+// sampleIdle records the growth of the logs and reports whether the node is not busy.
+func (r *reclaimer) sampleIdle(now logGrowth) bool {
+	busy := now.bytes-r.atWindowStart.bytes >= busyBytes
 	if busy {
 		r.busyAt = now.at
 	}
-	if busy || now.at.Sub(r.burst.at) >= busyWindow {
-		r.burst = now
+	if busy || now.at.Sub(r.atWindowStart.at) >= busyWindow {
+		r.atWindowStart = now
 	}
 	return now.at.Sub(r.busyAt) > busyWindow
 }
@@ -135,14 +135,14 @@ func (r *reclaimer) quiet(now growth) bool {
 // erase runs an erase pass and schedules the next one.
 func (r *reclaimer) erase(ctx context.Context, p movePolicy) error {
 	start := time.Now()
-	blocked := r.store.erasure.blocked
+	blocked := r.store.erasure.blockedFor
 	// Spare files go first: on a full disk, every other step needs space for its writes.
-	err := r.store.rows.Files.Seal()
+	err := r.store.db.Files.Seal()
 	r.o.CompactLogs()
 	err = errors.Join(err, r.store.erase(ctx, p))
-	r.erased = time.Now()
-	work := r.erased.Sub(start) - (r.store.erasure.blocked - blocked) // waiting costs nothing
-	r.pause = min(max(quietInterval, erasePause*work), busyInterval)
+	r.erasedAt = time.Now()
+	work := r.erasedAt.Sub(start) - (r.store.erasure.blockedFor - blocked) // waiting costs nothing
+	r.pause = min(max(idleEraseInterval, erasePauseFactor*work), busyEraseInterval)
 	return err
 }
 
@@ -151,7 +151,7 @@ func (s *Store) appendedBytes() (total int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, l := range s.logs {
-		total += l.Size()
+		total += l.AppendedBytes()
 	}
 	return total
 }

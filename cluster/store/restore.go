@@ -12,8 +12,8 @@ import (
 	"quorumta/cluster/store/statedb"
 )
 
-// restoreBatch is the approximate number of bytes committed at once.
-const restoreBatch = 1 << 20
+// restoreBatchBytes is the approximate number of bytes committed at once.
+const restoreBatchBytes = 1 << 20
 
 // Restore durably replaces the state with a snapshot stream. It first syncs a "restoring" flag, and clears it
 // last, together with the new applied index (PROTOCOL 3). A stream of the same lineage that is not ahead of
@@ -42,24 +42,24 @@ func (st *State) restore(in *snapshot.Reader) error {
 		return err
 	}
 	old := *st.head.Load()
-	if !old.Restoring && h.Lineage == old.Lineage && h.Applied <= old.Applied {
+	if !old.Restoring && h.StateID == old.StateID && h.Applied <= old.Applied {
 		if err := in.Verify(); err != nil {
 			return err
 		}
 		return st.store.FlushState()
 	}
-	return st.replace(in, statedb.Head{Cluster: h.Cluster, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain})
+	return st.replace(in, statedb.Head{Cluster: h.Cluster, StateID: h.StateID, Applied: h.Applied, Term: h.Term, Chain: h.Chain})
 }
 
 // replace replaces the state with the rest of the stream and sets its head to now.
-func (st *State) replace(in *snapshot.Reader, now statedb.Head) error {
+func (st *State) replace(in *snapshot.Reader, head statedb.Head) error {
 	if err := st.beginRestore(*st.head.Load()); err != nil {
 		return err
 	}
 	if err := st.writePairs(in); err != nil {
 		return err
 	}
-	return st.endRestore(now)
+	return st.endRestore(head)
 }
 
 // CheckOrigin returns ErrForeign if the stream belongs to another shard or cluster.
@@ -73,12 +73,12 @@ func (st *State) CheckOrigin(h snapshot.Header) error {
 // beginRestore durably empties the state and sets the restoring flag.
 func (st *State) beginRestore(old statedb.Head) error {
 	batch := st.store.state.NewBatch()
-	err := statedb.Restoring(batch, st.shard, true)
+	err := statedb.SetRestoring(batch, st.shard, true)
 	if err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	st.mu.Lock()
-	err = st.commitLocked(batch, statedb.Head{Restoring: true, Era: old.Era + 1, Cluster: old.Cluster, Lineage: old.Lineage})
+	err = st.commitLocked(batch, statedb.Head{Restoring: true, RestoreCount: old.RestoreCount + 1, Cluster: old.Cluster, StateID: old.StateID})
 	st.mu.Unlock()
 	if err != nil {
 		return err
@@ -103,14 +103,14 @@ func (st *State) writePairs(in *snapshot.Reader) error {
 		}
 		return st.store.commit("restore the shard's data", b, pebble.NoSync)
 	}
-	err := in.Body(func(key, value []byte) error {
+	err := in.ReadPairs(func(key, value []byte) error {
 		if batch == nil {
-			batch = st.store.state.NewBatchWithSize(restoreBatch + len(value) + 4096)
+			batch = st.store.state.NewBatchWithSize(restoreBatchBytes + len(value) + 4096)
 		}
-		if err := batch.Set(statedb.Name(st.shard, statedb.Shared, key), value, nil); err != nil {
+		if err := batch.Set(statedb.Key(st.shard, statedb.KindReplicated, key), value, nil); err != nil {
 			return err
 		}
-		if batch.Len() < restoreBatch {
+		if batch.Len() < restoreBatchBytes {
 			return nil
 		}
 		return commit()
@@ -122,14 +122,14 @@ func (st *State) writePairs(in *snapshot.Reader) error {
 }
 
 // endRestore durably clears the restoring flag and writes the new head.
-func (st *State) endRestore(now statedb.Head) error {
+func (st *State) endRestore(head statedb.Head) error {
 	batch := st.store.state.NewBatch()
-	if err := statedb.Restoring(batch, st.shard, false); err != nil {
+	if err := statedb.SetRestoring(batch, st.shard, false); err != nil {
 		return errors.Join(err, batch.Close())
 	}
 	st.mu.Lock()
-	now.Era = st.head.Load().Era
-	err := st.commitLocked(batch, now)
+	head.RestoreCount = st.head.Load().RestoreCount
+	err := st.commitLocked(batch, head)
 	st.mu.Unlock()
 	if err != nil {
 		return err

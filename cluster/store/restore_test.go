@@ -72,7 +72,7 @@ func TestRestore(t *testing.T) {
 			t.Error(d)
 		}
 		i, tm := st.Applied()
-		if i != 100 || tm != 3 || st.Chain() != chainOf(100) || st.Durable() != 100 || st.Restoring() {
+		if i != 100 || tm != 3 || st.RunningDigest() != chainOf(100) || st.Durable() != 100 || st.Restoring() {
 			t.Errorf("applied %d of term %d, durable %d, restoring %v, want 100, 3, 100, false and the stream's chain", i, tm, st.Durable(), st.Restoring())
 		}
 		mustClose(t, s)

@@ -30,14 +30,14 @@ func (s *Store) Snapshots(shard uint16, state *State) (*snapshot.Store, error) {
 // openSnapshots opens a shard's snapshot store without checking it against the state.
 func (s *Store) openSnapshots(shard uint16, state *State) (*snapshot.Store, error) {
 	n, err := snapshot.OpenStore(snapshot.Options{
-		Shard:  shard,
-		State:  state,
-		Live:   state.liveStream,
-		Verify: state.verifyStream,
-		FS:     s.o.FS,
-		Path:   s.snapshotDir(shard),
-		Log:    s.o.Log,
-		Fail:   s.fail,
+		Shard:          shard,
+		State:          state,
+		OpenLiveStream: state.liveStream,
+		Verify:         state.verifyStream,
+		FS:             s.o.FS,
+		Path:           s.snapshotDir(shard),
+		Log:            s.o.Log,
+		Fail:           s.fail,
 	})
 	if errors.Is(err, snapshot.ErrMetadataDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
@@ -54,16 +54,16 @@ func (s *Store) snapshotDir(shard uint16) string {
 }
 
 // liveStream returns a snapshot stream of the current state.
-func (st *State) liveStream() (now snapshot.Stream, err error) {
+func (st *State) liveStream() (live snapshot.Stream, err error) {
 	view := st.View()
-	now.Size, err = view.Size()
+	live.Size, err = view.Size()
 	if err != nil {
 		view.Close()
-		return now, err
+		return live, err
 	}
-	now.StreamPosition = snapshotHeader(view.header())
-	now.ReadCloser = snapshot.NewLiveReader(view)
-	return now, nil
+	live.StreamPosition = snapshotHeader(view.header())
+	live.ReadCloser = snapshot.NewLiveReader(view)
+	return live, nil
 }
 
 // verifyStream reads a whole stream and checks that it is intact and belongs to this shard.
@@ -81,13 +81,13 @@ func (st *State) verifyStream(r io.Reader) (snapshot.StreamPosition, error) {
 
 // snapshotHeader converts a stream header for package snapshot.
 func snapshotHeader(h snapshot.Header) snapshot.StreamPosition {
-	return snapshot.StreamPosition{Applied: h.Applied, Lineage: h.Lineage}
+	return snapshot.StreamPosition{Applied: h.Applied, StateID: h.StateID}
 }
 
 // checkNoSnapshotNeeded returns an error if a shard without a snapshot should have one: a log is compacted
 // only behind a snapshot, and a restored state always comes with one.
 func (s *Store) checkNoSnapshotNeeded(shard uint16, state *State) error {
-	if state.Lineage() != [16]byte{} {
+	if state.StateID() != [16]byte{} {
 		return ErrPartlyRestored
 	}
 	l, err := s.Log(shard)

@@ -80,7 +80,7 @@ func TestMarkerStreamsLiveState(t *testing.T) {
 	if err := create(t, n, 11).Close(); err == nil {
 		t.Error("a marker beyond the durable index was created")
 	}
-	if i, _ := n.Label(); i != 0 || files(t, s) != "" {
+	if i, _ := n.LastIncluded(); i != 0 || files(t, s) != "" {
 		t.Errorf("label is %d and files are %q, want none", i, files(t, s))
 	}
 	if err := errors.Join(st.RaiseApplied(12, 3), s.FlushState(), create(t, n, 11).Close(), create(t, n, 12).Close()); err != nil {
@@ -91,10 +91,10 @@ func TestMarkerStreamsLiveState(t *testing.T) {
 	s = open(t, fs)
 	defer mustClose(t, s)
 	st, n = stateOf(t, s), snapshotsOf(t, s)
-	if i, tm := n.Label(); i != 12 || tm != 3 || files(t, s) != "label" {
+	if i, tm := n.LastIncluded(); i != 12 || tm != 3 || files(t, s) != "label" {
 		t.Errorf("label is %d of term %d and files are %q, want 12, 3 and only a label", i, tm, files(t, s))
 	}
-	if _, _, _, ok := n.Received(); ok {
+	if _, _, _, ok := n.PendingRestore(); ok {
 		t.Error("Received() reports a marker")
 	}
 	list, err := n.List()
@@ -153,11 +153,11 @@ func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 	mustClose(t, s)
 	s = open(t, fs)
 	st, n := stateOf(t, s), snapshotsOf(t, s)
-	got, index, term, ok := n.Received()
+	got, index, term, ok := n.PendingRestore()
 	if got != id || index != 100 || term != 3 || !ok {
 		t.Fatalf("Received() = %q, %d, %d, %v, want the snapshot at 100 of term 3", got, index, term, ok)
 	}
-	if err := n.Restored(id); err == nil {
+	if err := n.MarkRestored(id); err == nil {
 		t.Error("Restored succeeded before the snapshot was restored")
 	}
 	if _, data := readAll(t, n, id); !bytes.Equal(data, b) {
@@ -170,7 +170,7 @@ func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 	if err := errors.Join(st.Restore(r), r.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, _, ok := n.Received(); ok {
+	if _, _, _, ok := n.PendingRestore(); ok {
 		t.Error("Received() still reports a restored snapshot")
 	}
 	mustClose(t, s) // before Restored
@@ -180,7 +180,7 @@ func TestReceivedSnapshotBecomesMarker(t *testing.T) {
 	if files(t, s) != "label" {
 		t.Errorf("files are %q, want only a label", files(t, s))
 	}
-	if i, _ := n.Label(); i != 100 {
+	if i, _ := n.LastIncluded(); i != 100 {
 		t.Errorf("label is %d, want 100", i)
 	}
 	if d := cmp.Diff(want, viewed(st)); d != "" {
@@ -270,7 +270,7 @@ func TestSnapshotsRefuseAnotherLineage(t *testing.T) {
 	if err := st.Restore(bytes.NewReader(b)); err != nil {
 		t.Fatal(err)
 	}
-	if i, _ := st.Applied(); i != 8 || st.Lineage() != [16]byte{1} {
+	if i, _ := st.Applied(); i != 8 || st.StateID() != [16]byte{1} {
 		t.Errorf("applied index is %d, want 8 with the new lineage", i)
 	}
 	mustClose(t, s)
@@ -289,10 +289,10 @@ func renamed(t testing.TB, b []byte, applied uint64) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.Lineage, h.Applied = [16]byte{1}, applied
+	h.StateID, h.Applied = [16]byte{1}, applied
 	var out bytes.Buffer
 	w := snapshot.NewWriter(&out, h)
-	if err := in.Body(w.Pair); err != nil {
+	if err := in.ReadPairs(w.WritePair); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.Close(); err != nil {
@@ -328,7 +328,7 @@ func TestLabelIsReadWhileTheNextIsWritten(t *testing.T) {
 	sink, closed, read := create(t, n, 12), make(chan error), make(chan uint64, 1)
 	go func() { closed <- sink.Close() }()
 	<-disk.came
-	go func() { index, _ := n.Label(); read <- index }()
+	go func() { index, _ := n.LastIncluded(); read <- index }()
 	select {
 	case index := <-read:
 		if index != 0 {
@@ -341,7 +341,7 @@ func TestLabelIsReadWhileTheNextIsWritten(t *testing.T) {
 	if err := <-closed; err != nil {
 		t.Fatal(err)
 	}
-	if index, _ := n.Label(); index != 12 {
+	if index, _ := n.LastIncluded(); index != 12 {
 		t.Errorf("Label() = %d after Close, want 12", index)
 	}
 }

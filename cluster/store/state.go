@@ -49,8 +49,8 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 			return nil, fmt.Errorf("cannot open the data of shard %d: %w", shard, err)
 		}
 	}
-	if has := st.head.Load().Cluster; has != cluster {
-		return nil, fmt.Errorf("cannot open the data of shard %d: %w: the data directory belongs to cluster %q, not %q", shard, ErrForeign, has, cluster)
+	if storedCluster := st.head.Load().Cluster; storedCluster != cluster {
+		return nil, fmt.Errorf("cannot open the data of shard %d: %w: the data directory belongs to cluster %q, not %q", shard, ErrForeign, storedCluster, cluster)
 	}
 	s.states[shard] = st
 	return st, nil
@@ -58,7 +58,7 @@ func (s *Store) State(shard uint16, cluster string) (*State, error) {
 
 // loadHead reads the state's head from disk, or creates one for a new state.
 func (st *State) loadHead(cluster string) error {
-	h, err := st.store.rows.Head(st.store.state, st.shard)
+	h, err := st.store.db.Head(st.store.state, st.shard)
 	if isCorruption(err) {
 		return st.store.failRead("state", st.shard, err)
 	}
@@ -80,18 +80,18 @@ func (st *State) Applied() (index, term uint64) {
 	return h.Applied, h.Term
 }
 
-// Chain returns the running digest after the last applied entry.
-func (st *State) Chain() [32]byte { return st.head.Load().Chain }
+// RunningDigest returns the running digest after the last applied entry.
+func (st *State) RunningDigest() [32]byte { return st.head.Load().Chain }
 
-// Lineage returns the ID that distinguishes this state from other restores of a backup. It is zero for a state
+// StateID returns the ID that distinguishes this state from other restores of a backup. It is zero for a state
 // that started empty.
-func (st *State) Lineage() [16]byte { return st.head.Load().Lineage }
+func (st *State) StateID() [16]byte { return st.head.Load().StateID }
 
 // Restoring reports whether a Restore has started and not finished.
 func (st *State) Restoring() bool { return st.head.Load().Restoring }
 
-// Oldest returns the age in nanoseconds of the oldest commit in progress, or 0 if there is none (PROTOCOL 30).
-func (st *State) Oldest() int64 { return int64(st.writes.Oldest()) }
+// OldestCommitNanos returns the age in nanoseconds of the oldest commit in progress, or 0 if there is none (PROTOCOL 30).
+func (st *State) OldestCommitNanos() int64 { return int64(st.writes.Oldest()) }
 
 // OldestRead returns the age of the oldest file read in progress for any shard, or 0 if there is none.
 func (st *State) OldestRead() time.Duration { return st.store.reads.Oldest() }
@@ -105,7 +105,7 @@ func (st *State) Durable() uint64 {
 
 // DiskBytes estimates the size of the state's flushed rows, without values in bulk files.
 func (st *State) DiskBytes() (int64, error) {
-	from, to := statedb.Span(st.shard)
+	from, to := statedb.ShardKeyRange(st.shard)
 	n, err := st.store.state.EstimateDiskUsage(from, to)
 	return int64(n), err
 }
@@ -128,14 +128,14 @@ func (st *State) RaiseApplied(index, term uint64) error {
 // Get returns the current value of one key. Use a View to read several keys consistently. The value may be
 // retained but not modified.
 func (st *State) Get(key []byte) ([]byte, bool) {
-	defer st.store.rows.Readers.Leave(st.store.rows.Readers.Enter())
+	defer st.store.db.Readers.Leave(st.store.db.Readers.Enter())
 	st.mu.Lock()
 	row, changed := st.changes.Get(key)
 	st.mu.Unlock()
 	if changed {
 		return st.resolveRow(row)
 	}
-	return mustGet(st.store, st.store.state, statedb.Name(st.shard, statedb.Shared, key))
+	return mustGet(st.store, st.store.state, statedb.Key(st.shard, statedb.KindReplicated, key))
 }
 
 // resolveRow returns the value of a buffered row, reading it from a bulk file if necessary, or false for a
@@ -144,7 +144,7 @@ func (st *State) resolveRow(row []byte) ([]byte, bool) {
 	if row == nil {
 		return nil, false
 	}
-	v, err := st.store.rows.Value(row)
+	v, err := st.store.db.Value(row)
 	if err != nil {
 		panic(st.store.awaitFatal(st.store.failRead("state", st.shard, fmt.Errorf("error reading the shard's data: %w", err))))
 	}
@@ -162,7 +162,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *statedb.Head, error) {
 	// If the store is dead or the shard was dropped, the in-memory head may not match the snapshot.
 	var err error
 	if st.store.Err() != nil || st.dropped.Load() {
-		h, err = st.store.rows.Head(snap, st.shard)
+		h, err = st.store.db.Head(snap, st.shard)
 	}
 	return snap, h, err
 }
@@ -170,7 +170,7 @@ func (st *State) snapshot() (*pebble.Snapshot, *statedb.Head, error) {
 // mustGet returns the value of a key, which the caller may retain. On a read error it fails the store and
 // panics.
 func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
-	v, ok, err := s.rows.Get(r, key)
+	v, ok, err := s.db.Get(r, key)
 	if err != nil {
 		panic(s.awaitFatal(s.failRead("state", statedb.ShardOf(key), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
@@ -180,7 +180,7 @@ func mustGet(s *Store, r pebble.Reader, key []byte) ([]byte, bool) {
 // mustScan calls f for the keys in [from, to), without their prefix, until f returns false. It panics as
 // mustGet does.
 func mustScan(s *Store, r pebble.Reader, from, to []byte, f func(key, value []byte) bool) {
-	if err := s.rows.Scan(r, from, to, f); err != nil {
+	if err := s.db.Scan(r, from, to, f); err != nil {
 		panic(s.awaitFatal(s.failRead("state", statedb.ShardOf(from), fmt.Errorf("error reading the shard's data: %w", err))))
 	}
 }

@@ -101,7 +101,7 @@ func TestUpdateReadsItsOwnWrites(t *testing.T) {
 		}()
 		u.Commit(2, 1, chainOf(2))
 	}()
-	if i, _ := st.Applied(); i != 3 || st.Chain() != chainOf(3) {
+	if i, _ := st.Applied(); i != 3 || st.RunningDigest() != chainOf(3) {
 		t.Errorf("applied index is %d, want 3 with its chain", i)
 	}
 }
@@ -159,7 +159,7 @@ func TestRaiseApplied(t *testing.T) {
 	if i, tm := st.Applied(); i != 7 || tm != 2 || st.Durable() != 7 {
 		t.Errorf("applied %d of term %d, durable %d, want 7, 2, 7", i, tm, st.Durable())
 	}
-	if st.Chain() != chainOf(5) || sum(st) != before {
+	if st.RunningDigest() != chainOf(5) || sum(st) != before {
 		t.Error("RaiseApplied changed the digests")
 	}
 	mustClose(t, s)

@@ -18,9 +18,9 @@ import (
 )
 
 var (
-	// ErrDead means that an earlier write, sync or read has failed. The process must exit; its data is checked
+	// ErrFailed means that an earlier write, sync or read has failed. The process must exit; its data is checked
 	// again at the next start.
-	ErrDead = errors.New("the node's storage has failed; restart the node")
+	ErrFailed = errors.New("the node's storage has failed; restart the node")
 	// ErrForeign means that the data belongs to another cluster or shard. The node needs its own data
 	// directory.
 	ErrForeign = errors.New("wrong cluster or shard")
@@ -34,7 +34,7 @@ const (
 	heldDivisor   = 2
 )
 
-// Options configures a Store. Every field is required, except Ballast and those with a documented default.
+// Options configures a Store. Every field is required, except BallastBytes and those with a documented default.
 type Options struct {
 	// Dir is the data directory. Open creates its subdirectories.
 	Dir string
@@ -42,22 +42,22 @@ type Options struct {
 	// MemoryBytes limits the memtables and caches of both databases and the logs' cache of recent entries.
 	// Buffered state changes may hold up to half as much again.
 	MemoryBytes int64
-	// Ballast is the number of bytes reserved for when the disk is full, so that delivery outcomes can still
+	// BallastBytes is the number of bytes reserved for when the disk is full, so that delivery outcomes can still
 	// be recorded. 0 disables it.
-	Ballast int64
-	Log     *slog.Logger
-	// Apart reports whether large values may be stored in bulk files, which older binaries cannot read. If it
+	BallastBytes int64
+	Log          *slog.Logger
+	// UseBulkFiles reports whether large values may be stored in bulk files, which older binaries cannot read. If it
 	// is nil, they may.
-	Apart func() bool
-	// Level returns the cluster's format version, which limits the file formats written. If it is nil, the
+	UseBulkFiles func() bool
+	// FormatVersion returns the cluster's format version, which limits the file formats written. If it is nil, the
 	// newest is used.
-	Level func() int
-	// Synced, if not nil, is called with the duration of each log sync, on the syncing goroutine.
-	Synced func(time.Duration)
-	// Fatal is called once, when a write, sync or read of the store's data fails. Store locks are held during
+	FormatVersion func() int
+	// OnSynced, if not nil, is called with the duration of each log sync, on the syncing goroutine.
+	OnSynced func(time.Duration)
+	// OnFatal is called once, when a write, sync or read of the store's data fails. Store locks are held during
 	// the call, so it must not call the store. It should end the process. If it returns, as in tests, the
 	// store refuses all further writes, and Close still works.
-	Fatal func(error)
+	OnFatal func(error)
 }
 
 // Store holds the logs and states of all shards on one node. Its methods are safe for concurrent use, but
@@ -71,9 +71,9 @@ type Store struct {
 	fileWatermarks *raftlog.MarkFile // high-water marks of the MANIFEST and WAL files
 
 	// These fields record that the store has failed.
-	cause   atomic.Pointer[error] // why the store is dead; nil until then
-	dead    chan struct{}         // closed when cause is set
-	handled chan struct{}         // closed when Options.Fatal has returned
+	failure      atomic.Pointer[error] // why the store is dead; nil until then
+	dead         chan struct{}         // closed when cause is set
+	fatalHandled chan struct{}         // closed when Options.OnFatal has returned
 	// wedge closes wedged. It is called if closing a database would block forever, because a panicking commit
 	// holds Pebble's lock or a flush or compaction cannot end.
 	wedged chan struct{}
@@ -85,7 +85,7 @@ type Store struct {
 	syncing sync.WaitGroup
 
 	ballast *filesystem.Ballast
-	rows    *statedb.Rows // the state's rows and the bulk files
+	db      *statedb.DB // the state's rows and the bulk files
 	erasure erasure
 
 	// These fields hold the logs and states that have been opened.
@@ -107,19 +107,19 @@ func (s *Store) openShard(shard uint16) (*raftlog.Log, *State) {
 
 // Open opens or creates the store. The error names the damaged file if Pebble identifies one.
 func Open(o Options) (*Store, error) {
-	if o.Apart == nil {
-		o.Apart = func() bool { return true }
+	if o.UseBulkFiles == nil {
+		o.UseBulkFiles = func() bool { return true }
 	}
-	if o.Synced == nil {
-		o.Synced = func(time.Duration) {}
+	if o.OnSynced == nil {
+		o.OnSynced = func(time.Duration) {}
 	}
-	if o.Level == nil {
-		o.Level = func() int { return math.MaxInt }
+	if o.FormatVersion == nil {
+		o.FormatVersion = func() int { return math.MaxInt }
 	}
 	wedged := make(chan struct{})
 	s := &Store{
 		o:    o,
-		dead: make(chan struct{}), handled: make(chan struct{}),
+		dead: make(chan struct{}), fatalHandled: make(chan struct{}),
 		wedged: wedged, wedge: sync.OnceFunc(func() { close(wedged) }),
 		states: map[uint16]*State{}, logs: map[uint16]*raftlog.Log{},
 	}
@@ -132,14 +132,14 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	var err error
-	s.ballast, err = filesystem.OpenBallast(filesystem.BallastOptions{FS: o.FS, Path: s.path("ballast"), Bytes: o.Ballast, Log: o.Log})
+	s.ballast, err = filesystem.OpenBallast(filesystem.BallastOptions{FS: o.FS, Path: s.path("ballast"), Bytes: o.BallastBytes, Log: o.Log})
 	if err != nil {
 		return nil, err
 	}
 	s.o.FS = filesystem.TimeReads(s.ballast.FS(), s.reads.Start)
 	s.cache = pebble.NewCache(max(o.MemoryBytes-s.recentBytes(), minCache))
 	defer s.cache.Unref() // the databases hold their own references
-	if err := s.openPebbles(); err != nil {
+	if err := s.openDatabases(); err != nil {
 		return nil, errors.Join(err, s.closePebbles())
 	}
 	path := s.path("marks", "marks")
@@ -150,7 +150,7 @@ func Open(o Options) (*Store, error) {
 	if err := s.syncDir(s.path("marks")); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	s.ballast.Wait()
+	s.ballast.EnableWaiting()
 	return s, nil
 }
 
@@ -162,7 +162,7 @@ func (s *Store) recentBytes() int64 { return s.o.MemoryBytes / recentDivisor }
 func (s *Store) FS() vfs.FS { return s.o.FS }
 
 // StopWaitingForSpace makes writes fail instead of waiting for free space, so that the process can exit.
-func (s *Store) StopWaitingForSpace() { s.ballast.Hurry() }
+func (s *Store) StopWaitingForSpace() { s.ballast.StopWaiting() }
 
 // Close writes the marks, flushes the state and closes both databases. All views and snapshot streams must be
 // closed first.
@@ -209,7 +209,7 @@ func (s *Store) FlushState() error {
 	s.mu.Lock()
 	for st, h := range before {
 		// The flush does not cover a state whose restore has started since.
-		if st.head.Load().Era == h.Era {
+		if st.head.Load().RestoreCount == h.RestoreCount {
 			st.durable = max(st.durable, h.Applied)
 		}
 	}
@@ -217,30 +217,30 @@ func (s *Store) FlushState() error {
 	return nil
 }
 
-// Err returns nil until the store fails, and then an error that wraps ErrDead and the cause.
+// Err returns nil until the store fails, and then an error that wraps ErrFailed and the cause.
 func (s *Store) Err() error {
-	if cause := s.cause.Load(); cause != nil {
-		return fmt.Errorf("%w (%w)", ErrDead, *cause)
+	if cause := s.failure.Load(); cause != nil {
+		return fmt.Errorf("%w (%w)", ErrFailed, *cause)
 	}
 	return nil
 }
 
-// fail marks the store dead, calls Options.Fatal, and returns Err. Only the first call has an effect. The
+// fail marks the store dead, calls Options.OnFatal, and returns Err. Only the first call has an effect. The
 // store is marked first, so that any goroutine woken by the failure finds it dead.
 func (s *Store) fail(err error) error {
-	if s.cause.CompareAndSwap(nil, &err) {
+	if s.failure.CompareAndSwap(nil, &err) {
 		close(s.dead)
-		defer close(s.handled)
+		defer close(s.fatalHandled)
 		s.o.Log.Error("storage failed; the node must stop", "err", err)
-		s.o.Fatal(err)
+		s.o.OnFatal(err)
 	}
 	return s.Err()
 }
 
-// awaitFatal waits until Options.Fatal has returned, and returns err, which must come from fail. Code that is
+// awaitFatal waits until Options.OnFatal has returned, and returns err, which must come from fail. Code that is
 // about to panic calls it, so that it does not crash a process that another goroutine is already shutting down.
 func (s *Store) awaitFatal(err error) error {
-	<-s.handled
+	<-s.fatalHandled
 	return err
 }
 
@@ -303,13 +303,13 @@ func (s *Store) Log(shard uint16) (*raftlog.Log, error) {
 		return nil, err
 	}
 	l, err := raftlog.Open(shard, raftlog.Options{
-		DB:     s.log,
-		Commit: s.commitLog,
-		Soon:   s.commitLogAsync,
-		Fail:   func(err error) error { return s.failRead("log", shard, err) },
-		Recent: func() int64 { return s.recentBytes() / max(s.logCount.Load(), 1) },
-		Bulk:   s.rows.Files,
-		Apart:  s.o.Apart,
+		DB:              s.log,
+		Commit:          s.commitLog,
+		CommitAsync:     s.commitLogAsync,
+		Fail:            func(err error) error { return s.failRead("log", shard, err) },
+		CacheLimitBytes: func() int64 { return s.recentBytes() / max(s.logCount.Load(), 1) },
+		Bulk:            s.db.Files,
+		UseBulkFiles:    s.o.UseBulkFiles,
 
 		MinBulkBytes: s.minBulkBytes(),
 	})
@@ -328,27 +328,27 @@ func (s *Store) Mark(shard uint16) (*raftlog.HighWaterMark, error) {
 	if err != nil {
 		return nil, err
 	}
-	expected, err := l.Guarded()
+	expected, err := l.HasMark()
 	if err != nil {
 		return nil, err
 	}
-	m, err := s.logWatermarks.Shard(shard, expected)
+	m, err := s.logWatermarks.OpenMark(shard, expected)
 	if errors.Is(err, raftlog.ErrMarkDamaged) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	has := l.Ballots()
-	want := m.Ballots()
-	if has < want {
-		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, want, has, s.path("log"), ErrVoteLost)
+	storedWrites := l.StableWrites()
+	markedWrites := m.StableWrites()
+	if storedWrites < markedWrites {
+		return nil, fmt.Errorf("shard %d: expected %d saved votes and Raft terms, but found only %d in %s: %w", shard, markedWrites, storedWrites, s.path("log"), ErrVoteLost)
 	}
-	l.CountBallots(m.CountBallots)
+	l.OnStableWrite(m.RecordStableWrites)
 	if expected {
 		return m, nil
 	}
-	return m, l.Guard()
+	return m, l.RecordHasMark()
 }
 
 // path joins names to the data directory.

@@ -23,7 +23,7 @@ func options(t testing.TB, fs vfs.FS) Options {
 		FS:          fs,
 		MemoryBytes: 8 << 20,
 		Log:         slog.New(slog.DiscardHandler),
-		Fatal:       func(err error) { t.Errorf("fatal: %v", err) },
+		OnFatal:     func(err error) { t.Errorf("fatal: %v", err) },
 	}
 }
 
@@ -107,7 +107,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	if err := s.FlushState(); err != nil {
 		t.Fatal(err)
 	}
-	if u := s.Usage(); u.State.Flushed == 0 || u.State.WAL != 0 || u.Large < 30<<20 || u.Log.WAL == 0 || u.Log.Disk == 0 {
+	if u := s.Usage(); u.State.Flushed == 0 || u.State.WAL != 0 || u.BulkBytes < 30<<20 || u.Log.WAL == 0 || u.Log.Disk == 0 {
 		t.Errorf("Usage() = %+v, want a flushed state without WAL, a log with WAL, and 30 MiB of bulk files", u)
 	}
 }
@@ -123,18 +123,18 @@ func TestFullDiskUsesBallast(t *testing.T) {
 		}
 		return nil
 	})))
-	o.Ballast = 1 << 20
+	o.BallastBytes = 1 << 20
 	s := openWith(t, o)
 	defer mustClose(t, s)
 	l := logOf(t, s)
 	store(t, l, newEntry(1, 1, 1000))
-	if u := s.Usage(); u.Full != 0 || u.Reserve < 100<<20 {
+	if u := s.Usage(); u.DiskFullCount != 0 || u.Reserve < 100<<20 {
 		t.Errorf("Usage() = %+v, want no full disk and a reserve of at least 100 MiB", u)
 	}
 	full.Store(true)
 	store(t, l, entries(2, 20, 1, 100_000)...)
-	if u := s.Usage(); u.Full == 0 || s.Err() != nil {
-		t.Errorf("Full = %d and Err() = %v, want at least 1 and nil", u.Full, s.Err())
+	if u := s.Usage(); u.DiskFullCount == 0 || s.Err() != nil {
+		t.Errorf("Full = %d and Err() = %v, want at least 1 and nil", u.DiskFullCount, s.Err())
 	}
 }
 
@@ -154,7 +154,7 @@ func TestOpenDoesNotWaitForAFlushThatFails(t *testing.T) {
 					}
 					return nil
 				})))
-				o.Fatal = func(error) {}
+				o.OnFatal = func(error) {}
 				if _, err := Open(o); !errors.Is(err, cause) {
 					t.Fatalf("Open = %v, want %v", err, cause)
 				}

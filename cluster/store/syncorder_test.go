@@ -27,7 +27,7 @@ func TestInlineEntryWaitsForEarlierBulkData(t *testing.T) {
 		var reported atomic.Int32
 		for i, size := range []int{100_000, 100} {
 			index := uint64(i + 1)
-			if err := l.StoreSoon(entries(index, index, 1, size), func() { reported.Add(1) }); err != nil {
+			if err := l.StoreAsync(entries(index, index, 1, size), func() { reported.Add(1) }); err != nil {
 				t.Error(err)
 			}
 		}
@@ -44,7 +44,7 @@ func TestInlineEntryWaitsForEarlierBulkData(t *testing.T) {
 		if err := <-stored; err != nil {
 			t.Error(err)
 		}
-		if err := l.Await(2); err != nil || reported.Load() != 2 {
+		if err := l.AwaitSynced(2); err != nil || reported.Load() != 2 {
 			t.Errorf("after the sync: Await() = %v with %d appends reported, want nil and 2", err, reported.Load())
 		}
 	})

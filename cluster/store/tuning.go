@@ -25,7 +25,7 @@ const (
 	maxMemtables      = 3
 	minMemtable       = 256 << 10
 	maxMemtable       = 64 << 20
-	logMemtable       = 8 << 20 // maximum size of the log's memtable
+	logMemtableBytes  = 8 << 20 // maximum size of the log's memtable
 	minSeparatedBytes = 1024    // values of this size or more go to blob files
 
 	// l0Threshold is the number of overlapping flushes, which Pebble counts twice, that triggers a compaction.
@@ -37,19 +37,19 @@ const (
 	// compaction. Every flush of a busy state exceeds Pebble's default of 0.1, because mail comes and goes
 	// within it, and those compactions took a tenth of the node's time. Draining a backlog exceeds this value.
 	tombstoneDensity = 0.5
-	// stateTable is the target size in bytes of the state's L0 tables; it doubles with each level. A flush is
+	// stateTableBytes is the target size in bytes of the state's L0 tables; it doubles with each level. A flush is
 	// split where a table would overlap ten times its size in the level below. New mail occupies a few narrow
 	// key ranges, one per kind of row, and a table that spans two of them makes each compaction rewrite the
 	// queued mail in between. With Pebble's default of 2 MB and a million queued messages, that took a quarter
 	// of a node's time.
-	stateTable = 512 << 10
-	// logTable is the target size in bytes of the log's L0 tables, including their blob values, so that each
+	stateTableBytes = 512 << 10
+	// logTableBytes is the target size in bytes of the log's L0 tables, including their blob values, so that each
 	// flush makes one table. A table needs one file for keys and one for values, and creating a file on ext4
 	// takes a millisecond right after many deletions. With Pebble's default of 2 MB, these were a fifth of all
 	// files created for large messages.
-	logTable = maxMemtable
-	// maxManifest is the size at which a MANIFEST is rotated. Every erase pass adds to it.
-	maxManifest = 4 << 20
+	logTableBytes = maxMemtable
+	// maxManifestBytes is the size at which a MANIFEST is rotated. Every erase pass adds to it.
+	maxManifestBytes = 4 << 20
 	// maxCompactions limits the concurrent compactions of a database, each of which has its own buffers.
 	maxCompactions = 8
 )
@@ -69,15 +69,15 @@ func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options 
 		s.failBackground(name, err)
 	}
 	o := &pebble.Options{
-		FS:                          filesystem.ReportBlobs(s.o.FS, failed),
+		FS:                          filesystem.ReportBlobErrors(s.o.FS, failed),
 		Cache:                       s.cache,
-		FormatMajorVersion:          formatAt(s.o.Level()),
+		FormatMajorVersion:          pebbleFormatFor(s.o.FormatVersion()),
 		MemTableSize:                jitteredSize(min(max(s.o.MemoryBytes/memtableDivisor, minMemtable), maxMemtable)),
 		MemTableStopWritesThreshold: maxMemtables,
 		L0CompactionThreshold:       l0Threshold,
 		L0StopWritesThreshold:       64,
 		FlushDelayDeleteRange:       10 * time.Second,
-		MaxManifestFileSize:         maxManifest,
+		MaxManifestFileSize:         maxManifestBytes,
 		MaxOpenFiles:                filesystem.MaxCachedFiles(),
 		CompactionConcurrencyRange:  func() (int, int) { return 1, min(runtime.GOMAXPROCS(0), maxCompactions) },
 		Logger:                      pebbleLog{store: s, name: name},
@@ -93,7 +93,7 @@ func (s *Store) commonOptions(name string, blobs *blobRewrites) *pebble.Options 
 				}
 				failed(err)
 			},
-			BlobFileRewriteEnd: blobs.count,
+			BlobFileRewriteEnd: blobs.recordRewrite,
 			// The reader also gets an error and handles it.
 			DataCorruption: func(i pebble.DataCorruptionInfo) {
 				s.o.Log.Error("a file is damaged", "store", name, "path", i.Path)
@@ -125,11 +125,11 @@ func jitteredSize(limit int64) uint64 { return uint64(limit - rand.Int64N(limit*
 func (s *Store) logOptions() *pebble.Options {
 	o := s.commonOptions("log", &s.erasure.logBlobs)
 	// The log's files are rarely read again.
-	o.FS = filesystem.WriteAhead(filesystem.TimeSyncs(filesystem.EvictBlobs(o.FS), s.o.Synced))
+	o.FS = filesystem.ZeroFillWALs(filesystem.TimeSyncs(filesystem.EvictBlobs(o.FS), s.o.OnSynced))
 	// Entries reach a table with any memtable size, since the log is compacted much later. Small memtables are
 	// reused sooner, and faulting in fresh memory costs a writer milliseconds.
-	o.MemTableSize = min(o.MemTableSize, jitteredSize(logMemtable))
-	o.TargetFileSizes[0] = logTable
+	o.MemTableSize = min(o.MemTableSize, jitteredSize(logMemtableBytes))
+	o.TargetFileSizes[0] = logTableBytes
 	return o
 }
 
@@ -139,7 +139,7 @@ func (s *Store) stateOptions() *pebble.Options {
 	o := s.commonOptions("state", &s.erasure.stateBlobs)
 	o.DisableWAL = true
 	o.Experimental.SpanPolicyFunc = splitAtContent
-	o.TargetFileSizes[0] = stateTable
+	o.TargetFileSizes[0] = stateTableBytes
 	for i := range o.Levels {
 		o.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}

@@ -21,29 +21,31 @@ type Update struct {
 	// batch replaces both after the first Scan or DeleteRange. It is nil before that.
 	batch *pebble.Batch
 	refs  statedb.References // bulk file references in batch
-	data  *statedb.Data      // data of the entry being applied; nil if unknown
+	data  *statedb.EntryData // data of the entry being applied; nil if unknown
 	epoch uint64             // see statedb.Readers
 	ended bool
 }
 
 // Update starts a batch of changes.
 func (st *State) Update() *Update {
-	u := &Update{state: st, epoch: st.store.rows.Readers.Enter()}
+	u := &Update{state: st, epoch: st.store.db.Readers.Enter()}
 	if spare := st.spare.Swap(nil); spare != nil {
 		u.writes = *spare
 	}
 	return u
 }
 
-// From declares that subsequent values may be slices of data, the entry stored at the bulk file location at
+// SetEntryData declares that subsequent values may be slices of data, the entry stored at the bulk file location at
 // (zero if none). Large slices are then stored by reference instead of being written again. data must not be
 // modified.
-func (u *Update) From(data []byte, at statedb.Ref) { u.data = &statedb.Data{Bytes: data, At: at} }
+func (u *Update) SetEntryData(data []byte, ref statedb.Ref) {
+	u.data = &statedb.EntryData{Bytes: data, Ref: ref}
+}
 
 // Get returns the value of a key. The value may be retained but not modified.
 func (u *Update) Get(key []byte) ([]byte, bool) {
 	if u.batch != nil {
-		return mustGet(u.state.store, u.batch, statedb.Name(u.state.shard, statedb.Shared, key))
+		return mustGet(u.state.store, u.batch, statedb.Key(u.state.shard, statedb.KindReplicated, key))
 	}
 	u.writes.MoveTo(&u.changes)
 	if row, changed := u.changes.Get(key); changed {
@@ -55,7 +57,7 @@ func (u *Update) Get(key []byte) ([]byte, bool) {
 // Scan calls f for the keys in [lo, hi) in ascending order. A nil hi means the end of the shard. f sees the
 // batch as it was when Scan was called, and may modify it.
 func (u *Update) Scan(lo, hi []byte, f func(key, value []byte) bool) {
-	from, to := statedb.Bounds(u.state.shard, statedb.Shared, lo, hi)
+	from, to := statedb.KeyBounds(u.state.shard, statedb.KindReplicated, lo, hi)
 	mustScan(u.state.store, u.indexedBatch(), from, to, f)
 }
 
@@ -66,13 +68,13 @@ func (u *Update) Set(key, value []byte) { u.set(key, value, false) }
 func (u *Update) Insert(key, value []byte) { u.set(key, value, true) }
 
 // set implements Set and, if fresh is true, Insert.
-func (u *Update) set(key, value []byte, fresh bool) {
+func (u *Update) set(key, value []byte, isNew bool) {
 	if u.batch == nil {
-		u.writes.Set(key, value, fresh, u.data)
+		u.writes.Set(key, value, isNew, u.data)
 		return
 	}
-	value = u.refs.Row(u.state.store.rows, key, value, u.data)
-	u.must(u.batch.Set(statedb.Name(u.state.shard, statedb.Shared, key), value, nil))
+	value = u.refs.Row(u.state.store.db, key, value, u.data)
+	u.must(u.batch.Set(statedb.Key(u.state.shard, statedb.KindReplicated, key), value, nil))
 }
 
 // Delete deletes a key.
@@ -81,12 +83,12 @@ func (u *Update) Delete(key []byte) {
 		u.writes.Delete(key)
 		return
 	}
-	u.must(u.batch.Delete(statedb.Name(u.state.shard, statedb.Shared, key), nil))
+	u.must(u.batch.Delete(statedb.Key(u.state.shard, statedb.KindReplicated, key), nil))
 }
 
 // DeleteRange deletes the keys in [lo, hi). A nil hi means the end of the shard.
 func (u *Update) DeleteRange(lo, hi []byte) {
-	from, to := statedb.Bounds(u.state.shard, statedb.Shared, lo, hi)
+	from, to := statedb.KeyBounds(u.state.shard, statedb.KindReplicated, lo, hi)
 	if bytes.Compare(from, to) < 0 {
 		u.must(u.indexedBatch().DeleteRange(from, to, nil))
 	}
@@ -99,7 +101,7 @@ func (u *Update) indexedBatch() *pebble.Batch {
 		_ = u.state.writeChanges() // if the store is dead, the update has no effect anyway
 		u.batch = u.state.store.state.NewIndexedBatch()
 		u.writes.MoveTo(&u.changes)
-		u.must(u.changes.Write(u.state.store.rows, u.batch, u.state.shard, &u.refs))
+		u.must(u.changes.Write(u.state.store.db, u.batch, u.state.shard, &u.refs))
 	}
 	return u.batch
 }
@@ -146,8 +148,8 @@ func (u *Update) Commit(index, term uint64, chain [32]byte) {
 		u.writes.MoveTo(&st.changes)
 		st.spare.Store(new(u.writes))
 	}
-	st.changes.Release(st.store.rows.Files)
-	st.changes.Shed(st.store.rows, st.store.o.MemoryBytes/heldDivisor/max(st.store.logCount.Load(), 1))
+	st.changes.EvictUnused(st.store.db.Files)
+	st.changes.FreeEntryData(st.store.db, st.store.o.MemoryBytes/heldDivisor/max(st.store.logCount.Load(), 1))
 	if st.changes.Full() {
 		_ = st.writeChangesLocked()
 	}
@@ -166,7 +168,7 @@ func (u *Update) Discard() {
 func (u *Update) end() {
 	if !u.ended {
 		u.ended = true
-		u.state.store.rows.Readers.Leave(u.epoch)
+		u.state.store.db.Readers.Leave(u.epoch)
 	}
 }
 
@@ -200,7 +202,7 @@ func (st *State) writeChangesLocked() error {
 	h := *st.head.Load()
 	batch := st.store.state.NewBatchWithSize(st.changes.Size())
 	var refs statedb.References
-	err := st.changes.Write(st.store.rows, batch, st.shard, &refs)
+	err := st.changes.Write(st.store.db, batch, st.shard, &refs)
 	if err == nil {
 		err = refs.Write(batch, st.shard, h.Applied)
 	}

@@ -5,14 +5,14 @@ import "github.com/cockroachdb/pebble/v2"
 // Usage is the store's resource usage. All values but Stalls and Full are in bytes.
 type Usage struct {
 	Log, State PebbleUsage
-	// Large is the size of the bulk files.
-	Large int64
+	// BulkBytes is the size of the bulk files.
+	BulkBytes int64
 	// Cache is the size of the cached blocks, excluding memtables.
 	Cache int64
 	// Stalls counts how often writes had to wait for flushes or compactions.
 	Stalls int64
-	// Full counts the writes that found the disk full, which removes the ballast.
-	Full int64
+	// DiskFullCount counts the writes that found the disk full, which removes the ballast.
+	DiskFullCount int64
 	// Free and Total describe the data directory's file system. Both are 0 if unknown.
 	Free, Total uint64
 	// Reserve is the free space needed to keep recording outcomes and deletions while no mail is accepted. The
@@ -41,8 +41,8 @@ const (
 // Full reports whether a write has found the disk full and space has not been freed since.
 func (s *Store) Full() bool { return s.ballast.IsMissing() }
 
-// Waits reports whether a write is blocked on a full disk.
-func (s *Store) Waits() bool { return s.ballast.Waits() }
+// IsWaitingForSpace reports whether a write is blocked on a full disk.
+func (s *Store) IsWaitingForSpace() bool { return s.ballast.IsWaiting() }
 
 // Usage returns the store's resource usage. It is meant for metric scrapes, and is too slow to call per
 // message.
@@ -50,12 +50,12 @@ func (s *Store) Usage() Usage {
 	log := s.log.Metrics()
 	state := s.state.Metrics()
 	u := Usage{
-		Log:    pebbleUsage(log),
-		State:  pebbleUsage(state),
-		Large:  s.rows.Files.Size(),
-		Cache:  log.BlockCache.Size,
-		Stalls: s.stalls.Load(),
-		Full:   s.ballast.Full(),
+		Log:           pebbleUsage(log),
+		State:         pebbleUsage(state),
+		BulkBytes:     s.db.Files.Size(),
+		Cache:         log.BlockCache.Size,
+		Stalls:        s.stalls.Load(),
+		DiskFullCount: s.ballast.DiskFullCount(),
 	}
 	u.State.WAL = 0 // Pebble derives this value, but there is no WAL
 	if disk, err := s.o.FS.GetDiskUsage(s.o.Dir); err == nil {
@@ -75,10 +75,10 @@ func pebbleUsage(m *pebble.Metrics) PebbleUsage {
 		WAL:       m.WAL.BytesWritten,
 		Debt:      m.Compact.EstimatedDebt,
 	}
-	for _, level := range m.Levels {
-		u.Flushed += level.TableBytesFlushed + level.BlobBytesFlushed
+	for _, formatVersion := range m.Levels {
+		u.Flushed += formatVersion.TableBytesFlushed + formatVersion.BlobBytesFlushed
 		// Pebble v2.1.7 counts the blobs of a flush as compacted too.
-		u.Compacted += level.TableBytesCompacted + level.BlobBytesCompacted - min(level.BlobBytesFlushed, level.BlobBytesCompacted)
+		u.Compacted += formatVersion.TableBytesCompacted + formatVersion.BlobBytesCompacted - min(formatVersion.BlobBytesFlushed, formatVersion.BlobBytesCompacted)
 	}
 	return u
 }

@@ -26,7 +26,7 @@ type View struct {
 // its applied index is 0.
 func (st *State) View() *View {
 	st.views.Add(1)
-	epoch := st.store.rows.Readers.Enter()
+	epoch := st.store.db.Readers.Enter()
 	snap, h, err := st.snapshot()
 	v := &View{store: st.store, state: st, shard: st.shard, snap: snap, epoch: epoch}
 	switch {
@@ -47,7 +47,7 @@ func (v *View) Get(key []byte) ([]byte, bool) {
 	if v.snap == nil {
 		return nil, false
 	}
-	return mustGet(v.store, v.snap, statedb.Name(v.shard, statedb.Shared, key))
+	return mustGet(v.store, v.snap, statedb.Key(v.shard, statedb.KindReplicated, key))
 }
 
 // Scan calls f for the keys in [lo, hi) in ascending order, until it returns false. A nil hi means the end of
@@ -56,7 +56,7 @@ func (v *View) Scan(lo, hi []byte, f func(key, value []byte) bool) {
 	if v.snap == nil {
 		return
 	}
-	from, to := statedb.Bounds(v.shard, statedb.Shared, lo, hi)
+	from, to := statedb.KeyBounds(v.shard, statedb.KindReplicated, lo, hi)
 	mustScan(v.store, v.snap, from, to, f)
 }
 
@@ -66,7 +66,7 @@ func (v *View) Applied() (index, term uint64) { return v.head.Applied, v.head.Te
 // header returns the header of the view's snapshot stream.
 func (v *View) header() snapshot.Header {
 	h := v.head
-	return snapshot.Header{Cluster: h.Cluster, Shard: v.shard, Lineage: h.Lineage, Applied: h.Applied, Term: h.Term, Chain: h.Chain}
+	return snapshot.Header{Cluster: h.Cluster, Shard: v.shard, StateID: h.StateID, Applied: h.Applied, Term: h.Term, Chain: h.Chain}
 }
 
 // WriteTo writes the view as a snapshot stream (package stream). Size returns its exact length in advance.
@@ -75,10 +75,10 @@ func (v *View) WriteTo(w io.Writer) (int64, error) {
 		return 0, fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
 	}
 	out := snapshot.NewWriter(w, v.header())
-	err := v.eachPair(nil, out.Pair)
-	n, closing := out.Close()
+	err := v.eachPair(nil, out.WritePair)
+	n, closeErr := out.Close()
 	if err == nil {
-		err = closing
+		err = closeErr
 	}
 	if err != nil {
 		return n, fmt.Errorf("cannot write a snapshot of shard %d: %w", v.shard, err)
@@ -93,7 +93,7 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 		return fmt.Errorf("shard %d is unavailable while its data is being restored from a snapshot", v.shard)
 	}
 	out := snapshot.NewFrameWriter(w)
-	if err := v.eachPair(from, out.Pair); err != nil {
+	if err := v.eachPair(from, out.WritePair); err != nil {
 		return err
 	}
 	return out.Flush()
@@ -104,8 +104,8 @@ func (v *View) WriteFrames(w io.Writer, from []byte) error {
 func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 	return v.walk(from, func(it *pebble.Iterator) error {
 		value, err := it.ValueAndErr()
-		if ref, large := v.store.rows.Ref(value); err == nil && large {
-			value, err = v.store.rows.Files.Stored(ref)
+		if ref, large := v.store.db.Ref(value); err == nil && large {
+			value, err = v.store.db.Files.ReadFromDisk(ref)
 		}
 		if err != nil {
 			return v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", err))
@@ -118,7 +118,7 @@ func (v *View) eachPair(from []byte, f func(key, value []byte) error) error {
 func (v *View) Size() (int64, error) {
 	size := snapshot.NewSizer(v.header())
 	err := v.walk(nil, func(it *pebble.Iterator) error {
-		n, err := v.store.rows.Length(it)
+		n, err := v.store.db.Length(it)
 		size.Add(len(it.Key())-statedb.PrefixLen, n)
 		return err
 	})
@@ -130,13 +130,13 @@ func (v *View) walk(lo []byte, f func(*pebble.Iterator) error) (err error) {
 	if v.snap == nil {
 		return nil
 	}
-	from, to := statedb.Bounds(v.shard, statedb.Shared, lo, nil)
-	failed := statedb.Walk(v.snap, from, to, func(it *pebble.Iterator) bool {
+	from, to := statedb.KeyBounds(v.shard, statedb.KindReplicated, lo, nil)
+	visitErr := statedb.Walk(v.snap, from, to, func(it *pebble.Iterator) bool {
 		err = f(it)
 		return err == nil
 	})
-	if failed != nil {
-		err = errors.Join(err, v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", failed)))
+	if visitErr != nil {
+		err = errors.Join(err, v.store.failRead("state", v.shard, fmt.Errorf("error reading the shard's data: %w", visitErr)))
 	}
 	return err
 }
@@ -161,6 +161,6 @@ func (v *View) Close() {
 		_ = v.store.fail(fmt.Errorf("cannot close a read snapshot of the database: %w", err))
 	}
 	v.snap = nil
-	v.store.rows.Readers.Leave(v.epoch)
+	v.store.db.Readers.Leave(v.epoch)
 	v.state.views.Add(-1)
 }

@@ -19,9 +19,9 @@ const (
 	maxIdle = 3
 )
 
-// link is a connection that carries appends in one direction and their responses, in the same order, in the
+// appendConn is a connection that carries appends in one direction and their responses, in the same order, in the
 // other.
-type link struct {
+type appendConn struct {
 	net.Conn
 	out     *bufio.Writer // only on the leader's side; responses are short
 	head    []byte        // buffer reused for outgoing frames
@@ -30,7 +30,7 @@ type link struct {
 
 // exchange sends an append and waits for the response. remoteErr is the error that the peer returned. After err,
 // the connection is unusable.
-func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (remoteErr, err error) {
+func (l *appendConn) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (remoteErr, err error) {
 	size := 0
 	for _, e := range args.Entries {
 		size += len(e.Data)
@@ -47,7 +47,7 @@ func (l *link) exchange(args *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 }
 
 // send writes an append without waiting for the response.
-func (l *link) send(args *raft.AppendEntriesRequest) error {
+func (l *appendConn) send(args *raft.AppendEntriesRequest) error {
 	l.classifyTraffic(isHeartbeat(args))
 	if frame := l.encoder.encode(args); frame != nil {
 		_, err := l.Write(frame)
@@ -62,20 +62,20 @@ func (l *link) send(args *raft.AppendEntriesRequest) error {
 }
 
 // reply writes the response to an append.
-func (l *link) reply(a raft.RPCResponse) error {
-	l.head = encodeResponse(l.head, a)
+func (l *appendConn) reply(response raft.RPCResponse) error {
+	l.head = encodeResponse(l.head, response)
 	_, err := l.Write(l.head)
 	return err
 }
 
-// linkPool holds idle append connections.
-type linkPool struct {
+// connPool holds idle append connections.
+type connPool struct {
 	mu   sync.Mutex // guards idle
-	idle map[raft.ServerAddress][]*link
+	idle map[raft.ServerAddress][]*appendConn
 }
 
 // get removes and returns an idle connection to the peer, or returns nil.
-func (l *linkPool) get(peer raft.ServerAddress) *link {
+func (l *connPool) get(peer raft.ServerAddress) *appendConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	idle := l.idle[peer]
@@ -88,26 +88,26 @@ func (l *linkPool) get(peer raft.ServerAddress) *link {
 }
 
 // put returns a connection to the pool, or closes it if the pool is full.
-func (l *linkPool) put(peer raft.ServerAddress, one *link) {
+func (l *connPool) put(peer raft.ServerAddress, conn *appendConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.idle[peer]) == maxIdle {
-		_ = one.Close()
+		_ = conn.Close()
 		return
 	}
 	if l.idle == nil {
-		l.idle = map[raft.ServerAddress][]*link{}
+		l.idle = map[raft.ServerAddress][]*appendConn{}
 	}
-	l.idle[peer] = append(l.idle[peer], one)
+	l.idle[peer] = append(l.idle[peer], conn)
 }
 
 // close closes all idle connections.
-func (l *linkPool) close() {
+func (l *connPool) close() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, idle := range l.idle {
-		for _, one := range idle {
-			_ = one.Close()
+		for _, conn := range idle {
+			_ = conn.Close()
 		}
 	}
 	l.idle = nil
@@ -122,12 +122,12 @@ func (t *Transport) CloseStreams() {
 
 // exchange sends an append over a pooled connection and waits for the response. While older versions may be
 // members, it uses Raft's own transport instead.
-func (t *Transport) exchange(by *linkPool, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (t *Transport) exchange(pool *connPool, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	if !t.o.Framed() {
 		return t.NetworkTransport.AppendEntries(id, target, args, resp)
 	}
 	return retryIfStale(func() error {
-		l, err := t.connect(by, target, Timeout)
+		l, err := t.connect(pool, target, ExchangeTimeout)
 		if err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (t *Transport) exchange(by *linkPool, id raft.ServerID, target raft.ServerA
 			_ = l.Close()
 			return err
 		}
-		by.put(target, l)
+		pool.put(target, l)
 		return remoteErr
 	})
 }

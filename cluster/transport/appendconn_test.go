@@ -106,7 +106,7 @@ func TestBrokenAppendsAreNotDelivered(t *testing.T) {
 			"malformed":       wrong,
 			"too long":        {0xff, 0, 0, 0},
 		} {
-			conn, err := from.o.Stream.DialAppends("n2/i", Timeout)
+			conn, err := from.o.Stream.DialAppends("n2/i", ExchangeTimeout)
 			if err != nil {
 				t.Fatal(err)
 			}

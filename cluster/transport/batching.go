@@ -20,7 +20,7 @@ const (
 // Raft sends it nothing meanwhile, and then sends all new entries with one sync (PROTOCOL 57).
 func (t *Transport) pauseIfNotNeeded(id raft.ServerID, args *raft.AppendEntriesRequest, size int) {
 	n := len(args.Entries)
-	if n == 0 || n >= batchEntries || size >= batchBytes || t.o.Committed() < args.Entries[n-1].Index {
+	if n == 0 || n >= batchEntries || size >= batchBytes || t.o.CommitIndex() < args.Entries[n-1].Index {
 		return
 	}
 	if t.remoteZoneOf(string(id)) != "" { // new mail may wait for another zone even after the commit

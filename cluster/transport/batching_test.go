@@ -31,7 +31,7 @@ func TestUnneededFollowerGetsBatchedEntries(t *testing.T) {
 		"refused":       {entries: 2, committed: 12, refused: true},
 	} {
 		withPair(t, func(from, to *Transport) {
-			from.o.Committed = func() uint64 { return x.committed }
+			from.o.CommitIndex = func() uint64 { return x.committed }
 			args := probe(5)
 			args.PrevLogEntry = 10
 			for i := range x.entries {

@@ -20,7 +20,7 @@ func TestCampaignIsForOneTerm(t *testing.T) {
 			rpc.Respond(&raft.AppendEntriesResponse{Term: 5}, nil)
 			received <- rpc
 		}
-		if err := to.Campaign(context.Background(), 4); !errors.Is(err, ErrLate) {
+		if err := to.Campaign(context.Background(), 4); !errors.Is(err, ErrTransferExpired) {
 			t.Errorf("Campaign(4) in term 5 = %v, want ErrLate", err)
 		}
 		go take()
@@ -45,7 +45,7 @@ func TestCampaignIsForOneTerm(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-received
-		if err := to.Campaign(context.Background(), 5); !errors.Is(err, ErrLate) {
+		if err := to.Campaign(context.Background(), 5); !errors.Is(err, ErrTransferExpired) {
 			t.Errorf("Campaign(5) after contact from term 6 = %v, want ErrLate", err)
 		}
 	})
@@ -60,7 +60,7 @@ func TestTimeoutNowGrantsTransferFlag(t *testing.T) {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if got := to.campaigns.granted.Load(); got != 6 {
+		if got := to.campaigns.grantedTerm.Load(); got != 6 {
 			t.Errorf("granted term = %d, want 6", got)
 		}
 	})

@@ -8,15 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// holdTick is how often a delayed append checks whether it is still needed.
-const holdTick = 250 * time.Millisecond
+// delayPollInterval is how often a delayed append checks whether it is still needed.
+const delayPollInterval = 250 * time.Millisecond
 
 // contacts delays the failure of appends and snapshots to an unresponsive peer. Raft doubles its backoff after
 // each failure, up to ten seconds, and heartbeats do not reset it, so a follower that came back would sustain
 // the leader but receive no entries. A repeated failure is therefore returned only once the peer has
 // acknowledged a heartbeat.
 type contacts struct {
-	newest atomic.Uint64 // the newest term in which this node was leader or candidate
+	newestTerm atomic.Uint64 // the newest term in which this node was leader or candidate
 
 	mu           sync.Mutex                      // guards unresponsive
 	unresponsive map[raft.ServerID]chan struct{} // peers whose last append failed; closed when they respond
@@ -25,8 +25,8 @@ type contacts struct {
 // recordTerm records that this node is acting as leader or candidate in term.
 func (c *contacts) recordTerm(term uint64) {
 	for {
-		old := c.newest.Load()
-		if term <= old || c.newest.CompareAndSwap(old, term) {
+		old := c.newestTerm.Load()
+		if term <= old || c.newestTerm.CompareAndSwap(old, term) {
 			return
 		}
 	}
@@ -44,11 +44,11 @@ func (c *contacts) recordReply(peer raft.ServerID) {
 
 // recordFailure records a failed append. again is true if the previous one failed too. responded is closed when
 // the peer responds.
-func (c *contacts) recordFailure(peer raft.ServerID) (responded <-chan struct{}, again bool) {
+func (c *contacts) recordFailure(peer raft.ServerID) (responded <-chan struct{}, repeated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	waitCh, again := c.unresponsive[peer]
-	if again {
+	waitCh, repeated := c.unresponsive[peer]
+	if repeated {
 		return waitCh, true
 	}
 	if c.unresponsive == nil {
@@ -61,13 +61,13 @@ func (c *contacts) recordFailure(peer raft.ServerID) (responded <-chan struct{},
 // delayFailure records a failed append. After a repeated failure it blocks until the peer responds, needed
 // returns false, this node acts in a later term, or done is closed.
 func (c *contacts) delayFailure(peer raft.ServerID, term uint64, needed func() bool, done <-chan struct{}) {
-	responded, again := c.recordFailure(peer)
-	if !again {
+	responded, repeated := c.recordFailure(peer)
+	if !repeated {
 		return
 	}
-	tick := time.NewTicker(holdTick)
+	tick := time.NewTicker(delayPollInterval)
 	defer tick.Stop()
-	for c.newest.Load() <= term && needed() {
+	for c.newestTerm.Load() <= term && needed() {
 		select {
 		case <-responded:
 			return

@@ -41,7 +41,7 @@ func TestRepeatedAppendFailureIsDelayed(t *testing.T) {
 				c.end(&all, &removed, done)
 				start := time.Now()
 				<-held
-				if latency := time.Since(start); latency > holdTick {
+				if latency := time.Since(start); latency > delayPollInterval {
 					t.Errorf("delayFailure() blocked for another %v, want at most holdTick", latency)
 				}
 			})

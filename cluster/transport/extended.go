@@ -32,11 +32,11 @@ const extendedBit = 1 << 31
 
 // The flags in the form byte of an extended frame. They can be combined, and their values must never change.
 const (
-	formCompressed = 1 << iota // compressed with package pack
-	formOmitted                // the data of some entries must be fetched from a neighbor
-	formRelay                  // neighbors will request the data of these entries
-	formRequest                // a request for entry data, not an append
-	knownForms
+	flagCompressed = 1 << iota // compressed with package pack
+	flagOmitted                // the data of some entries must be fetched from a neighbor
+	flagRelay                  // neighbors will request the data of these entries
+	flagRequest                // a request for entry data, not an append
+	knownFlags
 )
 
 // Zones provides a transport with the peers' zones.
@@ -44,109 +44,109 @@ type Zones interface {
 	// Zone returns the peer's zone. It returns "" if that is this node's zone or unknown, or if not all
 	// members support extended frames.
 	Zone(peer string) string
-	// Packer returns the node's compressor.
-	Packer() *compress.Compressor
+	// Compressor returns the node's compressor.
+	Compressor() *compress.Compressor
 }
 
 // omittedEntry is an entry whose data must be fetched from another replica.
 type omittedEntry struct {
-	at     uint64 // its position in the append
-	sum    uint64
-	length uint64
-	entry  *raft.Log
+	position uint64 // its position in the append
+	checksum uint64
+	length   uint64
+	entry    *raft.Log
 }
 
 // openExtendedFrame returns the form byte of an extended frame and its body, decompressed if necessary.
-func (t *Transport) openExtendedFrame(frame []byte) (form byte, f fieldReader, err error) {
-	if len(frame) == 0 || frame[0] >= knownForms {
+func (t *Transport) openExtendedFrame(frame []byte) (flags byte, f fieldReader, err error) {
+	if len(frame) == 0 || frame[0] >= knownFlags {
 		return 0, f, fmt.Errorf("%w: unknown encoding", errMalformed)
 	}
-	form = frame[0]
+	flags = frame[0]
 	frame = frame[1:]
-	if form&formCompressed == 0 {
-		return form, fieldReader{rest: frame}, nil
+	if flags&flagCompressed == 0 {
+		return flags, fieldReader{rest: frame}, nil
 	}
 	if len(frame) < 4 || binary.BigEndian.Uint32(frame) > frameLimit || t.o.Zones == nil {
 		return 0, f, fmt.Errorf("%w: the decompressed size exceeds the limit", errMalformed)
 	}
-	whole, err := t.o.Zones.Packer().Decompress(frame[4:], int(binary.BigEndian.Uint32(frame)))
+	whole, err := t.o.Zones.Compressor().Decompress(frame[4:], int(binary.BigEndian.Uint32(frame)))
 	if err != nil {
 		return 0, f, fmt.Errorf("%w: %w", errMalformed, err)
 	}
-	return form, fieldReader{rest: whole}, nil
+	return flags, fieldReader{rest: whole}, nil
 }
 
 // readAppend reads the next append from a connection, and fetches any omitted data. It serves the requests for
 // entry data that arrive meanwhile.
-func (t *Transport) readAppend(l *link) (*raft.AppendEntriesRequest, error) {
+func (t *Transport) readAppend(l *appendConn) (*raft.AppendEntriesRequest, error) {
 	for {
-		frame, formed, err := readAnyFrame(l)
+		frame, extended, err := readAnyFrame(l)
 		if err != nil {
 			return nil, err
 		}
-		if !formed {
+		if !extended {
 			r, err := decodeRequest(frame)
 			if err == nil {
 				l.classifyTraffic(isHeartbeat(r))
 			}
 			return r, err
 		}
-		form, f, err := t.openExtendedFrame(frame)
+		flags, f, err := t.openExtendedFrame(frame)
 		if err != nil {
 			return nil, err
 		}
-		if form == formRequest {
+		if flags == flagRequest {
 			if err := t.serveEntries(l, f); err != nil {
 				return nil, err
 			}
 			continue
 		}
-		return t.decodeExtendedAppend(form, f)
+		return t.decodeExtendedAppend(flags, f)
 	}
 }
 
 // decodeExtendedAppend decodes the append in an extended frame, fetches its omitted data, and caches it for
 // neighbors if this replica is the carrier.
-func (t *Transport) decodeExtendedAppend(form byte, f fieldReader) (*raft.AppendEntriesRequest, error) {
+func (t *Transport) decodeExtendedAppend(flags byte, f fieldReader) (*raft.AppendEntriesRequest, error) {
 	var neighbor raft.ServerAddress
-	var absent []omittedEntry
-	if form&formOmitted != 0 {
+	var omitted []omittedEntry
+	if flags&flagOmitted != 0 {
 		neighbor = raft.ServerAddress(f.readString())
-		absent = make([]omittedEntry, min(f.readUvarint(), maxEntries))
-		for i := range absent {
-			absent[i].at = f.readUvarint()
-			absent[i].sum = f.readUvarint()
+		omitted = make([]omittedEntry, min(f.readUvarint(), maxEntries))
+		for i := range omitted {
+			omitted[i].position = f.readUvarint()
+			omitted[i].checksum = f.readUvarint()
 		}
 	}
-	r, err := f.readRequest(absent)
+	r, err := f.readRequest(omitted)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.fetchOmitted(r, neighbor, absent); err != nil {
+	if err := t.fetchOmitted(r, neighbor, omitted); err != nil {
 		return nil, fmt.Errorf("cannot fetch Raft log entry data: %w", err)
 	}
-	if form&formRelay != 0 {
-		t.cache.add(r.Entries, t.o.Holds)
+	if flags&flagRelay != 0 {
+		t.cache.add(r.Entries, t.o.HasEntry)
 	}
 	return r, nil
 }
 
 // fetchOmitted fetches the omitted data from the neighbor or, failing that, from the leader.
-func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbor raft.ServerAddress, absent []omittedEntry) error {
-	if len(absent) == 0 {
+func (t *Transport) fetchOmitted(r *raft.AppendEntriesRequest, neighbor raft.ServerAddress, omitted []omittedEntry) error {
+	if len(omitted) == 0 {
 		return nil
 	}
 	size := uint64(0)
-	for _, m := range absent {
+	for _, m := range omitted {
 		size += m.length
 		if m.length > frameLimit || size > frameLimit {
 			return fmt.Errorf("%w: the entries exceed the size limit", errMalformed)
 		}
 	}
-	err := t.fetchEntries(neighbor, absent, neighborTimeout+time.Duration(size)*time.Second/minNeighborRate)
+	err := t.fetchEntries(neighbor, omitted, neighborTimeout+time.Duration(size)*time.Second/minNeighborRate)
 	if err == nil {
 		return nil
 	}
 	t.o.Log.Info("failed to fetch entry data from a node in this zone; requesting it from the leader", "neighbour", neighbor, "err", err)
-	return t.fetchEntries(t.DecodePeer(r.Addr), absent, leaderFetchTimeout)
+	return t.fetchEntries(t.DecodePeer(r.Addr), omitted, leaderFetchTimeout)
 }

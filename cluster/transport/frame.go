@@ -38,34 +38,34 @@ var errMalformed = errors.New("malformed Raft message from another node")
 
 // readFrame reads a plain frame and returns its body. It rejects an extended frame.
 func readFrame(r io.Reader) ([]byte, error) {
-	frame, formed, err := readAnyFrame(r)
-	if formed {
+	frame, extended, err := readAnyFrame(r)
+	if extended {
 		return nil, fmt.Errorf("%w: it uses an unexpected encoding", errMalformed)
 	}
 	return frame, err
 }
 
 // readAnyFrame reads a plain or extended frame. formed reports whether it is extended.
-func readAnyFrame(r io.Reader) (frame []byte, formed bool, err error) {
+func readAnyFrame(r io.Reader) (frame []byte, extended bool, err error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {
 		return nil, false, err
 	}
 	n := binary.BigEndian.Uint32(length[:])
-	formed = n&extendedBit != 0
+	extended = n&extendedBit != 0
 	n &^= extendedBit
 	if n > frameLimit {
 		return nil, false, fmt.Errorf("%w: its size (%d bytes) exceeds the limit", errMalformed, n)
 	}
 	frame = make([]byte, n)
 	_, err = io.ReadFull(r, frame)
-	return frame, formed, err
+	return frame, extended, err
 }
 
 // finishFrame writes the length into the first 4 bytes of frame. data is the number of bytes that will be sent
 // after it as part of the same frame.
-func finishFrame(frame []byte, data int) []byte {
-	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4+data))
+func finishFrame(frame []byte, dataLen int) []byte {
+	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4+dataLen))
 	return frame
 }
 
@@ -102,7 +102,7 @@ func decodeRequest(frame []byte) (*raft.AppendEntriesRequest, error) {
 
 // readRequest decodes an append from which the data of the entries in absent has been omitted. It fills in
 // their entry and length fields.
-func (f *fieldReader) readRequest(absent []omittedEntry) (*raft.AppendEntriesRequest, error) {
+func (f *fieldReader) readRequest(omitted []omittedEntry) (*raft.AppendEntriesRequest, error) {
 	r := &raft.AppendEntriesRequest{
 		RPCHeader: f.readHeader(), Term: f.readUvarint(),
 		PrevLogEntry: f.readUvarint(), PrevLogTerm: f.readUvarint(), LeaderCommitIndex: f.readUvarint(),
@@ -126,29 +126,29 @@ func (f *fieldReader) readRequest(absent []omittedEntry) (*raft.AppendEntriesReq
 		r.Entries = append(r.Entries, e)
 	}
 	for i := range entries {
-		if len(absent) > 0 && absent[0].at == uint64(i) {
-			absent[0].entry = &entries[i]
-			absent[0].length = lengths[i]
-			absent = absent[1:]
+		if len(omitted) > 0 && omitted[0].position == uint64(i) {
+			omitted[0].entry = &entries[i]
+			omitted[0].length = lengths[i]
+			omitted = omitted[1:]
 			continue
 		}
 		entries[i].Data = f.readBytes(lengths[i])
 	}
-	if len(absent) > 0 {
-		f.short = true
+	if len(omitted) > 0 {
+		f.truncated = true
 	}
 	return r, f.finish()
 }
 
 // encodeResponse encodes Raft's response to an append as a frame, reusing b.
-func encodeResponse(b []byte, a raft.RPCResponse) []byte {
-	r, ok := a.Response.(*raft.AppendEntriesResponse)
+func encodeResponse(b []byte, response raft.RPCResponse) []byte {
+	r, ok := response.Response.(*raft.AppendEntriesResponse)
 	if !ok { // the response has only an error
 		r = &raft.AppendEntriesResponse{}
 	}
 	text := ""
-	if a.Error != nil {
-		text = a.Error.Error()
+	if response.Error != nil {
+		text = response.Error.Error()
 	}
 	b = appendHeader(append(b[:0], 0, 0, 0, 0), r.RPCHeader)
 	b = appendUvarints(b, r.Term, r.LastLog, boolToUint(r.Success), boolToUint(r.NoRetryBackoff))
@@ -196,8 +196,8 @@ func boolToUint(v bool) uint64 {
 
 // fieldReader reads the fields of a frame. Missing fields read as zero, and make finish fail.
 type fieldReader struct {
-	rest  []byte
-	short bool
+	rest      []byte
+	truncated bool
 }
 
 // readHeader reads an RPC header.
@@ -209,7 +209,7 @@ func (f *fieldReader) readUvarint() uint64 {
 	v, n := binary.Uvarint(f.rest)
 	if n <= 0 {
 		f.rest = nil
-		f.short = true
+		f.truncated = true
 		return 0
 	}
 	f.rest = f.rest[n:]
@@ -226,7 +226,7 @@ func (f *fieldReader) readBytes(n uint64) []byte {
 		return nil
 	case n > uint64(len(f.rest)):
 		f.rest = nil
-		f.short = true
+		f.truncated = true
 		return nil
 	}
 	b := f.rest[:n:n]
@@ -236,7 +236,7 @@ func (f *fieldReader) readBytes(n uint64) []byte {
 
 // finish returns an error if a field was missing or unread bytes remain.
 func (f *fieldReader) finish() error {
-	if f.short || len(f.rest) > 0 {
+	if f.truncated || len(f.rest) > 0 {
 		return fmt.Errorf("%w: its contents do not match its declared length", errMalformed)
 	}
 	return nil

@@ -28,7 +28,7 @@ var errNoResponse = errors.New("the other node did not respond to any heartbeat"
 // behind entries. A lost TCP segment blocks its connection for one or more round trips, so an unacknowledged
 // heartbeat is followed by another on a different connection.
 type heartbeats struct {
-	links   linkPool
+	links   connPool
 	running sync.WaitGroup // incremented under mu, and never after closed is set
 
 	mu     sync.Mutex // guards the rest
@@ -43,7 +43,7 @@ type peerHeartbeats struct {
 	inFlight     int       // heartbeats in flight
 	// latencies holds the latencies of the last responses, newest last; 0 means no sample.
 	latencies [latencySamples]time.Duration
-	sampled   time.Time // when the newest of them arrived
+	sampledAt time.Time // when the newest of them arrived
 }
 
 // begin registers a heartbeat that is about to be sent. It returns false if too many are in flight or the
@@ -83,8 +83,8 @@ func (h *heartbeats) end(peer raft.ServerID, sent time.Time, err error) {
 	}
 	p.lastResponse = time.Now()
 	// One stall delays all heartbeats in flight. If each were a sample, it would look like a slow link.
-	if !sent.Before(p.sampled) {
-		p.sampled = p.lastResponse
+	if !sent.Before(p.sampledAt) {
+		p.sampledAt = p.lastResponse
 		copy(p.latencies[:], p.latencies[1:])
 		p.latencies[latencySamples-1] = max(p.lastResponse.Sub(sent), 1)
 	}
@@ -129,7 +129,7 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 	responses := make(chan heartbeatResult, maxHeartbeats+1)
 	tick := time.NewTicker(minimum / heartbeatsPerLease)
 	defer tick.Stop()
-	end := time.NewTimer(Timeout)
+	end := time.NewTimer(ExchangeTimeout)
 	defer end.Stop()
 	inFlight := 0
 	for more := true; ; {
@@ -149,7 +149,7 @@ func (t *Transport) sendHeartbeat(id raft.ServerID, target raft.ServerAddress, a
 			if err := t.checkMaySend(args.Term); err != nil {
 				return err
 			}
-			if t.heartbeats.silence(id) < LeaseOf(t.o.Patience())-minimum {
+			if t.heartbeats.silence(id) < LeaseDuration(t.o.HeartbeatTimeout())-minimum {
 				return nil
 			}
 			more = true

@@ -63,7 +63,7 @@ func TestContactIsReportedForExtendedTimeout(t *testing.T) {
 		5 * time.Second: 3200 * time.Millisecond,
 	} {
 		withPair(t, func(from, to *Transport) {
-			from.o.Patience = func() time.Duration { return timeout }
+			from.o.HeartbeatTimeout = func() time.Duration { return timeout }
 			go respondAfter(to, func(beat int) time.Duration { return 0 })
 			start, last := time.Now(), time.Duration(0)
 			for {

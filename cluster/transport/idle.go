@@ -35,8 +35,8 @@ type idlePacer struct {
 // idleFollower is a follower that has nothing to learn. It is guarded by idlePacer.mu.
 type idleFollower struct {
 	term uint64
-	// sent is when the last request to it was started.
-	sent time.Time
+	// sentAt is when the last request to it was started.
+	sentAt time.Time
 	// heartbeatWaits is set while a heartbeat is delayed. It goes first, because heartbeats also measure the latency.
 	heartbeatWaits bool
 	// ended is closed when the follower ceases to be idle.
@@ -66,7 +66,7 @@ func (p *idlePacer) recordAppend(peer raft.ServerID, args *raft.AppendEntriesReq
 	if p.followers == nil {
 		p.followers = map[raft.ServerID]*idleFollower{}
 	}
-	p.followers[peer] = &idleFollower{term: args.Term, sent: sent, ended: make(chan struct{})}
+	p.followers[peer] = &idleFollower{term: args.Term, sentAt: sent, ended: make(chan struct{})}
 }
 
 // takeTurn returns 0 if a request may be sent now. Otherwise the caller must ask again after wait, or when ended is
@@ -80,7 +80,7 @@ func (p *idlePacer) takeTurn(peer raft.ServerID, args *raft.AppendEntriesRequest
 		return 0, nil
 	}
 	now := time.Now()
-	wait = nextTick(f.sent, interval).Sub(now)
+	wait = nextTick(f.sentAt, interval).Sub(now)
 	switch {
 	case heartbeat:
 		f.heartbeatWaits = wait > 0
@@ -90,7 +90,7 @@ func (p *idlePacer) takeTurn(peer raft.ServerID, args *raft.AppendEntriesRequest
 	if wait > 0 {
 		return wait, f.ended
 	}
-	f.sent = now
+	f.sentAt = now
 	return 0, nil
 }
 

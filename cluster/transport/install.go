@@ -16,26 +16,26 @@ const restoreRate = 4 << 20
 // SnapshotPlaceholder is a request body that stands in for a snapshot that the follower has already fetched.
 type SnapshotPlaceholder interface {
 	io.Reader
-	// StandsFor returns the size of that snapshot in bytes.
-	StandsFor() int64
+	// SnapshotSize returns the size of that snapshot in bytes.
+	SnapshotSize() int64
 }
 
 // InstallSnapshot implements raft.Transport. Raft backs off as it does for appends, so a repeated failure is
 // delayed in the same way. data is closed before that, because it pins data that the state has deleted.
 func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
 	t.contacts.recordTerm(args.Term)
-	var sent io.Reader
+	var body io.Reader
 	err := t.o.Guard.BeforeSend(id, true)
 	if err == nil {
-		sent, err = t.o.Send(id, args, data)
+		body, err = t.o.BeforeSnapshot(id, args, data)
 	}
 	if err == nil {
 		err = t.checkMaySend(args.Term)
 	}
 	if err == nil {
-		err = t.sendSnapshot(id, target, args, resp, sent)
+		err = t.sendSnapshot(id, target, args, resp, body)
 	}
-	for _, r := range []io.Reader{sent, data} {
+	for _, r := range []io.Reader{body, data} {
 		if c, ok := r.(io.Closer); ok {
 			_ = c.Close()
 		}
@@ -51,10 +51,10 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress,
 // sendSnapshot sends a snapshot and waits for the response, which comes after the follower has restored it.
 // For a manifest it sets the timeout from the snapshot's real size. Raft's transport would scale it by the
 // bytes sent, give up too early, and cause a second download.
-func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, sent io.Reader) error {
-	placeholder, ok := sent.(SnapshotPlaceholder)
+func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, body io.Reader) error {
+	placeholder, ok := body.(SnapshotPlaceholder)
 	if !ok {
-		return t.NetworkTransport.InstallSnapshot(id, target, args, resp, sent)
+		return t.NetworkTransport.InstallSnapshot(id, target, args, resp, body)
 	}
 	dials := &dialer{StreamLayer: t.o.Stream, done: make(chan struct{})}
 	dials.close = sync.OnceFunc(func() { close(dials.done) })
@@ -62,16 +62,16 @@ func (t *Transport) sendSnapshot(id raft.ServerID, target raft.ServerAddress, ar
 		Logger:  t.o.Log,
 		Stream:  dials,
 		MaxPool: 1,
-		Timeout: restoreTimeout(placeholder.StandsFor()),
+		Timeout: restoreTimeout(placeholder.SnapshotSize()),
 	})
 	slowTransport.TimeoutScale = math.MaxInt // adds nothing for the manifest's length
 	defer func() { _ = slowTransport.Close() }()
-	return slowTransport.InstallSnapshot(id, target, args, resp, sent)
+	return slowTransport.InstallSnapshot(id, target, args, resp, body)
 }
 
 // restoreTimeout returns how long a follower may take to restore a snapshot of the given size.
 func restoreTimeout(size int64) time.Duration {
-	return Timeout + time.Duration(size/restoreRate)*time.Second
+	return ExchangeTimeout + time.Duration(size/restoreRate)*time.Second
 }
 
 // dialer is a stream layer that only dials. Closing it leaves the underlying layer open.
@@ -99,7 +99,7 @@ func (d *dialer) Close() error {
 // within one term.
 func (t *Transport) skipRedundantSnapshot(rpc raft.RPC) bool {
 	req, ok := rpc.Command.(*raft.InstallSnapshotRequest)
-	if !ok || req.Term != t.o.Term() || (req.LastLogIndex >= t.o.Snapshot() && !t.o.Holds(req.LastLogIndex, req.LastLogTerm)) {
+	if !ok || req.Term != t.o.Term() || (req.LastLogIndex >= t.o.SnapshotIndex() && !t.o.HasEntry(req.LastLogIndex, req.LastLogTerm)) {
 		return false
 	}
 	t.running.Go(func() {
@@ -118,8 +118,8 @@ func (t *Transport) stripCompactedEntries(rpc raft.RPC) raft.RPC {
 	if !ok || (req.PrevLogEntry == 0 && len(req.Entries) == 0) {
 		return rpc
 	}
-	end := t.o.Snapshot()
-	if end == 0 || req.PrevLogEntry > end || t.o.Entry(req.PrevLogEntry, new(raft.Log)) == nil {
+	end := t.o.SnapshotIndex()
+	if end == 0 || req.PrevLogEntry > end || t.o.ReadEntry(req.PrevLogEntry, new(raft.Log)) == nil {
 		return rpc
 	}
 	rest := *req

@@ -15,11 +15,11 @@ type standIn struct {
 	size int64
 }
 
-func (s standIn) StandsFor() int64 { return s.size }
+func (s standIn) SnapshotSize() int64 { return s.size }
 
 // install sends a fake manifest for a snapshot of the given size that ends at index in term 2.
 func install(from *Transport, index uint64, size int64) (*raft.InstallSnapshotResponse, error) {
-	from.o.Send = func(_ raft.ServerID, args *raft.InstallSnapshotRequest, _ io.Reader) (io.Reader, error) {
+	from.o.BeforeSnapshot = func(_ raft.ServerID, args *raft.InstallSnapshotRequest, _ io.Reader) (io.Reader, error) {
 		args.Size = 5
 		return standIn{bytes.NewReader([]byte("QTSM!")), size}, nil
 	}
@@ -35,7 +35,7 @@ func TestInstallTimeoutGrowsWithSnapshotSize(t *testing.T) {
 		size     int64
 		duration time.Duration
 		waited   bool
-	}{{1 << 30, 2 * time.Minute, true}, {1 << 20, 2 * Timeout, false}} {
+	}{{1 << 30, 2 * time.Minute, true}, {1 << 20, 2 * ExchangeTimeout, false}} {
 		withPair(t, func(from, to *Transport) {
 			go func() {
 				rpc := <-to.Consumer()

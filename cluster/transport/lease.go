@@ -16,10 +16,10 @@ type Lease struct {
 	minDuration time.Duration // the lease duration that every follower grants
 	self        raft.ServerID
 
-	mu    sync.Mutex // guards the rest
-	term  uint64
-	peers map[raft.ServerID]follower // for the current term
-	ended uint64                     // the newest term whose lease was given up
+	mu        sync.Mutex // guards the rest
+	term      uint64
+	peers     map[raft.ServerID]followerLease // for the current term
+	endedTerm uint64                          // the newest term whose lease was given up
 	// configurations lists the voters of every configuration under which a leader could be elected. There are
 	// two during a change.
 	configurations [][]raft.ServerID
@@ -28,23 +28,23 @@ type Lease struct {
 	Progress Progress
 }
 
-// LeaseOf returns the lease duration granted by a follower with the given heartbeat timeout: 80% of it, to
+// LeaseDuration returns the lease duration granted by a follower with the given heartbeat timeout: 80% of it, to
 // allow for clock drift.
-func LeaseOf(timeout time.Duration) time.Duration { return timeout * 4 / 5 }
+func LeaseDuration(timeout time.Duration) time.Duration { return timeout * 4 / 5 }
 
-// follower is one follower's contribution to the lease in a term.
-type follower struct {
-	sent     time.Time     // the send time of the acknowledged append that counts longest
-	validFor time.Duration // how long that append counts after sent
-	agreed   time.Duration // the timeout that it has agreed to, or less; 0 if none
-	request  uint64        // the number of the request that it agreed to; 0 if none
-	since    time.Time     // when it agreed; earlier appends count only for the minimum
+// followerLease is one follower's contribution to the lease in a term.
+type followerLease struct {
+	sentAt        time.Time     // the send time of the acknowledged append that counts longest
+	validFor      time.Duration // how long that append counts after sent
+	agreedTimeout time.Duration // the timeout that it has agreed to, or less; 0 if none
+	request       uint64        // the number of the request that it agreed to; 0 if none
+	agreedAt      time.Time     // when it agreed; earlier appends count only for the minimum
 }
 
 // NewLease returns a lease, which cannot be valid until SetVoters is called. minimum is the duration that every
 // follower grants.
 func NewLease(minimum time.Duration, self raft.ServerID) *Lease {
-	return &Lease{minDuration: minimum, self: self, peers: map[raft.ServerID]follower{}}
+	return &Lease{minDuration: minimum, self: self, peers: map[raft.ServerID]followerLease{}}
 }
 
 // SetVoters sets the voters, including this replica, of each configuration under which a leader could be
@@ -58,7 +58,7 @@ func (l *Lease) SetVoters(configurations ...[]raft.ServerID) {
 	for id, p := range l.peers {
 		if !slices.Contains(before, id) {
 			p.validFor = min(p.validFor, l.minDuration)
-			p.agreed = 0
+			p.agreedTimeout = 0
 			p.request = 0
 			l.peers[id] = p
 		}
@@ -74,13 +74,13 @@ func (l *Lease) confirm(term uint64, peer raft.ServerID, sent time.Time) {
 		return
 	}
 	p := l.peers[peer]
-	counts := l.minDuration
-	if p.agreed != 0 && !sent.Before(p.since) {
-		counts = l.durationFor(p.agreed)
+	validFor := l.minDuration
+	if p.agreedTimeout != 0 && !sent.Before(p.agreedAt) {
+		validFor = l.durationFor(p.agreedTimeout)
 	}
-	if sent.Add(counts).After(p.sent.Add(p.validFor)) {
-		p.sent = sent
-		p.validFor = counts
+	if sent.Add(validFor).After(p.sentAt.Add(p.validFor)) {
+		p.sentAt = sent
+		p.validFor = validFor
 	}
 	l.peers[peer] = p
 }
@@ -96,7 +96,7 @@ func (l *Lease) advanceTermLocked(term uint64) bool {
 
 // durationFor returns the lease duration for a heartbeat timeout, but at least the minimum.
 func (l *Lease) durationFor(timeout time.Duration) time.Duration {
-	return max(LeaseOf(timeout), l.minDuration)
+	return max(LeaseDuration(timeout), l.minDuration)
 }
 
 // Lengthen records that the peer has agreed to a heartbeat timeout in the numbered request. Its responses to
@@ -108,9 +108,9 @@ func (l *Lease) Lengthen(term uint64, peer raft.ServerID, timeout time.Duration,
 		return
 	}
 	p := l.peers[peer]
-	p.agreed = timeout
+	p.agreedTimeout = timeout
 	p.request = request
-	p.since = time.Now()
+	p.agreedAt = time.Now()
 	l.peers[peer] = p
 }
 
@@ -121,7 +121,7 @@ func (l *Lease) Shorten(timeout time.Duration) {
 	defer l.mu.Unlock()
 	for id, p := range l.peers {
 		p.validFor = min(p.validFor, l.durationFor(timeout))
-		p.agreed = min(p.agreed, timeout)
+		p.agreedTimeout = min(p.agreedTimeout, timeout)
 		l.peers[id] = p
 	}
 }
@@ -141,21 +141,21 @@ func (l *Lease) Agreed(term uint64, peer raft.ServerID) (request uint64) {
 func (l *Lease) End(term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.ended = max(l.ended, term)
+	l.endedTerm = max(l.endedTerm, term)
 }
 
 // Ended reports whether End has given up the lease for the term.
 func (l *Lease) Ended(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return term <= l.ended
+	return term <= l.endedTerm
 }
 
 // IsValid reports whether the lease for the term is valid at now.
 func (l *Lease) IsValid(term uint64, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if term <= l.ended {
+	if term <= l.endedTerm {
 		return false
 	}
 	for _, voters := range l.configurations {
@@ -171,7 +171,7 @@ func (l *Lease) hasQuorumLocked(term uint64, now time.Time, voters []raft.Server
 	needed := len(voters)/2 + 1
 	for _, v := range voters {
 		p := l.peers[v]
-		if v == l.self || (term == l.term && now.Before(p.sent.Add(p.validFor))) {
+		if v == l.self || (term == l.term && now.Before(p.sentAt.Add(p.validFor))) {
 			needed--
 		}
 	}
@@ -185,8 +185,8 @@ func (l *Lease) Contacts(term uint64) map[raft.ServerID]time.Time {
 	all := map[raft.ServerID]time.Time{}
 	if term == l.term {
 		for id, p := range l.peers {
-			if !p.sent.IsZero() {
-				all[id] = p.sent
+			if !p.sentAt.IsZero() {
+				all[id] = p.sentAt
 			}
 		}
 	}

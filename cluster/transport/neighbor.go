@@ -77,10 +77,10 @@ func (c *entryCache) find(index, term uint64) (data []byte, ok bool, added <-cha
 
 // fetchEntries fetches and verifies the omitted data from another replica within timeout. That replica may
 // wait three quarters of it for the entries to arrive.
-func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntry, timeout time.Duration) error {
-	frame := appendString([]byte{0, 0, 0, 0, formRequest}, []byte(t.LocalAddr()))
-	frame = appendUvarints(frame, uint64((timeout * 3 / 4).Milliseconds()), uint64(len(absent)))
-	for _, m := range absent {
+func (t *Transport) fetchEntries(target raft.ServerAddress, omitted []omittedEntry, timeout time.Duration) error {
+	frame := appendString([]byte{0, 0, 0, 0, flagRequest}, []byte(t.LocalAddr()))
+	frame = appendUvarints(frame, uint64((timeout * 3 / 4).Milliseconds()), uint64(len(omitted)))
+	for _, m := range omitted {
 		frame = appendUvarints(frame, m.entry.Index, m.entry.Term)
 	}
 	frame = finishExtendedFrame(frame)
@@ -106,23 +106,23 @@ func (t *Transport) fetchEntries(target raft.ServerAddress, absent []omittedEntr
 	if err != nil {
 		return err
 	}
-	return fillOmitted(absent, resp)
+	return fillOmitted(omitted, resp)
 }
 
 // fillOmitted assigns the data in a response to the omitted entries, and verifies their lengths and checksums.
-func fillOmitted(absent []omittedEntry, resp []byte) error {
+func fillOmitted(omitted []omittedEntry, resp []byte) error {
 	if len(resp) == 0 {
 		return errEntriesMissing
 	}
 	f := fieldReader{rest: resp}
-	for _, m := range absent {
+	for _, m := range omitted {
 		if n := f.readUvarint(); n != m.length {
 			return fmt.Errorf("%w: entry %d has %d bytes, expected %d", errMalformed, m.entry.Index, n, m.length)
 		}
 	}
-	for _, m := range absent {
+	for _, m := range omitted {
 		m.entry.Data = f.readBytes(m.length)
-		if xxhash.Sum64(m.entry.Data) != m.sum {
+		if xxhash.Sum64(m.entry.Data) != m.checksum {
 			return fmt.Errorf("%w: entry %d does not match the leader's checksum", errMalformed, m.entry.Index)
 		}
 	}
@@ -131,7 +131,7 @@ func fillOmitted(absent []omittedEntry, resp []byte) error {
 
 // serveEntries responds to a request for entry data. It waits for the entries as long as the request allows,
 // and sends an empty response if they do not arrive.
-func (t *Transport) serveEntries(l *link, f fieldReader) error {
+func (t *Transport) serveEntries(l *appendConn, f fieldReader) error {
 	from := f.readString()
 	timeout := f.readUvarint()
 	count := f.readUvarint()
@@ -149,14 +149,14 @@ func (t *Transport) serveEntries(l *link, f fieldReader) error {
 	size := 0
 	head := []byte{0, 0, 0, 0}
 	for i := 0; i < len(wanted); i += 2 {
-		one, ok := t.awaitEntry(wanted[i], wanted[i+1], end.C)
-		size += len(one)
+		entryData, ok := t.awaitEntry(wanted[i], wanted[i+1], end.C)
+		size += len(entryData)
 		if !ok || size > frameLimit/2 {
 			_, err := l.Write(finishFrame(head[:4], 0))
 			return err
 		}
-		head = appendUvarints(head, uint64(len(one)))
-		data = append(data, one)
+		head = appendUvarints(head, uint64(len(entryData)))
+		data = append(data, entryData)
 	}
 	all := append(net.Buffers{finishFrame(head, size)}, data...)
 	_, err := all.WriteTo(l.Conn)
@@ -164,19 +164,19 @@ func (t *Transport) serveEntries(l *link, f fieldReader) error {
 }
 
 // awaitEntry returns an entry's data from the cache or the log, waiting until end for it to arrive.
-func (t *Transport) awaitEntry(index, term uint64, end <-chan time.Time) (data []byte, ok bool) {
+func (t *Transport) awaitEntry(index, term uint64, deadline <-chan time.Time) (data []byte, ok bool) {
 	for {
 		data, ok, added := t.cache.find(index, term)
 		if ok {
 			return data, true
 		}
 		var stored raft.Log
-		if t.o.Entry(index, &stored) == nil && stored.Term == term {
+		if t.o.ReadEntry(index, &stored) == nil && stored.Term == term {
 			return stored.Data, true
 		}
 		select {
 		case <-added:
-		case <-end:
+		case <-deadline:
 			return nil, false
 		case <-t.done:
 			return nil, false

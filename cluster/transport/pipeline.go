@@ -36,7 +36,7 @@ var (
 type pipeline struct {
 	t         *Transport
 	peer      raft.ServerID
-	link      *link
+	link      *appendConn
 	inFlight  chan *pendingAppend
 	responses chan raft.AppendFuture
 
@@ -52,7 +52,7 @@ type pipeline struct {
 type pendingAppend struct {
 	args          *raft.AppendEntriesRequest
 	resp          *raft.AppendEntriesResponse
-	sent          time.Time
+	sentAt        time.Time
 	size          int
 	inFlightBytes int  // unacknowledged bytes when it was sent, including its own
 	partial       bool // a non-final part of a split append; reported only on failure
@@ -63,7 +63,7 @@ type pendingAppend struct {
 func (p *pendingAppend) Error() error { return p.err }
 
 // Start implements raft.AppendFuture.
-func (p *pendingAppend) Start() time.Time { return p.sent }
+func (p *pendingAppend) Start() time.Time { return p.sentAt }
 
 // Request implements raft.AppendFuture.
 func (p *pendingAppend) Request() *raft.AppendEntriesRequest { return p.args }
@@ -76,15 +76,15 @@ func (p *pendingAppend) Response() *raft.AppendEntriesResponse { return p.resp }
 func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAddress) (raft.AppendPipeline, error) {
 	// A new leader's first responses include the follower's disk latency, and a pipeline lasts until something
 	// fails. So wait for a few heartbeats, which involve no sync.
-	if d, known := t.HeartbeatLatency(id, t.o.Patience()); !known || min(d, t.rtts.minRTT(id)) < minPipelineRTT || !t.o.Framed() {
+	if d, known := t.HeartbeatLatency(id, t.o.HeartbeatTimeout()); !known || min(d, t.rtts.minRTT(id)) < minPipelineRTT || !t.o.Framed() {
 		return nil, raft.ErrPipelineReplicationNotSupported
 	}
-	conn, err := t.o.Stream.DialAppends(target, Timeout)
+	conn, err := t.o.Stream.DialAppends(target, ExchangeTimeout)
 	if err != nil {
 		return nil, err
 	}
 	p := &pipeline{
-		t: t, peer: id, link: t.newLink(conn, target),
+		t: t, peer: id, link: t.newAppendConn(conn, target),
 		inFlight: make(chan *pendingAppend, maxInFlight), responses: make(chan raft.AppendFuture),
 		broken: make(chan struct{}), closed: make(chan struct{}), acked: make(chan struct{}, 1),
 	}
@@ -103,8 +103,8 @@ func (t *Transport) AppendEntriesPipeline(id raft.ServerID, target raft.ServerAd
 // startReader starts the goroutine that reads a pipeline's responses. It returns false if the transport is
 // closed.
 func (t *Transport) startReader(p *pipeline) bool {
-	t.ending.Lock()
-	defer t.ending.Unlock()
+	t.closeMu.Lock()
+	defer t.closeMu.Unlock()
 	select {
 	case <-t.done:
 		return false
@@ -123,13 +123,13 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		p.abort()                       // Raft continues with single appends
 		return nil, errLowLatency
 	}
-	synced := p.t.o.Synced()
+	synced := p.t.o.SyncedIndex()
 	for {
-		one := *args
-		f := &pendingAppend{args: &one, resp: resp}
-		f.size = truncateAppend(&one, p.t.windows.size(p.peer, 2*appendLimit)/2)
-		one.LeaderCommitIndex = min(one.LeaderCommitIndex, synced)
-		rest := args.Entries[len(one.Entries):]
+		part := *args
+		f := &pendingAppend{args: &part, resp: resp}
+		f.size = truncateAppend(&part, p.t.windows.size(p.peer, 2*appendLimit)/2)
+		part.LeaderCommitIndex = min(part.LeaderCommitIndex, synced)
+		rest := args.Entries[len(part.Entries):]
 		f.partial = len(rest) > 0
 		if err := p.send(f); err != nil {
 			p.abort()
@@ -138,7 +138,7 @@ func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.App
 		if !f.partial {
 			return f, nil
 		}
-		last := one.Entries[len(one.Entries)-1]
+		last := part.Entries[len(part.Entries)-1]
 		next := *args
 		next.PrevLogEntry = last.Index
 		next.PrevLogTerm = last.Term
@@ -156,7 +156,7 @@ func (p *pipeline) send(f *pendingAppend) (err error) {
 	if err := p.t.checkMaySend(f.args.Term); err != nil { // this node may have resigned while waiting
 		return err
 	}
-	f.sent = time.Now()
+	f.sentAt = time.Now()
 	select {
 	case p.inFlight <- f:
 	case <-p.broken:
@@ -164,24 +164,24 @@ func (p *pipeline) send(f *pendingAppend) (err error) {
 	case <-p.t.done:
 		return raft.ErrTransportShutdown
 	}
-	_ = p.link.SetWriteDeadline(f.sent.Add(exchangeTimeout(p.outstanding())))
+	_ = p.link.SetWriteDeadline(f.sentAt.Add(exchangeTimeout(p.outstanding())))
 	return p.link.send(f.args)
 }
 
 // reserve waits until size more bytes fit into the send window, reserves them, and returns the total in
 // flight.
-func (p *pipeline) reserve(size int) (all int, err error) {
+func (p *pipeline) reserve(size int) (inFlightBytes int, err error) {
 	for {
 		maxWindow := p.t.windows.size(p.peer, max(2*appendLimit, int(p.t.rtts.minRTT(p.peer).Seconds()*pipelineRate)))
 		p.mu.Lock()
-		free := p.bytes == 0 || p.bytes+size <= maxWindow
-		if free {
+		fits := p.bytes == 0 || p.bytes+size <= maxWindow
+		if fits {
 			p.bytes += size
-			all = p.bytes
+			inFlightBytes = p.bytes
 		}
 		p.mu.Unlock()
-		if free {
-			return all, nil
+		if fits {
+			return inFlightBytes, nil
 		}
 		select {
 		case <-p.acked:
@@ -202,7 +202,7 @@ func (p *pipeline) outstanding() int {
 
 // exchangeTimeout returns the timeout for sending the given number of bytes and receiving the response.
 func exchangeTimeout(bytes int) time.Duration {
-	return Timeout + time.Duration(bytes)*time.Second/minTransferRate
+	return ExchangeTimeout + time.Duration(bytes)*time.Second/minTransferRate
 }
 
 // readLoop reads responses and passes them to Raft, up to and including the first failure.
@@ -266,8 +266,8 @@ func (p *pipeline) awaitReply(f *pendingAppend) bool {
 	if !resp.Success || resp.Term != f.args.Term {
 		return false
 	}
-	p.t.windows.recordReply(p.peer, f.inFlightBytes, time.Since(f.sent), p.t.responseLimit(p.peer))
-	p.t.recordReply(p.peer, f.args, &resp, f.sent)
+	p.t.windows.recordReply(p.peer, f.inFlightBytes, time.Since(f.sentAt), p.t.responseLimit(p.peer))
+	p.t.recordReply(p.peer, f.args, &resp, f.sentAt)
 	return true
 }
 

@@ -25,27 +25,27 @@ type rttTracker struct {
 
 // peerRTT holds the minimum round-trip time in the current window and in the previous one.
 type peerRTT struct {
-	since       time.Time
-	now, before time.Duration
+	since             time.Time
+	current, previous time.Duration
 }
 
 // record adds a round trip that ended at now.
 func (t *rttTracker) record(peer raft.ServerID, latency time.Duration, now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	one := t.peers[peer]
+	rtt := t.peers[peer]
 	switch {
-	case one == nil:
+	case rtt == nil:
 		if t.peers == nil {
 			t.peers = map[raft.ServerID]*peerRTT{}
 		}
-		t.peers[peer] = &peerRTT{since: now, now: latency, before: latency}
-	case now.Sub(one.since) > rttWindow:
-		one.since = now
-		one.before = one.now
-		one.now = latency
+		t.peers[peer] = &peerRTT{since: now, current: latency, previous: latency}
+	case now.Sub(rtt.since) > rttWindow:
+		rtt.since = now
+		rtt.previous = rtt.current
+		rtt.current = latency
 	default:
-		one.now = min(one.now, latency)
+		rtt.current = min(rtt.current, latency)
 	}
 }
 
@@ -53,8 +53,8 @@ func (t *rttTracker) record(peer raft.ServerID, latency time.Duration, now time.
 func (t *rttTracker) minRTT(peer raft.ServerID) time.Duration {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if one := t.peers[peer]; one != nil {
-		return min(one.now, one.before)
+	if rtt := t.peers[peer]; rtt != nil {
+		return min(rtt.current, rtt.previous)
 	}
 	return 0
 }

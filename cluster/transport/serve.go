@@ -16,13 +16,13 @@ func (t *Transport) acceptLoop() {
 		if err != nil {
 			return
 		}
-		t.running.Go(func() { t.serveAppends(&link{Conn: conn}) })
+		t.running.Go(func() { t.serveAppends(&appendConn{Conn: conn}) })
 	}
 }
 
 // serveAppends passes a connection's appends to Raft until it closes. Pipelined appends that have arrived
 // meanwhile are merged, so that they share one sync.
-func (t *Transport) serveAppends(l *link) {
+func (t *Transport) serveAppends(l *appendConn) {
 	readAhead := make(chan *raft.AppendEntriesRequest, maxReadAhead)
 	ended := make(chan struct{})
 	defer close(ended)
@@ -46,7 +46,7 @@ func (t *Transport) serveAppends(l *link) {
 }
 
 // readAhead reads appends into readAhead until the connection fails, and then closes readAhead.
-func (t *Transport) readAhead(l *link, readAhead chan<- *raft.AppendEntriesRequest, ended <-chan struct{}) {
+func (t *Transport) readAhead(l *appendConn, readAhead chan<- *raft.AppendEntriesRequest, ended <-chan struct{}) {
 	defer close(readAhead)
 	for {
 		req, err := t.readAppend(l)
@@ -93,32 +93,32 @@ func gatherContiguous(first *raft.AppendEntriesRequest, readAhead <-chan *raft.A
 
 // processAppends merges contiguous appends into one request to Raft, and sends a response to each. It reports
 // whether the connection is still usable.
-func (t *Transport) processAppends(l *link, appends []*raft.AppendEntriesRequest) bool {
-	whole := appends[0]
-	var ends []func(raft.RPCResponse)
-	for i, one := range appends {
-		if end := t.o.Traced(one.Entries); end != nil {
-			ends = append(ends, end)
+func (t *Transport) processAppends(l *appendConn, appends []*raft.AppendEntriesRequest) bool {
+	merged := appends[0]
+	var onResponses []func(raft.RPCResponse)
+	for i, request := range appends {
+		if end := t.o.TraceAppend(request.Entries); end != nil {
+			onResponses = append(onResponses, end)
 		}
 		if i == 1 {
-			sum := *whole
-			whole = &sum
-			sum.Entries = append([]*raft.Log(nil), sum.Entries...)
+			combined := *merged
+			merged = &combined
+			combined.Entries = append([]*raft.Log(nil), combined.Entries...)
 		}
 		if i > 0 {
-			whole.Entries = append(whole.Entries, one.Entries...)
-			whole.LeaderCommitIndex = one.LeaderCommitIndex
+			merged.Entries = append(merged.Entries, request.Entries...)
+			merged.LeaderCommitIndex = request.LeaderCommitIndex
 		}
 	}
 	responses := make(chan raft.RPCResponse, 1)
 	select {
-	case t.appends <- raft.RPC{Command: whole, RespChan: responses}:
+	case t.appends <- raft.RPC{Command: merged, RespChan: responses}:
 	case <-t.done:
 		return false
 	}
 	select {
 	case a := <-responses:
-		for _, end := range ends {
+		for _, end := range onResponses {
 			end(a)
 		}
 		for range appends {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// Timeout limits one exchange between two replicas.
-	Timeout = 3 * time.Second
+	// ExchangeTimeout limits one exchange between two replicas.
+	ExchangeTimeout = 3 * time.Second
 	// appendLimit limits the size of an append, in bytes (PROTOCOL 12).
 	appendLimit = 4 << 20
 	// entryOverhead is the approximate encoded size of an entry without its data.
@@ -44,52 +44,52 @@ type Options struct {
 	Lease  *Lease
 	// Term returns the replica's current term.
 	Term func() uint64
-	// Silent reports whether the node must stop sending as the leader. Passive reports whether it should avoid
+	// MustStopSending reports whether the node must stop sending as the leader. Passive reports whether it should avoid
 	// becoming the leader.
-	Silent, Passive func() bool
-	// Patience returns the replica's heartbeat timeout or, on the leader, the one that it requests from its
+	MustStopSending, Passive func() bool
+	// HeartbeatTimeout returns the replica's heartbeat timeout or, on the leader, the one that it requests from its
 	// followers.
-	Patience func() time.Duration
-	// Ahead reports whether a log that ends at term and index lacks entries that only this replica may have. A
+	HeartbeatTimeout func() time.Duration
+	// IsAheadOf reports whether a log that ends at term and index lacks entries that only this replica may have. A
 	// passive replica then campaigns anyway. Nil means never.
-	Ahead func(term, index uint64) bool
-	// Grace is the time before which no vote is granted, because the node may have made a promise to a leader
+	IsAheadOf func(term, index uint64) bool
+	// NoVoteBefore is the time before which no vote is granted, because the node may have made a promise to a leader
 	// before it restarted (PROTOCOL 25).
-	Grace time.Time
-	// Promising is called with the sender of each append that may renew a lease, before it is acknowledged. It
+	NoVoteBefore time.Time
+	// OnPromise is called with the sender of each append that may renew a lease, before it is acknowledged. It
 	// may be nil.
-	Promising func(leader raft.ServerID)
-	// Blank reports whether the replica is still empty. It then has no configuration against which to check a
+	OnPromise func(leader raft.ServerID)
+	// IsEmpty reports whether the replica is still empty. It then has no configuration against which to check a
 	// candidate, and grants no vote.
-	Blank func() bool
-	// NewVoter reports whether a candidate whose log ends at term and index may have been made a voter by
+	IsEmpty func() bool
+	// MayBeNewVoter reports whether a candidate whose log ends at term and index may have been made a voter by
 	// entries that this replica lacks. Nil means never.
-	NewVoter func(candidate raft.ServerID, term, index uint64) bool
-	// Member reports whether the peer is in the shard's newest configuration.
-	Member func(peer raft.ServerID) bool
-	// Holds reports whether the replica's log contains the entry or its snapshot ends at it.
-	Holds func(index, term uint64) bool
-	// Snapshot returns the last index in the replica's newest snapshot, or 0.
-	Snapshot func() uint64
-	// Synced returns the index up to which the log is synced; a leader's log may extend further. Settle waits
+	MayBeNewVoter func(candidate raft.ServerID, term, index uint64) bool
+	// IsMember reports whether the peer is in the shard's newest configuration.
+	IsMember func(peer raft.ServerID) bool
+	// HasEntry reports whether the replica's log contains the entry or its snapshot ends at it.
+	HasEntry func(index, term uint64) bool
+	// SnapshotIndex returns the last index in the replica's newest snapshot, or 0.
+	SnapshotIndex func() uint64
+	// SyncedIndex returns the index up to which the log is synced; a leader's log may extend further. AwaitSynced waits
 	// until the whole log is synced, syncing has failed, or stop is closed.
-	Synced func() uint64
-	Settle func(stop <-chan struct{}) error
-	// Committed returns Raft's commit index.
-	Committed func() uint64
-	// Entry reads an entry of the log.
-	Entry func(index uint64, entry *raft.Log) error
+	SyncedIndex func() uint64
+	AwaitSynced func(stop <-chan struct{}) error
+	// CommitIndex returns Raft's commit index.
+	CommitIndex func() uint64
+	// ReadEntry reads an entry of the log.
+	ReadEntry func(index uint64, entry *raft.Log) error
 	// Guard checks requests against the replica's history. Nil means that all are allowed.
 	Guard Guard
 	// Zones identifies peers in other zones. Nil means that there are none.
 	Zones Zones
-	// Send is called before a snapshot is sent. It returns the body to send instead of data, which may be a
+	// BeforeSnapshot is called before a snapshot is sent. It returns the body to send instead of data, which may be a
 	// SnapshotPlaceholder, and keeps args.Size consistent with it.
-	Send func(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
-	// Traced is called with the entries of each received append. The function that it returns, if not nil, is
+	BeforeSnapshot func(peer raft.ServerID, args *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error)
+	// TraceAppend is called with the entries of each received append. The function that it returns, if not nil, is
 	// called with the response.
-	Traced func(entries []*raft.Log) (onResponse func(raft.RPCResponse))
-	Log    hclog.Logger
+	TraceAppend func(entries []*raft.Log) (onResponse func(raft.RPCResponse))
+	Log         hclog.Logger
 }
 
 // Transport is Raft's network transport with this package's guards.
@@ -109,12 +109,12 @@ type Transport struct {
 
 	heartbeats heartbeats    // outgoing heartbeats
 	idle       idlePacer     // outgoing requests without news
-	links      linkPool      // idle outgoing connections
+	links      connPool      // idle outgoing connections
 	appends    chan raft.RPC // incoming appends
 	rpcs       chan raft.RPC
 	done       chan struct{}
 	running    sync.WaitGroup
-	ending     sync.Mutex // orders closing done against adding to running
+	closeMu    sync.Mutex // orders closing done against adding to running
 	close      func()
 }
 
@@ -134,7 +134,7 @@ func New(o Options) *Transport {
 			Logger:  o.Log,
 			Stream:  o.Stream,
 			MaxPool: maxIdle,
-			Timeout: Timeout,
+			Timeout: ExchangeTimeout,
 		}),
 		o:         o,
 		campaigns: campaigns{offers: make(chan offer)},
@@ -143,9 +143,9 @@ func New(o Options) *Transport {
 		done:      make(chan struct{}),
 	}
 	t.close = sync.OnceFunc(func() {
-		t.ending.Lock()
+		t.closeMu.Lock()
 		close(t.done)
-		t.ending.Unlock()
+		t.closeMu.Unlock()
 		_ = t.NetworkTransport.Close()
 		t.CloseStreams()
 		t.heartbeats.close()
@@ -171,7 +171,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	}
 	offered := len(args.Entries)
 	size := truncateAppend(args, t.windows.size(id, appendLimit))
-	args.LeaderCommitIndex = min(args.LeaderCommitIndex, t.o.Synced()) // Raft counts the leader before its own sync completes
+	args.LeaderCommitIndex = min(args.LeaderCommitIndex, t.o.SyncedIndex()) // Raft counts the leader before its own sync completes
 	t.contacts.recordTerm(args.Term)
 	if isHeartbeat(args) {
 		return t.sendHeartbeat(id, target, args, resp)
@@ -217,14 +217,14 @@ func (t *Transport) recordReply(id raft.ServerID, args *raft.AppendEntriesReques
 
 // delayFailure blocks after a repeatedly failed request until a retry is worthwhile (see contacts).
 func (t *Transport) delayFailure(id raft.ServerID, term uint64) {
-	t.contacts.delayFailure(id, term, func() bool { return t.o.Term() <= term && t.o.Member(id) }, t.done)
+	t.contacts.delayFailure(id, term, func() bool { return t.o.Term() <= term && t.o.IsMember(id) }, t.done)
 }
 
 // checkMaySend returns an error if this node must not send as the leader of term, because its disk is slow or
 // it has resigned. Raft then steps down for lack of responses.
 func (t *Transport) checkMaySend(term uint64) error {
 	switch {
-	case t.o.Silent():
+	case t.o.MustStopSending():
 		return errDiskSlow
 	case term <= t.steppedDownTerm.Load():
 		return errSteppedDown
@@ -272,7 +272,7 @@ func (t *Transport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if t.o.Silent() || (t.o.Passive() && t.campaignDelay.shouldDefer(time.Now(), 3*t.o.Patience())) {
+	if t.o.MustStopSending() || (t.o.Passive() && t.campaignDelay.shouldDefer(time.Now(), 3*t.o.HeartbeatTimeout())) {
 		return errPassive
 	}
 	t.contacts.recordTerm(args.Term)
@@ -289,14 +289,14 @@ type campaignDelay struct {
 
 // shouldDefer reports whether an attempt to campaign should be dropped. length is how long others get to go
 // first.
-func (d *campaignDelay) shouldDefer(now time.Time, length time.Duration) bool {
+func (d *campaignDelay) shouldDefer(now time.Time, delay time.Duration) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now.Sub(d.last) > length {
+	if now.Sub(d.last) > delay {
 		d.since = now
 	}
 	d.last = now
-	return now.Sub(d.since) < length
+	return now.Sub(d.since) < delay
 }
 
 // waive lets the following attempts through, until there have been none for a while.
@@ -362,7 +362,7 @@ func (t *Transport) syncBeforeAppend(rpc raft.RPC) bool {
 	if _, ok := rpc.Command.(*raft.AppendEntriesRequest); !ok {
 		return true
 	}
-	err := t.o.Settle(t.done)
+	err := t.o.AwaitSynced(t.done)
 	if err != nil {
 		rpc.Respond(nil, err)
 	}
@@ -387,7 +387,7 @@ func (t *Transport) header() raft.RPCHeader {
 // withholdVote denies a vote or pre-vote request during the grace period or unless mayVote allows it, and
 // reports whether it did.
 func (t *Transport) withholdVote(rpc raft.RPC) bool {
-	grace := time.Now().Before(t.o.Grace)
+	grace := time.Now().Before(t.o.NoVoteBefore)
 	switch req := rpc.Command.(type) {
 	case *raft.RequestVoteRequest:
 		// In a transfer, the leader itself releases this replica from its promise.
@@ -410,7 +410,7 @@ func (t *Transport) withholdVote(rpc raft.RPC) bool {
 // mayVote reports whether the replica has data, and its guard accepts a candidate whose log ends at index and
 // term.
 func (t *Transport) mayVote(candidate []byte, index, term uint64) bool {
-	return !t.o.Blank() && t.o.Guard.MayVote(raft.ServerID(candidate), index, term)
+	return !t.o.IsEmpty() && t.o.Guard.MayVote(raft.ServerID(candidate), index, term)
 }
 
 // Close implements raft.WithClose. It closes every connection.

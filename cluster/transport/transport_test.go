@@ -56,23 +56,23 @@ func open(t testing.TB, net *sim.Network, name string) (*wire.Port, *Transport) 
 		t.Fatal(err)
 	}
 	return port, New(Options{
-		Stream:    port.Open(1, func(string) {}),
-		Framed:    func() bool { return true },
-		Lease:     leaseOf("n1/i", "n2/i"),
-		Term:      func() uint64 { return 5 },
-		Silent:    func() bool { return false },
-		Passive:   func() bool { return false },
-		Patience:  func() time.Duration { return time.Second },
-		Grace:     time.Now().Add(time.Second),
-		Blank:     func() bool { return false },
-		Member:    func(raft.ServerID) bool { return true },
-		Snapshot:  func() uint64 { return 0 },
-		Holds:     func(index, term uint64) bool { return index == 30 && term == 2 },
-		Synced:    func() uint64 { return math.MaxUint64 },
-		Committed: func() uint64 { return 0 },
-		Settle:    func(<-chan struct{}) error { return nil },
-		Traced:    func([]*raft.Log) func(raft.RPCResponse) { return nil },
-		Send: func(_ raft.ServerID, _ *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
+		Stream:           port.Open(1, func(string) {}),
+		Framed:           func() bool { return true },
+		Lease:            leaseOf("n1/i", "n2/i"),
+		Term:             func() uint64 { return 5 },
+		MustStopSending:  func() bool { return false },
+		Passive:          func() bool { return false },
+		HeartbeatTimeout: func() time.Duration { return time.Second },
+		NoVoteBefore:     time.Now().Add(time.Second),
+		IsEmpty:          func() bool { return false },
+		IsMember:         func(raft.ServerID) bool { return true },
+		SnapshotIndex:    func() uint64 { return 0 },
+		HasEntry:         func(index, term uint64) bool { return index == 30 && term == 2 },
+		SyncedIndex:      func() uint64 { return math.MaxUint64 },
+		CommitIndex:      func() uint64 { return 0 },
+		AwaitSynced:      func(<-chan struct{}) error { return nil },
+		TraceAppend:      func([]*raft.Log) func(raft.RPCResponse) { return nil },
+		BeforeSnapshot: func(_ raft.ServerID, _ *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 			return data, nil
 		},
 		Log: hclog.NewNullLogger(),
@@ -170,8 +170,8 @@ func TestStaleConnectionsAreRetriedAfterPeerRestart(t *testing.T) {
 func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
 		settled := make(chan struct{})
-		from.o.Synced = func() uint64 { return 7 }
-		to.o.Settle = func(<-chan struct{}) error { <-settled; return nil }
+		from.o.SyncedIndex = func() uint64 { return 7 }
+		to.o.AwaitSynced = func(<-chan struct{}) error { <-settled; return nil }
 		responded := make(chan error, 1)
 		go func() {
 			req := heartbeat(5)
@@ -195,7 +195,7 @@ func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
 		if err := <-responded; err != nil {
 			t.Error(err)
 		}
-		to.o.Settle = func(<-chan struct{}) error { return errors.New("the disk is gone") }
+		to.o.AwaitSynced = func(<-chan struct{}) error { return errors.New("the disk is gone") }
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), new(raft.AppendEntriesResponse)); err == nil {
 			t.Error("AppendEntries() succeeded although the log cannot be synced")
 		}
@@ -205,7 +205,7 @@ func TestUnsyncedEntriesAreNotCommittedOrAcknowledged(t *testing.T) {
 // A transport closes even while its log is unsynced, because the disk may have stalled.
 func TestStopsWhileTheLogIsNotSynced(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		to.o.Settle = func(stop <-chan struct{}) error { <-stop; return errors.New("stopped") }
+		to.o.AwaitSynced = func(stop <-chan struct{}) error { <-stop; return errors.New("stopped") }
 		responded := make(chan error, 1)
 		go func() {
 			responded <- from.AppendEntries("n2/i", "n2/i", heartbeat(5), new(raft.AppendEntriesResponse))
@@ -329,8 +329,8 @@ func TestLeaseKnowsBothConfigurations(t *testing.T) {
 // An empty replica has no configuration, and grants no vote.
 func TestBlankReplicaGivesNoVote(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		to.o.Blank = func() bool { return true }
-		to.o.Grace = time.Now()
+		to.o.IsEmpty = func() bool { return true }
+		to.o.NoVoteBefore = time.Now()
 		go func() {
 			select {
 			case <-to.Consumer():
@@ -338,7 +338,7 @@ func TestBlankReplicaGivesNoVote(t *testing.T) {
 			case <-to.done:
 			}
 		}()
-		from.campaigns.granted.Store(5)
+		from.campaigns.grantedTerm.Store(5)
 		vote := &raft.RequestVoteRequest{Term: 5, LeadershipTransfer: true}
 		var voted raft.RequestVoteResponse
 		if err := from.RequestVote("n2/i", "n2/i", vote, &voted); err != nil || voted.Granted {
@@ -377,7 +377,7 @@ func TestAppendsAreTruncatedByBytes(t *testing.T) {
 // leadership transfer.
 func TestVotesAreWithheldAfterARestart(t *testing.T) {
 	withPair(t, func(from, to *Transport) {
-		from.campaigns.granted.Store(9)
+		from.campaigns.grantedTerm.Store(9)
 		grant := func() {
 			rpc := <-to.Consumer()
 			switch rpc.Command.(type) {
@@ -423,7 +423,7 @@ func TestVotesAreWithheldAfterARestart(t *testing.T) {
 // A node with a slow disk sends no appends and does not campaign.
 func TestSlowDiskStopsAppendsAndCampaigns(t *testing.T) {
 	withPair(t, func(from, _ *Transport) {
-		from.o.Silent = func() bool { return true }
+		from.o.MustStopSending = func() bool { return true }
 		if err := from.AppendEntries("n2/i", "n2/i", heartbeat(5), &raft.AppendEntriesResponse{}); !errors.Is(err, errDiskSlow) {
 			t.Errorf("AppendEntries() = %v, want errSilent", err)
 		}

@@ -43,14 +43,14 @@ func (w *sendWindows) size(peer raft.ServerID, maxWindow int) int {
 func (w *sendWindows) recordReply(peer raft.ServerID, bytes int, latency, limit time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	window, narrow := w.peers[peer]
+	window, limited := w.peers[peer]
 	if latency > limit && bytes <= minWindow { // too little data to be the cause of the delay
 		return
 	}
 	switch {
 	case latency > limit:
 		w.shrinkLocked(peer, int(float64(bytes)*limit.Seconds()/latency.Seconds()))
-	case narrow && bytes > window/2:
+	case limited && bytes > window/2:
 		window += bytes / 8
 		if window > 2*appendLimit {
 			delete(w.peers, peer)

@@ -93,28 +93,28 @@ func (w *twoZones) open(name string, zone func(string) string) *Transport {
 	layer := port.Open(1, func(string) {})
 	tr := New(Options{
 		Stream: layer, Zones: layer,
-		Framed:   func() bool { return true },
-		Lease:    leaseOf("n1/i", "n2/i", "n3/i"),
-		Term:     func() uint64 { return 5 },
-		Silent:   func() bool { return false },
-		Passive:  func() bool { return false },
-		Patience: func() time.Duration { return time.Second },
-		Blank:    func() bool { return false },
-		Member:   func(raft.ServerID) bool { return true },
-		Snapshot: func() uint64 { return 0 },
-		Holds:    func(index, _ uint64) bool { return w.entry(name, index) != nil },
-		Entry: func(index uint64, to *raft.Log) error {
+		Framed:           func() bool { return true },
+		Lease:            leaseOf("n1/i", "n2/i", "n3/i"),
+		Term:             func() uint64 { return 5 },
+		MustStopSending:  func() bool { return false },
+		Passive:          func() bool { return false },
+		HeartbeatTimeout: func() time.Duration { return time.Second },
+		IsEmpty:          func() bool { return false },
+		IsMember:         func(raft.ServerID) bool { return true },
+		SnapshotIndex:    func() uint64 { return 0 },
+		HasEntry:         func(index, _ uint64) bool { return w.entry(name, index) != nil },
+		ReadEntry: func(index uint64, to *raft.Log) error {
 			if e := w.entry(name, index); e != nil {
 				*to = *e
 				return nil
 			}
 			return raft.ErrLogNotFound
 		},
-		Synced:    func() uint64 { return 1 << 62 },
-		Committed: func() uint64 { return 0 },
-		Settle:    func(<-chan struct{}) error { return nil },
-		Traced:    func([]*raft.Log) func(raft.RPCResponse) { return nil },
-		Send: func(_ raft.ServerID, _ *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
+		SyncedIndex: func() uint64 { return 1 << 62 },
+		CommitIndex: func() uint64 { return 0 },
+		AwaitSynced: func(<-chan struct{}) error { return nil },
+		TraceAppend: func([]*raft.Log) func(raft.RPCResponse) { return nil },
+		BeforeSnapshot: func(_ raft.ServerID, _ *raft.InstallSnapshotRequest, data io.Reader) (io.Reader, error) {
 			return data, nil
 		},
 		Log: hclog.NewNullLogger(),
@@ -303,7 +303,7 @@ func TestMalformedExtendedFramesAreRejected(t *testing.T) {
 			}
 			return w.leader.decodeExtendedAppend(form, f)
 		}
-		whole := extendedFrame(w.leader, r, formRelay, "", 0, true)
+		whole := extendedFrame(w.leader, r, flagRelay, "", 0, true)
 		if got, err := read(whole); err != nil || !reflect.DeepEqual(got, r) || len(whole) > 1000 {
 			t.Fatalf("a frame of %d bytes was decoded as %+v, %v, want the original from at most 1000 bytes", len(whole), got, err)
 		}
@@ -319,7 +319,7 @@ func TestMalformedExtendedFramesAreRejected(t *testing.T) {
 			t.Errorf("decoding a frame that claims 4 GB = %v, want errMalformed", err)
 		}
 		other := bytes.Clone(whole)
-		other[4] = knownForms
+		other[4] = knownFlags
 		if _, err := read(other); !errors.Is(err, errMalformed) {
 			t.Errorf("decoding an unknown form = %v, want errMalformed", err)
 		}
@@ -331,7 +331,7 @@ func TestCorruptNeighborDataIsRejected(t *testing.T) {
 	good := []byte("what the leader has")
 	resp := func(data string) []byte { return append(appendUvarints(nil, uint64(len(data))), data...) }
 	for data, ok := range map[string]bool{string(good): true, "what the leader had": false, "more": false} {
-		m := omittedEntry{sum: xxhash.Sum64(good), length: uint64(len(good)), entry: &raft.Log{Index: 1}}
+		m := omittedEntry{checksum: xxhash.Sum64(good), length: uint64(len(good)), entry: &raft.Log{Index: 1}}
 		if err := fillOmitted([]omittedEntry{m}, resp(data)); (err == nil) != ok {
 			t.Errorf("fillOmitted(%q) = %v, want success = %t", data, err, ok)
 		}
@@ -343,19 +343,19 @@ func TestCorruptNeighborDataIsRejected(t *testing.T) {
 
 type fuzzZones struct{ packer *compress.Compressor }
 
-func (fuzzZones) Zone(string) string             { return "" }
-func (z fuzzZones) Packer() *compress.Compressor { return z.packer }
+func (fuzzZones) Zone(string) string                 { return "" }
+func (z fuzzZones) Compressor() *compress.Compressor { return z.packer }
 
 func FuzzForm(f *testing.F) {
-	tr := &Transport{o: Options{Zones: fuzzZones{compress.New()}, Log: hclog.NewNullLogger()}}
+	tr := &Transport{o: Options{Zones: fuzzZones{compress.NewCompressor()}, Log: hclog.NewNullLogger()}}
 	r := sampleAppend()
 	r.Entries[0].Data = bytes.Repeat([]byte("much "), 1000)
 	for _, pack := range []bool{false, true} {
-		f.Add(extendedFrame(tr, r, formRelay, "", 0, pack)[4:])
+		f.Add(extendedFrame(tr, r, flagRelay, "", 0, pack)[4:])
 	}
 	f.Fuzz(func(t *testing.T, frame []byte) {
 		form, rest, err := tr.openExtendedFrame(frame)
-		if err == nil && form&(formOmitted|formRequest) == 0 {
+		if err == nil && form&(flagOmitted|flagRequest) == 0 {
 			_, err = rest.readRequest(nil)
 		}
 		if err != nil && !errors.Is(err, errMalformed) {

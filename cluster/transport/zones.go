@@ -68,12 +68,12 @@ func (z *remoteZones) chooseSource(peer raft.ServerID, zone string, first, last 
 	if now.Before(z.fallbackUntil[zone]) || !z.hasNeighborLocked(peer, zone, healthy) {
 		return "", false
 	}
-	carrier := z.relays[zone]
-	if c := z.peers[carrier]; carrier == peer || c == nil || c.zone != zone || c.sent+maxRelayLag < last || !healthy(carrier) {
+	relay := z.relays[zone]
+	if c := z.peers[relay]; relay == peer || c == nil || c.zone != zone || c.sent+maxRelayLag < last || !healthy(relay) {
 		z.relays[zone] = peer
 		return "", true
 	}
-	return carrier, false
+	return relay, false
 }
 
 // hasNeighborLocked reports whether another follower in the zone is responsive.
@@ -119,39 +119,39 @@ func (f *frameEncoder) encode(r *raft.AppendEntriesRequest) []byte {
 	}
 	last := r.Entries[len(r.Entries)-1].Index
 	neighbor, relays := f.t.remote.chooseSource(f.peer, zone, r.Entries[0].Index, last, f.t.isResponsive)
-	absent := 0
+	omitted := 0
 	for _, e := range r.Entries {
 		if neighbor != "" && len(e.Data) >= minOmitBytes {
-			absent++
+			omitted++
 		}
 	}
-	var form byte
+	var flags byte
 	switch {
 	case relays:
-		form = formRelay
-	case absent > 0:
-		form = formOmitted
+		flags = flagRelay
+	case omitted > 0:
+		flags = flagOmitted
 		f.t.remote.recordOmitted(f.peer, last)
 	}
-	latency, _ := f.t.HeartbeatLatency(f.peer, f.t.o.Patience())
-	if form == 0 && latency < minCompressRTT {
+	latency, _ := f.t.HeartbeatLatency(f.peer, f.t.o.HeartbeatTimeout())
+	if flags == 0 && latency < minCompressRTT {
 		return nil
 	}
-	f.encodeUncompressed(r, form, neighbor, absent)
-	if latency >= minCompressRTT && f.compress(form) {
+	f.encodeUncompressed(r, flags, neighbor, omitted)
+	if latency >= minCompressRTT && f.compress(flags) {
 		return f.compressed
 	}
 	return f.buf
 }
 
 // encodeUncompressed builds the uncompressed frame in f.buf.
-func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byte, neighbor raft.ServerID, absent int) {
+func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, flags byte, neighbor raft.ServerID, omitted int) {
 	if cap(f.buf) > maxRetainedBuffer {
 		f.buf = nil
 	}
-	b := append(f.buf[:0], 0, 0, 0, 0, form)
-	if absent > 0 {
-		b = appendUvarints(appendString(b, []byte(neighbor)), uint64(absent))
+	b := append(f.buf[:0], 0, 0, 0, 0, flags)
+	if omitted > 0 {
+		b = appendUvarints(appendString(b, []byte(neighbor)), uint64(omitted))
 		for i, e := range r.Entries {
 			if len(e.Data) >= minOmitBytes {
 				b = appendUvarints(b, uint64(i), xxhash.Sum64(e.Data))
@@ -160,7 +160,7 @@ func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byt
 	}
 	b = appendRequestFields(b, r)
 	for _, e := range r.Entries {
-		if absent == 0 || len(e.Data) < minOmitBytes {
+		if omitted == 0 || len(e.Data) < minOmitBytes {
 			b = append(b, e.Data...)
 		}
 	}
@@ -168,14 +168,14 @@ func (f *frameEncoder) encodeUncompressed(r *raft.AppendEntriesRequest, form byt
 }
 
 // compress builds the compressed form of f.buf in f.packed, and reports whether it saves enough.
-func (f *frameEncoder) compress(form byte) (ok bool) {
+func (f *frameEncoder) compress(flags byte) (ok bool) {
 	if cap(f.compressed) > maxRetainedBuffer {
 		f.compressed = nil
 	}
 	body := f.buf[5:]
-	b := append(f.compressed[:0], 0, 0, 0, 0, form|formCompressed)
+	b := append(f.compressed[:0], 0, 0, 0, 0, flags|flagCompressed)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(body)))
-	f.compressed, ok = f.t.o.Zones.Packer().Compress(b, body)
+	f.compressed, ok = f.t.o.Zones.Compressor().Compress(b, body)
 	if ok {
 		f.compressed = finishExtendedFrame(f.compressed)
 	}
@@ -190,26 +190,26 @@ func finishExtendedFrame(b []byte) []byte {
 }
 
 // connect returns an idle append connection to the peer from the pool, or dials a new one.
-func (t *Transport) connect(by *linkPool, target raft.ServerAddress, timeout time.Duration) (*link, error) {
-	if l := by.get(target); l != nil {
+func (t *Transport) connect(pool *connPool, target raft.ServerAddress, timeout time.Duration) (*appendConn, error) {
+	if l := pool.get(target); l != nil {
 		return l, nil
 	}
 	conn, err := t.o.Stream.DialAppends(target, timeout)
 	if err != nil {
 		return nil, err
 	}
-	return t.newLink(conn, target), nil
+	return t.newAppendConn(conn, target), nil
 }
 
-// newLink wraps a connection for appends to a peer, whose address is its Raft ID.
-func (t *Transport) newLink(conn net.Conn, target raft.ServerAddress) *link {
-	return &link{Conn: conn, out: bufio.NewWriterSize(conn, sendBuffer), encoder: frameEncoder{t: t, peer: raft.ServerID(target)}}
+// newAppendConn wraps a connection for appends to a peer, whose address is its Raft ID.
+func (t *Transport) newAppendConn(conn net.Conn, target raft.ServerAddress) *appendConn {
+	return &appendConn{Conn: conn, out: bufio.NewWriterSize(conn, sendBuffer), encoder: frameEncoder{t: t, peer: raft.ServerID(target)}}
 }
 
 // classifyTraffic makes the traffic metric count the next writes as heartbeats or as appends.
-func (l *link) classifyTraffic(heartbeatsOnly bool) {
-	if c, ok := l.Conn.(interface{ Beats(yes bool) }); ok {
-		c.Beats(heartbeatsOnly)
+func (l *appendConn) classifyTraffic(heartbeatsOnly bool) {
+	if c, ok := l.Conn.(interface{ CountAsHeartbeats(yes bool) }); ok {
+		c.CountAsHeartbeats(heartbeatsOnly)
 	}
 }
 
@@ -223,6 +223,6 @@ func (t *Transport) remoteZoneOf(peer string) string {
 
 // isResponsive reports whether a follower has acknowledged a heartbeat within half the heartbeat timeout.
 func (t *Transport) isResponsive(peer raft.ServerID) bool {
-	_, ok := t.HeartbeatLatency(peer, t.o.Patience()/2)
+	_, ok := t.HeartbeatLatency(peer, t.o.HeartbeatTimeout()/2)
 	return ok
 }

@@ -42,8 +42,8 @@ func TestRevokedCertificateIsDisconnected(t *testing.T) {
 		reported := make(chan string, 10)
 		tune := func(o *Options) {
 			o.Admits = func(c control.Certificate) bool { return c.Name != "a" || c.Incarnation == "i" && !removed.Load() }
-			o.Refusal = func(name string) string { return name + " was replaced" }
-			o.Refused = func(reason string) { reported <- reason }
+			o.RejectionDetail = func(name string) string { return name + " was replaced" }
+			o.OnRejected = func(reason string) { reported <- reason }
 		}
 		config := ca.issue(pkix.Name{CommonName: "a", SerialNumber: "i"}, "a")
 		a := openWith(t, n, "a", "c", config, tune)

@@ -191,8 +191,8 @@ func (c batchingTLSConn) Write(p []byte) (int, error) {
 	}
 	c.transport.beginBatch()
 	n, err := c.Conn.Write(p)
-	if sent := c.transport.flush(); err == nil && sent != nil {
-		return 0, sent
+	if flushErr := c.transport.flush(); err == nil && flushErr != nil {
+		return 0, flushErr
 	}
 	return n, err
 }

@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	// prefix is the URL path of all RPCs, up to the method name.
-	prefix = "/quorumta.cluster.v1/"
-	// callLimit limits the size of a request or response, in bytes.
-	callLimit = 16 << 20
+	// rpcPathPrefix is the URL path of all RPCs, up to the method name.
+	rpcPathPrefix = "/quorumta.cluster.v1/"
+	// maxCallBytes limits the size of a request or response, in bytes.
+	maxCallBytes = 16 << 20
 
 	clusterHeader   = "Quorumta-Cluster"
 	kindHeader      = "Quorumta-Error"
-	rejectionHeader = "Quorumta-Tell" // carries Options.Refusal to a non-member
+	rejectionHeader = "Quorumta-Tell" // carries Options.RejectionDetail to a non-member
 	fromHeader      = "Quorumta-From" // the caller's Raft ID; with TLS, the name must match the certificate
 )
 
@@ -37,9 +37,9 @@ const (
 var (
 	// ErrUnreachable means that the RPC got no response from a handler. The handler may have run.
 	ErrUnreachable = errors.New("node not reachable")
-	// ErrForeign means that the node does not recognize the caller as a member of its cluster. The error also
+	// ErrNotMember means that the node does not recognize the caller as a member of its cluster. The error also
 	// matches ErrUnreachable.
-	ErrForeign = errors.New("this node is not recognized as a cluster member")
+	ErrNotMember = errors.New("this node is not recognized as a cluster member")
 )
 
 // Handler serves an RPC. from is the name in the caller's certificate.
@@ -82,32 +82,32 @@ type rpcEndpoint struct {
 	// mu, and never after dialed is nil.
 	handling sync.WaitGroup
 
-	mu       sync.Mutex // guards the rest
-	handlers map[string]Handler
-	clients  map[string]*callClient   // by URL
-	dialed   map[*dialedConn]struct{} // nil once closed
-	hungUp   map[string]bool          // the members that have closed their latest connection
+	mu           sync.Mutex // guards the rest
+	handlers     map[string]Handler
+	clients      map[string]*callClient   // by URL
+	dialed       map[*dialedConn]struct{} // nil once closed
+	closedByPeer map[string]bool          // the members that have closed their latest connection
 }
 
 // newRPCEndpoint sets up the RPC server and client of a port.
 func newRPCEndpoint(p *Port) *rpcEndpoint {
 	c := &rpcEndpoint{
-		port:       p,
-		rejections: connect.NewErrorWriter(),
-		mux:        http.NewServeMux(),
-		handlers:   map[string]Handler{},
-		clients:    map[string]*callClient{},
-		dialed:     map[*dialedConn]struct{}{},
-		hungUp:     map[string]bool{},
+		port:         p,
+		rejections:   connect.NewErrorWriter(),
+		mux:          http.NewServeMux(),
+		handlers:     map[string]Handler{},
+		clients:      map[string]*callClient{},
+		dialed:       map[*dialedConn]struct{}{},
+		closedByPeer: map[string]bool{},
 	}
 	// HTTP/2 pings detect an unresponsive peer.
 	pings := &http.HTTP2Config{SendPingTimeout: 3 * time.Second, PingTimeout: 2 * time.Second}
-	only := new(http.Protocols)
-	only.SetHTTP2(p.o.TLS != nil)
-	only.SetUnencryptedHTTP2(p.o.TLS == nil)
+	protocols := new(http.Protocols)
+	protocols.SetHTTP2(p.o.TLS != nil)
+	protocols.SetUnencryptedHTTP2(p.o.TLS == nil)
 	c.server = &http.Server{
 		Handler:           c.mux,
-		Protocols:         only,
+		Protocols:         protocols,
 		HTTP2:             pings,
 		ReadHeaderTimeout: admitTimeout,
 		ErrorLog:          slog.NewLogLogger(p.o.Log.Handler(), slog.LevelDebug),
@@ -122,7 +122,7 @@ func newRPCEndpoint(p *Port) *rpcEndpoint {
 	c.client = &http.Client{Transport: &http.Transport{
 		DialContext:       dial,
 		DialTLSContext:    dial,
-		Protocols:         only,
+		Protocols:         protocols,
 		HTTP2:             pings,
 		ForceAttemptHTTP2: true,
 	}}
@@ -146,7 +146,7 @@ func (e *rpcEndpoint) track(member string, conn net.Conn) net.Conn {
 		return conn
 	}
 	e.dialed[d] = struct{}{}
-	delete(e.hungUp, member)
+	delete(e.closedByPeer, member)
 	return d
 }
 
@@ -155,18 +155,18 @@ func (d *dialedConn) Read(p []byte) (int, error) {
 	n, err := d.Conn.Read(p)
 	if err == io.EOF {
 		d.calls.mu.Lock()
-		d.calls.hungUp[d.member] = true
+		d.calls.closedByPeer[d.member] = true
 		d.calls.mu.Unlock()
 	}
 	return n, err
 }
 
-// HungUp reports whether a member has closed this node's latest RPC connection to it, as opposed to resetting it or
+// ClosedByPeer reports whether a member has closed this node's latest RPC connection to it, as opposed to resetting it or
 // falling silent.
-func (p *Port) HungUp(member string) bool {
+func (p *Port) ClosedByPeer(member string) bool {
 	p.calls.mu.Lock()
 	defer p.calls.mu.Unlock()
-	return p.calls.hungUp[member]
+	return p.calls.closedByPeer[member]
 }
 
 // Close implements net.Conn.
@@ -204,10 +204,10 @@ func (p *Port) Handle(method string, h Handler) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.handlers[method] = h
-	unary := connect.NewUnaryHandler(prefix+method,
+	unary := connect.NewUnaryHandler(rpcPathPrefix+method,
 		func(ctx context.Context, r *connect.Request[wrapperspb.BytesValue]) (*connect.Response[wrapperspb.BytesValue], error) {
 			var resp []byte
-			err := p.o.Permit(callerName(ctx), method)
+			err := p.o.Authorize(callerName(ctx), method)
 			if err == nil {
 				resp, err = h(extractTrace(ctx, r.Header()), callerName(ctx), r.Msg.GetValue())
 			}
@@ -221,8 +221,8 @@ func (p *Port) Handle(method string, h Handler) {
 			}
 			return connect.NewResponse(wrapperspb.Bytes(resp)), nil
 		},
-		connect.WithReadMaxBytes(callLimit), connect.WithCompression("gzip", nil, nil))
-	c.mux.Handle(prefix+method, c.requireMember(unary))
+		connect.WithReadMaxBytes(maxCallBytes), connect.WithCompression("gzip", nil, nil))
+	c.mux.Handle(rpcPathPrefix+method, c.requireMember(unary))
 }
 
 // beginHandler registers a running handler. It returns false if the port is closing.
@@ -272,17 +272,17 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 		if r.TLS != nil {
 			from = e.port.memberName(r.TLS.PeerCertificates[0])
 		}
-		_, member := e.port.roster.address(from)
-		reason := wrongCluster
+		_, member := e.port.members.address(from)
+		reason := verdictWrongCluster
 		if !member || nameOf(id) != from {
-			reason = wrongNode
+			reason = verdictWrongNode
 		} else if r.Header.Get(clusterHeader) == e.port.o.Cluster {
 			sender := caller{name: from, id: id, certificate: control.Certificate{Name: from}}
 			h.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, sender)))
 			return
 		}
 		sender, permitted := e.identifyNonMember(r)
-		e.port.o.Unrecognized(UnrecognizedCall{
+		e.port.o.OnUnrecognized(UnrecognizedCall{
 			Address: r.RemoteAddr, Certificate: sender.certificate, SameCluster: r.Header.Get(clusterHeader) == e.port.o.Cluster,
 		})
 		if permitted {
@@ -293,13 +293,13 @@ func (e *rpcEndpoint) requireMember(h http.Handler) http.Handler {
 			return
 		}
 		level := slog.LevelWarn
-		if e.port.roster.leftRecently(nameOf(id)) {
+		if e.port.members.leftRecently(nameOf(id)) {
 			level = slog.LevelInfo
 		}
 		e.port.o.Log.Log(r.Context(), level, "cluster call refused", "peer", r.RemoteAddr, "from", id, "reason", reason.String())
 		err := connect.NewError(connect.CodePermissionDenied, fmt.Errorf("node %s rejected a request from %s: %s", e.port.o.Self, id, reason.explain()))
-		if e.port.o.Refusal != nil && reason == wrongNode && r.Header.Get(clusterHeader) == e.port.o.Cluster {
-			err.Meta().Set(rejectionHeader, e.port.o.Refusal(nameOf(id)))
+		if e.port.o.RejectionDetail != nil && reason == verdictWrongNode && r.Header.Get(clusterHeader) == e.port.o.Cluster {
+			err.Meta().Set(rejectionHeader, e.port.o.RejectionDetail(nameOf(id)))
 		}
 		if r.TLS != nil {
 			w.Header().Set("Connection", "close")
@@ -317,7 +317,7 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 	if node == nameOf(p.o.Self) {
 		return c.callLocal(ctx, method, request)
 	}
-	if _, ok := p.roster.address(node); !ok {
+	if _, ok := p.members.address(node); !ok {
 		return nil, fmt.Errorf("%w: %q is not a member of the cluster", ErrUnreachable, node)
 	}
 	r := connect.NewRequest(wrapperspb.Bytes(request))
@@ -334,10 +334,10 @@ func (p *Port) Call(ctx context.Context, node, method string, request []byte) ([
 		return nil, &CallError{Text: e.Message(), kind: p.o.Errors[e.Meta().Get(kindHeader)]}
 	case connect.IsWireError(err) && connect.CodeOf(err) == connect.CodePermissionDenied:
 		var e *connect.Error
-		if errors.As(err, &e) && e.Meta().Get(rejectionHeader) != "" && p.o.Refused != nil {
-			p.o.Refused(e.Meta().Get(rejectionHeader))
+		if errors.As(err, &e) && e.Meta().Get(rejectionHeader) != "" && p.o.OnRejected != nil {
+			p.o.OnRejected(e.Meta().Get(rejectionHeader))
 		}
-		return nil, errutil.Mark(fmt.Errorf("%w: %w", ErrForeign, err), ErrUnreachable)
+		return nil, errutil.Mark(fmt.Errorf("%w: %w", ErrNotMember, err), ErrUnreachable)
 	case connect.CodeOf(err) == connect.CodeUnimplemented:
 		return nil, errutil.Mark(fmt.Errorf("%w (%w)", rpc.ErrNoMethod, err), ErrUnreachable)
 	}
@@ -366,13 +366,13 @@ func (e *rpcEndpoint) clientFor(node, method string) *callClient {
 	if e.port.o.TLS == nil {
 		scheme = "http://"
 	}
-	url := scheme + node + prefix + method
+	url := scheme + node + rpcPathPrefix + method
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	client := e.clients[url]
 	if client == nil {
 		client = connect.NewClient[wrapperspb.BytesValue, wrapperspb.BytesValue](e.client, url,
-			connect.WithReadMaxBytes(callLimit), connect.WithAcceptCompression("gzip", nil, nil))
+			connect.WithReadMaxBytes(maxCallBytes), connect.WithAcceptCompression("gzip", nil, nil))
 		e.clients[url] = client
 	}
 	return client

@@ -36,39 +36,39 @@ type pendingConn struct {
 }
 
 // add registers a new connection. out is the connection that the caller must close to make room, or nil.
-func (l *handshakeLimiter) add(conn net.Conn) (v, out *pendingConn) {
-	v = &pendingConn{conn: conn, from: sourceKey(conn.RemoteAddr())}
+func (l *handshakeLimiter) add(conn net.Conn) (pending, evicted *pendingConn) {
+	pending = &pendingConn{conn: conn, from: sourceKey(conn.RemoteAddr())}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := &l.fromUnknown
 	limit := maxHandshakesPerHost
-	if l.known[v.from] {
+	if l.known[pending.from] {
 		list = &l.fromKnown
 		limit = maxHandshakes
 	}
-	busiest, count := countByAddress(*list, v.from)
+	busiest, count := countByAddress(*list, pending.from)
 	switch {
-	case count[v.from] >= limit:
-		busiest = v.from
+	case count[pending.from] >= limit:
+		busiest = pending.from
 	case len(*list) < maxHandshakes:
-		*list = append(*list, v)
-		return v, nil
+		*list = append(*list, pending)
+		return pending, nil
 	}
 	i := slices.IndexFunc(*list, func(x *pendingConn) bool { return x.from == busiest })
-	out = (*list)[i]
-	out.evicted = true
-	*list = append(slices.Delete(*list, i, i+1), v)
-	return v, out
+	evicted = (*list)[i]
+	evicted.evicted = true
+	*list = append(slices.Delete(*list, i, i+1), pending)
+	return pending, evicted
 }
 
 // remove unregisters a connection that has been accepted or rejected, and reports whether it had been evicted.
-func (l *handshakeLimiter) remove(v *pendingConn) (evicted bool) {
+func (l *handshakeLimiter) remove(pending *pendingConn) (evicted bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	same := func(x *pendingConn) bool { return x == v }
+	same := func(x *pendingConn) bool { return x == pending }
 	l.fromUnknown = slices.DeleteFunc(l.fromUnknown, same)
 	l.fromKnown = slices.DeleteFunc(l.fromKnown, same)
-	return v.evicted
+	return pending.evicted
 }
 
 // beginJoin takes a slot for a join request from the address. It returns false if none is free.

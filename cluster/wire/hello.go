@@ -39,10 +39,10 @@ const (
 type verdict byte
 
 const (
-	verdictAccepted verdict = 0
-	wrongCluster    verdict = 1
-	wrongNode       verdict = 2 // the sender or recipient is not the expected node
-	shardClosed     verdict = 3
+	verdictAccepted     verdict = 0
+	verdictWrongCluster verdict = 1
+	verdictWrongNode    verdict = 2 // the sender or recipient is not the expected node
+	verdictShardClosed  verdict = 3
 )
 
 // String describes the verdict for logs and metric labels.
@@ -50,11 +50,11 @@ func (v verdict) String() string {
 	switch v {
 	case verdictAccepted:
 		return "welcome"
-	case wrongCluster:
+	case verdictWrongCluster:
 		return "another cluster's id"
-	case wrongNode:
+	case verdictWrongNode:
 		return "another node or incarnation"
-	case shardClosed:
+	case verdictShardClosed:
 		return "shard not open"
 	}
 	return fmt.Sprintf("verdict %d", byte(v))
@@ -63,11 +63,11 @@ func (v verdict) String() string {
 // explain describes the verdict for an error message.
 func (v verdict) explain() string {
 	switch v {
-	case wrongCluster:
+	case verdictWrongCluster:
 		return "the two nodes belong to different clusters"
-	case wrongNode:
+	case verdictWrongNode:
 		return "one of the two nodes is not the member that the other expects; it may have just joined, or been removed or replaced"
-	case shardClosed:
+	case verdictShardClosed:
 		return "its replica of the shard is not running"
 	}
 	return v.String()
@@ -111,7 +111,7 @@ func (p *Port) acceptRaftConn(conn net.Conn, underlying *memberConn, name string
 	}
 	v, layer := p.checkHello(h, name)
 	if v == verdictAccepted && !p.ensureOwner(underlying, nameOf(h.From)) {
-		v = wrongNode
+		v = verdictWrongNode
 	}
 	if _, err := conn.Write([]byte{byte(v)}); err != nil || v != verdictAccepted {
 		p.reject(conn, v.String(), err)
@@ -125,26 +125,26 @@ func (p *Port) acceptRaftConn(conn net.Conn, underlying *memberConn, name string
 // ensureOwner assigns a connection without a certificate to the named member. It returns false if there is no
 // such member.
 func (p *Port) ensureOwner(underlying *memberConn, name string) bool {
-	return underlying.cert != nil || p.roster.assignOwner(underlying, control.Certificate{Name: name}, nil)
+	return underlying.cert != nil || p.members.assignOwner(underlying, control.Certificate{Name: name}, nil)
 }
 
 // checkHello returns the verdict on a hello and, if it is accepted, the shard's layer. name is from the peer's
 // certificate, or "" without TLS.
 func (p *Port) checkHello(h hello, name string) (verdict, *Layer) {
 	from := nameOf(h.From)
-	_, member := p.roster.address(from)
+	_, member := p.members.address(from)
 	switch {
 	case h.Cluster != p.o.Cluster:
-		return wrongCluster, nil
+		return verdictWrongCluster, nil
 	case h.To != p.o.Self || !member || (name != "" && name != from):
-		return wrongNode, nil
+		return verdictWrongNode, nil
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if layer := p.layers[h.Shard]; layer != nil {
 		return verdictAccepted, layer
 	}
-	return shardClosed, nil
+	return verdictShardClosed, nil
 }
 
 // sendHello sends a hello on a new connection, and returns an error unless the peer accepts it.

@@ -19,7 +19,7 @@ const nonMemberGrace = time.Second
 func (p *Port) memberName(cert *x509.Certificate) string {
 	// Only the common name counts; the other names are hosts chosen by the requester.
 	c := control.ReadCertificate(cert)
-	if !p.roster.isMember(c) {
+	if !p.members.isMember(c) {
 		return ""
 	}
 	return c.Name
@@ -32,7 +32,7 @@ func (p *Port) tlsConfig() *tls.Config {
 	c.MinVersion = tls.VersionTLS13
 	c.SessionTicketsDisabled = true
 	if p.o.Authorities != nil {
-		if pool := Pool(p.o.Authorities()); pool != nil {
+		if pool := NewCertPool(p.o.Authorities()); pool != nil {
 			c.ClientCAs = pool
 			c.RootCAs = pool
 		}
@@ -40,8 +40,8 @@ func (p *Port) tlsConfig() *tls.Config {
 	return c
 }
 
-// Pool returns a pool of the DER certificates, or nil if there are none.
-func Pool(authorities [][]byte) *x509.CertPool {
+// NewCertPool returns a pool of the DER certificates, or nil if there are none.
+func NewCertPool(authorities [][]byte) *x509.CertPool {
 	if len(authorities) == 0 {
 		return nil
 	}
@@ -104,10 +104,10 @@ func (p *Port) dial(ctx context.Context, name, protocol string, wrap func(net.Co
 	c.ServerName = name
 	// A certificate can have several names, but only its common name identifies the member.
 	c.VerifyConnection = func(s tls.ConnectionState) error {
-		reached := control.ReadCertificate(s.PeerCertificates[0])
-		if reached.Name != name || !p.roster.assignOwner(underlying, reached, s.PeerCertificates[0]) {
+		peerIdentity := control.ReadCertificate(s.PeerCertificates[0])
+		if peerIdentity.Name != name || !p.members.assignOwner(underlying, peerIdentity, s.PeerCertificates[0]) {
 			return fmt.Errorf("%s presented the wrong certificate (name %q, issued %v); expected the current certificate of %s",
-				underlying.dialed, reached.Name, time.Unix(reached.Issued, 0).UTC(), name)
+				underlying.dialed, peerIdentity.Name, time.Unix(peerIdentity.Issued, 0).UTC(), name)
 		}
 		return nil
 	}

@@ -38,8 +38,8 @@ func (e *rpcEndpoint) identifyNonMember(r *http.Request) (caller, bool) {
 		cert = control.ReadCertificate(r.TLS.PeerCertificates[0])
 	}
 	// Administrators' certificates name no incarnation.
-	permitted := r.URL.Path == prefix+IntroduceMethod && r.Header.Get(clusterHeader) == e.port.o.Cluster &&
-		cert.Name == name && cert.Incarnation != "" && !cert.Person
+	permitted := r.URL.Path == rpcPathPrefix+IntroduceMethod && r.Header.Get(clusterHeader) == e.port.o.Cluster &&
+		cert.Name == name && cert.Incarnation != "" && !cert.IsAdministrator
 	return caller{name: name, id: id, certificate: cert, nonMember: true}, permitted
 }
 
@@ -54,11 +54,11 @@ type UnrecognizedCall struct {
 	SameCluster bool
 }
 
-// reportFailedHandshake calls Options.Unrecognized if the client asked for this node by name, and for a
+// reportFailedHandshake calls Options.OnUnrecognized if the client asked for this node by name, and for a
 // protocol that members use.
 func (p *Port) reportFailedHandshake(conn *tls.Conn) {
 	s := conn.ConnectionState()
 	if strings.EqualFold(s.ServerName, nameOf(p.o.Self)) && (s.NegotiatedProtocol == callProtocol || s.NegotiatedProtocol == raftProtocol) {
-		p.o.Unrecognized(UnrecognizedCall{Address: conn.RemoteAddr().String()})
+		p.o.OnUnrecognized(UnrecognizedCall{Address: conn.RemoteAddr().String()})
 	}
 }

@@ -33,8 +33,8 @@ const (
 	maxJoinsPerHost = 4
 	joinDelay       = time.Second
 
-	joined  byte = 0
-	refused byte = 1
+	joinAccepted byte = 0
+	joinRejected byte = 1
 )
 
 // ErrCAMismatch means that Join reached a server whose CA is not the pinned one.
@@ -104,7 +104,7 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 	// Take a slot only after the request has arrived, so that idle connections cannot use them up.
 	from := sourceKey(conn.RemoteAddr())
 	if !p.handshakes.beginJoin(from) {
-		_, _ = conn.Write(appendFrame([]byte{refused}, []byte("too many nodes are trying to join: try again")))
+		_, _ = conn.Write(appendFrame([]byte{joinRejected}, []byte("too many nodes are trying to join: try again")))
 		p.reject(conn, "busy", nil)
 		return
 	}
@@ -114,7 +114,7 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 		err = errors.New("the response from the other node is too long")
 	}
 	if err == nil {
-		_, err = conn.Write(appendFrame([]byte{joined}, resp))
+		_, err = conn.Write(appendFrame([]byte{joinAccepted}, resp))
 		p.o.Log.Info("admitted a new node", "peer", conn.RemoteAddr().String(), "err", err)
 		return
 	}
@@ -122,7 +122,7 @@ func (p *Port) serveJoin(ctx context.Context, conn net.Conn) {
 	case <-time.After(joinDelay):
 	case <-ctx.Done():
 	}
-	_, _ = conn.Write(appendFrame([]byte{refused}, []byte(err.Error())))
+	_, _ = conn.Write(appendFrame([]byte{joinRejected}, []byte(err.Error())))
 	p.reject(conn, "join", err)
 }
 
@@ -161,7 +161,7 @@ func Join(ctx context.Context, network Network, address string, pin [32]byte, re
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("the join request to %s failed: %w", address, err)
-	case verdict[0] != joined:
+	case verdict[0] != joinAccepted:
 		return nil, &JoinError{string(resp)}
 	}
 	return resp, nil

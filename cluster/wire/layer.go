@@ -25,13 +25,13 @@ var errFrame = errors.New("the request to another node exceeds the limit of 16 M
 // Layer is a shard's raft.StreamLayer. It holds the connections of one open replica, and its addresses are
 // Raft IDs.
 type Layer struct {
-	port    *Port
-	shard   uint16
-	conns   *connQueue
-	appends *connQueue // connections that carry only appends
-	lost    func(peer string)
-	ctx     context.Context // canceled by Close, which aborts pending dials
-	cancel  context.CancelFunc
+	port         *Port
+	shard        uint16
+	conns        *connQueue
+	appends      *connQueue // connections that carry only appends
+	onDisconnect func(peer string)
+	ctx          context.Context // canceled by Close, which aborts pending dials
+	cancel       context.CancelFunc
 
 	mu    sync.Mutex           // guards the rest
 	open  map[*stream]struct{} // nil once closed
@@ -42,17 +42,17 @@ var _ raft.StreamLayer = (*Layer)(nil)
 
 // Open opens a shard's stream layer, which must be closed before it is opened again. lost is called when an
 // incoming connection from a peer breaks, and must not block.
-func (p *Port) Open(shard uint16, lost func(peer string)) *Layer {
+func (p *Port) Open(shard uint16, onDisconnect func(peer string)) *Layer {
 	ctx, end := context.WithCancel(context.Background())
 	l := &Layer{
-		ctx:     ctx,
-		cancel:  end,
-		port:    p,
-		shard:   shard,
-		conns:   newConnQueue(raftAddr(p.o.Self)),
-		appends: newConnQueue(raftAddr(p.o.Self)),
-		lost:    lost,
-		open:    map[*stream]struct{}{},
+		ctx:          ctx,
+		cancel:       end,
+		port:         p,
+		shard:        shard,
+		conns:        newConnQueue(raftAddr(p.o.Self)),
+		appends:      newConnQueue(raftAddr(p.o.Self)),
+		onDisconnect: onDisconnect,
+		open:         map[*stream]struct{}{},
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -68,7 +68,7 @@ func (l *Layer) addInbound(conn net.Conn, underlying *memberConn, h hello) {
 	}
 	if h.Appends {
 		s.framed = true
-		s.Beats(false)
+		s.CountAsHeartbeats(false)
 		l.appends.put(s)
 	} else {
 		l.conns.put(s)
@@ -139,7 +139,7 @@ func (l *Layer) dial(address raft.ServerAddress, timeout time.Duration, appends 
 		return nil, net.ErrClosed
 	}
 	if appends {
-		s.Beats(false)
+		s.CountAsHeartbeats(false)
 	}
 	return s, nil
 }
@@ -228,7 +228,7 @@ func (l *Layer) reportBroken(s *stream) {
 	_, open := l.open[s]
 	l.mu.Unlock()
 	if open {
-		l.lost(s.peer)
+		l.onDisconnect(s.peer)
 	}
 }
 

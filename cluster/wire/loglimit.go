@@ -23,7 +23,7 @@ type logWindow struct {
 
 // allow reports whether a rejection should be logged. At the start of a new window, it also returns how many
 // were suppressed in the previous one.
-func (l *logLimiter) allow(reason string, now time.Time) (left int, ok bool) {
+func (l *logLimiter) allow(reason string, now time.Time) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.reasons == nil {
@@ -35,7 +35,7 @@ func (l *logLimiter) allow(reason string, now time.Time) (left int, ok bool) {
 		l.reasons[reason] = r
 	}
 	if now.Sub(r.since) >= time.Minute {
-		left = r.suppressed
+		suppressed = r.suppressed
 		*r = logWindow{since: now}
 	}
 	if r.written == maxLogsPerMinute {
@@ -43,5 +43,5 @@ func (l *logLimiter) allow(reason string, now time.Time) (left int, ok bool) {
 		return 0, false
 	}
 	r.written++
-	return left, true
+	return suppressed, true
 }

@@ -13,27 +13,27 @@ import (
 	"quorumta/cluster/control"
 )
 
-// roster tracks the members and their open connections.
-type roster struct {
+// memberTable tracks the members and their open connections.
+type memberTable struct {
 	mu      sync.Mutex        // guards the rest, and the owner of every connection
 	members map[string]string // addresses by name; never modified in place
 	open    map[*memberConn]struct{}
-	left    map[string]time.Time // when former members left
+	leftAt  map[string]time.Time // when former members left
 	updated bool                 // members no longer holds only the initial ones
 
 	admits func(control.Certificate) bool // nil means that a member's name is enough
 }
 
-func newRoster(members map[string]string, admits func(control.Certificate) bool) *roster {
-	return &roster{members: maps.Clone(members), admits: admits, open: map[*memberConn]struct{}{}, left: map[string]time.Time{}}
+func newMemberTable(members map[string]string, admits func(control.Certificate) bool) *memberTable {
+	return &memberTable{members: maps.Clone(members), admits: admits, open: map[*memberConn]struct{}{}, leftAt: map[string]time.Time{}}
 }
 
 // memberConn is a connection underneath TLS that is closed when its peer ceases to be a member.
 type memberConn struct {
 	net.Conn
-	roster *roster
-	name   string // the member's name; "" until it is known
-	dialed string // the dialed address; "" if inbound
+	members *memberTable
+	name    string // the member's name; "" until it is known
+	dialed  string // the dialed address; "" if inbound
 	// cert is the peer's certificate, or nil without TLS, and identity is its content.
 	cert     *x509.Certificate
 	identity control.Certificate
@@ -44,15 +44,15 @@ type memberConn struct {
 
 // Close implements net.Conn.
 func (c *memberConn) Close() error {
-	c.roster.mu.Lock()
-	delete(c.roster.open, c)
-	c.roster.mu.Unlock()
+	c.members.mu.Lock()
+	delete(c.members.open, c)
+	c.members.mu.Unlock()
 	return c.Conn.Close()
 }
 
 // track registers a connection, so that it can be closed when the membership changes.
-func (r *roster) track(conn net.Conn, name, dialed string) *memberConn {
-	h := &memberConn{Conn: conn, roster: r, name: name, dialed: dialed}
+func (r *memberTable) track(conn net.Conn, name, dialed string) *memberConn {
+	h := &memberConn{Conn: conn, members: r, name: name, dialed: dialed}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open[h] = struct{}{}
@@ -61,20 +61,20 @@ func (r *roster) track(conn net.Conn, name, dialed string) *memberConn {
 
 // assignOwner associates a connection with a member, after checking the certificate if there is one. It
 // returns false if the peer is not a member.
-func (r *roster) assignOwner(h *memberConn, subject control.Certificate, peerCert *x509.Certificate) bool {
+func (r *memberTable) assignOwner(conn *memberConn, subject control.Certificate, peerCert *x509.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, ok := r.members[subject.Name]; !ok || (peerCert != nil && !r.admitsLocked(subject)) {
 		return false
 	}
-	h.name = subject.Name
-	h.identity = subject
-	h.cert = peerCert
+	conn.name = subject.Name
+	conn.identity = subject
+	conn.cert = peerCert
 	return true
 }
 
 // isMember reports whether the certificate belongs to a current member.
-func (r *roster) isMember(c control.Certificate) bool {
+func (r *memberTable) isMember(c control.Certificate) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	_, ok := r.members[c.Name]
@@ -82,8 +82,8 @@ func (r *roster) isMember(c control.Certificate) bool {
 }
 
 // admitsLocked reports whether the certificate is a node's and passes Options.Admits.
-func (r *roster) admitsLocked(c control.Certificate) bool {
-	return !c.Person && (r.admits == nil || r.admits(c))
+func (r *memberTable) admitsLocked(c control.Certificate) bool {
+	return !c.IsAdministrator && (r.admits == nil || r.admits(c))
 }
 
 // churnGrace is how long after a node's removal, or the issue of its certificate, its rejected connections are
@@ -91,22 +91,22 @@ func (r *roster) admitsLocked(c control.Certificate) bool {
 const churnGrace = 5 * time.Minute
 
 // leftRecently reports whether a member with the name was removed within churnGrace.
-func (r *roster) leftRecently(name string) bool {
+func (r *memberTable) leftRecently(name string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at, left := r.left[name]
+	at, left := r.leftAt[name]
 	return left && time.Since(at) <= churnGrace
 }
 
 // isUpdated reports whether setMembers has been called. Until then, members that joined later are unknown.
-func (r *roster) isUpdated() bool {
+func (r *memberTable) isUpdated() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.updated
 }
 
 // address returns a member's address, and whether it is a member.
-func (r *roster) address(name string) (string, bool) {
+func (r *memberTable) address(name string) (string, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	a, ok := r.members[name]
@@ -115,17 +115,17 @@ func (r *roster) address(name string) (string, bool) {
 
 // setMembers replaces the members, and returns the connections to close: those of non-members, those whose
 // certificate is no longer accepted, and those to a member's old address.
-func (r *roster) setMembers(members map[string]string, roots *x509.CertPool) []*memberConn {
+func (r *memberTable) setMembers(members map[string]string, roots *x509.CertPool) []*memberConn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for name := range r.members {
 		if _, remains := members[name]; !remains {
-			r.left[name] = time.Now()
+			r.leftAt[name] = time.Now()
 		}
 	}
-	maps.DeleteFunc(r.left, func(name string, at time.Time) bool {
-		_, back := members[name]
-		return back || time.Since(at) > churnGrace
+	maps.DeleteFunc(r.leftAt, func(name string, at time.Time) bool {
+		_, rejoined := members[name]
+		return rejoined || time.Since(at) > churnGrace
 	})
 	r.members = maps.Clone(members)
 	r.updated = true
@@ -159,11 +159,11 @@ func signedBy(cert *x509.Certificate, roots *x509.CertPool) bool {
 func (p *Port) SetMembers(members map[string]string) {
 	var roots *x509.CertPool
 	if p.o.Authorities != nil {
-		roots = Pool(p.o.Authorities())
+		roots = NewCertPool(p.o.Authorities())
 	}
 	p.handshakes.addMembers(members)
 	p.traffic.setMembers(nameOf(p.o.Self), members)
-	for _, h := range p.roster.setMembers(members, roots) {
+	for _, h := range p.members.setMembers(members, roots) {
 		p.o.Log.Info("cluster connection closed: the member has left or moved, or its certificate is no longer accepted",
 			"member", h.name, "peer", h.RemoteAddr().String())
 		_ = h.Close()
@@ -172,7 +172,7 @@ func (p *Port) SetMembers(members map[string]string) {
 
 // connect opens a connection to a member, without TLS.
 func (p *Port) connect(ctx context.Context, name string) (*memberConn, error) {
-	address, ok := p.roster.address(name)
+	address, ok := p.members.address(name)
 	if !ok {
 		return nil, fmt.Errorf("cannot connect to %s: no such member", name)
 	}
@@ -180,8 +180,8 @@ func (p *Port) connect(ctx context.Context, name string) (*memberConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := p.roster.track(conn, name, address)
-	if now, _ := p.roster.address(name); now != address {
+	h := p.members.track(conn, name, address)
+	if now, _ := p.members.address(name); now != address {
 		_ = h.Close()
 		return nil, fmt.Errorf("cannot connect to %s: its address has changed", name)
 	}

@@ -83,8 +83,8 @@ func TestMovedMemberIsDialedAtNewAddress(t *testing.T) {
 			t.Error(err)
 		}
 		synctest.Wait() // until b has seen the old connection close
-		if len(b.roster.open) != 1 {
-			t.Errorf("b tracks %d connections, want 1", len(b.roster.open))
+		if len(b.members.open) != 1 {
+			t.Errorf("b tracks %d connections, want 1", len(b.members.open))
 		}
 	})
 }
@@ -108,7 +108,7 @@ func TestHandlerReceivesCallerID(t *testing.T) {
 		}
 		b.SetMembers(map[string]string{"a": "a:1", "b": "b:1"})
 		a.o.Cluster = "other"
-		if _, err := a.Call(t.Context(), "b", "who", nil); !errors.Is(err, ErrForeign) {
+		if _, err := a.Call(t.Context(), "b", "who", nil); !errors.Is(err, ErrNotMember) {
 			t.Errorf("Call() from another cluster = %v, want ErrForeign", err)
 		}
 	})

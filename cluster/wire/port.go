@@ -62,16 +62,16 @@ type Options struct {
 	// Admits reports whether a certificate belongs to the member that it names. Nil means that the name is
 	// enough.
 	Admits func(control.Certificate) bool
-	// Permit returns an error if the named member may not call an RPC method. The caller gets it in place of the
+	// Authorize returns an error if the named member may not call an RPC method. The caller gets it in place of the
 	// handler's result. Nil permits all methods.
-	Permit func(member, method string) error
-	// Refusal returns the detail that is sent to a rejected non-member, and Refused is called with it on that
+	Authorize func(member, method string) error
+	// RejectionDetail returns the detail that is sent to a rejected non-member, and OnRejected is called with it on that
 	// node. Both may be nil.
-	Refusal func(name string) string
-	Refused func(reason string)
-	// Unrecognized is called for each attempt to call this node that fails because the two nodes do not
+	RejectionDetail func(name string) string
+	OnRejected      func(reason string)
+	// OnUnrecognized is called for each attempt to call this node that fails because the two nodes do not
 	// recognize each other. It must not block, and may be nil.
-	Unrecognized func(UnrecognizedCall)
+	OnUnrecognized func(UnrecognizedCall)
 	// Errors lists the errors that still match with errors.Is after a handler on another node has returned
 	// them. The keys are sent over the network and must never change.
 	Errors map[string]error
@@ -87,7 +87,7 @@ type Options struct {
 type Port struct {
 	o          Options
 	calls      *rpcEndpoint
-	roster     *roster
+	members    *memberTable
 	handshakes handshakeLimiter
 	rejected   metric.Int64Counter
 	rejectLog  logLimiter
@@ -104,13 +104,13 @@ func New(o Options) (*Port, error) {
 	if o.Zone == nil {
 		o.Zone = func(string) string { return "" }
 	}
-	if o.Permit == nil {
-		o.Permit = func(string, string) error { return nil }
+	if o.Authorize == nil {
+		o.Authorize = func(string, string) error { return nil }
 	}
-	if o.Unrecognized == nil {
-		o.Unrecognized = func(UnrecognizedCall) {}
+	if o.OnUnrecognized == nil {
+		o.OnUnrecognized = func(UnrecognizedCall) {}
 	}
-	p := &Port{o: o, roster: newRoster(o.Members, o.Admits), layers: map[uint16]*Layer{}, compressor: compress.New()}
+	p := &Port{o: o, members: newMemberTable(o.Members, o.Admits), layers: map[uint16]*Layer{}, compressor: compress.NewCompressor()}
 	p.handshakes.addMembers(o.Members)
 	p.traffic.setMembers(nameOf(o.Self), o.Members)
 	p.calls = newRPCEndpoint(p)
@@ -140,9 +140,9 @@ func (p *Port) Run(ctx context.Context) error {
 		return fmt.Errorf("cannot open the cluster port: %w", err)
 	}
 	var running sync.WaitGroup
-	served := newConnQueue(l.Addr())
-	running.Go(func() { p.calls.serve(served) })
-	running.Go(func() { p.acceptLoop(ctx, l, served) })
+	rpcConns := newConnQueue(l.Addr())
+	running.Go(func() { p.calls.serve(rpcConns) })
+	running.Go(func() { p.acceptLoop(ctx, l, rpcConns) })
 	<-ctx.Done()
 	err = l.Close()
 	p.calls.close()
@@ -154,10 +154,10 @@ func (p *Port) Run(ctx context.Context) error {
 }
 
 // acceptLoop accepts connections and authenticates each in its own goroutine.
-func (p *Port) acceptLoop(ctx context.Context, l net.Listener, served *connQueue) {
+func (p *Port) acceptLoop(ctx context.Context, l net.Listener, rpcConns *connQueue) {
 	var admissions sync.WaitGroup
 	defer admissions.Wait()
-	defer served.Close()
+	defer rpcConns.Close()
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -172,23 +172,23 @@ func (p *Port) acceptLoop(ctx context.Context, l net.Listener, served *connQueue
 			}
 			continue
 		}
-		visit, out := p.handshakes.add(conn)
+		pending, out := p.handshakes.add(conn)
 		if out != nil {
 			p.reject(out.conn, "busy", nil)
 		}
 		admissions.Go(func() {
-			defer p.handshakes.remove(visit)
+			defer p.handshakes.remove(pending)
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			p.admit(ctx, visit, served)
+			p.admit(ctx, pending, rpcConns)
 		})
 	}
 }
 
 // admit authenticates a connection and passes it to the handler of its protocol, or closes it.
-func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
-	raw := v.conn
+func (p *Port) admit(ctx context.Context, pending *pendingConn, rpcConns *connQueue) {
+	raw := pending.conn
 	_ = raw.SetDeadline(time.Now().Add(admitTimeout))
-	underlying := p.roster.track(raw, "", "")
+	underlying := p.members.track(raw, "", "")
 	buffered := &batchingConn{Conn: underlying, pool: &p.bursts}
 	var conn net.Conn = buffered
 	protocol := ""
@@ -204,7 +204,7 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 	} else {
 		secure := tls.Server(conn, p.serverTLS())
 		if err := secure.HandshakeContext(ctx); err != nil {
-			if !p.handshakes.remove(v) {
+			if !p.handshakes.remove(pending) {
 				p.reject(conn, "tls", err)
 			}
 			p.reportFailedHandshake(secure)
@@ -220,9 +220,9 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 		peerCert := state.PeerCertificates[0]
 		subject := control.ReadCertificate(peerCert)
 		name = subject.Name
-		starting := !p.roster.isUpdated()
-		if !p.roster.assignOwner(underlying, subject, peerCert) {
-			p.rejectNonMember(ctx, conn, protocol, peerCert, served, starting)
+		starting := !p.members.isUpdated()
+		if !p.members.assignOwner(underlying, subject, peerCert) {
+			p.rejectNonMember(ctx, conn, protocol, peerCert, rpcConns, starting)
 			return
 		}
 		p.handshakes.addKnownAddress(raw.RemoteAddr())
@@ -230,7 +230,7 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 	if protocol == callProtocol {
 		underlying.countAs(p.traffic.forPeer(name), kindCalls) // without TLS the peer is still unknown
 		_ = conn.SetDeadline(time.Time{})
-		served.put(conn)
+		rpcConns.put(conn)
 		return
 	}
 	buffered.enableReadBuffer()
@@ -240,10 +240,10 @@ func (p *Port) admit(ctx context.Context, v *pendingConn, served *connQueue) {
 // rejectNonMember rejects a peer that has a certificate from the CA but is not a member. Its RPCs are served
 // briefly, so that a removed or replaced node learns of that from the rejection. starting means that the peer was
 // compared with only the initial members.
-func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, peerCert *x509.Certificate, served *connQueue, starting bool) {
-	if protocol == callProtocol && p.o.Refusal != nil {
+func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol string, peerCert *x509.Certificate, rpcConns *connQueue, starting bool) {
+	if protocol == callProtocol && p.o.RejectionDetail != nil {
 		_ = conn.SetDeadline(time.Time{})
-		served.put(conn)
+		rpcConns.put(conn)
 		select {
 		case <-time.After(nonMemberGrace):
 		case <-ctx.Done():
@@ -253,9 +253,9 @@ func (p *Port) rejectNonMember(ctx context.Context, conn net.Conn, protocol stri
 	switch subject := control.ReadCertificate(peerCert); {
 	case starting:
 		reason = reasonNew
-	case p.roster.leftRecently(subject.Name):
+	case p.members.leftRecently(subject.Name):
 		reason = reasonLeft
-	case subject.Incarnation != "" && !subject.Person && time.Since(time.Unix(subject.Issued, 0)).Abs() <= churnGrace:
+	case subject.Incarnation != "" && !subject.IsAdministrator && time.Since(time.Unix(subject.Issued, 0)).Abs() <= churnGrace:
 		reason = reasonNew
 	}
 	p.reject(conn, reason, fmt.Errorf("the peer's certificate (%q, issued %v) does not belong to a current cluster member", peerCert.Subject, peerCert.NotBefore.UTC()))
@@ -271,7 +271,7 @@ const (
 // rejectReasons lists the values of the metric's reason label.
 var rejectReasons = []string{
 	"busy", "timeout", "tls", "no member", reasonLeft, reasonNew, "bad hello", "bad join", "join",
-	wrongCluster.String(), wrongNode.String(), shardClosed.String(),
+	verdictWrongCluster.String(), verdictWrongNode.String(), verdictShardClosed.String(),
 }
 
 // disconnectErrors are the errors of connections that either side closed during the handshake. Probes and
@@ -291,13 +291,13 @@ func (p *Port) reject(conn net.Conn, reason string, err error) {
 	}
 	p.rejected.Add(context.Background(), 1, metric.WithAttributes(attribute.String("reason", reason)))
 	level := slog.LevelWarn
-	if reason == shardClosed.String() {
+	if reason == verdictShardClosed.String() {
 		level = slog.LevelDebug // the replica is being reopened
 	} else if reason == reasonLeft || reason == reasonNew {
 		level = slog.LevelInfo
 	}
-	if left, ok := p.rejectLog.allow(reason, time.Now()); ok {
-		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(), "reason", reason, "err", err, "not_logged", left)
+	if suppressed, ok := p.rejectLog.allow(reason, time.Now()); ok {
+		p.o.Log.Log(context.Background(), level, "cluster connection refused", "peer", conn.RemoteAddr().String(), "reason", reason, "err", err, "not_logged", suppressed)
 	}
 	_ = conn.Close()
 }

@@ -65,7 +65,7 @@ func (p *Port) serveReplica(ctx context.Context, b rpc.Raw) (rpc.Raw, error) {
 	defer context.AfterFunc(l.ctx, cancel)()
 	resp, err := serve(ctx, CallerID(ctx), request)
 	if s := p.traffic.forPeer(nameOf(CallerID(ctx))); s != nil && len(resp) >= minChunkBytes {
-		s.chunks.Add(int64(len(resp)))
+		s.pendingChunkBytes.Add(int64(len(resp)))
 	}
 	return resp, err
 }

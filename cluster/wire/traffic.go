@@ -40,9 +40,9 @@ type traffic struct {
 // peerTraffic counts the bytes sent to one member since startup.
 type peerTraffic struct {
 	bytes [numKinds]atomic.Int64
-	// chunks is the number of snapshot bytes that have been passed to the RPC layer but not counted yet. They
+	// pendingChunkBytes is the number of snapshot bytes that have been passed to the RPC layer but not counted yet. They
 	// share connections with other RPCs.
-	chunks atomic.Int64
+	pendingChunkBytes atomic.Int64
 }
 
 // setMembers adds counters for new members, and drops those of removed ones.
@@ -82,9 +82,9 @@ func (t *peerTraffic) add(k trafficKind, n int64) {
 // takeChunks returns how many of n RPC bytes belong to snapshots, and subtracts them from the pending chunks.
 func (t *peerTraffic) takeChunks(n int64) int64 {
 	for {
-		have := t.chunks.Load()
-		part := min(have, n)
-		if part == 0 || t.chunks.CompareAndSwap(have, have-part) {
+		pending := t.pendingChunkBytes.Load()
+		part := min(pending, n)
+		if part == 0 || t.pendingChunkBytes.CompareAndSwap(pending, pending-part) {
 			return part
 		}
 	}
@@ -114,8 +114,8 @@ func (t *traffic) publish(m metric.Meter, zone func(member string) string) error
 // Zone returns the peer's zone, or "" if that is this node's zone or unknown.
 func (l *Layer) Zone(peer string) string { return l.port.o.Zone(nameOf(peer)) }
 
-// Packer returns the compressor for data sent to other zones.
-func (l *Layer) Packer() *compress.Compressor { return l.port.compressor }
+// Compressor returns the compressor for data sent to other zones.
+func (l *Layer) Compressor() *compress.Compressor { return l.port.compressor }
 
 // countAs attributes the connection's later writes to a member and a kind of traffic.
 func (c *memberConn) countAs(s *peerTraffic, k trafficKind) {
@@ -132,10 +132,10 @@ func (c *memberConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Beats sets whether the next writes on an append connection count as heartbeats or as appends.
-func (s *stream) Beats(yes bool) {
+// CountAsHeartbeats sets whether the next writes on an append connection count as heartbeats or as appends.
+func (s *stream) CountAsHeartbeats(heartbeats bool) {
 	k := kindAppends
-	if yes {
+	if heartbeats {
 		k = kindHeartbeats
 	}
 	s.conn.kind.Store(uint32(k))

@@ -93,7 +93,7 @@ func TestTrafficIsCounted(t *testing.T) {
 			}
 			go func() { _, _ = bytes.NewBuffer(nil).ReadFrom(accepted) }()
 			check(kind, "a", "b", kind, func() {
-				conn.(*stream).Beats(beats)
+				conn.(*stream).CountAsHeartbeats(beats)
 				if _, err := conn.Write(much); err != nil {
 					t.Error(err)
 				}

@@ -169,12 +169,12 @@ func TestLayersCarryRaft(t *testing.T) {
 		if _, err := io.ReadFull(accepted, got); err != nil || string(got) != "hi" {
 			t.Fatalf("read %q, %v, want hi", got, err)
 		}
-		for address, want := range map[raft.ServerAddress]verdict{"b/old": wrongNode} {
+		for address, want := range map[raft.ServerAddress]verdict{"b/old": verdictWrongNode} {
 			if _, err := near.Dial(address, time.Second); err == nil || !strings.Contains(err.Error(), want.explain()) {
 				t.Errorf("Dial(%s) = %v, want an error containing %q", address, err, want)
 			}
 		}
-		if _, err := a.Open(8, func(string) {}).Dial("b/i", time.Second); err == nil || !strings.Contains(err.Error(), shardClosed.explain()) {
+		if _, err := a.Open(8, func(string) {}).Dial("b/i", time.Second); err == nil || !strings.Contains(err.Error(), verdictShardClosed.explain()) {
 			t.Errorf("Dial() for a shard that is not open = %v, want shardClosed", err)
 		}
 		_ = near.Close()

@@ -37,7 +37,7 @@ type apiKeyResult struct {
 
 // Run generates an API key and prints it. Only the key's hash is ever stored.
 func (c *apiKeyCmd) Run(s cli.Streams) error {
-	key, line, err := keys.New(c.Name, cli.CurrentUser()+", "+time.Now().UTC().Format(time.DateOnly))
+	key, line, err := keys.Generate(c.Name, cli.CurrentUser()+", "+time.Now().UTC().Format(time.DateOnly))
 	if err != nil {
 		return cli.UsageError{Text: c.Name + ": " + err.Error()}
 	}

@@ -28,9 +28,9 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 	}
 	if result.NewDefects > 0 && !c.Force {
-		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, countOf(result.NewDefects, "defect"))
+		fmt.Fprintf(s.Err, "%s has %s that the node has not accepted; correct the entries above, or use --force\n", c.Config, formatCount(result.NewDefects, "defect"))
 	}
-	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenAtFirstStart) {
+	if errors.Is(err, node.ErrPrinted) || (err == nil && result.OpenRelayAtFirstStart) {
 		return cli.ErrReported
 	}
 	if err != nil {
@@ -45,20 +45,20 @@ func checkSummary(r node.CheckResult) string {
 	text := "is fine"
 	switch {
 	case r.FailingTokens > 0:
-		text = "has no errors, but the node is failing to get " + countOf(r.FailingTokens, "OAuth token")
+		text = "has no errors, but the node is failing to get " + formatCount(r.FailingTokens, "OAuth token")
 	case r.Unchecked > 0:
-		text = "has no errors, but " + countOf(r.Unchecked, "item") + " could not be checked"
+		text = "has no errors, but " + formatCount(r.Unchecked, "item") + " could not be checked"
 	case r.Warnings > 0:
-		return text + " except for " + countOf(r.Warnings, "warning")
+		return text + " except for " + formatCount(r.Warnings, "warning")
 	}
 	if r.Warnings > 0 {
-		text += "; see also " + countOf(r.Warnings, "warning")
+		text += "; see also " + formatCount(r.Warnings, "warning")
 	}
 	return text
 }
 
-// countOf returns a number with a regular noun.
-func countOf(n int, noun string) string {
+// formatCount returns a number with a regular noun.
+func formatCount(n int, noun string) string {
 	if n != 1 {
 		noun += "s"
 	}

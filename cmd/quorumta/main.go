@@ -98,7 +98,7 @@ func main() {
 func run(ctx context.Context, args []string, s cli.Streams) int {
 	var c rootCommand
 	c.Setup.Init.Check = checkGenerated
-	s = s.ToTerminal()
+	s = s.WithEscaping()
 	parser, err := kong.New(&c,
 		kong.Name("quorumta"),
 		kong.Description("A highly available SMTP relay with a replicated mail queue."),

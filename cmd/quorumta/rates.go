@@ -49,19 +49,19 @@ func printRates(ctx context.Context, s cli.Streams, t cli.Target, q api.RatesReq
 		return err
 	}
 	defer client.Close()
-	all, err := client.Rates(ctx, q)
+	rates, err := client.Rates(ctx, q)
 	if err != nil {
 		return err
 	}
 	if t.JSON {
-		return cli.PrintJSON(s.Out, all)
+		return cli.PrintJSON(s.Out, rates)
 	}
 	w := cli.NewTable(s.Out, 0)
-	for _, x := range all.Counts {
+	for _, x := range rates.Counts {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", mail.Printable(x.Rate), mail.Printable(x.Key), describeRate(x))
 	}
-	if all.Unresponsive != "" {
-		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", mail.Printable(all.Unresponsive))
+	if rates.Unresponsive != "" {
+		fmt.Fprintln(s.Err, "counts may be too low because some nodes did not respond:", mail.Printable(rates.Unresponsive))
 	}
 	return w.Flush()
 }

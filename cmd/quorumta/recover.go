@@ -67,7 +67,7 @@ func (c *recoverCmd) Run(s cli.Streams) error {
 
 // printStoredShards prints the state of each shard on the surviving node without changing anything.
 func (c *recoverCmd) printStoredShards(s cli.Streams, f *config.File) error {
-	r, err := recovery.Look(f)
+	r, err := recovery.Inspect(f)
 	if err != nil {
 		return err
 	}
@@ -76,24 +76,24 @@ func (c *recoverCmd) printStoredShards(s cli.Streams, f *config.File) error {
 	}
 	for _, sh := range r.Shards {
 		printShard(s, sh)
-		if sh.Cut != "" {
-			fmt.Fprintf(s.Out, "  MISSING data: %s\n", sh.Cut)
+		if sh.Truncation != "" {
+			fmt.Fprintf(s.Out, "  MISSING data: %s\n", sh.Truncation)
 		}
 	}
 	if len(r.Keys) > 0 {
 		fmt.Fprintf(s.Out, "the data needs the encryption keys %v\n", r.Keys)
 	}
-	if len(r.Absent) == 0 {
+	if len(r.AbsentShards) == 0 {
 		return nil
 	}
-	_, err = fmt.Fprintf(s.Out, "this node has no replica of shards %v\n", r.Absent)
+	_, err = fmt.Fprintf(s.Out, "this node has no replica of shards %v\n", r.AbsentShards)
 	return err
 }
 
 // printShard prints a shard's message count and the position at which its log ends.
 func printShard(s cli.Streams, sh recovery.Shard) {
 	fmt.Fprintf(s.Out, "shard %d: %d queued messages, log ends at entry %d of term %d, last event %s\n",
-		sh.ID, sh.Messages, sh.Index, sh.Term, sh.Last.UTC().Format(time.RFC3339))
+		sh.ID, sh.Messages, sh.Index, sh.Term, sh.LastTimestamp.UTC().Format(time.RFC3339))
 	if sh.Condition != "" {
 		fmt.Fprintf(s.Out, "  the node had stopped using this replica because it is %s\n", sh.Condition)
 	}
@@ -105,15 +105,15 @@ const maxShownInDoubt = 20
 // printRecovered prints the result of a recovery, including possible data loss, and the next steps.
 func (c *recoverCmd) printRecovered(s cli.Streams, f *config.File, r *recovery.Recovered) error {
 	w := s.Out
-	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.Was)
-	fmt.Fprintf(w, "the old data is in %s; keep it until quorumta queue import finds nothing more in it\n", r.Old)
+	fmt.Fprintf(w, "%s is now the only member of cluster %s; it was a member of %s\n", r.Node, r.Cluster, r.OldCluster)
+	fmt.Fprintf(w, "the old data is in %s; keep it until quorumta queue import finds nothing more in it\n", r.OldDataDir)
 	for _, sh := range r.Shards {
 		printShard(s, sh)
 		if sh.Unconfirmed > 0 {
 			fmt.Fprintf(w, "  %d log entries were kept although they may not have been committed\n", sh.Unconfirmed)
 		}
-		if sh.Cut != "" {
-			fmt.Fprintf(w, "  MISSING data: %s\n", sh.Cut)
+		if sh.Truncation != "" {
+			fmt.Fprintf(w, "  MISSING data: %s\n", sh.Truncation)
 		}
 		if n := len(sh.InDoubt); n > 0 {
 			fmt.Fprintf(w, "  %d messages were being delivered and may already have arrived: %s\n", n, strings.Join(sh.InDoubt[:min(n, maxShownInDoubt)], " "))
@@ -121,12 +121,12 @@ func (c *recoverCmd) printRecovered(s cli.Streams, f *config.File, r *recovery.R
 	}
 	fmt.Fprintln(w, "any mail or deliveries that the other nodes recorded after these entries are missing; if you still have their data directories, add their mail with quorumta queue import")
 	if slices.ContainsFunc(r.Shards, func(sh recovery.Shard) bool { return sh.Unreadable }) {
-		fmt.Fprintf(w, "MISSING: unreadable shards start empty; once the node runs, add their mail with quorumta queue import %s\n", r.Old)
+		fmt.Fprintf(w, "MISSING: unreadable shards start empty; once the node runs, add their mail with quorumta queue import %s\n", r.OldDataDir)
 	}
-	if len(r.Absent) > 0 {
-		fmt.Fprintf(w, "MISSING: this node had no replica of shards %v\n", r.Absent)
+	if len(r.AbsentShards) > 0 {
+		fmt.Fprintf(w, "MISSING: this node had no replica of shards %v\n", r.AbsentShards)
 	}
 	fmt.Fprintf(w, "next: start the node (systemctl start quorumta, or without the package quorumta serve --config %s), then add each new node with quorumta cluster token and quorumta init --join HOST:PORT%s\n", f.Path(), keepalived.InstalledJoinSuffix())
-	_, err := fmt.Fprintf(w, "do not start the old members %v with their old data: that cluster no longer exists\n", r.Lost)
+	_, err := fmt.Fprintf(w, "do not start the old members %v with their old data: that cluster no longer exists\n", r.LostMembers)
 	return err
 }

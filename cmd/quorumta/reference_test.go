@@ -76,11 +76,11 @@ func writeKeys(b *strings.Builder) {
 		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", k.Path, k.Type, k.Default, sentence(k.Description))
 	}
-	fmt.Fprintf(b, "\n### Reloadable keys\n\nA [reload](configuration.md#reloading) applies changes to these keys:\n\n`%s`\n", strings.Join(config.Schema().Applied(schema.AtReload), "`, `"))
+	fmt.Fprintf(b, "\n### Reloadable keys\n\nA [reload](configuration.md#reloading) applies changes to these keys:\n\n`%s`\n", strings.Join(config.Schema().KeysAppliedAt(schema.AtReload), "`, `"))
 	b.WriteString("\n### Key aliases\n\nThese keys can also be written with a legacy name, which has the same meaning. Setting a key under both names is an error.\n\n" +
 		"| Key | Legacy name |\n| --- | --- |\n")
-	for _, k := range config.Schema().Aliased() {
-		fmt.Fprintf(b, "| `%s` | `%s` |\n", k.FullName(), k.Legacy)
+	for _, k := range config.Schema().AliasedKeys() {
+		fmt.Fprintf(b, "| `%s` | `%s` |\n", k.FullName(), k.LegacyName)
 	}
 }
 
@@ -229,7 +229,7 @@ func writeColumns(b *strings.Builder) {
 		"Times are in UTC with millisecond precision. Future versions may add columns but will not change existing ones.\n\n" +
 		"| Column | Type | Description |\n| --- | --- | --- |\n")
 	for _, c := range queuecmd.EventColumns {
-		fmt.Fprintf(b, "| `%s` | %s | %s |\n", c.Name, c.Type, c.Means)
+		fmt.Fprintf(b, "| `%s` | %s | %s |\n", c.Name, c.Type, c.Description)
 	}
 }
 
@@ -270,7 +270,7 @@ func writeKnownSites(b *strings.Builder) {
 		fmt.Fprintf(b, "| `%s` | %s |\n", a.Name, a.Text)
 	}
 	b.WriteString("\n### Reply rules\n\nThe first rule that matches a reply applies.\n\n| Rule | Provider | Category | Scope | Action | Temporary | Note |\n| --- | --- | --- | --- | --- | --- | --- |\n")
-	for _, r := range table.Rows() {
+	for _, r := range table.Rules() {
 		temporary := map[bool]string{true: "yes"}[r.Temporary]
 		fmt.Fprintf(b, "| `%s` | %s | `%s` | `%s` | `%s` | %s | %s |\n", r.Name, cmp.Or(r.Provider, "any host"), r.Meaning, r.Scope, r.Action, temporary, cell(r.Note))
 	}

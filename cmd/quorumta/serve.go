@@ -25,15 +25,15 @@ func (*serveCmd) Help() string {
 
 // Run runs the node until SIGTERM has drained it.
 func (c *serveCmd) Run(ctx context.Context, s cli.Streams) error {
-	hup := make(chan os.Signal, 1)
-	signal.Notify(hup, syscall.SIGHUP)
-	defer signal.Stop(hup)
+	sighup := make(chan os.Signal, 1)
+	signal.Notify(sighup, syscall.SIGHUP)
+	defer signal.Stop(sighup)
 	// The process that reads the log may exit first. Catching SIGPIPE turns that into a write error, so that
 	// it does not kill the node.
-	broken := make(chan os.Signal, 1)
-	signal.Notify(broken, syscall.SIGPIPE)
-	defer signal.Stop(broken)
-	err := node.Serve(ctx, c.Config, c.Node, version.String(), hup, s.Err)
+	sigpipe := make(chan os.Signal, 1)
+	signal.Notify(sigpipe, syscall.SIGPIPE)
+	defer signal.Stop(sigpipe)
+	err := node.Serve(ctx, c.Config, c.Node, version.String(), sighup, s.Err)
 	if errors.Is(err, node.ErrPrinted) {
 		return cli.ErrReported
 	}

@@ -66,8 +66,8 @@ func (c *sessionCmd) Run(ctx context.Context, out cli.Streams) error {
 		in = file
 	}
 	s := node.TestSession{
-		File: f, Listener: &f.Listeners[at], Name: c.Name,
+		File: f, Listener: &f.Listeners[at], ClientName: c.Name,
 		Client: testsession.Client{Addr: addr, TLS: c.TLS, Login: c.Login, Written: c.File != ""},
 	}
-	return s.Play(ctx, bufio.NewReader(in), out.Out)
+	return s.Run(ctx, bufio.NewReader(in), out.Out)
 }

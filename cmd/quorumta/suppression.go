@@ -50,23 +50,23 @@ func (c *suppressionListCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	list := func(client *api.Client, ctx context.Context) (*api.Suppressions, error) {
-		all := &api.Suppressions{Suppressions: []api.AppSuppression{}}
+		suppressions := &api.Suppressions{Suppressions: []api.AppSuppression{}}
 		for {
-			page, err := client.Suppressions(ctx, api.SuppressionListRequest{SuppressionFilter: filter, Cursor: all.Cursor})
+			page, err := client.Suppressions(ctx, api.SuppressionListRequest{SuppressionFilter: filter, Cursor: suppressions.Cursor})
 			if err != nil {
 				return nil, err
 			}
-			all.Suppressions = append(all.Suppressions, page.Suppressions...)
-			all.Cursor = page.Cursor
-			if all.Cursor == "" {
-				return all, nil
+			suppressions.Suppressions = append(suppressions.Suppressions, page.Suppressions...)
+			suppressions.Cursor = page.Cursor
+			if suppressions.Cursor == "" {
+				return suppressions, nil
 			}
 		}
 	}
-	return cli.RunQuery(ctx, &c.Target, s, list, func(all *api.Suppressions) error {
+	return cli.RunQuery(ctx, &c.Target, s, list, func(suppressions *api.Suppressions) error {
 		w := cli.NewTable(s.Out, 0)
 		fmt.Fprintln(w, "APPLICATION\tADDRESS\tSINCE\tEXPIRES\tREASON")
-		for _, x := range all.Suppressions {
+		for _, x := range suppressions.Suppressions {
 			expires := "never"
 			if x.Until != nil {
 				expires = x.Until.Format(time.RFC3339)
@@ -81,7 +81,7 @@ type suppressionRemoveCmd struct {
 	suppressionFlags
 	All    bool   `help:"Remove every suppression, including those that result from complaints. Required unless you select some."`
 	DryRun bool   `help:"Count the suppressions that would be removed, without changing anything."`
-	Why    string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run removes the selected suppressions.
@@ -105,7 +105,7 @@ func (c *suppressionRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	defer client.Close()
 	cli.PrintSelection(s, "suppressions", describeSuppressionFilter(filter))
 	done, err := client.RemoveSuppressions(ctx, api.SuppressionRemoveRequest{
-		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why,
+		SuppressionFilter: filter, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason,
 	})
 	text := fmt.Sprintf("removed %d suppressions", done.Changed)
 	switch {

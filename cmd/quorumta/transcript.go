@@ -89,7 +89,7 @@ func (c *transcriptCmd) Run(ctx context.Context, s cli.Streams) error {
 			return err
 		}
 	}
-	if p.lines == 0 {
+	if p.lineCount == 0 {
 		fmt.Fprintln(s.Err, "no matching session was recorded")
 	}
 	return nil
@@ -103,7 +103,7 @@ func (c *transcriptCmd) open(ctx context.Context, client *api.Client) (*api.Tran
 	case c.Stop != "":
 		return client.StopCapture(ctx, api.TranscriptRequest{Capture: c.Stop})
 	}
-	return client.StartCapture(ctx, api.CaptureRequest{Selector: c.selector(), LifeSeconds: int(c.For.Seconds()), By: cli.CurrentUser()})
+	return client.StartCapture(ctx, api.CaptureRequest{Selector: c.selector(), DurationSeconds: int(c.For.Seconds()), By: cli.CurrentUser()})
 }
 
 // transcriptPrinter prints the successive parts of a transcript.
@@ -111,9 +111,9 @@ type transcriptPrinter struct {
 	cli.Streams
 	asJSON bool
 	// next requests the lines that have not been printed.
-	next   api.TranscriptRequest
-	lines  int
-	warned map[string]bool
+	next      api.TranscriptRequest
+	lineCount int
+	warned    map[string]bool
 }
 
 // follow prints t and the later lines, until the capture ends or ctx is canceled.
@@ -144,13 +144,13 @@ func (p *transcriptPrinter) print(t *api.Transcript) error {
 		if p.asJSON {
 			err = json.NewEncoder(p.Out).Encode(line)
 		} else {
-			_, err = fmt.Fprintf(p.Out, "%s %s/%d %s\n", line.At.Local().Format("15:04:05.000"), line.Node, line.Session, mail.Printable(line.Marked()))
+			_, err = fmt.Fprintf(p.Out, "%s %s/%d %s\n", line.At.Local().Format("15:04:05.000"), line.Node, line.Session, mail.Printable(line.TextWithMarker()))
 		}
 		if err != nil {
 			return err
 		}
 	}
-	p.lines += len(t.Lines)
+	p.lineCount += len(t.Lines)
 	p.next = api.TranscriptRequest{Capture: t.ID, Cursor: t.Cursor}
 	for _, reason := range t.Missing {
 		if !p.warned[reason] {

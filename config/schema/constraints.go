@@ -14,7 +14,7 @@ import (
 type constraints struct {
 	required, zeroIsUnset bool
 	// A bound is nil if it is not declared. Durations are in nanoseconds, and sizes in bytes.
-	minimum, above, maximum *float64
+	minimum, exclusiveMinimum, maximum *float64
 }
 
 // Violation is a required key that is missing, or a value that is out of range.
@@ -77,20 +77,20 @@ func (k *Key) checkValue(x reflect.Value, section string) (all []Violation) {
 
 // readConstraints reads the tags that restrict the key's value, and verifies that its default satisfies them.
 func (k *Key) readConstraints() {
-	k.required = k.oneOf("required", "true", "present") != ""
-	k.zeroIsUnset = k.oneOf("zero", "unset") != ""
+	k.required = k.enumTag("required", "true", "present") != ""
+	k.zeroIsUnset = k.enumTag("zero", "unset") != ""
 	k.minimum = k.readBound("min")
-	k.above = k.readBound("above")
+	k.exclusiveMinimum = k.readBound("above")
 	k.maximum = k.readBound("max")
 	text := k.tag("default")
 	if k.required && (text != "" || k.tag("unset") != "") {
-		k.invalid("a required key cannot have a default or unset tag")
+		k.panicInvalid("a required key cannot have a default or unset tag")
 	}
 	if text != "" && len(k.checkValue(strict.TagValue(text, k.field.Type), "")) > 0 {
-		k.invalid("the default is out of range")
+		k.panicInvalid("the default is out of range")
 	}
 	if text != "" && k.field.Type.Kind() == reflect.String && len(k.Choices) > 0 && !slices.Contains(k.Choices, text) {
-		k.invalid("the default is not one of the choices")
+		k.panicInvalid("the default is not one of the choices")
 	}
 }
 
@@ -100,7 +100,7 @@ func (k *Key) readBound(tag string) *float64 {
 	}
 	bound := strict.TagValue(k.tag(tag), elementType(k.field.Type))
 	if !bound.CanInt() && !bound.CanFloat() {
-		k.invalid("the " + tag + " tag needs a number, duration or size")
+		k.panicInvalid("the " + tag + " tag needs a number, duration or size")
 	}
 	return new(toFloat(bound))
 }
@@ -147,10 +147,12 @@ func (k *Key) missingHint() string {
 	return ""
 }
 
-func (c constraints) hasRange() bool { return c.minimum != nil || c.above != nil || c.maximum != nil }
+func (c constraints) hasRange() bool {
+	return c.minimum != nil || c.exclusiveMinimum != nil || c.maximum != nil
+}
 
 func (c constraints) inRange(n float64) bool {
-	return (c.minimum == nil || n >= *c.minimum) && (c.above == nil || n > *c.above) && (c.maximum == nil || n <= *c.maximum)
+	return (c.minimum == nil || n >= *c.minimum) && (c.exclusiveMinimum == nil || n > *c.exclusiveMinimum) && (c.maximum == nil || n <= *c.maximum)
 }
 
 func (k *Key) rangeViolation(path, section string) Violation {
@@ -177,9 +179,9 @@ func (k *Key) describeRange(quote string) string {
 		return "must be " + bound("min") + " or " + bound("max")
 	case closed:
 		return "must be between " + bound("min") + " and " + bound("max")
-	case k.above != nil && k.maximum != nil:
+	case k.exclusiveMinimum != nil && k.maximum != nil:
 		return "must be greater than " + bound("above") + " and at most " + bound("max")
-	case k.above != nil:
+	case k.exclusiveMinimum != nil:
 		return "must be greater than " + bound("above")
 	case k.maximum != nil:
 		return "must be at most " + bound("max")

@@ -27,7 +27,7 @@
 //	             their literals, and all other strings are hidden unless this tag says otherwise
 //	preview      evaluated or irrelevant; see Preview
 //	scope        node, on a top-level key whose value differs between nodes
-//	apply        reload or bootstrap; see Apply. It is allowed on the first two levels, and is inherited
+//	apply        reload or bootstrap; see ApplyTime. It is allowed on the first two levels, and is inherited
 //	secret       a Secret, if the value can contain one
 //	path         a PathKind, followed by any of the words secret, own, table and per_domain; see PathUse
 //	optional_if  the boolean key in the same section that allows the file to be missing

@@ -12,26 +12,26 @@ import (
 
 // jsonSchema is a JSON Schema (draft 7, which editors support best).
 type jsonSchema struct {
-	Dialect     string                 `json:"$schema,omitempty"`
-	Ref         string                 `json:"$ref,omitempty"`
-	Title       string                 `json:"title,omitempty"`
-	Description string                 `json:"description,omitempty"`
-	Markdown    string                 `json:"markdownDescription,omitempty"`
-	Deprecated  bool                   `json:"deprecated,omitempty"`
-	Type        []string               `json:"type,omitempty"`
-	Enum        []json.RawMessage      `json:"enum,omitempty"`
-	Pattern     string                 `json:"pattern,omitempty"`
-	Default     any                    `json:"default,omitempty"`
-	Minimum     *float64               `json:"minimum,omitempty"`
-	Above       *float64               `json:"exclusiveMinimum,omitempty"`
-	Maximum     *float64               `json:"maximum,omitempty"`
-	Required    []string               `json:"required,omitempty"`
-	AnyOf       []*jsonSchema          `json:"anyOf,omitempty"`
-	Items       *jsonSchema            `json:"items,omitempty"`
-	Properties  map[string]*jsonSchema `json:"properties,omitempty"`
-	Patterns    map[string]*jsonSchema `json:"patternProperties,omitempty"`
-	Additional  *bool                  `json:"additionalProperties,omitempty"`
-	Definitions map[string]*jsonSchema `json:"definitions,omitempty"`
+	Dialect              string                 `json:"$schema,omitempty"`
+	Ref                  string                 `json:"$ref,omitempty"`
+	Title                string                 `json:"title,omitempty"`
+	Description          string                 `json:"description,omitempty"`
+	Markdown             string                 `json:"markdownDescription,omitempty"`
+	Deprecated           bool                   `json:"deprecated,omitempty"`
+	Type                 []string               `json:"type,omitempty"`
+	Enum                 []json.RawMessage      `json:"enum,omitempty"`
+	Pattern              string                 `json:"pattern,omitempty"`
+	Default              any                    `json:"default,omitempty"`
+	Minimum              *float64               `json:"minimum,omitempty"`
+	ExclusiveMinimum     *float64               `json:"exclusiveMinimum,omitempty"`
+	Maximum              *float64               `json:"maximum,omitempty"`
+	Required             []string               `json:"required,omitempty"`
+	AnyOf                []*jsonSchema          `json:"anyOf,omitempty"`
+	Items                *jsonSchema            `json:"items,omitempty"`
+	Properties           map[string]*jsonSchema `json:"properties,omitempty"`
+	PatternProperties    map[string]*jsonSchema `json:"patternProperties,omitempty"`
+	AdditionalProperties *bool                  `json:"additionalProperties,omitempty"`
+	Definitions          map[string]*jsonSchema `json:"definitions,omitempty"`
 }
 
 // JSON returns a JSON Schema with which editors complete and check configuration files. It accepts every file
@@ -40,74 +40,74 @@ type jsonSchema struct {
 func (s *Schema) JSON(title string) ([]byte, error) {
 	files := &jsonSchema{
 		Description: "Includes other files, by name or pattern.",
-		AnyOf:       []*jsonSchema{ofType("string"), {Type: []string{"array"}, Items: ofType("string")}},
+		AnyOf:       []*jsonSchema{typeSchema("string"), {Type: []string{"array"}, Items: typeSchema("string")}},
 	}
 	root := sectionSchema(s.root)
 	root.Dialect, root.Title, root.Properties["include"] = "http://json-schema.org/draft-07/schema#", title, files
 	root.Definitions = map[string]*jsonSchema{
 		"variable": {Type: []string{"string"}, Pattern: `\$\{env\.`},
-		"include":  {Type: []string{"object"}, Properties: map[string]*jsonSchema{"include": files}, Additional: new(false)},
+		"include":  {Type: []string{"object"}, Properties: map[string]*jsonSchema{"include": files}, AdditionalProperties: new(false)},
 	}
 	return json.MarshalIndent(root, "", "  ")
 }
 
-var link = lazyregexp.New(`\[([^\]]+)\]\([^)]*\)`)
+var markdownLink = lazyregexp.New(`\[([^\]]+)\]\([^)]*\)`)
 
 // Summary returns the key's description, type and default as one paragraph, with links reduced to their text.
 func (k *Key) Summary() string {
-	return link.ReplaceAllString(strings.TrimSuffix(k.Description, ".")+". Type: "+k.Type+". Default: "+k.Default+".", "$1")
+	return markdownLink.ReplaceAllString(strings.TrimSuffix(k.Description, ".")+". Type: "+k.Type+". Default: "+k.Default+".", "$1")
 }
 
-func ofType(names ...string) *jsonSchema { return &jsonSchema{Type: names} }
+func typeSchema(names ...string) *jsonSchema { return &jsonSchema{Type: names} }
 
-func definition(name string) *jsonSchema { return &jsonSchema{Ref: "#/definitions/" + name} }
+func definitionRef(name string) *jsonSchema { return &jsonSchema{Ref: "#/definitions/" + name} }
 
 func anyOf(all ...*jsonSchema) *jsonSchema { return &jsonSchema{AnyOf: all} }
 
 // sectionSchema returns the schema of a mapping with the keys of section.
 func sectionSchema(section *Key) *jsonSchema {
-	s := &jsonSchema{Type: []string{"object", "null"}, Properties: map[string]*jsonSchema{}, Additional: new(false)}
+	s := &jsonSchema{Type: []string{"object", "null"}, Properties: map[string]*jsonSchema{}, AdditionalProperties: new(false)}
 	for _, k := range section.Keys {
 		property := valueSchema(k, k.field.Type)
 		if !k.isGroup() {
 			property.Description, property.Markdown = k.Summary(), k.Summary()
 		}
 		property.Default = k.jsonDefault()
-		if k.required && k.Legacy == "" && !section.isGroup() {
+		if k.required && k.LegacyName == "" && !section.isGroup() {
 			s.Required = append(s.Required, k.Name)
 		}
 		s.Properties[k.Name] = property
-		if k.Legacy != "" {
+		if k.LegacyName != "" {
 			legacy := valueSchema(k, k.field.Type)
 			legacy.Description, legacy.Deprecated = "Legacy name of "+k.Name+".", true
-			s.Properties[k.Legacy] = legacy
+			s.Properties[k.LegacyName] = legacy
 		}
 	}
 	return s
 }
 
 // valueSchema returns the schema of the values of k that are decoded into the given type.
-func valueSchema(k *Key, of reflect.Type) *jsonSchema {
-	text, variable := ofType("string", "number", "boolean"), definition("variable") // the loader takes any scalar as text
-	switch x := reflect.New(of).Interface().(type) {
+func valueSchema(k *Key, typ reflect.Type) *jsonSchema {
+	text, variable := typeSchema("string", "number", "boolean"), definitionRef("variable") // the loader takes any scalar as text
+	switch x := reflect.New(typ).Interface().(type) {
 	case strict.Scalar:
 		return text
 	case strict.Grouped:
 		return listSchema(anyOf(text, listSchema(text)))
 	case strict.SingleEntryList:
-		return anyOf(listSchema(valueSchema(k, of.Elem())), valueSchema(k, of.Elem()))
+		return anyOf(listSchema(valueSchema(k, typ.Elem())), valueSchema(k, typ.Elem()))
 	case strict.Shorthand:
 		return anyOf(sectionSchema(k), valueSchema(k, reflect.TypeOf(x.Shorthand()).Elem()))
 	}
-	switch of.Kind() {
+	switch typ.Kind() {
 	case reflect.Pointer:
-		return valueSchema(k, of.Elem())
+		return valueSchema(k, typ.Elem())
 	case reflect.Struct:
 		return sectionSchema(k)
 	case reflect.Slice:
-		return listSchema(valueSchema(k, of.Elem()))
+		return listSchema(valueSchema(k, typ.Elem()))
 	case reflect.Map:
-		return anyOf(&jsonSchema{Type: []string{"object", "null"}, Patterns: map[string]*jsonSchema{"": valueSchema(k, of.Elem())}}, variable)
+		return anyOf(&jsonSchema{Type: []string{"object", "null"}, PatternProperties: map[string]*jsonSchema{"": valueSchema(k, typ.Elem())}}, variable)
 	case reflect.Bool:
 		return anyOf(enumSchema([]string{"true", "false"}), variable)
 	case reflect.Int:
@@ -126,8 +126,8 @@ func valueSchema(k *Key, of reflect.Type) *jsonSchema {
 
 // numberSchema returns the schema of a number in the range of k. In quotes, it only has to match pattern.
 func numberSchema(k *Key, kind, pattern string) *jsonSchema {
-	inRange := &jsonSchema{Type: []string{kind, "string"}, Pattern: pattern, Minimum: k.minimum, Above: k.above, Maximum: k.maximum}
-	s := anyOf(inRange, definition("variable"))
+	inRange := &jsonSchema{Type: []string{kind, "string"}, Pattern: pattern, Minimum: k.minimum, ExclusiveMinimum: k.exclusiveMinimum, Maximum: k.maximum}
+	s := anyOf(inRange, definitionRef("variable"))
 	if k.zeroIsUnset && k.field.Type.Kind() != reflect.Slice && !k.inRange(0) {
 		s.AnyOf = append(s.AnyOf, enumSchema([]string{"0"}))
 	}
@@ -149,14 +149,14 @@ func (k *Key) jsonDefault() any {
 	}
 	var value any
 	if err := node.Decode(&value); err != nil {
-		k.invalid(err.Error())
+		k.panicInvalid(err.Error())
 	}
 	return value
 }
 
 // listSchema returns the schema of a list, which may include files or come from an environment variable.
 func listSchema(item *jsonSchema) *jsonSchema {
-	return anyOf(&jsonSchema{Type: []string{"array", "null"}, Items: anyOf(item, definition("include"))}, definition("variable"))
+	return anyOf(&jsonSchema{Type: []string{"array", "null"}, Items: anyOf(item, definitionRef("include"))}, definitionRef("variable"))
 }
 
 // enumSchema returns a schema that allows the given words, with and without quotes.

@@ -12,20 +12,20 @@ import (
 // Key is the declaration of a configuration key.
 type Key struct {
 	// Path is the full name, in which [] stands for a list entry and NAME for a name that the administrator
-	// chooses. Name and Legacy are its last element and the alias of that, if any.
-	Path, Name, Legacy string
+	// chooses. Name and LegacyName are its last element and the alias of that, if any.
+	Path, Name, LegacyName string
 	// Type, Default and Description are the Markdown text of the reference.
 	Type, Default, Description string
 	// Choices lists the allowed values. It is empty if the declaration does not restrict them.
 	Choices []string
 	Form    strict.Form
-	Display Display
-	Preview Preview
-	// Local is true for the keys that are node-specific.
-	Local  bool
-	Apply  Apply
-	Secret Secret
-	Use    PathUse
+	Display DisplayMode
+	Preview PreviewCoverage
+	// NodeSpecific is true for the keys that are node-specific.
+	NodeSpecific bool
+	ApplyTime    ApplyTime
+	Secret       SecretForm
+	PathUse      PathUse
 	// Keys are the keys of a section, or of each entry of a list or map of sections.
 	Keys []*Key
 
@@ -35,67 +35,67 @@ type Key struct {
 	tags   []structTag
 }
 
-// Display says how much of a value a viewer may see.
-type Display string
+// DisplayMode says how much of a value a viewer may see.
+type DisplayMode string
 
 // The values of Display.
 const (
-	// Shown is only for values that cannot be a secret.
-	Shown  Display = "shown"
-	Hidden Display = "hidden"
-	// Expression hides the string literals that may be secrets. Result also shows those that form the result.
-	Expression Display = "expression"
-	Result     Display = "result"
-	// URL hides the user, password and query. Host also hides the path, because it may grant access.
-	URL  Display = "url"
-	Host Display = "host"
-	// Command hides the arguments of a program.
-	Command Display = "program"
-	// Section marks a key whose own keys decide.
-	Section Display = "section"
+	// DisplayPlain is only for values that cannot be a secret.
+	DisplayPlain  DisplayMode = "shown"
+	DisplayHidden DisplayMode = "hidden"
+	// DisplayExpression hides the string literals that may be secrets. Result also shows those that form the result.
+	DisplayExpression DisplayMode = "expression"
+	DisplayResult     DisplayMode = "result"
+	// DisplayURL hides the user, password and query. Host also hides the path, because it may grant access.
+	DisplayURL  DisplayMode = "url"
+	DisplayHost DisplayMode = "host"
+	// DisplayCommand hides the arguments of a program.
+	DisplayCommand DisplayMode = "program"
+	// DisplaySection marks a key whose own keys decide.
+	DisplaySection DisplayMode = "section"
 )
 
-// Preview says how the impact preview treats a change to a key.
-type Preview string
+// PreviewCoverage says how the impact preview treats a change to a key.
+type PreviewCoverage string
 
 // The values of Preview.
 const (
 	// Evaluated means that the replay shows the effect. The key needs an example in node/testdata/evaluated.txt.
-	Evaluated Preview = "evaluated"
+	Evaluated PreviewCoverage = "evaluated"
 	// Unevaluated, the default, means that the key may affect mail, so the preview lists it as not evaluated.
-	Unevaluated Preview = "unevaluated"
+	Unevaluated PreviewCoverage = "unevaluated"
 	// Irrelevant means that the key cannot change what happens to a message.
-	Irrelevant Preview = "irrelevant"
-	// LeftOut is implied for node-specific keys, which a push leaves out.
-	LeftOut Preview = "local"
+	Irrelevant PreviewCoverage = "irrelevant"
+	// NotPushed is implied for node-specific keys, which a push leaves out.
+	NotPushed PreviewCoverage = "local"
 )
 
-// Apply says when a change to a key takes effect.
-type Apply string
+// ApplyTime says when a change to a key takes effect.
+type ApplyTime string
 
-// The values of Apply.
+// The values of ApplyTime.
 const (
-	AtRestart Apply = ""
-	AtReload  Apply = "reload"
+	AtRestart ApplyTime = ""
+	AtReload  ApplyTime = "reload"
 	// AtBootstrap is for keys that are read only at the first start.
-	AtBootstrap Apply = "bootstrap"
+	AtBootstrap ApplyTime = "bootstrap"
 )
 
-// Secret says in which form a value can contain a secret.
-type Secret string
+// SecretForm says in which form a value can contain a secret.
+type SecretForm string
 
 // The values of Secret.
 const (
-	// Password is a template that yields a password, and Hash an expression that yields a password hash.
-	Password Secret = "password"
-	Hash     Secret = "hash"
-	// InDSN and InURL are for a connection string and a URL, which may contain credentials.
-	InDSN Secret = "dsn"
-	InURL Secret = "url"
-	// ByName is for the entries of a map, which are secret if their name suggests it.
-	ByName Secret = "named"
-	// Whole is a plain value that grants access by itself, such as the URL of a webhook.
-	Whole Secret = "whole"
+	// SecretPassword is a template that yields a password, and SecretHash an expression that yields a password hash.
+	SecretPassword SecretForm = "password"
+	SecretHash     SecretForm = "hash"
+	// SecretInDSN and SecretInURL are for a connection string and a URL, which may contain credentials.
+	SecretInDSN SecretForm = "dsn"
+	SecretInURL SecretForm = "url"
+	// SecretByName is for the entries of a map, which are secret if their name suggests it.
+	SecretByName SecretForm = "named"
+	// SecretWhole is a plain value that grants access by itself, such as the URL of a webhook.
+	SecretWhole SecretForm = "whole"
 )
 
 // PathKind says what a path refers to.
@@ -117,8 +117,8 @@ const (
 // If only some values are paths, the key's section has a method IsPath(key, value string) bool.
 type PathUse struct {
 	Kind PathKind
-	// Secret marks content that must not be disclosed, and Own the files that make up a node's identity.
-	Secret, Own bool
+	// Secret marks content that must not be disclosed, and IsNodeIdentity the files that make up a node's identity.
+	Secret, IsNodeIdentity bool
 	// Table marks a text file with one entry per line, which is valid if it has no entries.
 	Table bool
 	// PerDomain allows ${domain} in the path.
@@ -171,7 +171,7 @@ func (k *Key) readTags() {
 		if !closed || strings.Contains(value, `\`) {
 			quoted, err := strconv.QuotedPrefix(`"` + after)
 			if err != nil {
-				k.invalid("the tag is malformed")
+				k.panicInvalid("the tag is malformed")
 			}
 			value, _ = strconv.Unquote(quoted) // QuotedPrefix has validated it
 			end = len(quoted) - 1

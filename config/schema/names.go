@@ -9,9 +9,9 @@ import (
 	"quorumta/config/strict"
 )
 
-// Aliased returns the keys that have two names: the standard name, which the manual documents, and the legacy
+// AliasedKeys returns the keys that have two names: the standard name, which the manual documents, and the legacy
 // name, which is the only one that older versions accept.
-func (s *Schema) Aliased() []*Key { return slices.Clone(s.aliased) }
+func (s *Schema) AliasedKeys() []*Key { return slices.Clone(s.aliased) }
 
 // FullName returns the key's path without the marker for its own entries, as in "routers[].upstreams".
 func (k *Key) FullName() string { return strict.JoinPath(k.parent.Path, k.Name) }
@@ -20,15 +20,15 @@ func (k *Key) FullName() string { return strict.JoinPath(k.parent.Path, k.Name) 
 // a path in standard names.
 func (s *Schema) findAliased(section, name string) *Key {
 	for _, k := range s.aliased {
-		if (name == k.Name || name == k.Legacy) && listIndex.ReplaceAllString(section, "") == strings.ReplaceAll(k.parent.Path, "[]", "") {
+		if (name == k.Name || name == k.LegacyName) && listIndex.ReplaceAllString(section, "") == strings.ReplaceAll(k.parent.Path, "[]", "") {
 			return k
 		}
 	}
 	return nil
 }
 
-// Standard returns the standard name of a key in a section.
-func (s *Schema) Standard(section, name string) string {
+// StandardName returns the standard name of a key in a section.
+func (s *Schema) StandardName(section, name string) string {
 	if k := s.findAliased(section, name); k != nil {
 		return k.Name
 	}
@@ -40,7 +40,7 @@ func (s *Schema) Standard(section, name string) string {
 func (s *Schema) ToLegacy(root *yaml.Node) (converted *yaml.Node, paths []string) {
 	converted = s.rename(root, "", func(k *Key) string {
 		paths = append(paths, k.FullName())
-		return k.Legacy
+		return k.LegacyName
 	}, func(k *Key, name string) bool { return name == k.Name })
 	slices.Sort(paths)
 	return converted, slices.Compact(paths)
@@ -64,11 +64,11 @@ func (s *Schema) rename(n *yaml.Node, path string, newName func(*Key) string, se
 	}
 	for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
 		key := *n.Content[i]
-		below := strict.JoinPath(path, s.Standard(path, key.Value))
-		if k := s.findAliased(path, key.Value); k != nil && selected(k, key.Value) && !(hasKey(n, k.Name) && hasKey(n, k.Legacy)) {
+		childPath := strict.JoinPath(path, s.StandardName(path, key.Value))
+		if k := s.findAliased(path, key.Value); k != nil && selected(k, key.Value) && !(hasKey(n, k.Name) && hasKey(n, k.LegacyName)) {
 			key.Value = newName(k)
 		}
-		copied.Content[i], copied.Content[i+1] = &key, s.rename(n.Content[i+1], below, newName, selected)
+		copied.Content[i], copied.Content[i+1] = &key, s.rename(n.Content[i+1], childPath, newName, selected)
 	}
 	return &copied
 }

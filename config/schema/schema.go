@@ -67,21 +67,21 @@ func (s *Schema) Form(path string) strict.Form {
 	return k.Form
 }
 
-// IsLocal reports whether a top-level key, under either of its names, is node-specific.
-func (s *Schema) IsLocal(name string) bool {
-	k := s.byPath[s.Standard("", name)]
-	return k != nil && k.parent == s.root && k.Local
+// IsNodeSpecific reports whether a top-level key, under either of its names, is node-specific.
+func (s *Schema) IsNodeSpecific(name string) bool {
+	k := s.byPath[s.StandardName("", name)]
+	return k != nil && k.parent == s.root && k.NodeSpecific
 }
 
-// Applied returns the names of the outermost keys that take effect at the given time.
-func (s *Schema) Applied(when Apply) (names []string) {
+// KeysAppliedAt returns the names of the outermost keys that take effect at the given time.
+func (s *Schema) KeysAppliedAt(when ApplyTime) (names []string) {
 	for _, top := range s.root.Keys {
-		if top.Apply == when {
+		if top.ApplyTime == when {
 			names = append(names, top.Name)
 			continue
 		}
 		for _, k := range top.Keys {
-			if k.Apply == when {
+			if k.ApplyTime == when {
 				names = append(names, top.Name+"."+k.Name)
 			}
 		}
@@ -91,11 +91,11 @@ func (s *Schema) Applied(when Apply) (names []string) {
 
 // declareKeys adds the keys of a section, and those below them.
 func (s *Schema) declareKeys(section *Key) {
-	of := elementType(section.field.Type)
-	if of.Kind() != reflect.Struct || isScalar(of) {
+	typ := elementType(section.field.Type)
+	if typ.Kind() != reflect.Struct || isScalar(typ) {
 		return
 	}
-	for field := range of.Fields() {
+	for field := range typ.Fields() {
 		name := field.Tag.Get("yaml")
 		if name == "" {
 			continue
@@ -109,12 +109,12 @@ func (s *Schema) declareKeys(section *Key) {
 			k.Path += "[]"
 		}
 		k.readTags()
-		k.readTreatment()
+		k.readBehaviorTags()
 		k.readConstraints()
 		k.readDocumentation()
-		k.Display = Display(k.oneOf("show", "shown", "hidden", "expression", "result", "url", "host", "program"))
+		k.Display = DisplayMode(k.enumTag("show", "shown", "hidden", "expression", "result", "url", "host", "program"))
 		k.Display = cmp.Or(k.Display, k.impliedDisplay())
-		if k.Legacy != "" {
+		if k.LegacyName != "" {
 			s.aliased = append(s.aliased, k)
 		}
 		section.Keys = append(section.Keys, k)
@@ -122,32 +122,32 @@ func (s *Schema) declareKeys(section *Key) {
 	}
 }
 
-// readTreatment reads the tags that say how the program treats the key.
-func (k *Key) readTreatment() {
-	k.Legacy, k.Choices = k.tag("legacy"), strings.Fields(k.tag("choices"))
-	k.Local = k.oneOf("scope", "node") != "" || k.parent.Local
-	k.Apply = cmp.Or(Apply(k.oneOf("apply", "reload", "bootstrap")), k.parent.Apply)
-	k.Secret = Secret(k.oneOf("secret", "password", "hash", "dsn", "url", "named", "whole"))
-	k.Preview = cmp.Or(Preview(k.oneOf("preview", "evaluated", "irrelevant")), Unevaluated)
-	if k.Local {
-		k.Preview = LeftOut
+// readBehaviorTags reads the tags that say how the program treats the key.
+func (k *Key) readBehaviorTags() {
+	k.LegacyName, k.Choices = k.tag("legacy"), strings.Fields(k.tag("choices"))
+	k.NodeSpecific = k.enumTag("scope", "node") != "" || k.parent.NodeSpecific
+	k.ApplyTime = cmp.Or(ApplyTime(k.enumTag("apply", "reload", "bootstrap")), k.parent.ApplyTime)
+	k.Secret = SecretForm(k.enumTag("secret", "password", "hash", "dsn", "url", "named", "whole"))
+	k.Preview = cmp.Or(PreviewCoverage(k.enumTag("preview", "evaluated", "irrelevant")), Unevaluated)
+	if k.NodeSpecific {
+		k.Preview = NotPushed
 	}
 	topLevel := k.parent.parent == nil
 	if k.tag("scope") != "" && !topLevel {
-		k.invalid("only a top-level key can be node-specific")
+		k.panicInvalid("only a top-level key can be node-specific")
 	}
 	if k.tag("apply") != "" && !topLevel && (!k.parent.isGroup() || k.parent.parent.parent != nil) {
-		k.invalid("a reload compares only top-level keys and the keys of top-level groups")
+		k.panicInvalid("a reload compares only top-level keys and the keys of top-level groups")
 	}
 	for i, word := range strings.Fields(k.tag("path")) {
-		flag := map[string]*bool{"secret": &k.Use.Secret, "own": &k.Use.Own, "table": &k.Use.Table, "per_domain": &k.Use.PerDomain}[word]
+		flag := map[string]*bool{"secret": &k.PathUse.Secret, "own": &k.PathUse.IsNodeIdentity, "table": &k.PathUse.Table, "per_domain": &k.PathUse.PerDomain}[word]
 		switch {
 		case i == 0 && slices.Contains([]PathKind{File, Directory, Socket, Program, Output}, PathKind(word)):
-			k.Use.Kind = PathKind(word)
+			k.PathUse.Kind = PathKind(word)
 		case i > 0 && flag != nil:
 			*flag = true
 		default:
-			k.invalid("unexpected word " + word + " in the path tag")
+			k.panicInvalid("unexpected word " + word + " in the path tag")
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (k *Key) readDocumentation() {
 		k.Form = strict.Template
 	}
 	if k.Description == "" && !k.isGroup() {
-		k.invalid("the doc tag is missing")
+		k.panicInvalid("the doc tag is missing")
 	}
 	if rule := k.describeRange("`"); rule != "" {
 		subject := "The value "
@@ -194,22 +194,22 @@ func (k *Key) readDocumentation() {
 
 // impliedType returns the type that the reference shows for a key without a type tag.
 func (k *Key) impliedType() string {
-	of := elementType(k.field.Type)
+	typ := elementType(k.field.Type)
 	name := "string"
 	switch {
 	case len(k.Choices) > 0:
 		return "`" + strings.Join(k.Choices, "`, `") + "`"
 	case strings.HasSuffix(k.Path, "[]"):
 		return "list"
-	case isScalar(of):
-		name = strings.ToLower(of.Name())
-	case of.Kind() == reflect.Struct:
+	case isScalar(typ):
+		name = strings.ToLower(typ.Name())
+	case typ.Kind() == reflect.Struct:
 		name = "section"
-	case of.Kind() == reflect.Bool:
+	case typ.Kind() == reflect.Bool:
 		name = "boolean"
-	case of.Kind() != reflect.String:
+	case typ.Kind() != reflect.String:
 		name = "number"
-	case k.Use.Kind != "":
+	case k.PathUse.Kind != "":
 		name = "path"
 	}
 	if k.field.Type.Kind() == reflect.Slice && !isScalar(k.field.Type) {
@@ -219,47 +219,47 @@ func (k *Key) impliedType() string {
 }
 
 // impliedDisplay returns the Display of a key without a show tag. Free text is hidden.
-func (k *Key) impliedDisplay() Display {
-	of := elementType(k.field.Type)
+func (k *Key) impliedDisplay() DisplayMode {
+	typ := elementType(k.field.Type)
 	switch {
-	case isSection(of):
-		return Section
-	case k.Secret == Hash || k.Form == strict.Expression && k.Secret == "":
-		return Expression
+	case isSection(typ):
+		return DisplaySection
+	case k.Secret == SecretHash || k.Form == strict.Expression && k.Secret == "":
+		return DisplayExpression
 	case k.Secret != "":
-		return Hidden
-	case k.Use.Kind == Program:
-		return Command
-	case len(k.Choices) > 0 || k.Use.Kind != "" || slices.Contains([]reflect.Kind{reflect.Bool, reflect.Int, reflect.Int64, reflect.Float64}, of.Kind()):
-		return Shown
+		return DisplayHidden
+	case k.PathUse.Kind == Program:
+		return DisplayCommand
+	case len(k.Choices) > 0 || k.PathUse.Kind != "" || slices.Contains([]reflect.Kind{reflect.Bool, reflect.Int, reflect.Int64, reflect.Float64}, typ.Kind()):
+		return DisplayPlain
 	}
-	return Hidden
+	return DisplayHidden
 }
 
-// oneOf returns the value of a tag, which must be empty or one of the allowed words.
-func (k *Key) oneOf(tag string, allowed ...string) string {
+// enumTag returns the value of a tag, which must be empty or one of the allowed words.
+func (k *Key) enumTag(tag string, allowed ...string) string {
 	word := k.tag(tag)
 	if word != "" && !slices.Contains(allowed, word) {
-		k.invalid(fmt.Sprintf("the %s tag is %q, but must be one of %v", tag, word, allowed))
+		k.panicInvalid(fmt.Sprintf("the %s tag is %q, but must be one of %v", tag, word, allowed))
 	}
 	return word
 }
 
-func (k *Key) invalid(reason string) {
+func (k *Key) panicInvalid(reason string) {
 	panic("schema: invalid declaration of " + k.Path + ": " + reason)
 }
 
 // elementType returns the type of the innermost values of a pointer, list or map.
-func elementType(of reflect.Type) reflect.Type {
-	for !isScalar(of) && (of.Kind() == reflect.Pointer || of.Kind() == reflect.Slice || of.Kind() == reflect.Map) {
-		of = of.Elem()
+func elementType(typ reflect.Type) reflect.Type {
+	for !isScalar(typ) && (typ.Kind() == reflect.Pointer || typ.Kind() == reflect.Slice || typ.Kind() == reflect.Map) {
+		typ = typ.Elem()
 	}
-	return of
+	return typ
 }
 
 // isScalar reports whether values of a type are parsed from a single string.
-func isScalar(of reflect.Type) bool {
-	return reflect.PointerTo(of).Implements(reflect.TypeFor[strict.Scalar]())
+func isScalar(typ reflect.Type) bool {
+	return reflect.PointerTo(typ).Implements(reflect.TypeFor[strict.Scalar]())
 }
 
-func isSection(of reflect.Type) bool { return of.Kind() == reflect.Struct && !isScalar(of) }
+func isSection(typ reflect.Type) bool { return typ.Kind() == reflect.Struct && !isScalar(typ) }

@@ -28,7 +28,7 @@ func TestDeclarationSuffices(t *testing.T) {
 	s := New[testConfig]()
 	var got []string
 	for _, k := range s.Keys() {
-		got = append(got, fmt.Sprintf("%s|%s|%s|%s|%s|%s", k.Path, k.Type, k.Default, k.Display, k.Preview, k.Apply))
+		got = append(got, fmt.Sprintf("%s|%s|%s|%s|%s|%s", k.Path, k.Type, k.Default, k.Display, k.Preview, k.ApplyTime))
 	}
 	want := []string{
 		"name|`a`, `b`|none|shown|local|", "entries[]|list|none|section|unevaluated|reload", "entries[].tries|number|`3`|shown|unevaluated|reload",
@@ -37,7 +37,7 @@ func TestDeclarationSuffices(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("keys:\n%s\nwant:\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if !s.IsLocal("name") || s.IsLocal("entries") || s.Form("entries[7].if") != strict.Expression {
+	if !s.IsNodeSpecific("name") || s.IsNodeSpecific("entries") || s.Form("entries[7].if") != strict.Expression {
 		t.Error("the scope or the form does not follow the declaration")
 	}
 	var doc yaml.Node
@@ -45,9 +45,9 @@ func TestDeclarationSuffices(t *testing.T) {
 		t.Fatal(err)
 	}
 	var c testConfig
-	d := strict.Decoder{Positions: map[string]strict.Position{}, StandardName: s.Standard}
+	d := strict.Decoder{Positions: map[string]strict.Position{}, StandardName: s.StandardName}
 	d.Decode(doc.Content[0], reflect.ValueOf(&c).Elem(), "")
-	Resolve(&c, "/etc")
+	ResolvePaths(&c, "/etc")
 	if want := []testEntry{{Tries: 3, Key: "/etc/a.key"}, {Key: "/b.key"}}; len(d.Errors) > 0 || !reflect.DeepEqual(c.Entries, want) {
 		t.Errorf("decoded %+v (%v), want %+v", c.Entries, d.Errors, want)
 	}

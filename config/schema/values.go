@@ -27,10 +27,10 @@ type mixedPaths interface {
 
 // IsPath reports whether the value is a path, or an expression that returns one.
 func (v Value) IsPath() bool {
-	if v.Key.Use.Kind == "" || v.Text == "" {
+	if v.Key.PathUse.Kind == "" || v.Text == "" {
 		return false
 	}
-	if v.Key.Use.Kind == Program {
+	if v.Key.PathUse.Kind == Program {
 		return strings.HasSuffix(v.Path, "[0]") && filepath.IsAbs(v.Text) && !strings.Contains(v.Text, "${")
 	}
 	section, ok := v.section.Addr().Interface().(mixedPaths)
@@ -57,8 +57,8 @@ func Visit[T any](s *Schema, config *T, f func(Value)) {
 	})
 }
 
-// Resolve makes the paths in a section absolute, relative to dir.
-func Resolve[T any](section *T, dir string) {
+// ResolvePaths makes the paths in a section absolute, relative to dir.
+func ResolvePaths[T any](section *T, dir string) {
 	Rewrite(New[T](), section, func(v Value) string {
 		if v.IsPath() && v.Key.Form == strict.Plain && !filepath.IsAbs(v.Text) {
 			return filepath.Join(dir, v.Text)
@@ -69,7 +69,7 @@ func Resolve[T any](section *T, dir string) {
 
 // rewrite applies f to the strings in x, which is at the place that at describes. It reports whether any changed.
 func rewrite(x reflect.Value, at Value, f func(Value) string) (changed bool) {
-	below := at
+	child := at
 	switch x.Kind() {
 	case reflect.String:
 		at.Text = x.String()
@@ -87,8 +87,8 @@ func rewrite(x reflect.Value, at Value, f func(Value) string) (changed bool) {
 		}
 	case reflect.Slice:
 		for i := range x.Len() {
-			below.Path = at.Path + "[" + strconv.Itoa(i) + "]"
-			changed = rewrite(x.Index(i), below, f) || changed
+			child.Path = at.Path + "[" + strconv.Itoa(i) + "]"
+			changed = rewrite(x.Index(i), child, f) || changed
 		}
 	case reflect.Map:
 		names := x.MapKeys()
@@ -96,8 +96,8 @@ func rewrite(x reflect.Value, at Value, f func(Value) string) (changed bool) {
 		for _, name := range names {
 			entry := reflect.New(x.Type().Elem()).Elem() // the entries of a map are not addressable
 			entry.Set(x.MapIndex(name))
-			below.Path = strict.JoinPath(at.Path, name.String())
-			if rewrite(entry, below, f) {
+			child.Path = strict.JoinPath(at.Path, name.String())
+			if rewrite(entry, child, f) {
 				x.SetMapIndex(name, entry)
 				changed = true
 			}

@@ -30,25 +30,25 @@ const (
 
 // SnapshotOptions describes the node to capture.
 type SnapshotOptions struct {
-	// File is the running configuration, Text its YAML, and Needs the files that it refers to.
-	File  *config.File
-	Text  []byte
-	Needs []config.FileRef
-	// Stored is set if a restore takes the cluster-wide settings from a stored version.
-	Stored bool
+	// File is the running configuration, Text its YAML, and FileRefs the files that it refers to.
+	File     *config.File
+	Text     []byte
+	FileRefs []config.FileRef
+	// HasStoredVersion is set if a restore takes the cluster-wide settings from a stored version.
+	HasStoredVersion bool
 	// Members and Replicas are copied to the snapshot.
 	Members, Replicas int
-	// Secrets includes the secrets that no stored version has.
-	Secrets bool
+	// WithSecrets includes the secrets that no stored version has.
+	WithSecrets bool
 }
 
 // snapshotBuilder is the state of CaptureSnapshot.
 type snapshotBuilder struct {
 	SnapshotOptions
-	out      *Snapshot
-	set      *Manifest
-	classify func(config.FileRef, string, []byte) sensitivity
-	size     int64
+	out        *Snapshot
+	manifest   *Manifest
+	classify   func(config.FileRef, string, []byte) sensitivity
+	totalBytes int64
 	// excluded holds the reason for each file or key that is left out. It is "" if a restore does not miss the file.
 	excluded map[string]string
 }
@@ -68,15 +68,15 @@ func CaptureSnapshot(source SnapshotOptions) (*Snapshot, error) {
 			s.Mode &= info.Mode() | 0o600
 		}
 	}
-	c := &snapshotBuilder{SnapshotOptions: source, out: s, set: set, classify: newSensitivityClassifier(f), excluded: map[string]string{}}
+	c := &snapshotBuilder{SnapshotOptions: source, out: s, manifest: set, classify: newSensitivityClassifier(f), excluded: map[string]string{}}
 	if err := c.addSettings(); err != nil {
 		return nil, err
 	}
-	for _, n := range source.Needs {
-		c.addNeed(n)
+	for _, n := range source.FileRefs {
+		c.addFileRef(n)
 	}
-	if reason, excluded := c.excluded[c.relative(f.TLS.Key)]; excluded { // a restore generates a matching pair
-		c.excluded[c.relative(f.TLS.Cert)] = reason
+	if reason, excluded := c.excluded[c.relativePath(f.TLS.Key)]; excluded { // a restore generates a matching pair
+		c.excluded[c.relativePath(f.TLS.Cert)] = reason
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.excluded)) {
 		delete(s.Files, name) // another setting may have named it as a public file
@@ -84,15 +84,15 @@ func CaptureSnapshot(source SnapshotOptions) (*Snapshot, error) {
 			s.Omitted = append(s.Omitted, name+" ("+reason+")")
 		}
 	}
-	if more := len(s.Omitted) - maxOmitted; more > 0 {
-		s.Omitted = append(s.Omitted[:maxOmitted], fmt.Sprintf("%d more files", more))
+	if unnamedCount := len(s.Omitted) - maxOmitted; unnamedCount > 0 {
+		s.Omitted = append(s.Omitted[:maxOmitted], fmt.Sprintf("%d more files", unnamedCount))
 	}
 	return s, nil
 }
 
-// relative returns path relative to the node's directory if it is below that, and otherwise unchanged.
+// relativePath returns path relative to the node's directory if it is below that, and otherwise unchanged.
 // A last good copy has the name of its original.
-func (c *snapshotBuilder) relative(path string) string {
+func (c *snapshotBuilder) relativePath(path string) string {
 	path = config.OriginalPath(path)
 	if name, err := filepath.Rel(filepath.Dir(c.File.Path()), path); err == nil && filepath.IsLocal(name) {
 		return name
@@ -100,14 +100,14 @@ func (c *snapshotBuilder) relative(path string) string {
 	return path
 }
 
-// addNeed adds or excludes the files that one setting names.
-func (c *snapshotBuilder) addNeed(n config.FileRef) {
-	name := c.relative(n.Path)
+// addFileRef adds or excludes the files that one setting names.
+func (c *snapshotBuilder) addFileRef(n config.FileRef) {
+	name := c.relativePath(n.Path)
 	switch {
 	case n.Key == "encryption.key_file":
 		c.excluded[name] = "encryption keys are never backed up"
 		return
-	case n.Own, n.Key == "include", n.Kind != schema.File && n.Kind != schema.Directory:
+	case n.IsNodeIdentity, n.Key == "include", n.Kind != schema.File && n.Kind != schema.Directory:
 		return
 	case filepath.IsAbs(name):
 		c.excluded[name] = "outside the configuration directory"
@@ -120,19 +120,19 @@ func (c *snapshotBuilder) addNeed(n config.FileRef) {
 		c.excluded[name] = err.Error()
 	}
 	for _, path := range paths {
-		if IsReservedPath(c.File.Path(), c.relative(path)) || strings.HasPrefix(path, c.File.Data+"/") {
+		if IsReservedPath(c.File.Path(), c.relativePath(path)) || strings.HasPrefix(path, c.File.DataDir+"/") {
 			continue
 		}
 		if err := c.addFile(n, path); err != nil {
-			c.excluded[c.relative(path)] = err.Error()
+			c.excluded[c.relativePath(path)] = err.Error()
 		}
 	}
 }
 
 // addFile adds a file unless the stored version has it. An error is the reason for leaving it out.
 func (c *snapshotBuilder) addFile(n config.FileRef, path string) error {
-	name := c.relative(path)
-	stored, versioned := c.set.Find(name)
+	name := c.relativePath(path)
+	stored, versioned := c.manifest.Find(name)
 	if versioned && c.hasSum(path, stored.Sum) {
 		return nil
 	}
@@ -140,9 +140,9 @@ func (c *snapshotBuilder) addFile(n config.FileRef, path string) error {
 	switch {
 	case err != nil:
 		return err
-	case n.Pushed && c.Stored && c.Members > 1:
+	case n.Pushed && c.HasStoredVersion && c.Members > 1:
 		return errors.New("an edit that has not been applied; the backup has the cluster's version")
-	case c.size+info.Size() > maxSnapshotBytes:
+	case c.totalBytes+info.Size() > maxSnapshotBytes:
 		return errors.New("too large")
 	}
 	content, err := os.ReadFile(path)
@@ -152,12 +152,12 @@ func (c *snapshotBuilder) addFile(n config.FileRef, path string) error {
 	switch sensitivity := c.classify(n, path, content); {
 	case sensitivity == sensitivityIdentity:
 		c.excluded[name] = ""
-	case sensitivity == sensitivitySecret && !c.Secrets && versioned:
+	case sensitivity == sensitivitySecret && !c.WithSecrets && versioned:
 		return errors.New("the backup has an older version of this " + secretReason)
-	case sensitivity == sensitivitySecret && !c.Secrets:
+	case sensitivity == sensitivitySecret && !c.WithSecrets:
 		return errors.New(secretReason)
 	default:
-		c.size += int64(len(content) - len(c.out.Files[name]))
+		c.totalBytes += int64(len(content) - len(c.out.Files[name]))
 		c.out.Files[name] = content
 	}
 	return nil
@@ -170,7 +170,7 @@ func (c *snapshotBuilder) hasSum(path, want string) bool {
 		return false
 	}
 	defer func() { _ = file.Close() }()
-	sum, err := c.set.Sum(file)
+	sum, err := c.manifest.Sum(file)
 	return err == nil && sum == want
 }
 
@@ -182,11 +182,11 @@ func (c *snapshotBuilder) addSettings() error {
 	for _, s := range c.File.InlineSecrets() {
 		section := strings.FieldsFunc(s.Key, func(r rune) bool { return r == '.' || r == '[' })[0]
 		pending[withoutFirstIndexes(s.Key)] = true
-		if !c.Secrets && (!c.Stored || (keys.IsLocal(section) && !c.File.Shares(section))) {
+		if !c.WithSecrets && (!c.HasStoredVersion || (keys.IsNodeSpecific(section) && !c.File.SharesSection(section))) {
 			c.excluded[s.Key] = secretReason
 		}
 	}
-	if c.Secrets || len(pending) == 0 {
+	if c.WithSecrets || len(pending) == 0 {
 		return nil
 	}
 	root, err := parseMapping(c.Text)

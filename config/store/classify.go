@@ -24,17 +24,17 @@ const (
 func newSensitivityClassifier(f *config.File) func(n config.FileRef, path string, content []byte) sensitivity {
 	keys := readIdentityKeys(f)
 	secrets := findSecretTables(f)
-	needs := f.Needs()
+	refs := f.FileRefs()
 	return func(n config.FileRef, path string, content []byte) sensitivity {
 		known := keys
-		if n.Kind == schema.File && n.Local {
+		if n.Kind == schema.File && n.NodeSpecific {
 			known = nil // the list also has the keys of the listeners' certificates
 		}
 		name, _ := filepath.Rel(filepath.Dir(f.Path()), path) // both are absolute
 		switch {
-		case known.includes(path, content), slices.ContainsFunc(needs, func(own config.FileRef) bool { return own.Own && own.Path == path }):
+		case known.includes(path, content), slices.ContainsFunc(refs, func(own config.FileRef) bool { return own.IsNodeIdentity && own.Path == path }):
 			return sensitivityIdentity
-		case secrets.covers(n, name, content):
+		case secrets.isSecretFile(n, name, content):
 			return sensitivitySecret
 		}
 		return sensitivityPublic

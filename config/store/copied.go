@@ -40,7 +40,7 @@ func ImportedTableWarnings(f *config.File) (lines []string) {
 	if err != nil || json.Unmarshal(text, &files) != nil {
 		return nil
 	}
-	needs := f.Needs()
+	needs := f.FileRefs()
 	for _, file := range files {
 		i := slices.IndexFunc(needs, func(n config.FileRef) bool { return n.Covers(file.Name) })
 		source, err := os.ReadFile(file.Source)

@@ -38,19 +38,19 @@ func (s *FileSets) Diff(beforeID, afterID string) (string, error) {
 	var out strings.Builder
 	for _, name := range ChangedFiles(before, after) {
 		old, existed := before.Find(name)
-		fresh, exists := after.Find(name)
+		newFile, exists := after.Find(name)
 		switch {
-		case old.Included || fresh.Included: // the diff of the settings shows these changes
+		case old.Included || newFile.Included: // the diff of the settings shows these changes
 		case !existed:
-			fmt.Fprintf(&out, "file %s: added, %d bytes\n", name, fresh.Size)
+			fmt.Fprintf(&out, "file %s: added, %d bytes\n", name, newFile.Size)
 		case !exists:
 			fmt.Fprintf(&out, "file %s: removed\n", name)
-		case old.Secret || fresh.Secret:
+		case old.Secret || newFile.Secret:
 			fmt.Fprintf(&out, "file %s: changed (secret)\n", name)
 		default:
 			fmt.Fprintf(&out, "file %s: changed\n", name)
 			if out.Len() < maxDiffBytes {
-				err = s.diffFile(&out, storedFile{beforeID, before, old}, storedFile{afterID, after, fresh})
+				err = s.diffFile(&out, storedFile{beforeID, before, old}, storedFile{afterID, after, newFile})
 			}
 		}
 		if err != nil {
@@ -67,12 +67,12 @@ func (s *FileSets) diffFile(out *strings.Builder, before, after storedFile) erro
 		return err
 	}
 	defer func() { _ = old.Close() }()
-	fresh, err := s.open(after.id, after.file)
+	newFile, err := s.open(after.id, after.file)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = fresh.Close() }()
-	if isBinary(old) || isBinary(fresh) {
+	defer func() { _ = newFile.Close() }()
+	if isBinary(old) || isBinary(newFile) {
 		out.WriteString("(binary content is not shown)\n")
 		return nil
 	}
@@ -80,21 +80,21 @@ func (s *FileSets) diffFile(out *strings.Builder, before, after storedFile) erro
 	if err != nil {
 		return err
 	}
-	freshText, err := decodeText(fresh, after.file.Size)
+	newText, err := decodeText(newFile, after.file.Size)
 	if err != nil {
 		return err
 	}
 	if max(before.file.Size, after.file.Size) > maxUnifiedBytes {
-		oldPart, freshPart, err := differingParts(oldText, freshText)
+		oldPart, newPart, err := differingParts(oldText, newText)
 		if err != nil {
 			return err
 		}
-		return errors.Join(listExtraLines(out, "-", "removed", oldPart, freshText), listExtraLines(out, "+", "added", freshPart, oldText))
+		return errors.Join(listExtraLines(out, "-", "removed", oldPart, newText), listExtraLines(out, "+", "added", newPart, oldText))
 	}
 	oldBytes, err := io.ReadAll(oldText)
-	freshBytes, also := io.ReadAll(freshText)
-	out.WriteString(replaceControlCharacters(udiff.Unified("a/"+before.file.Path, "b/"+after.file.Path, string(oldBytes), string(freshBytes))))
-	return errors.Join(err, also)
+	newBytes, newErr := io.ReadAll(newText)
+	out.WriteString(replaceControlCharacters(udiff.Unified("a/"+before.file.Path, "b/"+after.file.Path, string(oldBytes), string(newBytes))))
+	return errors.Join(err, newErr)
 }
 
 // decodeText returns a file as UTF-8 if it is in UTF-16, and otherwise as it is.
@@ -110,9 +110,9 @@ func decodeText(file io.ReaderAt, size int64) (*io.SectionReader, error) {
 
 // isUTF16 reports whether a file starts with a byte-order mark of UTF-16.
 func isUTF16(file io.ReaderAt) bool {
-	var mark [2]byte
-	_, _ = file.ReadAt(mark[:], 0) // reading the content reports an error
-	return mark == [2]byte{0xff, 0xfe} || mark == [2]byte{0xfe, 0xff}
+	var bom [2]byte
+	_, _ = file.ReadAt(bom[:], 0) // reading the content reports an error
+	return bom == [2]byte{0xff, 0xfe} || bom == [2]byte{0xfe, 0xff}
 }
 
 // isBinary reports whether a file that is not in UTF-16 has a NUL byte near its start, as databases do.
@@ -126,9 +126,9 @@ func isBinary(file io.ReaderAt) bool {
 func differingParts(a, b *io.SectionReader) (partA, partB *io.SectionReader, err error) {
 	const blockBytes = 16 << 10
 	blockA, blockB := make([]byte, blockBytes), make([]byte, blockBytes)
-	isCommon := func(atA, atB int64) bool {
-		_, errA := a.ReadAt(blockA, atA)
-		_, errB := b.ReadAt(blockB, atB)
+	isCommon := func(offsetA, offsetB int64) bool {
+		_, errA := a.ReadAt(blockA, offsetA)
+		_, errB := b.ReadAt(blockB, offsetB)
 		err = errors.Join(err, errA, errB)
 		return err == nil && bytes.Equal(blockA, blockB)
 	}
@@ -150,19 +150,19 @@ func differingParts(a, b *io.SectionReader) (partA, partB *io.SectionReader, err
 // listExtraLines writes the first lines of file that other lacks, and counts the rest. Unlike a unified diff,
 // this takes linear time.
 func listExtraLines(out *strings.Builder, sign, verb string, file, other io.ReaderAt) error {
-	seed, lacking, extra := maphash.MakeSeed(), map[uint64]struct{}{}, 0
+	seed, lacking, extraCount := maphash.MakeSeed(), map[uint64]struct{}{}, 0
 	err := forEachLine(file, func(line []byte) { lacking[maphash.Bytes(seed, line)] = struct{}{} })
 	err = errors.Join(err, forEachLine(other, func(line []byte) { delete(lacking, maphash.Bytes(seed, line)) }))
 	err = errors.Join(err, forEachLine(file, func(line []byte) {
 		if _, ok := lacking[maphash.Bytes(seed, line)]; !ok {
 			return
 		}
-		if extra++; extra <= maxListedLines {
+		if extraCount++; extraCount <= maxListedLines {
 			fmt.Fprintln(out, sign+replaceControlCharacters(string(line[:min(len(line), 1000)])))
 		}
 	}))
-	if extra > maxListedLines {
-		fmt.Fprintf(out, "(%d more lines %s)\n", extra-maxListedLines, verb)
+	if extraCount > maxListedLines {
+		fmt.Fprintf(out, "(%d more lines %s)\n", extraCount-maxListedLines, verb)
 	}
 	return err
 }

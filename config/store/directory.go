@@ -30,13 +30,13 @@ type Directory struct {
 
 	path string
 	// root confines reading to the directory, even through symbolic links.
-	root     *os.Root
-	config   *config.File
-	identity identityKeys
-	secrecy  secretTables
-	files    map[string]File
-	dirs     []string
-	layout   string
+	root         *os.Root
+	config       *config.File
+	identityKeys identityKeys
+	secretTables secretTables
+	files        map[string]File
+	dirs         []string
+	layout       string
 	// edited holds the files that exist only in memory, and pushed the paths below root of those that come from the
 	// node's pushed set.
 	edited map[string][]byte
@@ -73,16 +73,16 @@ func (d *Directory) collect(wanted func(config.FileRef) bool) (err error) {
 	if err := RejectInlineSecrets(d.config); err != nil {
 		return err
 	}
-	d.identity, d.secrecy = readIdentityKeys(d.config), findSecretTables(d.config)
+	d.identityKeys, d.secretTables = readIdentityKeys(d.config), findSecretTables(d.config)
 	if d.root, err = os.OpenRoot(d.path); err != nil {
 		return err
 	}
 	var errs []error
-	for _, n := range d.config.Needs() {
+	for _, n := range d.config.FileRefs() {
 		if !wanted(n) {
 			continue
 		}
-		if err := d.addNeed(n); err != nil {
+		if err := d.addFileRef(n); err != nil {
 			errs = append(errs, d.config.ErrorAt(n.Key, err.Error()))
 		}
 	}
@@ -92,15 +92,15 @@ func (d *Directory) collect(wanted func(config.FileRef) bool) (err error) {
 	return nil
 }
 
-// locate returns the path below the root from which a file is read.
-func (d *Directory) locate(name string) string { return cmp.Or(d.pushed[name], name) }
+// sourcePath returns the path below the root from which a file is read.
+func (d *Directory) sourcePath(name string) string { return cmp.Or(d.pushed[name], name) }
 
 // open opens one of the files.
 func (d *Directory) open(name string) (io.ReadCloser, error) {
 	if content, ok := d.edited[name]; ok {
 		return io.NopCloser(bytes.NewReader(content)), nil
 	}
-	return d.root.Open(d.locate(name))
+	return d.root.Open(d.sourcePath(name))
 }
 
 // Config returns the directory's configuration.
@@ -119,8 +119,8 @@ func (d *Directory) ReadFile(name string) (content []byte, ok bool, err error) {
 	return content, true, errors.Join(err, in.Close())
 }
 
-// Secrets returns the sorted paths of the files with keys, passwords or other secrets.
-func (d *Directory) Secrets() []string {
+// SecretPaths returns the sorted paths of the files with keys, passwords or other secrets.
+func (d *Directory) SecretPaths() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(d.files)), func(name string) bool { return !d.files[name].Secret })
 }
 
@@ -157,32 +157,32 @@ func (d *Directory) Close() error { return d.root.Close() }
 // localAdvice says how to keep a file out of a push.
 const localAdvice = "use an absolute path for a file that is installed on each node"
 
-// addNeed adds the files that one setting refers to.
-func (d *Directory) addNeed(n config.FileRef) error {
-	if !n.Pushable() {
-		if !n.Local && n.Key != "include" && (n.Kind == schema.File || n.Kind == schema.Directory) && strings.HasPrefix(n.Path, d.path+"/") {
+// addFileRef adds the files that one setting refers to.
+func (d *Directory) addFileRef(n config.FileRef) error {
+	if !n.IsPushable() {
+		if !n.NodeSpecific && n.Key != "include" && (n.Kind == schema.File || n.Kind == schema.Directory) && strings.HasPrefix(n.Path, d.path+"/") {
 			reason := n.Key + " names it by an absolute path"
-			if !filepath.IsAbs(n.Written) {
+			if !filepath.IsAbs(n.ConfiguredPath) {
 				reason = "it belongs to this node's own certificate, which you must renew on each node"
 			}
-			d.note("%s is not pushed, because %s.", n.Path, reason)
+			d.addNote("%s is not pushed, because %s.", n.Path, reason)
 		}
 		return nil
 	}
-	name := filepath.Clean(n.Written)
+	name := filepath.Clean(n.ConfiguredPath)
 	if _, ok := d.edited[name]; ok {
 		return d.addFile(n, name)
 	}
 	d.preferPushed(n, name)
-	_, err := d.root.Stat(d.locate(name))
+	_, err := d.root.Stat(d.sourcePath(name))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case n.Local && (missing || !filepath.IsLocal(name)):
-		d.note("%s (%s) is not in the directory, so each node uses its own.", name, n.Key)
+	case n.NodeSpecific && (missing || !filepath.IsLocal(name)):
+		d.addNote("%s (%s) is not in the directory, so each node uses its own.", name, n.Key)
 		return nil
 	case !filepath.IsLocal(name):
-		return fmt.Errorf("%s is outside the directory; move it there, or %s", n.Written, localAdvice)
+		return fmt.Errorf("%s is outside the directory; move it there, or %s", n.ConfiguredPath, localAdvice)
 	case missing && n.Optional:
-		d.note("%s (%s) is not in the directory, so no node will have it.", name, n.Key)
+		d.addNote("%s (%s) is not in the directory, so no node will have it.", name, n.Key)
 		return nil
 	case missing && d.isLoginTable(n):
 		return fmt.Errorf("%s is not in the directory; add it, or %s. For a new login backend, quorumta user add creates the password file", name, localAdvice)
@@ -201,7 +201,7 @@ func (d *Directory) addNeed(n config.FileRef) error {
 		err = errors.Join(err, d.addFile(n, name))
 	}
 	if len(names) == 0 && err == nil && n.Pattern != "" {
-		d.note("No file matches %s (%s).", path.Join(name, n.Pattern), n.Key)
+		d.addNote("No file matches %s (%s).", path.Join(name, n.Pattern), n.Key)
 	}
 	return err
 }
@@ -216,8 +216,8 @@ func (d *Directory) isLoginTable(n config.FileRef) bool {
 	return false
 }
 
-// note adds a sentence to Notes.
-func (d *Directory) note(format string, args ...any) {
+// addNote adds a sentence to Notes.
+func (d *Directory) addNote(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(d.Notes, text) {
 		d.Notes = append(d.Notes, text)
 	}
@@ -257,12 +257,12 @@ func (d *Directory) matchingFiles(n config.FileRef, dir string) (names []string,
 // maxKeyBytes is how much of a file is examined for private keys.
 const maxKeyBytes = 64 << 10
 
-// head returns the beginning of a regular file, and its size.
-func (d *Directory) head(name string) (text []byte, size int64, err error) {
+// readHead returns the beginning of a regular file, and its size.
+func (d *Directory) readHead(name string) (text []byte, size int64, err error) {
 	if content, ok := d.edited[name]; ok {
 		return content, int64(len(content)), nil
 	}
-	info, err := d.root.Stat(d.locate(name)) // opening a FIFO would block
+	info, err := d.root.Stat(d.sourcePath(name)) // opening a FIFO would block
 	if err != nil {
 		return nil, 0, unreadableFileError(name, err)
 	}
@@ -279,24 +279,24 @@ func (d *Directory) head(name string) (text []byte, size int64, err error) {
 
 // isKey reports whether a file looks like a private key.
 func (d *Directory) isKey(name string) bool {
-	text, _, _ := d.head(name)
+	text, _, _ := d.readHead(name)
 	return path.Ext(name) == ".key" || bytes.Contains(text, []byte(privateKeyMarker))
 }
 
 // addFile adds one of the files that n refers to.
 func (d *Directory) addFile(n config.FileRef, name string) error {
-	text, size, err := d.head(name)
+	text, size, err := d.readHead(name)
 	if err != nil {
 		return err
 	}
-	if own := d.identity.includes(filepath.Join(d.path, name), text); own && n.Kind == schema.File {
+	if own := d.identityKeys.includes(filepath.Join(d.path, name), text); own && n.Kind == schema.File {
 		return fmt.Errorf("%s is the key of a node or of the cluster's CA, which is never pushed; %s", name, localAdvice)
 	} else if own {
-		d.note("%s is left out, because it is the key of a node or of the cluster's CA.", name)
+		d.addNote("%s is left out, because it is the key of a node or of the cluster's CA.", name)
 		return nil
 	}
 	f := d.files[name]
-	d.files[name] = File{Path: name, Size: size, Secret: f.Secret || d.secrecy.covers(n, name, text), Overrides: f.Overrides || n.Local}
+	d.files[name] = File{Path: name, Size: size, Secret: f.Secret || d.secretTables.isSecretFile(n, name, text), Overrides: f.Overrides || n.NodeSpecific}
 	return nil
 }
 

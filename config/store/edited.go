@@ -23,7 +23,7 @@ func SourceDir(f *config.File) string {
 // fileSetIDOf returns the ID of the set that f names, or "" if another tool has taken over the node's files.
 func fileSetIDOf(f *config.File) string {
 	if f.Cluster.ManagedBy == "files" {
-		return f.StoredFiles()
+		return f.StoredSetID()
 	}
 	return f.PushedFiles
 }
@@ -49,7 +49,7 @@ func OpenEditedDirectory(path string, text []byte, secrets map[string][]byte) (*
 			d.files[file.Path] = file
 		}
 	}
-	if err := d.collect(func(n config.FileRef) bool { return !n.Local }); err != nil {
+	if err := d.collect(func(n config.FileRef) bool { return !n.NodeSpecific }); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -71,7 +71,7 @@ func (d *Directory) preferPushed(n config.FileRef, name string) {
 	case errors.Is(err, fs.ErrNotExist) && !n.Optional: // there is no local file to compare with
 	case err == nil && local.Mode().IsRegular() && local.ModTime().Before(pushed.ModTime()):
 		if local.Size() != pushed.Size() || !d.sameContent(name, stored) {
-			d.note("%s is older than the pushed version, which stays. To edit that version, run quorumta cluster config export DIRECTORY.", name)
+			d.addNote("%s is older than the pushed version, which stays. To edit that version, run quorumta cluster config export DIRECTORY.", name)
 		}
 	default:
 		return
@@ -82,8 +82,8 @@ func (d *Directory) preferPushed(n config.FileRef, name string) {
 // sameContent reports whether two files of the directory can be read and are equal.
 func (d *Directory) sameContent(a, b string) bool {
 	first, err := d.root.ReadFile(a)
-	second, also := d.root.ReadFile(b)
-	return err == nil && also == nil && bytes.Equal(first, second)
+	second, secondErr := d.root.ReadFile(b)
+	return err == nil && secondErr == nil && bytes.Equal(first, second)
 }
 
 // WithFileSetID returns the text of a configuration with the ID of its pushed files set to id.

@@ -44,7 +44,7 @@ func upload(t *testing.T, s *FileSets, files map[string]string) *Manifest {
 		t.Fatal(err)
 	}
 	defer func() { _ = d.Close() }()
-	m, err := d.Manifest(s.Key(""))
+	m, err := d.Manifest(s.ChecksumKey(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestFetchVerifiesAndTriesTheNextPeer(t *testing.T) {
 	source, dir := NewFileSets(t.TempDir()), t.TempDir()
 	id, s := upload(t, source, largeTable("")).ID(), NewFileSets(dir)
 	peers := Peers{Names: []string{"damaged"}, Call: func(_ context.Context, node, _ string, request []byte) ([]byte, error) {
-		part, err := rpc.NewHandler(func(_ context.Context, q FetchRequest) (rpc.Raw, error) { return source.Serve(q) })(t.Context(), node, request)
+		part, err := rpc.NewHandler(func(_ context.Context, q FetchRequest) (rpc.Raw, error) { return source.ServeFetch(q) })(t.Context(), node, request)
 		if node == "damaged" && len(part) == maxPartBytes {
 			part[0]++
 		}
@@ -174,7 +174,7 @@ func TestDiffOfLargeTable(t *testing.T) {
 
 func TestDiffOmitsBinaryContent(t *testing.T) {
 	s := NewFileSets(t.TempDir())
-	key := s.Key("")
+	key := s.ChecksumKey("")
 	add := func(content string) string {
 		id, err := s.Add(&Manifest{Key: key, Files: []File{{Path: "aliases.db"}}}, func(string) (io.ReadCloser, error) {
 			return io.NopCloser(strings.NewReader(content)), nil
@@ -194,7 +194,7 @@ func TestDiffOmitsBinaryContent(t *testing.T) {
 
 func TestDiffDecodesUTF16(t *testing.T) {
 	s := NewFileSets(t.TempDir())
-	key := s.Key("")
+	key := s.ChecksumKey("")
 	add := func(text string) string {
 		content := []byte{0xff, 0xfe}
 		for _, r := range text {

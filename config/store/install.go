@@ -16,21 +16,21 @@ import (
 type InstallOptions struct {
 	// Shared is the cluster-wide part. The store must have the set that it names.
 	Shared config.Part
-	// Source says where it comes from, for a comment in the file.
-	Source string
-	// Discard also replaces the edits of files that the version does not change.
-	Discard bool
+	// Provenance says where it comes from, for a comment in the file.
+	Provenance string
+	// DiscardEdits also replaces the edits of files that the version does not change.
+	DiscardEdits bool
 	// SettingsOnly replaces only the configuration file, for a witness or before the cluster has been upgraded.
 	SettingsOnly bool
 
 	// The other fields describe a running node, and are optional. Reload makes it load its configuration file.
 	// After an error, it must keep its previous configuration.
 	Reload func() error
-	// Running is the digest of the configuration that it runs, and Applied that of the last version installed.
-	Running, Applied string
-	// Own replaces the node-specific part of a file that cannot be parsed, if Discard is set.
-	Own config.Part
-	// KeepEdits changes only the ID of the files in an edited configuration file, which may be invalid. It needs Own,
+	// RunningDigest is the digest of the configuration that it runs, and AppliedDigest that of the last version installed.
+	RunningDigest, AppliedDigest string
+	// NodePart replaces the node-specific part of a file that cannot be parsed, if DiscardEdits is set.
+	NodePart config.Part
+	// KeepEdits changes only the ID of the files in an edited configuration file, which may be invalid. It needs NodePart,
 	// and a Reload that does not read the file.
 	KeepEdits bool
 }
@@ -46,36 +46,36 @@ type installation struct {
 	// previous is the state before the switch, or nil, and incoming the state during it.
 	previous *config.DirectoryState
 	incoming config.DirectoryState
-	// set is the ID of the files to unpack, and manifest their list. If set is "", the directory's files stay.
-	set      string
+	// setID is the ID of the files to unpack, and manifest their list. If set is "", the directory's files stay.
+	setID    string
 	manifest *Manifest
-	// before is the content of the configuration file, and current its shared part. after replaces it.
-	before, after []byte
-	current       config.Part
+	// oldText is the content of the configuration file, and current its shared part. after replaces it.
+	oldText, newText []byte
+	current          config.Part
 	// old and next are decoded from before and after. old is nil if the file is invalid.
 	old, next *config.File
-	// refused is set if the node could not load the version.
-	refused bool
+	// loadFailed is set if the node could not load the version.
+	loadFailed bool
 }
 
-// Adopt unpacks the stored set that the configuration file names, on a node that is not running.
-func (c *WorkingCopy) Adopt() error {
-	v, err := c.Current()
+// UnpackCurrent unpacks the stored set that the configuration file names, on a node that is not running.
+func (c *WorkingCopy) UnpackCurrent() error {
+	v, err := c.CurrentVersion()
 	if err != nil {
 		return err
 	}
-	v.Discard = true
+	v.DiscardEdits = true
 	return c.Install(v)
 }
 
-// Current returns the version in the configuration file. Installing it finishes an interrupted switch.
-func (c *WorkingCopy) Current() (InstallOptions, error) {
+// CurrentVersion returns the version in the configuration file. Installing it finishes an interrupted switch.
+func (c *WorkingCopy) CurrentVersion() (InstallOptions, error) {
 	text, err := textfile.Read(c.path)
 	if err != nil {
 		return InstallOptions{}, err
 	}
 	_, shared, err := config.SplitFile(c.path, text)
-	return InstallOptions{Shared: shared, Source: cmp.Or(config.Provenance(text), "the cluster-wide settings")}, err
+	return InstallOptions{Shared: shared, Provenance: cmp.Or(config.Provenance(text), "the cluster-wide settings")}, err
 }
 
 // Install switches the directory to a version. If the node cannot load that, the directory stays as it was. If only
@@ -89,10 +89,10 @@ func (c *WorkingCopy) Install(v InstallOptions) error {
 		return err
 	}
 	if err := in.commit(); err != nil {
-		if !in.refused || v.Discard || v.KeepEdits || in.set == "" || len(c.Report().Edited) == 0 {
+		if !in.loadFailed || v.DiscardEdits || v.KeepEdits || in.setID == "" || len(c.ReportEdits().Edited) == 0 {
 			return err
 		}
-		v.Discard = true // an unfinished edit on one node must not keep a valid version from it
+		v.DiscardEdits = true // an unfinished edit on one node must not keep a valid version from it
 		return c.Install(v)
 	}
 	if v.SettingsOnly {
@@ -114,16 +114,16 @@ func (in *installation) commit() error {
 	}
 	saved, err := in.saveSettings()
 	if err == nil {
-		err = in.replaceSettings(in.before, in.after)
+		err = in.replaceSettings(in.oldText, in.newText)
 	}
-	if err == nil && (recorded || in.Running != in.Shared.Digest || in.current.Digest != in.Shared.Digest) {
+	if err == nil && (recorded || in.RunningDigest != in.Shared.Digest || in.current.Digest != in.Shared.Digest) {
 		if err = in.reload(); err != nil {
-			in.refused = true
-			if failure := in.replaceSettings(in.after, in.before); failure != nil {
+			in.loadFailed = true
+			if failure := in.replaceSettings(in.newText, in.oldText); failure != nil {
 				return errors.Join(err, failure)
 			}
 			if saved != "" { // the edit is back in its place
-				err = errors.Join(err, in.withTree(func(t confinedDir) error { return t.Remove(saved) }))
+				err = errors.Join(err, in.withConfinedDir(func(t confinedDir) error { return t.Remove(saved) }))
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func (in *installation) commit() error {
 
 // finish performs steps 3 and 4.
 func (in *installation) finish() error {
-	if err := in.withTree(in.unpack); err != nil {
+	if err := in.withConfinedDir(in.unpack); err != nil {
 		return err
 	}
 	merged, err := in.restoreIncludes()
@@ -143,23 +143,23 @@ func (in *installation) finish() error {
 		return err
 	}
 	done := config.DirectoryState{
-		Digest: in.Shared.Digest, Files: in.Shared.Files, Settings: in.Shared.Settings, Merged: merged,
+		Digest: in.Shared.Digest, UnpackedSetID: in.Shared.FileSetID, Settings: in.Shared.SettingsDigest, Merged: merged,
 		OriginalDigest: in.incoming.OriginalDigest, OriginalFiles: in.incoming.OriginalFiles,
 	}
-	if in.Shared.Files != "" {
+	if in.Shared.FileSetID != "" {
 		done.Text = string(in.Shared.Text)
 	} else {
 		done.OriginalDigest = ""
 		done.OriginalFiles = ""
 	}
-	if in.incoming.Settings == in.Shared.Settings {
+	if in.incoming.Settings == in.Shared.SettingsDigest {
 		done.Sources = in.incoming.Sources[max(0, len(in.incoming.Sources)-maxSources):]
 	}
-	done.Sources = append(slices.Clone(done.Sources), in.Source)
+	done.Sources = append(slices.Clone(done.Sources), in.Provenance)
 	if err := in.writeState(&done); err != nil {
 		return err
 	}
-	if len(in.incoming.Changed) == 0 && (in.previous != nil || in.set == "") {
+	if len(in.incoming.Changed) == 0 && (in.previous != nil || in.setID == "") {
 		return nil // the node has read nothing from the store
 	}
 	if err := in.reload(); err != nil {

@@ -21,7 +21,7 @@ import (
 // no secret moves to another volume. Each file is replaced atomically. The package validates nothing.
 
 // LastGood is the copy of one node's configuration. Calls that change it must not overlap.
-type LastGood struct{ settings, copies string }
+type LastGood struct{ settingsPath, copiesDir string }
 
 // OpenLastGood returns the store of the configuration file at the absolute path. node is the name given on the command
 // line, or "".
@@ -30,55 +30,55 @@ func OpenLastGood(path, node string) LastGood {
 	return LastGood{settings, copies}
 }
 
-// Root returns the value for config.Options.Copies.
-func (s LastGood) Root() string { return s.copies }
+// CopiesDir returns the value for config.Options.CopiesDir.
+func (s LastGood) CopiesDir() string { return s.copiesDir }
 
-// Settings returns the stored settings. It refuses those of an account that could not replace the configuration file
+// ReadSettings returns the stored settings. It refuses those of an account that could not replace the configuration file
 // itself, because they choose the user and the commands of a node that root starts.
-func (s LastGood) Settings() ([]byte, error) {
-	top := filepath.Dir(filepath.Dir(s.settings))
-	var own, dir syscall.Stat_t
-	if err := errors.Join(syscall.Stat(top, &own), syscall.Stat(filepath.Dir(top), &dir)); err != nil {
+func (s LastGood) ReadSettings() ([]byte, error) {
+	top := filepath.Dir(filepath.Dir(s.settingsPath))
+	var ownStat, dir syscall.Stat_t
+	if err := errors.Join(syscall.Stat(top, &ownStat), syscall.Stat(filepath.Dir(top), &dir)); err != nil {
 		return nil, err
 	}
-	groupWrites := dir.Mode&(syscall.S_IWGRP|syscall.S_ISVTX) == syscall.S_IWGRP && own.Gid == dir.Gid
-	if own.Uid != 0 && own.Uid != dir.Uid && !groupWrites {
+	groupWrites := dir.Mode&(syscall.S_IWGRP|syscall.S_ISVTX) == syscall.S_IWGRP && ownStat.Gid == dir.Gid
+	if ownStat.Uid != 0 && ownStat.Uid != dir.Uid && !groupWrites {
 		return nil, fmt.Errorf("%s belongs to an account that cannot write the configuration", top)
 	}
-	return os.ReadFile(s.settings)
+	return os.ReadFile(s.settingsPath)
 }
 
 // SaveSettings replaces the stored settings.
 func (s LastGood) SaveSettings(text []byte) error {
-	top := filepath.Dir(filepath.Dir(s.settings))
+	top := filepath.Dir(filepath.Dir(s.settingsPath))
 	if err := writeIfChanged(filepath.Join(top, ".gitignore"), []byte("*\n")); err != nil {
 		return err
 	}
-	return writeIfChanged(s.settings, text)
+	return writeIfChanged(s.settingsPath, text)
 }
 
-// Path returns where the copy of the file at path is stored.
-func (s LastGood) Path(path string) string { return filepath.Join(s.copies, path) }
+// CopyPath returns where the copy of the file at path is stored.
+func (s LastGood) CopyPath(path string) string { return filepath.Join(s.copiesDir, path) }
 
-// File returns the stored content of the file at path.
-func (s LastGood) File(path string) ([]byte, error) { return os.ReadFile(s.Path(path)) }
+// ReadFile returns the stored content of the file at path.
+func (s LastGood) ReadFile(path string) ([]byte, error) { return os.ReadFile(s.CopyPath(path)) }
 
-// Has reports whether the file or directory at path has a copy.
-func (s LastGood) Has(path string) bool {
-	_, err := os.Stat(s.Path(path))
+// HasCopy reports whether the file or directory at path has a copy.
+func (s LastGood) HasCopy(path string) bool {
+	_, err := os.Stat(s.CopyPath(path))
 	return err == nil
 }
 
 // SaveFile stores the content of the file at path.
 func (s LastGood) SaveFile(path string, content []byte) error {
-	return writeIfChanged(s.Path(path), content)
+	return writeIfChanged(s.CopyPath(path), content)
 }
 
 // Paths returns the files that have a copy.
 func (s LastGood) Paths() (paths []string) {
-	_ = filepath.WalkDir(s.copies, func(name string, e fs.DirEntry, err error) error { // the function returns no error
+	_ = filepath.WalkDir(s.copiesDir, func(name string, e fs.DirEntry, err error) error { // the function returns no error
 		if err == nil && !e.IsDir() {
-			paths = append(paths, strings.TrimPrefix(name, s.copies))
+			paths = append(paths, strings.TrimPrefix(name, s.copiesDir))
 		}
 		return nil
 	})
@@ -86,10 +86,10 @@ func (s LastGood) Paths() (paths []string) {
 }
 
 // RemoveFile deletes the copy of a file, if there is one.
-func (s LastGood) RemoveFile(path string) error { return removeDurably(s.Path(path)) }
+func (s LastGood) RemoveFile(path string) error { return removeDurably(s.CopyPath(path)) }
 
 // RemoveSettings deletes the stored settings, if there are any.
-func (s LastGood) RemoveSettings() error { return removeDurably(s.settings) }
+func (s LastGood) RemoveSettings() error { return removeDurably(s.settingsPath) }
 
 // writeIfChanged gives a private file this content, unless it has it already.
 func writeIfChanged(name string, content []byte) error {

@@ -145,7 +145,7 @@ func (m *Manifest) Find(name string) (File, bool) {
 func ChangedFiles(before, after *Manifest) (paths []string) {
 	for _, f := range slices.Concat(before.Files, after.Files) {
 		old, _ := before.Find(f.Path)
-		if fresh, _ := after.Find(f.Path); old.Sum != fresh.Sum {
+		if newFile, _ := after.Find(f.Path); old.Sum != newFile.Sum {
 			paths = append(paths, f.Path)
 		}
 	}

@@ -34,15 +34,15 @@ func IsReservedPath(main, name string) bool {
 // ReferencedFiles returns the relative paths of the files in the directory of f that its cluster-wide settings refer to.
 // It skips those that cannot be part of a version.
 func ReferencedFiles(f *config.File) []string {
-	d := &Directory{path: filepath.Dir(f.Path()), config: f, files: map[string]File{}, identity: readIdentityKeys(f)}
+	d := &Directory{path: filepath.Dir(f.Path()), config: f, files: map[string]File{}, identityKeys: readIdentityKeys(f)}
 	var err error
 	if d.root, err = os.OpenRoot(d.path); err != nil {
 		return nil
 	}
 	defer func() { _ = d.Close() }()
-	for _, n := range f.Needs() {
-		if !n.Local {
-			_ = d.addNeed(n) // validation reports the error
+	for _, n := range f.FileRefs() {
+		if !n.NodeSpecific {
+			_ = d.addFileRef(n) // validation reports the error
 		}
 	}
 	return slices.Sorted(maps.Keys(d.files))
@@ -118,7 +118,7 @@ func OpenLoadedDirectory(main string, text []byte, in Includes, earlier map[stri
 		return nil, err
 	}
 	d := &Directory{path: filepath.Dir(f.Path()), config: f, files: map[string]File{}, edited: earlier}
-	if err := d.collect(func(n config.FileRef) bool { return overrides || !n.Local }); err != nil {
+	if err := d.collect(func(n config.FileRef) bool { return overrides || !n.NodeSpecific }); err != nil {
 		return nil, err
 	}
 	d.include(in)
@@ -132,7 +132,7 @@ func (d *Directory) Restrict(base *Manifest, names []string) error {
 	for _, name := range names {
 		found := false
 		for _, f := range slices.AppendSeq(slices.Clone(base.Files), maps.Values(d.files)) {
-			if (config.FileRef{Written: name}).Covers(f.Path) {
+			if (config.FileRef{ConfiguredPath: name}).Covers(f.Path) {
 				selected[f.Path] = true
 				found = true
 			}
@@ -153,9 +153,9 @@ func (d *Directory) Restrict(base *Manifest, names []string) error {
 	return nil
 }
 
-// GiveToNode makes the node's user the owner of the subdirectories and private files that root has created in the
+// ChownToNode makes the node's user the owner of the subdirectories and private files that root has created in the
 // node's own directory. The node could otherwise neither read nor update them.
-func (d *Directory) GiveToNode() error {
+func (d *Directory) ChownToNode() error {
 	node, err := d.root.Stat(".")
 	if err != nil || os.Geteuid() != 0 {
 		return err
@@ -177,7 +177,7 @@ func (d *Directory) GiveToNode() error {
 	return nil
 }
 
-// ChownReferencedToNode is like Directory.GiveToNode for the files around the configuration file main, which need not be
+// ChownReferencedToNode is like Directory.ChownToNode for the files around the configuration file main, which need not be
 // suitable for a push.
 func ChownReferencedToNode(main string) error {
 	text, err := textfile.Read(main)
@@ -195,7 +195,7 @@ func ChownReferencedToNode(main string) error {
 	for _, name := range ReferencedFiles(f) {
 		d.files[name] = File{Path: name}
 	}
-	return errors.Join(d.GiveToNode(), d.Close())
+	return errors.Join(d.ChownToNode(), d.Close())
 }
 
 // isPrivateToRoot reports whether info describes a directory of root, or a file that only root can read. A file

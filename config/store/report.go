@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// maxReported limits the saved edits in a Report.
+// maxReported limits the saved edits in a ReportEdits.
 const maxReported = 20
 
 // EditReport says how a directory differs from its version. Paths are relative to the directory.
@@ -25,23 +25,23 @@ type EditReport struct {
 	Ignored []string
 }
 
-// Unapplied returns the names of all edited files.
-func (r EditReport) Unapplied() []string {
+// EditedNames returns the names of all edited files.
+func (r EditReport) EditedNames() []string {
 	if r.Settings == "" {
 		return r.Edited
 	}
 	return append([]string{r.Settings}, r.Edited...)
 }
 
-// Report compares the directory with its version. A file that cannot be read counts as edited.
-func (c *WorkingCopy) Report() (r EditReport) {
+// ReportEdits compares the directory with its version. A file that cannot be read counts as edited.
+func (c *WorkingCopy) ReportEdits() (r EditReport) {
 	if _, err := os.Stat(config.PushedFilesDir(c.path)); err != nil {
 		return r // the node has never had a version
 	}
 	state := c.State()
 	text, _ := textfile.Read(c.path)
 	f, _ := config.DecodeLeniently(text, c.path, "") // nil if the file is invalid
-	err := c.withTree(func(t confinedDir) error {
+	err := c.withConfinedDir(func(t confinedDir) error {
 		r.Saved = t.list(SavedEditsDir, maxReported)
 		switch {
 		case state == nil && f != nil:
@@ -49,7 +49,7 @@ func (c *WorkingCopy) Report() (r EditReport) {
 		case state == nil, f != nil && f.Cluster.ManagedBy == "files": // no pushed version governs the directory
 		case f != nil && state.Incoming[f.PushedFiles] != "": // the switch reports its own failure
 		default:
-			r.Edited = c.differences(t, f, state.Files)
+			r.Edited = c.differences(t, f, state.UnpackedSetID)
 			if f == nil || f.Digest() != state.Digest {
 				r.Settings = filepath.Base(c.path)
 			}
@@ -87,10 +87,10 @@ func (c *WorkingCopy) Matches(digest string, m *Manifest) (matches bool) {
 	if m == nil {
 		return true
 	}
-	needs := f.Needs()
-	err := c.withTree(func(t confinedDir) error {
+	refs := f.FileRefs()
+	err := c.withConfinedDir(func(t confinedDir) error {
 		matches = !slices.ContainsFunc(c.differencesFrom(t, f, m), func(name string) bool {
-			return t.exists(name) || slices.ContainsFunc(needs, func(n config.FileRef) bool { return n.Covers(name) })
+			return t.exists(name) || slices.ContainsFunc(refs, func(n config.FileRef) bool { return n.Covers(name) })
 		})
 		return nil
 	})

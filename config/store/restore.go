@@ -23,7 +23,7 @@ func (c *WorkingCopy) Restore(path string, content []byte) (changed bool, err er
 	if present, err := textfile.Read(path); err == nil && bytes.Equal(present, textfile.Decode(content)) {
 		return false, nil
 	}
-	err = c.withTree(func(t confinedDir) error {
+	err = c.withConfinedDir(func(t confinedDir) error {
 		mode := fs.FileMode(privateMode)
 		if info, err := t.Stat(name); err == nil && path == c.path {
 			mode |= info.Mode().Perm() & 0o044
@@ -33,7 +33,7 @@ func (c *WorkingCopy) Restore(path string, content []byte) (changed bool, err er
 			return err
 		}
 		if t.exists(name) {
-			if _, err := t.save(name, name, time.Now()); err != nil {
+			if _, err := t.saveEdit(name, name, time.Now()); err != nil {
 				return err
 			}
 		}
@@ -57,12 +57,12 @@ func (c *WorkingCopy) DiscardOffline() (changed bool, err error) {
 	case err != nil, !hasVersion:
 		return changed, err
 	}
-	if len(c.Report().Unapplied()) == 0 {
+	if len(c.ReportEdits().EditedNames()) == 0 {
 		return changed, nil
 	}
-	v := InstallOptions{Source: "the cluster-wide settings", Discard: true}
+	v := InstallOptions{Provenance: "the cluster-wide settings", DiscardEdits: true}
 	if len(state.Sources) > 0 {
-		v.Source = state.Sources[len(state.Sources)-1]
+		v.Provenance = state.Sources[len(state.Sources)-1]
 	}
 	if v.Shared, err = config.ParseSharedPart([]byte(state.Text)); err != nil {
 		return changed, err
@@ -75,24 +75,24 @@ var errNoLastGood = errors.New("this node has no stored configuration to return 
 // restoreLastGood restores the settings and files that differ from the last accepted configuration.
 func (c *WorkingCopy) restoreLastGood() (changed bool, err error) {
 	store := OpenLastGood(c.path, "")
-	text, err := store.Settings()
+	text, err := store.ReadSettings()
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, errNoLastGood
 	}
 	if err != nil {
 		return false, err
 	}
-	own, shared, err := config.SplitFile(c.path, text)
+	nodePart, shared, err := config.SplitFile(c.path, text)
 	if err != nil {
 		return false, fmt.Errorf("the last accepted copy of %s is damaged: %w", filepath.Base(c.path), err)
 	}
-	if presentOwn, present, err := config.ReadParts(c.path); err != nil || presentOwn.Digest != own.Digest || present.Digest != shared.Digest {
+	if presentOwn, present, err := config.ReadParts(c.path); err != nil || presentOwn.Digest != nodePart.Digest || present.Digest != shared.Digest {
 		if changed, err = c.Restore(c.path, text); err != nil {
 			return false, err
 		}
 	}
 	for _, path := range store.Paths() {
-		content, err := store.File(path)
+		content, err := store.ReadFile(path)
 		if err != nil {
 			return changed, err
 		}

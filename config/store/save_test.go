@@ -14,10 +14,10 @@ func TestCopyIsReplacedOnlyIfItDiffers(t *testing.T) {
 		if err := s.SaveFile(path, []byte(content)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := s.File(path); err != nil || string(got) != content {
+		if got, err := s.ReadFile(path); err != nil || string(got) != content {
 			t.Fatalf("the copy of %d bytes differs: %d bytes, %v", len(content), len(got), err)
 		}
-		info, err := os.Stat(s.Path(path))
+		info, err := os.Stat(s.CopyPath(path))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -26,7 +26,7 @@ func RejectInlineSecrets(f *config.File) error {
 		if s.FileKey != "" {
 			advice = "move it to a file in the directory and name that with " + s.FileKey
 		}
-		errs = append(errs, fmt.Errorf("%s contains %s, which a directory push does not accept; %s", s.Key, s.What, advice))
+		errs = append(errs, fmt.Errorf("%s contains %s, which a directory push does not accept; %s", s.Key, s.Description, advice))
 	}
 	return errors.Join(errs...)
 }
@@ -41,8 +41,8 @@ type identityKeys [][]byte
 // readIdentityKeys reads the keys that belong to the node of f, as far as they exist.
 func readIdentityKeys(f *config.File) (keys identityKeys) {
 	paths := []string{filepath.Join(filepath.Dir(f.Path()), "ca.key"), filepath.Join(filepath.Dir(f.Path()), "mx.key")}
-	for _, n := range f.Needs() {
-		if n.Kind == schema.File && n.Local && n.Secret && !n.Pushable() {
+	for _, n := range f.FileRefs() {
+		if n.Kind == schema.File && n.NodeSpecific && n.Secret && !n.IsPushable() {
 			paths = append(paths, n.Path)
 		}
 	}
@@ -98,7 +98,7 @@ type secretTables []string
 func findSecretTables(f *config.File) (tables secretTables) {
 	var hidden []string
 	schema.Visit(config.Schema(), f, func(v schema.Value) {
-		if v.Key.Display == schema.Hidden || v.Key.Secret != "" || config.NamesSecret(v.Text) || strings.HasPrefix(v.Path, "logins[") {
+		if v.Key.Display == schema.DisplayHidden || v.Key.Secret != "" || config.NamesSecret(v.Text) || strings.HasPrefix(v.Path, "logins[") {
 			hidden = append(hidden, v.Text)
 		}
 	})
@@ -114,8 +114,8 @@ func findSecretTables(f *config.File) (tables secretTables) {
 // passwordHash matches the start of a hash in the formats of crypt(3) and Dovecot.
 var passwordHash = lazyregexp.New(`\$(2[aby]|[156y]|apr1|argon2\w*)\$|\{[A-Z0-9-]*(CRYPT|SHA|PLAIN|MD5|ARGON)[A-Z0-9-]*\}`)
 
-// covers reports whether a file that n refers to, with this name and beginning, is secret.
-func (s secretTables) covers(n config.FileRef, name string, text []byte) bool {
+// isSecretFile reports whether a file that n refers to, with this name and beginning, is secret.
+func (s secretTables) isSecretFile(n config.FileRef, name string, text []byte) bool {
 	return n.Secret || config.NamesSecret(name) || bytes.Contains(text, []byte(privateKeyMarker)) || passwordHash.Match(text) ||
 		slices.ContainsFunc(s, func(table string) bool { return strings.HasPrefix(n.Key, table) })
 }

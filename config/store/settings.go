@@ -17,27 +17,27 @@ import (
 
 // planSettings reads the configuration file and composes its replacement.
 func (in *installation) planSettings() (err error) {
-	if in.before, err = os.ReadFile(in.path); err != nil {
+	if in.oldText, err = os.ReadFile(in.path); err != nil {
 		return fmt.Errorf("cannot read the configuration file: %w", err)
 	}
-	text := textfile.Decode(in.before)
+	text := textfile.Decode(in.oldText)
 	if in.KeepEdits {
 		return in.planNewID(text)
 	}
-	own, current, err := config.SplitFile(in.path, text)
+	nodePart, current, err := config.SplitFile(in.path, text)
 	if err != nil {
-		if !in.Discard || len(in.Own.Text) == 0 {
+		if !in.DiscardEdits || len(in.NodePart.Text) == 0 {
 			return err
 		}
-		own = in.Own
+		nodePart = in.NodePart
 	}
 	in.current = current
 	in.old, _ = config.DecodeLeniently(text, in.path, "") // nil if the file is invalid
-	in.after, _ = config.MergeParts(own, in.Shared, in.Source)
-	if current.Settings == in.Shared.Settings {
+	in.newText, _ = config.MergeParts(nodePart, in.Shared, in.Provenance)
+	if current.SettingsDigest == in.Shared.SettingsDigest {
 		in.keepFormatting(text)
 	}
-	in.next, err = config.DecodeLeniently(textfile.Decode(in.after), in.path, "")
+	in.next, err = config.DecodeLeniently(textfile.Decode(in.newText), in.path, "")
 	return err
 }
 
@@ -45,23 +45,23 @@ func (in *installation) planSettings() (err error) {
 // yields the same configuration.
 func (in *installation) keepFormatting(text []byte) {
 	switch {
-	case in.current.Digest == in.Shared.Digest && (in.SettingsOnly || in.current.Files == ""):
-		in.after = config.WithProvenance(in.before, in.Source)
+	case in.current.Digest == in.Shared.Digest && (in.SettingsOnly || in.current.FileSetID == ""):
+		in.newText = config.WithProvenance(in.oldText, in.Provenance)
 	case config.Provenance(text) != "" && in.old != nil && len(in.old.Files()) == 1:
-		patched := config.WithProvenance([]byte(WithFileSetID(string(text), in.Shared.Files)), in.Source)
+		patched := config.WithProvenance([]byte(WithFileSetID(string(text), in.Shared.FileSetID)), in.Provenance)
 		if shared, err := config.ParseSharedPart(patched); err == nil && shared.Digest == in.Shared.Digest {
-			in.after = patched
+			in.newText = patched
 		}
 	}
 }
 
 // planNewID is planSettings for KeepEdits. text is the decoded file.
 func (in *installation) planNewID(text []byte) (err error) {
-	in.after = []byte(WithFileSetID(string(text), in.Shared.Files))
+	in.newText = []byte(WithFileSetID(string(text), in.Shared.FileSetID))
 	if in.previous != nil && slices.Contains(in.previous.Sources, config.Provenance(text)) { // an outdated file must stay recognizable
-		in.after = config.WithProvenance(in.after, in.Source)
+		in.newText = config.WithProvenance(in.newText, in.Provenance)
 	}
-	version, _ := config.MergeParts(in.Own, in.Shared, in.Source)
+	version, _ := config.MergeParts(in.NodePart, in.Shared, in.Provenance)
 	in.next, err = config.DecodeLeniently(version, in.path, "")
 	return err
 }
@@ -72,24 +72,24 @@ func (in *installation) saveSettings() (saved string, err error) {
 	if in.KeepEdits {
 		return "", nil
 	}
-	known := in.current.Digest != "" && slices.Contains([]string{in.Shared.Digest, in.Applied, in.incoming.Digest}, in.current.Digest)
+	known := in.current.Digest != "" && slices.Contains([]string{in.Shared.Digest, in.AppliedDigest, in.incoming.Digest}, in.current.Digest)
 	if !known {
-		if err := WriteWithPermissionsOf(in.path, in.path+PreviousSuffix, in.before); err != nil {
+		if err := WriteWithPermissionsOf(in.path, in.path+PreviousSuffix, in.oldText); err != nil {
 			return "", fmt.Errorf("cannot save a copy of the previous configuration file: %w", err)
 		}
 	}
 	// The file that a node runs before its first version is no edit of anything.
-	initial := in.previous == nil && in.Applied == "" && (in.Reload == nil || in.current.Digest == in.Running)
-	lost := !known && !initial && in.current.Settings != in.Shared.Settings
+	initial := in.previous == nil && in.AppliedDigest == "" && (in.Reload == nil || in.current.Digest == in.RunningDigest)
+	lost := !known && !initial && in.current.SettingsDigest != in.Shared.SettingsDigest
 	if in.SettingsOnly || (!lost && !in.dropsComments()) {
 		return "", nil
 	}
-	defer in.step()
-	err = in.withTree(func(t confinedDir) error {
-		if err := t.write(stagedName, bytes.NewReader(in.before), privateMode); err != nil {
+	defer in.notifyStep()
+	err = in.withConfinedDir(func(t confinedDir) error {
+		if err := t.write(stagedName, bytes.NewReader(in.oldText), privateMode); err != nil {
 			return err
 		}
-		saved, err = t.save(stagedName, filepath.Base(in.path), in.now)
+		saved, err = t.saveEdit(stagedName, filepath.Base(in.path), in.now)
 		return err
 	})
 	return saved, err
@@ -100,7 +100,7 @@ var yamlComment = lazyregexp.New(`(?m)(?:^|[ \t])#.*$`)
 
 // dropsComments reports whether the new file lacks a comment that was added to the shared part on this node.
 func (in *installation) dropsComments() bool {
-	kept := in.incoming.Text + string(in.Shared.Text) + string(in.after)
+	kept := in.incoming.Text + string(in.Shared.Text) + string(in.newText)
 	return in.incoming.Text != "" && slices.ContainsFunc(yamlComment.FindAllString(string(in.current.Text), -1), func(text string) bool {
 		return !strings.Contains(kept, strings.TrimSpace(text))
 	})
@@ -119,7 +119,7 @@ func (c *WorkingCopy) replaceSettings(old, text []byte) error {
 	if now, err := os.ReadFile(c.path); err != nil || !bytes.Equal(now, old) {
 		return errors.Join(fmt.Errorf("%s was edited while it was being updated", c.path), err)
 	}
-	defer c.step()
+	defer c.notifyStep()
 	return staged.Commit()
 }
 
@@ -129,10 +129,10 @@ func (in *installation) restoreIncludes() (merged []string, err error) {
 	if in.KeepEdits {
 		return in.incoming.Merged, nil
 	}
-	text := config.RestoreIncludes(in.path, in.after, []byte(in.manifest.Layout))
-	text = config.RestoreIncludes(in.path, text, textfile.Decode(in.before))
+	text := config.RestoreIncludes(in.path, in.newText, []byte(in.manifest.Layout))
+	text = config.RestoreIncludes(in.path, text, textfile.Decode(in.oldText))
 	f := in.next
-	if !bytes.Equal(text, in.after) {
+	if !bytes.Equal(text, in.newText) {
 		if f, err = config.DecodeLeniently(text, in.path, ""); err != nil {
 			return nil, err
 		}
@@ -142,7 +142,7 @@ func (in *installation) restoreIncludes() (merged []string, err error) {
 		merged = append(merged, in.old.Files()...)
 	}
 	slices.Sort(merged)
-	return notIncluded(f, slices.Compact(merged)), in.replaceSettings(in.after, text)
+	return notIncluded(f, slices.Compact(merged)), in.replaceSettings(in.newText, text)
 }
 
 // notIncluded returns those of the paths that exist, but that f does not include.

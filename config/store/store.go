@@ -109,9 +109,9 @@ func listSets(root *os.Root) (ids []string, err error) {
 	return slices.Compact(ids), err
 }
 
-// Key returns the checksum key for a new set: that of the preferred set or of any other, so that unchanged files
+// ChecksumKey returns the checksum key for a new set: that of the preferred set or of any other, so that unchanged files
 // are recognized, or else a new one.
-func (s *FileSets) Key(preferred string) []byte {
+func (s *FileSets) ChecksumKey(preferred string) []byte {
 	key := make([]byte, keyBytes)
 	_, _ = rand.Read(key) // never fails
 	_ = s.withRoot(func(root *os.Root) error {
@@ -144,16 +144,16 @@ func (s *FileSets) begin(m *Manifest, link bool) (missing []int, err error) {
 		}
 		var copies map[string][]storedFile
 		for i, f := range m.Files {
-			if s.intactLocked(root, storedFile{id, m, f}) {
+			if s.isIntactLocked(root, storedFile{id, m, f}) {
 				continue
 			}
 			if copies == nil {
 				copies = s.copiesLocked(root, id)
 			}
-			j := slices.IndexFunc(copies[f.Sum], func(l storedFile) bool { return s.intactLocked(root, l) })
+			j := slices.IndexFunc(copies[f.Sum], func(l storedFile) bool { return s.isIntactLocked(root, l) })
 			if j < 0 {
 				missing = append(missing, i)
-			} else if err := s.reuseLocked(root, copies[f.Sum][j].name(), id, m, i, link); err != nil {
+			} else if err := s.reuseLocked(root, copies[f.Sum][j].storePath(), id, m, i, link); err != nil {
 				return err
 			}
 		}
@@ -205,8 +205,8 @@ type storedFile struct {
 	file     File
 }
 
-// name returns the file's path in the store.
-func (l storedFile) name() string { return path.Join(l.id, l.file.Path) }
+// storePath returns the file's path in the store.
+func (l storedFile) storePath() string { return path.Join(l.id, l.file.Path) }
 
 // copiesLocked returns the files of all sets except one, by checksum.
 func (s *FileSets) copiesLocked(root *os.Root, except string) map[string][]storedFile {
@@ -222,16 +222,16 @@ func (s *FileSets) copiesLocked(root *os.Root, except string) map[string][]store
 	return all
 }
 
-// intactLocked reports whether a file exists with the right content, and nobody else can access it.
-func (s *FileSets) intactLocked(root *os.Root, l storedFile) bool {
-	info, err := root.Lstat(l.name())
+// isIntactLocked reports whether a file exists with the right content, and nobody else can access it.
+func (s *FileSets) isIntactLocked(root *os.Root, l storedFile) bool {
+	info, err := root.Lstat(l.storePath())
 	if err != nil || !info.Mode().IsRegular() || info.Size() != l.file.Size || info.Mode().Perm()&^fileMode != 0 {
 		return false
 	}
-	if s.verified[l.name()] == fileutil.StampOf(info) {
+	if s.verified[l.storePath()] == fileutil.StampOf(info) {
 		return true
 	}
-	f, err := root.Open(l.name())
+	f, err := root.Open(l.storePath())
 	if err != nil {
 		return false
 	}
@@ -239,13 +239,13 @@ func (s *FileSets) intactLocked(root *os.Root, l storedFile) bool {
 	if sum, err := l.manifest.Sum(f); err != nil || sum != l.file.Sum {
 		return false
 	}
-	s.verified[l.name()] = fileutil.StampOf(info)
+	s.verified[l.storePath()] = fileutil.StampOf(info)
 	return true
 }
 
 // reuseLocked stores file i of a set from the verified file with the given name.
 func (s *FileSets) reuseLocked(root *os.Root, name, id string, m *Manifest, i int, link bool) error {
-	target := storedFile{id, m, m.Files[i]}.name()
+	target := storedFile{id, m, m.Files[i]}.storePath()
 	if err := root.RemoveAll(target); err != nil {
 		return err
 	}
@@ -270,7 +270,7 @@ func (s *FileSets) Write(id string, i int, offset int64, part []byte) error {
 			return err
 		case i < 0 || i >= len(m.Files) || offset < 0 || offset > m.Files[i].Size-int64(len(part)):
 			return errors.New("the data does not belong to any of the configuration's files")
-		case s.intactLocked(root, storedFile{id, m, m.Files[i]}): // a concurrent transfer has finished
+		case s.isIntactLocked(root, storedFile{id, m, m.Files[i]}): // a concurrent transfer has finished
 			return nil
 		}
 		delete(s.unusedSince, id)
@@ -303,8 +303,8 @@ func (s *FileSets) writeLocked(root *os.Root, id string, m *Manifest, i int, off
 	if err != nil {
 		return err
 	}
-	s.verified[l.name()] = fileutil.StampOf(info)
-	return root.Rename(partial, l.name())
+	s.verified[l.storePath()] = fileutil.StampOf(info)
+	return root.Rename(partial, l.storePath())
 }
 
 // Verify returns ErrIncomplete unless the set's directory has exactly the content of its manifest. It changes nothing.
@@ -321,19 +321,19 @@ func (s *FileSets) verifyLocked(root *os.Root, id string) error {
 	if err != nil {
 		return err
 	}
-	wrong := strayEntries(root, id, m)
+	badPaths := strayEntries(root, id, m)
 	for dir := range m.directories() {
 		if _, err := root.Lstat(path.Join(id, dir)); err != nil {
-			wrong = append(wrong, path.Join(id, dir))
+			badPaths = append(badPaths, path.Join(id, dir))
 		}
 	}
 	for _, f := range m.Files {
-		if l := (storedFile{id, m, f}); !s.intactLocked(root, l) {
-			wrong = append(wrong, l.name())
+		if l := (storedFile{id, m, f}); !s.isIntactLocked(root, l) {
+			badPaths = append(badPaths, l.storePath())
 		}
 	}
-	if len(wrong) > 0 {
-		return fmt.Errorf("%s: %w", filepath.Join(s.dir, wrong[0]), ErrIncomplete)
+	if len(badPaths) > 0 {
+		return fmt.Errorf("%s: %w", filepath.Join(s.dir, badPaths[0]), ErrIncomplete)
 	}
 	return nil
 }
@@ -360,10 +360,10 @@ func (s *FileSets) open(id string, file File) (f *os.File, err error) {
 			return err
 		}
 		l := storedFile{id, m, file}
-		if !s.intactLocked(root, l) {
+		if !s.isIntactLocked(root, l) {
 			return fmt.Errorf("%s: %w", file.Path, ErrIncomplete)
 		}
-		f, err = root.Open(l.name())
+		f, err = root.Open(l.storePath())
 		return err
 	})
 	return f, err

@@ -10,7 +10,7 @@ import (
 	"quorumta/internal/rpc"
 )
 
-// MethodFetchFile is the RPC between full nodes that FileSets.Serve implements.
+// MethodFetchFile is the RPC between full nodes that FileSets.ServeFetch implements.
 const MethodFetchFile rpc.Method[FetchRequest, rpc.Raw] = "configuration.files"
 
 // requestTimeout limits one RPC, so that a hung peer does not block the others.
@@ -23,8 +23,8 @@ type FetchRequest struct {
 	Offset int64  `json:"offset,omitempty"`
 }
 
-// Serve responds to a request for MethodFetchFile. The caller must have checked that a full node sent it.
-func (s *FileSets) Serve(q FetchRequest) (rpc.Raw, error) {
+// ServeFetch responds to a request for MethodFetchFile. The caller must have checked that a full node sent it.
+func (s *FileSets) ServeFetch(q FetchRequest) (rpc.Raw, error) {
 	m, err := s.Manifest(q.ID)
 	if err != nil {
 		return nil, err

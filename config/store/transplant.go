@@ -30,8 +30,8 @@ type TargetMachine struct {
 	KeyFile string
 }
 
-// Transplant returns the snapshot's configuration with the identity and addresses of another machine.
-func (s *Snapshot) Transplant(m TargetMachine) ([]byte, error) {
+// AdaptToMachine returns the snapshot's configuration with the identity and addresses of another machine.
+func (s *Snapshot) AdaptToMachine(m TargetMachine) ([]byte, error) {
 	root, err := parseMapping([]byte(s.Text))
 	if err != nil {
 		return nil, err

@@ -22,8 +22,8 @@ const (
 // its own methods return.
 type confinedDir struct{ *os.Root }
 
-// withTree calls f with the opened directory.
-func (c *WorkingCopy) withTree(f func(confinedDir) error) error {
+// withConfinedDir calls f with the opened directory.
+func (c *WorkingCopy) withConfinedDir(f func(confinedDir) error) error {
 	root, err := os.OpenRoot(c.dir)
 	if err != nil {
 		return err
@@ -57,11 +57,11 @@ func (t confinedDir) makeDir(name string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(t.adopt(dir), dir.Close(), t.syncParent(name))
+	return errors.Join(t.chownToDirOwner(dir), dir.Close(), t.syncParent(name))
 }
 
-// adopt gives a file that root has created to the directory's owner.
-func (t confinedDir) adopt(f *os.File) error {
+// chownToDirOwner gives a file that root has created to the directory's owner.
+func (t confinedDir) chownToDirOwner(f *os.File) error {
 	owner, err := t.Stat(".")
 	if err != nil || os.Geteuid() != 0 {
 		return err
@@ -86,7 +86,7 @@ func (t confinedDir) write(name string, content io.Reader, mode fs.FileMode) err
 	if errors.Is(err, io.EOF) {
 		err = nil
 	}
-	return errors.Join(err, t.adopt(f), f.Chmod(mode), f.Sync(), f.Close())
+	return errors.Join(err, t.chownToDirOwner(f), f.Chmod(mode), f.Sync(), f.Close())
 }
 
 // move renames a file.
@@ -100,8 +100,8 @@ func (t confinedDir) move(from, to string) error {
 	return errors.Join(t.syncParent(to), t.syncParent(from))
 }
 
-// moveIfVacant is like move, but fails with fs.ErrExist instead of replacing a file.
-func (t confinedDir) moveIfVacant(from, to string) error {
+// moveNoReplace is like move, but fails with fs.ErrExist instead of replacing a file.
+func (t confinedDir) moveNoReplace(from, to string) error {
 	if err := t.makeDir(filepath.Dir(to)); err != nil {
 		return err
 	}
@@ -133,8 +133,8 @@ func (t confinedDir) list(dir string, limit int) (names []string) {
 	return names
 }
 
-// save moves the file at location to the saved edits, as the edit of name, and returns its new path.
-func (t confinedDir) save(location, name string, now time.Time) (string, error) {
+// saveEdit moves the file at location to the saved edits, as the edit of name, and returns its new path.
+func (t confinedDir) saveEdit(location, name string, now time.Time) (string, error) {
 	stamp := now.UTC().Format("20060102T150405Z")
 	target := filepath.Join(SavedEditsDir, stamp, name)
 	for i := 2; t.exists(target); i++ {

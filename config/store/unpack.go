@@ -34,28 +34,28 @@ func (in *installation) planFiles() (err error) {
 	if in.previous != nil {
 		*s = *in.previous
 	}
-	in.set = in.previous.SetOf(in.Shared.Digest, in.Shared.Files)
+	in.setID = in.previous.FileSetID(in.Shared.Digest, in.Shared.FileSetID)
 	sets := map[string]string{}
 	maps.Copy(sets, s.Incoming)
-	if _, err := in.store.Manifest(in.current.Files); err == nil && in.previous == nil && in.current.Files != "" {
-		sets[in.current.Files] = in.current.Files // an earlier release has switched to it without unpacking it
+	if _, err := in.store.Manifest(in.current.FileSetID); err == nil && in.previous == nil && in.current.FileSetID != "" {
+		sets[in.current.FileSetID] = in.current.FileSetID // an earlier release has switched to it without unpacking it
 	}
-	in.set = cmp.Or(in.set, sets[in.current.Files]) // a version without files keeps those in use
-	if in.manifest, err = in.store.Manifest(in.set); err != nil {
+	in.setID = cmp.Or(in.setID, sets[in.current.FileSetID]) // a version without files keeps those in use
+	if in.manifest, err = in.store.Manifest(in.setID); err != nil {
 		return err
 	}
-	if in.set == "" {
+	if in.setID == "" {
 		s.Changed = nil
 		return nil
 	}
-	if s.Files == "" && len(sets) == 0 && in.Running != "" && in.old != nil {
-		if err := in.withTree(in.keepOriginals); err != nil {
+	if s.UnpackedSetID == "" && len(sets) == 0 && in.RunningDigest != "" && in.old != nil {
+		if err := in.withConfinedDir(in.storeOriginals); err != nil {
 			return fmt.Errorf("cannot keep the current files for a rollback: %w", err)
 		}
 	}
-	sets[in.Shared.Files] = in.set
+	sets[in.Shared.FileSetID] = in.setID
 	s.Incoming = sets
-	base, err := in.store.Manifest(s.Files)
+	base, err := in.store.Manifest(s.UnpackedSetID)
 	if err != nil {
 		base = &Manifest{} // every file that differs then counts as an edit
 	}
@@ -63,7 +63,7 @@ func (in *installation) planFiles() (err error) {
 	for _, m := range in.knownSets() {
 		changed = append(changed, ChangedFiles(base, m)...)
 	}
-	if in.Discard || s.Files == "" {
+	if in.DiscardEdits || s.UnpackedSetID == "" {
 		changed = slices.Concat(changed, ChangedFiles(&Manifest{}, in.manifest), ReferencedFiles(in.next))
 	}
 	slices.Sort(changed)
@@ -73,7 +73,7 @@ func (in *installation) planFiles() (err error) {
 
 // knownSets returns the manifests of the sets from which the directory may have files.
 func (in *installation) knownSets() (all []*Manifest) {
-	for _, id := range slices.AppendSeq([]string{in.incoming.Files}, maps.Values(in.incoming.Incoming)) {
+	for _, id := range slices.AppendSeq([]string{in.incoming.UnpackedSetID}, maps.Values(in.incoming.Incoming)) {
 		if m, err := in.store.Manifest(id); err == nil {
 			all = append(all, m)
 		}
@@ -81,8 +81,8 @@ func (in *installation) knownSets() (all []*Manifest) {
 	return all
 }
 
-// keepOriginals stores the files of a configuration that has no set, before a version replaces them.
-func (in *installation) keepOriginals(t confinedDir) (err error) {
+// storeOriginals stores the files of a configuration that has no set, before a version replaces them.
+func (in *installation) storeOriginals(t confinedDir) (err error) {
 	names := slices.Concat(ReferencedFiles(in.old), ChangedFiles(&Manifest{}, in.manifest))
 	slices.Sort(names)
 	m := &Manifest{Key: in.manifest.Key}
@@ -95,7 +95,7 @@ func (in *installation) keepOriginals(t confinedDir) (err error) {
 			m.Files = append(m.Files, File{Path: name, Secret: file.Secret || !listed})
 		}
 	}
-	in.incoming.OriginalDigest = in.Running
+	in.incoming.OriginalDigest = in.RunningDigest
 	in.incoming.OriginalFiles, err = in.store.Add(m, func(name string) (io.ReadCloser, error) { return t.Open(name) })
 	return err
 }
@@ -103,7 +103,7 @@ func (in *installation) keepOriginals(t confinedDir) (err error) {
 // unpack makes the changed files in the directory equal to those of the set.
 func (in *installation) unpack(t confinedDir) error {
 	for _, location := range t.list(displacedDir, maxSetFiles) { // left by a crash
-		if err := in.dispose(t, strings.TrimPrefix(location, displacedDir+"/")); err != nil {
+		if err := in.deleteOrSaveDisplaced(t, strings.TrimPrefix(location, displacedDir+"/")); err != nil {
 			return err
 		}
 	}
@@ -125,9 +125,9 @@ func (in *installation) unpack(t confinedDir) error {
 		case listed && belongsToNode(in.next, name):
 			err = errBelongsToNode
 		case listed:
-			err = in.place(t, file)
+			err = in.installFile(t, file)
 		case !belongsToNode(in.next, name) && !in.isUsedLocally(name):
-			err = in.displace(t, name)
+			err = in.moveAside(t, name)
 		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -147,67 +147,67 @@ var errBelongsToNode = errors.New("this is one of the node's own files, which ar
 // belongsToNode reports whether a relative path names a key, the data or another file of the node itself.
 func belongsToNode(f *config.File, name string) bool {
 	full := filepath.Join(filepath.Dir(f.Path()), name)
-	return IsReservedPath(f.Path(), name) || name == "ca.key" || slices.ContainsFunc(f.Needs(), func(n config.FileRef) bool {
+	return IsReservedPath(f.Path(), name) || name == "ca.key" || slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
 		contains := strings.HasPrefix(full, n.Path+"/") && strings.HasPrefix(n.Path, filepath.Dir(f.Path())+"/")
-		return n.Local && !n.Pushable() && (full == n.Path || contains)
+		return n.NodeSpecific && !n.IsPushable() && (full == n.Path || contains)
 	})
 }
 
 // isUsedLocally reports whether the new configuration uses a file of the directory that is not part of its version.
 func (in *installation) isUsedLocally(name string) bool {
 	full := filepath.Join(in.dir, name)
-	return slices.ContainsFunc(slices.Concat(in.next.Needs(), in.next.IndirectNeeds()), func(n config.FileRef) bool {
-		if filepath.IsAbs(n.Written) {
+	return slices.ContainsFunc(slices.Concat(in.next.FileRefs(), in.next.IndirectFileRefs()), func(n config.FileRef) bool {
+		if filepath.IsAbs(n.ConfiguredPath) {
 			return n.Kind != schema.Output && n.Covers(full)
 		}
-		return n.Local && n.Pushable() && n.Covers(name)
+		return n.NodeSpecific && n.IsPushable() && n.Covers(name)
 	})
 }
 
-// place copies a file of the set into the directory. A hard link would let an edit change the stored version.
-func (in *installation) place(t confinedDir, file File) error {
+// installFile copies a file of the set into the directory. A hard link would let an edit change the stored version.
+func (in *installation) installFile(t confinedDir, file File) error {
 	mode := fs.FileMode(privateMode)
 	if info, err := t.Lstat(file.Path); err == nil && info.Mode().IsRegular() && !file.Secret {
 		mode |= info.Mode().Perm() & 0o044
 	}
-	content, err := in.store.Open(in.set, file.Path)
+	content, err := in.store.Open(in.setID, file.Path)
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(t.write(stagedName, content, mode), content.Close()); err != nil {
 		return err
 	}
-	defer in.step()
+	defer in.notifyStep()
 	for attempt := 1; ; attempt++ {
-		if err := in.displace(t, file.Path); err != nil {
+		if err := in.moveAside(t, file.Path); err != nil {
 			return err
 		}
-		if err := t.moveIfVacant(stagedName, file.Path); !errors.Is(err, fs.ErrExist) || attempt == maxDisplaceAttempts {
+		if err := t.moveNoReplace(stagedName, file.Path); !errors.Is(err, fs.ErrExist) || attempt == maxDisplaceAttempts {
 			return err
 		}
 	}
 }
 
-// displace takes a file out of the directory, if it exists.
-func (in *installation) displace(t confinedDir, name string) error {
+// moveAside takes a file out of the directory, if it exists.
+func (in *installation) moveAside(t confinedDir, name string) error {
 	if !t.exists(name) {
 		return nil
 	}
 	if err := t.move(name, filepath.Join(displacedDir, name)); err != nil {
 		return err
 	}
-	in.step()
-	return in.dispose(t, name)
+	in.notifyStep()
+	return in.deleteOrSaveDisplaced(t, name)
 }
 
-// dispose deletes a displaced file that is part of a stored version, and saves any other.
-func (in *installation) dispose(t confinedDir, name string) error {
-	defer in.step()
+// deleteOrSaveDisplaced deletes a displaced file that is part of a stored version, and saves any other.
+func (in *installation) deleteOrSaveDisplaced(t confinedDir, name string) error {
+	defer in.notifyStep()
 	location := filepath.Join(displacedDir, name)
 	if slices.ContainsFunc(in.knownSets(), func(m *Manifest) bool { return in.hasContent(t, location, m, name) }) {
 		return t.Remove(location)
 	}
-	_, err := t.save(location, name, in.now)
+	_, err := t.saveEdit(location, name, in.now)
 	return err
 }
 
@@ -217,7 +217,7 @@ func (c *WorkingCopy) CheckUnpack(f *config.File) error {
 	if err != nil {
 		return err
 	}
-	return c.withTree(func(t confinedDir) error {
+	return c.withConfinedDir(func(t confinedDir) error {
 		for _, file := range m.Files {
 			if c.isCurrent(t, m, file) {
 				continue

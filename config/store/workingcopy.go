@@ -30,7 +30,7 @@ import (
 // PreviousSuffix is appended to the name of the latest edited configuration file that a version has replaced.
 const PreviousSuffix = ".before"
 
-// WorkingCopy is the directory of one node. Calls of Install and Adopt must not overlap. The other methods are safe for
+// WorkingCopy is the directory of one node. Calls of Install and UnpackCurrent must not overlap. The other methods are safe for
 // concurrent use.
 type WorkingCopy struct {
 	// AfterStep, if set, is called after each change to the disk, so that tests can crash or edit there.
@@ -41,8 +41,8 @@ type WorkingCopy struct {
 	store     *FileSets
 
 	mu sync.Mutex // guards matched
-	// matched caches the files that had the content of their version, by relative path.
-	matched map[string]cachedChecksum
+	// checksums caches the files that had the content of their version, by relative path.
+	checksums map[string]cachedChecksum
 }
 
 // cachedChecksum says that the file with a stamp has a checksum.
@@ -56,34 +56,34 @@ func OpenWorkingCopy(path string, store *FileSets) *WorkingCopy {
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
 	}
-	return &WorkingCopy{path: path, dir: filepath.Dir(path), store: store, matched: map[string]cachedChecksum{}}
+	return &WorkingCopy{path: path, dir: filepath.Dir(path), store: store, checksums: map[string]cachedChecksum{}}
 }
 
 // State returns the directory's state, or nil if no version has been unpacked.
 func (c *WorkingCopy) State() *config.DirectoryState { return config.ReadDirectoryState(c.path) }
 
-// Sets returns the IDs of the stored sets that the directory depends on.
-func (c *WorkingCopy) Sets() []string {
+// FileSetIDs returns the IDs of the stored sets that the directory depends on.
+func (c *WorkingCopy) FileSetIDs() []string {
 	s := c.State()
 	if s == nil {
 		return nil
 	}
-	return slices.AppendSeq([]string{s.Files, s.OriginalFiles}, maps.Values(s.Incoming))
+	return slices.AppendSeq([]string{s.UnpackedSetID, s.OriginalFiles}, maps.Values(s.Incoming))
 }
 
-// Unfinished reports whether Adopt has work to do for a configuration with this value of pushed_files.
-func (c *WorkingCopy) Unfinished(named string) bool {
+// NeedsUnpack reports whether UnpackCurrent has work to do for a configuration with this value of pushed_files.
+func (c *WorkingCopy) NeedsUnpack(pushedFiles string) bool {
 	if s := c.State(); s != nil {
-		return s.Incoming[named] != ""
+		return s.Incoming[pushedFiles] != ""
 	}
-	return named != ""
+	return pushedFiles != ""
 }
 
 // writeState replaces the state. nil removes it.
 func (c *WorkingCopy) writeState(s *config.DirectoryState) error {
-	defer c.step()
+	defer c.notifyStep()
 	name := config.DirectoryStatePath(filepath.Base(c.path))
-	err := c.withTree(func(t confinedDir) error {
+	err := c.withConfinedDir(func(t confinedDir) error {
 		if s == nil {
 			return t.RemoveAll(name)
 		}
@@ -107,8 +107,8 @@ func (c *WorkingCopy) writeState(s *config.DirectoryState) error {
 	return nil
 }
 
-// step calls AfterStep.
-func (c *WorkingCopy) step() {
+// notifyStep calls AfterStep.
+func (c *WorkingCopy) notifyStep() {
 	if c.AfterStep != nil {
 		c.AfterStep()
 	}
@@ -123,7 +123,7 @@ func (c *WorkingCopy) hasContent(t confinedDir, location string, m *Manifest, na
 	}
 	now := cachedChecksum{fileutil.StampOf(info), file.Sum}
 	c.mu.Lock()
-	cached := c.matched[location] == now
+	cached := c.checksums[location] == now
 	c.mu.Unlock()
 	if cached {
 		return true
@@ -139,7 +139,7 @@ func (c *WorkingCopy) hasContent(t confinedDir, location string, m *Manifest, na
 	if location == name && file.Size > maxUncachedBytes && time.Since(info.ModTime()) > time.Second {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.matched[name] = now
+		c.checksums[name] = now
 	}
 	return true
 }

@@ -63,7 +63,7 @@ func (n node) version(files map[string]string) InstallOptions {
 	n.must(err)
 	shared, err := config.ParseSharedPart([]byte(WithFileSetID(text, id)))
 	n.must(err)
-	return InstallOptions{Shared: shared, Source: "a test"}
+	return InstallOptions{Shared: shared, Provenance: "a test"}
 }
 
 // runs returns the tables that the node would load now.
@@ -71,9 +71,9 @@ func (n node) runs() map[string]string {
 	f, err := config.DecodeLeniently([]byte(n.read(MainFile)), n.path, "")
 	n.must(err)
 	files := map[string]string{}
-	for _, need := range f.Needs() {
-		if text, _ := os.ReadFile(need.Path); need.Pushable() {
-			files[need.Written] = string(text)
+	for _, need := range f.FileRefs() {
+		if text, _ := os.ReadFile(need.Path); need.IsPushable() {
+			files[need.ConfiguredPath] = string(text)
 		}
 	}
 	return files
@@ -81,7 +81,7 @@ func (n node) runs() map[string]string {
 
 // saved returns the content of the saved edits.
 func (n node) saved() (texts []string) {
-	for _, name := range n.Report().Saved {
+	for _, name := range n.ReportEdits().Saved {
 		texts = append(texts, n.read(name))
 	}
 	return texts
@@ -115,7 +115,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 			}
 			v := crashed.version(next)
 			n.must(crashed.Install(v))
-			if got := crashed.runs(); !maps.Equal(got, next) || !slices.Contains(crashed.saved(), "edit") || crashed.read("gone") != "" || crashed.Unfinished(v.Shared.Files) {
+			if got := crashed.runs(); !maps.Equal(got, next) || !slices.Contains(crashed.saved(), "edit") || crashed.read("gone") != "" || crashed.NeedsUnpack(v.Shared.FileSetID) {
 				t.Errorf("after step %d, the node ends with %v and has saved %q, want %v", step, got, crashed.saved(), next)
 			}
 		}
@@ -138,7 +138,7 @@ func TestEditAtEveryStep(t *testing.T) {
 		}
 		n.must(n.Install(n.version(two)))
 		reached = step >= at
-		inUse := n.runs()["a"] == "edit" && slices.Contains(n.Report().Edited, "a")
+		inUse := n.runs()["a"] == "edit" && slices.Contains(n.ReportEdits().Edited, "a")
 		if reached && !inUse && !slices.Contains(n.saved(), "edit") {
 			t.Errorf("the edit after step %d is lost", at)
 		}
@@ -153,18 +153,18 @@ func TestRefusedVersionChangesNothing(t *testing.T) {
 	before := n.runs()
 	v := n.version(two)
 	v.Reload = func() error { return errors.ErrUnsupported }
-	if err := n.Install(v); err == nil || !maps.Equal(n.runs(), before) || len(n.saved()) > 0 || len(n.Report().Unapplied()) != 2 {
-		t.Errorf("Install() = %v; the node runs %v and reports %+v", err, n.runs(), n.Report())
+	if err := n.Install(v); err == nil || !maps.Equal(n.runs(), before) || len(n.saved()) > 0 || len(n.ReportEdits().EditedNames()) != 2 {
+		t.Errorf("Install() = %v; the node runs %v and reports %+v", err, n.runs(), n.ReportEdits())
 	}
 }
 
 func TestReturnToTheOriginalFiles(t *testing.T) {
 	n := newNode(t)
 	n.write("a", "original")
-	original, err := n.Current()
+	original, err := n.CurrentVersion()
 	n.must(err)
 	v := n.version(one)
-	v.Running = original.Shared.Digest
+	v.RunningDigest = original.Shared.Digest
 	n.must(n.Install(v))
 	n.must(n.Install(original))
 	if got := n.runs(); got["a"] != "original" || n.read("gone") != "" {
@@ -192,9 +192,9 @@ func TestIncludedFilesReachOtherNodes(t *testing.T) {
 	dir, err := openDirectory(author.dir)
 	n.must(err)
 	n.must(dir.AddIncludes())
-	id, err := n.store.AddDirectory(dir, n.store.Key(""))
+	id, err := n.store.AddDirectory(dir, n.store.ChecksumKey(""))
 	n.must(errors.Join(err, dir.Close()))
-	v, err := author.Current()
+	v, err := author.CurrentVersion()
 	n.must(err)
 	v.Shared, err = config.ParseSharedPart([]byte(WithFileSetID(string(v.Shared.Text), id)))
 	n.must(err)
@@ -202,8 +202,8 @@ func TestIncludedFilesReachOtherNodes(t *testing.T) {
 	text := []byte(n.read(MainFile))
 	f, err := config.DecodeLeniently(text, n.path, "")
 	n.must(err)
-	if len(f.Files()) != 3 || f.Digest() != v.Shared.Digest || config.Provenance(text) != v.Source || len(n.Report().Unapplied()) > 0 {
-		t.Errorf("the node reads %q, reports %+v and has\n%s", f.Files(), n.Report(), text)
+	if len(f.Files()) != 3 || f.Digest() != v.Shared.Digest || config.Provenance(text) != v.Provenance || len(n.ReportEdits().EditedNames()) > 0 {
+		t.Errorf("the node reads %q, reports %+v and has\n%s", f.Files(), n.ReportEdits(), text)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestSharedSections(t *testing.T) {
 		for _, text := range []string{"shared: [listeners]\nlisteners: [{name: common}]\n", "submit_wait: 9s\nlisteners: [{name: ignored}]\n"} {
 			shared, err := config.ParseSharedPart([]byte(text))
 			n.must(err)
-			n.must(n.Install(InstallOptions{Shared: shared, Source: "a test"}))
+			n.must(n.Install(InstallOptions{Shared: shared, Provenance: "a test"}))
 			f, err := config.Decode([]byte(n.read(MainFile)), n.path, config.Options{})
 			n.must(err)
 			if f.Digest() != shared.Digest || !slices.EqualFunc(f.Listeners, want, func(l value.Listener, name string) bool { return l.Name == name }) {

@@ -4,10 +4,10 @@ import "strings"
 
 // bracket is an opening bracket that has not been closed yet.
 type bracket struct {
-	sign        byte
+	char        byte
 	line, index int
-	// colon is true if the current entry already has a key.
-	colon bool
+	// hasKey is true if the current entry already has a key.
+	hasKey bool
 }
 
 // flowScanner scans YAML flow collections, the text between brackets.
@@ -26,7 +26,7 @@ func (s *syntaxDiagnoser) findBracketError(message string) (SyntaxError, bool) {
 		return SyntaxError{}, false
 	}
 	f := flowScanner{syntaxDiagnoser: s}
-	for f.line = s.from; f.line < len(s.lines); f.line++ {
+	for f.line = s.searchStart; f.line < len(s.lines); f.line++ {
 		text := s.lines[f.line]
 		for i := 0; i < len(text); i++ {
 			if text[i] == '#' && (i == 0 || text[i-1] == ' ') {
@@ -42,7 +42,7 @@ func (s *syntaxDiagnoser) findBracketError(message string) (SyntaxError, bool) {
 			i = next
 		}
 		if len(f.open) == 0 {
-			if f.line >= s.at {
+			if f.line >= s.errorLine {
 				return SyntaxError{}, false
 			}
 			f.last = 0
@@ -74,31 +74,31 @@ func (f *flowScanner) scanChar(text string, i int) (m SyntaxError, invalid bool,
 		f.last = ')'
 		return m, false, end
 	case (c == '[' || c == '{') && begins:
-		f.open = append(f.open, bracket{sign: c, line: f.line, index: i})
+		f.open = append(f.open, bracket{char: c, line: f.line, index: i})
 	case (c == '[' || c == '{') && inside:
-		m, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+bracketPairs[f.top().sign], "enclose the whole value in single quotes")
+		m, invalid = syntaxErrorAt(f.line, i, "a value that contains "+string(c)+" must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
 		return m, invalid, i
 	case (c == ']' || c == '}') && inside:
-		if !strings.HasSuffix(bracketPairs[f.top().sign], string(c)) {
+		if !strings.HasSuffix(bracketPairs[f.top().char], string(c)) {
 			m, invalid = f.unclosedError()
 			return m, invalid, i
 		}
 		f.open = f.open[:len(f.open)-1]
 		c = ')'
 	case c == ',' && inside:
-		f.top().colon = false
+		f.top().hasKey = false
 	case c == '!' && begins && inside && !strings.HasPrefix(text[i:], "!!"):
 		m, invalid = syntaxErrorAt(f.line, i, "a value that starts with ! must be quoted", "enclose the whole value in single quotes")
 		return m, invalid, i
 	case c == ':' && inside && f.last == 'x' && i+1 < len(text) && strings.IndexByte(",]}", text[i+1]) >= 0:
-		m, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+bracketPairs[f.top().sign], "enclose the whole value in single quotes")
+		m, invalid = syntaxErrorAt(f.line, i, "a value that ends with a colon must be quoted inside "+bracketPairs[f.top().char], "enclose the whole value in single quotes")
 		return m, invalid, i
 	case c == ':' && inside && (i+1 == len(text) || text[i+1] == ' '):
-		if f.top().colon {
+		if f.top().hasKey {
 			m, invalid = syntaxErrorAt(f.line, i, `this entry contains a second ": "`, "add the missing comma, or enclose the value in single quotes")
 			return m, invalid, i
 		}
-		f.top().colon = true
+		f.top().hasKey = true
 	case c == ':' && i+1 < len(text) && text[i+1] != ' ':
 		c = 'x' // part of a value, as in 127.0.0.1:25
 	}
@@ -121,5 +121,5 @@ func (f *flowScanner) unclosedError() (SyntaxError, bool) {
 		return SyntaxError{}, false
 	}
 	b := f.top()
-	return syntaxErrorAt(b.line, b.index, "the "+string(b.sign)+" is not closed", "write "+bracketPairs[b.sign])
+	return syntaxErrorAt(b.line, b.index, "the "+string(b.char)+" is not closed", "write "+bracketPairs[b.char])
 }

@@ -12,11 +12,11 @@ type fieldDefault struct {
 	value *yaml.Node
 }
 
-// New returns an addressable value of the given type, in which each field with a default tag has that value,
+// NewValue returns an addressable value of the given type, in which each field with a default tag has that value,
 // unless it is also tagged zero:"unset". It panics if a default is invalid.
-func (d *Decoder) New(of reflect.Type) reflect.Value {
-	v := reflect.New(of).Elem()
-	for _, f := range d.defaultsOf(of) {
+func (d *Decoder) NewValue(typ reflect.Type) reflect.Value {
+	v := reflect.New(typ).Elem()
+	for _, f := range d.defaultsOf(typ) {
 		decodeTag(f.value, v.FieldByIndex(f.index))
 	}
 	return v
@@ -34,8 +34,8 @@ func WithDefaults[T any](section T) T {
 }
 
 // TagValue decodes the YAML text of a tag into a value of the given type. It panics if the text is invalid.
-func TagValue(text string, of reflect.Type) reflect.Value {
-	v := reflect.New(of).Elem()
+func TagValue(text string, typ reflect.Type) reflect.Value {
+	v := reflect.New(typ).Elem()
 	decodeTag(ParseTag(text), v)
 	return v
 }
@@ -61,14 +61,14 @@ func decodeTag(n *yaml.Node, v reflect.Value) {
 func staysUnset(field reflect.StructField) bool { return field.Tag.Get("zero") == "unset" }
 
 // defaultsOf returns the defaults of a struct type, including those of the structs that it contains directly.
-func (d *Decoder) defaultsOf(of reflect.Type) (all []fieldDefault) {
-	if of.Kind() != reflect.Struct {
+func (d *Decoder) defaultsOf(typ reflect.Type) (all []fieldDefault) {
+	if typ.Kind() != reflect.Struct {
 		return nil
 	}
-	if cached, ok := d.defaults[of]; ok {
+	if cached, ok := d.defaults[typ]; ok {
 		return cached
 	}
-	for field := range of.Fields() {
+	for field := range typ.Fields() {
 		if field.Tag.Get("yaml") == "" {
 			continue
 		}
@@ -82,6 +82,6 @@ func (d *Decoder) defaultsOf(of reflect.Type) (all []fieldDefault) {
 	if d.defaults == nil {
 		d.defaults = map[reflect.Type][]fieldDefault{}
 	}
-	d.defaults[of] = all
+	d.defaults[typ] = all
 	return all
 }

@@ -35,8 +35,8 @@ type Environment struct {
 	// StandIn, if set, may supply the value of the unset variables at a key path.
 	StandIn func(path string) (value string, ok bool)
 
-	find func(name string) (value string, ok bool)
-	form func(path string) Form
+	lookupEnv func(name string) (value string, ok bool)
+	form      func(path string) Form
 	// referenced holds the variables that expressions use, filled the substitutions made, and missing the positions
 	// where substitution failed.
 	referenced    map[string]string
@@ -53,7 +53,7 @@ type UnsetVariable struct{ Path, Name string }
 // NewEnvironment returns an Environment that looks up variables with find. form returns the Form of the value
 // at a key path.
 func NewEnvironment(find func(string) (string, bool), form func(string) Form) *Environment {
-	return &Environment{find: find, form: form, referenced: map[string]string{}, missing: map[Position]bool{}, written: map[string]string{}}
+	return &Environment{lookupEnv: find, form: form, referenced: map[string]string{}, missing: map[Position]bool{}, written: map[string]string{}}
 }
 
 // substitution records a value that came from variables, and how it is written in the file.
@@ -74,8 +74,8 @@ var (
 // expandedTag marks nodes whose text came from variables, so that it is not expanded again.
 const expandedTag = "!!given"
 
-// Referenced returns the variables that the file's expressions and templates refer to and that are set.
-func (e *Environment) Referenced() map[string]string { return maps.Clone(e.referenced) }
+// ReferencedVariables returns the variables that the file's expressions and templates refer to and that are set.
+func (e *Environment) ReferencedVariables() map[string]string { return maps.Clone(e.referenced) }
 
 // Redact replaces the values of variables in text with their references. Values shorter than minRedactLength
 // are left alone.
@@ -86,16 +86,16 @@ func (e *Environment) IsSubstituted(p Position) bool {
 	return slices.ContainsFunc(e.substitutions, func(f substitution) bool { return f.at == p })
 }
 
-// Written returns the value at a key path as the file has it, given its expanded text.
-func (e *Environment) Written(path, expanded string) string {
+// OriginalText returns the value at a key path as the file has it, given its expanded text.
+func (e *Environment) OriginalText(path, expanded string) string {
 	if e != nil && e.written[path] != "" {
 		return e.written[path]
 	}
 	return expanded
 }
 
-// Unset returns the variables for which StandIn has supplied a value.
-func (e *Environment) Unset() []UnsetVariable { return slices.Clone(e.unset) }
+// UnsetVariables returns the variables for which StandIn has supplied a value.
+func (e *Environment) UnsetVariables() []UnsetVariable { return slices.Clone(e.unset) }
 
 // lookupOrStandIn is like lookup, but asks StandIn about an unset variable at a key path.
 func (e *Environment) lookupOrStandIn(path, name string) (string, bool) {
@@ -113,7 +113,7 @@ func (e *Environment) lookupOrStandIn(path, name string) (string, bool) {
 // lookup returns a variable's value without trailing newlines, which values taken from files and commands
 // often have.
 func (e *Environment) lookup(name string) (string, bool) {
-	v, ok := e.find(name)
+	v, ok := e.lookupEnv(name)
 	return strings.TrimRight(v, "\r\n"), ok
 }
 
@@ -124,7 +124,7 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 	if e == nil || n.Tag == expandedTag || !strings.Contains(n.Value, "env.") {
 		return n.Value, true
 	}
-	at, form := d.At(n), e.form(path)
+	at, form := d.PositionOf(n), e.form(path)
 	e.written[path] = n.Value
 	var text strings.Builder
 	rest, ok := 0, true
@@ -158,17 +158,17 @@ func (d *Decoder) expandVariables(n *yaml.Node, path string) (string, bool) {
 // expandReference returns the replacement for one variable reference, given its submatches, or else an error
 // message and a hint.
 func (e *Environment) expandReference(path string, form Form, m []string) (text, reason, hint string) {
-	name, otherwise := m[1], m[2] != ""
+	name, hasDefault := m[1], m[2] != ""
 	value, set := e.lookup(name)
-	if !set && !otherwise {
+	if !set && !hasDefault {
 		value, set = e.lookupOrStandIn(path, name)
 	}
 	switch {
 	case form == Expression:
 		return "", "environment variables are written without ${…} inside an expression", "write env." + name + " without quotes"
-	case value == "" && otherwise && form == Template:
+	case value == "" && hasDefault && form == Template:
 		return "${" + strconv.Quote(m[3]) + "}", "", ""
-	case value == "" && otherwise:
+	case value == "" && hasDefault:
 		return m[3], "", ""
 	case !set:
 		return "", "the environment variable " + name + " is not set", "set it in the node's environment, or give a default with ${env." + name + ":-DEFAULT}"
@@ -206,14 +206,14 @@ func (d *Decoder) expandToCollection(n *yaml.Node, v reflect.Value, path string)
 	items := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' })
 	for i, item := range items {
 		if len(items) > 1 {
-			d.Environment.substitutions = append(d.Environment.substitutions, substitution{d.At(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
+			d.Environment.substitutions = append(d.Environment.substitutions, substitution{d.PositionOf(n), item, "item " + strconv.Itoa(i+1) + " of " + n.Value})
 		}
 		parts := []string{item}
 		if list.Kind == yaml.MappingNode {
 			name, value, ok := strings.Cut(item, "=")
 			if !ok {
-				d.AddError(d.At(n), strconv.Quote(item)+" is not a valid value", "write NAME=VALUE pairs separated by spaces or commas")
-				d.Environment.missing[d.At(n)] = true
+				d.AddError(d.PositionOf(n), strconv.Quote(item)+" is not a valid value", "write NAME=VALUE pairs separated by spaces or commas")
+				d.Environment.missing[d.PositionOf(n)] = true
 				return list
 			}
 			parts = []string{name, value}
@@ -291,25 +291,25 @@ func (e *Environment) redact(p Position, text string) string {
 }
 
 // replaceWord replaces each occurrence of old that is not part of a longer word.
-func replaceWord(in, old, new string) string {
+func replaceWord(text, old, new string) string {
 	var out strings.Builder
 	for {
-		i := strings.Index(in, old)
+		i := strings.Index(text, old)
 		if i < 0 {
-			return out.String() + in
+			return out.String() + text
 		}
-		before, _ := utf8.DecodeLastRuneInString(in[:i])
-		after, _ := utf8.DecodeRuneInString(in[i+len(old):])
+		before, _ := utf8.DecodeLastRuneInString(text[:i])
+		after, _ := utf8.DecodeRuneInString(text[i+len(old):])
 		first, _ := utf8.DecodeRuneInString(old)
 		last, _ := utf8.DecodeLastRuneInString(old)
 		if isAlphanumeric(before) && isAlphanumeric(first) || isAlphanumeric(last) && isAlphanumeric(after) {
-			_, size := utf8.DecodeRuneInString(in[i:])
-			out.WriteString(in[:i+size])
-			in = in[i+size:]
+			_, size := utf8.DecodeRuneInString(text[i:])
+			out.WriteString(text[:i+size])
+			text = text[i+size:]
 			continue
 		}
-		out.WriteString(in[:i] + new)
-		in = in[i+len(old):]
+		out.WriteString(text[:i] + new)
+		text = text[i+len(old):]
 	}
 }
 

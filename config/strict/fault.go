@@ -18,8 +18,8 @@ type ConfigError struct {
 	Message      string
 	// Hint suggests a fix. It is empty if the fix is obvious.
 	Hint string
-	// Environment is set if the cause is an environment variable that is unset or has an invalid value.
-	Environment bool
+	// FromEnvironment is set if the cause is an environment variable that is unset or has an invalid value.
+	FromEnvironment bool
 }
 
 // String formats the error as "file:line:column: what; hint".

@@ -10,9 +10,9 @@ import (
 // Finding describes an entry of a valid configuration, or a line of a table, that does not work as it is written.
 type Finding struct {
 	ConfigError
-	// Harmful is set for a defect: the entry provably loses, misroutes or exposes mail, or fails to give the protection
+	// IsDefect is set for a defect: the entry provably loses, misroutes or exposes mail, or fails to give the protection
 	// that it states. A change must not add a defect. Other findings are warnings.
-	Harmful bool
+	IsDefect bool
 	// InTable is set for a finding about a table, list, network or alias file. Others are about the settings.
 	InTable bool
 	// Key identifies the finding across edits of other entries, so it depends on no line number, index or directory.

@@ -25,11 +25,11 @@ func explainBracketedHost(host, port string) (message, hint string) {
 
 // findBracketedHost detects an unquoted [host]:port.
 func (s *syntaxDiagnoser) findBracketedHost(string) (SyntaxError, bool) {
-	line := s.lines[s.at]
+	line := s.lines[s.errorLine]
 	for _, m := range bracketedHost.FindAllStringSubmatchIndex(line, -1) {
 		if before := line[:m[2]]; strings.Count(before, `"`)%2 == 0 && strings.Count(before, "'")%2 == 0 && !strings.Contains(before, "#") {
 			message, hint := explainBracketedHost(line[m[4]:m[5]], line[m[6]:m[7]])
-			return syntaxErrorAt(s.at, m[2], message, hint)
+			return syntaxErrorAt(s.errorLine, m[2], message, hint)
 		}
 	}
 	return SyntaxError{}, false

@@ -37,8 +37,8 @@ type Tree struct {
 
 // includedFile is a file that is being read, linked to the file that includes it.
 type includedFile struct {
-	path, real string
-	parent     *includedFile
+	path, realPath string
+	parent         *includedFile
 }
 
 // includeReader reads the files of one configuration.
@@ -56,7 +56,7 @@ func ReadTree(d *Decoder, text []byte) *Tree {
 }
 
 // newIncludedFile returns a file with its symbolic links resolved, for detecting include cycles.
-func newIncludedFile(path string, above *includedFile) *includedFile {
+func newIncludedFile(path string, parent *includedFile) *includedFile {
 	real, err := filepath.EvalSymlinks(path)
 	if err == nil {
 		real, err = filepath.Abs(real)
@@ -64,7 +64,7 @@ func newIncludedFile(path string, above *includedFile) *includedFile {
 	if err != nil {
 		real = path
 	}
-	return &includedFile{path: path, real: real, parent: above}
+	return &includedFile{path: path, realPath: real, parent: parent}
 }
 
 // parseDocument parses a file's text and expands its includes. It returns nil if the file is empty or cannot
@@ -95,7 +95,7 @@ func (r *includeReader) parseDocument(f *includedFile, text []byte) *yaml.Node {
 	}
 	if doc.second != nil {
 		r.recordSourceFile(doc.second, top)
-		r.AddError(r.At(doc.second), "the file contains more than one YAML document", "remove the --- separator")
+		r.AddError(r.PositionOf(doc.second), "the file contains more than one YAML document", "remove the --- separator")
 	} else if doc.continues {
 		r.AddError(Position{File: top, Line: endOfDocument(text, root), Column: 1}, "the file continues after the end of the YAML document",
 			`remove the "..." or "---" line, and start all top-level keys in the same column`)
@@ -149,7 +149,7 @@ func (r *includeReader) expandListIncludes(n *yaml.Node, f *includedFile) {
 			r.expandListIncludes(row, f)
 			continue
 		case len(row.Content) > 2:
-			r.AddError(r.At(row.Content[at]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
+			r.AddError(r.PositionOf(row.Content[at]), "\"include\" must be the only key in its list entry", "move the other keys to a separate list entry")
 			row.Content = slices.Delete(row.Content, at, at+2)
 			continue
 		}
@@ -159,7 +159,7 @@ func (r *includeReader) expandListIncludes(n *yaml.Node, f *includedFile) {
 			case other.Kind == yaml.SequenceNode:
 				rows = append(rows, other.Content...)
 			case other.Tag != "!!null":
-				r.AddError(r.At(other), "this included file must contain a list", "the file is included in the list at "+r.location(row)+`, so start each entry with "- "`)
+				r.AddError(r.PositionOf(other), "this included file must contain a list", "the file is included in the list at "+r.location(row)+`, so start each entry with "- "`)
 			}
 		}
 		n.Content = slices.Replace(n.Content, i, i+1, rows...)
@@ -181,14 +181,14 @@ func (r *includeReader) expandSectionIncludes(root *yaml.Node, f *includedFile) 
 	for _, other := range r.readIncludes(patterns, f) {
 		if other.Kind != yaml.MappingNode {
 			if other.Tag != "!!null" {
-				r.AddError(r.At(other), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
+				r.AddError(r.PositionOf(other), "this included file must contain top-level sections", "the file is included at the top level at "+r.location(patterns)+` (to include list entries, put "- include: …" in that list)`)
 			}
 			continue
 		}
 		for i := 0; i+1 < len(other.Content); i += 2 {
 			name := other.Content[i]
-			if have := keyIndex(root, name.Value); have >= 0 && r.Files[root.Content[have]] != r.Files[name] {
-				r.AddError(r.At(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[have]), `define each section in one file, and use "- include: …" to add list entries from other files`)
+			if existingIndex := keyIndex(root, name.Value); existingIndex >= 0 && r.Files[root.Content[existingIndex]] != r.Files[name] {
+				r.AddError(r.PositionOf(name), "the section "+strconv.Quote(name.Value)+" is already defined at "+r.location(root.Content[existingIndex]), `define each section in one file, and use "- include: …" to add list entries from other files`)
 				continue
 			}
 			root.Content = append(root.Content, name, other.Content[i+1])
@@ -208,7 +208,7 @@ func keyIndex(n *yaml.Node, name string) int {
 
 // location returns the position of a node as file:line.
 func (r *includeReader) location(n *yaml.Node) string {
-	p := r.At(n)
+	p := r.PositionOf(n)
 	if p.File == "" {
 		p.File = r.File
 	}
@@ -233,17 +233,17 @@ func (r *includeReader) readIncludes(n *yaml.Node, f *includedFile) (roots []*ya
 
 // readIncludedFile parses one included file. It reports cycles, exceeded limits and read errors at the node
 // by.
-func (r *includeReader) readIncludedFile(by *yaml.Node, f *includedFile) *yaml.Node {
+func (r *includeReader) readIncludedFile(includeNode *yaml.Node, f *includedFile) *yaml.Node {
 	depth := 0
 	for x := f.parent; x != nil; x = x.parent {
-		if x.real == f.real {
-			r.AddError(r.At(by), f.path+" includes itself", "the include chain is "+includeChain(f))
+		if x.realPath == f.realPath {
+			r.AddError(r.PositionOf(includeNode), f.path+" includes itself", "the include chain is "+includeChain(f))
 			return nil
 		}
 		depth++
 	}
 	if depth > maxIncludeDepth || len(r.tree.Files) >= maxFiles {
-		r.AddError(r.At(by), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", maxIncludeDepth, maxFiles), "")
+		r.AddError(r.PositionOf(includeNode), fmt.Sprintf("too many includes: the limits are %d levels of nesting and %d files", maxIncludeDepth, maxFiles), "")
 		return nil
 	}
 	info, err := os.Stat(f.path)
@@ -255,7 +255,7 @@ func (r *includeReader) readIncludedFile(by *yaml.Node, f *includedFile) *yaml.N
 		text, err = textfile.Read(f.path)
 	}
 	if err != nil {
-		r.AddError(r.At(by), "cannot read "+f.path, errorWithoutPath(err)+" (relative paths start at the including file's directory)")
+		r.AddError(r.PositionOf(includeNode), "cannot read "+f.path, errorWithoutPath(err)+" (relative paths start at the including file's directory)")
 		return nil
 	}
 	return r.parseDocument(f, text)
@@ -281,13 +281,13 @@ func errorWithoutPath(err error) string {
 // matchingFiles returns the sorted paths that match an include pattern. A pattern without wildcards is
 // returned as a single path.
 func (r *includeReader) matchingFiles(n *yaml.Node, f *includedFile) []string {
-	r.Positions[includeKey] = r.At(n)
-	pattern, ok := r.Text(n, includeKey)
+	r.Positions[includeKey] = r.PositionOf(n)
+	pattern, ok := r.ScalarText(n, includeKey)
 	if !ok {
 		return nil
 	}
 	if pattern == "" {
-		r.AddError(r.At(n), "\"include\" has no file name", "for example: include: rules/*.yaml")
+		r.AddError(r.PositionOf(n), "\"include\" has no file name", "for example: include: rules/*.yaml")
 		return nil
 	}
 	dir := filepath.Dir(f.path)
@@ -302,7 +302,7 @@ func (r *includeReader) matchingFiles(n *yaml.Node, f *includedFile) []string {
 	}
 	found, err := filepath.Glob(pattern)
 	if err != nil {
-		r.AddError(r.At(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
+		r.AddError(r.PositionOf(n), strconv.Quote(n.Value)+" is not a valid glob pattern", "the wildcards are * (any characters), ? (one character) and [ab] (one of those listed)")
 		return nil
 	}
 	hidden := strings.HasPrefix(filepath.Base(pattern), ".")
@@ -328,7 +328,7 @@ func (r *includeReader) explainNoMatch(n *yaml.Node, dir string) {
 	if errors.Is(err, os.ErrNotExist) {
 		r.tree.Warnings = append(r.tree.Warnings, fmt.Sprintf("%s: the include pattern %s matches no files because the directory %s does not exist", r.location(n), n.Value, dir))
 	} else {
-		r.AddError(r.At(n), "cannot read the directory "+dir, errorWithoutPath(err))
+		r.AddError(r.PositionOf(n), "cannot read the directory "+dir, errorWithoutPath(err))
 	}
 }
 

@@ -63,10 +63,10 @@ type Decoder struct {
 	Suggest func(word string, known []string) string
 	// Files maps each node from an included file to that file's name.
 	Files map[*yaml.Node]string
-	// broken holds the paths of the values that failed to decode, and of their ancestors.
-	broken map[string]bool
-	// pasted holds the hints for the keys and values that start with typographic punctuation.
-	pasted map[Position]string
+	// failedPaths holds the paths of the values that failed to decode, and of their ancestors.
+	failedPaths map[string]bool
+	// typographyHints holds the hints for the keys and values that start with typographic punctuation.
+	typographyHints map[Position]string
 	// defaults caches the results of defaultsOf.
 	defaults map[reflect.Type][]fieldDefault
 	// Environment expands ${env.NAME}. If it is nil, nothing is expanded.
@@ -82,8 +82,8 @@ type Position struct {
 	Line, Column int
 }
 
-// At returns the position at which a node's text starts, after any opening quote.
-func (d *Decoder) At(n *yaml.Node) Position {
+// PositionOf returns the position at which a node's text starts, after any opening quote.
+func (d *Decoder) PositionOf(n *yaml.Node) Position {
 	p := Position{d.Files[n], n.Line, n.Column}
 	if n.Style&(yaml.DoubleQuotedStyle|yaml.SingleQuotedStyle) != 0 {
 		p.Column++
@@ -110,9 +110,9 @@ func (d *Decoder) addError(p Position, message, hint string, environment bool) {
 		hint = "environment variables are written as ${env." + m[1] + "}"
 	}
 	if !strings.Contains(message, "quotes") { // the errors of expressions include their advice
-		hint = cmp.Or(d.pasted[p], hint)
+		hint = cmp.Or(d.typographyHints[p], hint)
 	}
-	f := ConfigError{File: p.File, Line: p.Line, Column: p.Column, Message: message, Hint: hint, Environment: environment || d.Environment.substitutedAt(p)}
+	f := ConfigError{File: p.File, Line: p.Line, Column: p.Column, Message: message, Hint: hint, FromEnvironment: environment || d.Environment.substitutedAt(p)}
 	if f.File == "" {
 		f.File = d.File
 	}
@@ -121,18 +121,18 @@ func (d *Decoder) addError(p Position, message, hint string, environment bool) {
 
 // failDecode records an error for a value that cannot be decoded, and marks it and its ancestors as broken.
 func (d *Decoder) failDecode(path, message, hint string) {
-	if d.broken == nil {
-		d.broken = map[string]bool{}
+	if d.failedPaths == nil {
+		d.failedPaths = map[string]bool{}
 	}
-	for parent := path; parent != "" && !d.broken[parent]; parent = parent[:max(strings.LastIndexAny(parent, ".["), 0)] {
-		d.broken[parent] = true
+	for parent := path; parent != "" && !d.failedPaths[parent]; parent = parent[:max(strings.LastIndexAny(parent, ".["), 0)] {
+		d.failedPaths[parent] = true
 	}
 	d.AddErrorAt(path, message, hint)
 }
 
 // FailedToDecode reports whether the value at path, or one inside it, could not be decoded. Further errors
 // about it would be misleading.
-func (d *Decoder) FailedToDecode(path string) bool { return d.broken[path] }
+func (d *Decoder) FailedToDecode(path string) bool { return d.failedPaths[path] }
 
 // AddErrorAt records an error at the value with the given path, or at its nearest ancestor that is in the file.
 func (d *Decoder) AddErrorAt(path, message, hint string) {
@@ -152,8 +152,8 @@ func (d *Decoder) AddErrorAt(path, message, hint string) {
 
 // Decode decodes n into v, which must be addressable. path is the key path of n.
 func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
-	d.Positions[path] = d.At(n)
-	d.notePasted(n)
+	d.Positions[path] = d.PositionOf(n)
+	d.recordTypographyHint(n)
 	n = d.expandToCollection(n, v, path)
 	if groups, ok := v.Addr().Interface().(Grouped); ok {
 		groups.SetGroups(d.decodeGroups(n, path))
@@ -176,7 +176,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
-		v.Set(d.New(v.Type().Elem()).Addr())
+		v.Set(d.NewValue(v.Type().Elem()).Addr())
 		d.Decode(n, v.Elem(), path)
 	case reflect.Struct:
 		if n.Kind == yaml.SequenceNode {
@@ -189,7 +189,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	case reflect.Map:
 		v.Set(reflect.MakeMap(v.Type()))
 		d.forEachPair(n, path, func(key, value *yaml.Node) {
-			item := d.New(v.Type().Elem())
+			item := d.NewValue(v.Type().Elem())
 			d.Decode(value, item, JoinPath(path, key.Value))
 			v.SetMapIndex(reflect.ValueOf(key.Value), item)
 		})
@@ -202,7 +202,7 @@ func (d *Decoder) Decode(n *yaml.Node, v reflect.Value, path string) {
 	case reflect.Bool:
 		d.decodeBool(n, v, path)
 	case reflect.String:
-		if s, ok := d.Text(n, path); ok {
+		if s, ok := d.ScalarText(n, path); ok {
 			v.SetString(s)
 		}
 	default: // ignoring the key would silently discard a setting
@@ -219,7 +219,7 @@ func (d *Decoder) decodeField(v reflect.Value, key, value *yaml.Node, path strin
 			return
 		}
 	}
-	d.AddError(d.At(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, yamlKeys(v)))
+	d.AddError(d.PositionOf(key), "unknown key "+strconv.Quote(key.Value), d.Suggest(key.Value, yamlKeys(v)))
 }
 
 // keyName returns the standard name of a key in the section at path.
@@ -232,13 +232,13 @@ func (d *Decoder) keyName(path string, key *yaml.Node) string {
 
 // reportDuplicate reports a key that is already set, under the same name or under an alias.
 func (d *Decoder) reportDuplicate(first, second *yaml.Node, standard string) {
-	at := d.At(first)
+	at := d.PositionOf(first)
 	location := cmp.Or(at.File, d.File) + ":" + strconv.Itoa(at.Line)
 	if first.Value == second.Value {
-		d.AddError(d.At(second), "duplicate key "+strconv.Quote(second.Value), "the same key is already set at "+location)
+		d.AddError(d.PositionOf(second), "duplicate key "+strconv.Quote(second.Value), "the same key is already set at "+location)
 		return
 	}
-	d.AddError(d.At(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, location), "keep only "+strconv.Quote(standard))
+	d.AddError(d.PositionOf(second), fmt.Sprintf("%q and %q (at %s) are two names for the same key", second.Value, first.Value, location), "keep only "+strconv.Quote(standard))
 }
 
 // yamlKeys returns the YAML keys of struct v.
@@ -293,7 +293,7 @@ func (d *Decoder) decodeSequence(n *yaml.Node, v reflect.Value, path string) {
 		return
 	}
 	for i, value := range n.Content {
-		item := d.New(v.Type().Elem())
+		item := d.NewValue(v.Type().Elem())
 		d.Decode(value, item, path+"["+strconv.Itoa(i)+"]")
 		v.Set(reflect.Append(v, item))
 	}
@@ -323,7 +323,7 @@ func (d *Decoder) decodeGroups(n *yaml.Node, path string) [][]string {
 
 // decodeScalar passes a node's text to s.Parse and records any error.
 func (d *Decoder) decodeScalar(n *yaml.Node, s Scalar, path string) {
-	text, ok := d.Text(n, path)
+	text, ok := d.ScalarText(n, path)
 	if !ok {
 		return
 	}
@@ -340,7 +340,7 @@ func (d *Decoder) decodeScalar(n *yaml.Node, s Scalar, path string) {
 
 // decodeInt decodes a decimal integer into v.
 func (d *Decoder) decodeInt(n *yaml.Node, v reflect.Value, path string) {
-	text, ok := d.Text(n, path)
+	text, ok := d.ScalarText(n, path)
 	if !ok {
 		return
 	}
@@ -354,7 +354,7 @@ func (d *Decoder) decodeInt(n *yaml.Node, v reflect.Value, path string) {
 
 // decodeFloat decodes a finite number into v.
 func (d *Decoder) decodeFloat(n *yaml.Node, v reflect.Value, path string) {
-	text, ok := d.Text(n, path)
+	text, ok := d.ScalarText(n, path)
 	if !ok {
 		return
 	}
@@ -368,7 +368,7 @@ func (d *Decoder) decodeFloat(n *yaml.Node, v reflect.Value, path string) {
 
 // decodeBool decodes "true" or "false" into v and rejects all other spellings.
 func (d *Decoder) decodeBool(n *yaml.Node, v reflect.Value, path string) {
-	text, ok := d.Text(n, path)
+	text, ok := d.ScalarText(n, path)
 	if !ok {
 		return
 	}
@@ -386,9 +386,9 @@ func (d *Decoder) decodeBool(n *yaml.Node, v reflect.Value, path string) {
 // booleanSpellings maps common ways of writing a boolean to the accepted one, for hints.
 var booleanSpellings = map[string]string{"yes": "true", "on": "true", "1": "true", "no": "false", "off": "false", "0": "false", "true": "true", "false": "false"}
 
-// Text returns a scalar's literal text with environment variables expanded, or records an error and returns
+// ScalarText returns a scalar's literal text with environment variables expanded, or records an error and returns
 // false. It bypasses YAML's conversion to numbers and booleans.
-func (d *Decoder) Text(n *yaml.Node, path string) (string, bool) {
+func (d *Decoder) ScalarText(n *yaml.Node, path string) (string, bool) {
 	switch {
 	case isNull(n):
 		d.failDecode(path, "the value is missing", "")

@@ -32,12 +32,12 @@ func FindSyntaxError(text []byte, err error) SyntaxError {
 	message := strings.TrimPrefix(err.Error(), "yaml: ")
 	if m := yamlLine.FindStringSubmatch(err.Error()); m != nil {
 		named, _ := strconv.Atoi(m[1])
-		s.from, message = max(named-2, 0), message[len(m[0])-len("yaml: "):]
+		s.searchStart, message = max(named-2, 0), message[len(m[0])-len("yaml: "):]
 	}
-	s.at = s.firstBadLine(err)
-	s.from = min(s.from, s.at)
+	s.errorLine = s.firstBadLine(err)
+	s.searchStart = min(s.searchStart, s.errorLine)
 	found := s.diagnose(message)
-	if pasted, ok := s.findPastedCharacter(found.Line - 1); ok {
+	if pasted, ok := s.findTypographicCharacter(found.Line - 1); ok {
 		return pasted
 	}
 	return found
@@ -50,7 +50,7 @@ func (s *syntaxDiagnoser) diagnose(message string) SyntaxError {
 			return m
 		}
 	}
-	return SyntaxError{Position{Line: s.at + 1, Column: 1}, message, quoteHint}
+	return SyntaxError{Position{Line: s.errorLine + 1, Column: 1}, message, quoteHint}
 }
 
 // quoteHint is the default hint, because missing quotes are the most common cause.
@@ -65,17 +65,17 @@ var (
 // syntaxDiagnoser is a text with a YAML syntax error. at is the first line that triggers the error, and from is the
 // line at which the search for the enclosing construct starts. Both are zero-based.
 type syntaxDiagnoser struct {
-	lines    []string
-	from, at int
+	lines                  []string
+	searchStart, errorLine int
 }
 
 // firstBadLine returns the first line at which the text so far produces the same error as the whole text. This
 // works because the library stops reading at the mistake.
-func (s *syntaxDiagnoser) firstBadLine(whole error) int {
+func (s *syntaxDiagnoser) firstBadLine(fullTextErr error) int {
 	n := sort.Search(len(s.lines), func(n int) bool {
 		var doc yaml.Node
 		err := yaml.NewDecoder(strings.NewReader(strings.Join(s.lines[:n+1], "\n") + "\n")).Decode(&doc)
-		return err != nil && !errors.Is(err, io.EOF) && err.Error() == whole.Error()
+		return err != nil && !errors.Is(err, io.EOF) && err.Error() == fullTextErr.Error()
 	})
 	return min(n, len(s.lines)-1)
 }
@@ -87,9 +87,9 @@ func syntaxErrorAt(line, index int, message, hint string) (SyntaxError, bool) {
 
 // findTabIndent detects a line that is indented with a tab.
 func (s *syntaxDiagnoser) findTabIndent(string) (SyntaxError, bool) {
-	line := s.lines[s.at]
+	line := s.lines[s.errorLine]
 	if i := strings.IndexByte(line, '\t'); i >= 0 && strings.TrimSpace(line[:i]) == "" {
-		return syntaxErrorAt(s.at, i, "the line is indented with a tab", "use spaces instead")
+		return syntaxErrorAt(s.errorLine, i, "the line is indented with a tab", "use spaces instead")
 	}
 	return SyntaxError{}, false
 }
@@ -102,11 +102,11 @@ func (s *syntaxDiagnoser) findReservedCharacter(message string) (SyntaxError, bo
 	if !strings.Contains(message, "cannot start any token") && !strings.Contains(message, "alphabetic or numeric") {
 		return SyntaxError{}, false
 	}
-	m := reservedStart.FindStringSubmatchIndex(s.lines[s.at])
+	m := reservedStart.FindStringSubmatchIndex(s.lines[s.errorLine])
 	if m == nil {
 		return SyntaxError{}, false
 	}
-	return syntaxErrorAt(s.at, m[2], "a value that starts with "+s.lines[s.at][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.at][m[2]:m[3]]+"…'")
+	return syntaxErrorAt(s.errorLine, m[2], "a value that starts with "+s.lines[s.errorLine][m[2]:m[3]]+" must be quoted", "write '"+s.lines[s.errorLine][m[2]:m[3]]+"…'")
 }
 
 // findBadEscape detects an invalid escape sequence in double quotes.
@@ -114,12 +114,12 @@ func (s *syntaxDiagnoser) findBadEscape(message string) (SyntaxError, bool) {
 	if !strings.Contains(message, "escape") && !strings.Contains(message, "hexdecimal") {
 		return SyntaxError{}, false
 	}
-	for i, line := 0, s.lines[s.at]; i+1 < len(line); i++ {
+	for i, line := 0, s.lines[s.errorLine]; i+1 < len(line); i++ {
 		if line[i] != '\\' {
 			continue
 		}
 		if i++; !strings.ContainsRune("0abt\tnvfre \"'/\\N_LP", rune(line[i])) {
-			return syntaxErrorAt(s.at, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
+			return syntaxErrorAt(s.errorLine, i-1, `\`+line[i:i+1]+" is not a valid escape sequence in double quotes", `use single quotes, or write \\ for a backslash`)
 		}
 	}
 	return SyntaxError{}, false
@@ -127,7 +127,7 @@ func (s *syntaxDiagnoser) findBadEscape(message string) (SyntaxError, bool) {
 
 // findQuoteError detects a missing closing quote, or text after the closing quote.
 func (s *syntaxDiagnoser) findQuoteError(string) (SyntaxError, bool) {
-	for n := s.from; n <= s.at; n++ {
+	for n := s.searchStart; n <= s.errorLine; n++ {
 		begin := quotedValueStart.FindStringIndex(s.lines[n])
 		if begin == nil {
 			continue
@@ -179,23 +179,23 @@ func (s *syntaxDiagnoser) findColonError(message string) (SyntaxError, bool) {
 	if !strings.Contains(message, "mapping values are not allowed") && !strings.Contains(message, "expected ':'") {
 		return SyntaxError{}, false
 	}
-	current := keyValueLine.FindStringSubmatch(s.lines[s.at])
+	current := keyValueLine.FindStringSubmatch(s.lines[s.errorLine])
 	if current != nil && current[3] != "" && current[3][0] != '"' && current[3][0] != '\'' {
 		if i := strings.Index(current[3], ": "); i >= 0 {
-			return syntaxErrorAt(s.at, strings.LastIndex(s.lines[s.at], current[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
+			return syntaxErrorAt(s.errorLine, strings.LastIndex(s.lines[s.errorLine], current[3]), `the unquoted value contains ": ", which YAML reads as another key`, "enclose the value in single quotes")
 		}
 	}
-	before := s.previousLine(s.at)
+	before := s.previousLine(s.errorLine)
 	if current == nil && strings.Contains(message, "expected ':'") {
-		before = s.at
+		before = s.errorLine
 	}
 	if before < 0 {
 		return SyntaxError{}, false
 	}
 	text := strings.TrimLeft(s.lines[before], " -")
 	switch has := keyValueLine.MatchString(s.lines[before]); {
-	case has && s.textColumn(s.at) > s.textColumn(before):
-		return syntaxErrorAt(s.at, s.textColumn(s.at)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(before)))
+	case has && s.textColumn(s.errorLine) > s.textColumn(before):
+		return syntaxErrorAt(s.errorLine, s.textColumn(s.errorLine)-1, "the line is indented more than the previous key, which already has a value", "align it with the other keys of its section, at column "+strconv.Itoa(s.textColumn(before)))
 	case !has && strings.Contains(text, ":\u00A0"):
 		return syntaxErrorAt(before, strings.Index(s.lines[before], ":")+1, "the colon is followed by a non-breaking space", "replace it with a normal space (this often happens with text pasted from a web page)")
 	case !has && strings.Contains(text, ":"):
@@ -236,11 +236,11 @@ func (s *syntaxDiagnoser) findIndentError(message string) (SyntaxError, bool) {
 		return SyntaxError{}, false
 	}
 	var columns []string
-	current, inList := s.textColumn(s.at), false
-	if d := s.dashColumn(s.at); d > 0 {
+	current, inList := s.textColumn(s.errorLine), false
+	if d := s.dashColumn(s.errorLine); d > 0 {
 		current = d
 	}
-	for n, minIndent := s.previousLine(s.at), 1<<30; n >= 0 && minIndent > 1; n = s.previousLine(n) {
+	for n, minIndent := s.previousLine(s.errorLine), 1<<30; n >= 0 && minIndent > 1; n = s.previousLine(n) {
 		if c := s.textColumn(n); c < minIndent {
 			minIndent = c
 			columns = append(columns, strconv.Itoa(c))
@@ -253,9 +253,9 @@ func (s *syntaxDiagnoser) findIndentError(message string) (SyntaxError, bool) {
 	switch {
 	case len(columns) == 0:
 		return SyntaxError{}, false
-	case inList && s.dashColumn(s.at) == 0:
-		return syntaxErrorAt(s.at, current-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
+	case inList && s.dashColumn(s.errorLine) == 0:
+		return syntaxErrorAt(s.errorLine, current-1, `the key is aligned with the "- " of the list above it`, "align it with the other keys of its section, at column "+columns[0])
 	}
-	return syntaxErrorAt(s.at, current-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", current),
+	return syntaxErrorAt(s.errorLine, current-1, fmt.Sprintf("the line starts in column %d, which does not match the indentation of any enclosing section", current),
 		"align it with the other keys of its section, at column "+strings.Join(columns, " or "))
 }

@@ -25,10 +25,10 @@ var (
 	literalText = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|(?:^|\s)#.*`)
 )
 
-// findPastedCharacter detects typographic punctuation near the error, which another diagnosis has blamed on a
+// findTypographicCharacter detects typographic punctuation near the error, which another diagnosis has blamed on a
 // zero-based line.
-func (s *syntaxDiagnoser) findPastedCharacter(blamed int) (SyntaxError, bool) {
-	for _, n := range []int{s.previousLine(s.at), blamed, s.at} {
+func (s *syntaxDiagnoser) findTypographicCharacter(blamed int) (SyntaxError, bool) {
+	for _, n := range []int{s.previousLine(s.errorLine), blamed, s.errorLine} {
 		if n < 0 {
 			continue
 		}
@@ -36,7 +36,7 @@ func (s *syntaxDiagnoser) findPastedCharacter(blamed int) (SyntaxError, bool) {
 			return syntaxErrorAt(n, m[2], "the line starts with "+s.lines[n][m[2]:m[3]], dashHint)
 		}
 	}
-	for _, n := range []int{blamed, s.at} {
+	for _, n := range []int{blamed, s.errorLine} {
 		line := literalText.ReplaceAllStringFunc(s.lines[n], func(text string) string { return strings.Repeat("x", len(text)) })
 		for _, pattern := range []*lazyregexp.Regexp{openingQuote, closingQuote} {
 			if m := pattern.FindStringSubmatchIndex(line); m != nil {
@@ -48,19 +48,19 @@ func (s *syntaxDiagnoser) findPastedCharacter(blamed int) (SyntaxError, bool) {
 	return SyntaxError{}, false
 }
 
-// notePasted records the hint for errors at n or its direct children, if they start with typographic punctuation.
-func (d *Decoder) notePasted(n *yaml.Node) {
+// recordTypographyHint records the hint for errors at n or its direct children, if they start with typographic punctuation.
+func (d *Decoder) recordTypographyHint(n *yaml.Node) {
 	for _, x := range append([]*yaml.Node{n}, n.Content...) {
 		if x.Kind != yaml.ScalarNode || x.Style != 0 || x.Value == "" || x.Value[0] < 0x80 {
 			continue
 		}
-		if d.pasted == nil {
-			d.pasted = map[Position]string{}
+		if d.typographyHints == nil {
+			d.typographyHints = map[Position]string{}
 		}
 		if dashMarker.MatchString(x.Value) {
-			d.pasted[d.At(x)] = dashHint
+			d.typographyHints[d.PositionOf(x)] = dashHint
 		} else if m := openingQuote.FindStringIndex(x.Value); m != nil && m[0] == 0 {
-			d.pasted[d.At(x)] = quotesHint
+			d.typographyHints[d.PositionOf(x)] = quotesHint
 		}
 	}
 }

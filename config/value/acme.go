@@ -12,13 +12,13 @@ import (
 
 // ACME configures the listener certificates that are obtained from an ACME CA (RFC 8555).
 type ACME struct {
-	Directory    string   `yaml:"directory" type:"URL" required:"true" show:"url" doc:"Directory URL of the ACME CA"`
-	Contact      string   `yaml:"contact" show:"shown" doc:"Contact email address for the ACME account"`
-	Terms        string   `yaml:"terms" type:"~accepted~" required:"true" show:"shown" doc:"Confirms that you have read and accept the CA's terms of service"`
-	CA           string   `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the ACME server"`
-	Account      *Account `yaml:"account" doc:"External account binding (EAB), for CAs that require an existing account"`
-	DNS          *ACMEDNS `yaml:"dns" doc:"Proves control of the names with DNS records (dns-01), so that the CA need not reach any node. Set either ~server~ or ~command~"`
-	Certificates []Issued `yaml:"certificates" required:"true" doc:"Certificates to request from the CA" hint:"for example: certificates: [{name: mx, names: [mx1.corp.example]}]"`
+	Directory    string            `yaml:"directory" type:"URL" required:"true" show:"url" doc:"Directory URL of the ACME CA"`
+	Contact      string            `yaml:"contact" show:"shown" doc:"Contact email address for the ACME account"`
+	Terms        string            `yaml:"terms" type:"~accepted~" required:"true" show:"shown" doc:"Confirms that you have read and accept the CA's terms of service"`
+	CA           string            `yaml:"ca" unset:"system CAs" path:"file" doc:"CA certificates used to verify the ACME server"`
+	Account      *ACMEAccount      `yaml:"account" doc:"External account binding (EAB), for CAs that require an existing account"`
+	DNS          *ACMEDNS          `yaml:"dns" doc:"Proves control of the names with DNS records (dns-01), so that the CA need not reach any node. Set either ~server~ or ~command~"`
+	Certificates []ACMECertificate `yaml:"certificates" required:"true" doc:"Certificates to request from the CA" hint:"for example: certificates: [{name: mx, names: [mx1.corp.example]}]"`
 }
 
 // ACMEDNS configures how dns-01 challenges are published.
@@ -31,23 +31,23 @@ type ACMEDNS struct {
 	Wait    Duration `yaml:"wait" default:"30s" max:"1h" doc:"Additional time for the records to reach all name servers"`
 }
 
-// Account holds the credentials for external account binding.
-type Account struct {
+// ACMEAccount holds the credentials for external account binding.
+type ACMEAccount struct {
 	ID      string `yaml:"id" required:"true" missing:"acme.account requires both \"id\" and \"key_file\"" doc:"EAB key ID issued by the CA" hint:"use the external account binding credentials issued by the CA"`
 	KeyFile string `yaml:"key_file" required:"true" path:"file secret" missing:"acme.account requires both \"id\" and \"key_file\"" doc:"File that contains the EAB key as issued by the CA (base64url). It must have mode 0600" hint:"use the external account binding credentials issued by the CA"`
 }
 
-// Issued is a certificate to request from the CA.
-type Issued struct {
+// ACMECertificate is a certificate to request from the CA.
+type ACMECertificate struct {
 	Name  string   `yaml:"name" type:"name" required:"true" show:"shown" doc:"Name by which listeners and transports refer to this certificate"`
 	Names []string `yaml:"names" type:"list of names" required:"true" show:"shown" doc:"Host names that the certificate covers. Without ~acme.dns~, each must resolve to nodes of this cluster. With it, wildcards such as ~*.corp.example~ are allowed" hint:"for example: names: [mx1.corp.example]"`
 
 	RotateKey bool `yaml:"rotate_key" doc:"Generates a new key for every renewal, which breaks TLSA records for the key"`
 }
 
-// Challenges holds the addresses on which a node answers ACME challenges. An empty address disables that
+// ChallengeListeners holds the addresses on which a node answers ACME challenges. An empty address disables that
 // challenge type.
-type Challenges struct {
+type ChallengeListeners struct {
 	HTTP string `yaml:"http" type:"host:port" show:"shown" doc:"Address on which this node answers ACME http-01 challenges, usually ~\":80\"~" json:"HTTP"`
 	TLS  string `yaml:"tls" type:"host:port" show:"shown" doc:"Address on which this node answers ACME tls-alpn-01 challenges, usually ~\":443\"~" json:"TLS"`
 }
@@ -140,7 +140,7 @@ func (a *ACME) HasCertificate(name string) bool {
 }
 
 // certificates returns the configured certificates, or nil if a is nil.
-func (a *ACME) certificates() []Issued {
+func (a *ACME) certificates() []ACMECertificate {
 	if a == nil {
 		return nil
 	}
@@ -149,8 +149,8 @@ func (a *ACME) certificates() []Issued {
 
 // ChallengeWarning returns a warning if ACME is configured but the node has no way to answer challenges, and ""
 // otherwise.
-func (a *ACME) ChallengeWarning(at Challenges) string {
-	if a == nil || a.DNS != nil || at != (Challenges{}) {
+func (a *ACME) ChallengeWarning(listeners ChallengeListeners) string {
+	if a == nil || a.DNS != nil || listeners != (ChallengeListeners{}) {
 		return ""
 	}
 	return `acme is configured, but this node does not answer ACME challenges, so validation fails for any name that points to this node; add tls: {acme: {http: ":80"}}`

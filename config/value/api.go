@@ -32,7 +32,7 @@ func (a *API) Listener() *Listener {
 	if a.TLS == nil || a.TLS.Mode == "" {
 		l.TLS = &ListenerTLS{Mode: "implicit"}
 		if a.TLS != nil {
-			l.TLS.Min, l.TLS.Ciphers = a.TLS.Min, a.TLS.Ciphers
+			l.TLS.MinVersion, l.TLS.Ciphers = a.TLS.MinVersion, a.TLS.Ciphers
 		}
 	}
 	return l
@@ -42,13 +42,13 @@ func (a *API) Listener() *Listener {
 type Checker interface {
 	// AddError records an error at a path relative to the section.
 	AddError(path, message, hint string)
-	// Choice checks that a value is one of those that are allowed.
-	Choice(path, value string, allowed ...string)
+	// CheckChoice checks that a value is one of those that are allowed.
+	CheckChoice(path, value string, allowed ...string)
 }
 
 // Check validates the settings that do not depend on other sections. certified is true if a TLS certificate is
 // available.
-func (a *API) Check(c Checker, certified bool) {
+func (a *API) Check(c Checker, hasCertificate bool) {
 	if a.Listen == "" {
 		if *a != (API{}) {
 			c.AddError("", "api.listen is missing", `add listen: ":8443", or remove the api section`)
@@ -59,8 +59,8 @@ func (a *API) Check(c Checker, certified bool) {
 		c.AddError("listen", a.Listen+" is not a valid host:port address", `for example, ":8443" listens on all addresses`)
 	}
 	mode := a.Listener().TLSMode()
-	c.Choice("tls.mode", mode, "implicit", "off")
-	if mode == "implicit" && !certified {
+	c.CheckChoice("tls.mode", mode, "implicit", "off")
+	if mode == "implicit" && !hasCertificate {
 		c.AddError("", "the HTTP API requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, set api.certificate, or set \"tls: off\" in the api section if it is behind a proxy that terminates TLS")
 	}
 	if a.Keys == "" {
@@ -69,7 +69,7 @@ func (a *API) Check(c Checker, certified bool) {
 		c.AddError("keys", "cannot read "+a.Keys, "create it with quorumta api key NAME --add FILE")
 	}
 	if a.Webhooks.CA != "" {
-		if _, err := textfile.Roots(a.Webhooks.CA); err != nil {
+		if _, err := textfile.LoadRoots(a.Webhooks.CA); err != nil {
 			c.AddError("webhooks.ca", err.Error(), "webhooks.ca must be a PEM file with the CA certificates that sign your webhook servers' certificates")
 		}
 	}

@@ -29,8 +29,8 @@ func (c *Cluster) IsDistinct(name string) bool {
 	})
 }
 
-// AcrossZones reports whether a message is acknowledged only after two zones have stored it.
-func (c *Cluster) AcrossZones() bool { return c.Acknowledge == "zones" }
+// AcknowledgesAcrossZones reports whether a message is acknowledged only after two zones have stored it.
+func (c *Cluster) AcknowledgesAcrossZones() bool { return c.Acknowledge == "zones" }
 
 // ClusterTLS names a certificate, its key and the CA that signs the peers' certificates.
 type ClusterTLS struct {

@@ -19,11 +19,11 @@ type Filter struct {
 	If      string   `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Selects the mail that is passed to this filter. Variables: ~client~, ~sender~, ~rcpt~"`
 	OnError string   `yaml:"on_error" choices:"defer skip" default:"defer" zero:"unset" doc:"Action if the filter fails: ~defer~ replies 451, and ~skip~ continues without the filter"`
 	Timeout Duration `yaml:"timeout" default:"30s" max:"5m" zero:"unset" doc:"Total time to wait for this filter per message" hint:"SMTP clients give up after waiting 10 minutes"`
-	Size    Size     `yaml:"size" unset:"~500KB~ for ~spamd~, otherwise unlimited" preview:"evaluated" doc:"Largest message that is scanned. Larger messages bypass the filter and count as clean"`
+	MaxSize Size     `yaml:"size" unset:"~500KB~ for ~spamd~, otherwise unlimited" preview:"evaluated" doc:"Largest message that is scanned. Larger messages bypass the filter and count as clean"`
 }
 
-// Resolve makes the socket paths absolute, relative to dir.
-func (f *Filter) Resolve(dir string) { schema.Resolve(f, dir) }
+// ResolvePaths makes the socket paths absolute, relative to dir.
+func (f *Filter) ResolvePaths(dir string) { schema.ResolvePaths(f, dir) }
 
 // IsPath tells package schema which server addresses are sockets.
 func (*Filter) IsPath(_, value string) bool {

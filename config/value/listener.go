@@ -43,9 +43,9 @@ func (*Listener) IsPath(key, value string) bool {
 
 // ListenerTLS holds a listener's TLS settings. The section may be abbreviated to its mode.
 type ListenerTLS struct {
-	Mode    string   `yaml:"mode" type:"~off~, ~offer~, ~require~, ~implicit~" default:"off" zero:"unset" show:"shown" doc:"TLS mode of the listener when ~tls~ is written as a section" api.type:"~implicit~, ~off~" api.default:"implicit" api.doc:"TLS mode of the API when ~api.tls~ is written as a section"`
-	Min     string   `yaml:"min" type:"~1.0~, ~1.1~, ~1.2~, ~1.3~" default:"1.2" zero:"unset" show:"shown" doc:"Minimum TLS version that the listener accepts" api.type:"~1.2~, ~1.3~" api.doc:"Minimum TLS version that the API accepts"`
-	Ciphers []string `yaml:"ciphers" type:"list of names" unset:"all secure suites" show:"shown" doc:"Cipher suites accepted for TLS 1.2 and earlier, by IANA name. See [Legacy clients](security.md#legacy-clients)" api.doc:"TLS 1.2 cipher suites that the API accepts, by IANA name"`
+	Mode       string   `yaml:"mode" type:"~off~, ~offer~, ~require~, ~implicit~" default:"off" zero:"unset" show:"shown" doc:"TLS mode of the listener when ~tls~ is written as a section" api.type:"~implicit~, ~off~" api.default:"implicit" api.doc:"TLS mode of the API when ~api.tls~ is written as a section"`
+	MinVersion string   `yaml:"min" type:"~1.0~, ~1.1~, ~1.2~, ~1.3~" default:"1.2" zero:"unset" show:"shown" doc:"Minimum TLS version that the listener accepts" api.type:"~1.2~, ~1.3~" api.doc:"Minimum TLS version that the API accepts"`
+	Ciphers    []string `yaml:"ciphers" type:"list of names" unset:"all secure suites" show:"shown" doc:"Cipher suites accepted for TLS 1.2 and earlier, by IANA name. See [Legacy clients](security.md#legacy-clients)" api.doc:"TLS 1.2 cipher suites that the API accepts, by IANA name"`
 }
 
 var _ strict.Shorthand = (*ListenerTLS)(nil)
@@ -55,9 +55,9 @@ func (t *ListenerTLS) Shorthand() any { return &t.Mode }
 
 // ListenerLimits overrides the top-level limits for one listener. Zero keeps the top-level value.
 type ListenerLimits struct {
-	Message    Size `yaml:"message" unset:"~limits.message~" doc:"Maximum message size on this listener"`
-	Recipients int  `yaml:"recipients" unset:"~limits.recipients~" min:"100" subject:"the recipient limit" zero:"unset" doc:"Maximum number of recipients per message on this listener" hint:"this is the minimum required by RFC 5321, section 4.5.3.1.8"`
-	PerClient  int  `yaml:"per_client" unset:"~limits.per_client~" min:"1" zero:"unset" doc:"Maximum number of concurrent connections from one client to this listener" hint:"remove it to use the value from the top-level limits section"`
+	MessageSize Size `yaml:"message" unset:"~limits.message~" doc:"Maximum message size on this listener"`
+	Recipients  int  `yaml:"recipients" unset:"~limits.recipients~" min:"100" subject:"the recipient limit" zero:"unset" doc:"Maximum number of recipients per message on this listener" hint:"this is the minimum required by RFC 5321, section 4.5.3.1.8"`
+	PerClient   int  `yaml:"per_client" unset:"~limits.per_client~" min:"1" zero:"unset" doc:"Maximum number of concurrent connections from one client to this listener" hint:"remove it to use the value from the top-level limits section"`
 }
 
 // TLSMode returns the listener's TLS mode, which defaults to "off".
@@ -68,8 +68,8 @@ func (l *Listener) TLSMode() string {
 	return l.TLS.Mode
 }
 
-// Local reports whether the listener is a Unix socket.
-func (l *Listener) Local() bool { return strings.HasPrefix(l.Address, "/") }
+// IsUnixSocket reports whether the listener is a Unix socket.
+func (l *Listener) IsUnixSocket() bool { return strings.HasPrefix(l.Address, "/") }
 
 // SocketMode returns the permission bits of the listener's Unix socket (default 0666).
 func (l *Listener) SocketMode() fs.FileMode {
@@ -111,9 +111,9 @@ type FutureRelease struct {
 
 // Limits holds the limits for SMTP clients.
 type Limits struct {
-	Message     Size `yaml:"message" default:"50MB" min:"1" preview:"evaluated" doc:"Maximum message size"`
-	Recipients  int  `yaml:"recipients" default:"1000" min:"100" subject:"the recipient limit" preview:"evaluated" doc:"Maximum number of recipients per message" hint:"this is the minimum required by RFC 5321, section 4.5.3.1.8"`
-	Connections int  `yaml:"connections" default:"2000" min:"1" doc:"Maximum number of concurrent inbound SMTP connections per node"`
-	PerClient   int  `yaml:"per_client" default:"50" min:"1" doc:"Maximum concurrent connections from one client (an IPv4 address or IPv6 /64). If it is unset, [your own clients](policy.md#your-own-clients) may open half of ~limits.connections~"`
-	Received    int  `yaml:"received" default:"50" min:"1" doc:"Maximum number of ~Received~ headers. A message above the limit is rejected as a mail loop"`
+	MessageSize     Size `yaml:"message" default:"50MB" min:"1" preview:"evaluated" doc:"Maximum message size"`
+	Recipients      int  `yaml:"recipients" default:"1000" min:"100" subject:"the recipient limit" preview:"evaluated" doc:"Maximum number of recipients per message" hint:"this is the minimum required by RFC 5321, section 4.5.3.1.8"`
+	Connections     int  `yaml:"connections" default:"2000" min:"1" doc:"Maximum number of concurrent inbound SMTP connections per node"`
+	PerClient       int  `yaml:"per_client" default:"50" min:"1" doc:"Maximum concurrent connections from one client (an IPv4 address or IPv6 /64). If it is unset, [your own clients](policy.md#your-own-clients) may open half of ~limits.connections~"`
+	ReceivedHeaders int  `yaml:"received" default:"50" min:"1" doc:"Maximum number of ~Received~ headers. A message above the limit is rejected as a mail loop"`
 }

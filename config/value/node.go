@@ -4,21 +4,21 @@ import (
 	"strings"
 )
 
-// Pair is the top-level tls section: the listeners' default certificate and related settings.
-type Pair struct {
-	Cert            string     `yaml:"cert" path:"file" doc:"Default server certificate for listeners, followed by its intermediate certificates. See [Inbound TLS](security.md#inbound-tls)"`
-	Key             string     `yaml:"key" path:"file secret" doc:"Private key for ~tls.cert~. The file must have mode 0600"`
-	Clients         string     `yaml:"clients" path:"file" doc:"CA certificates used to verify [client certificates](security.md#client-certificates). Listeners request a client certificate only if this is set"`
-	AllowServerAuth bool       `yaml:"allow_server_auth" doc:"Also accepts [client certificates](security.md#client-certificates) whose only purpose is ~serverAuth~, as public CAs issue them. Anyone can obtain one, so rules must compare ~client.certificate~ with a name"`
-	ACME            Challenges `yaml:"acme"`
+// TLSSection is the top-level tls section: the listeners' default certificate and related settings.
+type TLSSection struct {
+	Cert            string             `yaml:"cert" path:"file" doc:"Default server certificate for listeners, followed by its intermediate certificates. See [Inbound TLS](security.md#inbound-tls)"`
+	Key             string             `yaml:"key" path:"file secret" doc:"Private key for ~tls.cert~. The file must have mode 0600"`
+	Clients         string             `yaml:"clients" path:"file" doc:"CA certificates used to verify [client certificates](security.md#client-certificates). Listeners request a client certificate only if this is set"`
+	AllowServerAuth bool               `yaml:"allow_server_auth" doc:"Also accepts [client certificates](security.md#client-certificates) whose only purpose is ~serverAuth~, as public CAs issue them. Anyone can obtain one, so rules must compare ~client.certificate~ with a name"`
+	ACME            ChallengeListeners `yaml:"acme"`
 }
 
 // Admin configures the endpoints for commands and monitoring.
 type Admin struct {
-	Socket  string `yaml:"socket" default:"/run/quorumta/admin.sock" path:"output" doc:"Unix socket through which ~quorumta~ commands reach the node, created with mode 0660. The path is limited to 107 bytes"`
-	Listen  string `yaml:"listen" type:"host:port" show:"shown" doc:"TCP address of the admin API, for [remote administration](access-control.md#access-control) with a client certificate or token"`
-	Metrics string `yaml:"metrics" type:"host:port" show:"shown" doc:"Address that serves ~/metrics~, ~/healthz~, ~/readyz~ and ~/caughtupz~ over plain HTTP"`
-	Queue   string `yaml:"queue" path:"output" doc:"Unix socket that lets every local user list the queue with [~mailq~](sendmail.md#queue-commands)"`
+	Socket      string `yaml:"socket" default:"/run/quorumta/admin.sock" path:"output" doc:"Unix socket through which ~quorumta~ commands reach the node, created with mode 0660. The path is limited to 107 bytes"`
+	Listen      string `yaml:"listen" type:"host:port" show:"shown" doc:"TCP address of the admin API, for [remote administration](access-control.md#access-control) with a client certificate or token"`
+	Metrics     string `yaml:"metrics" type:"host:port" show:"shown" doc:"Address that serves ~/metrics~, ~/healthz~, ~/readyz~ and ~/caughtupz~ over plain HTTP"`
+	QueueSocket string `yaml:"queue" path:"output" doc:"Unix socket that lets every local user list the queue with [~mailq~](sendmail.md#queue-commands)"`
 }
 
 // Retention configures retention times and the reserve of free disk space.

@@ -52,7 +52,7 @@ type Rate struct {
 	Connections  string `yaml:"connections" type:"template" unset:"unlimited" show:"result" doc:"Maximum connection rate, such as ~60/1m~. A plain number, such as ~5~, limits concurrent connections per node instead"`
 	FailedLogins string `yaml:"failed_logins" type:"template" unset:"unlimited" show:"result" doc:"Maximum number of failed logins per period, such as ~10/1h~. A client over the limit cannot log in, except to accounts that have logged in from its address before"`
 	Failures     string `yaml:"failures" type:"template" unset:"unlimited" show:"result" doc:"Maximum share of failed deliveries. ~30% of 50/1h~ triggers when over 30% of at least 50 recipients fail within an hour. See [Compromised accounts](policy.md#compromised-accounts)"`
-	Do           string `yaml:"do" type:"keyword" default:"defer" zero:"unset" show:"shown" preview:"evaluated" doc:"Action when the limit is exceeded: ~defer~, ~reject~, ~hold~ or ~discard~. Connection and login limits support only ~defer~ and ~reject~"`
+	Action       string `yaml:"do" type:"keyword" default:"defer" zero:"unset" show:"shown" preview:"evaluated" doc:"Action when the limit is exceeded: ~defer~, ~reject~, ~hold~ or ~discard~. Connection and login limits support only ~defer~ and ~reject~"`
 	Reply        Reply  `yaml:"reply" type:"template" unset:"depends on ~do~" show:"expression" doc:"SMTP reply sent when the limit is exceeded, such as ~450 4.7.1 Rate limit exceeded~"`
 	DryRun       bool   `yaml:"dry_run" preview:"evaluated" doc:"Logs when the limit is exceeded without enforcing it"`
 	OnError      string `yaml:"on_error" choices:"defer skip" default:"defer" zero:"unset" preview:"evaluated" doc:"Action if the limit cannot be evaluated, as when a lookup fails: ~defer~ replies 451, and ~skip~ ignores the limit"`
@@ -78,30 +78,30 @@ func (r *Rate) Limits() []Limit {
 // maxRatePeriod is the longest counting period. Counts are kept in memory.
 const maxRatePeriod = 31 * 24 * time.Hour
 
-// RateLimit is a parsed limit: at most Most per period Per, or unlimited if Most is negative. For failures, Most
-// is a percentage that applies once there are Least recipients.
+// RateLimit is a parsed limit: at most Max per period Per, or unlimited if Max is negative. For failures, Max
+// is a percentage that applies once there are MinCount recipients.
 type RateLimit struct {
-	Most  int64
-	Per   time.Duration
-	Least int64
+	Max      int64
+	Window   time.Duration
+	MinCount int64
 }
 
 // Parse parses text as a value for this kind of limit. A connection limit without a period, such as "5",
-// limits concurrent connections and has Per 0.
+// limits concurrent connections and has Window 0.
 func (l Limit) Parse(text string) (b RateLimit, err error) {
 	if l.Key == "failures" {
 		return parseFailureLimit(text)
 	}
 	if l.Key != "connections" || strings.Contains(text, "/") {
-		b.Most, b.Per, err = ParseRate(text)
+		b.Max, b.Window, err = ParseRate(text)
 		return b, err
 	}
 	text = strings.TrimSpace(text)
 	if text == "unlimited" {
-		return RateLimit{Most: -1}, nil
+		return RateLimit{Max: -1}, nil
 	}
-	b.Most, err = strconv.ParseInt(text, 10, 32)
-	if err != nil || b.Most < 0 {
+	b.Max, err = strconv.ParseInt(text, 10, 32)
+	if err != nil || b.Max < 0 {
 		return RateLimit{}, fmt.Errorf("invalid connection limit %q: use a number of concurrent connections, such as 5, or a rate, such as 60/1m", text)
 	}
 	return b, nil
@@ -121,16 +121,16 @@ func (Limit) CheckWhole(text string) error {
 func parseFailureLimit(text string) (b RateLimit, err error) {
 	share, minimum, ok := strings.Cut(text, "of")
 	if !ok { // unlimited/1h
-		if b.Most, b.Per, err = ParseRate(text); err == nil && b.Most == -1 {
+		if b.Max, b.Window, err = ParseRate(text); err == nil && b.Max == -1 {
 			return b, nil
 		}
 		return RateLimit{}, failureLimitError(text)
 	}
 	number, percent := strings.CutSuffix(strings.TrimSpace(share), "%")
-	if b.Most, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32); err != nil || !percent || b.Most < 0 || b.Most > 100 {
+	if b.Max, err = strconv.ParseInt(strings.TrimSpace(number), 10, 32); err != nil || !percent || b.Max < 0 || b.Max > 100 {
 		return RateLimit{}, failureLimitError(text)
 	}
-	if b.Least, b.Per, err = ParseRate(minimum); err != nil || b.Least < 1 {
+	if b.MinCount, b.Window, err = ParseRate(minimum); err != nil || b.MinCount < 1 {
 		return RateLimit{}, failureLimitError(text)
 	}
 	return b, nil

@@ -7,7 +7,7 @@ import "slices"
 type Rule struct {
 	Name          string            `yaml:"name" type:"name" required:"true" show:"shown" preview:"irrelevant" doc:"Name of the rule, shown in events and traces"`
 	If            string            `yaml:"if" type:"condition" unset:"always" preview:"evaluated" doc:"Condition under which the rule applies. Variables: ~client~, ~sender~, ~rcpt~, ~message~"`
-	Do            string            `yaml:"do" type:"keyword" unset:"continue with the next rule" show:"shown" preview:"evaluated" doc:"Action of the rule: ~accept~, ~reject~, ~defer~, ~discard~ or ~hold~"`
+	Action        string            `yaml:"do" type:"keyword" unset:"continue with the next rule" show:"shown" preview:"evaluated" doc:"Action of the rule: ~accept~, ~reject~, ~defer~, ~discard~ or ~hold~"`
 	Verdict       string            `yaml:"verdict" type:"expression" preview:"evaluated" doc:"Alternative to ~do~. Returns the action in Postfix access(5) syntax, such as ~REJECT text~, usually from a lookup table"`
 	Final         *bool             `yaml:"final" default:"true" zero:"unset" preview:"evaluated" doc:"If ~false~, mail that this rule accepts or holds must also be accepted by a later rule"`
 	Reply         Reply             `yaml:"reply" type:"template" unset:"depends on ~do~" show:"expression" doc:"SMTP reply sent when the rule rejects or defers, such as ~550 5.7.1 Access denied~"`
@@ -24,8 +24,8 @@ type Rule struct {
 	OnError       string            `yaml:"on_error" choices:"defer skip" default:"defer" zero:"unset" preview:"evaluated" doc:"Action if the condition cannot be evaluated: ~defer~ replies 451, and ~skip~ continues with the next rule"`
 }
 
-// Names returns the sorted names of the variables that the rule sets.
-func (r *Rule) Names() []string {
+// VariableNames returns the sorted names of the variables that the rule sets.
+func (r *Rule) VariableNames() []string {
 	var names []string
 	for name := range r.Set {
 		names = append(names, name)

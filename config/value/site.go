@@ -18,7 +18,7 @@ type Site struct {
 // SiteReply is a temporary action that is triggered by matching negative replies. The first match applies.
 type SiteReply struct {
 	Match  string   `yaml:"match" type:"regular expression" required:"true" show:"shown" doc:"Pattern matched against the SMTP reply, joined into one line"`
-	Do     string   `yaml:"do" type:"keyword" required:"true" show:"shown" doc:"Action: ~suspend~ (pause delivery), ~connections~ (limit connections), ~slow~ (reduce all limits) or ~pool~ (switch the source address pool)"`
+	Action string   `yaml:"do" type:"keyword" required:"true" show:"shown" doc:"Action: ~suspend~ (pause delivery), ~connections~ (limit connections), ~slow~ (reduce all limits) or ~pool~ (switch the source address pool)"`
 	To     int      `yaml:"to" unset:"required with ~do: connections~" doc:"Maximum number of concurrent connections while the action is in effect"`
 	Pool   string   `yaml:"pool" type:"name" unset:"required with ~do: pool~" show:"shown" doc:"Source address pool from ~pools~ to use while the action is in effect"`
 	Factor float64  `yaml:"factor" unset:"required with ~do: slow~" doc:"Factor between 0 and 1 by which the destination's rate and connection limits are multiplied"`

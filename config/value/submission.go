@@ -7,7 +7,7 @@ type Submission struct {
 	Domain        string   `yaml:"domain" type:"name" unset:"~hostname~" show:"shown" doc:"Domain appended to addresses that have none"`
 	HideClient    bool     `yaml:"hide_client" doc:"Omits the client's name and IP address from the ~Received~ header that this node adds"`
 	HeadersRemove []string `yaml:"headers_remove" type:"list of names" default:"[Bcc, Resent-Bcc]" zero:"unset" show:"shown" doc:"Headers to remove from submitted messages, in addition to ~Bcc~ and ~Resent-Bcc~. An empty list keeps even those, for all clients of the listener. ~Name-*~ matches every header with that prefix"`
-	Drop          string   `yaml:"drop" unset:"~/var/spool/quorumta~ for a Unix socket, otherwise none" path:"output" doc:"Drop directory in which the [sendmail command](sendmail.md) leaves mail while no node is available. The listener picks up mail from there"`
+	DropDir       string   `yaml:"drop" unset:"~/var/spool/quorumta~ for a Unix socket, otherwise none" path:"output" doc:"Drop directory in which the [sendmail command](sendmail.md) leaves mail while no node is available. The listener picks up mail from there"`
 
 	UnqualifiedFor []string         `yaml:"unqualified_for" type:"list of names" show:"shown" doc:"If a client is in ~headers_from~ but not in ~from~, and all its recipients are in these domains, the addresses in its headers are left as they are"`
 	Sendmail       *SendmailCommand `yaml:"sendmail" doc:"Settings for mail from local accounts on a Unix socket. ~remove_arguments~ and ~full_name~ do not apply to mail from the drop directory"`
@@ -30,8 +30,8 @@ func (l *Listener) DropDir() string {
 	switch {
 	case l.Submission == nil:
 		return ""
-	case l.Submission.Drop == "" && l.Local():
+	case l.Submission.DropDir == "" && l.IsUnixSocket():
 		return DropDir
 	}
-	return l.Submission.Drop
+	return l.Submission.DropDir
 }

@@ -39,17 +39,17 @@ type Mbox struct {
 
 // Pipe holds the settings of a transport that pipes messages to a command.
 type Pipe struct {
-	Command     []string          `yaml:"command" type:"list of templates" unset:"the command given in the alias" path:"program" doc:"Absolute path of the program, followed by its arguments. No shell is used"`
-	User        string            `yaml:"user" type:"user" unset:"the node's user" show:"shown" doc:"System account that runs the command, as ~name~ or ~name:group~. It cannot be root"`
-	Account     string            `yaml:"account" type:"expression" show:"result" doc:"Alternative to ~user~. Returns the system account that runs the command for each recipient. It cannot be root"`
-	Timeout     Duration          `yaml:"timeout" default:"1h" zero:"unset" doc:"Maximum run time of the command"`
-	Output      Size              `yaml:"output" default:"4KB" max:"20KB" zero:"unset" doc:"How much of the command's output is recorded and included in bounces" hint:"the command's output is stored on every replica"`
-	Temporary   []int             `yaml:"temporary" default:"[71, 72, 73, 74, 75]" min:"1" max:"255" subject:"an exit status" zero:"unset" doc:"Exit statuses that are treated as temporary failures"`
-	Processes   int               `yaml:"processes" default:"10" min:"0" zero:"unset" doc:"Maximum number of commands that run concurrently"`
-	Environment map[string]string `yaml:"environment" type:"template" secret:"named" doc:"Sets an additional environment variable for the command"`
-	FromLine    *bool             `yaml:"from_line" unset:"~true~ only for commands given in aliases" doc:"Prepends an mbox-style ~From sender date~ line to the message"`
-	AllowDash   bool              `yaml:"allow_dash" doc:"Allows an argument taken from an email address to start with a dash, which the command might read as an option"`
-	AllowSetUID bool              `yaml:"allow_setuid" doc:"Allows the command to gain privileges by running setuid programs"`
+	Command            []string          `yaml:"command" type:"list of templates" unset:"the command given in the alias" path:"program" doc:"Absolute path of the program, followed by its arguments. No shell is used"`
+	User               string            `yaml:"user" type:"user" unset:"the node's user" show:"shown" doc:"System account that runs the command, as ~name~ or ~name:group~. It cannot be root"`
+	Account            string            `yaml:"account" type:"expression" show:"result" doc:"Alternative to ~user~. Returns the system account that runs the command for each recipient. It cannot be root"`
+	Timeout            Duration          `yaml:"timeout" default:"1h" zero:"unset" doc:"Maximum run time of the command"`
+	MaxOutput          Size              `yaml:"output" default:"4KB" max:"20KB" zero:"unset" doc:"How much of the command's output is recorded and included in bounces" hint:"the command's output is stored on every replica"`
+	TemporaryExitCodes []int             `yaml:"temporary" default:"[71, 72, 73, 74, 75]" min:"1" max:"255" subject:"an exit status" zero:"unset" doc:"Exit statuses that are treated as temporary failures"`
+	MaxProcesses       int               `yaml:"processes" default:"10" min:"0" zero:"unset" doc:"Maximum number of commands that run concurrently"`
+	Environment        map[string]string `yaml:"environment" type:"template" secret:"named" doc:"Sets an additional environment variable for the command"`
+	FromLine           *bool             `yaml:"from_line" unset:"~true~ only for commands given in aliases" doc:"Prepends an mbox-style ~From sender date~ line to the message"`
+	AllowDash          bool              `yaml:"allow_dash" doc:"Allows an argument taken from an email address to start with a dash, which the command might read as an option"`
+	AllowSetUID        bool              `yaml:"allow_setuid" doc:"Allows the command to gain privileges by running setuid programs"`
 
 	OriginalTo  string `yaml:"original_to" type:"expression" unset:"no such header" show:"result" doc:"Returns the address for an ~X-Original-To~ header, usually from ~rcpt.history~"`
 	DeliveredTo string `yaml:"delivered_to" type:"expression" unset:"the recipient" show:"result" doc:"Returns the address for the ~Delivered-To~ header, or an empty string to omit it"`

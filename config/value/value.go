@@ -42,13 +42,13 @@ func ParseDuration(s string) (time.Duration, error) {
 		if err != nil {
 			return 0, errDuration
 		}
-		more := time.Duration(0)
+		remainder := time.Duration(0)
 		if rest != "" {
-			if more, err = time.ParseDuration(rest); err != nil || more < 0 {
+			if remainder, err = time.ParseDuration(rest); err != nil || remainder < 0 {
 				return 0, errDuration
 			}
 		}
-		return time.Duration(n)*24*time.Hour + more, nil
+		return time.Duration(n)*24*time.Hour + remainder, nil
 	}
 	v, err := time.ParseDuration(s)
 	if err != nil || v < 0 {

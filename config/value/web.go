@@ -49,8 +49,8 @@ type WebTeam struct {
 	Allow        []string `yaml:"allow" type:"list of names" show:"shown" doc:"Additional privileges of the team's operators: ~new-recipients~ (send messages to any address, which discloses their content) and ~release-quarantine~ (deliver mail that a policy rule holds)"`
 }
 
-// Owners returns the canonical names of the team's valid applications.
-func (t *WebTeam) Owners() (names []string) {
+// ApplicationNames returns the canonical names of the team's valid applications.
+func (t *WebTeam) ApplicationNames() (names []string) {
 	for _, text := range t.Applications {
 		if a, err := mail.ParseApplication(text); err == nil {
 			names = append(names, a.String())
@@ -101,7 +101,7 @@ func (v *Web) Files() map[string]*string {
 
 // Check validates the web section and calls addError for each error. certified is true if a TLS certificate is
 // available.
-func (v *Web) Check(addError func(key, message, hint string), certified bool) {
+func (v *Web) Check(addError func(key, message, hint string), hasCertificate bool) {
 	if v.TLS != "" && v.TLS != "on" && v.TLS != "off" {
 		addError("tls", strconv.Quote(v.TLS)+" is not a valid value", "use on or off")
 	}
@@ -110,7 +110,7 @@ func (v *Web) Check(addError func(key, message, hint string), certified bool) {
 		return
 	case v.TLS == "off" && !isLoopback(v.Listen):
 		addError("tls", "the web UI allows \"tls: off\" only on a loopback address, to protect passwords", "set \"listen: 127.0.0.1:PORT\", or remove \"tls: off\"")
-	case v.TLS != "off" && !certified:
+	case v.TLS != "off" && !hasCertificate:
 		addError("listen", "the web UI requires a TLS certificate", "add a top-level section tls: {cert: …, key: …}, or listen on a loopback address and set \"tls: off\" in this section")
 	}
 	if u, err := url.Parse(v.URL); v.URL != "" && (!isHTTPURL(v.URL) || err != nil || strings.Trim(u.Path, "/") != "") {

@@ -27,11 +27,11 @@ type ageQueue struct {
 const backlogTurn = 8
 
 // setRecoveryTime advances the destination's recovery time and reclassifies the queued jobs.
-func (a *ageQueue) setRecoveryTime(back time.Time) {
-	if !back.After(a.recoveredAt) {
+func (a *ageQueue) setRecoveryTime(recoveredAt time.Time) {
+	if !recoveredAt.After(a.recoveredAt) {
 		return
 	}
-	a.recoveredAt = back
+	a.recoveredAt = recoveredAt
 	for _, from := range []*fairQueue{&a.latest, &a.fresh} {
 		from.filter(func(j *Job) bool {
 			to := a.queueFor(j)
@@ -46,9 +46,9 @@ func (a *ageQueue) setRecoveryTime(back time.Time) {
 // queueFor returns the subqueue for j, based on its age and the recovery time.
 func (a *ageQueue) queueFor(j *Job) *fairQueue {
 	switch {
-	case !IsNew(j.Accepted, j.since) || a.recoveredAt.Sub(j.Accepted) > RecoveryDetectionDelay:
+	case !IsNew(j.AcceptedAt, j.waitingSince) || a.recoveredAt.Sub(j.AcceptedAt) > RecoveryDetectionDelay:
 		return &a.backlog
-	case j.Accepted.Before(a.recoveredAt):
+	case j.AcceptedAt.Before(a.recoveredAt):
 		return &a.latest
 	}
 	return &a.fresh

@@ -48,8 +48,8 @@ func testBacklog(t *testing.T, many int, backlog string) {
 	add := func(id string, accepted time.Time) {
 		k := Key{l.o, mail.MessageID(id)}
 		l.Admit(k)
-		l.Add(&Job{Key: k, Recipients: []uint32{0}, Sender: "one@example", Accepted: accepted}, s)
-		l.Routed(k)
+		l.Add(&Job{Key: k, Recipients: []uint32{0}, Sender: "one@example", AcceptedAt: accepted}, s)
+		l.MarkRouted(k)
 	}
 	fill := func(accepted time.Time) {
 		for i := range many {

@@ -15,8 +15,8 @@ type applications = ring[mail.Application, ageQueue]
 type applicationQueue struct {
 	// An application is in current while it has new mail, and otherwise in backlogged.
 	current, backlogged applications
-	// passed counts the turns that current has had since backlogged last had one.
-	passed int
+	// currentTurns counts the turns that current has had since backlogged last had one.
+	currentTurns int
 	// recoveredAt is when the destination last recovered.
 	recoveredAt time.Time
 }
@@ -63,11 +63,11 @@ func (q *applicationQueue) update(r *applications, m *member[mail.Application, a
 }
 
 // setRecoveryTime advances the destination's recovery time and reclassifies the queued jobs.
-func (q *applicationQueue) setRecoveryTime(back time.Time) {
-	q.recoveredAt = back
+func (q *applicationQueue) setRecoveryTime(recoveredAt time.Time) {
+	q.recoveredAt = recoveredAt
 	for _, r := range q.rings() {
 		for m := range r.all() {
-			m.queue.setRecoveryTime(back)
+			m.queue.setRecoveryTime(recoveredAt)
 			q.update(r, m)
 		}
 	}
@@ -87,26 +87,26 @@ func (q *applicationQueue) pushFront(j *Job) {
 	r, m = q.find(j.Application)
 	r.giveTurn(m)
 	if r == &q.backlogged {
-		q.passed = q.turnsOfCurrent()
+		q.currentTurns = q.turnsOfCurrent()
 	} else {
-		q.passed = min(max(q.passed-1, 0), q.turnsOfCurrent()-1)
+		q.currentTurns = min(max(q.currentTurns-1, 0), q.turnsOfCurrent()-1)
 	}
 }
 
 // turnsOfCurrent returns how many turns current gets for each turn of backlogged.
 func (q *applicationQueue) turnsOfCurrent() int {
-	return max(1, q.current.members()/max(1, q.backlogged.members()))
+	return max(1, q.current.memberCount()/max(1, q.backlogged.memberCount()))
 }
 
 // pop removes and returns the next job. The queue must not be empty.
 func (q *applicationQueue) pop() *Job {
 	r := &q.current
 	if q.backlogged.jobs != 0 {
-		if q.current.jobs == 0 || q.passed >= q.turnsOfCurrent() {
+		if q.current.jobs == 0 || q.currentTurns >= q.turnsOfCurrent() {
 			r = &q.backlogged
-			q.passed = 0
+			q.currentTurns = 0
 		} else {
-			q.passed++
+			q.currentTurns++
 		}
 	}
 	m := r.takeTurn()
@@ -135,7 +135,7 @@ func (q *applicationQueue) shed() *Job {
 func (q *applicationQueue) evict(incoming *Job) *Job {
 	r, own := q.find(incoming.Application)
 	size := r.sizeOf(incoming.Application)
-	if q.current.outweighs(size) || q.backlogged.outweighs(size) {
+	if q.current.hasLongerThan(size) || q.backlogged.hasLongerThan(size) {
 		return q.shed()
 	}
 	if own == nil {

@@ -20,7 +20,7 @@ func TestIdleConnectionClosesWhenOthersWait(t *testing.T) {
 		var started []*DestinationQueue
 		for i := range 600 {
 			if j, start := l.put(fmt.Sprint("m", i), fmt.Sprint("site", i)); start {
-				started = append(started, j.Lane)
+				started = append(started, j.Queue)
 			}
 		}
 		if len(started) != 407 || l.Load().Waiting != 600 {
@@ -81,7 +81,7 @@ func TestUnreachedSitesLeaveConnectionsForOthers(t *testing.T) {
 	}
 	add := func(id string) bool {
 		k := Key{l.o, mail.MessageID(id)}
-		defer l.Routed(k)
+		defer l.MarkRouted(k)
 		return l.Admit(k) && l.Add(&Job{Key: k, Recipients: []uint32{0}}, healthy)
 	}
 	for i := range 5 {

@@ -22,26 +22,26 @@ type Session interface {
 // acquireDelegatorLocked takes a slot for a worker that passes jobs to other nodes. These slots are counted apart
 // from connections: two nodes that wait for each other must still be able to connect. Third parties, thousands of
 // which may be unresponsive, get half of them.
-func (w *Window) acquireDelegatorLocked(dq *DestinationQueue) bool {
+func (w *Queue) acquireDelegatorLocked(destQueue *DestinationQueue) bool {
 	limit := w.limits.maxWorkers()
-	if dq.public {
+	if destQueue.public {
 		limit = max(1, limit/2)
 	}
-	if w.closed || w.delegators >= limit || !dq.Site.AcquireSlot() {
+	if w.closed || w.delegators >= limit || !destQueue.Site.AcquireSlot() {
 		return false
 	}
 	w.delegators++
-	dq.workers++
+	destQueue.workers++
 	return true
 }
 
 // Backlogged returns the queues that have waiting jobs and connect to their destinations themselves.
-func (w *Window) Backlogged() (destQueues []*DestinationQueue) {
+func (w *Queue) Backlogged() (destQueues []*DestinationQueue) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, dq := range w.destQueues {
-		if !dq.delegates && dq.queue.len() > 0 {
-			destQueues = append(destQueues, dq)
+	for _, destQueue := range w.destQueues {
+		if !destQueue.delegates && destQueue.queue.len() > 0 {
+			destQueues = append(destQueues, destQueue)
 		}
 	}
 	return destQueues
@@ -49,10 +49,10 @@ func (w *Window) Backlogged() (destQueues []*DestinationQueue) {
 
 // TakeWaiting removes and returns the queue's waiting jobs that match. The caller must call Done for each. matches is
 // called with the window's lock held.
-func (w *Window) TakeWaiting(dq *DestinationQueue, matches func(*Job) bool) (taken []*Job) {
+func (w *Queue) TakeWaiting(destQueue *DestinationQueue, matches func(*Job) bool) (taken []*Job) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	dq.queue.filter(func(j *Job) bool {
+	destQueue.queue.filter(func(j *Job) bool {
 		if !matches(j) {
 			return true
 		}
@@ -60,6 +60,6 @@ func (w *Window) TakeWaiting(dq *DestinationQueue, matches func(*Job) bool) (tak
 		return false
 	})
 	w.waiting -= len(taken)
-	slices.SortStableFunc(taken, func(a, b *Job) int { return a.since.Compare(b.since) })
+	slices.SortStableFunc(taken, func(a, b *Job) int { return a.waitingSince.Compare(b.waitingSince) })
 	return taken
 }

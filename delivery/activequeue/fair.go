@@ -16,7 +16,7 @@ type flow struct {
 // flow returns the flow that the job is scheduled in.
 func (j *Job) flow() flow {
 	t := flow{sender: j.Sender}
-	if j.Mailing {
+	if j.IsBulk {
 		t.mailing = j.ID
 	}
 	return t
@@ -90,10 +90,10 @@ func (f *fairQueue) shedFrom(group *member[family, flows]) *Job {
 // evict removes and returns a job of a family or flow that has more jobs than that of incoming, or returns nil.
 func (f *fairQueue) evict(incoming *Job) *Job {
 	key := incoming.family()
-	if f.families.outweighs(f.families.sizeOf(key)) {
+	if f.families.hasLongerThan(f.families.sizeOf(key)) {
 		return f.shed()
 	}
-	if own := f.families.find(key); own != nil && own.queue.outweighs(own.queue.sizeOf(incoming.flow())) {
+	if own := f.families.find(key); own != nil && own.queue.hasLongerThan(own.queue.sizeOf(incoming.flow())) {
 		return f.shedFrom(own)
 	}
 	return nil

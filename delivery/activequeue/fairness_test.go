@@ -33,7 +33,7 @@ func (l lanes) offer(id string, j Job) {
 	j.Key, j.Recipients = Key{l.o, mail.MessageID(id)}, []uint32{0}
 	if l.Admit(j.Key) {
 		l.Add(&j, l.site("busy"))
-		l.Routed(j.Key)
+		l.MarkRouted(j.Key)
 	}
 }
 
@@ -52,15 +52,15 @@ func TestMessageDoesNotWaitBehindNewsletter(t *testing.T) {
 	news, codes := mail.NamedApplication("news"), mail.NamedApplication("codes")
 	for name, returnPath := range returnPaths {
 		for _, message := range []Job{
-			{Application: codes, Sender: returnPath(0), Accepted: time.Now()},
-			{Application: codes, Sender: returnPath(0), Accepted: time.Now().Add(-time.Hour)},
-			{Application: news, Sender: "noreply@shop.example", Accepted: time.Now()},
-			{Application: news, Sender: "app1@shop.example", Accepted: time.Now()},
+			{Application: codes, Sender: returnPath(0), AcceptedAt: time.Now()},
+			{Application: codes, Sender: returnPath(0), AcceptedAt: time.Now().Add(-time.Hour)},
+			{Application: news, Sender: "noreply@shop.example", AcceptedAt: time.Now()},
+			{Application: news, Sender: "app1@shop.example", AcceptedAt: time.Now()},
 		} {
 			for _, age := range []time.Duration{0, time.Hour} {
 				l := newLanes(400)
 				for i := range 1000 {
-					l.offer(fmt.Sprint(i), Job{Application: news, Sender: returnPath(i), Accepted: time.Now().Add(-age)})
+					l.offer(fmt.Sprint(i), Job{Application: news, Sender: returnPath(i), AcceptedAt: time.Now().Add(-age)})
 					if i == 500 {
 						l.serve(3)
 						l.offer("code", message)
@@ -110,16 +110,16 @@ func TestReturnedJobKeepsItsTurn(t *testing.T) {
 		other Job
 		want  int
 	}{
-		"application":     {Job{Application: mail.NamedApplication("b"), Accepted: time.Now()}, 16},
+		"application":     {Job{Application: mail.NamedApplication("b"), AcceptedAt: time.Now()}, 16},
 		"old application": {Job{Application: mail.NamedApplication("b")}, 16},
-		"sender":          {Job{Sender: "b@x.example", Accepted: time.Now()}, 16},
+		"sender":          {Job{Sender: "b@x.example", AcceptedAt: time.Now()}, 16},
 		"backlog":         {Job{}, 4},
-		"priority":        {Job{Priority: -1, Accepted: time.Now()}, 4},
+		"priority":        {Job{Priority: -1, AcceptedAt: time.Now()}, 4},
 	} {
 		l := newLanes(10_000)
 		l.site("busy")
 		for i := range 100 {
-			l.offer(fmt.Sprint("a", i), Job{Accepted: time.Now()})
+			l.offer(fmt.Sprint("a", i), Job{AcceptedAt: time.Now()})
 			l.offer(fmt.Sprint("b", i), c.other)
 		}
 		got := 0
@@ -140,7 +140,7 @@ func TestNewMailDoesNotWaitForEveryClientsBacklog(t *testing.T) {
 	for i := range 1000 {
 		l.offer(fmt.Sprint(i), Job{Application: mail.NamedApplication(letters(i))})
 	}
-	l.offer("new", Job{Application: mail.NamedApplication(letters(999)), Accepted: time.Now()})
+	l.offer("new", Job{Application: mail.NamedApplication(letters(999)), AcceptedAt: time.Now()})
 	if !slices.ContainsFunc(l.serve(2), func(j *Job) bool { return j.ID == "new" }) {
 		t.Error("the new message was not among the next two")
 	}
@@ -165,7 +165,7 @@ func TestFullWindowHasSpaceForAnotherDestination(t *testing.T) {
 	for i := range 20 {
 		l.offer(fmt.Sprint("new", i), Job{})
 	}
-	if got := l.Waiting()["busy"]; got != 20 {
+	if got := l.WaitingBySite()["busy"]; got != 20 {
 		t.Errorf("%d of 20 jobs found a place", got)
 	}
 }

@@ -20,7 +20,7 @@ type family struct {
 
 // family returns the family of the job's sender.
 func (j *Job) family() family {
-	f := family{leadership: j.Office}
+	f := family{leadership: j.Leadership}
 	local := j.Sender
 	if at := strings.LastIndexByte(local, '@'); at >= 0 {
 		f.domain = lastTwoLabels(local[at+1:])

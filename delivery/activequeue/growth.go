@@ -18,10 +18,10 @@ func (g *growth) recordArrival(sizeBytes int64) {
 }
 
 // acquireSlot asks the destination for another connection, and reports whether it was granted.
-func (dq *DestinationQueue) acquireSlot() bool {
-	g := &dq.growth
-	jobs := max(1, dq.queue.len())
-	switch dq.Site.Admit(site.Backlog{Jobs: jobs, SizeBytes: g.nextBytes}) {
+func (destQueue *DestinationQueue) acquireSlot() bool {
+	g := &destQueue.growth
+	jobs := max(1, destQueue.queue.len())
+	switch destQueue.Site.Admit(site.Backlog{Jobs: jobs, SizeBytes: g.nextBytes}) {
 	case site.Admitted:
 		g.nextBytes = g.largestBytes
 		g.paced = max(0, g.paced-1)
@@ -35,4 +35,6 @@ func (dq *DestinationQueue) acquireSlot() bool {
 }
 
 // workersWanted returns how many workers may start at once for the waiting jobs: one, or those that were paced.
-func (dq *DestinationQueue) workersWanted() int { return min(dq.queue.len(), max(1, dq.growth.paced)) }
+func (destQueue *DestinationQueue) workersWanted() int {
+	return min(destQueue.queue.len(), max(1, destQueue.growth.paced))
+}

@@ -21,23 +21,23 @@ type Leadership struct {
 
 // Key identifies a message in the window.
 type Key struct {
-	Office Leadership
-	ID     mail.MessageID
+	Leadership Leadership
+	ID         mail.MessageID
 }
 
 // Job is a set of recipients of one message that are sent to one destination together.
 type Job struct {
 	Key
-	// Applications take turns, and so do the senders of each. Mailing marks a message with many jobs at the
+	// Applications take turns, and so do the senders of each. IsBulk marks a message with many jobs at the
 	// destination, which gets its own turn.
 	Application mail.Application
 	Sender      string
-	Mailing     bool
+	IsBulk      bool
 	Priority    mail.Priority
 	// SizeBytes is the size of the message.
 	SizeBytes int64
-	// Accepted is when the message was accepted. It lets new mail overtake a backlog.
-	Accepted time.Time
+	// AcceptedAt is when the message was accepted. It lets new mail overtake a backlog.
+	AcceptedAt time.Time
 	// Due is when the recipients became due. It locates the message in the due index if the job is dropped.
 	Due        time.Time
 	Recipients []uint32
@@ -47,8 +47,8 @@ type Job struct {
 	Plan *Plan
 	// Deadline is when the message must be routed again so that its sender is notified (RFC 2852), or zero.
 	Deadline time.Time
-	// WaysOut lists the job's upstreams. If nil, only the queue's destination can be used.
-	WaysOut *Upstreams
+	// Upstreams lists the job's upstreams. If nil, only the queue's destination can be used.
+	Upstreams *Upstreams
 	// Routed connects the job to the trace of its routing.
 	Routed Routed
 	// Suspicion says whether the message may have crashed other processes.
@@ -56,10 +56,10 @@ type Job struct {
 	// Ticket is set if other nodes are to carry out the job. Session is set if this node does so for another one.
 	Ticket  Ticket
 	Session Session
-	// Lane is set by Add.
-	Lane *DestinationQueue
-	// since is when the job started waiting, and arrived is when it entered this queue.
-	since, arrived time.Time
+	// Queue is set by Add.
+	Queue *DestinationQueue
+	// waitingSince is when the job started waiting, and arrived is when it entered this queue.
+	waitingSince, enqueuedAt time.Time
 	// lowTurn is set if the job was served on a turn reserved for lower priorities.
 	lowTurn bool
 }
@@ -75,8 +75,8 @@ type Plan struct {
 	Message *state.Message
 	Target  route.Target
 	Router  string
-	// At is when the message was read.
-	At time.Time
+	// ReadAt is when the message was read.
+	ReadAt time.Time
 }
 
 // maxPlans is the number of waiting jobs above which new ones drop their Plan to save memory.
@@ -104,11 +104,11 @@ type DestinationQueue struct {
 }
 
 // handToIdle gives j to the most recently idle worker. It returns false if none is idle.
-func (dq *DestinationQueue) handToIdle(j *Job) bool {
-	k := len(dq.idle)
+func (destQueue *DestinationQueue) handToIdle(j *Job) bool {
+	k := len(destQueue.idle)
 	if k > 0 {
-		dq.idle[k-1] <- j
-		dq.idle = dq.idle[:k-1]
+		destQueue.idle[k-1] <- j
+		destQueue.idle = destQueue.idle[:k-1]
 	}
 	return k > 0
 }
@@ -122,15 +122,15 @@ type entry struct {
 	positions map[*Job]int
 }
 
-// maxUnindexed is the number of jobs above which an entry indexes them. A mailing may have a job for each recipient.
-const maxUnindexed = 64
+// maxUnindexedJobs is the number of jobs above which an entry indexes them. A mailing may have a job for each recipient.
+const maxUnindexedJobs = 64
 
 // add adds a job to the entry.
 func (e *entry) add(j *Job) {
 	e.jobs = append(e.jobs, j)
 	if e.positions != nil {
 		e.positions[j] = len(e.jobs) - 1
-	} else if len(e.jobs) > maxUnindexed {
+	} else if len(e.jobs) > maxUnindexedJobs {
 		e.positions = map[*Job]int{}
 		for i, j := range e.jobs {
 			e.positions[j] = i

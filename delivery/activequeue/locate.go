@@ -3,8 +3,8 @@ package activequeue
 import "quorumta/delivery/site"
 
 // Locate returns a message's jobs and reports whether it is being routed. Callers may read only the jobs'
-// Recipients, Lane, WaysOut, Ticket and Session.
-func (w *Window) Locate(k Key) (jobs []*Job, routing bool) {
+// Recipients, Queue, Upstreams, Ticket and Session.
+func (w *Queue) Locate(k Key) (jobs []*Job, routing bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[k]
@@ -15,12 +15,12 @@ func (w *Window) Locate(k Key) (jobs []*Job, routing bool) {
 }
 
 // SitesOf returns the current destination of each job.
-func (w *Window) SitesOf(jobs []*Job) []*site.Site {
+func (w *Queue) SitesOf(jobs []*Job) []*site.Site {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	sites := make([]*site.Site, len(jobs))
 	for i, j := range jobs {
-		sites[i] = j.Lane.Site
+		sites[i] = j.Queue.Site
 	}
 	return sites
 }

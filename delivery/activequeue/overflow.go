@@ -34,45 +34,45 @@ func (g Gap) Leadership() Leadership { return g.key.family.leadership }
 
 // makeSpaceLocked drops a waiting job to make space for j, because its queue or the window is full. If no job
 // should yield its place, it drops j and returns false.
-func (w *Window) makeSpaceLocked(j *Job) bool {
-	from := j.Lane
-	var less *Job
+func (w *Queue) makeSpaceLocked(j *Job) bool {
+	from := j.Queue
+	var dropped *Job
 	if w.longest != nil && w.longest.queue.len() > 2*(from.queue.len()+1) { // other queues have filled the window
 		from = w.longest
-		less = w.longest.queue.shed()
+		dropped = w.longest.queue.shed()
 	} else {
-		less = from.queue.evict(j)
+		dropped = from.queue.evict(j)
 	}
 	from.dropped = true
 	w.drops++
-	if less == nil {
+	if dropped == nil {
 		from.recordDrop(j)
 		return false
 	}
-	from.recordDrop(less)
+	from.recordDrop(dropped)
 	w.waiting--
-	w.doneLocked(less)
+	w.doneLocked(dropped)
 	return true
 }
 
 // trackLongestLocked makes dq the longest queue if it is.
-func (w *Window) trackLongestLocked(dq *DestinationQueue) {
-	if w.longest == nil || dq.queue.len() > w.longest.queue.len() {
-		w.longest = dq
+func (w *Queue) trackLongestLocked(destQueue *DestinationQueue) {
+	if w.longest == nil || destQueue.queue.len() > w.longest.queue.len() {
+		w.longest = destQueue
 	}
 }
 
 // recordDrop adds a dropped job to its gap.
-func (dq *DestinationQueue) recordDrop(j *Job) {
-	dq.addGap(Gap{
+func (destQueue *DestinationQueue) recordDrop(j *Job) {
+	destQueue.addGap(Gap{
 		After: state.DueRow{Due: j.Due.Truncate(time.Millisecond)}, Until: j.Due,
-		destQueue: dq, key: gapKey{j.Priority, j.Application, j.family()},
+		destQueue: destQueue, key: gapKey{j.Priority, j.Application, j.family()},
 	})
 }
 
 // addGap records g, or widens the existing gap with the same key to cover it.
-func (dq *DestinationQueue) addGap(g Gap) {
-	old, known := dq.gaps[g.key]
+func (destQueue *DestinationQueue) addGap(g Gap) {
+	old, known := destQueue.gaps[g.key]
 	switch {
 	case known:
 		if c := old.After.Due.Compare(g.After.Due); c < 0 || (c == 0 && old.After.ID < g.After.ID) {
@@ -81,28 +81,28 @@ func (dq *DestinationQueue) addGap(g Gap) {
 		if old.Until.After(g.Until) {
 			g.Until = old.Until
 		}
-	case len(dq.gaps) >= maxGaps:
+	case len(destQueue.gaps) >= maxGaps:
 		return
-	case dq.gaps == nil:
-		dq.gaps = map[gapKey]Gap{}
+	case destQueue.gaps == nil:
+		destQueue.gaps = map[gapKey]Gap{}
 	}
-	dq.gaps[g.key] = g
+	destQueue.gaps[g.key] = g
 }
 
 // TakeGaps removes and returns up to n gaps whose senders are running out of jobs while others fill the queue. The
 // caller should route the messages in each, and pass any part that it has not read to ReturnGap.
-func (w *Window) TakeGaps(n int) (gaps []Gap) {
+func (w *Queue) TakeGaps(n int) (gaps []Gap) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, dq := range w.destQueues {
+	for _, destQueue := range w.destQueues {
 		// The threshold is far below an equal share of the queue, so that the jobs fit this time.
-		low := dq.queue.len() / (2 * reserveDivisor * max(1, len(dq.gaps)))
-		for key, g := range dq.gaps {
+		low := destQueue.queue.len() / (2 * reserveDivisor * max(1, len(destQueue.gaps)))
+		for key, g := range destQueue.gaps {
 			switch {
-			case !w.held[g.Leadership()]:
-				delete(dq.gaps, key)
-			case len(gaps) < n && dq.queue.len() > 0 && dq.queue.count(key) <= low:
-				delete(dq.gaps, key)
+			case !w.leaderships[g.Leadership()]:
+				delete(destQueue.gaps, key)
+			case len(gaps) < n && destQueue.queue.len() > 0 && destQueue.queue.count(key) <= low:
+				delete(destQueue.gaps, key)
 				gaps = append(gaps, g)
 			}
 		}
@@ -111,7 +111,7 @@ func (w *Window) TakeGaps(n int) (gaps []Gap) {
 }
 
 // ReturnGap records the unread part of a gap that TakeGaps returned.
-func (w *Window) ReturnGap(g Gap) {
+func (w *Queue) ReturnGap(g Gap) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	g.destQueue.addGap(g)

@@ -34,7 +34,7 @@ func TestPacedMessageIsRoutedOnceAfterItsPause(t *testing.T) {
 
 // The jobs of a mailing end in any order, and their retries cause one routing.
 func TestManyJobsOfOneMessage(t *testing.T) {
-	const n = 3 * maxUnindexed
+	const n = 3 * maxUnindexedJobs
 	l := newLanes(100 * n)
 	k := Key{l.o, "mailing"}
 	l.Admit(k)
@@ -43,7 +43,7 @@ func TestManyJobsOfOneMessage(t *testing.T) {
 		jobs[i] = &Job{Key: k, Recipients: []uint32{uint32(i)}}
 		l.Add(jobs[i], l.site("hop"))
 	}
-	l.Routed(k)
+	l.MarkRouted(k)
 	for i := range n {
 		j := jobs[i*7%n]
 		l.Done(j, time.Now())

@@ -10,7 +10,7 @@ import (
 const (
 	// parkTime is the longest time a message stays parked, since another of its recipients may become due.
 	parkTime = time.Minute
-	// parkRetention is how long an expired entry is kept, so that Parked can explain the wait until the next sweep.
+	// parkRetention is how long an expired entry is kept, so that ParkingOf can explain the wait until the next sweep.
 	parkRetention = 10 * time.Minute
 	// maxParked limits the number of parked messages. Others are checked on every sweep.
 	maxParked = 200_000
@@ -20,21 +20,21 @@ const (
 type Parking struct {
 	// Site is the suspended destination, or nil if the reason concerns the message.
 	Site *site.Site
-	// Suspension is the key of an operator's suspension, if that is the reason. Forgotten is when it will have delayed
+	// Suspension is the key of an operator's suspension, if that is the reason. OverdueAt is when it will have delayed
 	// the message for too long, or zero if it ends in time.
 	Suspension string
-	Forgotten  time.Time
+	OverdueAt  time.Time
 }
 
-// parking records until when a message is parked, and why.
-type parking struct {
-	until time.Time
-	why   Parking
+// parkedEntry records until when a message is parked, and why.
+type parkedEntry struct {
+	until  time.Time
+	reason Parking
 }
 
 // Park blocks admission of a due message until Unpark is called or parkTime has passed. A nonzero deadline ends the
 // parking earlier and routes the message again. why may be nil.
-func (w *Window) Park(k Key, why *Parking, deadline time.Time) {
+func (w *Queue) Park(k Key, reason *Parking, deadline time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.parked) >= maxParked {
@@ -43,17 +43,17 @@ func (w *Window) Park(k Key, why *Parking, deadline time.Time) {
 	until := w.now().Add(parkTime)
 	if !deadline.IsZero() && deadline.Before(until) {
 		until = deadline
-		w.timers = append(w.timers, reminder{deadline, k})
+		w.reminders = append(w.reminders, reminder{deadline, k})
 	}
-	p := parking{until: until}
-	if why != nil {
-		p.why = *why
+	p := parkedEntry{until: until}
+	if reason != nil {
+		p.reason = *reason
 	}
 	w.parked[k] = p
 }
 
 // Unpark releases all parked and paced messages and requests a sweep. It is called when suspensions change.
-func (w *Window) Unpark() {
+func (w *Queue) Unpark() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, p := range w.paced {
@@ -67,7 +67,7 @@ func (w *Window) Unpark() {
 }
 
 // parkedLocked reports whether a message is parked, and removes an expired entry.
-func (w *Window) parkedLocked(k Key) bool {
+func (w *Queue) parkedLocked(k Key) bool {
 	p, ok := w.parked[k]
 	if ok && !w.now().Before(p.until) {
 		delete(w.parked, k)
@@ -78,24 +78,24 @@ func (w *Window) parkedLocked(k Key) bool {
 
 // pruneParkedLocked removes the entries that no sweep has renewed, usually because their messages have left the
 // queue. It scans at most once per parkTime.
-func (w *Window) pruneParkedLocked(now time.Time) {
+func (w *Queue) pruneParkedLocked(now time.Time) {
 	if now.Sub(w.prunedAt) < parkTime {
 		return
 	}
 	w.prunedAt = now
-	maps.DeleteFunc(w.parked, func(_ Key, p parking) bool { return now.Sub(p.until) > parkRetention })
+	maps.DeleteFunc(w.parked, func(_ Key, p parkedEntry) bool { return now.Sub(p.until) > parkRetention })
 }
 
-// Parked returns why a message is parked, or the zero Parking.
-func (w *Window) Parked(k Key) Parking {
+// ParkingOf returns why a message is parked, or the zero Parking.
+func (w *Queue) ParkingOf(k Key) Parking {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.parked[k].why
+	return w.parked[k].reason
 }
 
 // requestSweepLocked asks the scanners of all shards to sweep the index.
-func (w *Window) requestSweepLocked() {
-	w.sweeps++
-	close(w.sweep)
-	w.sweep = make(chan struct{})
+func (w *Queue) requestSweepLocked() {
+	w.sweepRequests++
+	close(w.sweepRequested)
+	w.sweepRequested = make(chan struct{})
 }

@@ -19,7 +19,7 @@ func TestMessageThatLeavesTheQueueDoesNotStayParked(t *testing.T) {
 		l.Park(waiting, &Parking{Site: suspended}, time.Time{})
 		time.Sleep(parkTime + 5*time.Minute) // the longest pause between two sweeps
 		l.TakeDueForRouting()
-		if len(l.parked) != 1 || l.Parked(waiting).Site != suspended {
+		if len(l.parked) != 1 || l.ParkingOf(waiting).Site != suspended {
 			t.Errorf("parked messages: %v, want only the one that awaits the next sweep", l.parked)
 		}
 	})

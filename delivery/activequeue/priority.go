@@ -42,8 +42,8 @@ func (q *priorityQueue) find(p mail.Priority) *priorityLevel {
 	return nil
 }
 
-// rankFor returns the rank for a priority, creating it if necessary.
-func (q *priorityQueue) rankFor(p mail.Priority) *priorityLevel {
+// levelFor returns the rank for a priority, creating it if necessary.
+func (q *priorityQueue) levelFor(p mail.Priority) *priorityLevel {
 	i := slices.IndexFunc(q.levels, func(x priorityLevel) bool { return x.priority <= p })
 	if i < 0 {
 		i = len(q.levels)
@@ -55,25 +55,25 @@ func (q *priorityQueue) rankFor(p mail.Priority) *priorityLevel {
 }
 
 // setRecoveryTime advances the destination's recovery time, which separates new mail from backlog.
-func (q *priorityQueue) setRecoveryTime(back time.Time) {
-	if back.After(q.recoveredAt) {
-		q.recoveredAt = back
+func (q *priorityQueue) setRecoveryTime(recoveredAt time.Time) {
+	if recoveredAt.After(q.recoveredAt) {
+		q.recoveredAt = recoveredAt
 		for i := range q.levels {
-			q.levels[i].setRecoveryTime(back)
+			q.levels[i].setRecoveryTime(recoveredAt)
 		}
 	}
 }
 
 // push adds j to the rank of its priority.
 func (q *priorityQueue) push(j *Job) {
-	q.rankFor(j.Priority).push(j)
+	q.levelFor(j.Priority).push(j)
 	q.n++
 }
 
 // pushFront requeues a job that was popped but could not be run, and returns its turn to it. Under a rate
 // limit, every second job may come back, and could always be of the same application.
 func (q *priorityQueue) pushFront(j *Job) {
-	q.rankFor(j.Priority).pushFront(j)
+	q.levelFor(j.Priority).pushFront(j)
 	q.n++
 	if j.Priority == q.levels[0].priority {
 		q.streak = max(q.streak-1, 0)
@@ -155,7 +155,7 @@ func (q *priorityQueue) removeIfEmpty(i int) {
 func (q *priorityQueue) takeOlderThan(t time.Time, n int) []*Job {
 	var old []*Job
 	q.filter(func(j *Job) bool {
-		if len(old) == n || !j.since.Before(t) {
+		if len(old) == n || !j.waitingSince.Before(t) {
 			return true
 		}
 		old = append(old, j)

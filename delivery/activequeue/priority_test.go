@@ -71,7 +71,7 @@ func TestUrgentMailDisplacesOtherMailWhenFull(t *testing.T) {
 		t.Fatal("Admit() rejected the urgent message")
 	}
 	l.Add(&Job{Key: k, Recipients: []uint32{0}, Priority: 5}, l.site("dead"))
-	l.Routed(k)
+	l.MarkRouted(k)
 	if got := l.Load().Jobs; got != before {
 		t.Errorf("got %d jobs, want %d as before", got, before)
 	}

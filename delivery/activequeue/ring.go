@@ -28,8 +28,8 @@ type member[K comparable, Q any] struct {
 	prev, next  *member[K, Q]
 }
 
-// members returns the number of subqueues.
-func (r *ring[K, Q]) members() int { return len(r.bySize) }
+// memberCount returns the number of subqueues.
+func (r *ring[K, Q]) memberCount() int { return len(r.bySize) }
 
 // find returns the member with the given key, or nil.
 func (r *ring[K, Q]) find(key K) *member[K, Q] {
@@ -86,7 +86,7 @@ func (r *ring[K, Q]) resize(m *member[K, Q], size int) {
 		heap.Fix(&r.bySize, m.index)
 		return
 	}
-	if r.members() == 1 {
+	if r.memberCount() == 1 {
 		*r = ring[K, Q]{}
 		return
 	}
@@ -129,15 +129,15 @@ func (r *ring[K, Q]) longest() *member[K, Q] {
 	return r.bySize[0]
 }
 
-// outweighs reports whether the longest member would still have at least as many jobs as a subqueue of the given
+// hasLongerThan reports whether the longest member would still have at least as many jobs as a subqueue of the given
 // size after giving up one place to it.
-func (r *ring[K, Q]) outweighs(size int) bool { return r.front != nil && r.bySize[0].size > size+1 }
+func (r *ring[K, Q]) hasLongerThan(size int) bool { return r.front != nil && r.bySize[0].size > size+1 }
 
 // all returns the members in the order of their turns. The caller may resize the current one.
 func (r *ring[K, Q]) all() iter.Seq[*member[K, Q]] {
 	return func(yield func(*member[K, Q]) bool) {
 		m := r.front
-		for range r.members() {
+		for range r.memberCount() {
 			next := m.next
 			if !yield(m) {
 				return

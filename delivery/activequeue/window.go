@@ -9,44 +9,44 @@ import (
 	"quorumta/delivery/site"
 )
 
-// Limits caps the jobs and workers of a Window.
+// Limits caps the jobs and workers of a Queue.
 type Limits struct {
 	// Jobs is the maximum number of waiting jobs. One destination may have a quarter of them.
 	Jobs int
 	// Connections is the maximum number of workers across all queues.
 	Connections int
-	// Pressed reports memory pressure, which reduces the workers to an eighth. It is called often, with the
+	// MemoryPressure reports memory pressure, which reduces the workers to an eighth. It is called often, with the
 	// window's lock held.
-	Pressed func() bool
+	MemoryPressure func() bool
 }
 
 // maxWorkers returns the current worker limit, which is lower under memory pressure.
 func (l Limits) maxWorkers() int {
-	if l.Pressed() {
+	if l.MemoryPressure() {
 		return max(1, l.Connections/8)
 	}
 	return l.Connections
 }
 
-// Window is the active queue of a process. It is safe for concurrent use. It calls Site methods, which take
+// Queue is the active queue of a process. It is safe for concurrent use. It calls Site methods, which take
 // their own locks, while holding its lock, but never blocks otherwise.
-type Window struct {
+type Queue struct {
 	limits Limits
 	now    func() time.Time
 
 	mu sync.Mutex
-	// held is the set of leaderships between AddLeadership and RemoveLeadership.
-	held       map[Leadership]bool
-	entries    map[Key]*entry
-	destQueues map[string]*DestinationQueue
-	paced      map[Key]*pause
-	parked     map[Key]parking
-	prunedAt   time.Time // when parked was last pruned
+	// leaderships is the set of leaderships between AddLeadership and RemoveLeadership.
+	leaderships map[Leadership]bool
+	entries     map[Key]*entry
+	destQueues  map[string]*DestinationQueue
+	paced       map[Key]*pause
+	parked      map[Key]parkedEntry
+	prunedAt    time.Time // when parked was last pruned
 	// longest is the queue with the most jobs, as of the last job added or the last call of AcquireWorkers. It may be nil.
 	longest *DestinationQueue
 
 	// These fields hold the times at which messages must be routed again: alarms and job deadlines.
-	timers    []reminder
+	reminders []reminder
 	deadlines map[Key]time.Time
 
 	// waiting counts the jobs in queues, and workers the granted worker slots.
@@ -56,43 +56,43 @@ type Window struct {
 	closed     bool
 	// workerExited is signaled when a worker exits.
 	workerExited chan struct{}
-	// sweeps counts the requested sweeps. sweep is closed and replaced on each request.
-	sweeps uint64
-	sweep  chan struct{}
+	// sweepRequests counts the requested sweeps. sweep is closed and replaced on each request.
+	sweepRequests  uint64
+	sweepRequested chan struct{}
 	// drops counts the jobs that did not fit.
 	drops uint64
 }
 
 // New returns an empty window that uses the clock now.
-func New(l Limits, now func() time.Time) *Window {
-	return &Window{
-		limits:     l,
-		now:        now,
-		held:       map[Leadership]bool{},
-		entries:    map[Key]*entry{},
-		destQueues: map[string]*DestinationQueue{},
-		paced:      map[Key]*pause{},
-		parked:     map[Key]parking{},
+func New(l Limits, now func() time.Time) *Queue {
+	return &Queue{
+		limits:      l,
+		now:         now,
+		leaderships: map[Leadership]bool{},
+		entries:     map[Key]*entry{},
+		destQueues:  map[string]*DestinationQueue{},
+		paced:       map[Key]*pause{},
+		parked:      map[Key]parkedEntry{},
 
-		deadlines:    map[Key]time.Time{},
-		workerExited: make(chan struct{}, 1),
-		sweep:        make(chan struct{}),
+		deadlines:      map[Key]time.Time{},
+		workerExited:   make(chan struct{}, 1),
+		sweepRequested: make(chan struct{}),
 	}
 }
 
 // AddLeadership registers a leadership. Only messages of registered leaderships are admitted.
-func (w *Window) AddLeadership(leadership Leadership) {
+func (w *Queue) AddLeadership(leadership Leadership) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.held[leadership] = true
+	w.leaderships[leadership] = true
 }
 
 // Admit marks a message as being routed. It returns false if the message is already tracked, parked or paced, its
 // leadership has ended, or the window is closed.
-func (w *Window) Admit(k Key) bool {
+func (w *Queue) Admit(k Key) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || !w.held[k.Office] || w.entries[k] != nil || (len(w.parked) > 0 && w.parkedLocked(k)) || w.postponeLocked(k) {
+	if w.closed || !w.leaderships[k.Leadership] || w.entries[k] != nil || (len(w.parked) > 0 && w.parkedLocked(k)) || w.postponeLocked(k) {
 		return false
 	}
 	w.entries[k] = &entry{routing: true}
@@ -100,12 +100,12 @@ func (w *Window) Admit(k Key) bool {
 }
 
 // Readmit is like Admit for a message that may already have jobs. busy lists the recipients of those jobs.
-func (w *Window) Readmit(k Key) (busy []uint32, ok bool) {
+func (w *Queue) Readmit(k Key) (busy []uint32, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[k]
 	switch {
-	case w.closed || !w.held[k.Office] || (e != nil && e.routing) || w.postponeLocked(k):
+	case w.closed || !w.leaderships[k.Leadership] || (e != nil && e.routing) || w.postponeLocked(k):
 		return nil, false
 	case e == nil:
 		e = &entry{}
@@ -118,8 +118,8 @@ func (w *Window) Readmit(k Key) (busy []uint32, ok bool) {
 	return busy, true
 }
 
-// Routed marks the end of the routing started by Admit or Readmit.
-func (w *Window) Routed(k Key) {
+// MarkRouted marks the end of the routing started by Admit or Readmit.
+func (w *Queue) MarkRouted(k Key) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if e := w.entries[k]; e != nil {
@@ -129,7 +129,7 @@ func (w *Window) Routed(k Key) {
 }
 
 // removeIfIdleLocked stops tracking a message that has no jobs and is not being routed.
-func (w *Window) removeIfIdleLocked(k Key, e *entry) {
+func (w *Queue) removeIfIdleLocked(k Key, e *entry) {
 	if !e.routing && len(e.jobs) == 0 {
 		delete(w.entries, k)
 		delete(w.deadlines, k)
@@ -138,7 +138,7 @@ func (w *Window) removeIfIdleLocked(k Key, e *entry) {
 
 // Add hands j to an idle worker for s or queues it in the destination queue. If that or the window is full, j or a job
 // with a weaker claim is dropped. It reports whether the caller must start a worker for the queue.
-func (w *Window) Add(j *Job, s *site.Site) (start bool) {
+func (w *Queue) Add(j *Job, s *site.Site) (start bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	e := w.entries[j.Key]
@@ -150,16 +150,16 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	if w.closed || e == nil {
 		return false
 	}
-	dq := w.assignLocked(j, s)
-	j.since = j.arrived
+	destQueue := w.assignLocked(j, s)
+	j.waitingSince = j.enqueuedAt
 	w.trackDeadlineLocked(j)
-	if dq.handToIdle(j) {
+	if destQueue.handToIdle(j) {
 		e.add(j)
 		return false
 	}
-	start = w.acquireWorkerLocked(dq)
+	start = w.acquireWorkerLocked(destQueue)
 	if !start {
-		full := dq.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs
+		full := destQueue.queue.len() >= w.limits.Jobs/4 || w.waiting >= w.limits.Jobs
 		if full && !w.makeSpaceLocked(j) {
 			return false
 		}
@@ -169,26 +169,26 @@ func (w *Window) Add(j *Job, s *site.Site) (start bool) {
 	}
 	w.entries[j.Key] = e // making space may have dropped its last job
 	e.add(j)
-	dq.queue.push(j)
+	destQueue.queue.push(j)
 	w.waiting++
-	w.trackLongestLocked(dq)
-	dq.publishDemand()
+	w.trackLongestLocked(destQueue)
+	destQueue.publishDemand()
 	return start
 }
 
 // assignLocked sets j.Lane to the queue of s, creating it if necessary, and returns the queue.
-func (w *Window) assignLocked(j *Job, s *site.Site) *DestinationQueue {
-	dq := w.destQueues[s.Key()]
-	if dq == nil {
-		dq = &DestinationQueue{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.IsPublic()}
-		w.destQueues[s.Key()] = dq
+func (w *Queue) assignLocked(j *Job, s *site.Site) *DestinationQueue {
+	destQueue := w.destQueues[s.Key()]
+	if destQueue == nil {
+		destQueue = &DestinationQueue{Site: s, delegates: j.Ticket != nil, public: j.Ticket != nil && j.Ticket.IsPublic()}
+		w.destQueues[s.Key()] = destQueue
 	}
-	j.Lane = dq
-	dq.growth.recordArrival(j.SizeBytes)
-	j.arrived = w.now()
-	dq.divertible = dq.divertible || j.WaysOut != nil
-	dq.queue.setRecoveryTime(s.RecoveredAt())
-	return dq
+	j.Queue = destQueue
+	destQueue.growth.recordArrival(j.SizeBytes)
+	j.enqueuedAt = w.now()
+	destQueue.divertible = destQueue.divertible || j.Upstreams != nil
+	destQueue.queue.setRecoveryTime(s.RecoveredAt())
+	return destQueue
 }
 
 // acquireWorkerLocked takes a worker slot for the queue and reports success. Some queues cannot use all slots:
@@ -197,45 +197,45 @@ func (w *Window) assignLocked(j *Job, s *site.Site) *DestinationQueue {
 //     a few large backlogs would starve other mail.
 //   - 3/16 are withheld from destinations not yet reached, and 4/16 from failing ones. Thousands may be
 //     unresponsive, or recover, at the same time.
-func (w *Window) acquireWorkerLocked(dq *DestinationQueue) bool {
-	if dq.delegates {
-		return w.acquireDelegatorLocked(dq)
+func (w *Queue) acquireWorkerLocked(destQueue *DestinationQueue) bool {
+	if destQueue.delegates {
+		return w.acquireDelegatorLocked(destQueue)
 	}
 	kept := 0
-	if dq.workers > 0 {
+	if destQueue.workers > 0 {
 		kept = 2
 	}
-	if _, failing := dq.Site.Failing(); failing {
+	if _, failing := destQueue.Site.Failing(); failing {
 		kept += 4
-	} else if !dq.Site.Reached() {
+	} else if !destQueue.Site.LastConnectSucceeded() {
 		kept += 3
 	}
 	limit := w.limits.maxWorkers()
 	limit -= limit * kept / 16
-	if w.closed || w.workers >= limit || !dq.acquireSlot() {
+	if w.closed || w.workers >= limit || !destQueue.acquireSlot() {
 		return false
 	}
 	w.workers++
-	dq.workers++
+	destQueue.workers++
 	return true
 }
 
 // AcquireWorkers acquires worker slots for the queues that have waiting jobs and may have more workers, and returns
 // the queue of each slot.
-func (w *Window) AcquireWorkers() []*DestinationQueue {
+func (w *Queue) AcquireWorkers() []*DestinationQueue {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []*DestinationQueue
-	for key, dq := range w.destQueues {
-		w.sweepIfDrainedLocked(dq)
-		w.trackLongestLocked(dq)
-		dq.publishDemand()
+	for key, destQueue := range w.destQueues {
+		w.sweepIfDrainedLocked(destQueue)
+		w.trackLongestLocked(destQueue)
+		destQueue.publishDemand()
 		switch {
-		case dq.queue.len() > 0:
-			for n := dq.workersWanted(); n > 0 && w.acquireWorkerLocked(dq); n-- {
-				list = append(list, dq)
+		case destQueue.queue.len() > 0:
+			for n := destQueue.workersWanted(); n > 0 && w.acquireWorkerLocked(destQueue); n-- {
+				list = append(list, destQueue)
 			}
-		case dq.workers == 0 && !dq.dropped:
+		case destQueue.workers == 0 && !destQueue.dropped:
 			delete(w.destQueues, key)
 		}
 	}
@@ -245,7 +245,7 @@ func (w *Window) AcquireWorkers() []*DestinationQueue {
 // contendedLocked reports whether waiting jobs may be short of worker slots, in which case idle connections must
 // not hold one. Otherwise, after an outage of thousands of destinations, the idle timeout would limit the
 // drain rate.
-func (w *Window) contendedLocked() bool {
+func (w *Queue) contendedLocked() bool {
 	limit := w.limits.maxWorkers()
 	return w.waiting > 0 && w.workers >= limit-limit/4
 }
@@ -254,21 +254,21 @@ func (w *Window) contendedLocked() bool {
 // returns nil if the worker should exit.
 // It does not wait if ready reports a job claimed ahead. ready is called with the window's lock held, so no Wake is
 // missed.
-func (w *Window) Next(dq *DestinationQueue, wait time.Duration, ready func() bool) *Job {
+func (w *Queue) Next(destQueue *DestinationQueue, wait time.Duration, ready func() bool) *Job {
 	w.mu.Lock()
-	dq.queue.setRecoveryTime(dq.Site.RecoveredAt())
-	j := dq.queue.pop()
+	destQueue.queue.setRecoveryTime(destQueue.Site.RecoveredAt())
+	j := destQueue.queue.pop()
 	if j != nil {
 		w.waiting--
-		w.sweepIfDrainedLocked(dq)
-		dq.publishDemand()
+		w.sweepIfDrainedLocked(destQueue)
+		destQueue.publishDemand()
 	}
 	if j != nil || wait == 0 || w.closed || w.contendedLocked() || ready() {
 		w.mu.Unlock()
 		return j
 	}
 	handoff := make(chan *Job, 1)
-	dq.idle = append(dq.idle, handoff)
+	destQueue.idle = append(destQueue.idle, handoff)
 	w.mu.Unlock()
 
 	timer := time.NewTimer(wait)
@@ -279,7 +279,7 @@ func (w *Window) Next(dq *DestinationQueue, wait time.Duration, ready func() boo
 	case <-timer.C:
 	}
 	w.mu.Lock()
-	dq.idle = slices.DeleteFunc(dq.idle, func(c chan *Job) bool { return c == handoff })
+	destQueue.idle = slices.DeleteFunc(destQueue.idle, func(c chan *Job) bool { return c == handoff })
 	w.mu.Unlock()
 	select {
 	case j := <-handoff: // handed over just as the timer fired
@@ -290,14 +290,14 @@ func (w *Window) Next(dq *DestinationQueue, wait time.Duration, ready func() boo
 }
 
 // ReleaseWorker releases the slot of a worker that has exited.
-func (w *Window) ReleaseWorker(dq *DestinationQueue) {
+func (w *Queue) ReleaseWorker(destQueue *DestinationQueue) {
 	w.mu.Lock()
-	if dq.delegates {
+	if destQueue.delegates {
 		w.delegators--
 	} else {
 		w.workers--
 	}
-	dq.workers--
+	destQueue.workers--
 	w.mu.Unlock()
 	select {
 	case w.workerExited <- struct{}{}:
@@ -306,37 +306,37 @@ func (w *Window) ReleaseWorker(dq *DestinationQueue) {
 }
 
 // WorkerExited returns a channel that is signaled when a worker exits and its slot becomes free.
-func (w *Window) WorkerExited() <-chan struct{} { return w.workerExited }
+func (w *Queue) WorkerExited() <-chan struct{} { return w.workerExited }
 
 // Requeue puts a job that could not be tried back at the front of its destination queue.
-func (w *Window) Requeue(j *Job) {
+func (w *Queue) Requeue(j *Job) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || (!w.held[j.Office] && j.Session == nil) {
+	if w.closed || (!w.leaderships[j.Leadership] && j.Session == nil) {
 		w.doneLocked(j)
 		return
 	}
 	j.Plan = nil // the plan has failed or is stale
-	j.Lane.queue.pushFront(j)
-	j.Lane.publishDemand()
+	j.Queue.queue.pushFront(j)
+	j.Queue.publishDemand()
 	w.waiting++
 	w.trackDeadlineLocked(j)
 }
 
 // Done removes a finished job. again is when some of its recipients are next due, or zero if none are. If that
 // is now, or the message has other jobs, Done sets an alarm, because the index scan would miss it.
-func (w *Window) Done(j *Job, again time.Time) {
+func (w *Queue) Done(j *Job, nextDue time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.doneLocked(j)
 	_, known := w.entries[j.Key]
-	if !again.IsZero() && w.held[j.Office] && (known || !again.After(w.now())) {
-		w.timers = append(w.timers, reminder{again, j.Key})
+	if !nextDue.IsZero() && w.leaderships[j.Leadership] && (known || !nextDue.After(w.now())) {
+		w.reminders = append(w.reminders, reminder{nextDue, j.Key})
 	}
 }
 
 // doneLocked removes j from its message's entry.
-func (w *Window) doneLocked(j *Job) {
+func (w *Queue) doneLocked(j *Job) {
 	e := w.entries[j.Key]
 	if e == nil {
 		return
@@ -347,13 +347,13 @@ func (w *Window) doneLocked(j *Job) {
 
 // TakeDueForRouting returns the messages that must be routed again, each once: those whose alarm, pause or deadline has
 // expired, and those that were waiting for a paused source address.
-func (w *Window) TakeDueForRouting() []Key {
+func (w *Queue) TakeDueForRouting() []Key {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
 	w.pruneParkedLocked(now)
 	var keys []Key
-	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool {
+	w.reminders = slices.DeleteFunc(w.reminders, func(a reminder) bool {
 		if a.at.After(now) {
 			return false
 		}
@@ -371,16 +371,16 @@ func (w *Window) TakeDueForRouting() []Key {
 
 // TakeStuck removes and returns up to n jobs that have waited for longer than timeout, during which their
 // destination has been failing.
-func (w *Window) TakeStuck(n int, timeout time.Duration) []*Job {
+func (w *Queue) TakeStuck(n int, timeout time.Duration) []*Job {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var list []*Job
 	before := w.now().Add(-timeout)
-	for _, dq := range w.destQueues {
-		if dq.queue.len() == 0 || !dq.Site.StuckSince(before) {
+	for _, destQueue := range w.destQueues {
+		if destQueue.queue.len() == 0 || !destQueue.Site.StuckSince(before) {
 			continue
 		}
-		old := dq.queue.takeOlderThan(before, n-len(list))
+		old := destQueue.queue.takeOlderThan(before, n-len(list))
 		w.waiting -= len(old)
 		list = append(list, old...)
 	}
@@ -389,61 +389,61 @@ func (w *Window) TakeStuck(n int, timeout time.Duration) []*Job {
 
 // sweepIfDrainedLocked requests a sweep once a queue that dropped jobs has space again. The dropped jobs exist
 // only in the index.
-func (w *Window) sweepIfDrainedLocked(dq *DestinationQueue) {
-	if dq.dropped && dq.queue.len() < w.limits.Jobs/16 && w.waiting < w.limits.Jobs {
-		dq.dropped = false
+func (w *Queue) sweepIfDrainedLocked(destQueue *DestinationQueue) {
+	if destQueue.dropped && destQueue.queue.len() < w.limits.Jobs/16 && w.waiting < w.limits.Jobs {
+		destQueue.dropped = false
 		w.requestSweepLocked()
 	}
 }
 
 // Sweeps returns the number of sweeps requested so far and a channel that is closed on the next request.
-func (w *Window) Sweeps() (requests uint64, next <-chan struct{}) {
+func (w *Queue) Sweeps() (requests uint64, next <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.sweeps, w.sweep
+	return w.sweepRequests, w.sweepRequested
 }
 
 // Dropped returns the total number of jobs that did not fit.
-func (w *Window) Dropped() uint64 {
+func (w *Queue) Dropped() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.drops
 }
 
 // RemoveLeadership unregisters a leadership and drops its waiting jobs. Jobs in progress continue but are not requeued.
-func (w *Window) RemoveLeadership(leadership Leadership) {
+func (w *Queue) RemoveLeadership(leadership Leadership) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(w.held, leadership)
-	for _, dq := range w.destQueues {
-		before := dq.queue.len()
-		dq.queue.filter(func(j *Job) bool { return j.Office != leadership })
-		w.waiting -= before - dq.queue.len()
-		if dq.queue.len() == 0 && before > 0 {
-			dq.Site.ClearDemand()
+	delete(w.leaderships, leadership)
+	for _, destQueue := range w.destQueues {
+		before := destQueue.queue.len()
+		destQueue.queue.filter(func(j *Job) bool { return j.Leadership != leadership })
+		w.waiting -= before - destQueue.queue.len()
+		if destQueue.queue.len() == 0 && before > 0 {
+			destQueue.Site.ClearDemand()
 		}
 	}
 	for k := range w.entries {
-		if k.Office == leadership {
+		if k.Leadership == leadership {
 			delete(w.entries, k)
 			delete(w.deadlines, k)
 		}
 	}
-	w.timers = slices.DeleteFunc(w.timers, func(a reminder) bool { return a.key.Office == leadership })
-	maps.DeleteFunc(w.parked, func(k Key, _ parking) bool { return k.Office == leadership })
+	w.reminders = slices.DeleteFunc(w.reminders, func(a reminder) bool { return a.key.Leadership == leadership })
+	maps.DeleteFunc(w.parked, func(k Key, _ parkedEntry) bool { return k.Leadership == leadership })
 }
 
 // Close drops all waiting jobs, so that workers exit after their current one and delegated sessions end.
-func (w *Window) Close() {
+func (w *Queue) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
-	for _, dq := range w.destQueues {
-		for _, handoff := range dq.idle {
+	for _, destQueue := range w.destQueues {
+		for _, handoff := range destQueue.idle {
 			handoff <- nil
 		}
-		dq.idle = nil
-		dq.queue.filter(func(j *Job) bool {
+		destQueue.idle = nil
+		destQueue.queue.filter(func(j *Job) bool {
 			w.doneLocked(j)
 			return false
 		})
@@ -458,28 +458,28 @@ type Load struct {
 }
 
 // Load returns the window's current counts.
-func (w *Window) Load() Load {
+func (w *Queue) Load() Load {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	x := Load{Waiting: w.waiting, Workers: w.workers}
 	for _, e := range w.entries {
 		x.Jobs += len(e.jobs)
 	}
-	for _, dq := range w.destQueues {
-		if _, _, ok := dq.Site.Backoff(); ok {
+	for _, destQueue := range w.destQueues {
+		if _, _, ok := destQueue.Site.Backoff(); ok {
 			x.Suspended++
 		}
 	}
 	return x
 }
 
-// Waiting returns the number of waiting jobs by destination key.
-func (w *Window) Waiting() map[string]int {
+// WaitingBySite returns the number of waiting jobs by destination key.
+func (w *Queue) WaitingBySite() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	waiting := map[string]int{}
-	for key, dq := range w.destQueues {
-		if n := dq.queue.len(); n > 0 {
+	for key, destQueue := range w.destQueues {
+		if n := destQueue.queue.len(); n > 0 {
 			waiting[key] = n
 		}
 	}

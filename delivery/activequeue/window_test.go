@@ -35,7 +35,7 @@ func TestFairQueueAlternatesSenders(t *testing.T) {
 	}
 	for f.pop() != nil {
 	}
-	if f.len() != 0 || f.families.members() != 0 {
+	if f.len() != 0 || f.families.memberCount() != 0 {
 		t.Errorf("queue after draining = %+v, want it empty", f)
 	}
 }
@@ -44,7 +44,7 @@ func TestTakeOlderThanHonorsTimeAndLimit(t *testing.T) {
 	var f priorityQueue
 	start := time.Now()
 	for i := range 10 {
-		f.push(&Job{Sender: fmt.Sprint(i % 3), since: start.Add(time.Duration(i) * time.Second)})
+		f.push(&Job{Sender: fmt.Sprint(i % 3), waitingSince: start.Add(time.Duration(i) * time.Second)})
 	}
 	if old := f.takeOlderThan(start.Add(5*time.Second), 3); len(old) != 3 || f.len() != 7 {
 		t.Errorf("took %d and left %d, want 3 and 7", len(old), f.len())
@@ -54,18 +54,18 @@ func TestTakeOlderThanHonorsTimeAndLimit(t *testing.T) {
 	}
 }
 
-// queues is a Window with destinations that are never connected to.
+// queues is a Queue with destinations that are never connected to.
 type lanes struct {
-	*Window
+	*Queue
 	o     Leadership
 	sites *site.Set
 }
 
 func newLanes(jobs int) lanes {
 	l := lanes{
-		Window: New(Limits{Jobs: jobs, Connections: 500, Pressed: func() bool { return false }}, time.Now),
-		o:      Leadership{1, 1},
-		sites:  site.New(site.Options{}),
+		Queue: New(Limits{Jobs: jobs, Connections: 500, MemoryPressure: func() bool { return false }}, time.Now),
+		o:     Leadership{1, 1},
+		sites: site.New(site.Options{}),
 	}
 	l.AddLeadership(l.o)
 	return l
@@ -81,7 +81,7 @@ func (l lanes) put(id, dest string) (j *Job, start bool) {
 	if !l.Admit(k) {
 		return nil, false
 	}
-	defer l.Routed(k)
+	defer l.MarkRouted(k)
 	j = &Job{Key: k, Recipients: []uint32{0}}
 	return j, l.Add(j, l.site(dest))
 }
@@ -123,7 +123,7 @@ func TestOneSiteCannotFillActiveQueue(t *testing.T) {
 
 func TestMemoryPressureStartsFewerWorkers(t *testing.T) {
 	l := newLanes(100_000)
-	l.limits.Connections, l.limits.Pressed = 16, func() bool { return true }
+	l.limits.Connections, l.limits.MemoryPressure = 16, func() bool { return true }
 	started := 0
 	for i := range 20 {
 		if _, start := l.put(fmt.Sprint(i), fmt.Sprint("site", i)); start {
@@ -133,7 +133,7 @@ func TestMemoryPressureStartsFewerWorkers(t *testing.T) {
 	if started != 2 || l.Load().Waiting != 20 {
 		t.Errorf("started %d workers with load %+v, want 2 and 20 waiting", started, l.Load())
 	}
-	l.limits.Pressed = func() bool { return false }
+	l.limits.MemoryPressure = func() bool { return false }
 	if n := len(l.AcquireWorkers()); n != 11 {
 		t.Errorf("started %d more workers after the pressure ended, want 11", n)
 	}
@@ -143,21 +143,21 @@ func TestIdleWorkerGetsNextJob(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLanes(100_000)
 		j, _ := l.put("1", "x")
-		if l.Next(j.Lane, 0, func() bool { return false }) != j {
+		if l.Next(j.Queue, 0, func() bool { return false }) != j {
 			t.Fatal("Next() did not return the queued job")
 		}
 		got := make(chan *Job, 1)
-		go func() { got <- l.Next(j.Lane, time.Second, func() bool { return false }) }()
+		go func() { got <- l.Next(j.Queue, time.Second, func() bool { return false }) }()
 		synctest.Wait()
 		second, start := l.put("2", "x")
 		if start || <-got != second {
 			t.Error("the new job did not go to the idle worker")
 		}
 		startTime := time.Now()
-		if l.Next(j.Lane, time.Second, func() bool { return false }) != nil || time.Since(startTime) != time.Second {
+		if l.Next(j.Queue, time.Second, func() bool { return false }) != nil || time.Since(startTime) != time.Second {
 			t.Error("Next() did not return nil after exactly its timeout")
 		}
-		go func() { got <- l.Next(j.Lane, time.Hour, func() bool { return false }) }()
+		go func() { got <- l.Next(j.Queue, time.Hour, func() bool { return false }) }()
 		synctest.Wait()
 		l.Close()
 		if <-got != nil {
@@ -171,7 +171,7 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 	l := newLanes(100_000)
 	j, _ := l.put("1", "x")
 	l.put("2", "x")
-	if l.Next(j.Lane, 0, func() bool { return false }) == nil {
+	if l.Next(j.Queue, 0, func() bool { return false }) == nil {
 		t.Fatal("Next() = nil, want a job")
 	}
 	old := l.o
@@ -181,7 +181,7 @@ func TestLeaveDropsJobsOfEndedTerm(t *testing.T) {
 	}
 	l.Requeue(j)
 	l.Done(j, time.Now())
-	if got := l.Load(); got.Waiting != 0 || len(l.timers) != 0 {
+	if got := l.Load(); got.Waiting != 0 || len(l.reminders) != 0 {
 		t.Errorf("a job of an ended term was queued again: %+v", got)
 	}
 	l.o = Leadership{1, 2}
@@ -200,7 +200,7 @@ func TestAlarmReadmitsDueRecipientsWhileOthersWait(t *testing.T) {
 		b := &Job{Key: k, Recipients: []uint32{1, 2}}
 		l.Add(a, l.site("x"))
 		l.Add(b, l.site("y"))
-		l.Routed(k)
+		l.MarkRouted(k)
 		l.Done(a, time.Now().Add(time.Minute))
 		if len(l.TakeDueForRouting()) != 0 {
 			t.Error("TakeDueForRouting() returned the message before it was due")
@@ -216,9 +216,9 @@ func TestAlarmReadmitsDueRecipientsWhileOthersWait(t *testing.T) {
 		if _, ok := l.Readmit(k); ok {
 			t.Error("Readmit() succeeded while the message is being routed")
 		}
-		l.Routed(k)
+		l.MarkRouted(k)
 		l.Done(b, time.Time{})
-		if len(l.entries) != 0 || len(l.timers) != 0 {
+		if len(l.entries) != 0 || len(l.reminders) != 0 {
 			t.Error("entries or alarms remain after the last job")
 		}
 	})
@@ -255,7 +255,7 @@ func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 			j.Deadline = time.Now().Add(-time.Second)
 		}
 		l.Add(j, s)
-		l.Routed(k)
+		l.MarkRouted(k)
 	}
 	startTime := time.Now()
 	if keys, load := l.TakeDueForRouting(), l.Load(); len(keys) != many || load.Jobs != 1 || load.Waiting != 1 {
@@ -269,19 +269,19 @@ func TestOverdueMailingLeavesLaneQuickly(t *testing.T) {
 // recordingPermit is a Permit that counts reports that no mail is waiting.
 type recordingPermit struct{ satisfied int }
 
-func (*recordingPermit) Connection(int, int) bool { return false }
-func (*recordingPermit) Keeps(int) bool           { return true }
+func (*recordingPermit) MayOpenConnection(int, int) bool { return false }
+func (*recordingPermit) Covers(int) bool                 { return true }
 
 func (*recordingPermit) SetDemand(permits.Demand) {}
-func (*recordingPermit) Contended() bool          { return false }
+func (*recordingPermit) IsContended() bool        { return false }
 
 func (p *recordingPermit) CurrentGrant() (permits.Grant, time.Time) {
-	share, nodes := p.Rates()
+	share, nodes := p.RateShare()
 	return permits.Grant{Share: share, Nodes: nodes}, time.Time{}
 }
 
-func (*recordingPermit) Rates() (share float64, n int) { return 1, 3 }
-func (a *recordingPermit) Ended(_ int, satisfied bool) {
+func (*recordingPermit) RateShare() (share float64, n int) { return 1, 3 }
+func (a *recordingPermit) ConnectionClosed(_ int, satisfied bool) {
 	if satisfied {
 		a.satisfied++
 	}

@@ -15,8 +15,8 @@ import (
 const (
 	// maxGroups limits the groups of a hop. Further replies are grouped without their codes.
 	maxGroups = 32
-	// lastingLimit is how long a rate limit pauses the whole hop before it pauses only the senders that meet it.
-	lastingLimit = 4 * time.Second
+	// maxHopPause is how long a rate limit pauses the whole hop before it pauses only the senders that meet it.
+	maxHopPause = 4 * time.Second
 	// pausedDomains is the number of refused domains from which a sender is paused for all outside domains.
 	pausedDomains = 3
 )
@@ -29,17 +29,17 @@ type Key struct {
 
 // Transaction is a mail transaction with the hop.
 type Transaction struct {
-	Host  string
-	Began time.Time
+	Host      string
+	StartedAt time.Time
 	// Application owns the message.
 	Application mail.Application
-	// Upstreams is set if refused recipients can go to another upstream, and Delegated if another node leads the shard.
-	Upstreams, Delegated bool
+	// HasUpstreams is set if refused recipients can go to another upstream, and Delegated if another node leads the shard.
+	HasUpstreams, Delegated bool
 	// Helped is set if a helper has just made the transaction for this node.
 	Helped  bool
 	Results []Result
-	// Recall, unless nil, returns some of the hop's latest outcomes from the message history.
-	Recall func() []Past
+	// LoadHistory, unless nil, returns some of the hop's latest outcomes from the message history.
+	LoadHistory func() []PastOutcome
 	// Judge sets Recovering if a delivery suggests that an outage has ended.
 	Recovering bool
 }
@@ -47,33 +47,33 @@ type Transaction struct {
 // Result is the hop's response for one recipient.
 type Result struct {
 	Key
-	// Envelope is what the hop saw, and Queued the same before the transport rewrote it.
+	// Envelope is what the hop saw, and QueuedEnvelope the same before the transport rewrote it.
 	Envelope
-	Queued Envelope
+	QueuedEnvelope Envelope
 	// Reply is positive if the recipient was delivered. Otherwise Kind and Class describe it, and Rejected is set if
 	// it would bounce the recipient. A failure without a Kind is ignored.
 	Reply    mail.Reply
 	Kind     event.ErrorKind
 	Class    providers.Class
 	Rejected bool
-	// Previous is the reply that last deferred the recipient, and FirstFailed the local time of its first failure.
-	Previous    mail.Reply
-	FirstFailed time.Time
+	// PreviousReply is the reply that last deferred the recipient, and FirstFailed the local time of its first failure.
+	PreviousReply mail.Reply
+	FirstFailed   time.Time
 	// Tries counts its deferrals so far.
 	Tries int
-	// Elsewhere is the reply with which the recipient has just failed permanently on another node or upstream.
-	Elsewhere mail.Reply
+	// OtherNodeReply is the reply with which the recipient has just failed permanently on another node or upstream.
+	OtherNodeReply mail.Reply
 
 	// Judge sets the remaining fields, and may change Reply and Class.
 	//
-	// Wait is set if the hop has refused the recipient, which must be deferred. Doubtful is set if neither the
+	// MustWait is set if the hop has refused the recipient, which must be deferred. Doubtful is set if neither the
 	// wording nor probes rule out that the hop objects to the mail itself.
-	Wait, Doubtful bool
+	MustWait, Doubtful bool
 	// Partial is set if the hop has been accepting other mail amid failures like this one.
 	Partial bool
-	// Early is set if the recipient is retried ahead of its schedule, and TriedEverywhere if the other nodes need not
+	// RetryEarly is set if the recipient is retried ahead of its schedule, and TriedEverywhere if the other nodes need not
 	// be asked about it again.
-	Early, TriedEverywhere bool
+	RetryEarly, TriedEverywhere bool
 	// Pause, unless 0, replaces the retry rules' interval, so that rejected content is not transmitted in between.
 	Pause time.Duration
 
@@ -83,14 +83,14 @@ type Result struct {
 }
 
 // isRepeated reports whether the recipient was last deferred with the same codes.
-func (r *Result) isRepeated() bool { return r.Tries > 0 && SameCodes(r.Previous, r.Reply) }
+func (r *Result) isRepeated() bool { return r.Tries > 0 && SameCodes(r.PreviousReply, r.Reply) }
 
 // NewResult returns the Result for recipient n of m, without a response.
 func NewResult(m *state.Message, n uint32, firstFailed time.Time) Result {
 	r := &m.Recipients[n]
 	return Result{
-		Key: Key{m.Accepted.ID, n}, Queued: Envelope{m.Accepted.Envelope.From, r.Address},
-		Previous: r.Reply, FirstFailed: firstFailed, Tries: int(r.Tries),
+		Key: Key{m.Accepted.ID, n}, QueuedEnvelope: Envelope{m.Accepted.Envelope.From, r.Address},
+		PreviousReply: r.Reply, FirstFailed: firstFailed, Tries: int(r.Tries),
 	}
 }
 
@@ -105,19 +105,19 @@ type Refusal struct {
 
 // Breaker holds the transactions in the record of one next hop and login. It is safe for concurrent use.
 type Breaker struct {
-	now      func() time.Time
-	notify   func()
-	created  time.Time
-	recalled sync.Once
+	now             func() time.Time
+	notify          func()
+	created         time.Time
+	loadHistoryOnce sync.Once
 
 	mu       sync.Mutex // guards all below, and is not held during probes
 	controls controls
 	groups   []*group
 	budget   budget
-	// past holds the recalled outcomes, oldest first.
-	past []Past
-	// probeDebt is when the probes for everyday failures would have been sent at one per probeInterval.
-	probeDebt time.Time
+	// pastOutcomes holds the recalled outcomes, oldest first.
+	pastOutcomes []PastOutcome
+	// probeQuotaUsedUntil is when the probes for everyday failures would have been sent at one per probeInterval.
+	probeQuotaUsedUntil time.Time
 	// wasOpen is the state that Poll last reported.
 	wasOpen bool
 }
@@ -167,25 +167,25 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range b.groups {
-		delete(g.limited, senderOf(r.Queued.From))
+		delete(g.limitedSenders, senderOf(r.QueuedEnvelope.From))
 		f := g.waiters[r.Key]
 		if f != nil {
 			g.remove(f)
 			g.Since = b.now()
 		}
-		if f != nil && f.standing == following {
+		if f != nil && f.status == following {
 			g.creditDomain(f.domain, releaseFactor)
 		}
 		if !isExempt(r.Envelope) {
-			g.endSilence(b.controls.latest, t.Began)
-			g.recordAcceptance(domainOf(r.Queued.To), t.Began, false)
+			g.endSilence(b.controls.lastDeliveredAt, t.StartedAt)
+			g.recordAcceptance(domainOf(r.QueuedEnvelope.To), t.StartedAt, false)
 		}
-		if f != nil && (f.early || g.rejected) {
-			t.Recovering = t.Recovering || (f.early && g.hint != hintLimit && g.released.Before(g.suspected))
+		if f != nil && (f.retryEarly || g.rejected) {
+			t.Recovering = t.Recovering || (f.retryEarly && g.hint != hintLimit && g.releasedAt.Before(g.suspectedAt))
 			g.release(b.now())
 			b.budget = budget{}
 			b.budget.spend(b.now())
-		} else if g.sampled && !isExempt(r.Envelope) && g.isNews(&b.controls, domainOf(r.Queued.To), t.Began) && g.prompt() {
+		} else if g.sampling && !isExempt(r.Envelope) && g.isFirstDelivery(&b.controls, domainOf(r.QueuedEnvelope.To), t.StartedAt) && g.requestSample() {
 			t.Recovering = true
 		}
 		if f != nil || g.hint.blamesMail() {
@@ -193,7 +193,7 @@ func (b *Breaker) recordDelivery(t *Transaction, r *Result) {
 		}
 	}
 	if !isExempt(r.Envelope) {
-		b.controls.add(r, t.Began)
+		b.controls.add(r, t.StartedAt)
 	}
 }
 
@@ -229,8 +229,8 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 		}
 		return
 	}
-	if found == hopAtFault && g.probed.Before(f.At) && len(g.evidence) == 1 {
-		g.probed = now // the probes ran before the failure was recorded
+	if found == hopAtFault && g.probedAt.Before(f.At) && len(g.evidence) == 1 {
+		g.probedAt = now // the probes ran before the failure was recorded
 	}
 	a := g.assess(&b.controls, now)
 	if a.outage && !f.isolated {
@@ -241,32 +241,32 @@ func (b *Breaker) recordFailure(t *Transaction, r *Result, h hint, found finding
 		return
 	}
 	// Greylisting ends later for a recipient whose first attempt was later than that of the one just delivered.
-	premature := h == hintGreylisting && now.Sub(g.released) < doubtInterval && now.Sub(f.At) < maxDoubt
+	premature := h == hintGreylisting && now.Sub(g.releasedAt) < doubtInterval && now.Sub(f.At) < maxEvidenceWait
 	if a.suspected {
 		b.startSamplingLocked(g, now)
-		f.early = !f.isolated
+		f.retryEarly = !f.isolated
 	} else if !g.isDraining(now) && !premature {
-		f.early = false
+		f.retryEarly = false
 	}
-	r.Early = f.early
-	r.TriedEverywhere = !f.early && now.Sub(f.triedEverywhere) < evidenceTTL
-	r.Partial = b.controls.latest.After(g.Since) && now.Sub(b.controls.latest) < maxInterval
-	r.Wait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
-	r.Doubtful = r.Wait && h != hintAccess && !f.confirmed
-	if g.judgesContent() && !a.shared && !t.Upstreams {
-		r.Pause = max(a.patience-now.Sub(f.At), minSampleInterval)
+	r.RetryEarly = f.retryEarly
+	r.TriedEverywhere = !f.retryEarly && now.Sub(f.triedEverywhereAt) < evidenceTTL
+	r.Partial = b.controls.lastDeliveredAt.After(g.Since) && now.Sub(b.controls.lastDeliveredAt) < maxInterval
+	r.MustWait = r.Rejected || (h == hintAccess && inTransaction(r.Kind))
+	r.Doubtful = r.MustWait && h != hintAccess && !f.confirmed
+	if g.judgesContent() && !a.shared && !t.HasUpstreams {
+		r.Pause = max(a.maxWait-now.Sub(f.At), minSampleInterval)
 	}
-	if h == hintLimit && !t.Upstreams && !t.Delegated {
+	if h == hintLimit && !t.HasUpstreams && !t.Delegated {
 		g.limitSender(f, r, now)
 	}
 	if g.needsAnnotation(f, a) {
 		r.Reply = annotate(r.Reply)
 	}
-	if !r.Wait || (!a.shared && !f.confirmed) {
+	if !r.MustWait || (!a.shared && !f.confirmed) {
 		return
 	}
 	g.retractBounces(now)
-	if r.Class.Scope.Narrow() { // it must count against neither the address nor the submitter
+	if r.Class.Scope.IsNarrow() { // it must count against neither the address nor the submitter
 		r.Class = providers.Class{Meaning: providers.Trouble, Scope: providers.ScopeAccount, Action: providers.Retry, Temporary: true}
 	}
 }
@@ -286,14 +286,14 @@ func (g *group) needsAnnotation(f *failure, a assessment) bool {
 func (b *Breaker) RecordTriedEverywhere(k Key) {
 	b.eachGroup(func(g *group) {
 		if f := g.waiters[k]; f != nil {
-			f.triedEverywhere = b.now()
+			f.triedEverywhereAt = b.now()
 		}
 	})
 }
 
-// DeclineHelp reports whether this node should not repeat a leader's attempt, whose replies are in t. That is so if the
+// ShouldDeclineHelp reports whether this node should not repeat a leader's attempt, whose replies are in t. That is so if the
 // hop keeps giving this node the same replies, and the budget is spent.
-func (b *Breaker) DeclineHelp(t *Transaction) bool {
+func (b *Breaker) ShouldDeclineHelp(t *Transaction) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
@@ -303,8 +303,8 @@ func (b *Breaker) DeclineHelp(t *Transaction) bool {
 			if g.code != r.Reply.Code || g.enhanced != r.Reply.Enhanced || len(g.waiters) == 0 {
 				return false
 			}
-			works := b.controls.contrast(1)(domainOf(r.Queued.To), g.lastFailure)
-			return !works && (r.isRepeated() || g.trustsProbes(&b.controls, domainOf(r.Queued.To), now) || g.assess(&b.controls, now).widespread)
+			works := b.controls.contrastChecker(1)(domainOf(r.QueuedEnvelope.To), g.lastFailure)
+			return !works && (r.isRepeated() || g.trustsProbes(&b.controls, domainOf(r.QueuedEnvelope.To), now) || g.assess(&b.controls, now).widespread)
 		})
 		if at < 0 {
 			return false
@@ -327,19 +327,19 @@ type senderLimit struct {
 // limitSender narrows a quota or a lasting rate limit to the sender that has met it. If the limit is that of our
 // account, each sender is paused in turn.
 func (g *group) limitSender(f *failure, r *Result, now time.Time) {
-	l := g.limited[f.sender]
-	if l == nil && len(g.limited) >= maxEvidence {
+	l := g.limitedSenders[f.sender]
+	if l == nil && len(g.limitedSenders) >= maxEvidence {
 		return
 	}
 	if l == nil {
 		l = &senderLimit{since: now}
-		g.limited[f.sender] = l
+		g.limitedSenders[f.sender] = l
 	}
-	if r.Class.Meaning != providers.Quota && now.Sub(l.since) < lastingLimit {
+	if r.Class.Meaning != providers.Quota && now.Sub(l.since) < maxHopPause {
 		return
 	}
 	if l.reply.Code == 0 { // mail that was released before the limit was met again must wait too
-		g.credit = 0
+		g.retryCredit = 0
 		for _, other := range g.waiters {
 			other.due = other.due && other.sender != f.sender
 		}
@@ -353,16 +353,16 @@ func (g *group) limitSender(f *failure, r *Result, now time.Time) {
 	}
 }
 
-// Withhold reports whether t must not be attempted because its sender is paused. If so, it fills in the reply that
+// ShouldWithhold reports whether t must not be attempted because its sender is paused. If so, it fills in the reply that
 // caused the pause, and the recipients wait like those that got it.
-func (b *Breaker) Withhold(t *Transaction) bool {
+func (b *Breaker) ShouldWithhold(t *Transaction) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range b.groups {
-		l := g.limited[senderOf(t.Results[0].Queued.From)]
+		l := g.limitedSenders[senderOf(t.Results[0].QueuedEnvelope.From)]
 		mayPass := func(r Result) bool {
-			domain := domainOf(r.Queued.To)
-			paused := slices.Contains(l.domains, domain) || (len(l.domains) >= pausedDomains && !b.controls.isInside(domain))
+			domain := domainOf(r.QueuedEnvelope.To)
+			paused := slices.Contains(l.domains, domain) || (len(l.domains) >= pausedDomains && !b.controls.isSenderDomain(domain))
 			f := g.waiters[r.Key]
 			return !paused || (f != nil && f.due)
 		}
@@ -375,7 +375,7 @@ func (b *Breaker) Withhold(t *Transaction) bool {
 			r.Kind = g.kind
 			r.Reply = l.reply
 			r.Class = l.class
-			g.add(t, r, b.now()).early = true
+			g.add(t, r, b.now()).retryEarly = true
 		}
 		return true
 	}
@@ -424,7 +424,7 @@ func (b *Breaker) Refusal() (current Refusal, open bool) {
 
 // HasWaiter reports whether the recipient is retried as soon as the hop recovers. b may be nil.
 func (b *Breaker) HasWaiter(k Key) (found bool) {
-	b.eachGroup(func(g *group) { found = found || (g.waiters[k] != nil && (g.rejected || g.waiters[k].early)) })
+	b.eachGroup(func(g *group) { found = found || (g.waiters[k] != nil && (g.rejected || g.waiters[k].retryEarly)) })
 	return found
 }
 
@@ -433,15 +433,15 @@ func (b *Breaker) HasWaiter(k Key) (found bool) {
 // own frequency. b may be nil.
 func (b *Breaker) EndsSessionsOf(k Key, kind event.ErrorKind) (found bool) {
 	b.eachGroup(func(g *group) {
-		if f := g.waiters[k]; f != nil && g.kind == kind && !f.delegated && (f.early || f.sender != "") {
+		if f := g.waiters[k]; f != nil && g.kind == kind && !f.delegated && (f.retryEarly || f.sender != "") {
 			found = found || g.code != 0 || (f.tries > 1 && kind != event.ErrorTimeout)
 		}
 	})
 	return found
 }
 
-// Active reports whether Poll must still be called. b may be nil.
-func (b *Breaker) Active() (active bool) {
+// IsActive reports whether Poll must still be called. b may be nil.
+func (b *Breaker) IsActive() (active bool) {
 	b.eachGroup(func(*group) { active = true })
 	return active
 }

@@ -15,28 +15,28 @@ var firstIntervals = [...]time.Duration{
 // budget paces the attempts at a failing hop that are neither first attempts nor scheduled retries. The zero value
 // allows one at once. The Breaker's mutex guards it.
 type budget struct {
-	// began is the time of the outage's first attempt, and next the earliest time for another.
-	began, next time.Time
-	spent       int
+	// startedAt is the time of the outage's first attempt, and next the earliest time for another.
+	startedAt, nextAt time.Time
+	attempts          int
 }
 
 // allows reports whether an attempt may be made.
-func (b *budget) allows(now time.Time) bool { return !now.Before(b.next) }
+func (b *budget) allows(now time.Time) bool { return !now.Before(b.nextAt) }
 
 // isIdle reports whether no attempt has been needed for so long that the next one belongs to a new outage.
-func (b *budget) isIdle(now time.Time) bool { return now.Sub(b.next) > maxDoubt }
+func (b *budget) isIdle(now time.Time) bool { return now.Sub(b.nextAt) > maxEvidenceWait }
 
 // spend records an attempt.
 func (b *budget) spend(now time.Time) {
 	if b.isIdle(now) {
-		*b = budget{began: now}
+		*b = budget{startedAt: now}
 	}
 	interval := maxInterval
-	if b.spent < len(firstIntervals) {
-		interval = firstIntervals[b.spent]
+	if b.attempts < len(firstIntervals) {
+		interval = firstIntervals[b.attempts]
 	}
-	b.spent++
-	b.next = now.Add(interval)
+	b.attempts++
+	b.nextAt = now.Add(interval)
 }
 
 // take records an attempt if one is allowed, and reports whether it was.
@@ -64,7 +64,7 @@ func (b *Breaker) RecordRefusedSession() time.Duration {
 	defer b.mu.Unlock()
 	now := b.now()
 	b.budget.take(now)
-	return b.budget.next.Sub(now)
+	return b.budget.nextAt.Sub(now)
 }
 
 // RecordReconnection ends the budget of an outage in which only sessions have failed. b may be nil.
@@ -75,7 +75,7 @@ func (b *Breaker) RecordReconnection() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, g := range b.groups {
-		if g.sampled {
+		if g.sampling {
 			return
 		}
 	}

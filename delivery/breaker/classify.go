@@ -28,23 +28,23 @@ const (
 )
 
 var (
-	// aboutClient matches refusals of the client that the reply rules treat as general policy.
-	aboutClient = lazyregexp.New(`(?i)^... .\.7\.(57|64) |(client|tls|peer) certificate|certificate (is |has )?(required|expired|not trusted)` +
+	// clientRejectionPattern matches refusals of the client that the reply rules treat as general policy.
+	clientRejectionPattern = lazyregexp.New(`(?i)^... .\.7\.(57|64) |(client|tls|peer) certificate|certificate (is |has )?(required|expired|not trusted)` +
 		`|\b(ip|ip address|client|your (host|server))\b.{0,50}\bnot (\w+ ){0,2}(allowed|authori[sz]ed|permitted|(allow|white).?list)` +
 		`|(unauthori[sz]ed|untrusted) (ip|client)\b|(client host|helo command) rejected|not authori[sz]ed to relay` +
 		`|(smtp|sending|relay) account (\w+ ){0,2}(suspended|disabled|locked|blocked)|sending (is )?(paused|suspended|disabled) for this account`)
-	// aboutContent matches the verdicts of content filters and sender authentication, and requirements of the
+	// contentRejectionPattern matches the verdicts of content filters and sender authentication, and requirements of the
 	// message that the hop cannot meet.
-	aboutContent = lazyregexp.New(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
+	contentRejectionPattern = lazyregexp.New(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)` +
 		`|\b(spam|virus|malware|infected|phishing|content|attachments?|headers?|urls?|size|spf|dkim|dmarc)\b`)
-	// aboutForm and aboutPayload match those of them that are not meant for all mail of an account, as "spam" can be.
-	aboutForm    = lazyregexp.New(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)| size\b`)
-	aboutPayload = lazyregexp.New(`(?i)[ (](virus|malware|infected|content|attachments?)\b`)
-	namesAccount = lazyregexp.New(`(?i)\baccount\b`)
-	// namesClient matches a reply that mentions the connecting host.
-	namesClient = lazyregexp.New(`(?i)\b(ip|client|host)\b`)
-	// secondHand matches a reply in which the hop quotes the recipient's own server.
-	secondHand = lazyregexp.New(`(?i)(undeliverable|unverified) address| said: `)
+	// formatRejectionPattern and payloadRejectionPattern match those of them that are not meant for all mail of an account, as "spam" can be.
+	formatRejectionPattern  = lazyregexp.New(`(?i)^... .\.(6\.\d+|2\.3|3\.4|4\.[67]|7\.30) |too (large|big|long)| size\b`)
+	payloadRejectionPattern = lazyregexp.New(`(?i)[ (](virus|malware|infected|content|attachments?)\b`)
+	accountPattern          = lazyregexp.New(`(?i)\baccount\b`)
+	// clientHostPattern matches a reply that mentions the connecting host.
+	clientHostPattern = lazyregexp.New(`(?i)\b(ip|client|host)\b`)
+	// quotedReplyPattern matches a reply in which the hop quotes the recipient's own server.
+	quotedReplyPattern = lazyregexp.New(`(?i)(undeliverable|unverified) address| said: `)
 )
 
 // Classify returns the category of a configured hop's reply r, which caused an error of the given kind and has the
@@ -68,15 +68,15 @@ func Classify(kind event.ErrorKind, class providers.Class, r mail.Reply) Categor
 	line := providers.Normalize(r)
 	listed := class.Meaning == providers.Listed || class.Meaning == providers.Reputation
 	switch {
-	case secondHand.MatchString(line):
+	case quotedReplyPattern.MatchString(line):
 		return Rejection
-	case listed && (!wide || (kind == event.ErrorContent && !namesClient.MatchString(line))):
+	case listed && (!wide || (kind == event.ErrorContent && !clientHostPattern.MatchString(line))):
 		return Rejection // the listing is that of a domain or link in the message
 	case wide:
 		return Access
-	case aboutContent.MatchString(line):
+	case contentRejectionPattern.MatchString(line):
 		return Rejection
-	case aboutClient.MatchString(line):
+	case clientRejectionPattern.MatchString(line):
 		return Access
 	}
 	return Unrecognized
@@ -111,19 +111,19 @@ func hintOf(r *Result) hint {
 		return hintAccess
 	case c.Custom, c.Meaning == providers.TooManyRecipients, c.Action == providers.NewConnection:
 		return hintFinal
-	case c.Temporary && (c.Action.Slows() || c.Meaning == providers.Quota):
+	case c.Temporary && (c.Action.ReducesRate() || c.Meaning == providers.Quota):
 		return hintLimit
 	case c.Meaning == "greylisted" && !r.Rejected:
 		return hintGreylisting
-	case mailflow.IsEveryday(r.Reply, c), !r.Rejected && c.RejectsRecipient(), secondHand.MatchString(line):
+	case mailflow.IsRoutineFailure(r.Reply, c), !r.Rejected && c.RejectsRecipient(), quotedReplyPattern.MatchString(line):
 		return hintMailbox
 	case c.Scope == providers.ScopeSender:
 		return hintSender
 	case !r.Rejected:
 		return hintNone
-	case namesAccount.MatchString(line):
+	case accountPattern.MatchString(line):
 		return hintAccount
-	case aboutForm.MatchString(line), r.Kind == event.ErrorContent && aboutPayload.MatchString(line):
+	case formatRejectionPattern.MatchString(line), r.Kind == event.ErrorContent && payloadRejectionPattern.MatchString(line):
 		return hintContent
 	}
 	return hintNone
@@ -135,7 +135,7 @@ func isThrottling(c providers.Class) bool {
 	case providers.TooFast, providers.Quota, providers.TooManyConnections, providers.TooManyMessages, providers.Later, "busy", "greylisted":
 		return true
 	}
-	return c.Temporary && c.Action.Slows()
+	return c.Temporary && c.Action.ReducesRate()
 }
 
 const (
@@ -170,15 +170,15 @@ func inTransaction(kind event.ErrorKind) bool {
 // maxQuotedBytes limits the result of Quote.
 const maxQuotedBytes = 200
 
-// maskedLogin matches what remains of a login name that is an address.
-var maskedLogin = lazyregexp.New(`login as @:? `)
+// maskedLoginPattern matches what remains of a login name that is an address.
+var maskedLoginPattern = lazyregexp.New(`login as @:? `)
 
 // Quote formats a reply for a metric label: on one line, in printable ASCII and without mail addresses.
 func Quote(r mail.Reply) string {
 	line := r.Text
 	if r.Code != 0 {
 		line = strings.ReplaceAll(providers.Normalize(r), "<@>: ", "")
-		line = maskedLogin.ReplaceAllString(line, "")
+		line = maskedLoginPattern.ReplaceAllString(line, "")
 	}
 	return strings.Map(func(c rune) rune {
 		if c < ' ' || c > '~' {

@@ -16,8 +16,8 @@ const (
 	maxPerDomain = 4
 	maxPerSender = 2
 	// A rejection is compared with this many controls in its own domain, and in other domains.
-	nearControls = 2
-	farControls  = 4
+	sameDomainControls  = 2
+	otherDomainControls = 4
 )
 
 // Envelope is a sender and a recipient, as the hop sees them.
@@ -31,8 +31,8 @@ type controls struct {
 	// domains and senders are in the order of their last delivery, newest first.
 	domains []*domainControls
 	senders []acceptedSender
-	// latest is when the last successful transaction began.
-	latest time.Time
+	// lastDeliveredAt is when the last successful transaction began.
+	lastDeliveredAt time.Time
 }
 
 // domainControls holds the controls for one recipient domain, newest first.
@@ -52,17 +52,17 @@ type acceptedSender struct {
 // add records a delivery in a transaction that began at the given time.
 func (c *controls) add(r *Result, began time.Time) {
 	e := r.Envelope.Clone()
-	sender := acceptedSender{senderOf(r.Queued.From), e.From}
+	sender := acceptedSender{senderOf(r.QueuedEnvelope.From), e.From}
 	c.senders = slices.DeleteFunc(c.senders, func(s acceptedSender) bool { return s.name == sender.name })
 	c.senders = prepend(c.senders, sender, maxSenders)
-	d := c.find(domainOf(r.Queued.To))
+	d := c.find(domainOf(r.QueuedEnvelope.To))
 	if d == nil {
-		d = &domainControls{name: strings.Clone(domainOf(r.Queued.To))}
+		d = &domainControls{name: strings.Clone(domainOf(r.QueuedEnvelope.To))}
 	}
 	c.domains = slices.DeleteFunc(c.domains, func(x *domainControls) bool { return x == d })
 	c.domains = prepend(c.domains, d, maxDomains)
-	d.delivered = later(d.delivered, began)
-	c.latest = later(c.latest, began)
+	d.delivered = laterOf(d.delivered, began)
+	c.lastDeliveredAt = laterOf(c.lastDeliveredAt, began)
 	fromSender := 1
 	d.envelopes = slices.DeleteFunc(d.envelopes, func(old Envelope) bool {
 		if old.To == e.To {
@@ -107,9 +107,9 @@ func (c *controls) knowsSender(name string) bool {
 	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool { return s.name == name })
 }
 
-// isInside reports whether our senders use a domain, one of its subdomains or its parent. The hop probably accepts
+// isSenderDomain reports whether our senders use a domain, one of its subdomains or its parent. The hop probably accepts
 // such a domain from anybody.
-func (c *controls) isInside(domain string) bool {
+func (c *controls) isSenderDomain(domain string) bool {
 	return slices.ContainsFunc(c.senders, func(s acceptedSender) bool { return AreRelated(domainOf(s.path), domain) })
 }
 
@@ -122,12 +122,12 @@ func AreRelated(a, b string) bool {
 	return within(a, b) || within(b, a)
 }
 
-// contrast returns a function that reports whether transactions that began after a failure have delivered mail for the
+// contrastChecker returns a function that reports whether transactions that began after a failure have delivered mail for the
 // same domain, or for the needed number of outside domains.
-func (c *controls) contrast(needed int) func(domain string, failed time.Time) bool {
+func (c *controls) contrastChecker(needed int) func(domain string, failed time.Time) bool {
 	var times []time.Time
 	for _, d := range c.domains {
-		if len(times) < needed && !c.isInside(d.name) {
+		if len(times) < needed && !c.isSenderDomain(d.name) {
 			times = append(times, d.delivered)
 		}
 	}
@@ -136,20 +136,20 @@ func (c *controls) contrast(needed int) func(domain string, failed time.Time) bo
 		relayed = slices.MinFunc(times, time.Time.Compare)
 	}
 	return func(domain string, failed time.Time) bool {
-		return c.latest.After(failed) && (relayed.After(failed) || c.deliveredTo(domain).After(failed))
+		return c.lastDeliveredAt.After(failed) && (relayed.After(failed) || c.deliveredTo(domain).After(failed))
 	}
 }
 
-// selection holds the controls with which one rejection is compared.
-type selection struct {
-	// near are in the rejected recipient's domain. outside and inside have one control for each of the other domains.
-	near, outside, inside []Envelope
+// controlSelection holds the controls with which one rejection is compared.
+type controlSelection struct {
+	// sameDomain are in the rejected recipient's domain. outside and inside have one control for each of the other domains.
+	sameDomain, outside, inside []Envelope
 	// otherSender has the rejected recipient with another sender, if one is known.
 	otherSender []Envelope
 }
 
 // selectFor returns the controls for a rejection, preferring those of other senders.
-func (c *controls) selectFor(r *Result) (s selection) {
+func (c *controls) selectFor(r *Result) (s controlSelection) {
 	ownLast := func(x Envelope) int {
 		if sameSender(x.From, r.From) {
 			return 1
@@ -163,16 +163,16 @@ func (c *controls) selectFor(r *Result) (s selection) {
 		}
 		slices.SortStableFunc(usable, func(a, b Envelope) int { return cmp.Compare(ownLast(a), ownLast(b)) })
 		switch {
-		case d.name == domainOf(r.Queued.To):
-			s.near = usable[:min(len(usable), nearControls)]
-		case d.name == domainOf(r.From) || c.isInside(d.name):
+		case d.name == domainOf(r.QueuedEnvelope.To):
+			s.sameDomain = usable[:min(len(usable), sameDomainControls)]
+		case d.name == domainOf(r.From) || c.isSenderDomain(d.name):
 			s.inside = append(s.inside, usable[0])
 		default:
 			s.outside = append(s.outside, usable[0])
 		}
 	}
-	s.outside = s.outside[:min(len(s.outside), farControls)]
-	s.inside = s.inside[:min(len(s.inside), farControls-len(s.outside))]
+	s.outside = s.outside[:min(len(s.outside), otherDomainControls)]
+	s.inside = s.inside[:min(len(s.inside), otherDomainControls-len(s.outside))]
 	if i := slices.IndexFunc(c.senders, func(x acceptedSender) bool { return !sameSender(x.path, r.From) }); i >= 0 {
 		s.otherSender = []Envelope{{c.senders[i].path, r.To}}
 	}

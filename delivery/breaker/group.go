@@ -15,10 +15,10 @@ const (
 	maxWaiters = 50_000
 	// maxEvidence limits the failures from which a group's scope is judged.
 	maxEvidence = 512
-	// maxDoubt is how long a rejection waits for evidence. senderDoubt applies instead if the reply blames a sender
+	// maxEvidenceWait is how long a rejection waits for evidence. senderEvidenceWait applies instead if the reply blames a sender
 	// that the hop is not known to have accepted.
-	maxDoubt    = 15 * time.Minute
-	senderDoubt = 15 * time.Second
+	maxEvidenceWait    = 15 * time.Minute
+	senderEvidenceWait = 15 * time.Second
 	// Without probes, it takes this many recipients and senders to overrule a hint that blames the mail.
 	streakRecipients = 10
 	streakSenders    = 3
@@ -56,23 +56,23 @@ type failure struct {
 	Bounce
 	repairState
 	sender, domain string
-	// last is when the latest of its tries failed, and chosen when Poll last chose it for another.
-	last, chosen time.Time
-	tries        int
+	// lastFailedAt is when the latest of its tries failed, and chosen when Poll last chose it for another.
+	lastFailedAt, chosenAt time.Time
+	tries                  int
 	// rank is the sort key of sortForRetry.
 	rank [3]int64
 	// due is set from the time that Poll makes it due until it fails again.
 	due bool
 	// confirmed is set if probes or an earlier leader have found that other mail fails too.
 	confirmed bool
-	// early is set if it has met a suspected outage, and is therefore retried ahead of its schedule.
-	early bool
+	// retryEarly is set if it has met a suspected outage, and is therefore retried ahead of its schedule.
+	retryEarly bool
 	// isolated is set if it is a deferral for which probes have found a contrast.
 	isolated bool
 	// inherited is set if it first failed under an earlier leader, which may have seen a contrast.
 	inherited bool
-	// triedEverywhere is when the other nodes last failed to deliver it too.
-	triedEverywhere time.Time
+	// triedEverywhereAt is when the other nodes last failed to deliver it too.
+	triedEverywhereAt time.Time
 	// delegated is set if another node decides when it is retried.
 	delegated bool
 	// bounced is set if it has failed permanently without a contrast, and retracted if that was a mistake.
@@ -88,39 +88,39 @@ type group struct {
 	Refusal
 	waiters map[Key]*failure
 	// evidence lists failures without a contrast, and domains holds the last failure of each recipient domain.
-	evidence []*failure
-	domains  map[string]time.Time
-	limited  map[string]*senderLimit
-	// probed is when probes last blamed the hop. probing, unless nil, is closed when the running probes end.
-	probed  time.Time
-	probing chan struct{}
-	// otherSenderRefused is when a probe with another sender last failed to decide anything.
-	otherSenderRefused time.Time
-	// mistakes lists the bounces that turned out to be the start of an outage, as found at mistakesFound.
-	mistakes      []Bounce
-	mistakesFound time.Time
+	evidence       []*failure
+	domains        map[string]time.Time
+	limitedSenders map[string]*senderLimit
+	// probedAt is when probes last blamed the hop. probing, unless nil, is closed when the running probes end.
+	probedAt time.Time
+	probing  chan struct{}
+	// otherSenderRefusedAt is when a probe with another sender last failed to decide anything.
+	otherSenderRefusedAt time.Time
+	// mistakenBounces lists the bounces that turned out to be the start of an outage, as found at mistakesFoundAt.
+	mistakenBounces []Bounce
+	mistakesFoundAt time.Time
 
-	// sampled is set while some waiters are early, and upstreams if retries reach other hops too.
-	sampled, upstreams bool
-	// suspected is when sampled was last set, and calm when it was last cleared without a delivery.
-	suspected, calm time.Time
+	// sampling is set while some waiters are early, and upstreams if retries reach other hops too.
+	sampling, hasUpstreams bool
+	// suspectedAt is when sampled was last set, and calm when it was last cleared without a delivery.
+	suspectedAt, clearedAt time.Time
 	// lastFailure and lastSample are the times of the latest failure and early retry.
 	lastFailure, lastSample time.Time
 	// nextSample, unless zero, is the time of the next sample, which ScheduleSample has set.
 	nextSample time.Time
-	// released is when an early waiter was last delivered, and prompts counts the samples that other mail has caused.
-	released time.Time
-	prompts  int
+	// releasedAt is when an early waiter was last delivered, and prompts counts the samples that other mail has caused.
+	releasedAt       time.Time
+	requestedSamples int
 	// rerouted is set if the next Poll retries all waiters.
 	rerouted bool
-	// credit is the number of waiters that the next Poll retries, and watched lists the latest ones it has retried.
-	credit  int
-	watched []*failure
+	// retryCredit is the number of waiters that the next Poll retries, and watched lists the latest ones it has retried.
+	retryCredit int
+	watched     []*failure
 
 	// uncompared holds the domains that may have such waiters, repairs the news about domains, and retests the waiters
 	// that must therefore be retried.
 	uncompared map[string]bool
-	repairs    map[string]repair
+	repairs    map[string]domainUpdate
 	retests    []*failure
 	// displaced counts the signs, since the group's last failure, that the hop now gives another reply.
 	displaced int
@@ -130,8 +130,8 @@ type group struct {
 func newGroup(s signature, now time.Time) *group {
 	return &group{
 		signature: s, Refusal: Refusal{Since: now, Kind: s.kind}, lastSample: now,
-		waiters: map[Key]*failure{}, domains: map[string]time.Time{}, limited: map[string]*senderLimit{},
-		uncompared: map[string]bool{}, repairs: map[string]repair{},
+		waiters: map[Key]*failure{}, domains: map[string]time.Time{}, limitedSenders: map[string]*senderLimit{},
+		uncompared: map[string]bool{}, repairs: map[string]domainUpdate{},
 	}
 }
 
@@ -141,13 +141,13 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 	if f == nil {
 		f = &failure{
 			Key:    Key{mail.MessageID(strings.Clone(string(r.ID))), r.N},
-			Bounce: Bounce{t.Application, cloneAddress(r.Queued.To), now},
-			sender: senderOf(r.Queued.From), domain: strings.Clone(domainOf(r.Queued.To)),
+			Bounce: Bounce{t.Application, cloneAddress(r.QueuedEnvelope.To), now},
+			sender: senderOf(r.QueuedEnvelope.From), domain: strings.Clone(domainOf(r.QueuedEnvelope.To)),
 		}
 	}
 	if (f.tries == 0 || f.delegated) && r.isRepeated() && r.FirstFailed.Before(now) {
 		f.At = r.FirstFailed
-		f.confirmed = f.confirmed || IsAnnotated(r.Previous)
+		f.confirmed = f.confirmed || IsAnnotated(r.PreviousReply)
 		f.inherited = !t.Helped && (!t.Delegated || f.tries == 0 || f.inherited)
 	}
 	if len(g.waiters) == 0 {
@@ -156,15 +156,15 @@ func (g *group) add(t *Transaction, r *Result, now time.Time) *failure {
 	if len(g.waiters) < maxWaiters {
 		g.waiters[f.Key] = f
 	}
-	g.updateStanding(f, r, now)
-	f.last = now
+	g.updateDeferralStatus(f, r, now)
+	f.lastFailedAt = now
 	f.tries++
 	f.due = false
 	f.delegated = t.Delegated
-	if t.Upstreams {
+	if t.HasUpstreams {
 		f.expires = now.Add(passedOnTTL)
 	}
-	g.upstreams = t.Upstreams
+	g.hasUpstreams = t.HasUpstreams
 	g.lastFailure = now
 	g.Host = t.Host
 	if f.sender == "" || f.isolated {
@@ -199,7 +199,7 @@ func (g *group) remove(f *failure) {
 func (g *group) dismiss(f *failure) {
 	g.remove(f)
 	if f.tries > 1 && g.kind != event.ErrorContent {
-		g.credit += releaseFactor
+		g.retryCredit += releaseFactor
 	}
 	if g.hint != hintAccess { // each domain that the hop does not relay to makes an outage more likely
 		delete(g.domains, f.domain)
@@ -217,17 +217,17 @@ func (g *group) bounce(f *failure, now time.Time) {
 // retractBounces records that the bounces without a contrast were mistakes.
 func (g *group) retractBounces(now time.Time) {
 	for _, f := range g.evidence {
-		if f.bounced && !f.retracted && len(g.mistakes) < maxEvidence {
+		if f.bounced && !f.retracted && len(g.mistakenBounces) < maxEvidence {
 			f.retracted = true
-			g.mistakes = append(g.mistakes, f.Bounce)
-			g.mistakesFound = now
+			g.mistakenBounces = append(g.mistakenBounces, f.Bounce)
+			g.mistakesFoundAt = now
 		}
 	}
 }
 
 // neededDomains returns how many other outside domains must work to make a contrast: more than are failing. One is
 // never enough, because it may be a domain of the hop itself.
-func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, farControls) }
+func (g *group) neededDomains() int { return min(max(len(g.domains), 1)+1, otherDomainControls) }
 
 // assessment is what the failures without a contrast say about the scope of a group.
 type assessment struct {
@@ -239,8 +239,8 @@ type assessment struct {
 	suspected bool
 	// since is when the oldest of the failures began, not counting bounces.
 	since time.Time
-	// patience is how long a rejected recipient waits for evidence, or 0 if it waits until it expires.
-	patience time.Duration
+	// maxWait is how long a rejected recipient waits for evidence, or 0 if it waits until it expires.
+	maxWait time.Duration
 }
 
 // tally summarizes the evidence of a group. Its lists stop growing at the highest threshold.
@@ -259,7 +259,7 @@ func (g *group) countEvidence(c *controls, now time.Time) (t tally) {
 	maps.DeleteFunc(g.domains, func(domain string, at time.Time) bool {
 		return now.Sub(at) > evidenceTTL || c.deliveredTo(domain).After(at)
 	})
-	hasContrast := c.contrast(g.neededDomains())
+	hasContrast := c.contrastChecker(g.neededDomains())
 	g.evidence = slices.DeleteFunc(g.evidence, func(f *failure) bool {
 		return (g.waiters[f.Key] != f && !now.Before(f.expires)) || f.isolated || hasContrast(f.domain, f.At)
 	})
@@ -273,7 +273,7 @@ func (g *group) countEvidence(c *controls, now time.Time) (t tally) {
 		}
 		t.confirmed = t.confirmed || f.confirmed
 		t.own = t.own || (!f.bounced && !f.delegated)
-		t.recent = t.recent || !f.inherited || now.Sub(f.At) < maxDoubt
+		t.recent = t.recent || !f.inherited || now.Sub(f.At) < maxEvidenceWait
 		if !f.bounced && (t.since.IsZero() || f.At.Before(t.since)) {
 			t.since = f.At
 		}
@@ -287,7 +287,7 @@ func (g *group) assess(c *controls, now time.Time) assessment {
 	a := assessment{since: t.since}
 	many := len(t.messages) >= outageMessages
 	// Relayed mail for a single domain is no contrast, but it is enough to limit the wait of a few messages.
-	doubtful := !many && !a.since.IsZero() && c.contrast(1)("", a.since)
+	doubtful := !many && !a.since.IsZero() && c.contrastChecker(1)("", a.since)
 	several := len(t.messages) > 1 && !doubtful && (many || !g.judgesContent())
 	// A single sender that the hop has never accepted is more likely to be at fault than the hop.
 	newSender := len(t.senders) == 1 && !c.knowsSender(t.senders[0])
@@ -305,7 +305,7 @@ func (g *group) assess(c *controls, now time.Time) assessment {
 		a.shared = certain || (g.hint == hintAccess && !doubtful) || (several && !oneAddress)
 		// Unlike deferrals, inherited rejections had no contrast, or they would have bounced.
 		counted := len(t.newMessages) >= outageMessages || (many && g.rejected && len(t.senders) > 1)
-		probed := !g.probed.IsZero()
+		probed := !g.probedAt.IsZero()
 		a.widespread = certain || (counted && !(newSender && len(c.senders) > 0) && (probed || !oneAddress))
 	}
 	a.outage = a.widespread && t.own // a helper does not see what the hop accepts from the leader
@@ -317,14 +317,14 @@ func (g *group) assess(c *controls, now time.Time) assessment {
 		a.suspected = a.shared
 	case !a.since.IsZero() && !doubtful:
 		lasting := a.shared && t.recent && !blamesSender && now.Sub(a.since) >= doubtInterval
-		endsSessions := !inTransaction(g.kind) && !c.latest.After(a.since)
-		a.suspected = lasting || endsSessions || !g.probed.Before(a.since)
+		endsSessions := !inTransaction(g.kind) && !c.lastDeliveredAt.After(a.since)
+		a.suspected = lasting || endsSessions || !g.probedAt.Before(a.since)
 	}
 	switch {
 	case blamesSender && !a.shared && (len(t.messages) == 1 || !g.judgesContent()):
-		a.patience = senderDoubt
+		a.maxWait = senderEvidenceWait
 	case !a.shared || (g.hint.blamesMail() && !t.confirmed):
-		a.patience = maxDoubt
+		a.maxWait = maxEvidenceWait
 	}
 	return a
 }
@@ -347,7 +347,7 @@ func (g *group) mustWait(f *failure, a assessment, now time.Time) bool {
 
 // isOverdue reports whether a rejected recipient has waited long enough for evidence.
 func (a assessment) isOverdue(f *failure, now time.Time) bool {
-	return a.patience > 0 && now.Sub(f.At) >= a.patience
+	return a.maxWait > 0 && now.Sub(f.At) >= a.maxWait
 }
 
 // addDistinct appends x to list, unless it is there already or the list has reached the highest threshold.
@@ -358,8 +358,8 @@ func addDistinct[T comparable](list []T, x T) []T {
 	return append(list, x)
 }
 
-// later returns the later of two times.
-func later(a, b time.Time) time.Time {
+// laterOf returns the later of two times.
+func laterOf(a, b time.Time) time.Time {
 	if a.After(b) {
 		return a
 	}

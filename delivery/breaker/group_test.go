@@ -19,21 +19,21 @@ func TestOneRefusedAddressDoesNotWaitUntilExpiry(t *testing.T) {
 				From: mail.Address{Local: "cron", Domain: "corp.example"},
 				To:   mail.Address{Local: fmt.Sprint("user", message%addresses), Domain: "else.example"},
 			}
-			tx := Transaction{Began: now, Results: []Result{{
-				Key: Key{ID: mail.MessageID(fmt.Sprint(message))}, Envelope: e, Queued: e,
+			tx := Transaction{StartedAt: now, Results: []Result{{
+				Key: Key{ID: mail.MessageID(fmt.Sprint(message))}, Envelope: e, QueuedEnvelope: e,
 				Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "no"}, Kind: event.ErrorRecipient, Rejected: true,
 			}}}
 			b.Judge(&tx, func(Envelope) mail.Reply { return mail.Reply{} })
 			return tx.Results[0]
 		}
 		for message := range 6 {
-			if !attempt(message).Wait {
+			if !attempt(message).MustWait {
 				t.Errorf("%d addresses: message %d bounced at once", addresses, message)
 			}
 		}
-		now = now.Add(maxDoubt)
-		if r := attempt(0); r.Wait != wantWait || IsAnnotated(r.Reply) != wantWait {
-			t.Errorf("%d addresses, after %v: Wait = %v with the reply %q, want %v", addresses, maxDoubt, r.Wait, r.Reply.Text, wantWait)
+		now = now.Add(maxEvidenceWait)
+		if r := attempt(0); r.MustWait != wantWait || IsAnnotated(r.Reply) != wantWait {
+			t.Errorf("%d addresses, after %v: Wait = %v with the reply %q, want %v", addresses, maxEvidenceWait, r.MustWait, r.Reply.Text, wantWait)
 		}
 	}
 }

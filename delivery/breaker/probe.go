@@ -39,7 +39,7 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	// A helper or a second upstream sees rejected mail but not the deliveries in between, so only its probes can
 	// contradict the first rejection.
 	fallback := inconclusive
-	confirming := r.Rejected && SameCodes(r.Elsewhere, r.Reply)
+	confirming := r.Rejected && SameCodes(r.OtherNodeReply, r.Reply)
 	if confirming {
 		fallback = mailAtFault
 	}
@@ -48,7 +48,7 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	})
 	r.domainAccepted = neighborDelivered
 	if r.Rejected {
-		b.recall(t)
+		b.loadHistory(t)
 	}
 	defer b.awaitProbes(r, h)()
 	b.mu.Lock()
@@ -56,19 +56,19 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	g := b.groupLocked(r, h)
 	b.restoreBouncesLocked(g, r)
 	waiter := g.waiters[r.Key]
-	suspected := len(g.waiters) > 0 || IsAnnotated(r.Previous)
-	if !r.Queued.From.IsNull() {
-		g.addDomain(domainOf(cloneAddress(r.Queued.To)), now)
+	suspected := len(g.waiters) > 0 || IsAnnotated(r.PreviousReply)
+	if !r.QueuedEnvelope.From.IsNull() {
+		g.addDomain(domainOf(cloneAddress(r.QueuedEnvelope.To)), now)
 	}
 	needed := g.neededDomains()
-	contrast := waiter != nil && b.controls.contrast(needed)(waiter.domain, waiter.last)
-	recent := g.trustsProbes(&b.controls, domainOf(r.Queued.To), now)
-	everyday := !r.Rejected || (h == hintMailbox && !suspected)
-	rationed := everyday && (len(g.evidence)+1)%streakRecipients != 0 && b.probeDebt.Sub(now) > (probeBurst-1)*probeInterval
-	believed := !r.Rejected && h.blamesMail() && len(g.evidence)+1 < probedRecipients
-	selected := b.selectLocked(t, r, h)
-	futile := g.sampled && !contrast && now.Sub(g.otherSenderRefused) < evidenceTTL
-	if futile || (!r.Rejected && b.controls.knowsSender(senderOf(r.Queued.From))) {
+	contrast := waiter != nil && b.controls.contrastChecker(needed)(waiter.domain, waiter.lastFailedAt)
+	recent := g.trustsProbes(&b.controls, domainOf(r.QueuedEnvelope.To), now)
+	isRoutine := !r.Rejected || (h == hintMailbox && !suspected)
+	rateLimited := isRoutine && (len(g.evidence)+1)%streakRecipients != 0 && b.probeQuotaUsedUntil.Sub(now) > (probeBurst-1)*probeInterval
+	trusted := !r.Rejected && h.blamesMail() && len(g.evidence)+1 < probedRecipients
+	selected := b.selectControlsLocked(t, r, h)
+	futile := g.sampling && !contrast && now.Sub(g.otherSenderRefusedAt) < evidenceTTL
+	if futile || (!r.Rejected && b.controls.knowsSender(senderOf(r.QueuedEnvelope.From))) {
 		selected.otherSender = nil // it would probably be one more refusal
 	}
 	b.mu.Unlock()
@@ -80,7 +80,7 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	switch {
 	case neighborDelivered:
 		return mailAtFault
-	case r.Kind == event.ErrorContent || h == hintContent || rationed || believed:
+	case r.Kind == event.ErrorContent || h == hintContent || rateLimited || trusted:
 		return fallback
 	case recent && !contrast:
 		return hopAtFault
@@ -94,16 +94,16 @@ func (b *Breaker) investigate(t *Transaction, r *Result, h hint, p *prober) find
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if found == inconclusive && len(selected.otherSender) > 0 {
-		g.otherSenderRefused = now
+		g.otherSenderRefusedAt = now
 	}
 	if found == hopAtFault {
-		g.probed = now
+		g.probedAt = now
 		if !b.budget.isIdle(now) {
 			b.budget.take(now)
 		}
 	} else if !r.Rejected || (h == hintMailbox && found == mailAtFault) {
-		debt := max(0, b.probeDebt.Sub(now)) + probeInterval
-		b.probeDebt = now.Add(min(debt, probeBurst*probeInterval))
+		debt := max(0, b.probeQuotaUsedUntil.Sub(now)) + probeInterval
+		b.probeQuotaUsedUntil = now.Add(min(debt, probeBurst*probeInterval))
 	}
 	if found == inconclusive {
 		return fallback
@@ -137,10 +137,10 @@ func (b *Breaker) awaitProbes(r *Result, h hint) (done func()) {
 // sooner if the hop has relayed other mail since.
 func (g *group) trustsProbes(c *controls, domain string, now time.Time) bool {
 	ttl := evidenceTTL
-	if c.contrast(1)("", g.probed) {
-		ttl = maxDoubt
+	if c.contrastChecker(1)("", g.probedAt) {
+		ttl = maxEvidenceWait
 	}
-	return now.Sub(g.probed) < ttl && !c.contrast(g.neededDomains())(domain, g.probed)
+	return now.Sub(g.probedAt) < ttl && !c.contrastChecker(g.neededDomains())(domain, g.probedAt)
 }
 
 // prober sends the probes for one transaction, each at most once.
@@ -150,7 +150,7 @@ type prober struct {
 }
 
 // offer returns how many envelopes the hop accepts, and how many it refuses with the codes of like.
-func (p *prober) offer(like mail.Reply, envelopes ...Envelope) (accepted, refused int) {
+func (p *prober) offer(rejection mail.Reply, envelopes ...Envelope) (accepted, refused int) {
 	if p.replies == nil {
 		p.replies = map[Envelope]mail.Reply{}
 	}
@@ -163,7 +163,7 @@ func (p *prober) offer(like mail.Reply, envelopes ...Envelope) (accepted, refuse
 		switch {
 		case reply.Positive():
 			accepted++
-		case SameCodes(reply, like):
+		case SameCodes(reply, rejection):
 			refused++
 		}
 	}
@@ -180,12 +180,12 @@ func (p *prober) acceptsAny(envelopes []Envelope) bool {
 
 // compare weighs the controls for a reply to MAIL or RCPT. needed is the number of outside domains that make a
 // contrast. It sends no further probes once the mail cannot be at fault.
-func (p *prober) compare(r *Result, h hint, s selection, needed int) finding {
-	if p.acceptsAny(s.near) {
+func (p *prober) compare(r *Result, h hint, s controlSelection, needed int) finding {
+	if p.acceptsAny(s.sameDomain) {
 		r.domainAccepted = true
 		return mailAtFault
 	}
-	_, nearRefused := p.offer(r.Reply, s.near...)
+	_, nearRefused := p.offer(r.Reply, s.sameDomain...)
 	r.domainRefused = nearRefused > 0
 	refused := min(nearRefused, 1)
 	// Controls count as accepted until they have been offered.

@@ -20,15 +20,15 @@ func TestOutdatedSessionBouncesNothing(t *testing.T) {
 			attempt := func(user string, reply, othersReply mail.Reply) (wait bool) {
 				now = now.Add(time.Second)
 				e := Envelope{mail.Address{Local: "app", Domain: "corp.example"}, mail.Address{Local: user, Domain: "else.example"}}
-				r := Result{Key: Key{ID: mail.MessageID(user)}, Envelope: e, Queued: e, Reply: reply, Kind: kind, Rejected: reply.Permanent()}
-				tx := Transaction{Began: now, Results: []Result{r}}
+				r := Result{Key: Key{ID: mail.MessageID(user)}, Envelope: e, QueuedEnvelope: e, Reply: reply, Kind: kind, Rejected: reply.Permanent()}
+				tx := Transaction{StartedAt: now, Results: []Result{r}}
 				b.Judge(&tx, func(probed Envelope) mail.Reply {
 					if probed == e {
 						return reply
 					}
 					return othersReply
 				})
-				return tx.Results[0].Wait
+				return tx.Results[0].MustWait
 			}
 			attempt("before", ok, ok)
 			if !attempt("ann", refusal, refusal) {

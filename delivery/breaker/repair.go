@@ -17,12 +17,12 @@ import (
 // minSilence is how long a hop must accept nothing after a single deferral for that to suggest an outage.
 const minSilence = 10 * time.Second
 
-// standing is what is known about a deferral, compared with other mail for its domain.
-type standing uint8
+// deferralStatus is what is known about a deferral, compared with other mail for its domain.
+type deferralStatus uint8
 
 const (
 	// uncompared means that the hop has accepted nothing for the domain since.
-	uncompared standing = iota
+	uncompared deferralStatus = iota
 	// following means that it has, and that the waiter is retried if the retest succeeds.
 	following
 	// individual means that the deferral is about the mail itself, and refuted that a retest has shown that.
@@ -32,9 +32,9 @@ const (
 
 // repairState is a waiter's part in the detection of a repair.
 type repairState struct {
-	standing standing
-	// seen is when this process learned of the deferral.
-	seen time.Time
+	status deferralStatus
+	// observedAt is when this process learned of the deferral.
+	observedAt time.Time
 	// domainRefused is set if probes or the reply have blamed the whole domain, and silence if the hop has accepted
 	// nothing for minSilence afterward.
 	domainRefused, silence bool
@@ -42,11 +42,11 @@ type repairState struct {
 	retest bool
 }
 
-// repair is the news about one domain since the last Poll.
-type repair struct {
-	// accepted is when the last successful transaction began. announced is set if another node has seen an outage end.
-	accepted  time.Time
-	announced bool
+// domainUpdate is the news about one domain since the last Poll.
+type domainUpdate struct {
+	// acceptedAt is when the last successful transaction began. announced is set if another node has seen an outage end.
+	acceptedAt time.Time
+	announced  bool
 	// credit is the number of waiters that may follow those that have left.
 	credit int
 }
@@ -56,18 +56,18 @@ func (s signature) awaitsRepair() bool {
 	return !s.rejected && s.hint != hintSender && s.hint != hintLimit && s.hint != hintGreylisting
 }
 
-// updateStanding records the failure r of the waiter f.
-func (g *group) updateStanding(f *failure, r *Result, now time.Time) {
-	if f.seen.IsZero() {
-		f.seen = now
+// updateDeferralStatus records the failure r of the waiter f.
+func (g *group) updateDeferralStatus(f *failure, r *Result, now time.Time) {
+	if f.observedAt.IsZero() {
+		f.observedAt = now
 	}
 	f.domainRefused = f.domainRefused || r.domainRefused || mailflow.IsUnknownDomain(r.Reply)
 	switch {
-	case f.retest && f.standing == following:
-		f.standing = refuted
+	case f.retest && f.status == following:
+		f.status = refuted
 	case r.domainAccepted || r.Class.Meaning == providers.MailboxFull || !g.awaitsRepair():
-		f.standing = max(f.standing, individual)
-	case f.standing == uncompared:
+		f.status = max(f.status, individual)
+	case f.status == uncompared:
 		g.uncompared[f.domain] = true
 	}
 	f.retest = false
@@ -78,10 +78,10 @@ func (g *group) recordAcceptance(domain string, began time.Time, announced bool)
 	if !g.uncompared[domain] {
 		return
 	}
-	news := g.repairs[domain]
-	news.accepted = later(news.accepted, began)
-	news.announced = news.announced || announced
-	g.repairs[domain] = news
+	update := g.repairs[domain]
+	update.acceptedAt = laterOf(update.acceptedAt, began)
+	update.announced = update.announced || announced
+	g.repairs[domain] = update
 }
 
 // RecordRepair records that another node has seen the end of a domain's outage. b may be nil.
@@ -91,9 +91,9 @@ func (b *Breaker) RecordRepair(domain string) {
 
 // creditDomain lets n more waiters of a domain follow.
 func (g *group) creditDomain(domain string, n int) {
-	news := g.repairs[domain]
-	news.credit += n
-	g.repairs[domain] = news
+	update := g.repairs[domain]
+	update.credit += n
+	g.repairs[domain] = update
 }
 
 // endSilence records that the hop has accepted mail at the time end, and none since start.
@@ -102,7 +102,7 @@ func (g *group) endSilence(start, end time.Time) {
 		return
 	}
 	for _, f := range g.waiters {
-		if f.standing == uncompared && !f.seen.Before(start) && end.Sub(f.seen) >= minSilence {
+		if f.status == uncompared && !f.observedAt.Before(start) && end.Sub(f.observedAt) >= minSilence {
 			f.silence = true
 		}
 	}
@@ -127,17 +127,17 @@ func (g *group) planRetests(now time.Time) (repaired []string) {
 		}
 	}
 	for domain, waiters := range byDomain {
-		news := g.repairs[domain]
-		if news.credit > 0 {
-			g.releaseFollowers(waiters, min(news.credit, maxRetries))
-		} else if g.compareWaiters(waiters, news, now) && !news.announced {
+		update := g.repairs[domain]
+		if update.credit > 0 {
+			g.releaseFollowers(waiters, min(update.credit, maxRetries))
+		} else if g.compareWaiters(waiters, update, now) && !update.announced {
 			repaired = append(repaired, domain)
 		}
 	}
 	clear(g.repairs)
 	clear(g.uncompared)
 	for _, f := range g.waiters {
-		if f.standing == uncompared {
+		if f.status == uncompared {
 			g.uncompared[f.domain] = true
 		}
 	}
@@ -147,10 +147,10 @@ func (g *group) planRetests(now time.Time) (repaired []string) {
 // releaseFollowers retries up to count of a domain's waiters.
 func (g *group) releaseFollowers(waiters []*failure, count int) {
 	for _, f := range waiters {
-		if f.standing > following || f.retest || f.delegated {
+		if f.status > following || f.retest || f.delegated {
 			continue
 		}
-		f.standing = following
+		f.status = following
 		if count > 0 {
 			count--
 			g.startRetest(f)
@@ -160,30 +160,30 @@ func (g *group) releaseFollowers(waiters []*failure, count int) {
 
 // compareWaiters judges a domain's waiters after the hop has accepted mail for it. If they seem to have met an outage,
 // it retests one of them and returns true.
-func (g *group) compareWaiters(waiters []*failure, news repair, now time.Time) bool {
+func (g *group) compareWaiters(waiters []*failure, update domainUpdate, now time.Time) bool {
 	mistaken := false
 	badAddresses := map[mail.Address]bool{}
 	for _, f := range waiters {
-		mistaken = mistaken || f.standing == refuted
-		if f.standing >= individual && g.kind == event.ErrorRecipient {
+		mistaken = mistaken || f.status == refuted
+		if f.status >= individual && g.kind == event.ErrorRecipient {
 			badAddresses[f.Address] = true
 		}
 	}
 	var stranded []*failure
 	for _, f := range waiters {
-		if f.standing != uncompared || !f.seen.Before(news.accepted) {
+		if f.status != uncompared || !f.observedAt.Before(update.acceptedAt) {
 			continue
 		}
-		f.standing = individual
+		f.status = individual
 		if f.domainRefused || !badAddresses[f.Address] {
 			stranded = append(stranded, f)
 		}
 	}
-	if !news.announced && !g.suggestsOutage(stranded, mistaken, now) {
+	if !update.announced && !g.suggestsOutage(stranded, mistaken, now) {
 		return false
 	}
 	for _, f := range stranded {
-		f.standing = following
+		f.status = following
 	}
 	own := slices.DeleteFunc(stranded, func(f *failure) bool { return f.delegated })
 	if len(own) > 0 {

@@ -14,8 +14,8 @@ const (
 	// samples if an outage is uncertain.
 	minSampleInterval = 5 * time.Second
 	doubtInterval     = 30 * time.Second
-	// maxPrompts limits the samples that deliveries of other mail cause in one outage.
-	maxPrompts = 4
+	// maxRequestedSamples limits the samples that deliveries of other mail cause in one outage.
+	maxRequestedSamples = 4
 	// releaseFactor is the number of waiters that are retried for each one that leaves. A repair thus releases a group
 	// within seconds, while a hop that accepts only a trickle of mail is not flooded.
 	releaseFactor = 16
@@ -43,10 +43,10 @@ const (
 type Work struct {
 	// Retry lists the recipients to make due now.
 	Retry []Key
-	// Mistakes lists the bounces that must not suppress their recipients.
-	Mistakes []Bounce
-	// Repaired lists the recipient domains whose outage seems to have ended, for RecordRepair on the other nodes.
-	Repaired []string
+	// MistakenBounces lists the bounces that must not suppress their recipients.
+	MistakenBounces []Bounce
+	// RepairedDomains lists the recipient domains whose outage seems to have ended, for RecordRepair on the other nodes.
+	RepairedDomains []string
 	// Changed is set if the breaker has opened or closed since the last Poll.
 	Changed bool
 }
@@ -58,13 +58,13 @@ func (b *Breaker) TrySoon() {
 	}
 	b.mu.Lock()
 	if !b.budget.allows(b.now()) {
-		b.budget.next = b.now()
+		b.budget.nextAt = b.now()
 	}
 	b.mu.Unlock()
 	b.eachGroup(func(g *group) {
-		g.credit++
-		g.probed = time.Time{}
-		clear(g.limited)
+		g.retryCredit++
+		g.probedAt = time.Time{}
+		clear(g.limitedSenders)
 	})
 }
 
@@ -88,7 +88,7 @@ func (b *Breaker) RetryAll() {
 	})
 }
 
-// Poll returns what must be done now. One goroutine at a time must call it regularly while the breaker is Active.
+// Poll returns what must be done now. One goroutine at a time must call it regularly while the breaker is IsActive.
 // stateOf returns the state and the stored reply of a recipient, and is called without locks.
 func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 	b.mu.Lock()
@@ -97,11 +97,11 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 	b.mu.Unlock()
 	for _, g := range groups {
 		for removed := sweepSize; removed >= sweepSize/2; {
-			removed = b.sweep(g, stateOf)
+			removed = b.removeDepartedWaiters(g, stateOf)
 		}
 		b.mu.Lock()
-		w.Repaired = append(w.Repaired, g.planRetests(b.now())...)
-		chosen := append(b.chooseLocked(g, b.now()), g.pendingRetests()...)
+		w.RepairedDomains = append(w.RepairedDomains, g.planRetests(b.now())...)
+		chosen := append(b.chooseRetriesLocked(g, b.now()), g.pendingRetests()...)
 		b.mu.Unlock()
 		slices.SortFunc(chosen, func(x, y *failure) int { return cmp.Compare(x.ID, y.ID) }) // stateOf then reads a message once
 		for _, f := range chosen {
@@ -110,8 +110,8 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 			if state == Deferred {
 				f.due = true
 				w.Retry = append(w.Retry, f.Key)
-			} else if !f.due && g.limited[f.sender] != nil { // its scheduled retry is withheld, and so is no sample
-				g.credit = max(g.credit, 1)
+			} else if !f.due && g.limitedSenders[f.sender] != nil { // its scheduled retry is withheld, and so is no sample
+				g.retryCredit = max(g.retryCredit, 1)
 			}
 			g.watched = prepend(g.watched, f, maxWatched)
 			b.mu.Unlock()
@@ -123,21 +123,21 @@ func (b *Breaker) Poll(stateOf func(Key) (State, mail.Reply)) (w Work) {
 	w.Changed = open != b.wasOpen
 	b.wasOpen = open
 	for _, g := range b.groups {
-		if b.now().Sub(g.mistakesFound) > mistakeTTL {
-			g.mistakes = nil
+		if b.now().Sub(g.mistakesFoundAt) > mistakeTTL {
+			g.mistakenBounces = nil
 		}
-		w.Mistakes = append(w.Mistakes, g.mistakes...)
+		w.MistakenBounces = append(w.MistakenBounces, g.mistakenBounces...)
 	}
 	b.groups = slices.DeleteFunc(b.groups, func(g *group) bool {
-		probed := g.probing != nil || b.now().Sub(g.probed) < maxInterval
-		return len(g.waiters)+len(g.evidence)+len(g.mistakes) == 0 && !probed && (g.hint != hintAccess || len(g.domains) == 0)
+		probed := g.probing != nil || b.now().Sub(g.probedAt) < maxInterval
+		return len(g.waiters)+len(g.evidence)+len(g.mistakenBounces) == 0 && !probed && (g.hint != hintAccess || len(g.domains) == 0)
 	})
 	return w
 }
 
-// sweep checks the waiters that were retried last and a few others. It removes those that have left the queue or now
+// removeDepartedWaiters checks the waiters that were retried last and a few others. It removes those that have left the queue or now
 // wait for something else, and returns their number.
-func (b *Breaker) sweep(g *group, stateOf func(Key) (State, mail.Reply)) (removed int) {
+func (b *Breaker) removeDepartedWaiters(g *group, stateOf func(Key) (State, mail.Reply)) (removed int) {
 	b.mu.Lock()
 	list := slices.Clone(g.watched)
 	g.watched = slices.DeleteFunc(g.watched, func(f *failure) bool { return !f.due || g.waiters[f.Key] != f })
@@ -161,8 +161,8 @@ func (b *Breaker) sweep(g *group, stateOf func(Key) (State, mail.Reply)) (remove
 			} else if f.retest { // it has shown nothing, so another waiter takes its place
 				g.creditDomain(f.domain, 1)
 			}
-			if state == Gone && (f.due || (!f.chosen.IsZero() && b.now().Sub(f.chosen) < doubtInterval)) { // another node or upstream may have delivered it
-				g.credit += releaseFactor
+			if state == Gone && (f.due || (!f.chosenAt.IsZero() && b.now().Sub(f.chosenAt) < doubtInterval)) { // another node or upstream may have delivered it
+				g.retryCredit += releaseFactor
 			}
 		}
 		b.mu.Unlock()
@@ -172,17 +172,17 @@ func (b *Breaker) sweep(g *group, stateOf func(Key) (State, mail.Reply)) (remove
 
 // startSamplingLocked marks the waiters without a contrast as early, unless the group is being sampled already.
 func (b *Breaker) startSamplingLocked(g *group, now time.Time) {
-	if g.sampled {
+	if g.sampling {
 		return
 	}
-	g.sampled = true
-	g.suspected = now
+	g.sampling = true
+	g.suspectedAt = now
 	g.markEarly(&b.controls)
-	if now.Sub(g.calm) < maxInterval { // the last suspicion has just proved wrong
+	if now.Sub(g.clearedAt) < maxInterval { // the last suspicion has just proved wrong
 		return
 	}
-	g.prompts = 0
-	if b.budget.isIdle(now) || b.controls.latest.After(b.budget.began) { // the hop has worked since the last outage began
+	g.requestedSamples = 0
+	if b.budget.isIdle(now) || b.controls.lastDeliveredAt.After(b.budget.startedAt) { // the hop has worked since the last outage began
 		b.budget = budget{}
 		b.budget.spend(now)
 	}
@@ -190,65 +190,65 @@ func (b *Breaker) startSamplingLocked(g *group, now time.Time) {
 
 // markEarly marks the waiters whose last failure has no contrast.
 func (g *group) markEarly(c *controls) {
-	hasContrast := c.contrast(g.neededDomains())
+	hasContrast := c.contrastChecker(g.neededDomains())
 	for _, f := range g.waiters {
-		f.early = f.early || (!f.isolated && (g.hint == hintLimit || !hasContrast(f.domain, f.last)))
+		f.retryEarly = f.retryEarly || (!f.isolated && (g.hint == hintLimit || !hasContrast(f.domain, f.lastFailedAt)))
 	}
 }
 
 // isDraining reports whether the hop is accepting a backlog bit by bit.
 func (g *group) isDraining(now time.Time) bool {
-	return now.Sub(g.released) < maxInterval && len(g.waiters) >= outageMessages
+	return now.Sub(g.releasedAt) < maxInterval && len(g.waiters) >= outageMessages
 }
 
 // release records that the hop has accepted a recipient that it had refused, so that the others follow.
 func (g *group) release(now time.Time) {
-	g.credit += releaseFactor
-	g.released = now
-	g.probed = time.Time{}
-	g.prompts = 0
+	g.retryCredit += releaseFactor
+	g.releasedAt = now
+	g.probedAt = time.Time{}
+	g.requestedSamples = 0
 }
 
-// isNews reports whether a transaction that began at the given time has delivered the first comparable mail for a
+// isFirstDelivery reports whether a transaction that began at the given time has delivered the first comparable mail for a
 // domain since the outage began, or since that domain last failed.
-func (g *group) isNews(c *controls, domain string, began time.Time) bool {
+func (g *group) isFirstDelivery(c *controls, domain string, began time.Time) bool {
 	failed := g.domains[domain]
-	since := later(g.suspected, failed)
-	isComparable := !failed.IsZero() || !c.isInside(domain) || g.prompts == 0
+	since := laterOf(g.suspectedAt, failed)
+	isComparable := !failed.IsZero() || !c.isSenderDomain(domain) || g.requestedSamples == 0
 	return isComparable && began.After(since) && !c.deliveredTo(domain).After(since)
 }
 
-// prompt asks for a sample at once, and reports whether the outage still allows that.
-func (g *group) prompt() bool {
-	if !g.sampled || g.prompts >= maxPrompts || g.credit > 0 || g.hint == hintLimit {
+// requestSample asks for a sample at once, and reports whether the outage still allows that.
+func (g *group) requestSample() bool {
+	if !g.sampling || g.requestedSamples >= maxRequestedSamples || g.retryCredit > 0 || g.hint == hintLimit {
 		return false
 	}
-	g.prompts++
-	g.credit = 1
+	g.requestedSamples++
+	g.retryCredit = 1
 	return true
 }
 
-// Prompt asks for a sample of each group, because the hop has accepted mail from another node. b may be nil.
-func (b *Breaker) Prompt() {
+// RequestSamples asks for a sample of each group, because the hop has accepted mail from another node. b may be nil.
+func (b *Breaker) RequestSamples() {
 	b.eachGroup(func(g *group) {
-		g.prompt()
-		g.endSilence(b.controls.latest, b.now())
+		g.requestSample()
+		g.endSilence(b.controls.lastDeliveredAt, b.now())
 	})
 }
 
-// chooseLocked returns the waiters of g to retry now: those whose next rejection would be final, as many as the group
+// chooseRetriesLocked returns the waiters of g to retry now: those whose next rejection would be final, as many as the group
 // has credit for, and otherwise one sample if the budget allows it.
-func (b *Breaker) chooseLocked(g *group, now time.Time) (chosen []*failure) {
+func (b *Breaker) chooseRetriesLocked(g *group, now time.Time) (chosen []*failure) {
 	a := g.assess(&b.controls, now)
 	if a.suspected && len(g.waiters) > 0 {
 		b.startSamplingLocked(g, now)
 		g.markEarly(&b.controls)
 	}
-	if !g.sampled && !g.rejected && !g.rerouted {
-		g.credit = 0
+	if !g.sampling && !g.rejected && !g.rerouted {
+		g.retryCredit = 0
 		return nil
 	}
-	count := min(g.credit, maxRetries)
+	count := min(g.retryCredit, maxRetries)
 	sampling := count == 0 && b.budget.allows(now) && now.Sub(g.lastSample) >= g.sampleSpacing(a, now)
 	if !g.nextSample.IsZero() {
 		sampling = count == 0 && !now.Before(g.nextSample)
@@ -271,54 +271,54 @@ func (b *Breaker) chooseLocked(g *group, now time.Time) (chosen []*failure) {
 			b.budget.spend(now)
 		}
 	}
-	g.credit = max(0, min(g.credit, len(others))-count)
+	g.retryCredit = max(0, min(g.retryCredit, len(others))-count)
 	for _, f := range chosen {
-		f.chosen = now
+		f.chosenAt = now
 	}
 	return chosen
 }
 
 // listCandidates returns the waiters that must be retried now and, if wanted, those that may be. It ends the sampling
 // if no waiter is early.
-func (g *group) listCandidates(c *controls, a assessment, wanted bool, now time.Time) (must, may []*failure) {
-	hasContrast := c.contrast(g.neededDomains())
+func (g *group) listCandidates(c *controls, a assessment, wanted bool, now time.Time) (required, optional []*failure) {
+	hasContrast := c.contrastChecker(g.neededDomains())
 	early := false
 	for _, f := range g.waiters {
-		early = early || f.early
+		early = early || f.retryEarly
 		if f.delegated {
 			continue
 		}
-		rested := now.Sub(f.chosen) >= minSampleInterval
-		overdue := a.isOverdue(f, now) && now.Sub(f.last) >= minSampleInterval
-		final := g.rejected && rested && !f.due && len(must) < maxRetries && (overdue || hasContrast(f.domain, f.last))
+		intervalPassed := now.Sub(f.chosenAt) >= minSampleInterval
+		overdue := a.isOverdue(f, now) && now.Sub(f.lastFailedAt) >= minSampleInterval
+		final := g.rejected && intervalPassed && !f.due && len(required) < maxRetries && (overdue || hasContrast(f.domain, f.lastFailedAt))
 		if final || g.rerouted {
-			must = append(must, f)
-		} else if wanted && (rested || (!f.due && c.latest.After(f.last))) && g.maySample(f, now) {
-			may = append(may, f)
+			required = append(required, f)
+		} else if wanted && (intervalPassed || (!f.due && c.lastDeliveredAt.After(f.lastFailedAt))) && g.maySample(f, now) {
+			optional = append(optional, f)
 		}
 	}
-	if g.sampled && !early {
-		g.sampled = false
-		if g.lastFailure.After(g.released) && len(g.waiters) > 0 {
-			g.calm = now
+	if g.sampling && !early {
+		g.sampling = false
+		if g.lastFailure.After(g.releasedAt) && len(g.waiters) > 0 {
+			g.clearedAt = now
 		}
 	}
 	g.rerouted = false
-	return must, may
+	return required, optional
 }
 
 // sampleSpacing returns the shortest time between two samples of the group. It grows with the group's age, which
 // leaves the budget to a newer outage.
 func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
-	if !g.sampled {
+	if !g.sampling {
 		return doubtInterval
 	}
-	spacing := now.Sub(later(g.suspected, g.released)) / 6
+	spacing := now.Sub(laterOf(g.suspectedAt, g.releasedAt)) / 6
 	if g.hint == hintLimit { // a limit passes with time, and attempts may count against it
 		spacing *= 2
 	}
-	uncertain := !g.rejected && !a.widespread && g.probed.IsZero() && g.hint != hintLimit && inTransaction(g.kind)
-	if g.upstreams || uncertain || g.hint == hintGreylisting {
+	uncertain := !g.rejected && !a.widespread && g.probedAt.IsZero() && g.hint != hintLimit && inTransaction(g.kind)
+	if g.hasUpstreams || uncertain || g.hint == hintGreylisting {
 		spacing = max(spacing, doubtInterval)
 	}
 	return min(spacing, maxInterval)
@@ -328,14 +328,14 @@ func (g *group) sampleSpacing(a assessment, now time.Time) time.Duration {
 // is repeated twice. For content, that happens only once, and not at all if another node has transmitted it too.
 func (g *group) maySample(f *failure, now time.Time) bool {
 	switch {
-	case f.early || !g.rejected:
-		return f.early
-	case g.released.After(f.last):
+	case f.retryEarly || !g.rejected:
+		return f.retryEarly
+	case g.releasedAt.After(f.lastFailedAt):
 		return true
-	case f.due || now.Sub(f.last) < time.Duration(f.tries*f.tries)*doubtInterval:
+	case f.due || now.Sub(f.lastFailedAt) < time.Duration(f.tries*f.tries)*doubtInterval:
 		return false
 	case g.kind == event.ErrorContent:
-		return f.tries == 1 && f.triedEverywhere.IsZero() && !f.inherited
+		return f.tries == 1 && f.triedEverywhereAt.IsZero() && !f.inherited
 	}
 	return f.tries <= 2
 }
@@ -343,7 +343,7 @@ func (g *group) maySample(f *failure, now time.Time) bool {
 // sortForRetry puts the waiters first whose sender and domain were tried longest ago, so that a sender or domain that
 // keeps failing cannot hide a repair.
 func (g *group) sortForRetry(list []*failure) {
-	tried := func(f *failure) int64 { return later(f.last, f.chosen).UnixNano() }
+	tried := func(f *failure) int64 { return laterOf(f.lastFailedAt, f.chosenAt).UnixNano() }
 	senders := map[string]int64{}
 	domains := map[string]int64{}
 	for _, f := range g.waiters {

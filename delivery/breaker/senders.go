@@ -13,7 +13,7 @@ func (b *Breaker) RefusesOtherSenders(from mail.Address, reply mail.Reply) (foun
 	isOther := func(s acceptedSender) bool { return s.name != sender }
 	b.eachGroup(func(g *group) {
 		// Without a later delivery, the controls are still those of the probes.
-		if g.code != reply.Code || g.enhanced != reply.Enhanced || !g.probed.After(b.controls.latest) {
+		if g.code != reply.Code || g.enhanced != reply.Enhanced || !g.probedAt.After(b.controls.lastDeliveredAt) {
 			return
 		}
 		// After the deferral of a known sender, the probes may all have been its own earlier envelopes.

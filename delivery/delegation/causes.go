@@ -34,7 +34,7 @@ type entry struct {
 	helper string
 	active bool
 	// since is when the entry's first hold began, and used when mail last met it.
-	since, used time.Time
+	since, usedAt time.Time
 	// firstSummary is the Summary at that start, so that a fault is one time series.
 	firstSummary string
 	// hold is the length of the period that ends at holdUntil.
@@ -106,36 +106,36 @@ type Causes struct {
 	entries          map[string]*entry
 	active, checking int
 	// These are the times of the last block, the last delivery by a helper, and the last check with an envelope.
-	blocked, delivered, offered time.Time
+	blockedAt, deliveredAt, offeredAt time.Time
 	// ownSession and ownTransaction are the latest starts of those in which this node has delivered mail.
 	ownSession, ownTransaction time.Time
-	// excused is when a stall was last put down to chance.
-	excused time.Time
+	// stallIgnoredAt is when a stall was last put down to chance.
+	stallIgnoredAt time.Time
 }
 
-// Failed records a failure on this node.
-func (c *Causes) Failed(f Failure) {
+// RecordFailure records a failure on this node.
+func (c *Causes) RecordFailure(f Failure) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[f.Cause.Domain]; e != nil {
 		e.Failure = f
-		e.onlyStalls = e.onlyStalls && !f.Stalled.IsZero()
+		e.onlyStalls = e.onlyStalls && !f.StalledAt.IsZero()
 		e.extendHold(c.table.Now())
 	}
 }
 
-// Paused reports whether all nodes have recently had this failure, so that the helpers need not be asked.
-func (c *Causes) Paused(f Failure) bool {
+// IsPaused reports whether all nodes have recently had this failure, so that the helpers need not be asked.
+func (c *Causes) IsPaused(f Failure) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[f.Cause.Domain]
 	return e != nil && e.pausedVariant == f.Variant && c.table.Now().Before(e.pausedUntil)
 }
 
-// Helped records that a helper got further than this node. It reports whether that starts a delegation.
-func (c *Causes) Helped(f Failure, helper string) (started bool) {
+// RecordHelp records that a helper got further than this node. It reports whether that starts a delegation.
+func (c *Causes) RecordHelp(f Failure, helper string) (started bool) {
 	c.mu.Lock()
-	if c.excuseStallLocked(&f) {
+	if c.ignoreStallLocked(&f) {
 		c.mu.Unlock()
 		return false
 	}
@@ -154,8 +154,8 @@ func (c *Causes) Helped(f Failure, helper string) (started bool) {
 	return started
 }
 
-// FailedEverywhere records that no helper got further than this node, and pauses delegation for the failure.
-func (c *Causes) FailedEverywhere(f Failure) {
+// RecordFailureEverywhere records that no helper got further than this node, and pauses delegation for the failure.
+func (c *Causes) RecordFailureEverywhere(f Failure) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entryLocked(f)
@@ -167,15 +167,15 @@ func (c *Causes) FailedEverywhere(f Failure) {
 	e.helped = false
 	e.score = 0
 	e.pausedVariant = f.Variant
-	if !e.used.Before(e.pausedUntil) {
+	if !e.usedAt.Before(e.pausedUntil) {
 		e.pause = min(max(2*e.pause, minPause), maxPause)
-		e.pausedUntil = e.used.Add(e.pause)
+		e.pausedUntil = e.usedAt.Add(e.pause)
 	}
 }
 
-// HelperLost ends the delegation of a cause whose helper is down. It starts no pause, since that node may only be
+// RecordHelperLost ends the delegation of a cause whose helper is down. It starts no pause, since that node may only be
 // restarting.
-func (c *Causes) HelperLost(domain string) {
+func (c *Causes) RecordHelperLost(domain string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if e := c.entries[domain]; e != nil {
@@ -198,23 +198,23 @@ func (c *Causes) entryLocked(f Failure) *entry {
 		c.table.size.Add(1)
 		c.notify()
 	}
-	e.used = c.table.Now()
+	e.usedAt = c.table.Now()
 	return e
 }
 
 // activateLocked starts a delegation for a failure. Deferrals continue the hold that began when they became suspect.
 func (c *Causes) activateLocked(e *entry, f Failure) {
 	if !e.suspect || !f.Deferral {
-		e.beginHold(f, e.used)
+		e.beginHold(f, e.usedAt)
 	}
 	e.Failure = f
 	e.firstSummary = f.Summary
-	e.onlyStalls = !f.Stalled.IsZero()
+	e.onlyStalls = !f.StalledAt.IsZero()
 	e.suspect = false
 	e.active = true
 	c.active++
 	e.endPause()
-	e.extendHold(e.used)
+	e.extendHold(e.usedAt)
 }
 
 // deactivateLocked marks an entry as neither active nor suspect.
@@ -242,9 +242,9 @@ func (c *Causes) deleteMatchingLocked(match func(*entry) bool) {
 	}
 }
 
-// Worked records that this node got past a cause. A success during the hold does not count, so that an
+// RecordSuccess records that this node got past a cause. A success during the hold does not count, so that an
 // intermittent fault does not make delegation flap.
-func (c *Causes) Worked(domain string) {
+func (c *Causes) RecordSuccess(domain string) {
 	if ended := c.end(domain); ended != nil {
 		c.table.Log.Info("this node delivers again", "cause", ended.Subject, "helper", ended.helper)
 	}
@@ -275,9 +275,9 @@ func (c *Causes) end(domain string) *entry {
 	return e
 }
 
-// Active returns the failure for which a helper is delivering, if there is one. held is true if new mail should not
+// ActiveFailure returns the failure for which a helper is delivering, if there is one. held is true if new mail should not
 // be tried on this node first.
-func (c *Causes) Active(domain string) (f Failure, held, ok bool) {
+func (c *Causes) ActiveFailure(domain string) (f Failure, held, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.entries[domain]
@@ -305,15 +305,15 @@ func (c *Causes) TakeRetry(cause Cause) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.table.Now()
-	if e := c.entries[cause.Domain]; e != nil && (now.Before(e.pausedUntil) || now.Sub(e.used) < minPause) {
+	if e := c.entries[cause.Domain]; e != nil && (now.Before(e.pausedUntil) || now.Sub(e.usedAt) < minPause) {
 		return false
 	}
 	c.entryLocked(Failure{Cause: cause})
 	return true
 }
 
-// Wake ends the pauses no later than at, because some node has reached the destination.
-func (c *Causes) Wake(at time.Time) {
+// EndPausesBy ends the pauses no later than at, because some node has reached the destination.
+func (c *Causes) EndPausesBy(at time.Time) {
 	c.each(func(e *entry) {
 		if e.pausedUntil.After(at) {
 			e.pausedUntil = at
@@ -343,31 +343,31 @@ func (c *Causes) each(f func(*entry)) {
 
 // Poll deletes the expired causes, and returns the checks of those whose hold has ended. The caller must run them all,
 // and call Poll again after the returned delay unless that is 0.
-func (c *Causes) Poll() (checks []func(context.Context), again time.Duration) {
+func (c *Causes) Poll() (checks []func(context.Context), nextPoll time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := c.table.Now()
-	c.deleteMatchingLocked(func(e *entry) bool { return now.Sub(e.used) > e.ttl() })
+	c.deleteMatchingLocked(func(e *entry) bool { return now.Sub(e.usedAt) > e.ttl() })
 	if len(c.entries) == 0 {
 		return nil, 0
 	}
-	again = minHold
+	nextPoll = minHold
 	for _, e := range c.entries {
 		if (!e.active && !e.suspect) || e.Check == nil {
 			continue
 		}
-		again = checkInterval
+		nextPoll = checkInterval
 		// A hop that refuses this node has an entry for each domain, and one envelope stands for them all.
-		covered := e.Stage == Transaction && now.Sub(c.offered) < minPause
+		covered := e.Stage == Transaction && now.Sub(c.offeredAt) < minPause
 		if covered || e.checking || now.Before(e.holdUntil) || c.checking == maxChecks {
 			continue
 		}
 		if e.Stage == Transaction {
-			c.offered = now
+			c.offeredAt = now
 		}
 		checks = append(checks, c.startCheckLocked(e))
 	}
-	return checks, again
+	return checks, nextPoll
 }
 
 // startCheckLocked returns a function that checks a cause and records the result.
@@ -390,32 +390,32 @@ func (c *Causes) startCheckLocked(e *entry) func(context.Context) {
 func (c *Causes) RecordBlock() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.blocked = c.table.Now()
+	c.blockedAt = c.table.Now()
 }
 
-// Blocked reports whether RecordBlock was called within blockTTL.
-func (c *Causes) Blocked() bool {
+// IsBlocked reports whether RecordBlock was called within blockTTL.
+func (c *Causes) IsBlocked() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.table.Now().Sub(c.blocked) < blockTTL
+	return c.table.Now().Sub(c.blockedAt) < blockTTL
 }
 
 // RecordDelivery records that a helper has delivered mail.
 func (c *Causes) RecordDelivery() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.delivered = c.table.Now()
+	c.deliveredAt = c.table.Now()
 }
 
-// DeliveredLately reports whether mail is still delegated, and RecordDelivery was called within maxHold.
-func (c *Causes) DeliveredLately() bool {
+// DeliveredRecently reports whether mail is still delegated, and RecordDelivery was called within maxHold.
+func (c *Causes) DeliveredRecently() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.active > 0 && c.table.Now().Sub(c.delivered) < maxHold
+	return c.active > 0 && c.table.Now().Sub(c.deliveredAt) < maxHold
 }
 
-// Delegated reports whether a helper is delivering mail.
-func (c *Causes) Delegated() bool {
+// IsDelegated reports whether a helper is delivering mail.
+func (c *Causes) IsDelegated() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.active > 0

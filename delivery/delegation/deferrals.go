@@ -64,11 +64,11 @@ func (c *Causes) recordCheck(e *entry, f Failure, passed bool) {
 	c.mu.Unlock()
 	switch {
 	case passed:
-		c.Worked(f.Cause.Domain)
+		c.RecordSuccess(f.Cause.Domain)
 	case suspect:
 		c.CountDeferral(f)
-		c.Helped(f, helper)
+		c.RecordHelp(f, helper)
 	default:
-		c.Failed(f)
+		c.RecordFailure(f)
 	}
 }

@@ -28,12 +28,12 @@ func (n *simulatedNode) run(attempts int, interval time.Duration, share float64)
 		n.now = n.now.Add(interval)
 		if n.random.Float64() >= share {
 			n.RecordOwnDelivery(n.now, n.now)
-			n.Worked(f.Cause.Domain)
+			n.RecordSuccess(f.Cause.Domain)
 			continue
 		}
-		n.Failed(f)
+		n.RecordFailure(f)
 		n.CountDeferral(f)
-		if n.Helped(f, "n2") {
+		if n.RecordHelp(f, "n2") {
 			return i + 1
 		}
 	}

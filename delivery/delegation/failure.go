@@ -36,7 +36,7 @@ func IsBlock(kind event.ErrorKind, class providers.Class) bool {
 	if class.Scope == "" {
 		return false
 	}
-	return class.Blames() || !class.Scope.Narrow() || kind == event.ErrorGreeting
+	return class.BlamesUs() || !class.Scope.IsNarrow() || kind == event.ErrorGreeting
 }
 
 // The values of Cause.Key that are not destinations.
@@ -70,8 +70,8 @@ type Failure struct {
 	Sporadic bool
 	// Deferral is set if a sporadic failure is a 4xx reply. Unlike an attempt in doubt, repeating it costs no duplicate.
 	Deferral bool
-	// Stalled is when the session setup or transaction began, if it has timed out before the content.
-	Stalled time.Time
+	// StalledAt is when the session setup or transaction began, if it has timed out before the content.
+	StalledAt time.Time
 	// Sticky is set if new mail should go to the helper without a local attempt for a while.
 	Sticky bool
 	// Check, unless nil, reports whether the failure has ended, without sending mail.

@@ -15,8 +15,8 @@ type FallbackLog interface {
 	// Finish ends the attempt for recipients. unsent lists those that certainly do not have the message, and rejected
 	// those that have failed permanently.
 	Finish(recipients, unsent, rejected []uint32)
-	// Sending reports whether a claimed attempt has not finished.
-	Sending() bool
+	// IsSending reports whether a claimed attempt has not finished.
+	IsSending() bool
 }
 
 // NewFallbackSession returns a session without a leader, which ends with ctx. Request must not be called.

@@ -16,7 +16,7 @@ import (
 )
 
 // method is the only RPC of a delegation. The leader's first request has the Task. Each response has the helper's
-// next Step, if one arises within pollWait, and the following request has the Answer to it. The calls therefore also
+// next Step, if one arises within pollWait, and the following request has the Response to it. The calls therefore also
 // show each node that the other is alive. A failed call is never repeated: it ends the delegation.
 const method rpc.Method[request, Step] = "delivery.delegate"
 
@@ -34,9 +34,9 @@ const (
 type request struct {
 	Session string `json:"session"`
 	// Sequence counts the session's requests from 0.
-	Sequence int    `json:"sequence"`
-	Task     *Task  `json:"task,omitempty"`
-	Answer   Answer `json:"answer,omitzero"`
+	Sequence int      `json:"sequence"`
+	Task     *Task    `json:"task,omitempty"`
+	Response Response `json:"answer,omitzero"`
 	// End is set on the last request.
 	End bool `json:"end,omitempty"`
 }
@@ -109,8 +109,8 @@ type Step struct {
 	Expansions []Expansion `json:"expansions,omitempty"`
 }
 
-// Answer is the leader's response to a Step.
-type Answer struct {
+// Response is the leader's response to a Step.
+type Response struct {
 	OK bool `json:"ok,omitempty"`
 	// Claim is the attempt's number in the log. It is set for Permit.
 	Claim uint32 `json:"claim,omitempty"`
@@ -126,21 +126,21 @@ type Report struct {
 	Peer      transport.Peer `json:"peer,omitzero"`
 	MX        bool           `json:"mx,omitempty"`
 	DKIM      string         `json:"dkim,omitempty"`
-	Took      time.Duration  `json:"took"`
+	Duration  time.Duration  `json:"took"`
 	Verdicts  []Verdict      `json:"verdicts"`
 }
 
 // Verdict is an outcome.Verdict before the retry rules are applied.
 type Verdict struct {
-	Recipient  uint32          `json:"recipient"`
-	What       uint8           `json:"what"` // an outcome.Result
-	Kind       event.ErrorKind `json:"kind,omitempty"`
-	Reply      mail.Reply      `json:"reply"`
-	Router     string          `json:"router,omitempty"`
-	Unread     time.Duration   `json:"unread,omitempty"`
-	Class      providers.Class `json:"class,omitzero"`
-	Soon       bool            `json:"soon,omitempty"`
-	HopRefused bool            `json:"hop_refused,omitempty"`
+	Recipient        uint32          `json:"recipient"`
+	Outcome          uint8           `json:"what"` // an outcome.Result
+	Kind             event.ErrorKind `json:"kind,omitempty"`
+	Reply            mail.Reply      `json:"reply"`
+	Router           string          `json:"router,omitempty"`
+	MailboxUnreadFor time.Duration   `json:"unread,omitempty"`
+	Class            providers.Class `json:"class,omitzero"`
+	RetrySoon        bool            `json:"soon,omitempty"`
+	HopRefused       bool            `json:"hop_refused,omitempty"`
 	// DependsOnNode is set if the leader should ask the next helper.
 	DependsOnNode bool `json:"depends_on_node,omitempty"`
 }
@@ -150,7 +150,7 @@ type Expansion struct {
 	Recipient uint32        `json:"recipient"`
 	Router    string        `json:"router"`
 	Reply     mail.Reply    `json:"reply"`
-	Into      []Child       `json:"into"`
+	Children  []Child       `json:"into"`
 	Handling  mail.Handling `json:"handling,omitzero"`
 }
 
@@ -174,18 +174,18 @@ func NewClient(send rpc.Transport, helper string, task *Task) *Client {
 }
 
 // Next answers the previous step and returns the next one. After an error, the Client must not be used.
-func (c *Client) Next(ctx context.Context, previous Answer) (Step, error) {
+func (c *Client) Next(ctx context.Context, previous Response) (Step, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	r := c.next
-	r.Answer = previous
+	r.Response = previous
 	c.next.Sequence++
 	c.next.Task = nil
 	return method.Call(ctx, c.send, c.helper, r)
 }
 
 // End answers the previous step and ends the delegation.
-func (c *Client) End(ctx context.Context, previous Answer) {
+func (c *Client) End(ctx context.Context, previous Response) {
 	c.next.End = true
 	_, _ = c.Next(ctx, previous) // otherwise the session expires
 }

@@ -41,14 +41,14 @@ type Session struct {
 	attempts atomic.Int64
 
 	// The Server's mutex guards these fields. sequence is that of the next request, whose answer goes to awaited.
-	sequence int
-	awaited  chan Answer
+	sequence        int
+	pendingResponse chan Response
 }
 
 // pendingStep is a step whose sender is waiting for the answer.
 type pendingStep struct {
 	Step
-	answer chan Answer
+	response chan Response
 }
 
 // Context returns a context that is canceled when the delegation has ended.
@@ -58,23 +58,23 @@ func (s *Session) Context() context.Context { return s.ctx }
 func (s *Session) NextAttempt() int { return int(s.attempts.Add(1)) }
 
 // Request passes a step to the leader and returns its answer, which is not OK if the delegation ends first.
-func (s *Session) Request(step Step) Answer {
-	pending := pendingStep{Step: step, answer: make(chan Answer, 1)}
+func (s *Session) Request(step Step) Response {
+	pending := pendingStep{Step: step, response: make(chan Response, 1)}
 	select {
 	case s.steps <- pending:
 	case <-s.ctx.Done():
-		return Answer{}
+		return Response{}
 	}
 	select {
-	case answer := <-pending.answer:
-		return answer
+	case response := <-pending.response:
+		return response
 	case <-s.ctx.Done():
 	}
 	select {
-	case answer := <-pending.answer: // it came with the last request
-		return answer
+	case response := <-pending.response: // it came with the last request
+		return response
 	default:
-		return Answer{}
+		return Response{}
 	}
 }
 
@@ -133,7 +133,7 @@ func (v *Server) serve(ctx context.Context, r request) (Step, error) {
 	case pending := <-s.steps:
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		s.awaited = pending.answer
+		s.pendingResponse = pending.response
 		return pending.Step, nil
 	case <-wait.C:
 		return Step{}, nil
@@ -175,9 +175,9 @@ func (v *Server) resume(r request) *Session {
 	}
 	s.sequence++
 	s.expiry.Reset(sessionTTL)
-	if s.awaited != nil {
-		s.awaited <- r.Answer
-		s.awaited = nil
+	if s.pendingResponse != nil {
+		s.pendingResponse <- r.Response
+		s.pendingResponse = nil
 	}
 	return s
 }

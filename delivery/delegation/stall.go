@@ -13,7 +13,7 @@ func (c *Causes) RecordOwnDelivery(session, transaction time.Time) {
 		c.ownTransaction = transaction
 	}
 	e := c.entries[""]
-	ended := e != nil && e.active && e.onlyStalls && !e.repeated && c.excuseStallLocked(&e.Failure)
+	ended := e != nil && e.active && e.onlyStalls && !e.repeated && c.ignoreStallLocked(&e.Failure)
 	if ended {
 		c.deleteLocked(e)
 	}
@@ -23,19 +23,19 @@ func (c *Causes) RecordOwnDelivery(session, transaction time.Time) {
 	}
 }
 
-// excuseStallLocked reports whether f is a stall that says nothing about this node, because it has got through the
+// ignoreStallLocked reports whether f is a stall that says nothing about this node, because it has got through the
 // same stage since. A stall that begins within maxHold after another was excused is not chance.
-func (c *Causes) excuseStallLocked(f *Failure) bool {
-	worked := c.ownTransaction
+func (c *Causes) ignoreStallLocked(f *Failure) bool {
+	succeededAt := c.ownTransaction
 	if f.Stage == Connecting {
-		worked = c.ownSession
+		succeededAt = c.ownSession
 	}
-	recurs := f.Stalled.After(c.excused) && f.Stalled.Sub(c.excused) < maxHold
-	if f.Stalled.IsZero() || !worked.After(f.Stalled) || recurs {
+	recurs := f.StalledAt.After(c.stallIgnoredAt) && f.StalledAt.Sub(c.stallIgnoredAt) < maxHold
+	if f.StalledAt.IsZero() || !succeededAt.After(f.StalledAt) || recurs {
 		return false
 	}
-	if f.Stalled.After(c.excused) {
-		c.excused = c.table.Now()
+	if f.StalledAt.After(c.stallIgnoredAt) {
+		c.stallIgnoredAt = c.table.Now()
 	}
 	return true
 }

@@ -14,18 +14,18 @@ func TestOwnDeliveryEndsOnlyADelegationAfterAStall(t *testing.T) {
 		session, transaction time.Time
 		ends                 bool
 	}{
-		"a later transaction":    {Failure{Stage: Transaction, Stalled: stalled}, before, after, true},
-		"an earlier transaction": {Failure{Stage: Transaction, Stalled: stalled}, before, before, false},
-		"a later session":        {Failure{Stage: Connecting, Stalled: stalled}, after, after, true},
-		"an earlier session":     {Failure{Stage: Connecting, Stalled: stalled}, before, after, false},
+		"a later transaction":    {Failure{Stage: Transaction, StalledAt: stalled}, before, after, true},
+		"an earlier transaction": {Failure{Stage: Transaction, StalledAt: stalled}, before, before, false},
+		"a later session":        {Failure{Stage: Connecting, StalledAt: stalled}, after, after, true},
+		"an earlier session":     {Failure{Stage: Connecting, StalledAt: stalled}, before, after, false},
 		"during the content":     {Failure{Stage: Transaction}, after, after, false},
 	} {
 		table := &Table{Now: func() time.Time { return after }, Log: slog.New(slog.DiscardHandler)}
 		c := table.NewCauses(func() {})
-		started := c.Helped(x.failure, "n2")
+		started := c.RecordHelp(x.failure, "n2")
 		c.RecordOwnDelivery(x.session, x.transaction)
-		if !started || c.Delegated() == x.ends {
-			t.Errorf("%s: started = %t, still delegated = %t", name, started, c.Delegated())
+		if !started || c.IsDelegated() == x.ends {
+			t.Errorf("%s: started = %t, still delegated = %t", name, started, c.IsDelegated())
 		}
 	}
 }

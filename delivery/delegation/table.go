@@ -16,9 +16,9 @@ const minPublicCauses = 3
 type Table struct {
 	Now func() time.Time
 	Log *slog.Logger
-	// At returns the Causes for a Cause.Key or a provider's name, and All those of all records.
-	At  func(key string) *Causes
-	All func() []*Causes
+	// CausesAt returns the Causes for a Cause.Key or a provider's name, and All those of all records.
+	CausesAt func(key string) *Causes
+	All      func() []*Causes
 
 	size atomic.Int64
 }
@@ -28,8 +28,8 @@ func (t *Table) NewCauses(notify func()) *Causes {
 	return &Causes{table: t, notify: notify, entries: map[string]*entry{}}
 }
 
-// Empty reports whether no cause is known. It costs one atomic load.
-func (t *Table) Empty() bool { return t.size.Load() == 0 }
+// IsEmpty reports whether no cause is known. It costs one atomic load.
+func (t *Table) IsEmpty() bool { return t.size.Load() == 0 }
 
 // Fault is something that fails on this node and works on another.
 type Fault struct {

@@ -11,15 +11,15 @@ import (
 // reverse-path, an aligned signature is the dependable way to pass DMARC (RFC 7489, section 3.1).
 func (b *Builder) Author() mail.Address {
 	at := func(domain string) mail.Address { return mail.Address{Local: "MAILER-DAEMON", Domain: domain} }
-	if b.Signs == nil {
+	if b.IsSigned == nil {
 		return at(b.Hostname)
 	}
 	for domain := b.Hostname; strings.Contains(domain, "."); _, domain, _ = strings.Cut(domain, ".") {
-		if b.Signs(at(domain)) {
+		if b.IsSigned(at(domain)) {
 			return at(domain)
 		}
 	}
-	if own := at(b.Postmaster.Domain).InASCII(); own.Domain != "" && b.Signs(own) {
+	if own := at(b.Postmaster.Domain).ToASCII(); own.Domain != "" && b.IsSigned(own) {
 		return own
 	}
 	return at(b.Hostname)

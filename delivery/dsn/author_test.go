@@ -18,7 +18,7 @@ func TestAuthorIsInASignedDomain(t *testing.T) {
 	} {
 		b := builder()
 		b.Hostname, b.Postmaster = "mx1.corp.example", address("desk@ops.example")
-		b.Signs = func(a mail.Address) bool { return slices.Contains(strings.Fields(signed), a.Domain) }
+		b.IsSigned = func(a mail.Address) bool { return slices.Contains(strings.Fields(signed), a.Domain) }
 		if got := b.Author().String(); got != "MAILER-DAEMON@"+want {
 			t.Errorf("with keys for %q, Author() = %s, want it at %s", signed, got, want)
 		}

@@ -41,8 +41,8 @@ const (
 
 // Status is the delivery result of one recipient.
 type Status struct {
-	// N is the recipient's index in the message.
-	N int
+	// Recipient is the recipient's index in the message.
+	Recipient int
 	// Action defaults to the action of the DSN's kind: failed, delayed or relayed.
 	Action Action
 	// Reply is the last reply. Its Code is 0 if no server replied.
@@ -75,15 +75,15 @@ func (k Kind) String() string {
 type Builder struct {
 	// Hostname appears in Reporting-MTA.
 	Hostname string
-	// Signs, unless nil, reports whether a DSN with the given From address gets a DKIM signature that is aligned
+	// IsSigned, unless nil, reports whether a DSN with the given From address gets a DKIM signature that is aligned
 	// with it.
-	Signs func(author mail.Address) bool
+	IsSigned func(author mail.Address) bool
 	// Postmaster is the contact address in the text (default postmaster@hostname) and the recipient of double
 	// bounces.
 	Postmaster mail.Address
-	// MaxBody is the size of the largest message that is returned in full, capped at half of event.MaxPartBytes. 0
+	// MaxBodyBytes is the size of the largest message that is returned in full, capped at half of event.MaxPartBytes. 0
 	// means 50 KB.
-	MaxBody int64
+	MaxBodyBytes int64
 	// Return applies if the sender gave no RET parameter. The default is headers only.
 	Return mail.Return
 	// Editor, unless nil, changes the header of the returned message.
@@ -91,8 +91,8 @@ type Builder struct {
 	// Rules decide which DSNs are sent. Templates supply the text; nil means the built-in templates.
 	Rules     Rules
 	Templates *Templates
-	// Copy, unless it is null, receives a copy of every bounce except double bounces.
-	Copy mail.Address
+	// BounceCopyTo, unless it is null, receives a copy of every bounce except double bounces.
+	BounceCopyTo mail.Address
 	// DoubleBounces notifies the postmaster when a message with a null sender fails.
 	DoubleBounces bool
 	// OmitOwnDoubleBounces exempts the relay's own DSNs from DoubleBounces, because alerts report dead letters.
@@ -120,7 +120,7 @@ type report struct {
 	now   time.Time
 	// header holds the header fields of the original message.
 	header   map[string]string
-	returned returned
+	returned returnedContent
 	// utf8 is set if the DSN is an SMTPUTF8 message (RFC 6533).
 	utf8 bool
 	// templates are the templates in use, lang selects a language among them, and subject is the rendered
@@ -134,18 +134,18 @@ type report struct {
 // postmaster.
 func (r *report) isDoubleBounce() bool { return r.m.Accepted.Envelope.From.IsNull() }
 
-// detail is a level of detail for the per-recipient information.
-type detail struct {
-	// diagnostic is the maximum length of a remote server's text, in bytes.
-	diagnostic int
-	// listed is how many recipients the human-readable part lists.
-	listed int
-	// fields enables the optional status fields.
-	fields bool
+// detailLevel is a level of detail for the per-recipient information.
+type detailLevel struct {
+	// maxDiagnosticBytes is the maximum length of a remote server's text, in bytes.
+	maxDiagnosticBytes int
+	// maxListedRecipients is how many recipients the human-readable part lists.
+	maxListedRecipients int
+	// optionalFields enables the optional status fields.
+	optionalFields bool
 }
 
-// details lists the levels from the most informative to one that fits thousands of recipients.
-var details = []detail{{800, 100, true}, {160, 30, true}, {0, 10, false}}
+// detailLevels lists the levels from the most informative to one that fits thousands of recipients.
+var detailLevels = []detailLevel{{800, 100, true}, {160, 30, true}, {0, 10, false}}
 
 // errTooLarge means that the DSN does not fit into one event even at the lowest level of detail.
 var errTooLarge = errors.New("the delivery status notification is too large because it lists too many recipients")
@@ -164,7 +164,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	}()
 	if to.IsNull() {
 		if kind == Failure && m.Accepted.Envelope.From.IsNull() && len(rcpts) > 0 {
-			b.warnUnreported(m, rcpts[0].N)
+			b.warnUnreported(m, rcpts[0].Recipient)
 		}
 		return nil, nil
 	}
@@ -175,7 +175,7 @@ func (b *Builder) Build(kind Kind, to mail.Address, m *state.Message, rcpts []St
 	if !slices.ContainsFunc(rcpts, r.notifyRequested) {
 		return nil, nil // the common case; avoid reading the content
 	}
-	content, err = r.edited(content, rcpts[0].N)
+	content, err = r.editedContent(content, rcpts[0].Recipient)
 	if err == nil {
 		r.returned, err = r.readReturned(content)
 	}
@@ -218,7 +218,7 @@ func (r *report) compose() (*event.Accepted, error) {
 		Envelope: mail.Envelope{Recipients: r.recipients()}, HeaderID: r.newMessageID(),
 	})
 	if derived == nil {
-		r.warnUnreported(r.m, r.rcpts[0].N)
+		r.warnUnreported(r.m, r.rcpts[0].Recipient)
 		return nil, nil
 	}
 	r.lang = r.language()
@@ -239,13 +239,13 @@ func (r *report) compose() (*event.Accepted, error) {
 	return derived, nil
 }
 
-// recipients returns the envelope recipients of the DSN: the addressee and, for a bounce, the Copy address.
+// recipients returns the envelope recipients of the DSN: the addressee and, for a bounce, the BounceCopyTo address.
 func (r *report) recipients() []mail.Recipient {
 	// A report on nothing but blind copies would reveal them, and is hidden like them.
-	aboutCopies := !slices.ContainsFunc(r.rcpts, func(s Status) bool { return !r.m.Recipients[s.N].Copy })
+	aboutCopies := !slices.ContainsFunc(r.rcpts, func(s Status) bool { return !r.m.Recipients[s.Recipient].Copy })
 	list := []mail.Recipient{{Address: r.to, Notify: mail.NotifyNever, Copy: aboutCopies}}
-	if r.kind == Failure && !r.isDoubleBounce() && !r.Copy.IsNull() && r.Copy != r.to {
-		list = append(list, mail.Recipient{Address: r.Copy, Notify: mail.NotifyNever, Copy: true})
+	if r.kind == Failure && !r.isDoubleBounce() && !r.BounceCopyTo.IsNull() && r.BounceCopyTo != r.to {
+		list = append(list, mail.Recipient{Address: r.BounceCopyTo, Notify: mail.NotifyNever, Copy: true})
 	}
 	return list
 }
@@ -272,11 +272,11 @@ func (r *report) withDefaultAction(s Status) Status {
 // needsUTF8 reports whether an address in the DSN, or the returned content, requires SMTPUTF8. Otherwise the
 // DSN avoids it, because the sender's server may not support it.
 func (r *report) needsUTF8() bool {
-	if (r.m.Accepted.Envelope.UTF8 && !isASCII(r.returned.text)) || !r.to.InASCII().ASCII() {
+	if (r.m.Accepted.Envelope.UTF8 && !isASCII(r.returned.text)) || !r.to.ToASCII().IsASCII() {
 		return true
 	}
 	for _, s := range r.rcpts {
-		if !r.m.Recipients[s.N].Address.InASCII().ASCII() {
+		if !r.m.Recipients[s.Recipient].Address.ToASCII().IsASCII() {
 			return true
 		}
 	}
@@ -288,63 +288,63 @@ func (r *report) encodeAddress(a mail.Address) mail.Address {
 	if r.utf8 {
 		return a
 	}
-	return a.InASCII()
+	return a.ToASCII()
 }
 
 // renderToFit renders the DSN at the highest level of detail that fits into one event. As a last resort it
 // omits the returned content.
 func (r *report) renderToFit() ([]byte, error) {
-	for _, d := range details {
+	for _, d := range detailLevels {
 		if text := r.render(d); len(text) <= event.MaxPartBytes {
 			return text, nil
 		}
 	}
-	r.returned = returned{}
-	if text := r.render(details[len(details)-1]); len(text) <= event.MaxPartBytes {
+	r.returned = returnedContent{}
+	if text := r.render(detailLevels[len(detailLevels)-1]); len(text) <= event.MaxPartBytes {
 		return text, nil
 	}
 	return nil, errTooLarge
 }
 
 // render returns the complete DSN message at level of detail d.
-func (r *report) render(d detail) []byte {
+func (r *report) render(d detailLevel) []byte {
 	w := &writer{ascii: !r.utf8}
 	text := r.humanReadablePart(d)
 	status := r.statusPart(d)
 	parts := mail.MultipartWriter{Out: &w.Buffer, Boundary: r.boundary(text, status)}
-	w.field("Date", r.now.UTC().Format(dateFormat))
-	w.field("From", "Mail Delivery System <"+r.Author().String()+">")
-	w.field("To", "<"+r.encodeAddress(r.to).String()+">")
-	w.field("Subject", r.subjectField())
-	w.field("Message-ID", r.messageID)
+	w.writeField("Date", r.now.UTC().Format(dateFormat))
+	w.writeField("From", "Mail Delivery System <"+r.Author().String()+">")
+	w.writeField("To", "<"+r.encodeAddress(r.to).String()+">")
+	w.writeField("Subject", r.subjectField())
+	w.writeField("Message-ID", r.messageID)
 	if original := sanitize(r.m.Accepted.HeaderID, true, 250); validMessageID(original) {
-		w.field("In-Reply-To", original)
-		w.field("References", original)
+		w.writeField("In-Reply-To", original)
+		w.writeField("References", original)
 	}
-	w.field("Auto-Submitted", "auto-replied")
-	w.field("MIME-Version", "1.0")
-	w.line(`Content-Type: multipart/report; report-type=delivery-status;`)
-	w.line("\t" + `boundary="` + parts.Boundary + `"`)
+	w.writeField("Auto-Submitted", "auto-replied")
+	w.writeField("MIME-Version", "1.0")
+	w.writeLine(`Content-Type: multipart/report; report-type=delivery-status;`)
+	w.writeLine("\t" + `boundary="` + parts.Boundary + `"`)
 	if !isASCII(status) || !isASCII(r.returned.text) {
-		w.line("Content-Transfer-Encoding: 8bit") // a part is 8-bit (RFC 2045, section 6.4)
+		w.writeLine("Content-Transfer-Encoding: 8bit") // a part is 8-bit (RFC 2045, section 6.4)
 	}
-	w.line("")
-	w.line("This is a delivery status notification in MIME format (RFC 3464).")
-	w.part(parts, "text/plain; charset=utf-8", "Notification", text)
+	w.writeLine("")
+	w.writeLine("This is a delivery status notification in MIME format (RFC 3464).")
+	w.writePart(parts, "text/plain; charset=utf-8", "Notification", text)
 	statusType := "message/delivery-status"
 	if r.utf8 {
 		statusType = "message/global-delivery-status"
 	}
-	w.part(parts, statusType, "Delivery report", status)
+	w.writePart(parts, statusType, "Delivery report", status)
 	if len(r.returned.text) > 0 {
-		w.part(parts, r.returned.contentType(r.utf8), r.returned.description(), r.returned.text)
+		w.writePart(parts, r.returned.contentType(r.utf8), r.returned.description(), r.returned.text)
 	}
-	w.Write(parts.End())
+	w.Write(parts.ClosingDelimiter())
 	return w.Bytes()
 }
 
 // humanReadablePart renders the text part of the DSN and sets r.subject.
-func (r *report) humanReadablePart(d detail) []byte {
+func (r *report) humanReadablePart(d detailLevel) []byte {
 	kind := r.kind.String()
 	if r.isDoubleBounce() {
 		kind = "double"

@@ -37,7 +37,7 @@ func builder() *Builder {
 
 // reportOn builds a DSN to the addressee of the first recipient.
 func reportOn(b *Builder, kind Kind, m *state.Message, list []Status, content io.Reader) (*event.Accepted, error) {
-	return b.Build(kind, b.Addressee(kind, m, list[0].N, mail.Handling{}), m, list, content)
+	return b.Build(kind, b.Addressee(kind, m, list[0].Recipient, mail.Handling{}), m, list, content)
 }
 
 func address(s string) mail.Address {
@@ -65,7 +65,7 @@ func testMessage(rcpts ...mail.Recipient) *state.Message {
 
 func refused(n int) Status {
 	return Status{
-		N: n, Host: "mx.far.example", Error: event.ErrorRecipient, LastAttempt: now,
+		Recipient: n, Host: "mx.far.example", Error: event.ErrorRecipient, LastAttempt: now,
 		Reply: mail.Reply{Code: 550, Enhanced: "5.1.1", Text: "No such user\nSee <https://far.example/help> for what can be done about it and whom to ask"},
 	}
 }
@@ -175,7 +175,7 @@ func TestBuildMatchesGoldenFiles(t *testing.T) {
 				{Address: address("b@far.example"), Notify: mail.NotifyFailure},
 			},
 			status: []Status{refused(0), refused(1), {
-				N: 2, Expired: true, Error: event.ErrorConnect, Host: "192.0.2.1", LastAttempt: now,
+				Recipient: 2, Expired: true, Error: event.ErrorConnect, Host: "192.0.2.1", LastAttempt: now,
 				Reply: mail.Reply{Text: "connection refused"},
 			}},
 			types: "text/plain message/delivery-status text/rfc822-headers",
@@ -245,14 +245,14 @@ func TestBuildHonorsNotify(t *testing.T) {
 		{Failure, never, false}, {Delay, never, false}, {Success, never, false},
 		{Failure, all, true}, {Delay, all, true}, {Success, all, true},
 	} {
-		got, err := reportOn(b, test.kind, testMessage(test.rcpt), []Status{{N: 0}}, strings.NewReader(content))
+		got, err := reportOn(b, test.kind, testMessage(test.rcpt), []Status{{Recipient: 0}}, strings.NewReader(content))
 		if err != nil || (got != nil) != test.want {
 			t.Errorf("Build(kind %d) with NOTIFY %d = %v, %v, want a DSN: %v", test.kind, test.rcpt.Notify, got, err, test.want)
 		}
 	}
 	m := testMessage(all)
 	m.Accepted.Envelope.From = mail.Address{}
-	if got, err := reportOn(b, Failure, m, []Status{{N: 0}}, strings.NewReader(content)); got != nil || err != nil {
+	if got, err := reportOn(b, Failure, m, []Status{{Recipient: 0}}, strings.NewReader(content)); got != nil || err != nil {
 		t.Errorf("Build() for a null sender = %v, %v, want nil, nil", got, err)
 	}
 }

@@ -18,16 +18,16 @@ import (
 type Editor struct {
 	Edits    rewrite.Edits
 	Rewrites rewrite.Rules
-	// Facts returns the policy variables for recipient n of a message.
-	Facts func(m *state.Message, n uint32) *policy.Input
+	// PolicyInput returns the policy variables for recipient n of a message.
+	PolicyInput func(m *state.Message, n uint32) *policy.Input
 }
 
-// maxEditedHeader is the size of the largest header that can be edited.
-const maxEditedHeader = 1 << 20
+// maxEditedHeaderBytes is the size of the largest header that can be edited.
+const maxEditedHeaderBytes = 1 << 20
 
-// edited returns content with the changes of r.Editor for recipient n. If they cannot be made, the result is empty,
+// editedContent returns content with the changes of r.Editor for recipient n. If they cannot be made, the result is empty,
 // so that the DSN is still sent and discloses nothing.
-func (r *report) edited(content io.Reader, n int) (io.Reader, error) {
+func (r *report) editedContent(content io.Reader, n int) (io.Reader, error) {
 	if r.Editor == nil {
 		return content, nil
 	}
@@ -38,7 +38,7 @@ func (r *report) edited(content io.Reader, n int) (io.Reader, error) {
 		return nil, fmt.Errorf("cannot read the message: %w", err)
 	}
 	rest := bufio.NewReader(header.ApplyEdits(stored, r.m.Accepted.Header))
-	h, err := header.Read(rest, maxEditedHeader)
+	h, err := header.Read(rest, maxEditedHeaderBytes)
 	if err == nil {
 		h, err = r.editHeader(h, n)
 	} else if !errors.Is(err, header.ErrTooLong) {
@@ -53,14 +53,14 @@ func (r *report) edited(content io.Reader, n int) (io.Reader, error) {
 
 // editHeader applies the edits and rewrites of r.Editor to h.
 func (r *report) editHeader(h header.Header, n int) (header.Header, error) {
-	facts := r.Editor.Facts(r.m, uint32(n))
+	input := r.Editor.PolicyInput(r.m, uint32(n))
 	utf8 := r.m.Accepted.Envelope.UTF8
 	general, _ := r.Editor.Edits.ForTransport("")
-	edits, err := general.Matching(facts)
+	edits, err := general.Matching(input)
 	if err != nil {
 		return nil, err
 	}
 	h, _ = edits.Apply(h, utf8)
-	h, _, err = r.Editor.Rewrites.Header(facts, h, utf8)
+	h, _, err = r.Editor.Rewrites.RewriteHeader(input, h, utf8)
 	return h, err
 }

@@ -22,8 +22,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// maxMerged limits the recipients of a merged DSN, so that it fits into one event.
-const maxMerged = 1000
+// maxMergedRecipients limits the recipients of a merged DSN, so that it fits into one event.
+const maxMergedRecipients = 1000
 
 // kind returns the kind of DSN that reports this action.
 func (a Action) kind() Kind {
@@ -36,13 +36,13 @@ func (a Action) kind() Kind {
 	return Success
 }
 
-// Join merges DSNs that this package built about one message, all to the same address, into one. n is the
-// number of DSNs merged, counted from the first. Suppression rules are not evaluated again. Join fails if the
+// Merge merges DSNs that this package built about one message, all to the same address, into one. n is the
+// number of DSNs merged, counted from the first. Suppression rules are not evaluated again. Merge fails if the
 // first DSN cannot be parsed.
-func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (joint *event.Accepted, n int, err error) {
+func (b *Builder) Merge(original *event.Accepted, at time.Time, to mail.Address, reports [][]byte) (merged *event.Accepted, n int, err error) {
 	defer func() {
 		if panicErr := goroutine.ReportPanic(b.log(), "merging the DSNs for "+string(original.ID), recover()); panicErr != nil {
-			joint = nil
+			merged = nil
 			n = 0
 			err = panicErr
 		}
@@ -59,7 +59,7 @@ func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, 
 		if n == 0 && err != nil {
 			return nil, 0, fmt.Errorf("cannot merge the DSNs for %s: %w", original.ID, err)
 		}
-		if err != nil || (n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMerged) {
+		if err != nil || (n > 0 && len(r.rcpts)+len(parsed.rcpts) > maxMergedRecipients) {
 			break
 		}
 		r.merge(parsed)
@@ -68,14 +68,14 @@ func (b *Builder) Join(original *event.Accepted, at time.Time, to mail.Address, 
 	slices.SortStableFunc(r.rcpts, func(a, b Status) int { return int(a.Action.kind()) - int(b.Action.kind()) })
 	r.kind = r.rcpts[0].Action.kind()
 	r.header = header.ValuesByName(r.returned.text)
-	joint, err = r.compose()
-	return joint, n, err
+	merged, err = r.compose()
+	return merged, n, err
 }
 
 // merge adds the recipients of a parsed DSN to r, and adopts its returned content if that is more complete.
 func (r *report) merge(t parsedDSN) {
 	for i, s := range t.rcpts {
-		s.N = len(r.m.Recipients)
+		s.Recipient = len(r.m.Recipients)
 		r.m.Recipients = append(r.m.Recipients, state.Recipient{Recipient: t.to[i]})
 		r.rcpts = append(r.rcpts, s)
 	}
@@ -89,13 +89,13 @@ type parsedDSN struct {
 	envID    string
 	to       []mail.Recipient
 	rcpts    []Status
-	returned returned
+	returned returnedContent
 }
 
 // errNotDSN is returned for a message that is not a DSN built by this package.
 var errNotDSN = errors.New("the message is not a valid delivery status notification")
 
-// parseDSN parses a DSN that Build or Join produced.
+// parseDSN parses a DSN that Build or Merge produced.
 func parseDSN(text []byte) (parsedDSN, error) {
 	var t parsedDSN
 	m, err := netmail.ReadMessage(bytes.NewReader(text))
@@ -124,7 +124,7 @@ func parseDSN(text []byte) (parsedDSN, error) {
 				return t, err
 			}
 		case "message/rfc822", "message/global", "text/rfc822-headers", "message/global-headers":
-			t.returned = returned{text: body, whole: kind == "message/rfc822" || kind == "message/global"}
+			t.returned = returnedContent{text: body, whole: kind == "message/rfc822" || kind == "message/global"}
 		}
 	}
 	if len(t.rcpts) == 0 {

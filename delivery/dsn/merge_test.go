@@ -21,9 +21,9 @@ func TestJoinPreservesAllRecipients(t *testing.T) {
 		kind   Kind
 		status Status
 	}{
-		{Success, Status{N: 0, Host: "mx.far.example", Reply: mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "taken"}, LastAttempt: now}},
+		{Success, Status{Recipient: 0, Host: "mx.far.example", Reply: mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "taken"}, LastAttempt: now}},
 		{Failure, refused(1)},
-		{Failure, Status{N: 2, Error: event.ErrorConnect, Reply: mail.Reply{Text: "connection refused"}, Expired: true, LastAttempt: now}},
+		{Failure, Status{Recipient: 2, Error: event.ErrorConnect, Reply: mail.Reply{Text: "connection refused"}, Expired: true, LastAttempt: now}},
 	} {
 		r, err := reportOn(b, c.kind, m, []Status{c.status}, strings.NewReader(content))
 		if err != nil {
@@ -31,7 +31,7 @@ func TestJoinPreservesAllRecipients(t *testing.T) {
 		}
 		texts = append(texts, r.Content)
 	}
-	joint, n, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), texts)
+	joint, n, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), texts)
 	if err != nil || n != 3 {
 		t.Fatalf("Join() merged %d DSNs, error %v, want 3", n, err)
 	}
@@ -45,13 +45,13 @@ func TestJoinPreservesAllRecipients(t *testing.T) {
 		t.Errorf("merged DSN has parts %v, want the full original message; it returns\n%s", p.types, p.bodies[2])
 	}
 	// A merged DSN can be merged again.
-	if again, n, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), [][]byte{joint.Content}); err != nil || n != 1 || string(again.Content) != string(joint.Content) {
+	if again, n, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), [][]byte{joint.Content}); err != nil || n != 1 || string(again.Content) != string(joint.Content) {
 		t.Errorf("Join() of a merged DSN = %d, %v, want 1 and the same content; got\n%s", n, err, again.Content)
 	}
-	if _, _, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), [][]byte{[]byte(content)}); err == nil {
+	if _, _, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), [][]byte{[]byte(content)}); err == nil {
 		t.Error("Join() accepted a message that is not a DSN")
 	}
-	if _, _, err := b.Join(&m.Accepted, m.At, address("s@corp.example"), nil); err == nil {
+	if _, _, err := b.Merge(&m.Accepted, m.At, address("s@corp.example"), nil); err == nil {
 		t.Error("Join() of no DSNs succeeded, want an error")
 	}
 	if _, err := parseDSN([]byte("Content-Type: multipart/report; boundary=x\r\n\r\n--x--\r\n")); !errors.Is(err, errNotDSN) {

@@ -13,20 +13,20 @@ import (
 )
 
 const (
-	// defaultMaxBody is the default for Builder.MaxBody.
+	// defaultMaxBody is the default for Builder.MaxBodyBytes.
 	defaultMaxBody = 50_000
-	// maxHeaders is the maximum number of header bytes returned.
-	maxHeaders = 64 << 10
+	// maxHeaderBytes is the maximum number of header bytes returned.
+	maxHeaderBytes = 64 << 10
 )
 
-// returned is the portion of the original message that a DSN includes.
-type returned struct {
+// returnedContent is the portion of the original message that a DSN includes.
+type returnedContent struct {
 	text []byte
 	// whole is set if text is the entire message, not only its header.
 	whole bool
 }
 
-func (r returned) contentType(utf8 bool) string {
+func (r returnedContent) contentType(utf8 bool) string {
 	switch {
 	case r.whole && utf8:
 		return "message/global"
@@ -38,7 +38,7 @@ func (r returned) contentType(utf8 bool) string {
 	return "text/rfc822-headers"
 }
 
-func (r returned) description() string {
+func (r returnedContent) description() string {
 	if r.whole {
 		return "Your message"
 	}
@@ -48,8 +48,8 @@ func (r returned) description() string {
 // readReturned reads the portion of content that the DSN returns. RET applies only to failures; other DSNs
 // return the header (RFC 3461, section 4.3). So do DSNs about REQUIRETLS messages, regardless of RET (RFC
 // 8689, section 5).
-func (r *report) readReturned(content io.Reader) (returned, error) {
-	limit := r.MaxBody
+func (r *report) readReturned(content io.Reader) (returnedContent, error) {
+	limit := r.MaxBodyBytes
 	if limit <= 0 {
 		limit = defaultMaxBody
 	}
@@ -61,15 +61,15 @@ func (r *report) readReturned(content io.Reader) (returned, error) {
 	if r.kind == Failure && ret == mail.ReturnFull && !r.m.Accepted.Envelope.RequireTLS && r.m.Accepted.Size <= limit {
 		text, err := io.ReadAll(io.LimitReader(content, limit+1))
 		if err != nil {
-			return returned{}, fmt.Errorf("cannot read the message: %w", err)
+			return returnedContent{}, fmt.Errorf("cannot read the message: %w", err)
 		}
 		if int64(len(text)) <= limit && !hasLongLine(text) {
-			return returned{text: text, whole: true}, nil
+			return returnedContent{text: text, whole: true}, nil
 		}
 		content = bytes.NewReader(text)
 	}
 	text, err := readHeader(content)
-	return returned{text: foldLongLines(text)}, err
+	return returnedContent{text: foldLongLines(text)}, err
 }
 
 // withoutBlindCopies returns a message or header without its Bcc and Resent-Bcc fields. The stored message still
@@ -94,27 +94,27 @@ func withoutBlindCopies(text []byte) []byte {
 	return append(out, text[at:]...)
 }
 
-// maxLine is the maximum line length, excluding CRLF (RFC 5322, section 2.1.1).
-const maxLine = 998
+// maxLineBytes is the maximum line length, excluding CRLF (RFC 5322, section 2.1.1).
+const maxLineBytes = 998
 
-// hasLongLine reports whether text has a line longer than maxLine.
+// hasLongLine reports whether text has a line longer than maxLineBytes.
 func hasLongLine(text []byte) bool {
 	for line := range bytes.SplitSeq(text, []byte("\r\n")) {
-		if len(line) > maxLine {
+		if len(line) > maxLineBytes {
 			return true
 		}
 	}
 	return false
 }
 
-// foldLongLines returns header with every line longer than maxLine folded.
+// foldLongLines returns header with every line longer than maxLineBytes folded.
 func foldLongLines(header []byte) []byte {
 	if !hasLongLine(header) {
 		return header
 	}
 	var out []byte
 	for line := range bytes.SplitSeq(bytes.TrimSuffix(header, []byte("\r\n")), []byte("\r\n")) {
-		for len(line) > maxLine {
+		for len(line) > maxLineBytes {
 			cut := runeStart(string(line), 900)
 			out = append(append(out, line[:cut]...), "\r\n "...)
 			line = line[cut:]
@@ -124,9 +124,9 @@ func foldLongLines(header []byte) []byte {
 	return out
 }
 
-// readHeader returns the message header up to the empty line, or as many whole lines as fit into maxHeaders.
+// readHeader returns the message header up to the empty line, or as many whole lines as fit into maxHeaderBytes.
 func readHeader(content io.Reader) ([]byte, error) {
-	lines := bufio.NewReader(io.LimitReader(content, maxHeaders))
+	lines := bufio.NewReader(io.LimitReader(content, maxHeaderBytes))
 	var text []byte
 	for {
 		line, err := lines.ReadSlice('\n')

@@ -31,12 +31,12 @@ func TestEditorChangesTheReturnedHeader(t *testing.T) {
 	agent, _ := rewrite.ParsePattern("/^User-Agent:/")
 	subject, _ := rewrite.ParsePattern("/^Subject:/")
 	b := builder()
-	b.Editor = &Editor{Facts: func(*state.Message, uint32) *policy.Input { return &policy.Input{} }, Edits: rewrite.Edits{
-		{Match: []rewrite.Pattern{agent}, Do: rewrite.Remove},
-		{Match: []rewrite.Pattern{subject}, Do: rewrite.Remove, Transports: []string{"smtp"}},
+	b.Editor = &Editor{PolicyInput: func(*state.Message, uint32) *policy.Input { return &policy.Input{} }, Edits: rewrite.Edits{
+		{Match: []rewrite.Pattern{agent}, Action: rewrite.Remove},
+		{Match: []rewrite.Pattern{subject}, Action: rewrite.Remove, Transports: []string{"smtp"}},
 	}}
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
-	m.Accepted.Envelope.Return, m.Accepted.Header = mail.ReturnFull, []mail.HeaderEdit{{Cut: uint32(len(dropped))}}
+	m.Accepted.Envelope.Return, m.Accepted.Header = mail.ReturnFull, []mail.HeaderEdit{{RemoveLength: uint32(len(dropped))}}
 	for content, want := range map[string]string{text: "\r\n\r\nSubject: kept\r\n\r\nbody\r\n", "": "Action: failed"} {
 		got, err := b.Build(Failure, address("owner@corp.example"), m, []Status{refused(0)}, strings.NewReader(content))
 		if err != nil {

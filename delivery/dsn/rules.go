@@ -25,8 +25,8 @@ type Rules struct {
 type Rule struct {
 	Name string
 	If   *policy.ReportCondition
-	// Use names the template language, for rules in Languages.
-	Use string
+	// Language names the template language, for rules in Languages.
+	Language string
 }
 
 // Addressee returns the address that receives the DSN about recipient n: the reverse-path used for that
@@ -38,7 +38,7 @@ func (b *Builder) Addressee(kind Kind, m *state.Message, n int, handling mail.Ha
 		return handling.ReturnPath(sender)
 	}
 	isOwnDSN := m.Accepted.Cause != "" && !m.Accepted.Journal
-	if b.OmitOwnDoubleBounces && isOwnDSN && m.Recipients[n].Address != b.Copy {
+	if b.OmitOwnDoubleBounces && isOwnDSN && m.Recipients[n].Address != b.BounceCopyTo {
 		return mail.Address{}
 	}
 	if kind == Failure && b.DoubleBounces && m.Recipients[n].Address != b.Postmaster {
@@ -53,9 +53,9 @@ func (r *report) shouldReport(s Status) bool {
 	if !r.notifyRequested(s) {
 		return false
 	}
-	facts := r.policyVariables(s)
+	input := r.policyVariables(s)
 	for _, rule := range r.Rules.Suppress {
-		matches, err := rule.If.Eval(facts)
+		matches, err := rule.If.Eval(input)
 		if err != nil {
 			r.log().Warn("DSN suppression rule failed; sending the DSN", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
 		} else if matches {
@@ -70,9 +70,9 @@ func (r *report) shouldReport(s Status) bool {
 		return true
 	}
 	if r.Rules.WarnIf == nil {
-		return !facts.Bulk()
+		return !input.IsBulk()
 	}
-	matches, err := r.Rules.WarnIf.Eval(facts)
+	matches, err := r.Rules.WarnIf.Eval(input)
 	if err != nil {
 		r.log().Warn("the dsn.warn_if condition could not be evaluated; sending the delay warning", "id", r.m.Accepted.ID, "error", err)
 	}
@@ -82,7 +82,7 @@ func (r *report) shouldReport(s Status) bool {
 // notifyRequested reports whether the recipient's NOTIFY parameter requests this kind of DSN. It is always
 // true for double bounces and traced recipients.
 func (r *report) notifyRequested(s Status) bool {
-	return r.isDoubleBounce() || s.Traced || r.m.Recipients[s.N].Notify.Wants(r.kind.notify())
+	return r.isDoubleBounce() || s.Traced || r.m.Recipients[s.Recipient].Notify.Wants(r.kind.notify())
 }
 
 // policyVariables returns the policy variables for evaluating DSN rules on a recipient.
@@ -95,7 +95,7 @@ func (r *report) policyVariables(s Status) *policy.ReportInput {
 	return &policy.ReportInput{
 		Input: policy.Input{
 			ClientIP: ip, ClientName: a.Client.Name, Helo: a.Client.Helo, Login: a.Client.Login, Listener: a.Client.Listener,
-			Sender: a.Envelope.From, Rcpt: r.m.Recipients[s.N].Address, Size: a.Size,
+			Sender: a.Envelope.From, Rcpt: r.m.Recipients[s.Recipient].Address, Size: a.Size,
 		},
 		Age: r.now.Sub(r.m.At), Header: r.header, Report: r.kind.String(),
 		Error: s.Error.String(), Code: s.Reply.Code, Text: s.Reply.Text,
@@ -104,13 +104,13 @@ func (r *report) policyVariables(s Status) *policy.ReportInput {
 
 // language selects the template language: by rule, then by the Content-Language header, then English.
 func (r *report) language() string {
-	facts := r.policyVariables(r.rcpts[0])
+	input := r.policyVariables(r.rcpts[0])
 	for _, rule := range r.Rules.Languages {
-		matches, err := rule.If.Eval(facts)
+		matches, err := rule.If.Eval(input)
 		if err != nil {
 			r.log().Warn("DSN language rule failed and was skipped", "rule", rule.Name, "id", r.m.Accepted.ID, "error", err)
 		} else if matches {
-			return rule.Use
+			return rule.Language
 		}
 	}
 	// Language tags, such as "de-AT, en" (RFC 3282, section 2).

@@ -100,7 +100,7 @@ func TestBulkMailGetsNoDelayWarningByDefault(t *testing.T) {
 
 func TestDoubleBounceGoesToPostmasterOnce(t *testing.T) {
 	b := builder()
-	b.Copy = address("postmaster@corp.example")
+	b.BounceCopyTo = address("postmaster@corp.example")
 	m := testMessage(mail.Recipient{Address: address("a@far.example"), Notify: mail.NotifyNever}, mail.Recipient{Address: b.Postmaster})
 	m.Accepted.Envelope.From = mail.Address{}
 	if build(t, b, Failure, m, content, refused(0)) != nil {
@@ -138,7 +138,7 @@ func TestAddresseeFollowsRouterErrorAddress(t *testing.T) {
 		if c.from == "" {
 			m.Accepted.Envelope.From = mail.Address{}
 		}
-		to := b.Addressee(Failure, m, 0, mail.Handling{Errors: c.errors})
+		to := b.Addressee(Failure, m, 0, mail.Handling{ErrorsTo: c.errors})
 		if to.IsNull() != (c.want == "") || !to.IsNull() && to != address(c.want) {
 			t.Errorf("%s: Addressee() = %s, want %q", name, to, c.want)
 		}
@@ -151,7 +151,7 @@ func TestAddresseeFollowsRouterErrorAddress(t *testing.T) {
 
 func TestCopyReceivesOnlyBounces(t *testing.T) {
 	b := builder()
-	b.Copy = b.Postmaster
+	b.BounceCopyTo = b.Postmaster
 	m := testMessage(mail.Recipient{Address: address("a@far.example")})
 	got := build(t, b, Failure, m, content, refused(0))
 	if list := got.Envelope.Recipients; len(list) != 2 || list[0].Address != address("s@corp.example") || list[1].Address != b.Postmaster || list[1].Notify != mail.NotifyNever {
@@ -171,7 +171,7 @@ func TestLanguageSelection(t *testing.T) {
 	if got.Subject != "Ihre Nachricht konnte nicht zugestellt werden" {
 		t.Errorf("Subject = %q, want the German one", got.Subject)
 	}
-	b.Rules.Languages = []Rule{{Name: "never", If: condition(t, `sender.domain == "x"`), Use: "en"}, {Name: "own", If: condition(t, `sender.domain == "corp.example"`), Use: "corp"}}
+	b.Rules.Languages = []Rule{{Name: "never", If: condition(t, `sender.domain == "x"`), Language: "en"}, {Name: "own", If: condition(t, `sender.domain == "corp.example"`), Language: "corp"}}
 	templates, err := NewTemplates(fstest.MapFS{
 		"corp/failure.txt": {Data: []byte("Subject: Grüße von {{.Hostname}}\r\n\r\nAn {{.Sender}}:\r\n  {{range .Recipients}}{{.Address}}{{end}}\u202e\x07\r\n")},
 		"README":           {Data: []byte("no language")},

@@ -12,59 +12,59 @@ import (
 )
 
 // statusPart returns the content of the message/delivery-status part (RFC 3464, section 2.1).
-func (r *report) statusPart(d detail) []byte {
+func (r *report) statusPart(d detailLevel) []byte {
 	w := &writer{ascii: !r.utf8}
-	w.field("Original-Envelope-Id", r.m.Accepted.Envelope.EnvID)
-	w.field("Reporting-MTA", "dns; "+r.Hostname)
-	w.field("Arrival-Date", r.m.At.UTC().Format(dateFormat))
+	w.writeField("Original-Envelope-Id", r.m.Accepted.Envelope.EnvID)
+	w.writeField("Reporting-MTA", "dns; "+r.Hostname)
+	w.writeField("Arrival-Date", r.m.At.UTC().Format(dateFormat))
 	if released := r.m.ReleaseTime(); released.After(r.m.At) {
-		w.field("Future-Release-Request", "until; "+released.UTC().Format(time.RFC3339)) // RFC 4865
+		w.writeField("Future-Release-Request", "until; "+released.UTC().Format(time.RFC3339)) // RFC 4865
 	}
 	if by := r.m.Accepted.Envelope.DeliverBy; !by.IsZero() {
-		w.field("Deliver-By-Date", by.At.UTC().Format(dateFormat)) // RFC 2852, section 5
+		w.writeField("Deliver-By-Date", by.At.UTC().Format(dateFormat)) // RFC 2852, section 5
 	}
-	w.field("X-Quorumta-Id", string(r.m.Accepted.ID))
+	w.writeField("X-Quorumta-Id", string(r.m.Accepted.ID))
 	for _, s := range r.rcpts {
-		w.line("")
+		w.writeLine("")
 		r.writeRecipientFields(w, s, d)
 	}
 	return w.Bytes()
 }
 
 // writeRecipientFields writes the per-recipient status fields for s.
-func (r *report) writeRecipientFields(w *writer, s Status, d detail) {
-	to := &r.m.Recipients[s.N]
-	if d.fields {
-		w.field("Original-Recipient", r.originalRecipient(to.Original))
+func (r *report) writeRecipientFields(w *writer, s Status, d detailLevel) {
+	to := &r.m.Recipients[s.Recipient]
+	if d.optionalFields {
+		w.writeField("Original-Recipient", r.originalRecipient(to.Original))
 	}
 	final := r.encodeAddress(to.Address)
-	w.field("Final-Recipient", addressType(final)+"; "+final.String())
-	w.field("Action", string(s.Action))
-	w.field("Status", s.code())
-	if !d.fields {
+	w.writeField("Final-Recipient", addressType(final)+"; "+final.String())
+	w.writeField("Action", string(s.Action))
+	w.writeField("Status", s.code())
+	if !d.optionalFields {
 		return
 	}
 	if s.Host != "" && s.Reply.Code != 0 {
-		w.field("Remote-MTA", "dns; "+bracketIP(s.Host))
+		w.writeField("Remote-MTA", "dns; "+bracketIP(s.Host))
 	}
-	if text := s.diagnostic(); text != "" && d.diagnostic > 0 {
+	if text := s.diagnostic(); text != "" && d.maxDiagnosticBytes > 0 {
 		// Only a remote server's reply has the type smtp (section 2.3.6).
 		kind := "X-Quorumta; "
 		if s.Host != "" && s.Reply.Code != 0 {
 			kind = "smtp; "
 		}
-		w.field("Diagnostic-Code", kind+sanitize(text, w.ascii, d.diagnostic))
+		w.writeField("Diagnostic-Code", kind+sanitize(text, w.ascii, d.maxDiagnosticBytes))
 	}
-	w.date("Last-Attempt-Date", s.LastAttempt)
+	w.writeDate("Last-Attempt-Date", s.LastAttempt)
 	if s.Action == Delayed {
-		w.date("Will-Retry-Until", s.RetryUntil)
+		w.writeDate("Will-Retry-Until", s.RetryUntil)
 	}
 }
 
-// date writes a date field, unless t is zero.
-func (w *writer) date(name string, t time.Time) {
+// writeDate writes a date field, unless t is zero.
+func (w *writer) writeDate(name string, t time.Time) {
 	if !t.IsZero() {
-		w.field(name, t.UTC().Format(dateFormat))
+		w.writeField(name, t.UTC().Format(dateFormat))
 	}
 }
 
@@ -83,7 +83,7 @@ func (r *report) originalRecipient(orcpt string) string {
 
 // addressType returns "rfc822" for an ASCII address and "utf-8" otherwise (RFC 6533, section 3).
 func addressType(a mail.Address) string {
-	if a.ASCII() {
+	if a.IsASCII() {
 		return "rfc822"
 	}
 	return "utf-8"

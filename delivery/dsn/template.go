@@ -132,12 +132,12 @@ func (t *Templates) render(language, kind string, data *templateData) (subject s
 		return subject, text, nil
 	}
 	err = fmt.Errorf("template %s/%s.txt: %w", language, kind, err)
-	subject, text, broken := execute(t.fallback[kind], data)
-	if broken != nil {
+	subject, text, templateErr := execute(t.fallback[kind], data)
+	if templateErr != nil {
 		subject = "Delivery report"
 		text = []byte("The report below shows the delivery status of your message.\r\n")
 	}
-	return subject, text, errors.Join(err, broken)
+	return subject, text, errors.Join(err, templateErr)
 }
 
 // maxTemplateOutput limits the output of a template, in bytes.
@@ -169,7 +169,7 @@ func execute(t *template.Template, data *templateData) (subject string, text []b
 	}
 	w := &writer{}
 	for line := range strings.Lines(body) {
-		w.line(printable(strings.TrimSuffix(line, "\n")))
+		w.writeLine(printable(strings.TrimSuffix(line, "\n")))
 	}
 	return subject, w.Bytes(), nil
 }

@@ -41,14 +41,14 @@ type templateRecipient struct {
 }
 
 // templateData collects the data for the DSN's template.
-func (r *report) templateData(d detail) *templateData {
+func (r *report) templateData(d detailLevel) *templateData {
 	w := &templateData{
 		Hostname: sanitize(r.Hostname, false, 255), Postmaster: sanitize(r.postmaster(), false, 320), Sender: sanitize(r.to.String(), false, 400),
 		ID: string(r.m.Accepted.ID), Received: r.m.At.UTC().Format(dateFormat),
 		Subject: decodeField(cmp.Or(r.m.Accepted.Subject, r.header["subject"])), MessageID: sanitize(r.m.Accepted.HeaderID, false, 250),
 	}
 	for i, s := range r.rcpts {
-		if i == d.listed {
+		if i == d.maxListedRecipients {
 			w.More = len(r.rcpts) - i
 			break
 		}
@@ -67,13 +67,13 @@ func (r *report) templateData(d detail) *templateData {
 }
 
 // recipientData returns the template data for one recipient.
-func (r *report) recipientData(s Status, d detail) templateRecipient {
+func (r *report) recipientData(s Status, d detailLevel) templateRecipient {
 	w := templateRecipient{
-		Address: sanitize(r.m.Recipients[s.N].Address.String(), false, 400),
+		Address: sanitize(r.m.Recipients[s.Recipient].Address.String(), false, 400),
 		Host:    sanitize(s.Host, false, 255), Replied: s.Reply.Code != 0 && !transport.IsUnsent(s.Reply), Expired: s.Expired, Overdue: s.Overdue,
 	}
-	if d.diagnostic > 0 {
-		w.Text = sanitize(s.diagnostic(), false, d.diagnostic)
+	if d.maxDiagnosticBytes > 0 {
+		w.Text = sanitize(s.diagnostic(), false, d.maxDiagnosticBytes)
 	}
 	if s.Action == Delayed && !s.RetryUntil.IsZero() {
 		w.Until = s.RetryUntil.UTC().Format(dateFormat)

@@ -24,14 +24,14 @@ type writer struct {
 	ascii bool
 }
 
-// line writes text followed by CRLF.
-func (w *writer) line(text string) {
+// writeLine writes text followed by CRLF.
+func (w *writer) writeLine(text string) {
 	w.WriteString(text)
 	w.WriteString("\r\n")
 }
 
-// field writes a header or status field, sanitized and folded. It writes nothing if the value is empty.
-func (w *writer) field(name, value string) {
+// writeField writes a header or status field, sanitized and folded. It writes nothing if the value is empty.
+func (w *writer) writeField(name, value string) {
 	value = sanitize(value, w.ascii, 2000)
 	if value == "" {
 		return
@@ -55,9 +55,9 @@ func (w *writer) field(name, value string) {
 	w.WriteString("\r\n")
 }
 
-// part writes one MIME part. Non-ASCII plain text is encoded as quoted-printable. Other non-ASCII parts
+// writePart writes one MIME part. Non-ASCII plain text is encoded as quoted-printable. Other non-ASCII parts
 // (returned content, and the status part of RFC 6533) stay 8-bit, so the DSN then requires 8BITMIME.
-func (w *writer) part(parts mail.MultipartWriter, contentType, description string, content []byte) {
+func (w *writer) writePart(parts mail.MultipartWriter, contentType, description string, content []byte) {
 	fields := []string{"Content-Description: " + description}
 	if !isASCII(content) {
 		if strings.HasPrefix(contentType, "text/plain") {
@@ -67,10 +67,10 @@ func (w *writer) part(parts mail.MultipartWriter, contentType, description strin
 			fields = append(fields, "Content-Transfer-Encoding: 8bit")
 		}
 	}
-	parts.Part(contentType, fields...)
+	parts.BeginPart(contentType, fields...)
 	w.Write(content)
 	if !bytes.HasSuffix(content, []byte("\r\n")) {
-		w.line("")
+		w.writeLine("")
 	}
 }
 

@@ -67,7 +67,7 @@ func readAssertionKey(c OAuthClient) (*assertionKey, error) {
 		header.WithHeader("kid", id)
 	}
 	if c.CertFile != "" {
-		pair, err := textfile.KeyPair(c.CertFile, c.KeyFile)
+		pair, err := textfile.LoadKeyPair(c.CertFile, c.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("cert_file: %w", err)
 		}
@@ -119,8 +119,8 @@ func (c *OAuthCredentials) CheckCertificate(now time.Time) error {
 	return tlsutil.CheckValidity(c.key.certificate, now)
 }
 
-// CertificateEnd returns the expiry of the client's certificate, or the zero time if it has none.
-func (c *OAuthCredentials) CertificateEnd() time.Time {
+// CertificateExpiry returns the expiry of the client's certificate, or the zero time if it has none.
+func (c *OAuthCredentials) CertificateExpiry() time.Time {
 	if c.key == nil || c.key.certificate == nil {
 		return time.Time{}
 	}

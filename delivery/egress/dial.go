@@ -65,14 +65,14 @@ func (cfg *Config) dialDirect(ctx context.Context, to netip.AddrPort, system Dia
 	if cfg.Proxy.Server.IsValid() { // the source address belongs to the proxy
 		source = netip.Addr{}
 	}
-	if !source.IsValid() && !cfg.Silent {
+	if !source.IsValid() && !cfg.DisableKeepAlive {
 		return system(ctx, to)
 	}
 	d := net.Dialer{}
 	if source.IsValid() {
 		d.LocalAddr = net.TCPAddrFromAddrPort(netip.AddrPortFrom(source, 0))
 	}
-	if cfg.Silent {
+	if cfg.DisableKeepAlive {
 		d.KeepAlive = -1
 	}
 	return d.DialContext(ctx, "tcp", to.String())
@@ -94,7 +94,7 @@ func (cfg *Config) Origin() (origin string) {
 	if cfg == nil {
 		return ""
 	}
-	addresses := []netip.Addr{cfg.From4, cfg.From6}
+	addresses := []netip.Addr{cfg.Source4, cfg.Source6}
 	if cfg.Settings != nil {
 		addresses = append(addresses, cfg.Proxy.Server.Addr())
 	}

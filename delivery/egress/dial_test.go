@@ -88,9 +88,9 @@ func checkSource(t *testing.T, w *Config, to netip.AddrPort, want string) {
 func TestDialUsesSourceAddress(t *testing.T) {
 	to := host(t, "tcp4", "127.0.0.1:0", false)
 	checkSource(t, nil, to, "127.0.0.1")
-	checkSource(t, &Config{Settings: &Settings{}, From4: addr("127.0.0.7"), From6: addr("::1")}, to, "127.0.0.7")
-	checkSource(t, &Config{Settings: &Settings{Silent: true}}, to, "127.0.0.1")
-	if _, err := observedSource(t, &Config{Settings: &Settings{}, From4: addr("192.0.2.77")}, to); err == nil {
+	checkSource(t, &Config{Settings: &Settings{}, Source4: addr("127.0.0.7"), Source6: addr("::1")}, to, "127.0.0.7")
+	checkSource(t, &Config{Settings: &Settings{DisableKeepAlive: true}}, to, "127.0.0.1")
+	if _, err := observedSource(t, &Config{Settings: &Settings{}, Source4: addr("192.0.2.77")}, to); err == nil {
 		t.Error("connected from an address that is not ours")
 	}
 }
@@ -177,7 +177,7 @@ socks pass { from: 127.0.0.0/8 to: 0.0.0.0/0 }
 func TestDialThroughDante(t *testing.T) {
 	server, forbidden := testenv.ReserveAddress(t), host(t, "tcp4", "127.0.0.1:0", false)
 	run(t, server, "dante-server", "danted", "-f", file(t, "danted.conf", fmt.Sprintf(danteConf, server.Port(), forbidden.Port())))
-	w := &Config{Settings: &Settings{Socks: []Socks{{Server: server}}}, From4: addr("127.0.0.8")}
+	w := &Config{Settings: &Settings{Socks: []Socks{{Server: server}}}, Source4: addr("127.0.0.8")}
 	checkSource(t, w, host(t, "tcp4", "127.0.0.1:0", false), "127.0.0.1")
 	if _, err := observedSource(t, w, forbidden); err == nil || !strings.Contains(err.Error(), "not allowed by the proxy's rules") {
 		t.Errorf("Dial() to a blocked port = %v, want an error about the proxy's rules", err)
@@ -204,9 +204,9 @@ func TestProxyProtocolWithHAProxy(t *testing.T) {
 	in, out := testenv.ReserveAddress(t), testenv.ReserveAddress(t)
 	run(t, in, "haproxy", "haproxy", "-db", "-f", file(t, "haproxy.cfg", fmt.Sprintf(haproxyConf, in.Port(), to.Port(), out.Port())))
 	for version := 1; version <= 2; version++ {
-		host := &Config{Settings: &Settings{Proxy: Proxy{Version: version}}, From4: addr("127.0.0.6")}
+		host := &Config{Settings: &Settings{Proxy: Proxy{Version: version}}, Source4: addr("127.0.0.6")}
 		checkSource(t, host, in, "127.0.0.6")
-		server := &Config{Settings: &Settings{Proxy: Proxy{Version: version, Server: out}}, From4: addr("192.0.2.44")}
+		server := &Config{Settings: &Settings{Proxy: Proxy{Version: version, Server: out}}, Source4: addr("192.0.2.44")}
 		checkSource(t, server, to, "192.0.2.44")
 	}
 	six := &Config{Settings: &Settings{Proxy: Proxy{Version: 2, Server: out}}}

@@ -26,7 +26,7 @@ func (cfg *Config) CanReach(addr netip.Addr) bool {
 	if (cfg.Family == Family4 && !is4) || (cfg.Family == Family6 && is4) {
 		return false
 	}
-	return (!cfg.From4.IsValid() && !cfg.From6.IsValid()) || cfg.source(addr).IsValid()
+	return (!cfg.Source4.IsValid() && !cfg.Source6.IsValid()) || cfg.source(addr).IsValid()
 }
 
 // CompareAddresses compares two addresses of a host by family preference. It returns a negative number if a is tried

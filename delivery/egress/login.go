@@ -16,8 +16,8 @@ import (
 type Login struct {
 	// Hosts, unless empty, lists the only hosts that receive the credentials, as patterns of package hostpattern.
 	Hosts []string
-	// ByHost is set if the expressions select the credentials by next hop, and Fixed if the secret is the same for all mail.
-	ByHost, Fixed bool
+	// ByHost is set if the expressions select the credentials by next hop, and FixedSecret if the secret is the same for all mail.
+	ByHost, FixedSecret bool
 	// If, unless nil, is the condition under which the login is used for a recipient.
 	If   *policy.Condition
 	User string
@@ -28,15 +28,15 @@ type Login struct {
 	OAuth string
 	// Mechanisms lists the allowed SASL mechanisms in order of preference; nil allows all that apply.
 	Mechanisms []string
-	// Over is the connection security required for sending the credentials.
-	Over ConnectionSecurity
-	// Optional sends mail unauthenticated if the server offers no AUTH or Over is not satisfied.
+	// RequiredSecurity is the connection security required for sending the credentials.
+	RequiredSecurity ConnectionSecurity
+	// Optional sends mail unauthenticated if the server offers no AUTH or RequiredSecurity is not satisfied.
 	Optional bool
 	// PerHost evaluates the transport's logins separately for each host, with only that host in the policy
 	// variables.
 	PerHost bool
-	// Texts, unless nil, supplies the user and password from expressions or literal configuration values.
-	Texts *LoginTemplates
+	// Templates, unless nil, supplies the user and password from expressions or literal configuration values.
+	Templates *LoginTemplates
 	// password is the result of evaluating Texts.Password.
 	password string
 }
@@ -48,14 +48,14 @@ func (l *Login) withoutExpressions() *Login {
 	}
 	plain := *l
 	plain.If = nil
-	plain.Texts = nil
+	plain.Templates = nil
 	return &plain
 }
 
 // ConnectionSecurity is a level of connection security.
 type ConnectionSecurity string
 
-// The levels that Login.Over can require.
+// The levels that Login.RequiredSecurity can require.
 const (
 	// OverVerified requires TLS with a verified server certificate.
 	OverVerified ConnectionSecurity = "verified"
@@ -71,24 +71,24 @@ var (
 	errUnverified = errors.New("credentials were not sent because the server's certificate was not verified")
 )
 
-// CheckSecurity returns an error if Over forbids sending the credentials on a connection that is encrypted and verified
+// CheckSecurity returns an error if RequiredSecurity forbids sending the credentials on a connection that is encrypted and verified
 // as given.
 func (l *Login) CheckSecurity(encrypted, verified bool) error {
-	if l.Over == OverClear {
+	if l.RequiredSecurity == OverClear {
 		return nil
 	}
 	switch {
 	case !encrypted:
-		return l.withRemedy(errCleartext)
-	case l.Over != OverTLS && !verified:
-		return l.withRemedy(errUnverified)
+		return l.withAdvice(errCleartext)
+	case l.RequiredSecurity != OverTLS && !verified:
+		return l.withAdvice(errUnverified)
 	}
 	return nil
 }
 
-// withRemedy adds advice to a reason for not sending the credentials. Unless they name their hosts, this server
+// withAdvice adds advice to a reason for not sending the credentials. Unless they name their hosts, this server
 // may not be meant to receive them, and verifying its certificate would hand them over.
-func (l *Login) withRemedy(reason error) error {
+func (l *Login) withAdvice(reason error) error {
 	if len(l.Hosts) == 0 {
 		return fmt.Errorf(`%w; they may belong to another server, so first list the servers that they belong to in "auth.hosts"`, reason)
 	}

@@ -93,7 +93,7 @@ func (c OAuthClient) Load() (*OAuthCredentials, error) {
 	if c.CAFile == "" {
 		transport.TLSClientConfig.RootCAs = textfile.ReadSystemRoots()
 	} else {
-		transport.TLSClientConfig.RootCAs, err = textfile.Roots(c.CAFile)
+		transport.TLSClientConfig.RootCAs, err = textfile.LoadRoots(c.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the CA certificates for the OAuth provider: %w", err)
 		}

@@ -128,14 +128,14 @@ func TestRequestsMatchProviderDocumentation(t *testing.T) {
 	} {
 		for _, skew := range []time.Duration{-time.Minute, time.Minute} {
 			synctest.Test(t, func(t *testing.T) {
-				s := &oauthtest.Server{ClientID: "id", Secret: "s3cret", Refresh: "first", Key: private.Public(), Life: time.Hour, Skew: skew}
+				s := &oauthtest.Server{ClientID: "id", Secret: "s3cret", Refresh: "first", Key: private.Public(), Lifetime: time.Hour, Skew: skew}
 				if c.KeyID != "" {
 					s.Key = curve.Public()
 				}
 				credentials, now := must(c.Load()), time.Now()
 				credentials.Transport = s
-				token, err := credentials.Request(t.Context(), "", now)
-				if err != nil || !s.Valid(token.Access) || token.Life != time.Hour || (token.Refresh == s.Refresh) != (c.Grant == GrantRefreshToken) {
+				token, err := credentials.RequestToken(t.Context(), "", now)
+				if err != nil || !s.Valid(token.Access) || token.Lifetime != time.Hour || (token.Refresh == s.Refresh) != (c.Grant == GrantRefreshToken) {
 					t.Fatalf("%s, clock off by %v: Request() = %+v, %v, want a valid token for one hour", name, skew, token, err)
 				}
 				if diff := cmp.Diff(c.want, sent(t, credentials, s, now)); diff != "" {
@@ -179,10 +179,10 @@ func TestBadResponsesYieldShortErrorsWithoutSecrets(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			s := &oauthtest.Server{}
-			s.Break(c.fault)
+			s.SetFault(c.fault)
 			credentials := must(client.Load())
 			credentials.Transport = s
-			token, err := credentials.Request(t.Context(), "", time.Now())
+			token, err := credentials.RequestToken(t.Context(), "", time.Now())
 			forms, _ := s.Requests()
 			var e *OAuthError
 			if !errors.As(err, &e) || !strings.Contains(e.text, c.want) || strings.Contains(e.text, "s3cret") || len(e.text) > maxErrorBytes ||
@@ -194,18 +194,18 @@ func TestBadResponsesYieldShortErrorsWithoutSecrets(t *testing.T) {
 }
 
 func TestNoRequestIsSentToUntrustedServer(t *testing.T) {
-	s := &oauthtest.Server{ClientID: "id", Secret: "s3cret", Life: time.Hour}
+	s := &oauthtest.Server{ClientID: "id", Secret: "s3cret", Lifetime: time.Hour}
 	web := httptest.NewUnstartedServer(s)
 	web.Config.ErrorLog = log.New(io.Discard, "", 0)
 	web.StartTLS()
 	defer web.Close()
 	c := OAuthClient{URL: web.URL, Grant: GrantClientCredentials, ID: "id", SecretFile: oauthFile(t, "s3cret")}
-	_, err := must(c.Load()).Request(t.Context(), "", time.Now())
+	_, err := must(c.Load()).RequestToken(t.Context(), "", time.Now())
 	if forms, _ := s.Requests(); err == nil || !strings.Contains(err.Error(), "certificate") || len(forms) > 0 {
 		t.Errorf("Request() = %v after %d requests, want a certificate error and none", err, len(forms))
 	}
 	c.CAFile = oauthFile(t, inPEM("CERTIFICATE", web.Certificate().Raw))
-	if _, err := must(c.Load()).Request(t.Context(), "", time.Now()); err != nil {
+	if _, err := must(c.Load()).RequestToken(t.Context(), "", time.Now()); err != nil {
 		t.Error(err)
 	}
 }

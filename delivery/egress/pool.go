@@ -51,12 +51,12 @@ type Choice struct {
 	Pool string
 	// Avoid lists the IDs of addresses that the destination has blocklisted.
 	Avoid []string
-	// HasRoom reports whether an address being warmed up has quota left for the recipient. If nil, it always
+	// HasQuota reports whether an address being warmed up has quota left for the recipient. If nil, it always
 	// has.
-	HasRoom func(*Address) bool
-	// Paused reports whether the destination takes no mail from an address being warmed up. The argument is the
-	// address's part of Config.Key. Paused may be nil.
-	Paused func(egressKey string) bool
+	HasQuota func(*Address) bool
+	// IsPaused reports whether the destination takes no mail from an address being warmed up. The argument is the
+	// address's part of Config.Key. IsPaused may be nil.
+	IsPaused func(egressKey string) bool
 	// Hosts lists the destination's hosts, for logins that name theirs. If it is nil, only the host names in
 	// the policy variables are known.
 	Hosts []netutil.Host
@@ -79,7 +79,7 @@ func (p *Pool) pick(id mail.MessageID, c Choice, usable func(*Address) bool) *Ad
 			c.Avoid = nil
 		case a == nil:
 			return p.choose(id, usable)
-		case a.WarmUp == nil || c.HasRoom == nil || c.HasRoom(a):
+		case a.WarmUp == nil || c.HasQuota == nil || c.HasQuota(a):
 			return a
 		default:
 			full = append(full, a)
@@ -116,9 +116,9 @@ func (p *Pool) choose(id mail.MessageID, usable func(*Address) bool) *Address {
 // Interfaces caches the IP addresses of this machine. The cache expires quickly because a floating address can
 // move between nodes. It is safe for concurrent use.
 type Interfaces struct {
-	mu    sync.Mutex
-	read  time.Time
-	known map[netip.Addr]bool
+	mu     sync.Mutex
+	readAt time.Time
+	addrs  map[netip.Addr]bool
 }
 
 // interfaceCacheTTL is how long the list of interface addresses is cached.
@@ -133,18 +133,18 @@ func (i *Interfaces) Has(addr netip.Addr) bool {
 	}
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if now := time.Now(); i.known == nil || now.Sub(i.read) > interfaceCacheTTL {
+	if now := time.Now(); i.addrs == nil || now.Sub(i.readAt) > interfaceCacheTTL {
 		list, err := net.InterfaceAddrs()
 		if err != nil {
 			return true
 		}
-		i.read = now
-		i.known = map[netip.Addr]bool{}
+		i.readAt = now
+		i.addrs = map[netip.Addr]bool{}
 		for _, a := range list {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				i.known[p.Addr().Unmap()] = true
+				i.addrs[p.Addr().Unmap()] = true
 			}
 		}
 	}
-	return i.known[addr]
+	return i.addrs[addr]
 }

@@ -34,8 +34,8 @@ const (
 // OAuthToken is the result of a token request.
 type OAuthToken struct {
 	Access string
-	// Life is the access token's lifetime, counted from the request.
-	Life time.Duration
+	// Lifetime is the access token's lifetime, counted from the request.
+	Lifetime time.Duration
 	// Refresh is the refresh token for the next request, or "" while the one in the file is still current.
 	Refresh string
 }
@@ -50,10 +50,10 @@ type OAuthError struct {
 // Error implements error.
 func (e *OAuthError) Error() string { return e.text }
 
-// Request obtains a new access token. refresh is the newest refresh token, or "" to use the one in the file.
+// RequestToken obtains a new access token. refresh is the newest refresh token, or "" to use the one in the file.
 // Any error is an *Error. OAuthToken.Refresh is valid even then, because a server may rotate the refresh token in
 // an otherwise unusable response.
-func (c *OAuthCredentials) Request(ctx context.Context, refresh string, now time.Time) (OAuthToken, error) {
+func (c *OAuthCredentials) RequestToken(ctx context.Context, refresh string, now time.Time) (OAuthToken, error) {
 	out := OAuthToken{Refresh: refresh}
 	refresh = cmp.Or(refresh, c.refresh)
 	config, err := c.requestConfig(refresh, now)
@@ -86,7 +86,7 @@ func (c *OAuthCredentials) Request(ctx context.Context, refresh string, now time
 		return out, &OAuthError{text: "the token server returned an expired token"}
 	}
 	out.Access = got.AccessToken
-	out.Life = lifetime
+	out.Lifetime = lifetime
 	return out, nil
 }
 

@@ -42,14 +42,14 @@ func (s *Settings) selectLogins(cfg *Config, f *policy.Input, c *Choice) error {
 	keys := map[hostPort]string{}
 	for _, h := range hosts {
 		at := hostPort{h.Name, h.Port}
-		facts := *f
+		input := *f
 		if _, seen := keys[at]; seen {
 			continue
 		}
 		if perHost {
-			facts.Hosts = []string{h.Name}
+			input.Hosts = []string{h.Name}
 		}
-		l, key, err := s.matchLogin(&facts, h, c)
+		l, key, err := s.matchLogin(&input, h, c)
 		if err != nil {
 			return err
 		}
@@ -88,18 +88,18 @@ func (s *Settings) matchLogin(f *policy.Input, h netutil.Host, c *Choice) (*Logi
 		if own := s.Logins[i].Hosts; ((len(own) > 0 || c.Unlisted) && !netutil.MatchHost(own, h)) || c.withholds(s.Logins[i]) {
 			continue
 		}
-		takes, err := s.Logins[i].If.Eval(f)
+		matches, err := s.Logins[i].If.Eval(f)
 		if err != nil {
 			return nil, "", err
 		}
-		if !takes {
+		if !matches {
 			continue
 		}
-		l, apart, err := s.Logins[i].resolve(f)
+		l, keySuffix, err := s.Logins[i].resolve(f)
 		if err != nil || l == nil {
 			return nil, "", err
 		}
-		return l, fmt.Sprintf(" auth=%d:%s%s", i, l.User, apart), nil
+		return l, fmt.Sprintf(" auth=%d:%s%s", i, l.User, keySuffix), nil
 	}
 	return nil, "", nil
 }
@@ -108,7 +108,7 @@ func (s *Settings) matchLogin(f *policy.Input, h netutil.Host, c *Choice) (*Logi
 // the hosts. A smarthost that a router names as "domain/mx" is the operator's choice.
 func (c *Choice) withholds(l Login) bool {
 	isComputedMX := func(h netutil.Host) bool { return h.Template != "" && strings.HasSuffix(h.Alias, "/mx") }
-	return len(l.Hosts) == 0 && !l.ByHost && (c.MX || (l.Fixed && slices.ContainsFunc(c.Hosts, isComputedMX)))
+	return len(l.Hosts) == 0 && !l.ByHost && (c.MX || (l.FixedSecret && slices.ContainsFunc(c.Hosts, isComputedMX)))
 }
 
 // WithholdsLogin reports whether the transport has credentials that these hosts would get if they were listed. cfg may be

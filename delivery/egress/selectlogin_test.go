@@ -79,13 +79,13 @@ func TestMXHostGetsOnlyCredentialsThatAreTiedToIt(t *testing.T) {
 		choice Choice
 		want   bool
 	}{
-		{Login{Fixed: true}, mx, false},
+		{Login{FixedSecret: true}, mx, false},
 		{Login{}, mx, false},
-		{Login{Fixed: true}, computed, false},
-		{Login{Fixed: true}, smarthost, true},
+		{Login{FixedSecret: true}, computed, false},
+		{Login{FixedSecret: true}, smarthost, true},
 		{Login{}, computed, true},
 		{Login{ByHost: true}, mx, true},
-		{Login{Fixed: true, Hosts: []string{"*.partner.example"}}, mx, true},
+		{Login{FixedSecret: true, Hosts: []string{"*.partner.example"}}, mx, true},
 	} {
 		c.login.User = "relay"
 		s := Settings{Logins: []Login{c.login}}

@@ -30,16 +30,16 @@ type Settings struct {
 	Socks  []Socks
 	Proxy  Proxy
 	TLS    TLS
-	// Connect is the connection timeout; 0 means the destination's default.
-	Connect time.Duration
-	Limits  Limits
-	Convert Conversion
-	// Silent disables TCP keep-alive.
-	Silent bool
-	// Node is this node's name, as used in Address.Nodes. Local reports whether the node has an IP address;
+	// ConnectTimeout is the connection timeout; 0 means the destination's default.
+	ConnectTimeout time.Duration
+	Limits         Limits
+	Convert        Conversion
+	// DisableKeepAlive disables TCP keep-alive.
+	DisableKeepAlive bool
+	// Node is this node's name, as used in Address.Nodes. IsLocalAddr reports whether the node has an IP address;
 	// nil means it has all.
-	Node  string
-	Local func(netip.Addr) bool
+	Node        string
+	IsLocalAddr func(netip.Addr) bool
 }
 
 // Limits restrict the use of each connection.
@@ -57,14 +57,14 @@ type Config struct {
 	// Key distinguishes the Ways of one transport. It is "" if no source address, EHLO name or login was
 	// selected.
 	Key string
-	// Name is the EHLO name; "" means the node's host name.
-	Name string
-	// From4 and From6 are the source addresses for each family. If both are unset, the system chooses. If only
+	// HeloName is the EHLO name; "" means the node's host name.
+	HeloName string
+	// Source4 and Source6 are the source addresses for each family. If both are unset, the system chooses. If only
 	// one is set, only hosts of that family are reachable.
-	From4, From6 netip.Addr
-	// Pooled is the chosen pool address, or nil without a pool.
-	Pooled *Address
-	// HasFallback is set if Pooled is being warmed up and this node has an established address in the same pool.
+	Source4, Source6 netip.Addr
+	// PoolAddress is the chosen pool address, or nil without a pool.
+	PoolAddress *Address
+	// HasFallback is set if PoolAddress is being warmed up and this node has an established address in the same pool.
 	HasFallback bool
 	// Login is the login for the first host that has one, or nil.
 	Login *Login
@@ -118,7 +118,7 @@ func (s *Settings) Evaluate(f *policy.Input, id mail.MessageID, c Choice) (*Conf
 		if !IsValidHelo(helo) {
 			return nil, fmt.Errorf("the HELO name %q is neither a host name nor an address literal", helo)
 		}
-		cfg.Name = helo
+		cfg.HeloName = helo
 		cfg.Key += " helo=" + helo
 	}
 	if err := s.selectLogins(cfg, f, &c); err != nil {
@@ -164,7 +164,7 @@ func (s *Settings) selectFromPool(cfg *Config, name string, id mail.MessageID, c
 	}
 	key := func(a *Address) string { return PoolKey + name + "/" + a.Name }
 	chosen := pool.pick(id, c, func(a *Address) bool {
-		return usable(a) && (a.WarmUp == nil || c.Paused == nil || !c.Paused(key(a)))
+		return usable(a) && (a.WarmUp == nil || c.IsPaused == nil || !c.IsPaused(key(a)))
 	})
 	if chosen == nil {
 		chosen = pool.pick(id, c, usable)
@@ -175,8 +175,8 @@ func (s *Settings) selectFromPool(cfg *Config, name string, id mail.MessageID, c
 	for _, addr := range chosen.Addrs {
 		cfg.setSource(addr)
 	}
-	cfg.Name = chosen.Helo
-	cfg.Pooled = chosen
+	cfg.HeloName = chosen.Helo
+	cfg.PoolAddress = chosen
 	cfg.Key = key(chosen)
 	cfg.HasFallback = chosen.WarmUp != nil && slices.ContainsFunc(pool.Addresses, func(a Address) bool { return a.WarmUp == nil && usable(&a) })
 	return nil
@@ -186,23 +186,23 @@ func (s *Settings) selectFromPool(cfg *Config, name string, id mail.MessageID, c
 func (cfg *Config) setSource(addr netip.Addr) {
 	addr = addr.Unmap()
 	if addr.Is4() {
-		cfg.From4 = addr
+		cfg.Source4 = addr
 	} else {
-		cfg.From6 = addr
+		cfg.Source6 = addr
 	}
 }
 
 // canSendFrom reports whether addr is usable as a source address. With a PROXY server it need not be local.
 func (s *Settings) canSendFrom(addr netip.Addr) bool {
-	return s.Local == nil || s.Proxy.Server.IsValid() || s.Local(addr)
+	return s.IsLocalAddr == nil || s.Proxy.Server.IsValid() || s.IsLocalAddr(addr)
 }
 
 // source returns the source address for connections to the given address, or the zero Addr if there is none.
 func (cfg *Config) source(to netip.Addr) netip.Addr {
 	if to.Unmap().Is4() {
-		return cfg.From4
+		return cfg.Source4
 	}
-	return cfg.From6
+	return cfg.Source6
 }
 
 // IsValidHelo reports whether name is valid in EHLO: a host name or an address literal (RFC 5321, section

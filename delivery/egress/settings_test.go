@@ -49,7 +49,7 @@ func from(domain string) *policy.Input {
 func TestWayEvaluatesSettings(t *testing.T) {
 	isLocal := func(a netip.Addr) bool { return a != addr("192.0.2.9") && a != addr("192.0.2.99") }
 	s := Settings{
-		Node: "n1", Local: isLocal,
+		Node: "n1", IsLocalAddr: isLocal,
 		Helo:   text(t, `sender.domain == "odd.example" ? "no name" : sender.domain == "plain.example" ? "" : "out." + sender.domain`),
 		Source: text(t, `sender.domain == "six.example" ? "2001:db8::1" : sender.domain == "gone.example" ? "192.0.2.9" : sender.domain == "bad.example" ? "x" : ""`),
 		Pool:   text(t, `sender.domain == "pool.example" ? "bulk" : sender.domain == "none.example" ? "nothing" : sender.domain == "lost.example" ? "lost" : ""`),
@@ -91,13 +91,13 @@ func TestWayEvaluatesSettings(t *testing.T) {
 			continue
 		}
 		var sources []string
-		for _, a := range []netip.Addr{w.From4, w.From6} {
+		for _, a := range []netip.Addr{w.Source4, w.Source6} {
 			if a.IsValid() {
 				sources = append(sources, a.String())
 			}
 		}
-		if w.Key != c.key || w.Name != c.name || strings.Join(sources, " ") != c.from || (w.Login != nil) != c.login {
-			t.Errorf("%s: Evaluate() has key %q, name %q, sources %v, login %v, want %+v", domain, w.Key, w.Name, sources, w.Login, c)
+		if w.Key != c.key || w.HeloName != c.name || strings.Join(sources, " ") != c.from || (w.Login != nil) != c.login {
+			t.Errorf("%s: Evaluate() has key %q, name %q, sources %v, login %v, want %+v", domain, w.Key, w.HeloName, sources, w.Login, c)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestFamilyRestrictsAndOrdersAddresses(t *testing.T) {
 			t.Errorf("family %q: reaches %s with order %d, want %s and %d", family, got, w.CompareAddresses(v4, v6), c.reaches, c.order)
 		}
 	}
-	only4 := &Config{Settings: &Settings{}, From4: v4}
+	only4 := &Config{Settings: &Settings{}, Source4: v4}
 	if !only4.CanReach(v4) || only4.CanReach(v6) {
 		t.Error("with only an IPv4 source, CanReach() must be true for IPv4 and false for IPv6")
 	}
@@ -197,7 +197,7 @@ func TestReadSecret(t *testing.T) {
 
 func TestLoginRequiresConfiguredSecurity(t *testing.T) {
 	for over, may := range map[ConnectionSecurity]string{"": "verified", OverVerified: "verified", OverTLS: "tls verified", OverClear: "clear tls verified"} {
-		l := Login{Over: over}
+		l := Login{RequiredSecurity: over}
 		var got []string
 		for _, c := range []struct {
 			name             string

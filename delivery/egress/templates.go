@@ -22,25 +22,25 @@ type LoginTemplates struct {
 	// key is a random HMAC key private to this process, so that a fingerprint reveals nothing about the
 	// password.
 	key []byte
-	// first holds the HMAC of the first password seen for each user.
-	first map[string][sha256.Size]byte
+	// firstPasswordMAC holds the HMAC of the first password seen for each user.
+	firstPasswordMAC map[string][sha256.Size]byte
 }
 
-// maxUsers limits the size of LoginTemplates.first. Further users always get a password fingerprint in their
+// maxUsers limits the size of LoginTemplates.firstPasswordMAC. Further users always get a password fingerprint in their
 // destination key.
 const maxUsers = 100_000
 
 // errNoPassword omits the lookup key, which may be a secret.
 var errNoPassword = errors.New("no password is configured")
 
-// resolve evaluates Texts for a recipient and returns the resulting login, or nil if the user is empty. The
+// resolve evaluates Templates for a recipient and returns the resulting login, or nil if the user is empty. The
 // second result is a suffix for the destination key that separates different passwords of the same user.
 func (l *Login) resolve(f *policy.Input) (login *Login, keySuffix string, err error) {
-	if l.Texts == nil {
+	if l.Templates == nil {
 		return l, "", nil
 	}
 	resolved := *l
-	resolved.User, err = l.Texts.User.Eval(f)
+	resolved.User, err = l.Templates.User.Eval(f)
 	if err != nil {
 		return nil, "", fmt.Errorf("SMTP AUTH user: %w", err)
 	}
@@ -48,17 +48,17 @@ func (l *Login) resolve(f *policy.Input) (login *Login, keySuffix string, err er
 	if resolved.User == "" {
 		return nil, "", nil
 	}
-	if l.Texts.Password == nil {
+	if l.Templates.Password == nil {
 		return &resolved, "", nil
 	}
-	resolved.password, err = l.Texts.Password.Eval(f)
+	resolved.password, err = l.Templates.Password.Eval(f)
 	if err != nil {
 		return nil, "", fmt.Errorf("SMTP AUTH password: %w", err)
 	}
 	if resolved.password == "" {
 		return nil, "", fmt.Errorf("SMTP AUTH user %s: %w", resolved.User, errNoPassword)
 	}
-	return &resolved, l.Texts.passwordSuffix(resolved.User, resolved.password), nil
+	return &resolved, l.Templates.passwordSuffix(resolved.User, resolved.password), nil
 }
 
 // passwordSuffix returns a fingerprint of password for the destination key. It returns "" for the first
@@ -68,17 +68,17 @@ func (t *LoginTemplates) passwordSuffix(user, password string) string {
 	defer t.mu.Unlock()
 	if t.key == nil {
 		t.key = []byte(rand.Text())
-		t.first = map[string][sha256.Size]byte{}
+		t.firstPasswordMAC = map[string][sha256.Size]byte{}
 	}
 	mac := hmac.New(sha256.New, t.key)
 	mac.Write([]byte(password))
 	sum := [sha256.Size]byte(mac.Sum(nil))
-	first, known := t.first[user]
+	first, known := t.firstPasswordMAC[user]
 	switch {
 	case known && first == sum:
 		return ""
-	case !known && len(t.first) < maxUsers:
-		t.first[user] = sum
+	case !known && len(t.firstPasswordMAC) < maxUsers:
+		t.firstPasswordMAC[user] = sum
 		return ""
 	}
 	return fmt.Sprintf("~%x", sum[:4])

@@ -21,7 +21,7 @@ func TestLoginExpressionsSeparateDestinations(t *testing.T) {
 	if texts.Password, err = env.Template("${vars.password}"); err != nil {
 		t.Fatal(err)
 	}
-	s := Settings{Logins: []Login{{Texts: &texts}}}
+	s := Settings{Logins: []Login{{Templates: &texts}}}
 	resolve := func(user, password string) (*Config, error) {
 		f := from("corp.example")
 		f.Vars = mail.Vars{}.With("user", user).With("password", password)

@@ -18,8 +18,8 @@ type TLS struct {
 	Managed func() (*tls.Certificate, error)
 	// CA is a file of root certificates that replace the system roots; "" uses the system roots.
 	CA string
-	// Min is the lowest version; 0 means TLS 1.2.
-	Min uint16
+	// MinVersion is the lowest version; 0 means TLS 1.2.
+	MinVersion uint16
 	// Ciphers lists the allowed TLS 1.2 cipher suites; nil means Go's defaults. TLS 1.3 suites are not
 	// configurable.
 	Ciphers []uint16
@@ -29,7 +29,7 @@ type TLS struct {
 
 // Apply reads the configured files and applies the settings to cfg.
 func (t *TLS) Apply(cfg *tls.Config) error {
-	cfg.MinVersion = max(cfg.MinVersion, t.Min)
+	cfg.MinVersion = max(cfg.MinVersion, t.MinVersion)
 	if len(t.Ciphers) > 0 {
 		cfg.CipherSuites = t.Ciphers
 	}
@@ -44,7 +44,7 @@ func (t *TLS) Apply(cfg *tls.Config) error {
 	if t.CA == "" {
 		return nil
 	}
-	roots, err := textfile.Roots(t.CA)
+	roots, err := textfile.LoadRoots(t.CA)
 	if err != nil {
 		return fmt.Errorf("cannot read the CA certificates: %w", err)
 	}
@@ -61,7 +61,7 @@ func (t *TLS) clientCertificate() (*tls.Certificate, error) {
 	if t.Cert == "" {
 		return nil, nil
 	}
-	cert, err := textfile.KeyPair(t.Cert, t.Key)
+	cert, err := textfile.LoadKeyPair(t.Cert, t.Key)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the client certificate: %w", err)
 	}

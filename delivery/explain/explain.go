@@ -29,10 +29,10 @@ type Waiting struct {
 	Expires time.Time `json:"Expires"`
 	// Warns is when the sender gets the next delay warning, or zero for never.
 	Warns time.Time `json:"Warns"`
-	// For is one of the constants below. Until is the end of the wait, if known, and Why gives details.
-	For   string    `json:"For"`
-	Until time.Time `json:"Until"`
-	Why   string    `json:"Why"`
+	// For is one of the constants below. Until is the end of the wait, if known, and Reason gives details.
+	For    string    `json:"For"`
+	Until  time.Time `json:"Until"`
+	Reason string    `json:"Why"`
 }
 
 // What a recipient waits for.
@@ -64,16 +64,16 @@ type Case struct {
 	// Refused holds the recipients that are retried ahead of their schedule. The value is set if the circuit breaker
 	// of their next hop is open.
 	Refused map[uint32]bool
-	// Parked is the suspended destination that the message is waiting for, or nil.
-	Parked      *site.Site
+	// ParkedAt is the suspended destination that the message is waiting for, or nil.
+	ParkedAt    *site.Site
 	Suspensions *suspension.Watcher
 	Failures    *failures.Table
 	// Plan returns the retry plan for the last failure of recipient n. Warnings is the default schedule of
 	// delay warnings.
 	Plan     func(n uint32) retry.Plan
 	Warnings retry.Warnings
-	// Order returns the suspension stored under key.
-	Order func(key string) Suspension
+	// LookupSuspension returns the suspension stored under key.
+	LookupSuspension func(key string) Suspension
 }
 
 // Job is a group of recipients queued for the same destination.
@@ -86,8 +86,8 @@ type Job struct {
 
 // Suspension describes a suspension: its stored value, author, reason and expiry.
 type Suspension struct {
-	Value, By, Why string
-	Until          time.Time
+	Value, By, Reason string
+	Until             time.Time
 }
 
 // Waiting returns an explanation for each recipient that is still queued.
@@ -117,22 +117,22 @@ func (c *Case) explainRecipient(n uint32, job int) Waiting {
 	switch now := c.Now; {
 	case c.LacksKey:
 		w.For = ForKey
-		w.Why = c.Message.Accepted.Encryption.Key.String()
+		w.Reason = c.Message.Accepted.Encryption.Key.String()
 	case r.Phase == state.Held:
 		w.For = ForRelease
-		w.Why = c.Message.HoldReason(n)
+		w.Reason = c.Message.RecipientHoldReason(n)
 	case c.Message.Held:
 		w.For = ForRelease
-		w.Why = "held: " + c.Message.HeldWhy
+		w.Reason = "held: " + c.Message.HoldReason
 	case c.Message.Suspended:
 		w.For = ForRelease
-		w.Why = "restored from a backup"
+		w.Reason = "restored from a backup"
 	case r.Phase == state.InFlight:
 		w.For = ForReply
 	case c.explainSuspension(&w, job): // the call has filled in w
 	case job >= 0 && c.Jobs[job].Delegated != "":
 		w.For = ForTurn
-		w.Why = "another node is trying it, after this failure on the shard's leader: " + c.Jobs[job].Delegated
+		w.Reason = "another node is trying it, after this failure on the shard's leader: " + c.Jobs[job].Delegated
 	case job >= 0:
 		c.explainDestination(&w, c.Jobs[job].Site)
 	case r.FirstFailed.IsZero() && r.Due.After(now) && r.Due.Equal(c.Message.Accepted.Due):
@@ -140,12 +140,12 @@ func (c *Case) explainRecipient(n uint32, job int) Waiting {
 		w.Until = r.Due
 	case r.Due.After(now) && c.Refused[n]:
 		w.For = ForHost
-		w.Why = "circuit breaker open: the next hop refuses our mail, and delivery resumes when it recovers"
+		w.Reason = "circuit breaker open: the next hop refuses our mail, and delivery resumes when it recovers"
 	case r.Due.After(now):
 		w.For = ForTime
 		w.Until = r.Due
 		if _, early := c.Refused[n]; early {
-			w.Why = "it is retried earlier to find out whether the next hop still fails"
+			w.Reason = "it is retried earlier to find out whether the next hop still fails"
 		}
 		c.explainFailingHost(&w, r)
 	case c.Routing:
@@ -163,24 +163,24 @@ func (c *Case) explainSuspension(w *Waiting, job int) bool {
 	switch {
 	case job >= 0:
 		s = c.Jobs[job].Site
-	case c.Parked != nil:
-		s = c.Parked
+	case c.ParkedAt != nil:
+		s = c.ParkedAt
 	}
 	key := c.Suspensions.SuspendedBy(c.Message, w.Recipient, s)
 	if key == "" {
 		return false
 	}
-	o := c.Order(key)
+	o := c.LookupSuspension(key)
 	w.For = ForSuspension
 	w.Until = o.Until
-	w.Why = o.Describe(key)
+	w.Reason = o.Describe(key)
 	return true
 }
 
 // Describe describes the suspension stored under key: what is suspended, by whom and why.
 func (o Suspension) Describe(key string) string {
-	if subject, name, ok := suspension.Parse(key); ok {
-		return strings.TrimSuffix(fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Why), ": ")
+	if subject, name, ok := suspension.ParseKey(key); ok {
+		return strings.TrimSuffix(fmt.Sprintf("%s %s is suspended by %s: %s", subject, name, o.By, o.Reason), ": ")
 	}
 	var l suspension.Throttle
 	if strings.HasPrefix(key, suspension.ThrottlePrefix) && json.Unmarshal([]byte(o.Value), &l) == nil {
@@ -206,7 +206,7 @@ func (c *Case) addRetryPlan(w *Waiting, r *state.Recipient) {
 	if plan.Warnings != nil {
 		warnings = plan.Warnings
 	}
-	if at, ok := warnings.Next(c.Message.ReleaseTime(), r.Warned); ok && at.Before(plan.Until) {
+	if at, ok := warnings.Next(c.Message.ReleaseTime(), r.WarningCount); ok && at.Before(plan.Until) {
 		w.Warns = at
 	}
 }
@@ -219,7 +219,7 @@ func (c *Case) addDeliverBy(w *Waiting) {
 	if by.Return {
 		at = &w.Expires
 	}
-	if !by.IsZero() && !by.Passed(c.Now) && (at.IsZero() || by.At.Before(*at)) {
+	if !by.IsZero() && !by.HasPassed(c.Now) && (at.IsZero() || by.At.Before(*at)) {
 		*at = by.At
 	}
 }
@@ -229,19 +229,19 @@ func (c *Case) explainDestination(w *Waiting, s *site.Site) {
 	if until, reason, ok := s.Backoff(); ok {
 		w.For = ForSite
 		w.Until = until
-		w.Why = Failure(reason.Host, reason.Reply)
+		w.Reason = FormatFailure(reason.Host, reason.Reply)
 		return
 	}
 	if reason, ok := s.Failing(); ok {
 		w.For = ForSite
-		w.Why = "a connection attempt is in progress; last error: " + Failure(reason.Host, reason.Reply)
+		w.Reason = "a connection attempt is in progress; last error: " + FormatFailure(reason.Host, reason.Reply)
 		return
 	}
 	w.For = ForTurn
-	w.Why = "other mail is ahead of it, or the connection limit has been reached"
+	w.Reason = "other mail is ahead of it, or the connection limit has been reached"
 	for _, u := range s.Status().Used {
-		if u.Wait > 0 || u.None {
-			w.Why = "the rate limit of the site rule " + u.Rule.Name + " has been reached"
+		if u.Wait > 0 || u.NoShare {
+			w.Reason = "the rate limit of the site rule " + u.Rule.Name + " has been reached"
 		}
 	}
 }
@@ -256,11 +256,11 @@ func (c *Case) explainFailingHost(w *Waiting, r *state.Recipient) {
 		return
 	}
 	w.For = ForHost
-	w.Why = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, formatReply(f.Reply))
+	w.Reason = fmt.Sprintf("%s has been failing since %s, most recently on node %s: %s", address, f.First.UTC().Format(time.RFC3339), f.Node, formatReply(f.Reply))
 }
 
-// Failure formats a host with its reply, or with the local error text if it did not reply.
-func Failure(host string, r mail.Reply) string { return host + ": " + formatReply(r) }
+// FormatFailure formats a host with its reply, or with the local error text if it did not reply.
+func FormatFailure(host string, r mail.Reply) string { return host + ": " + formatReply(r) }
 
 // formatReply returns the full SMTP reply, or only the text for a local error.
 func formatReply(r mail.Reply) string {

@@ -13,8 +13,8 @@ func (t *Trace) Lines() []string {
 	}
 	for _, s := range t.Steps {
 		line := s.Router + ": " + s.Verdict
-		if s.Why != "" {
-			line += ", " + s.Why
+		if s.Reason != "" {
+			line += ", " + s.Reason
 		}
 		add("%s", line)
 	}
@@ -31,8 +31,8 @@ func (t *Trace) Lines() []string {
 	for i := range t.Hosts {
 		h := &t.Hosts[i]
 		add("    %s [%s]:%d group %d", h.Name, h.Address, h.Port, h.Group)
-		if h.Bad != "" {
-			add("        %s", h.Bad)
+		if h.Failure != "" {
+			add("        %s", h.Failure)
 		}
 		// Show the TLS policy once per host, not for each address.
 		if h.TLS != nil && (i == 0 || t.Hosts[i-1].Name != h.Name || t.Hosts[i-1].Port != h.Port) {
@@ -49,9 +49,9 @@ func (t *Trace) Lines() []string {
 		}
 		add("    %s", line)
 	}
-	for i := range t.Otherwise {
+	for i := range t.OtherUpstreams {
 		add("alternative upstream:")
-		for _, line := range t.Otherwise[i].Lines() {
+		for _, line := range t.OtherUpstreams[i].Lines() {
 			add("    %s", line)
 		}
 	}
@@ -61,7 +61,7 @@ func (t *Trace) Lines() []string {
 // siteLines returns the lines about the destination: egress settings, suspension, backoff and limits.
 func (t *Trace) siteLines() (lines []string) {
 	for _, x := range []struct{ name, text string }{
-		{"outbound:", strings.Join(t.Leaves, ", ")}, {"waiting:", t.Order}, {"backing off", t.Rests},
+		{"outbound:", strings.Join(t.Egress, ", ")}, {"waiting:", t.Suspension}, {"backing off", t.Backoff},
 	} {
 		if x.text != "" {
 			lines = append(lines, x.name+" "+x.text)

@@ -34,15 +34,15 @@ type Trace struct {
 	// Site is the destination key. Mail with the same key shares connections and limits.
 	Site  string `json:"site,omitempty"`
 	Hosts []Host `json:"hosts,omitempty"`
-	// Leaves describes the egress settings: pool, source addresses, EHLO name, login and proxies.
-	Leaves []string `json:"leaves,omitempty"`
-	// Order describes the destination's suspension and Rests its backoff; each is "" if there is none.
-	Order string `json:"order,omitempty"`
-	Rests string `json:"rests,omitempty"`
+	// Egress describes the egress settings: pool, source addresses, EHLO name, login and proxies.
+	Egress []string `json:"leaves,omitempty"`
+	// Suspension describes the destination's suspension and Backoff its backoff; each is "" if there is none.
+	Suspension string `json:"order,omitempty"`
+	Backoff    string `json:"rests,omitempty"`
 	// Limits describes the configured and adaptive limits, and their current usage.
 	Limits []string `json:"limits,omitempty"`
-	// Otherwise lists the router's alternative upstreams, in order.
-	Otherwise []Trace `json:"otherwise,omitempty"`
+	// OtherUpstreams lists the router's alternative upstreams, in order.
+	OtherUpstreams []Trace `json:"otherwise,omitempty"`
 }
 
 // Traced is the trace of one recipient of a message.
@@ -59,29 +59,29 @@ type Host struct {
 	Group   int    `json:"group"`
 	// TLS is the TLS policy for the host, with its reasons.
 	TLS *tlspolicy.Reason `json:"tls,omitempty"`
-	// Bad describes a known failure of the host: its start, the next attempt and the retry rule. It is "" if
+	// Failure describes a known failure of the host: its start, the next attempt and the retry rule. It is "" if
 	// there is none.
-	Bad string `json:"bad,omitempty"`
+	Failure string `json:"bad,omitempty"`
 }
 
-// Tracer holds the sources of a Trace. If Failures, Limits, Known or Site is nil, that information is omitted.
+// Tracer holds the sources of a Trace. If Failures, Limits, Profiles or Site is nil, that information is omitted.
 type Tracer struct {
 	Router *route.Table
 	TLS    *tlspolicy.Checker
-	// Leaving adds the egress settings to a target.
-	Leaving func(t route.Target, f *policy.Input) (route.Target, error)
+	// WithEgress adds the egress settings to a target.
+	WithEgress func(t route.Target, f *policy.Input) (route.Target, error)
 	// Failures records failing hosts, and Retry holds the rules that apply to them.
 	Failures *failures.Table
 	Retry    *retry.Rules
-	// Limits and Known supply the limits for a destination that is not in use yet.
-	Limits limit.Rules
-	Known  *providers.Table
+	// Limits and Profiles supply the limits for a destination that is not in use yet.
+	Limits   limit.Rules
+	Profiles *providers.Table
 	// Caveat, if not nil, returns why a rule from Limits may not apply at a destination with configured hosts, or "".
 	Caveat func(rule string, dest limit.Destination) string
-	// Site returns the destination with the given key, or nil. Order describes its suspension.
-	Site  func(key string) *site.Site
-	Order func(s *site.Site) string
-	Now   func() time.Time
+	// Site returns the destination with the given key, or nil. DescribeSuspension describes its suspension.
+	Site               func(key string) *site.Site
+	DescribeSuspension func(s *site.Site) string
+	Now                func() time.Time
 }
 
 // Trace routes a recipient of a message with envelope e, and collects the settings and limits that apply at
@@ -89,75 +89,75 @@ type Tracer struct {
 func (t *Tracer) Trace(ctx context.Context, q route.Request, e *mail.Envelope) (Trace, route.Decision) {
 	q.Explain = true
 	d := t.Router.Route(ctx, q)
-	out := Trace{Steps: append([]route.Step{}, d.Steps...), Router: d.Router, Result: results[d.Kind], Reply: d.Reply.String()}
+	out := Trace{Steps: append([]route.Step{}, d.Steps...), Router: d.Router, Result: resultNames[d.Kind], Reply: d.Reply.String()}
 	if d.Kind != route.Deliver {
 		if d.Kind == route.Expand {
 			out.Reply = ""
-			if len(d.Into) == 0 {
+			if len(d.Children) == 0 {
 				out.Result = "discard"
 			}
 		}
 		return out, d
 	}
 	out.Reply = ""
-	if d.WaysOut == nil {
+	if d.Upstreams == nil {
 		return t.traceTarget(ctx, out, d.Target, &q, e), d
 	}
 	var upstreams []Trace
-	for _, target := range d.WaysOut.Targets {
+	for _, target := range d.Upstreams.Targets {
 		target.Data = d.Target.Data
 		upstreams = append(upstreams, t.traceTarget(ctx, Trace{Steps: []route.Step{}, Router: out.Router, Result: out.Result}, target, &q, e))
 	}
 	i := max(0, slices.IndexFunc(upstreams, func(upstream Trace) bool { return upstream.Result == out.Result }))
 	first := upstreams[i]
 	first.Steps = out.Steps
-	first.Otherwise = slices.Delete(upstreams, i, i+1)
+	first.OtherUpstreams = slices.Delete(upstreams, i, i+1)
 	return first, d
 }
 
 // traceTarget returns out with the egress settings, hosts, TLS policy and limits of target added.
 func (t *Tracer) traceTarget(ctx context.Context, out Trace, target route.Target, q *route.Request, e *mail.Envelope) Trace {
-	target, err := t.Leaving(target, q.Facts)
+	target, err := t.WithEgress(target, q.Input)
 	if err != nil {
-		out.Result = results[route.Defer]
+		out.Result = resultNames[route.Defer]
 		out.Reply = "451 4.3.5 " + err.Error()
 		return out
 	}
 	hosts := len(target.Hosts)
-	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Way.CanReach(h.Addr) })
+	target.Hosts = slices.DeleteFunc(slices.Clone(target.Hosts), func(h route.Host) bool { return !target.Egress.CanReach(h.Addr) })
 	if hosts > 0 && len(target.Hosts) == 0 {
-		out.Result = results[route.Defer]
+		out.Result = resultNames[route.Defer]
 		out.Reply = "451 4.3.5 transport " + target.Transport + " cannot reach any IP address of the destination from this node"
 		return out
 	}
 	target.LookupTLSPolicy(ctx, t.TLS, e)
 	out.Transport = target.Transport
 	out.Site = target.Key
-	out.Leaves = describeEgress(target.Way)
+	out.Egress = describeEgress(target.Egress)
 	if len(target.Hosts) > 0 {
 		out.TLS = string(target.TLS)
 	}
 	for _, h := range target.Hosts {
-		x := Host{Name: h.Name, Address: h.Addr.String(), Port: h.Port, Group: h.Group, Bad: t.describeHostFailure(h, q, &target)}
+		x := Host{Name: h.Name, Address: h.Addr.String(), Port: h.Port, Group: h.Group, Failure: t.describeHostFailure(h, q, &target)}
 		if target.Policy != nil {
 			reason := h.Policy(target.Policy).Explain(ctx, h.Name, h.Port)
 			x.TLS = &reason
 		}
 		out.Hosts = append(out.Hosts, x)
 	}
-	t.addLimits(&out, target, q.Facts.Rcpt.Domain)
+	t.addLimits(&out, target, q.Input.Rcpt.Domain)
 	return out
 }
 
-// results maps each kind of routing decision to its name in Trace.Result.
-var results = map[route.Kind]string{route.Deliver: "deliver", route.Expand: "expand", route.Fail: "fail", route.Defer: "defer"}
+// resultNames maps each kind of routing decision to its name in Trace.Result.
+var resultNames = map[route.Kind]string{route.Deliver: "deliver", route.Expand: "expand", route.Fail: "fail", route.Defer: "defer"}
 
 // describeHostFailure describes the known failure of h and its retry rule, or returns "" if h is not failing.
 func (t *Tracer) describeHostFailure(h route.Host, q *route.Request, target *route.Target) string {
 	if t.Failures == nil {
 		return ""
 	}
-	f, ok := t.Failures.Get(failures.Host(h.Name, route.HostAddrPort(h).String()))
+	f, ok := t.Failures.Get(failures.HostKey(h.Name, route.HostAddrPort(h).String()))
 	if !ok {
 		return ""
 	}
@@ -167,7 +167,7 @@ func (t *Tracer) describeHostFailure(h route.Host, q *route.Request, target *rou
 		text += "; next attempt " + formatTime(f.Next)
 	}
 	plan := t.Retry.Plan(retry.Error{
-		Recipient: q.Facts.Rcpt, Sender: q.Facts.Sender, Kind: f.Kind, Reply: f.Reply, MX: !target.Named,
+		Recipient: q.Input.Rcpt, Sender: q.Input.Sender, Kind: f.Kind, Reply: f.Reply, MX: !target.Configured,
 		Since: f.First, FirstFailed: f.First, Now: now,
 	})
 	switch {
@@ -201,8 +201,8 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 		if t.Limits != nil {
 			one, address = t.Limits(dest)
 		}
-		if one == nil && t.Known != nil {
-			one = site.ProviderRule(t.Known.ProviderOf(dest.Hosts...), target, 1)
+		if one == nil && t.Profiles != nil {
+			one = site.ProviderRule(t.Profiles.ProviderOf(dest.Hosts...), target, 1)
 		}
 		if one != nil {
 			out.Limits = append(out.Limits, describeRule(one)+t.describeCaveat(one, &target, dest))
@@ -213,16 +213,16 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 		return
 	}
 	s := reached.Status()
-	out.Order = t.Order(reached)
-	if !s.Suspended.IsZero() {
-		out.Rests = "until " + formatTime(s.Suspended) + " after " + Failure(s.Why.Host, s.Why.Reply)
+	out.Suspension = t.DescribeSuspension(reached)
+	if !s.BackoffUntil.IsZero() {
+		out.Backoff = "until " + formatTime(s.BackoffUntil) + " after " + FormatFailure(s.Failure.Host, s.Failure.Reply)
 	}
 	out.Limits = append(out.Limits, fmt.Sprintf("%d of %d connections in use on this node", s.Connections, s.Limit))
 	for i := range s.Used {
 		u := &s.Used[i]
 		text := describeRule(&u.Rule) + fmt.Sprintf("; %d connections on this node", u.Connections)
 		switch {
-		case u.None:
+		case u.NoShare:
 			text += ", this node currently has no share of the rate limits"
 		case u.Wait > 0:
 			text += ", rate limit reached for the next " + u.Wait.Truncate(time.Millisecond).String()
@@ -236,7 +236,7 @@ func (t *Tracer) addLimits(out *Trace, target route.Target, domain string) {
 
 // describeCaveat returns the caveat about r in parentheses, or "".
 func (t *Tracer) describeCaveat(r *limit.Rule, target *route.Target, dest limit.Destination) string {
-	if t.Caveat == nil || !target.Named {
+	if t.Caveat == nil || !target.Configured {
 		return ""
 	}
 	if text := t.Caveat(r.Name, dest); text != "" {
@@ -275,10 +275,10 @@ func describeEgress(cfg *egress.Config) (words []string) {
 		name, ok := strings.CutPrefix(part, "pool=")
 		add(ok, "pool %s", name)
 	}
-	for _, from := range []netip.Addr{cfg.From4, cfg.From6} {
+	for _, from := range []netip.Addr{cfg.Source4, cfg.Source6} {
 		add(from.IsValid(), "from %s", from)
 	}
-	add(cfg.Name != "", "EHLO %s", cfg.Name)
+	add(cfg.HeloName != "", "EHLO %s", cfg.HeloName)
 	if cfg.Login != nil {
 		add(true, "login %s", cfg.Login.User)
 	}

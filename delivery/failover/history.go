@@ -21,24 +21,26 @@ import (
 
 // Address is one IP address of a named host.
 type Address struct {
-	Name string
-	At   netip.AddrPort
+	Name     string
+	AddrPort netip.AddrPort
 }
 
 // sameFamily reports whether both addresses are IPv4, or both IPv6.
 func (a Address) sameFamily(b Address) bool {
-	return a.At.Addr().Unmap().Is4() == b.At.Addr().Unmap().Is4()
+	return a.AddrPort.Addr().Unmap().Is4() == b.AddrPort.Addr().Unmap().Is4()
 }
 
 // sameHost reports whether both addresses belong to one host name and port.
-func (a Address) sameHost(b Address) bool { return a.Name == b.Name && a.At.Port() == b.At.Port() }
+func (a Address) sameHost(b Address) bool {
+	return a.Name == b.Name && a.AddrPort.Port() == b.AddrPort.Port()
+}
 
-// Level is how far a session was downgraded from the best TLS that its policy and the host allow.
-type Level uint8
+// TLSLevel is how far a session was downgraded from the best TLS that its policy and the host allow.
+type TLSLevel uint8
 
 const (
 	// Best is Go's secure defaults, or no TLS if the policy disables it or the host does not offer it.
-	Best Level = iota
+	Best TLSLevel = iota
 	// Legacy allows old versions and ciphers. It stops passive eavesdroppers when the alternative is plaintext
 	// (RFC 7435, section 3).
 	Legacy
@@ -72,7 +74,7 @@ const (
 type Try struct {
 	// Address is zero for a transport without hosts.
 	Address Address
-	Level   Level
+	Level   TLSLevel
 	Fault   Fault
 	// Class classifies the failure or, for a transaction, the deferral that affects the most mail.
 	Class providers.Class
@@ -82,15 +84,15 @@ type Try struct {
 
 // Setup holds the details of a session that could not be set up.
 type Setup struct {
-	// Weakest is the lowest level that the TLS policy permits.
-	Weakest Level
-	// BrokenTLS is set if handshakes with the address are known to have failed for History.Patience.
+	// WeakestLevel is the lowest level that the TLS policy permits.
+	WeakestLevel TLSLevel
+	// BrokenTLS is set if handshakes with the address are known to have failed for History.PlaintextAfter.
 	BrokenTLS bool
 	// SameTurn is set if the try does not count against the limit on failed sessions: the address was dialed
 	// in parallel with the previous one, or again at a lower TLS level.
 	SameTurn bool
-	// Unfit is set if the host can never meet the sender's TLS requirement (RFC 8689, section 4.2.1).
-	Unfit bool
+	// FailsRequireTLS is set if the host can never meet the sender's TLS requirement (RFC 8689, section 4.2.1).
+	FailsRequireTLS bool
 }
 
 // Transaction holds the details of a mail transaction.
@@ -98,27 +100,27 @@ type Transaction struct {
 	// Recipients is the number of recipients, of which Deferred and Rejected got such a result. BadMailboxes
 	// counts the rejections that are recognized as being about the mailbox.
 	Recipients, Deferred, Rejected, BadMailboxes int
-	// Sparing is the class of a deferral that other hosts would repeat, or zero.
-	Sparing providers.Class
-	// Matched is set if a deferral matches a pattern of the operator.
-	Matched bool
-	// Dot is set if the final dot may have been sent, and InDoubt if its reply is unknown.
-	Dot, InDoubt bool
-	// Reused is set if the connection was opened for an earlier message, and Carried if it has delivered one.
-	Reused, Carried bool
-	// Open is the number of connections to the destination that were open at the same time.
-	Open int
+	// SiteWideClass is the class of a deferral that other hosts would repeat, or zero.
+	SiteWideClass providers.Class
+	// MatchesPattern is set if a deferral matches a pattern of the operator.
+	MatchesPattern bool
+	// DotSent is set if the final dot may have been sent, and InDoubt if its reply is unknown.
+	DotSent, InDoubt bool
+	// Reused is set if the connection was opened for an earlier message, and DeliveredBefore if it has delivered one.
+	Reused, DeliveredBefore bool
+	// OpenConnections is the number of connections to the destination that were open at the same time.
+	OpenConnections int
 }
 
 // isTransaction reports whether the try got as far as a mail transaction.
 func (t *Try) isTransaction() bool { return t.Fault < NoSession }
 
-// sparing returns the class of the try's reply if the destination's other hosts would repeat it.
-func (t *Try) sparing() (providers.Class, bool) {
+// siteWideClass returns the class of the try's reply if the destination's other hosts would repeat it.
+func (t *Try) siteWideClass() (providers.Class, bool) {
 	if t.isTransaction() {
-		return t.Sparing, t.Sparing.Action.SparesOtherHosts()
+		return t.SiteWideClass, t.SiteWideClass.Action.SkipsOtherHosts()
 	}
-	return t.Class, t.Class.Temporary && t.Class.Action.Slows()
+	return t.Class, t.Class.Temporary && t.Class.Action.ReducesRate()
 }
 
 // History is what is known about one delivery attempt.
@@ -129,13 +131,13 @@ type History struct {
 	// recipient has been deferred or rejected.
 	Addresses []Address
 	// Age is how long the message has been queued. After a failed handshake, it is not sent in plaintext
-	// before Age reaches Patience, unless Urgent is set.
-	Age, Patience time.Duration
-	Urgent        bool
-	// Doubts counts the message's earlier attempts that ended in doubt, if the last one may be among them.
-	Doubts int
-	// Upstreams is set if the route has other upstreams.
-	Upstreams bool
+	// before Age reaches PlaintextAfter, unless Urgent is set.
+	Age, PlaintextAfter time.Duration
+	Urgent              bool
+	// InDoubtAttempts counts the message's earlier attempts that ended in doubt, if the last one may be among them.
+	InDoubtAttempts int
+	// HasUpstreams is set if the route has other upstreams.
+	HasUpstreams bool
 	// Delegable is set if another node can take over. Once a host has TimedOut, the others then get little time.
 	Delegable, TimedOut bool
 	// Halted is set if the attempt cannot open another session.
@@ -145,16 +147,16 @@ type History struct {
 // Skipped returns how many of the most preferred addresses are tried last. An attempt ends when it is in doubt,
 // so an address that never replies to the final dot would otherwise get every attempt.
 func (h *History) Skipped() int {
-	if h.Doubts < 2 || len(h.Addresses) == 0 {
+	if h.InDoubtAttempts < 2 || len(h.Addresses) == 0 {
 		return 0
 	}
-	return (h.Doubts - 1) % len(h.Addresses)
+	return (h.InDoubtAttempts - 1) % len(h.Addresses)
 }
 
 // count returns the number of tries that satisfy is.
-func (h *History) count(is func(*Try) bool) (n int) {
+func (h *History) count(match func(*Try) bool) (n int) {
 	for i := range h.Tries {
-		if is(&h.Tries[i]) {
+		if match(&h.Tries[i]) {
 			n++
 		}
 	}

@@ -56,57 +56,57 @@ func (f Finality) Covers(c providers.Class) bool {
 
 // Step is the result of Next.
 type Step struct {
-	Do Action
+	Action Action
 	// Level is set for LowerTLS.
-	Level Level
-	// Addresses is set for OtherAddress. Those that are also in Last are tried after the others.
-	Addresses, Last []Address
-	Final           Finality
-	// Soon is set if deferred recipients are retried ahead of their schedule, because TLS may recover.
-	Soon bool
+	Level TLSLevel
+	// Addresses is set for OtherAddress. Those that are also in LastResort are tried after the others.
+	Addresses, LastResort []Address
+	Final                 Finality
+	// RetrySoon is set if deferred recipients are retried ahead of their schedule, because TLS may recover.
+	RetrySoon bool
 }
 
 // Next returns the step that follows the last try of h. A history without tries must be Halted.
 func Next(h *History) Step {
 	if !h.Halted {
-		if step, ok := h.repeat(&h.Tries[len(h.Tries)-1]); ok {
+		if step, ok := h.retrySameHost(&h.Tries[len(h.Tries)-1]); ok {
 			return step
 		}
 	}
 	final, deferred, rejected, elsewhere := h.result()
 	step := Step{Final: final}
 	if deferred {
-		step.Soon = h.awaitsTLS()
+		step.RetrySoon = h.awaitsTLS()
 		step.Addresses = h.remaining()
 	}
 	switch {
 	case len(step.Addresses) > 0:
-		step.Do = OtherAddress
-		step.Last = h.redundant(step.Addresses)
-	case h.Upstreams && (deferred || elsewhere):
-		step.Do = OtherUpstream
+		step.Action = OtherAddress
+		step.LastResort = h.redundant(step.Addresses)
+	case h.HasUpstreams && (deferred || elsewhere):
+		step.Action = OtherUpstream
 	case deferred:
-		step.Do = Defer
+		step.Action = Defer
 	case rejected:
-		step.Do = Bounce
+		step.Action = Bounce
 	}
 	return step
 }
 
-// repeat returns the step, if any, that gives the host of the last try another chance.
-func (h *History) repeat(t *Try) (Step, bool) {
+// retrySameHost returns the step, if any, that gives the host of the last try another chance.
+func (h *History) retrySameHost(t *Try) (Step, bool) {
 	all := t.Recipients > 0 && t.Deferred == t.Recipients
 	do := t.Class.Action
 	switch {
 	case t.Fault == TLSRefused:
-		return Step{Do: LowerTLS, Level: Plaintext}, t.Level < Plaintext && t.Weakest == Plaintext
+		return Step{Action: LowerTLS, Level: Plaintext}, t.Level < Plaintext && t.WeakestLevel == Plaintext
 	case t.Fault == HandshakeFailed:
-		waited := h.Age >= h.Patience || h.Urgent || t.BrokenTLS
-		return Step{Do: LowerTLS, Level: t.Level + 1}, t.Level < t.Weakest && (t.Level+1 < Plaintext || waited)
-	case t.Reused && t.Fault == Dropped && !t.Dot, all && t.Carried && do == providers.NewConnection:
-		return Step{Do: Reconnect}, true // the host has closed an idle session or reached its message limit
+		waited := h.Age >= h.PlaintextAfter || h.Urgent || t.BrokenTLS
+		return Step{Action: LowerTLS, Level: t.Level + 1}, t.Level < t.WeakestLevel && (t.Level+1 < Plaintext || waited)
+	case t.Reused && t.Fault == Dropped && !t.DotSent, all && t.DeliveredBefore && do == providers.NewConnection:
+		return Step{Action: Reconnect}, true // the host has closed an idle session or reached its message limit
 	}
-	return Step{Do: ShedConnection}, all && t.Open > 1 && (do == providers.FewerConnections || do == providers.FewerOrNextHost)
+	return Step{Action: ShedConnection}, all && t.OpenConnections > 1 && (do == providers.FewerConnections || do == providers.FewerOrNextHost)
 }
 
 // result returns the attempt's result if it ended now: whether any recipient is deferred, whether any is
@@ -115,7 +115,7 @@ func (h *History) result() (final Finality, deferred, rejected, elsewhere bool) 
 	i := h.lastTransaction()
 	if i < 0 {
 		// Without a session, mail bounces only if every address is unfit.
-		if len(h.Tries) == 0 || h.count(func(t *Try) bool { return !t.Unfit }) > 0 || len(h.untried()) > 0 {
+		if len(h.Tries) == 0 || h.count(func(t *Try) bool { return !t.FailsRequireTLS }) > 0 || len(h.untried()) > 0 {
 			return NoneFinal, true, false, false
 		}
 		return AllFinal, false, true, true
@@ -150,7 +150,7 @@ func (h *History) finality(i int) Finality {
 func (h *History) awaitsTLS() bool {
 	return h.count(func(t *Try) bool {
 		unusable := t.Fault == TLSClosed || (t.Fault == HandshakeFailed && t.Level == Legacy)
-		return (unusable && t.Weakest == Plaintext) || (t.Level > Best && t.Rejected > 0)
+		return (unusable && t.WeakestLevel == Plaintext) || (t.Level > Best && t.Rejected > 0)
 	}) > 0
 }
 
@@ -163,15 +163,15 @@ func (h *History) untried() []Address {
 
 // remaining returns the addresses to which the attempt may still offer the message (RFC 5321, section 5.1).
 func (h *History) remaining() []Address {
-	if h.Halted || h.count(func(t *Try) bool { return t.InDoubt || t.Matched || t.Fault == Local }) > 0 ||
+	if h.Halted || h.count(func(t *Try) bool { return t.InDoubt || t.MatchesPattern || t.Fault == Local }) > 0 ||
 		h.count((*Try).isTransaction) >= maxTransactions ||
 		h.count(func(t *Try) bool { return !t.isTransaction() && !t.SameTurn }) >= maxFailedSessions {
 		return nil
 	}
 	rest := h.untried()
 	for i := range h.Tries {
-		class, spares := h.Tries[i].sparing()
-		if !spares {
+		class, siteWide := h.Tries[i].siteWideClass()
+		if !siteWide {
 			continue
 		}
 		if class.Scope == providers.ScopeSender || class.Scope == providers.ScopeRecipient || class.Meaning == providers.Quota {
@@ -180,8 +180,8 @@ func (h *History) remaining() []Address {
 		// The other hosts would reply the same, except that the other family sees another address of ours.
 		return slices.DeleteFunc(rest, func(a Address) bool {
 			return h.count(func(t *Try) bool {
-				_, spares := t.sparing()
-				return (spares || t.isTransaction()) && t.Address.sameFamily(a)
+				_, siteWide := t.siteWideClass()
+				return (siteWide || t.isTransaction()) && t.Address.sameFamily(a)
 			}) > 0
 		})
 	}

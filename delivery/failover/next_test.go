@@ -15,16 +15,16 @@ import (
 func addresses(n int) (list []Address) {
 	for i := range n {
 		at := fmt.Sprintf([]string{"[2001:db8::%d]:25", "192.0.2.%d:25"}[i/2%2], i+1)
-		list = append(list, Address{Name: fmt.Sprint("mx", i/4), At: netip.MustParseAddrPort(at)})
+		list = append(list, Address{Name: fmt.Sprint("mx", i/4), AddrPort: netip.MustParseAddrPort(at)})
 	}
 	return list
 }
 
 // randomTry returns a try that can follow a connection to a at level.
-func randomTry(r *rand.Rand, a Address, level, weakest Level) Try {
+func randomTry(r *rand.Rand, a Address, level, weakest TLSLevel) Try {
 	t := Try{Address: a, Level: level}
 	if r.IntN(2) == 0 {
-		t.Fault, t.Weakest, t.SameTurn = NoSession, weakest, level > Best
+		t.Fault, t.WeakestLevel, t.SameTurn = NoSession, weakest, level > Best
 		if level < Plaintext {
 			t.Fault += Fault(r.IntN(4))
 		}
@@ -32,7 +32,7 @@ func randomTry(r *rand.Rand, a Address, level, weakest Level) Try {
 	}
 	t.Recipients, t.Deferred, t.Rejected, t.InDoubt = 2, r.IntN(2), r.IntN(2), r.IntN(10) == 0
 	if t.Deferred > 0 && r.IntN(5) == 0 {
-		t.Sparing = providers.Class{Scope: providers.ScopeIP, Action: providers.Slow}
+		t.SiteWideClass = providers.Class{Scope: providers.ScopeIP, Action: providers.Slow}
 	}
 	return t
 }
@@ -40,8 +40,8 @@ func randomTry(r *rand.Rand, a Address, level, weakest Level) Try {
 func TestAttemptsKeepTheInvariants(t *testing.T) {
 	for seed := range uint64(5000) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		h := &History{Addresses: addresses(1 + r.IntN(12)), Age: time.Duration(r.IntN(2)), Patience: 1}
-		at, level, weakest := h.Addresses[0], Best, Level(r.IntN(3))
+		h := &History{Addresses: addresses(1 + r.IntN(12)), Age: time.Duration(r.IntN(2)), PlaintextAfter: 1}
+		at, level, weakest := h.Addresses[0], Best, TLSLevel(r.IntN(3))
 		for more := true; more; {
 			if h.count(func(t *Try) bool { return t.Address == at && t.Level == level }) > 0 {
 				t.Fatalf("seed %d: %v is tried twice at level %d", seed, at, level)
@@ -49,24 +49,24 @@ func TestAttemptsKeepTheInvariants(t *testing.T) {
 			try := randomTry(r, at, level, weakest)
 			h.Tries = append(h.Tries, try)
 			step, bad := Next(h), ""
-			more = step.Do == LowerTLS || step.Do == OtherAddress
+			more = step.Action == LowerTLS || step.Action == OtherAddress
 			switch {
 			case more && try.InDoubt:
 				bad = "resends a message that is in doubt"
 			case step.Level > weakest:
 				bad = "violates the TLS policy"
-			case step.Level == Plaintext && try.Fault != TLSRefused && (try.Fault != HandshakeFailed || h.Age < h.Patience):
+			case step.Level == Plaintext && try.Fault != TLSRefused && (try.Fault != HandshakeFailed || h.Age < h.PlaintextAfter):
 				bad = "does not wait for TLS to recover"
-			case step.Do == Bounce && (try.Rejected == 0 || level > Best || h.count((*Try).isTransaction) > trustedSessions):
+			case step.Action == Bounce && (try.Rejected == 0 || level > Best || h.count((*Try).isTransaction) > trustedSessions):
 				bad = "bounces mail that may be deliverable"
-			case step.Do == Defer && len(h.Tries) < min(len(h.Addresses), maxTransactions) &&
-				h.count(func(t *Try) bool { return t.InDoubt || t.Sparing.Action != "" }) == 0:
+			case step.Action == Defer && len(h.Tries) < min(len(h.Addresses), maxTransactions) &&
+				h.count(func(t *Try) bool { return t.InDoubt || t.SiteWideClass.Action != "" }) == 0:
 				bad = "leaves an address untried"
 			}
 			if bad != "" {
 				t.Fatalf("seed %d: %+v %s after %+v", seed, step, bad, h.Tries)
 			}
-			if level = step.Level; step.Do == OtherAddress {
+			if level = step.Level; step.Action == OtherAddress {
 				at = step.Addresses[r.IntN(len(step.Addresses))]
 			}
 		}
@@ -77,8 +77,8 @@ func TestOtherFamilyAndOtherHostsComeBeforeSimilarAddresses(t *testing.T) {
 	all := addresses(8)
 	h := &History{Addresses: all}
 	var order []int
-	for step := (Step{Do: OtherAddress, Addresses: all}); step.Do == OtherAddress; step = Next(h) {
-		at := step.Addresses[max(0, slices.IndexFunc(step.Addresses, func(a Address) bool { return !slices.Contains(step.Last, a) }))]
+	for step := (Step{Action: OtherAddress, Addresses: all}); step.Action == OtherAddress; step = Next(h) {
+		at := step.Addresses[max(0, slices.IndexFunc(step.Addresses, func(a Address) bool { return !slices.Contains(step.LastResort, a) }))]
 		h.Tries = append(h.Tries, Try{Address: at, Transaction: Transaction{Recipients: 1, Deferred: 1}})
 		order = append(order, slices.Index(all, at))
 	}

@@ -30,14 +30,14 @@ func (c *clock) measureJump(now time.Time) time.Duration {
 // unchanged.
 func (t *Table) nowLocked() time.Time {
 	now := t.o.Now().Round(0)
-	leap := t.clock.measureJump(now)
-	if leap == 0 {
+	jump := t.clock.measureJump(now)
+	if jump == 0 {
 		return now
 	}
 	for key, e := range t.entries {
-		moved := e.Shifted(leap)
-		if (leap > 0 && !moved.Last.After(now)) || (leap < 0 && e.Last.After(now)) {
-			e.shift(leap)
+		moved := e.Shifted(jump)
+		if (jump > 0 && !moved.Last.After(now)) || (jump < 0 && e.Last.After(now)) {
+			e.shift(jump)
 			t.entries[key] = e
 		}
 	}

@@ -13,8 +13,8 @@ func TestClockCorrectionDoesNotAgeEntries(t *testing.T) {
 	for _, wrong := range []time.Duration{-6 * 24 * time.Hour, 6 * 24 * time.Hour} {
 		synctest.Test(t, func(t *testing.T) {
 			b := New(Options{Now: func() time.Time { return time.Now().Add(wrong) }})
-			own, remote := Host("mx", "192.0.2.1:25"), Host("mx", "192.0.2.2:25")
-			b.Failed("", own, event.ErrorRefused, bad)
+			own, remote := HostKey("mx", "192.0.2.1:25"), HostKey("mx", "192.0.2.2:25")
+			b.RecordFailure("", own, event.ErrorRefused, bad)
 			b.SetNextRetry([]Key{own}, time.Now().Add(wrong+time.Hour), false)
 			time.Sleep(time.Minute)
 			now := time.Now()

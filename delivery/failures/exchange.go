@@ -13,10 +13,10 @@ import (
 type Options struct {
 	// Name is this node's name.
 	Name string
-	// Others returns the names of the other members; nil means there are none. Tell sends a batch to one of
+	// OtherMembers returns the names of the other members; nil means there are none. Send sends a batch to one of
 	// them and returns its response. Both are called concurrently.
-	Others func() []string
-	Tell   func(ctx context.Context, member string, b Batch) (Batch, error)
+	OtherMembers func() []string
+	Send         func(ctx context.Context, member string, b Batch) (Batch, error)
 	// Now returns the cluster-wide time; nil means time.Now.
 	Now func() time.Time
 }
@@ -44,7 +44,7 @@ const (
 // Run broadcasts updates to the other members until ctx is canceled. It also fetches a peer's table in the
 // background.
 func (t *Table) Run(ctx context.Context) {
-	if t.o.Others == nil {
+	if t.o.OtherMembers == nil {
 		return
 	}
 	var queries sync.WaitGroup
@@ -72,10 +72,10 @@ func (t *Table) Run(ctx context.Context) {
 // fetchFromPeer merges the table of the first member that responds. It retries until one does, none is left or
 // ctx is canceled.
 func (t *Table) fetchFromPeer(ctx context.Context) {
-	for others := t.o.Others(); len(others) > 0; others = t.o.Others() {
+	for others := t.o.OtherMembers(); len(others) > 0; others = t.o.OtherMembers() {
 		for _, member := range others {
 			call, cancel := context.WithTimeout(ctx, rpcTimeout)
-			resp, err := t.o.Tell(call, member, Batch{All: true})
+			resp, err := t.o.Send(call, member, Batch{All: true})
 			cancel()
 			if err == nil {
 				t.merge(resp.Entries)
@@ -92,11 +92,11 @@ func (t *Table) fetchFromPeer(ctx context.Context) {
 // from its own failed attempt, or at its next start.
 func (t *Table) broadcast(ctx context.Context, batch Batch) {
 	var calls sync.WaitGroup
-	for _, member := range t.o.Others() {
+	for _, member := range t.o.OtherMembers() {
 		calls.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, rpcTimeout)
 			defer cancel()
-			_, _ = t.o.Tell(ctx, member, batch)
+			_, _ = t.o.Send(ctx, member, batch)
 		})
 	}
 	calls.Wait()
@@ -148,14 +148,14 @@ func (t *Table) merge(entries []Entry) {
 	for _, e := range entries {
 		known, ok := t.entries[e.Key]
 		if ok && !e.Last.After(known.Last) && !(e.Last.Equal(known.Last) && e.Next.After(known.Next)) {
-			if !known.Gone && !e.Gone && known.Last.Sub(e.Last) <= observationTTL && e.Node != known.Node {
+			if !known.Recovered && !e.Recovered && known.Last.Sub(e.Last) <= observationTTL && e.Node != known.Node {
 				known.combine(&e) // an earlier failure on another node still confirms it
 				t.setLocked(known, false)
 			}
 			continue
 		}
 		if _, failed := t.retainedLocked(e.Key, now); failed {
-			if e.Gone {
+			if e.Recovered {
 				valid = append(valid, e)
 			} else if !known.hasLapsed(now) {
 				e.combine(&known)
@@ -170,7 +170,7 @@ func (t *Table) merge(entries []Entry) {
 		t.setLocked(e, false)
 	}
 	accept := t.onAccept
-	back := t.onRecover
+	onRecover := t.onRecover
 	retry := t.onRetry
 	t.mu.Unlock()
 	if len(hosts) > 0 {
@@ -180,6 +180,6 @@ func (t *Table) merge(entries []Entry) {
 		accept(host)
 	}
 	for _, e := range valid {
-		back(e.With)
+		onRecover(e.RelatedKeys)
 	}
 }

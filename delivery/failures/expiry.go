@@ -55,7 +55,7 @@ func (t *Table) retainedLocked(key Key, now time.Time) (Entry, bool) {
 
 // isRetainedLocked reports whether e is a failure that has not expired.
 func (t *Table) isRetainedLocked(e *Entry, now time.Time) bool {
-	return !e.Gone && now.Sub(e.Last) < t.expiry
+	return !e.Recovered && now.Sub(e.Last) < t.ttl
 }
 
 // purge deletes the expired entries.
@@ -63,5 +63,5 @@ func (t *Table) purge() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
-	t.deleteLocked(func(e Entry) bool { return now.Sub(e.Last) >= t.expiry })
+	t.deleteLocked(func(e Entry) bool { return now.Sub(e.Last) >= t.ttl })
 }

@@ -26,7 +26,7 @@ func TestFailureKeepsItsAgeOnlyWhileItIsRetried(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
 			a, b := c.join(t, "a"), c.join(t, "b")
-			h := Host("mx", "192.0.2.1:25")
+			h := HostKey("mx", "192.0.2.1:25")
 			start := time.Now()
 			want := start
 			for range 5 {
@@ -36,7 +36,7 @@ func TestFailureKeepsItsAgeOnlyWhileItIsRetried(t *testing.T) {
 				if !x.keeps {
 					want = time.Now()
 				}
-				a.Failed("", h, event.ErrorRefused, bad)
+				a.RecordFailure("", h, event.ErrorRefused, bad)
 				if x.interval > 0 {
 					a.SetNextRetry([]Key{h}, time.Now().Add(x.interval), false)
 				}

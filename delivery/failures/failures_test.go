@@ -26,7 +26,7 @@ type cluster struct {
 func (c *cluster) join(t *testing.T, name string) *Table {
 	b := New(Options{
 		Name: name,
-		Others: func() []string {
+		OtherMembers: func() []string {
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			var others []string
@@ -37,7 +37,7 @@ func (c *cluster) join(t *testing.T, name string) *Table {
 			}
 			return others
 		},
-		Tell: func(ctx context.Context, member string, batch Batch) (Batch, error) {
+		Send: func(ctx context.Context, member string, batch Batch) (Batch, error) {
 			c.mu.Lock()
 			to := c.books[member]
 			cut := c.cut[member] || c.cut[name]
@@ -69,16 +69,16 @@ func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
 		a, b := c.join(t, "a"), c.join(t, "b")
-		h := Host("mx.far.example", "192.0.2.1:25")
+		h := HostKey("mx.far.example", "192.0.2.1:25")
 		first := time.Now()
-		a.Failed("", h, event.ErrorRefused, bad)
+		a.RecordFailure("", h, event.ErrorRefused, bad)
 		a.SetNextRetry([]Key{h}, first.Add(time.Hour), false)
 		time.Sleep(time.Second)
 		got, ok := b.Get(h)
 		if !ok || !got.First.Equal(first) || !got.Next.Equal(first.Add(time.Hour)) || got.Kind != event.ErrorRefused || got.Reply != bad || got.Node != "a" {
 			t.Fatalf("Get() on another node = %+v, %v, want the failure that node a recorded", got, ok)
 		}
-		b.Failed("", h, event.ErrorConnectTimeout, bad) // First must not change
+		b.RecordFailure("", h, event.ErrorConnectTimeout, bad) // First must not change
 		late := c.join(t, "c")
 		time.Sleep(time.Second)
 		for name, x := range map[string]*Table{"a": a, "b": b, "c": late} {
@@ -95,7 +95,7 @@ func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 				back[name] = append(back[name], keys...)
 			})
 		}
-		other := Host("mx2.far.example", "192.0.2.2:25")
+		other := HostKey("mx2.far.example", "192.0.2.2:25")
 		late.RecordSuccess(h, []Key{h, other})
 		late.RecordSuccess(h, []Key{h, other}) // already recovered, so this has no effect
 		time.Sleep(time.Second)
@@ -112,8 +112,8 @@ func TestFailuresAndRecoveryReachAllNodes(t *testing.T) {
 func TestStaleUpdatesAreIgnored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
-		h := Host("mx", "192.0.2.1:25")
-		b.Failed("", h, event.ErrorRefused, bad)
+		h := HostKey("mx", "192.0.2.1:25")
+		b.RecordFailure("", h, event.ErrorRefused, bad)
 		old, _ := b.Get(h)
 		time.Sleep(time.Second)
 		b.RecordSuccess(h, []Key{h})
@@ -136,8 +136,8 @@ func TestInitialFetchRetriesUntilAPeerResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{"b": true}}
 		a := c.join(t, "a")
-		h := Host("mx", "192.0.2.1:25")
-		a.Failed("", h, event.ErrorRefused, bad)
+		h := HostKey("mx", "192.0.2.1:25")
+		a.RecordFailure("", h, event.ErrorRefused, bad)
 		b := c.join(t, "b")
 		time.Sleep(11 * time.Second)
 		if _, ok := b.Get(h); ok {
@@ -156,21 +156,21 @@ func TestInitialFetchRetriesUntilAPeerResponds(t *testing.T) {
 func TestTogetherFailsOnlyIfAllKeysFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
-		one, two := Host("one", "192.0.2.1:25"), Host("two", "192.0.2.2:25")
+		one, two := HostKey("one", "192.0.2.1:25"), HostKey("two", "192.0.2.2:25")
 		begin := time.Now()
-		b.Failed("", one, event.ErrorRefused, bad)
+		b.RecordFailure("", one, event.ErrorRefused, bad)
 		b.SetNextRetry([]Key{one}, begin.Add(4*time.Hour), true)
-		if _, ok := b.Combined("", []Key{one, two}); ok {
+		if _, ok := b.CombinedFailure("", []Key{one, two}); ok {
 			t.Error("Combined() reports a failure although one key is not failing")
 		}
 		time.Sleep(time.Hour)
-		b.Failed("", two, event.ErrorConnectTimeout, bad)
-		b.SetNextRetry([]Key{two, Host("unknown", "")}, begin.Add(3*time.Hour), false)
-		f, ok := b.Combined("", []Key{one, two})
-		if !ok || !f.First.Equal(begin.Add(time.Hour)) || !f.Next.Equal(begin.Add(3*time.Hour)) || f.Past || f.Kind != event.ErrorConnectTimeout {
+		b.RecordFailure("", two, event.ErrorConnectTimeout, bad)
+		b.SetNextRetry([]Key{two, HostKey("unknown", "")}, begin.Add(3*time.Hour), false)
+		f, ok := b.CombinedFailure("", []Key{one, two})
+		if !ok || !f.First.Equal(begin.Add(time.Hour)) || !f.Next.Equal(begin.Add(3*time.Hour)) || f.PastCutoff || f.Kind != event.ErrorConnectTimeout {
 			t.Errorf("Combined() = %+v, %v, want the latest First, the earliest Next with its Kind, and not Past", f, ok)
 		}
-		if _, ok := b.Combined("", nil); ok {
+		if _, ok := b.CombinedFailure("", nil); ok {
 			t.Error("Combined(nil) reports a failure")
 		}
 	})
@@ -180,9 +180,9 @@ func TestTableExpiresAndEvictsEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := New(Options{Name: "b"})
 		b.SetTTL(time.Hour)
-		first := Address("a@far.example", "s@corp.example")
-		b.Failed("", first, event.ErrorRecipient, mail.Reply{Code: 450, Text: string(make([]byte, 1000))})
-		if got, _ := b.Get(first); len(got.Reply.Text) != maxText {
+		first := AddressKey("a@far.example", "s@corp.example")
+		b.RecordFailure("", first, event.ErrorRecipient, mail.Reply{Code: 450, Text: string(make([]byte, 1000))})
+		if got, _ := b.Get(first); len(got.Reply.Text) != maxTextBytes {
 			t.Errorf("stored reply has %d bytes, want maxText", len(got.Reply.Text))
 		}
 		time.Sleep(59 * time.Minute)
@@ -194,7 +194,7 @@ func TestTableExpiresAndEvictsEntries(t *testing.T) {
 			t.Error("the entry did not expire")
 		}
 		for i := range maxEntries + 10 {
-			b.Failed("", Host(fmt.Sprint(i), "192.0.2.1:25"), event.ErrorRefused, bad)
+			b.RecordFailure("", HostKey(fmt.Sprint(i), "192.0.2.1:25"), event.ErrorRefused, bad)
 			if i%1000 == 0 {
 				time.Sleep(time.Millisecond)
 			}
@@ -202,7 +202,7 @@ func TestTableExpiresAndEvictsEntries(t *testing.T) {
 		if n := b.Len(); n > maxEntries || n < maxEntries/4 {
 			t.Errorf("Len() = %d, want between a quarter of maxEntries and maxEntries", n)
 		}
-		if _, ok := b.Get(Host(fmt.Sprint(maxEntries+9), "192.0.2.1:25")); !ok {
+		if _, ok := b.Get(HostKey(fmt.Sprint(maxEntries+9), "192.0.2.1:25")); !ok {
 			t.Error("the newest entry was evicted")
 		}
 	})
@@ -213,11 +213,11 @@ func TestNamedPrefersAddressWithMatchingReply(t *testing.T) {
 		b := New(Options{Name: "n1"})
 		refused := func(port string) mail.Reply { return mail.Reply{Text: "dial tcp 192.0.2.1:" + port + ": refused"} }
 		busy := mail.Reply{Code: 421, Text: "busy"}
-		b.Failed("", Host("mx", "192.0.2.1:587"), event.ErrorGreeting, busy)
-		b.Failed("", Host("mx", "192.0.2.1:588"), event.ErrorGreeting, busy)
+		b.RecordFailure("", HostKey("mx", "192.0.2.1:587"), event.ErrorGreeting, busy)
+		b.RecordFailure("", HostKey("mx", "192.0.2.1:588"), event.ErrorGreeting, busy)
 		for _, port := range []string{"25", "26"} {
-			b.Failed("", Host("mx", "192.0.2.1:"+port), event.ErrorRefused, refused(port))
-			b.Failed("", Name("mx"), event.ErrorRefused, refused(port))
+			b.RecordFailure("", HostKey("mx", "192.0.2.1:"+port), event.ErrorRefused, refused(port))
+			b.RecordFailure("", NameKey("mx"), event.ErrorRefused, refused(port))
 			time.Sleep(time.Second)
 		}
 		for reply, want := range map[mail.Reply]string{
@@ -236,8 +236,8 @@ func TestRetryMakesHostDueOnAllNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{books: map[string]*Table{}, cut: map[string]bool{}}
 		a, b := c.join(t, "a"), c.join(t, "b")
-		h := Host("mx.far.example", "192.0.2.1:25")
-		a.Failed("", h, event.ErrorRefused, bad)
+		h := HostKey("mx.far.example", "192.0.2.1:25")
+		a.RecordFailure("", h, event.ErrorRefused, bad)
 		a.SetNextRetry([]Key{h}, time.Now().Add(time.Hour), false)
 		time.Sleep(time.Second)
 		var mu sync.Mutex

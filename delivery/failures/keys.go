@@ -6,21 +6,21 @@ import (
 	"quorumta/queue/state"
 )
 
-// Hosts returns the key of each host.
-func Hosts(hosts []route.Host) []Key {
+// HostKeys returns the key of each host.
+func HostKeys(hosts []route.Host) []Key {
 	keys := make([]Key, 0, len(hosts))
 	for _, h := range hosts {
-		keys = append(keys, Host(h.Name, route.HostAddrPort(h).String()))
+		keys = append(keys, HostKey(h.Name, route.HostAddrPort(h).String()))
 	}
 	return keys
 }
 
-// Recipient returns the key of recipient n of m. It includes the sender unless the retry options set
+// RecipientKey returns the key of recipient n of m. It includes the sender unless the retry options set
 // AnySender.
-func Recipient(r *retry.Rules, m *state.Message, n uint32) Key {
+func RecipientKey(r *retry.Rules, m *state.Message, n uint32) Key {
 	sender := ""
 	if !r.Options().AnySender {
 		sender = m.Accepted.Envelope.From.String()
 	}
-	return Address(m.Recipients[n].Address.String(), sender)
+	return AddressKey(m.Recipients[n].Address.String(), sender)
 }

@@ -60,9 +60,9 @@ func (e *Entry) combine(other *Entry) {
 		}
 	case len(theirs) > 1:
 		e.First = other.First
-		e.Past = e.Past && other.Past
+		e.PastCutoff = e.PastCutoff && other.PastCutoff
 	case len(own) == 1:
-		e.Past = false
+		e.PastCutoff = false
 		if other.First.After(e.First) {
 			e.First = other.First
 		}

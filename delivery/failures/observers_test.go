@@ -11,15 +11,15 @@ import (
 
 func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		keys := []Key{Host("mx.example", "192.0.2.1:25")}
+		keys := []Key{HostKey("mx.example", "192.0.2.1:25")}
 		tables := []*Table{New(Options{Name: "n1"}), New(Options{Name: "n2"}), New(Options{Name: "n3"})}
 		failOn := func(node int, source string, want [3]bool) {
 			t.Helper()
-			tables[node].Failed(source, keys[0], event.ErrorRefused, mail.Reply{})
+			tables[node].RecordFailure(source, keys[0], event.ErrorRefused, mail.Reply{})
 			batch := tables[node].nextBatch()
 			for i, table := range tables {
 				table.merge(batch.Entries)
-				if _, applies := table.Combined(source, keys); applies != want[i] {
+				if _, applies := table.CombinedFailure(source, keys); applies != want[i] {
 					t.Errorf("the failure applies to n%d: %t", i+1, applies)
 				}
 			}
@@ -31,7 +31,7 @@ func TestHostFailureAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 		tables[0].SetNextRetry(keys, time.Now().Add(time.Hour), true)
 		time.Sleep(time.Second)
 		failOn(1, "", [3]bool{true, true, true})
-		if f, _ := tables[2].Combined("", keys); time.Since(f.First) > 0 || f.Past {
+		if f, _ := tables[2].CombinedFailure("", keys); time.Since(f.First) > 0 || f.PastCutoff {
 			t.Errorf("the time for which only n1 has failed counts against the host: %+v", f)
 		}
 		time.Sleep(2 * observationTTL)

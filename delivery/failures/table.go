@@ -15,22 +15,22 @@ import (
 // Key identifies a host or a recipient address in the Table.
 type Key string
 
-// Host returns the key for one address of a host, such as "192.0.2.1:25" or "[2001:db8::1]:25".
-func Host(name, address string) Key { return Key("host " + strings.ToLower(name) + " " + address) }
+// HostKey returns the key for one address of a host, such as "192.0.2.1:25" or "[2001:db8::1]:25".
+func HostKey(name, address string) Key { return Key("host " + strings.ToLower(name) + " " + address) }
 
-// Name returns the key for a host regardless of its address, since it may recover at a different one.
-func Name(host string) Key { return Host(host, "") }
+// NameKey returns the key for a host regardless of its address, since it may recover at a different one.
+func NameKey(host string) Key { return HostKey(host, "") }
 
 // isNameOnly reports whether k was made by Name.
 func (k Key) isNameOnly() bool {
 	return strings.HasPrefix(string(k), "host ") && strings.HasSuffix(string(k), " ")
 }
 
-// port returns the port in a key that Host has made from an address.
+// port returns the port in a key that HostKey has made from an address.
 func (k Key) port() string { return string(k[strings.LastIndexByte(string(k), ':')+1:]) }
 
-// Address returns the key for a recipient, combined with a sender unless that is empty.
-func Address(rcpt, sender string) Key { return Key("rcpt " + rcpt + " " + sender) }
+// AddressKey returns the key for a recipient, combined with a sender unless that is empty.
+func AddressKey(rcpt, sender string) Key { return Key("rcpt " + rcpt + " " + sender) }
 
 // HostName returns the host name in k. ok is false if k is not a host key.
 func (k Key) HostName() (name string, ok bool) {
@@ -46,11 +46,11 @@ type Failure struct {
 	Last  time.Time `json:"last"`
 	// Next is when the retry rules allow the next attempt, or zero if they have not been applied.
 	Next time.Time `json:"next"`
-	// Past is set once the rule's last cutoff has passed. Mail then fails permanently, except for occasional
+	// PastCutoff is set once the rule's last cutoff has passed. Mail then fails permanently, except for occasional
 	// probes.
-	Past  bool            `json:"past,omitempty"`
-	Kind  event.ErrorKind `json:"kind"`
-	Reply mail.Reply      `json:"reply"`
+	PastCutoff bool            `json:"past,omitempty"`
+	Kind       event.ErrorKind `json:"kind"`
+	Reply      mail.Reply      `json:"reply"`
 	// Node is the node that reported the failure.
 	Node string `json:"node,omitempty"`
 }
@@ -59,10 +59,10 @@ type Failure struct {
 type Entry struct {
 	Key Key `json:"key"`
 	Failure
-	// Gone marks a tombstone: an attempt succeeded at time Last.
-	Gone bool `json:"gone,omitempty"`
-	// With lists the keys that recover together with this one: the hosts of its destination.
-	With []Key `json:"with,omitempty"`
+	// Recovered marks a tombstone: an attempt succeeded at time Last.
+	Recovered bool `json:"gone,omitempty"`
+	// RelatedKeys lists the keys that recover together with this one: the hosts of its destination.
+	RelatedKeys []Key `json:"with,omitempty"`
 	// Retry is set if an operator requested an immediate retry.
 	Retry bool `json:"retry,omitempty"`
 	// Observers holds when each node last saw the failure. It is never modified in place.
@@ -74,8 +74,8 @@ type Entry struct {
 const (
 	// maxEntries limits the size of the table.
 	maxEntries = 50_000
-	// maxText limits the stored text of a reply, in bytes.
-	maxText = 200
+	// maxTextBytes limits the stored text of a reply, in bytes.
+	maxTextBytes = 200
 	// tombstoneTTL is how long a success is kept at least, so that a late update cannot bring back the
 	// failure.
 	tombstoneTTL = 5 * time.Minute
@@ -93,7 +93,7 @@ type Table struct {
 	// dirty holds the keys awaiting broadcast, and wake signals Run that there are some.
 	dirty     map[Key]bool
 	wake      chan struct{}
-	expiry    time.Duration
+	ttl       time.Duration
 	onRecover func(keys []Key)
 	onRetry   func(hosts map[string]bool)
 	// onAccept, unless nil, is the function that OnAccept has set.
@@ -107,15 +107,15 @@ func New(o Options) *Table {
 	}
 	return &Table{
 		o: o, entries: map[Key]Entry{}, byHost: map[string][]Key{}, dirty: map[Key]bool{}, wake: make(chan struct{}, 1),
-		clock: clock{origin: time.Now()}, expiry: 7 * 24 * time.Hour, onRecover: func([]Key) {}, onRetry: func(map[string]bool) {},
+		clock: clock{origin: time.Now()}, ttl: 7 * 24 * time.Hour, onRecover: func([]Key) {}, onRetry: func(map[string]bool) {},
 	}
 }
 
 // SetTTL sets how long an entry lasts without an update. The default is 7 days.
-func (t *Table) SetTTL(after time.Duration) {
+func (t *Table) SetTTL(ttl time.Duration) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.expiry = after
+	t.ttl = ttl
 }
 
 // OnRecovery sets the function called when a failing key recovers on any node. f receives the keys that recover
@@ -142,7 +142,7 @@ func (t *Table) Announce(host string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	key := Key(acceptsPrefix + strings.ToLower(host))
-	t.setLocked(Entry{Key: key, Failure: Failure{Last: t.nowLocked(), Node: t.o.Name}, Gone: true}, true)
+	t.setLocked(Entry{Key: key, Failure: Failure{Last: t.nowLocked(), Node: t.o.Name}, Recovered: true}, true)
 }
 
 // OnAccept sets the function called with the lowercase name of a host that another node announces. f must not block.
@@ -162,7 +162,7 @@ func (t *Table) Retry(hosts map[string]bool) {
 			if e, failing := t.getLocked(key, now); failing {
 				e.Next = now
 				e.Last = now
-				e.Past = false
+				e.PastCutoff = false
 				e.Retry = true
 				t.setLocked(e, true)
 			}
@@ -170,14 +170,14 @@ func (t *Table) Retry(hosts map[string]bool) {
 	}
 }
 
-// PastCutoff returns the lowercase names of the hosts that have been failing past their last cutoff, with their errors.
-func (t *Table) PastCutoff() map[string]event.ErrorKind {
+// HostsPastCutoff returns the lowercase names of the hosts that have been failing past their last cutoff, with their errors.
+func (t *Table) HostsPastCutoff() map[string]event.ErrorKind {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
 	hosts := map[string]event.ErrorKind{}
 	for key := range t.entries {
-		if e, failing := t.getLocked(key, now); failing && e.Past {
+		if e, failing := t.getLocked(key, now); failing && e.PastCutoff {
 			name, _ := key.HostName()
 			hosts[name] = e.Kind
 		}
@@ -185,19 +185,19 @@ func (t *Table) PastCutoff() map[string]event.ErrorKind {
 	return hosts
 }
 
-// Failed records a failure of key and queues it for broadcast. source is the configured source address of the
+// RecordFailure records a failure of key and queues it for broadcast. source is the configured source address of the
 // attempt, which other nodes may share, or "".
-func (t *Table) Failed(source string, key Key, kind event.ErrorKind, reply mail.Reply) {
+func (t *Table) RecordFailure(source string, key Key, kind event.ErrorKind, reply mail.Reply) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
-	if len(reply.Text) > maxText {
-		reply.Text = strings.ToValidUTF8(reply.Text[:maxText], "")
+	if len(reply.Text) > maxTextBytes {
+		reply.Text = strings.ToValidUTF8(reply.Text[:maxTextBytes], "")
 	}
 	e := Entry{Key: key, Source: source, Failure: Failure{First: now, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}
 	if old, known := t.getLocked(key, now); known {
 		e.Next = old.Next
-		e.Past = old.Past
+		e.PastCutoff = old.PastCutoff
 		e.combine(&old)
 	}
 	t.setLocked(e, true)
@@ -209,7 +209,7 @@ func (t *Table) RecordFailingSince(host string, since time.Time, kind event.Erro
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
-	key := Name(host)
+	key := NameKey(host)
 	if _, known := t.entries[key]; !known {
 		t.setLocked(Entry{Key: key, Failure: Failure{First: since, Last: now, Kind: kind, Reply: reply, Node: t.o.Name}}, false)
 	}
@@ -223,7 +223,7 @@ func (t *Table) SetNextRetry(keys []Key, next time.Time, expired bool) {
 	for _, key := range keys {
 		if e, ok := t.getLocked(key, now); ok {
 			e.Next = next
-			e.Past = expired
+			e.PastCutoff = expired
 			e.Retry = false
 			t.setLocked(e, true)
 		}
@@ -236,13 +236,13 @@ func (t *Table) RecordSuccess(key Key, related []Key) (failed bool) {
 	t.mu.Lock()
 	now := t.nowLocked()
 	_, known := t.retainedLocked(key, now)
-	back := t.onRecover
+	onRecover := t.onRecover
 	if known {
-		t.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: t.o.Name}, Gone: true, With: related}, true)
+		t.setLocked(Entry{Key: key, Failure: Failure{Last: now, Node: t.o.Name}, Recovered: true, RelatedKeys: related}, true)
 	}
 	t.mu.Unlock()
 	if known {
-		back(related)
+		onRecover(related)
 	}
 	return known
 }
@@ -258,11 +258,11 @@ func (t *Table) Get(key Key) (Failure, bool) {
 	return e.Failure, true
 }
 
-// Combined combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
+// CombinedFailure combines the failures of interchangeable keys, such as the hosts of a destination. ok is true only
 // if all are failing, and each failure was seen by this node or by two others. The result has the latest First and
 // the earliest Next.
 // A failure that any node saw from the same configured source address counts too.
-func (t *Table) Combined(source string, keys []Key) (f Failure, ok bool) {
+func (t *Table) CombinedFailure(source string, keys []Key) (f Failure, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := t.nowLocked()
@@ -283,7 +283,7 @@ func (t *Table) Combined(source string, keys []Key) (f Failure, ok bool) {
 			f.Kind = e.Kind
 			f.Reply = e.Reply
 		}
-		f.Past = f.Past && e.Past
+		f.PastCutoff = f.PastCutoff && e.PastCutoff
 	}
 	return f, len(keys) > 0
 }
@@ -294,7 +294,7 @@ func (t *Table) Combined(source string, keys []Key) (f Failure, ok bool) {
 func (t *Table) FindByReply(host string, reply mail.Reply) (f Failure, address string, ok bool) {
 	prefix := "host " + strings.ToLower(host) + " "
 	rank := func(e Entry) int {
-		same := e.Reply.Code == reply.Code && e.Reply.Text == reply.Text[:min(len(reply.Text), maxText)]
+		same := e.Reply.Code == reply.Code && e.Reply.Text == reply.Text[:min(len(reply.Text), maxTextBytes)]
 		switch {
 		case !same && !similarReplies(e.Reply, reply):
 			return 0
@@ -407,7 +407,7 @@ func (t *Table) deleteLocked(matches func(Entry) bool) {
 func (t *Table) evictLocked() {
 	now := t.nowLocked()
 	t.deleteLocked(func(e Entry) bool {
-		return now.Sub(e.Last) >= t.expiry || (e.Gone && now.Sub(e.Last) >= tombstoneTTL)
+		return now.Sub(e.Last) >= t.ttl || (e.Recovered && now.Sub(e.Last) >= tombstoneTTL)
 	})
 	if len(t.entries) < maxEntries*3/4 {
 		return

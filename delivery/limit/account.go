@@ -25,19 +25,19 @@ type loginAccount struct {
 	user string
 	// turn holds a value during a login whose result others should wait for.
 	turn chan struct{}
-	// used, accepted and failed are the times of the last request, success and failure.
-	used, accepted, failed time.Time
+	// usedAt, acceptedAt and failedAt are the times of the last request, success and failure.
+	usedAt, acceptedAt, failedAt time.Time
 
 	// rejections holds the rejection of each host. newest is that of the host that was added last.
 	rejections map[string]*LoginFailure
 	newest     *LoginFailure
 	// workingHost has accepted the password since the first rejection, which proves it right. It may be "".
 	workingHost string
-	// tried is when any node last sent the rejected password. triedHost is its host, or "" for another node.
-	tried     time.Time
+	// triedAt is when any node last sent the rejected password. triedHost is its host, or "" for another node.
+	triedAt   time.Time
 	triedHost string
-	// vouched is a host at which another node has logged in, and that this node has yet to try.
-	vouched string
+	// peerAcceptedHost is a host at which another node has logged in, and that this node has yet to try.
+	peerAcceptedHost string
 	// retries counts the tries that have followed a pause. resumed is set if the next one need not wait.
 	retries int
 	resumed bool
@@ -73,14 +73,14 @@ func (a *loginAccount) awaitTurn(ctx context.Context) (end func()) {
 
 // admit returns the failure that forbids a login, or nil. retry is set if the login is charged to the budget.
 // peerTried is when another node has last retried the user without success.
-func (a *loginAccount) admit(l Login, why Purpose, peerTried, now time.Time) (earlier *LoginFailure, retry bool) {
-	requested := why.requested.After(a.failed)
-	if o, ok := a.outages[loginServer{l.Host, l.IP}]; ok && !requested && now.Sub(o.last) < o.pause(why) {
+func (a *loginAccount) admit(l Login, purpose Purpose, peerTried, now time.Time) (earlier *LoginFailure, retry bool) {
+	requested := purpose.requested.After(a.failedAt)
+	if o, ok := a.outages[loginServer{l.Host, l.IP}]; ok && !requested && now.Sub(o.last) < o.pause(purpose) {
 		return o.LoginFailure, false
 	}
 	earlier = a.rejections[l.Host]
-	if l.Host == a.vouched {
-		a.vouched = ""
+	if l.Host == a.peerAcceptedHost {
+		a.peerAcceptedHost = ""
 		return nil, false
 	}
 	if earlier == nil {
@@ -88,12 +88,12 @@ func (a *loginAccount) admit(l Login, why Purpose, peerTried, now time.Time) (ea
 			return nil, false
 		}
 		// The first host may be at fault, so waiting mail may fail over to one more.
-		if !why.check && len(a.rejections) == 1 && now.Sub(peerTried) >= mailLoginPause {
+		if !purpose.check && len(a.rejections) == 1 && now.Sub(peerTried) >= mailLoginPause {
 			return nil, true
 		}
 		earlier = a.newest
 	}
-	due := now.Sub(a.tried) >= a.pause(l.Host, why)
+	due := now.Sub(a.triedAt) >= a.pause(l.Host, purpose)
 	if !due && !requested && !a.resumed {
 		return earlier, false
 	}
@@ -101,16 +101,16 @@ func (a *loginAccount) admit(l Login, why Purpose, peerTried, now time.Time) (ea
 		a.retries++
 	}
 	a.resumed = false
-	a.tried = now
+	a.triedAt = now
 	a.triedHost = l.Host
 	return nil, true
 }
 
 // pause returns how long after the last try a rejected password may be sent to a host.
-func (a *loginAccount) pause(host string, why Purpose) time.Duration {
+func (a *loginAccount) pause(host string, purpose Purpose) time.Duration {
 	pause := mailLoginPause
 	switch {
-	case why.check:
+	case purpose.check:
 		pause = checkLoginPause
 	case a.retries == 0:
 		return firstLoginPause
@@ -127,8 +127,8 @@ func (a *loginAccount) pause(host string, why Purpose) time.Duration {
 }
 
 // pause returns how long the next login waits. For mail, it doubles up to firstLoginPause.
-func (o loginOutage) pause(why Purpose) time.Duration {
-	if why.check {
+func (o loginOutage) pause(purpose Purpose) time.Duration {
+	if purpose.check {
 		return mailLoginPause
 	}
 	return min(o.last.Sub(o.first), firstLoginPause)
@@ -136,7 +136,7 @@ func (o loginOutage) pause(why Purpose) time.Duration {
 
 // recordFailure records a failed login.
 func (a *loginAccount) recordFailure(l Login, f *LoginFailure, now time.Time) {
-	a.failed = now
+	a.failedAt = now
 	at := loginServer{l.Host, l.IP}
 	if !f.Rejected {
 		first := now
@@ -152,7 +152,7 @@ func (a *loginAccount) recordFailure(l Login, f *LoginFailure, now time.Time) {
 	}
 	if a.rejections[l.Host] == nil {
 		a.newest = f
-		a.tried = now
+		a.triedAt = now
 		a.triedHost = l.Host
 	}
 	a.rejections[l.Host] = f
@@ -160,7 +160,7 @@ func (a *loginAccount) recordFailure(l Login, f *LoginFailure, now time.Time) {
 
 // recordSuccess records a successful login. If the host had rejected the password, the account has been repaired.
 func (a *loginAccount) recordSuccess(l Login, now time.Time) {
-	a.accepted = now
+	a.acceptedAt = now
 	a.workingHost = l.Host
 	delete(a.outages, loginServer{l.Host, l.IP})
 	if a.rejections[l.Host] != nil {

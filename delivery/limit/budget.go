@@ -76,15 +76,15 @@ func NewLoginBudget() *LoginBudget {
 
 // Try calls send and returns its result, which is nil for a success. If the budget is spent, it returns an earlier
 // failure of the same credentials instead.
-func (b *LoginBudget) Try(ctx context.Context, l Login, why Purpose, send func() *LoginFailure) *LoginFailure {
+func (b *LoginBudget) Try(ctx context.Context, l Login, purpose Purpose, send func() *LoginFailure) *LoginFailure {
 	a := b.accountOf(l)
 	endTurn := a.awaitTurn(ctx)
 	defer endTurn()
 
 	b.mu.Lock()
 	now := time.Now()
-	earlier, retry := a.admit(l, why, b.peerTries[l.User], now)
-	trusted := !retry && now.Sub(a.accepted) < trustPeriod
+	earlier, retry := a.admit(l, purpose, b.peerTries[l.User], now)
+	trusted := !retry && now.Sub(a.acceptedAt) < trustPeriod
 	b.mu.Unlock()
 	switch {
 	case earlier != nil:
@@ -135,7 +135,7 @@ func (b *LoginBudget) accountOf(l Login) *loginAccount {
 	if b.accounts[key] == nil {
 		b.accounts[key] = newLoginAccount(l.User)
 	}
-	b.accounts[key].used = now
+	b.accounts[key].usedAt = now
 	return b.accounts[key]
 }
 
@@ -145,7 +145,7 @@ func (b *LoginBudget) sweepLocked(now time.Time) {
 		return
 	}
 	b.sweptAt = now
-	maps.DeleteFunc(b.accounts, func(_ [sha256.Size]byte, a *loginAccount) bool { return now.Sub(a.used) > idleAccountTTL })
+	maps.DeleteFunc(b.accounts, func(_ [sha256.Size]byte, a *loginAccount) bool { return now.Sub(a.usedAt) > idleAccountTTL })
 	for _, a := range b.accounts {
 		maps.DeleteFunc(a.outages, func(_ loginServer, o loginOutage) bool { return now.Sub(o.last) > idleAccountTTL })
 	}

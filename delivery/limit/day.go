@@ -33,9 +33,9 @@ type WarmUpDay struct {
 // BlocksGrowth reports whether more than 5% of the replies were Blamed, which keeps the limit from growing.
 func (d WarmUpDay) BlocksGrowth() bool { return 20*d.Blamed > d.Delivered+d.Blamed }
 
-// Stopped reports whether at least 10 replies, and more than 20%, were Blamed during warm-up. The address then
+// IsStopped reports whether at least 10 replies, and more than 20%, were Blamed during warm-up. The address then
 // gets no more mail that day.
-func (d WarmUpDay) Stopped() bool {
+func (d WarmUpDay) IsStopped() bool {
 	return !d.Warm && d.Blamed >= 10 && 5*d.Blamed > d.Delivered+d.Blamed
 }
 
@@ -44,7 +44,7 @@ func (d WarmUpDay) State() string {
 	switch {
 	case d.Warm:
 		return "warm"
-	case d.Stopped():
+	case d.IsStopped():
 		return "stopped"
 	case d.BlocksGrowth():
 		return "held"

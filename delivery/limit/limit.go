@@ -30,7 +30,7 @@ type Rule struct {
 // which is scaled if r has no cluster-wide limit.
 func (r Rule) Throttled(connections int, factor float64, usual int) *Rule {
 	if factor > 0 && factor < 1 {
-		part := func(n int) int {
+		share := func(n int) int {
 			if n == 0 {
 				return 0
 			}
@@ -39,11 +39,11 @@ func (r Rule) Throttled(connections int, factor float64, usual int) *Rule {
 		if r.Connections == 0 && !r.HasRateLimit() {
 			r.Connections = usual
 		}
-		r.Connections = part(r.Connections)
-		r.PerNode = part(r.PerNode)
-		r.MessagesPerMinute = part(r.MessagesPerMinute)
-		r.MessagesPerHour = part(r.MessagesPerHour)
-		r.RecipientsPerMinute = part(r.RecipientsPerMinute)
+		r.Connections = share(r.Connections)
+		r.PerNode = share(r.PerNode)
+		r.MessagesPerMinute = share(r.MessagesPerMinute)
+		r.MessagesPerHour = share(r.MessagesPerHour)
+		r.RecipientsPerMinute = share(r.RecipientsPerMinute)
 	}
 	if connections > 0 && (r.Connections == 0 || connections < r.Connections) {
 		r.Connections = connections
@@ -68,8 +68,8 @@ func (r *Rule) Describe() (words []string) {
 	return words
 }
 
-// Shared reports whether r has a cluster-wide limit that the nodes must share.
-func (r *Rule) Shared() bool { return r.Connections > 0 || r.HasRateLimit() }
+// IsShared reports whether r has a cluster-wide limit that the nodes must share.
+func (r *Rule) IsShared() bool { return r.Connections > 0 || r.HasRateLimit() }
 
 // HasRateLimit reports whether r sets a rate limit.
 func (r *Rule) HasRateLimit() bool {
@@ -111,13 +111,13 @@ type bucket struct {
 
 // Reserve reserves capacity for a message with the given number of recipients, and returns how long it must wait.
 // It reserves nothing and returns false if the wait would exceed maxWait or the node has no share.
-func (p *RateLimiter) Reserve(r *Rule, part NodeShare, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
+func (p *RateLimiter) Reserve(r *Rule, share NodeShare, recipients int, now time.Time, maxWait time.Duration) (time.Duration, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	rates := p.ratesLocked(r)
 	var wait time.Duration
 	for i := range rates {
-		w, ok := rates[i].wait(part, recipients, now)
+		w, ok := rates[i].wait(share, recipients, now)
 		if !ok {
 			return 0, false
 		}
@@ -144,17 +144,17 @@ func (p *RateLimiter) Release(r *Rule, recipients int) {
 
 // Wait returns how long a message with one recipient would have to wait. ok is false if the node has no share
 // of the rates. It changes nothing.
-func (p *RateLimiter) Wait(r *Rule, part NodeShare, now time.Time) (wait time.Duration, ok bool) {
+func (p *RateLimiter) Wait(r *Rule, share NodeShare, now time.Time) (wait time.Duration, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	snapshot := RateLimiter{minute: p.minute, hour: p.hour, perRecipient: p.perRecipient}
-	return snapshot.refillLocked(r, part, now)
+	return snapshot.refillLocked(r, share, now)
 }
 
 // refillLocked refills the buckets, and returns the results of Wait.
-func (p *RateLimiter) refillLocked(r *Rule, part NodeShare, now time.Time) (wait time.Duration, ok bool) {
+func (p *RateLimiter) refillLocked(r *Rule, share NodeShare, now time.Time) (wait time.Duration, ok bool) {
 	for _, rate := range p.ratesLocked(r) {
-		w, ok := rate.wait(part, 1, now)
+		w, ok := rate.wait(share, 1, now)
 		if !ok {
 			return 0, false
 		}
@@ -164,10 +164,10 @@ func (p *RateLimiter) refillLocked(r *Rule, part NodeShare, now time.Time) (wait
 }
 
 // Ready reports whether a message with one recipient could be sent within the given time.
-func (p *RateLimiter) Ready(r *Rule, part NodeShare, now time.Time, timeout time.Duration) bool {
+func (p *RateLimiter) Ready(r *Rule, share NodeShare, now time.Time, timeout time.Duration) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	wait, ok := p.refillLocked(r, part, now)
+	wait, ok := p.refillLocked(r, share, now)
 	return ok && wait <= timeout
 }
 
@@ -228,23 +228,23 @@ func (r rate) reservedTokens(nodes int) float64 { return min(1, r.burst(nodes)/f
 
 // wait refills the bucket and returns the time until it has enough tokens for a message. It returns false if
 // the node has no share.
-func (r rate) wait(part NodeShare, recipients int, now time.Time) (time.Duration, bool) {
+func (r rate) wait(share NodeShare, recipients int, now time.Time) (time.Duration, bool) {
 	b := r.bucket
-	own := r.reservedTokens(part.Nodes)
+	own := r.reservedTokens(share.Nodes)
 	// A node that was idle for a whole period regains its reserve, even without a share. The exception is a
 	// recipient debt, since one message may have used the tokens of many periods.
 	idle := now.Sub(b.takenAt).Seconds() >= r.period.Seconds()*(1+burstFraction) // allows for the time to connect
 	if idle && (b.tokens >= 0 || !r.perRecipient) {
 		b.tokens = max(b.tokens, own)
 	}
-	if part.Share <= 0 { // tokens beyond the reserve now belong to other nodes
+	if share.Share <= 0 { // tokens beyond the reserve now belong to other nodes
 		b.tokens = min(b.tokens, own)
 		b.filledAt = now
 		return 0, false
 	}
-	burst := r.burst(part.Nodes)
-	perSecond := r.perSecond(part.Nodes) * part.Share
-	capacity := max(1, own+(burst-own*float64(part.Nodes))*part.Share)
+	burst := r.burst(share.Nodes)
+	perSecond := r.perSecond(share.Nodes) * share.Share
+	capacity := max(1, own+(burst-own*float64(share.Nodes))*share.Share)
 	if b.filledAt.IsZero() {
 		b.tokens = 1
 	} else {

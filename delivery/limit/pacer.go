@@ -90,11 +90,11 @@ type Pacer struct {
 	admittedAt      time.Time
 }
 
-// Active reports whether a limit is known.
-func (p *Pacer) Active() bool { return p.phase != phaseUnlimited }
+// IsActive reports whether a limit is known.
+func (p *Pacer) IsActive() bool { return p.phase != phaseUnlimited }
 
-// Waiting reports whether the limit has been reached, and no test has been delivered since.
-func (p *Pacer) Waiting() bool { return p.phase == phaseWaiting }
+// IsWaiting reports whether the limit has been reached, and no test has been delivered since.
+func (p *Pacer) IsWaiting() bool { return p.phase == phaseWaiting }
 
 // Delay returns the time until the next evenly spaced message is due, or 0.
 func (p *Pacer) Delay(now time.Time) time.Duration {
@@ -150,14 +150,14 @@ func (p *Pacer) RecordDelivery(began, now time.Time) {
 // by a limit with a period of at most a minute.
 func (p *Pacer) RecordRefusal(began, now time.Time) (retryAt time.Time, ok bool) {
 	p.advance(now)
-	if !p.Active() || !began.Before(p.refusedAt) { // otherwise it was in flight during the last refusal
+	if !p.IsActive() || !began.Before(p.refusedAt) { // otherwise it was in flight during the last refusal
 		p.applyRefusal(now)
 		p.refusedAt = now
 	}
 	if p.phase == phaseWaiting {
 		return p.testAt(), true
 	}
-	return now, p.Active()
+	return now, p.IsActive()
 }
 
 // Reset forgets the limit.

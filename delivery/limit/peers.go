@@ -44,13 +44,13 @@ func (b *LoginBudget) receive(_ context.Context, n loginNotice) (struct{}, error
 			continue
 		}
 		if n.Accepted {
-			a.vouched = n.Host
+			a.peerAcceptedHost = n.Host
 			continue
 		}
-		if now.Sub(a.tried) >= firstLoginPause/2 { // not a failover, or one command that runs on all nodes
+		if now.Sub(a.triedAt) >= firstLoginPause/2 { // not a failover, or one command that runs on all nodes
 			a.retries++
 		}
-		a.tried = now
+		a.triedAt = now
 		a.triedHost = ""
 	}
 	return struct{}{}, nil

@@ -8,11 +8,11 @@ import (
 )
 
 // Pattern is an adaptive throttling rule. A matching reply applies one of Suspend, Connections, Factor and
-// Pool for the duration For.
+// Pool for the duration Duration.
 type Pattern struct {
 	// Match is applied to the reply as one line: code, enhanced code and text.
-	Match *regexp.Regexp
-	For   time.Duration
+	Match    *regexp.Regexp
+	Duration time.Duration
 	// Suspend pauses all mail to the destination. Connections caps its connections. Factor, below 1, scales
 	// its rates and connections. Pool switches its hosts to another source address pool.
 	Suspend     bool

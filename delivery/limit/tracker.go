@@ -28,21 +28,21 @@ import (
 
 // EntryStore is the queue's store of shared key-value entries. It is called concurrently.
 type EntryStore interface {
-	// EachNote calls f for each entry whose key starts with prefix.
-	EachNote(prefix string, f func(key, value string, until time.Time))
-	// NotesChanged returns a channel that is closed at the next change.
-	NotesChanged() <-chan struct{}
-	// NotesKnown reports whether this node has loaded all existing entries.
-	NotesKnown() bool
-	// Note writes an entry and waits until it is committed.
-	Note(ctx context.Context, key, value string, until time.Time) error
+	// EachEntry calls f for each entry whose key starts with prefix.
+	EachEntry(prefix string, f func(key, value string, until time.Time))
+	// EntriesChanged returns a channel that is closed at the next change.
+	EntriesChanged() <-chan struct{}
+	// EntriesLoaded reports whether this node has loaded all existing entries.
+	EntriesLoaded() bool
+	// SetEntry writes an entry and waits until it is committed.
+	SetEntry(ctx context.Context, key, value string, until time.Time) error
 }
 
 // WarmUpOptions configure a WarmUpTracker. All fields except Reserve are required.
 type WarmUpOptions struct {
 	// Node is this node's name.
-	Node  string
-	Notes EntryStore
+	Node    string
+	Entries EntryStore
 	// Reserve increments a cluster-wide counter and reports whether it was below the given limit. It must keep
 	// a key for at least a day, and is called concurrently. It is nil on a single node.
 	Reserve func(ctx context.Context, key string, limit int) bool
@@ -84,14 +84,14 @@ type WarmUpTracker struct {
 type warmUpState struct {
 	// own holds this node's counters, and others the sum of the other nodes'.
 	own, others WarmUpDay
-	// lastMail is the latest date on which any node has counted mail.
-	lastMail string
+	// lastMailDate is the latest date on which any node has counted mail.
+	lastMailDate string
 	// unwritten is set if own has changed since it was last written.
 	unwritten bool
 	// assigned holds the hashes of the recipients that this process assigned today.
 	assigned map[uint64]bool
-	// fullAt is the limit at which the cluster-wide counter ran out today, or 0.
-	fullAt int
+	// exhaustedLimit is the limit at which the cluster-wide counter ran out today, or 0.
+	exhaustedLimit int
 	// committed is a lower bound on Assigned in this node's entry for today. failedUntil is set when a write has
 	// failed.
 	committed   int
@@ -131,7 +131,7 @@ func (t *WarmUpTracker) Take(ctx context.Context, s WarmUpShare, recipient strin
 	t.mu.Lock()
 	x, now := t.todayLocked(s)
 	if !reserved && ctx.Err() == nil && now.Date == day.Date {
-		x.fullAt = day.Limit
+		x.exhaustedLimit = day.Limit
 	}
 	if !reserved || now.Assigned >= now.Limit {
 		t.mu.Unlock()
@@ -167,12 +167,12 @@ func (t *WarmUpTracker) writeReservation(ctx context.Context, key string) bool {
 // alreadyAllowed reports whether recipient needs no new reservation: the address is warm, or it was assigned
 // today and warm-up has not been stopped.
 func (s *warmUpState) alreadyAllowed(day WarmUpDay, recipient string) bool {
-	return day.Warm || (s.assigned[xxhash.Sum64String(recipient)] && !day.Stopped())
+	return day.Warm || (s.assigned[xxhash.Sum64String(recipient)] && !day.IsStopped())
 }
 
 // hasCapacity reports whether another recipient can be assigned on day.
 func (s *warmUpState) hasCapacity(day WarmUpDay) bool {
-	return day.Assigned < day.Limit && s.fullAt != day.Limit && !day.Stopped()
+	return day.Assigned < day.Limit && s.exhaustedLimit != day.Limit && !day.IsStopped()
 }
 
 // Count adds to today's numbers of recipients that the provider accepted, or refused because of our address or
@@ -187,7 +187,7 @@ func (t *WarmUpTracker) Count(s WarmUpShare, delivered, rejected int) {
 	x.own.Delivered += delivered
 	x.own.Blamed += rejected
 	t.markDirtyLocked(x)
-	if !day.Stopped() && x.own.merge(x.others).Stopped() {
+	if !day.IsStopped() && x.own.merge(x.others).IsStopped() {
 		t.o.Log.Warn("IP warm-up paused for today because the provider is rejecting too much mail from this address; run 'quorumta site list' for details",
 			"address", s.Address, "provider", s.Provider)
 	}
@@ -208,7 +208,7 @@ func (t *WarmUpTracker) todayLocked(s WarmUpShare) (*warmUpState, WarmUpDay) {
 	if t.inFuture(x.others) {
 		x.others = WarmUpDay{}
 	}
-	if x.own.Date != today && t.isExpired(x.lastMail) {
+	if x.own.Date != today && t.isExpired(x.lastMailDate) {
 		x.own = WarmUpDay{}
 		x.others = WarmUpDay{}
 	}
@@ -216,7 +216,7 @@ func (t *WarmUpTracker) todayLocked(s WarmUpShare) (*warmUpState, WarmUpDay) {
 	if x.own.Date != day.Date {
 		x.own = WarmUpDay{Date: day.Date}
 		x.assigned = map[uint64]bool{}
-		x.fullAt = 0
+		x.exhaustedLimit = 0
 		x.committed = 0
 	}
 	x.own.Limit = day.Limit
@@ -249,11 +249,11 @@ func (t *WarmUpTracker) refreshLocked() bool {
 	select {
 	case <-t.stale:
 	default:
-		if t.stale != nil || !t.o.Notes.NotesKnown() {
+		if t.stale != nil || !t.o.Entries.EntriesLoaded() {
 			return t.stale != nil
 		}
 	}
-	t.stale = t.o.Notes.NotesChanged()
+	t.stale = t.o.Entries.EntriesChanged()
 	for _, x := range t.shares {
 		x.others = WarmUpDay{}
 	}
@@ -263,7 +263,7 @@ func (t *WarmUpTracker) refreshLocked() bool {
 		}
 		x := t.stateLocked(share)
 		if !t.inFuture(day) {
-			x.lastMail = max(x.lastMail, day.Date)
+			x.lastMailDate = max(x.lastMailDate, day.Date)
 		}
 		if node != t.o.Node && !t.inFuture(day) {
 			x.others = x.others.merge(day)
@@ -276,7 +276,7 @@ func (t *WarmUpTracker) refreshLocked() bool {
 
 // eachEntry calls f for every valid warm-up entry, with its share key and node.
 func (t *WarmUpTracker) eachEntry(f func(share, node string, day WarmUpDay)) {
-	t.o.Notes.EachNote(warmUpKeyPrefix, func(key, value string, _ time.Time) {
+	t.o.Entries.EachEntry(warmUpKeyPrefix, func(key, value string, _ time.Time) {
 		var day WarmUpDay
 		if i := strings.LastIndexByte(key, '/'); i > len(warmUpKeyPrefix) && json.Unmarshal([]byte(value), &day) == nil {
 			f(key[len(warmUpKeyPrefix):i], key[i+1:], day)
@@ -287,7 +287,7 @@ func (t *WarmUpTracker) eachEntry(f func(share, node string, day WarmUpDay)) {
 // markDirtyLocked marks x as unwritten and wakes Run.
 func (t *WarmUpTracker) markDirtyLocked(x *warmUpState) {
 	x.unwritten = true
-	x.lastMail = x.own.Date
+	x.lastMailDate = x.own.Date
 	select {
 	case t.dirty <- struct{}{}:
 	default:
@@ -356,7 +356,7 @@ func (t *WarmUpTracker) write(ctx context.Context, key string, reserve bool) err
 		day.Assigned = max(day.Assigned, min(day.Assigned+day.Limit/reserveFraction, day.Limit))
 	}
 	value, _ := json.Marshal(day) // plain fields cannot fail
-	if err := t.o.Notes.Note(ctx, warmUpKeyPrefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(entryTTL)); err != nil {
+	if err := t.o.Entries.SetEntry(ctx, warmUpKeyPrefix+key+"/"+t.o.Node, string(value), t.o.Now().Add(entryTTL)); err != nil {
 		return err
 	}
 	t.mu.Lock()

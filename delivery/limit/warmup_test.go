@@ -32,14 +32,14 @@ func TestLimitGrowsOnlyAfterGoodDay(t *testing.T) {
 	}
 }
 
-// cluster implements Notes and the cluster-wide counter in memory.
+// cluster implements Entries and the cluster-wide counter in memory.
 type cluster struct {
 	mu       sync.Mutex
 	notes    map[string]string
 	changed  chan struct{}
 	reserved map[string]int
 	unknown  bool
-	// writes counts the calls of Note, which fail with broken unless that is nil.
+	// writes counts the calls of SetEntry, which fail with broken unless that is nil.
 	writes int
 	broken error
 	now    time.Time
@@ -49,7 +49,7 @@ func newCluster() *cluster {
 	return &cluster{notes: map[string]string{}, changed: make(chan struct{}), reserved: map[string]int{}, now: time.Unix(1e9, 0)}
 }
 
-func (c *cluster) EachNote(prefix string, f func(key, value string, until time.Time)) {
+func (c *cluster) EachEntry(prefix string, f func(key, value string, until time.Time)) {
 	for key, value := range c.notes {
 		if strings.HasPrefix(key, prefix) {
 			f(key, value, time.Time{})
@@ -57,10 +57,10 @@ func (c *cluster) EachNote(prefix string, f func(key, value string, until time.T
 	}
 }
 
-func (c *cluster) NotesChanged() <-chan struct{} { return c.changed }
-func (c *cluster) NotesKnown() bool              { return !c.unknown }
+func (c *cluster) EntriesChanged() <-chan struct{} { return c.changed }
+func (c *cluster) EntriesLoaded() bool             { return !c.unknown }
 
-func (c *cluster) Note(_ context.Context, key, value string, _ time.Time) error {
+func (c *cluster) SetEntry(_ context.Context, key, value string, _ time.Time) error {
 	if c.writes++; c.broken != nil {
 		return c.broken
 	}
@@ -71,7 +71,7 @@ func (c *cluster) Note(_ context.Context, key, value string, _ time.Time) error 
 }
 
 func (c *cluster) start(node string) *WarmUpTracker {
-	return NewWarmUpTracker(WarmUpOptions{Node: node, Notes: c, Now: func() time.Time { return c.now }, Log: slog.New(slog.DiscardHandler),
+	return NewWarmUpTracker(WarmUpOptions{Node: node, Entries: c, Now: func() time.Time { return c.now }, Log: slog.New(slog.DiscardHandler),
 		Reserve: func(_ context.Context, key string, limit int) bool {
 			c.mu.Lock()
 			defer c.mu.Unlock()

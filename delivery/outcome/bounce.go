@@ -17,7 +17,7 @@ func (r Rules) Bounce(a *Attempt, recipients []uint32, reason string, maxRecipie
 	}
 	s := eventBuilder{Rules: r, a: a, now: now}
 	for _, n := range recipients {
-		s.verdicts = append(s.verdicts, Verdict{Recipient: n, What: Failed, Kind: event.ErrorInternal, Reply: mail.Reply{Text: text}})
+		s.verdicts = append(s.verdicts, Verdict{Recipient: n, Outcome: Failed, Kind: event.ErrorInternal, Reply: mail.Reply{Text: text}})
 	}
 	var reports []*event.Accepted
 	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(*Verdict) bool { return true }) {

@@ -19,14 +19,14 @@ func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 		return
 	}
 	switch {
-	case by.Passed(now) && by.Return:
+	case by.HasPassed(now) && by.Return:
 		v.Expired = true
 		v.Overdue = true
 		v.Due = time.Time{}
-	case !by.Passed(now):
+	case !by.HasPassed(now):
 		v.Due = earlier(v.Due, by.At)
 		if by.Return {
-			v.Until = earlier(v.Until, by.At)
+			v.ExpiresAt = earlier(v.ExpiresAt, by.At)
 		}
 	}
 }
@@ -35,9 +35,9 @@ func (a *Attempt) applyDeliverBy(v *Verdict, now time.Time) {
 // notify mode counts as one more, and sets v.Overdue if that warning has not been sent.
 func (a *Attempt) countWarnings(v *Verdict, ages retry.Warnings, now time.Time) {
 	released := a.Message.ReleaseTime()
-	v.warnings = ages.Passed(released, now)
-	if by := a.Message.Accepted.Envelope.DeliverBy; by.Passed(now) && !by.Return {
-		v.Overdue = a.Message.Recipients[v.Recipient].Warned <= ages.Passed(released, by.At)
+	v.warnings = ages.CountDue(released, now)
+	if by := a.Message.Accepted.Envelope.DeliverBy; by.HasPassed(now) && !by.Return {
+		v.Overdue = a.Message.Recipients[v.Recipient].WarningCount <= ages.CountDue(released, by.At)
 		v.warnings++
 	}
 }
@@ -55,7 +55,7 @@ func OverdueVerdicts(m *state.Message, recipients []uint32) []Verdict {
 	verdicts := make([]Verdict, len(recipients))
 	for i, n := range recipients {
 		r := &m.Recipients[n]
-		v := Verdict{Recipient: n, What: Failed, Kind: r.Error, Reply: r.Reply, Expired: true, Overdue: true}
+		v := Verdict{Recipient: n, Outcome: Failed, Kind: r.Error, Reply: r.Reply, Expired: true, Overdue: true}
 		if v.Kind == event.ErrorNone {
 			v.Kind = event.ErrorInternal
 			v.Reply = mail.Reply{Text: "no delivery was attempted"}
@@ -70,16 +70,16 @@ func OverdueVerdicts(m *state.Message, recipients []uint32) []Verdict {
 func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []EventGroup {
 	s := eventBuilder{Rules: r, a: a, now: now}
 	for _, v := range OverdueVerdicts(a.Message, recipients) {
-		v.What = Deferred
+		v.Outcome = Deferred
 		v.Expired = false
-		a.countWarnings(&v, r.warnings(r.Retry.Plan(a.Error(&v, now))), now)
+		a.countWarnings(&v, r.warnings(r.Retry.Plan(a.RetryError(&v, now))), now)
 		if v.Overdue {
 			s.verdicts = append(s.verdicts, v)
 		}
 	}
 	var all []EventGroup
 	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
-		if w := s.warningEvents(verdicts); w.Report != nil {
+		if w := s.warningEvents(verdicts); w.DSN != nil {
 			all = append(all, w)
 		}
 	}
@@ -93,9 +93,9 @@ func (r Rules) WarnOverdue(a *Attempt, recipients []uint32, now time.Time) []Eve
 func (a *Attempt) successDSNCandidates(list []dsn.Status) []dsn.Status {
 	by := a.Message.Accepted.Envelope.DeliverBy
 	for i := range list {
-		notify := a.Message.Recipients[list[i].N].Notify
-		list[i].Traced = !by.IsZero() && !a.Delivers && notify&mail.NotifyNever == 0 &&
-			(by.Trace || (!a.DeliversBy && notify.Wants(mail.NotifyDelay)))
+		notify := a.Message.Recipients[list[i].Recipient].Notify
+		list[i].Traced = !by.IsZero() && !a.FinalDelivery && notify&mail.NotifyNever == 0 &&
+			(by.Trace || (!a.SupportsDeliverBy && notify.Wants(mail.NotifyDelay)))
 	}
 	if !a.RelaysDSN {
 		return list

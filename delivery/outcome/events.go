@@ -16,9 +16,9 @@ import (
 // any.
 type EventGroup struct {
 	Events []event.Event
-	Report *event.Accepted
-	// Hold, unless empty, is the reason for holding the message after the events are committed.
-	Hold string
+	DSN    *event.Accepted
+	// HoldReason, unless empty, is the reason for holding the message after the events are committed.
+	HoldReason string
 }
 
 // Events returns the events and DSNs for verdicts that have been through Schedule. claim is the attempt's
@@ -54,14 +54,14 @@ func (s *eventBuilder) events() []EventGroup {
 		}
 		all = append(all, o)
 		merged.Events = append(merged.Events, o.Events...)
-		merged.Hold += o.Hold
-		if o.Report != nil {
-			merged.Report = o.Report
+		merged.HoldReason += o.HoldReason
+		if o.DSN != nil {
+			merged.DSN = o.DSN
 			reports++
 		}
 	}
 	// Keep a success DSN separate: the failures may be postponed if the clock is not trusted.
-	success := slices.ContainsFunc(delivered, func(o EventGroup) bool { return o.Report != nil })
+	success := slices.ContainsFunc(delivered, func(o EventGroup) bool { return o.DSN != nil })
 	if len(all) > 1 && reports <= 1 && !success {
 		return []EventGroup{merged}
 	}
@@ -72,7 +72,7 @@ func (s *eventBuilder) events() []EventGroup {
 // section 5.2.2).
 func (s *eventBuilder) deliveredEvents() []EventGroup {
 	var all []EventGroup
-	for _, verdicts := range s.groupByAddressee(dsn.Success, func(v *Verdict) bool { return v.What == Delivered }) {
+	for _, verdicts := range s.groupByAddressee(dsn.Success, func(v *Verdict) bool { return v.Outcome == Delivered }) {
 		var o EventGroup
 		var list []dsn.Status
 		for _, g := range groupVerdicts(verdicts) {
@@ -80,13 +80,13 @@ func (s *eventBuilder) deliveredEvents() []EventGroup {
 			list = append(list, s.statuses(g)...)
 		}
 		for i := range list {
-			if s.a.Delivers {
+			if s.a.FinalDelivery {
 				list[i].Action = dsn.Delivered
 			}
 		}
 		list = s.a.successDSNCandidates(list)
 		if len(list) > 0 {
-			o.Report, _ = s.buildDSN(dsn.Success, list)
+			o.DSN, _ = s.buildDSN(dsn.Success, list)
 		}
 		all = append(all, o)
 	}
@@ -96,7 +96,7 @@ func (s *eventBuilder) deliveredEvents() []EventGroup {
 // failedEvents returns the event groups for failed and expired recipients, one per DSN addressee.
 func (s *eventBuilder) failedEvents() []EventGroup {
 	var all []EventGroup
-	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(v *Verdict) bool { return v.What == Failed || v.Expired }) {
+	for _, verdicts := range s.groupByAddressee(dsn.Failure, func(v *Verdict) bool { return v.Outcome == Failed || v.Expired }) {
 		if s.shouldFreeze() {
 			all = append(all, s.freezeEvents(verdicts))
 			continue
@@ -113,7 +113,7 @@ func (s *eventBuilder) bounceEvents(verdicts []Verdict) EventGroup {
 	var list []dsn.Status
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
-		if g.What == InDoubt {
+		if g.Outcome == InDoubt {
 			o.Events = append(o.Events, s.inDoubtEvent(g))
 			claimed = false
 		}
@@ -126,7 +126,7 @@ func (s *eventBuilder) bounceEvents(verdicts []Verdict) EventGroup {
 		list = append(list, s.statuses(g)...)
 	}
 	var err error
-	o.Report, err = s.buildDSN(dsn.Failure, list)
+	o.DSN, err = s.buildDSN(dsn.Failure, list)
 	if err == nil {
 		return o
 	}
@@ -140,9 +140,9 @@ func (s *eventBuilder) requeueEvents(list []dsn.Status) EventGroup {
 	if s.claim == 0 {
 		return EventGroup{}
 	}
-	e := &event.Returned{Number: s.claim, Due: s.now.Add(InternalErrorDelay), Why: "failed to build the DSN"}
+	e := &event.Returned{Number: s.claim, Due: s.now.Add(InternalErrorDelay), Reason: "failed to build the DSN"}
 	for _, status := range list {
-		e.Recipients = append(e.Recipients, uint32(status.N))
+		e.Recipients = append(e.Recipients, uint32(status.Recipient))
 	}
 	return EventGroup{Events: []event.Event{e}}
 }
@@ -151,11 +151,11 @@ func (s *eventBuilder) requeueEvents(list []dsn.Status) EventGroup {
 func (s *eventBuilder) deferredEvents() []EventGroup {
 	var o EventGroup
 	for _, g := range s.groupMatching(func(v *Verdict) bool { return !v.Due.IsZero() }) {
-		switch g.What {
+		switch g.Outcome {
 		case Returned:
 			if s.claim != 0 {
 				o.Events = append(o.Events, &event.Returned{
-					Number: s.claim, Recipients: g.recipients, Due: g.Due, Why: g.Reply.Text,
+					Number: s.claim, Recipients: g.recipients, Due: g.Due, Reason: g.Reply.Text,
 				})
 			}
 			continue
@@ -163,12 +163,12 @@ func (s *eventBuilder) deferredEvents() []EventGroup {
 			o.Events = append(o.Events, s.inDoubtEvent(g))
 		}
 		o.Events = append(o.Events, &event.Deferred{
-			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.What != InDoubt), Error: g.Kind, Due: g.Due,
+			Recipients: g.recipients, Attempt: s.attempt(g.Verdict, g.Outcome != InDoubt), Error: g.Kind, Due: g.Due,
 		})
 	}
 	all := []EventGroup{o}
 	for _, verdicts := range s.groupByAddressee(dsn.Delay, s.warningDue) {
-		if w := s.warningEvents(verdicts); w.Report != nil {
+		if w := s.warningEvents(verdicts); w.DSN != nil {
 			all = append(all, w)
 		}
 	}
@@ -177,7 +177,7 @@ func (s *eventBuilder) deferredEvents() []EventGroup {
 
 // warningDue reports whether a deferred recipient is due for a delay warning that has not been sent.
 func (s *eventBuilder) warningDue(v *Verdict) bool {
-	return v.What == Deferred && !v.Expired && v.warnings > s.a.Message.Recipients[v.Recipient].Warned
+	return v.Outcome == Deferred && !v.Expired && v.warnings > s.a.Message.Recipients[v.Recipient].WarningCount
 }
 
 // warningEvents returns the Warned events and the delay warning for verdicts. One DSN covers all warnings that
@@ -188,7 +188,7 @@ func (s *eventBuilder) warningEvents(verdicts []Verdict) EventGroup {
 	var list []dsn.Status
 	for i := range verdicts {
 		v := &verdicts[i]
-		for n := s.a.Message.Recipients[v.Recipient].Warned + 1; n <= v.warnings; n++ {
+		for n := s.a.Message.Recipients[v.Recipient].WarningCount + 1; n <= v.warnings; n++ {
 			if steps[n] == nil {
 				steps[n] = &event.Warned{Step: n}
 			}
@@ -199,7 +199,7 @@ func (s *eventBuilder) warningEvents(verdicts []Verdict) EventGroup {
 	for _, n := range slices.Sorted(maps.Keys(steps)) {
 		o.Events = append(o.Events, steps[n])
 	}
-	o.Report, _ = s.buildDSN(dsn.Delay, list)
+	o.DSN, _ = s.buildDSN(dsn.Delay, list)
 	return o
 }
 
@@ -226,7 +226,7 @@ func (s *eventBuilder) attempt(v Verdict, claimed bool) event.Attempt {
 		IP:        s.a.IP,
 		TLS:       s.a.TLS,
 		Reply:     v.Reply,
-		Took:      s.a.Took,
+		Duration:  s.a.Duration,
 	}
 	if v.Router != "" {
 		a.Router = v.Router
@@ -308,8 +308,8 @@ func (s *eventBuilder) statuses(g verdictGroup) []dsn.Status {
 // status converts a verdict to a DSN status.
 func (s *eventBuilder) status(v *Verdict) dsn.Status {
 	status := dsn.Status{
-		N: int(v.Recipient), Reply: v.Reply, Host: s.a.Host, Error: v.Kind,
-		Expired: v.Expired, Overdue: v.Overdue, LastAttempt: s.now, RetryUntil: v.Until,
+		Recipient: int(v.Recipient), Reply: v.Reply, Host: s.a.Host, Error: v.Kind,
+		Expired: v.Expired, Overdue: v.Overdue, LastAttempt: s.now, RetryUntil: v.ExpiresAt,
 	}
 	if v.Overdue && s.a.Host == "" { // no attempt was made now, so report the last one
 		r := &s.a.Message.Recipients[v.Recipient]
@@ -327,10 +327,10 @@ func (s *eventBuilder) addressee(kind dsn.Kind, n uint32) mail.Address {
 // buildDSN builds the DSN for recipients that share an addressee, or returns nil if none is due. If the
 // message cannot be read, its content is omitted.
 func (s *eventBuilder) buildDSN(kind dsn.Kind, list []dsn.Status) (*event.Accepted, error) {
-	n := uint32(list[0].N)
+	n := uint32(list[0].Recipient)
 	to := s.addressee(kind, n)
 	m := s.a.messageForDSN(n)
-	content := &lazyContent{open: s.a.Content}
+	content := &lazyContent{open: s.a.OpenContent}
 	report, err := s.DSN.Build(kind, to, m, list, content)
 	content.close()
 	if err == nil || content.err == nil {
@@ -357,11 +357,11 @@ func (r Rules) Expand(a *Attempt, n uint32, events recipient.ExpansionEvents, no
 	for i, part := range events.Parts {
 		all[i].Events = []event.Event{part}
 	}
-	if events.Report == "" {
+	if events.SuccessAction == "" {
 		return all, nil
 	}
 	s := eventBuilder{Rules: r, a: a, now: now}
 	var err error
-	all[len(all)-1].Report, err = s.buildDSN(dsn.Success, []dsn.Status{{N: int(n), Action: dsn.Action(events.Report)}})
+	all[len(all)-1].DSN, err = s.buildDSN(dsn.Success, []dsn.Status{{Recipient: int(n), Action: dsn.Action(events.SuccessAction)}})
 	return all, err
 }

@@ -10,7 +10,7 @@ import (
 // is already held fails only because its hold has expired, and is not frozen again.
 func (s *eventBuilder) shouldFreeze() bool {
 	m := s.a.Message
-	return s.Freeze.Reports && !m.Held && m.Accepted.Envelope.From.IsNull() && s.now.Sub(m.At) < s.Freeze.IgnoreAfter
+	return s.Freeze.FreezeDSNs && !m.Held && m.Accepted.Envelope.From.IsNull() && s.now.Sub(m.At) < s.Freeze.IgnoreAfter
 }
 
 // freezeEvents defers the recipients and requests a hold, in place of a failure that would be reported to
@@ -19,7 +19,7 @@ func (s *eventBuilder) freezeEvents(verdicts []Verdict) EventGroup {
 	var o EventGroup
 	for _, g := range groupVerdicts(verdicts) {
 		claimed := true
-		if g.What == InDoubt {
+		if g.Outcome == InDoubt {
 			o.Events = append(o.Events, s.inDoubtEvent(g))
 			claimed = false
 		}
@@ -30,7 +30,7 @@ func (s *eventBuilder) freezeEvents(verdicts []Verdict) EventGroup {
 		if g.Reply.Code != 0 {
 			reply = g.Reply.String()
 		}
-		o.Hold = "undeliverable, with no sender to notify: " + reply
+		o.HoldReason = "undeliverable, with no sender to notify: " + reply
 	}
 	return o
 }
@@ -43,7 +43,7 @@ func HoldExpiryVerdicts(m *state.Message) []Verdict {
 		if r.Phase != state.Pending {
 			continue
 		}
-		v := Verdict{Recipient: uint32(i), What: Failed, Kind: r.Error, Reply: r.Reply}
+		v := Verdict{Recipient: uint32(i), Outcome: Failed, Kind: r.Error, Reply: r.Reply}
 		if v.Kind == event.ErrorNone {
 			v.Kind = event.ErrorInternal
 			v.Reply = mail.Reply{Enhanced: "5.4.7", Text: "the message was held for too long"}

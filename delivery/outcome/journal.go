@@ -21,12 +21,12 @@ func (a *Attempt) keepJournal(v *Verdict, now time.Time) {
 	if !a.Message.Accepted.Journal {
 		return
 	}
-	v.Until = time.Time{}
-	if v.What != Failed && !v.Expired {
+	v.ExpiresAt = time.Time{}
+	if v.Outcome != Failed && !v.Expired {
 		return
 	}
-	if v.What == Failed {
-		v.What = Deferred
+	if v.Outcome == Failed {
+		v.Outcome = Deferred
 	}
 	v.Expired = false
 	v.Rule = journalRule

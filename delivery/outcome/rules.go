@@ -24,9 +24,9 @@ type Rules struct {
 	Warnings retry.Warnings
 	DSN      *dsn.Builder
 	Freeze   FreezeRules
-	// Tried, unless nil, is called once per recipient when a host has accepted or rejected it. It feeds the
+	// OnResult, unless nil, is called once per recipient when a host has accepted or rejected it. It feeds the
 	// per-sender failure rates.
-	Tried func(ctx context.Context, f *policy.Input, failed bool)
+	OnResult func(ctx context.Context, f *policy.Input, failed bool)
 }
 
 // Attempt describes a delivery attempt, or the handling of recipients that were not attempted, with the
@@ -46,15 +46,15 @@ type Attempt struct {
 	MX bool
 	// DKIM is the value for event.Delivered.DKIM.
 	DKIM string
-	// Took is the duration of the attempt.
-	Took time.Duration
+	// Duration is the duration of the attempt.
+	Duration time.Duration
 	// Pause is how long Returned recipients wait before they are due again.
 	Pause time.Duration
-	// Since returns when the host, message or address that a class of error refers to first failed, for any
+	// FailingSince returns when the host, message or address that a class of error refers to first failed, for any
 	// message, or the zero time if unknown. It may be nil.
-	Since func(retry.Class, uint32) time.Time
-	// Content opens the message's content, for inclusion in a DSN.
-	Content func() (io.ReadCloser, error)
+	FailingSince func(retry.Class, uint32) time.Time
+	// OpenContent opens the message's content, for inclusion in a DSN.
+	OpenContent func() (io.ReadCloser, error)
 }
 
 // Envelope returns the envelope to use for delivery and for DSNs. If a router set an address for bounces, that
@@ -101,34 +101,34 @@ func (r Rules) Schedule(a *Attempt, verdicts []Verdict, now time.Time) (first ti
 
 // schedule sets the due time, expiry and warning count of a returned, deferred or in-doubt verdict.
 func (r Rules) schedule(a *Attempt, v *Verdict, now time.Time) {
-	switch v.What {
+	switch v.Outcome {
 	case Returned:
 		v.Due = now.Add(a.Pause)
 		if v.Kind == event.ErrorInternal {
 			v.Due = now.Add(max(a.Pause, InternalErrorDelay))
 		}
 	case Deferred, InDoubt:
-		e := a.Error(v, now)
+		e := a.RetryError(v, now)
 		plan := r.Retry.Plan(e)
 		v.Rule = plan.Rule
 		v.Due = plan.Due
 		v.Expired = plan.Expired
-		v.Past = plan.Past
-		v.Next = plan.Due
+		v.PastCutoff = plan.PastCutoff
+		v.NextHostRetry = plan.Due
 		if v.Expired {
-			if v.Past {
-				v.Next = r.Retry.Probe(e)
+			if v.PastCutoff {
+				v.NextHostRetry = r.Retry.NextProbeTime(e)
 			}
 			return
 		}
-		v.Until = plan.Until
-		if earlyRetry := now.Add(earlyRetryDelay(a.Message.Recipients[v.Recipient].Tries)); v.Soon && earlyRetry.Before(v.Due) {
+		v.ExpiresAt = plan.Until
+		if earlyRetry := now.Add(earlyRetryDelay(a.Message.Recipients[v.Recipient].Tries)); v.RetrySoon && earlyRetry.Before(v.Due) {
 			v.Due = earlyRetry
 		}
-		if !v.Wait.IsZero() {
-			v.Due = v.Wait
-			if v.Due.After(v.Until) {
-				v.Due = v.Until
+		if !v.WaitUntil.IsZero() {
+			v.Due = v.WaitUntil
+			if v.Due.After(v.ExpiresAt) {
+				v.Due = v.ExpiresAt
 			}
 		}
 		a.countWarnings(v, r.warnings(plan), now)
@@ -151,24 +151,24 @@ func (r Rules) warnings(p retry.Plan) retry.Warnings {
 	return r.Warnings
 }
 
-// Error converts a verdict to the input of the retry rules. Hosts, messages and addresses have separate retry
+// RetryError converts a verdict to the input of the retry rules. Hosts, messages and addresses have separate retry
 // clocks, so the clock restarts when the class of error changes.
-func (a *Attempt) Error(v *Verdict, now time.Time) retry.Error {
+func (a *Attempt) RetryError(v *Verdict, now time.Time) retry.Error {
 	rcpt := &a.Message.Recipients[v.Recipient]
 	e := retry.Error{
 		Recipient: rcpt.Address, Sender: a.Message.Accepted.Envelope.From,
-		Kind: v.Kind, Reply: v.Reply, MX: a.MX, MailboxFull: v.Class.Meaning == providers.MailboxFull, Unread: v.Unread,
+		Kind: v.Kind, Reply: v.Reply, MX: a.MX, MailboxFull: v.Class.Meaning == providers.MailboxFull, MailboxUnreadFor: v.MailboxUnreadFor,
 		FirstFailed: rcpt.FirstFailed, Now: now,
 	}
 	class := retry.ClassOf(v.Kind)
-	if v.What == InDoubt {
+	if v.Outcome == InDoubt {
 		class = retry.Message // the host may still accept other messages
 	}
 	if retry.ClassOf(rcpt.Error) == class {
 		e.Since = rcpt.FirstFailed
 	}
-	if a.Since != nil && (class != retry.Address || v.AboutAddress()) {
-		if since := a.Since(class, v.Recipient); !since.IsZero() && (e.Since.IsZero() || since.Before(e.Since)) {
+	if a.FailingSince != nil && (class != retry.Address || v.ConcernsAddress()) {
+		if since := a.FailingSince(class, v.Recipient); !since.IsZero() && (e.Since.IsZero() || since.Before(e.Since)) {
 			e.Since = since
 		}
 	}

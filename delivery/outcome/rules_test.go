@@ -35,7 +35,7 @@ func message(kinds ...event.ErrorKind) *state.Message {
 }
 
 func attempt(m *state.Message) *Attempt {
-	return &Attempt{Message: m, Content: func() (io.ReadCloser, error) {
+	return &Attempt{Message: m, OpenContent: func() (io.ReadCloser, error) {
 		return io.NopCloser(strings.NewReader("Subject: test\r\n\r\nbody\r\n")), nil
 	}}
 }
@@ -69,9 +69,9 @@ func TestRetryClockRestartsWhenErrorClassChanges(t *testing.T) {
 		"in doubt is the message's":           {event.ErrorTimeout, event.ErrorLost, InDoubt, 10 * time.Minute},
 	} {
 		m := message(c.before)
-		v := []Verdict{{What: c.kind, Kind: c.now}}
+		v := []Verdict{{Outcome: c.kind, Kind: c.now}}
 		first := r.Schedule(attempt(m), v, now)
-		if got := first.Sub(now); got != c.want || v[0].Rule != "r" || v[0].Until != start.Add(97*time.Hour) {
+		if got := first.Sub(now); got != c.want || v[0].Rule != "r" || v[0].ExpiresAt != start.Add(97*time.Hour) {
 			t.Errorf("%s: next attempt after %v, want %v under rule r; verdict %+v", name, got, c.want, v[0])
 		}
 	}
@@ -82,16 +82,16 @@ func TestRuleWarningsOverrideDefaultsAndShareOneDSN(t *testing.T) {
 	r := rules(t, own)
 	r.Warnings = retry.Warnings{time.Hour, 2 * time.Hour}
 	m := message(event.ErrorConnect, event.ErrorConnect, event.ErrorRecipient)
-	m.Recipients[1].Warned = 2
+	m.Recipients[1].WarningCount = 2
 	now := start.Add(3*time.Hour + time.Minute)
 	v := []Verdict{
-		{Recipient: 0, What: Deferred, Kind: event.ErrorConnect},
-		{Recipient: 1, What: Deferred, Kind: event.ErrorConnect},
-		{Recipient: 2, What: Deferred, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 451}},
+		{Recipient: 0, Outcome: Deferred, Kind: event.ErrorConnect},
+		{Recipient: 1, Outcome: Deferred, Kind: event.ErrorConnect},
+		{Recipient: 2, Outcome: Deferred, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 451}},
 	}
 	r.Schedule(attempt(m), v, now)
 	all, err := r.Events(attempt(m), 0, v, now)
-	if err != nil || len(all) != 1 || all[0].Report == nil {
+	if err != nil || len(all) != 1 || all[0].DSN == nil {
 		t.Fatalf("Events() = %+v, %v, want one Facts with a DSN", all, err)
 	}
 	steps := map[uint32][]uint32{}
@@ -104,7 +104,7 @@ func TestRuleWarningsOverrideDefaultsAndShareOneDSN(t *testing.T) {
 	if len(steps) != 3 || len(steps[1]) != 1 || len(steps[2]) != 1 || len(steps[3]) != 2 {
 		t.Errorf("warned recipients by step = %v, want 1, 1 and 2 recipients in steps 1 to 3", steps)
 	}
-	if text := string(all[0].Report.Content); strings.Count(text, "Final-Recipient:") != 2 {
+	if text := string(all[0].DSN.Content); strings.Count(text, "Final-Recipient:") != 2 {
 		t.Errorf("want 2 recipients in the DSN, got:\n%s", text)
 	}
 }
@@ -115,7 +115,7 @@ func TestQuotaRuleExpiresLongUnreadMailbox(t *testing.T) {
 		retry.Rule{Name: "others", Steps: []retry.Step{step('F', 96*time.Hour, time.Hour)}})
 	full := mail.Reply{Code: 452, Enhanced: "4.2.2"}
 	day := 24 * time.Hour
-	res := transport.Result{Rcpts: make([]mail.Reply, 2), Finals: []mail.Reply{full, full}, Unread: []time.Duration{31 * day, 29 * day}}
+	res := transport.Result{Rcpts: make([]mail.Reply, 2), Finals: []mail.Reply{full, full}, MailboxUnreadFor: []time.Duration{31 * day, 29 * day}}
 	v := JudgeTransaction([]uint32{0, 1}, res, nil, Cause{}, classifier())
 	r.Schedule(attempt(message(event.ErrorNone, event.ErrorNone)), v, start)
 	if !v[0].Expired || v[0].Rule != "unread" || v[1].Expired || v[1].Rule != "others" {
@@ -136,10 +136,10 @@ func TestDSNOmitsUnreadableContent(t *testing.T) {
 	r := rules(t)
 	m := message(event.ErrorNone)
 	a := attempt(m)
-	a.Content = func() (io.ReadCloser, error) { return nil, errors.New("no disk") }
-	v := []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550}}}
+	a.OpenContent = func() (io.ReadCloser, error) { return nil, errors.New("no disk") }
+	v := []Verdict{{Outcome: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550}}}
 	all, err := r.Events(a, 1, v, start)
-	if err != nil || len(all) != 1 || all[0].Report == nil {
+	if err != nil || len(all) != 1 || all[0].DSN == nil {
 		t.Fatalf("Events() = %+v, %v, want one Facts with a DSN", all, err)
 	}
 }
@@ -150,19 +150,19 @@ func TestErrorAddressReplacesSenderAndKeepsRequireTLS(t *testing.T) {
 	m.Accepted.Envelope.Return, m.Accepted.Envelope.EnvID = mail.ReturnFull, "their"
 	m.Accepted.Envelope.RequireTLS, m.Accepted.Envelope.Priority = true, 5
 	a := attempt(m)
-	a.Handling.Errors = &mail.Address{Local: "owner", Domain: "o.example"}
-	want := mail.Envelope{From: *a.Handling.Errors, RequireTLS: true, Priority: 5}
+	a.Handling.ErrorsTo = &mail.Address{Local: "owner", Domain: "o.example"}
+	want := mail.Envelope{From: *a.Handling.ErrorsTo, RequireTLS: true, Priority: 5}
 	if got := a.Envelope(); !reflect.DeepEqual(*got, want) {
 		t.Errorf("Envelope() = %+v, want %+v", *got, want)
 	}
 	r := rules(t, retry.Rule{Name: "r", Steps: []retry.Step{step('F', time.Hour, time.Minute)}})
 	r.DSN.Return = mail.ReturnFull
-	events, err := r.Events(a, 1, []Verdict{{What: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
-	if err != nil || len(events) != 1 || events[0].Report == nil {
+	events, err := r.Events(a, 1, []Verdict{{Outcome: Failed, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Text: "no"}}}, start)
+	if err != nil || len(events) != 1 || events[0].DSN == nil {
 		t.Fatalf("Events() = %+v, %v, want one Facts with a DSN", events, err)
 	}
-	report := events[0].Report
-	if to := report.Envelope.Recipients[0].Address; to != *a.Handling.Errors || !report.Envelope.RequireTLS {
+	report := events[0].DSN
+	if to := report.Envelope.Recipients[0].Address; to != *a.Handling.ErrorsTo || !report.Envelope.RequireTLS {
 		t.Errorf("DSN goes to %v with REQUIRETLS %t, want the error address and true", to, report.Envelope.RequireTLS)
 	}
 	if strings.Contains(string(report.Content), "\r\nbody\r\n") {

@@ -27,7 +27,7 @@ const (
 // Verdict is the result for one recipient, with its reason and retry schedule.
 type Verdict struct {
 	Recipient uint32
-	What      Result
+	Outcome   Result
 	Kind      event.ErrorKind
 	Reply     mail.Reply
 	// Router is set if routing ended without a destination.
@@ -35,28 +35,28 @@ type Verdict struct {
 	// Expired and Due are set by the retry rules for deferred and in-doubt recipients.
 	Expired bool
 	Due     time.Time
-	// Until is when a further failure becomes permanent. Rule names the retry rule.
-	Until time.Time
-	Rule  string
-	// Wait, unless zero, means that the recipient was not attempted because its host is known to be failing.
+	// ExpiresAt is when a further failure becomes permanent. Rule names the retry rule.
+	ExpiresAt time.Time
+	Rule      string
+	// WaitUntil, unless zero, means that the recipient was not attempted because its host is known to be failing.
 	// It is the host's next retry time.
-	Wait time.Time
-	// Next is the next retry time of the failing host or address, for all mail that waits for it, or zero if
-	// unknown. Past is set once its last cutoff has passed.
-	Next time.Time
-	Past bool
+	WaitUntil time.Time
+	// NextHostRetry is the next retry time of the failing host or address, for all mail that waits for it, or zero if
+	// unknown. PastCutoff is set once its last cutoff has passed.
+	NextHostRetry time.Time
+	PastCutoff    bool
 	// Overdue is set if the sender's DELIVERBY deadline has passed.
 	Overdue bool
-	// Unread is how long a full mailbox has not been read.
-	Unread time.Duration
+	// MailboxUnreadFor is how long a full mailbox has not been read.
+	MailboxUnreadFor time.Duration
 
 	// These fields hold what has been concluded from a verdict's reply and from the message's age.
 	//
 	// Class is the classification of Reply. It is zero unless a host rejected the recipient.
 	Class providers.Class
-	// Soon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon
+	// RetrySoon is set if a deferred recipient need not wait for the next retry step, because it can be sent as soon
 	// as a limit allows, or from another source address.
-	Soon bool
+	RetrySoon bool
 	// HopRefused is set if the recipient is deferred because a configured next hop refuses this node or rejects
 	// every recipient.
 	HopRefused bool
@@ -64,9 +64,9 @@ type Verdict struct {
 	warnings uint32
 }
 
-// AboutAddress reports whether the verdict may count against the recipient's address, which has its own retry
+// ConcernsAddress reports whether the verdict may count against the recipient's address, which has its own retry
 // clock. A reply to RCPT can also be about the sender or about us.
-func (v *Verdict) AboutAddress() bool {
+func (v *Verdict) ConcernsAddress() bool {
 	return v.Class.Scope == "" || v.Class.Scope == providers.ScopeRecipient || v.Class.Scope == providers.ScopeMessage
 }
 
@@ -75,11 +75,11 @@ func (v *Verdict) Name() string {
 	switch {
 	case v.Expired:
 		return "expired"
-	case v.What == Delivered:
+	case v.Outcome == Delivered:
 		return "delivered"
-	case v.What == Failed:
+	case v.Outcome == Failed:
 		return "failed"
-	case v.What == Returned:
+	case v.Outcome == Returned:
 		return "returned"
 	}
 	return "deferred"
@@ -110,15 +110,15 @@ func JudgeTransaction(recipients []uint32, res transport.Result, err error, caus
 	for i, n := range recipients {
 		v := judgeRecipient(&res, i, err, cause)
 		v.Recipient = n
-		if res.Unread != nil {
-			v.Unread = res.Unread[i]
+		if res.MailboxUnreadFor != nil {
+			v.MailboxUnreadFor = res.MailboxUnreadFor[i]
 		}
-		if v.What == Deferred || v.What == Failed {
+		if v.Outcome == Deferred || v.Outcome == Failed {
 			v.Class = classify(v.Kind, v.Reply)
 			if v.Class.Temporary {
-				v.What = Deferred
+				v.Outcome = Deferred
 			}
-			v.Soon = v.Class.Limit()
+			v.RetrySoon = v.Class.IsDestinationLimit()
 		}
 		verdicts[i] = v
 	}
@@ -158,13 +158,13 @@ func returnExcessRecipients(verdicts []Verdict, res *transport.Result) {
 		atRcpt := isRejection(res.Rcpts[i])
 		switch {
 		case excess && whole:
-			v.What = Returned
+			v.Outcome = Returned
 		case atRcpt && res.AnyDelivered() && (excess || v.Class.Action == providers.NewConnection):
-			v.What = Returned
+			v.Outcome = Returned
 			v.Kind = event.ErrorNone
-			v.Soon = false
-		case atRcpt && excess && res.Accepted():
-			v.What = Deferred // whatever happened to the others, this recipient has not been tried
+			v.RetrySoon = false
+		case atRcpt && excess && res.AnyRcptAccepted():
+			v.Outcome = Deferred // whatever happened to the others, this recipient has not been tried
 		}
 	}
 }
@@ -188,7 +188,7 @@ func RecipientLimit(verdicts []Verdict) int {
 // final reply.
 func judgeRecipient(res *transport.Result, i int, err error, cause Cause) Verdict {
 	var e *transport.Error
-	isLocal := errors.As(err, &e) && e.Ours
+	isLocal := errors.As(err, &e) && e.Local
 	rcpt := res.Rcpts[i]
 	final := res.FinalOf(i)
 	switch {
@@ -197,19 +197,19 @@ func judgeRecipient(res *transport.Result, i int, err error, cause Cause) Verdic
 	case isRejection(rcpt):
 		return rejectionVerdict(rcpt, event.ErrorRecipient)
 	case final.Positive():
-		return Verdict{What: Delivered, Reply: final}
+		return Verdict{Outcome: Delivered, Reply: final}
 	case final.Code != 0 && res.Finals != nil:
 		return lmtpRejectionVerdict(final)
 	case final.Code != 0:
 		return rejectionVerdict(final, event.ErrorContent)
-	case res.Dot:
-		return Verdict{What: InDoubt, Kind: cause.Kind, Reply: cause.Reply}
+	case res.DotSent:
+		return Verdict{Outcome: InDoubt, Kind: cause.Kind, Reply: cause.Reply}
 	case isLocal:
-		return Verdict{What: Returned, Kind: cause.Kind, Reply: cause.Reply}
+		return Verdict{Outcome: Returned, Kind: cause.Kind, Reply: cause.Reply}
 	case isRejection(res.Data):
 		return rejectionVerdict(res.Data, event.ErrorContent)
 	case err != nil:
-		return Verdict{What: Deferred, Kind: cause.Kind, Reply: cause.Reply}
+		return Verdict{Outcome: Deferred, Kind: cause.Kind, Reply: cause.Reply}
 	}
 	return rejectionVerdict(rcpt, event.ErrorRecipient)
 }
@@ -223,10 +223,10 @@ func isRejection(r mail.Reply) bool {
 // rejectionVerdict returns the verdict for a negative reply: Failed for 5xx, and otherwise Deferred. A 552 reply
 // to RCPT counts as 452 (RFC 5321, section 4.5.3.1.10), unless its enhanced code gives another reason.
 func rejectionVerdict(r mail.Reply, kind event.ErrorKind) Verdict {
-	v := Verdict{What: Deferred, Kind: kind, Reply: r}
+	v := Verdict{Outcome: Deferred, Kind: kind, Reply: r}
 	like452 := kind == event.ErrorRecipient && r.Code == 552 && (r.Enhanced == "" || r.Enhanced == "5.5.3")
 	if r.Permanent() && !like452 {
-		v.What = Failed
+		v.Outcome = Failed
 	}
 	return v
 }
@@ -234,9 +234,9 @@ func rejectionVerdict(r mail.Reply, kind event.ErrorKind) Verdict {
 // lmtpRejectionVerdict returns the verdict for a per-recipient rejection after the content (RFC 2033, section
 // 4.2), such as a full mailbox. It is treated like a reply to RCPT, except that 552 is always permanent.
 func lmtpRejectionVerdict(r mail.Reply) Verdict {
-	v := Verdict{What: Deferred, Kind: event.ErrorRecipient, Reply: r}
+	v := Verdict{Outcome: Deferred, Kind: event.ErrorRecipient, Reply: r}
 	if r.Permanent() {
-		v.What = Failed
+		v.Outcome = Failed
 	}
 	return v
 }

@@ -10,9 +10,9 @@ import (
 	"quorumta/policy"
 )
 
-// wouldVouchForStranger reports whether OwnAuthorsOnly forbids the signature, because it would make untrusted mail
+// wouldAuthenticateUntrusted reports whether OwnAuthorsOnly forbids the signature, because it would make untrusted mail
 // pass DMARC. The header of d must have been loaded.
-func (s *Signer) wouldVouchForStranger(d *draft, f *policy.Input) bool {
+func (s *Signer) wouldAuthenticateUntrusted(d *draft, f *policy.Input) bool {
 	if !s.OwnAuthorsOnly || d.Untrusted == nil || !d.Untrusted() {
 		return false
 	}

@@ -31,7 +31,7 @@ func TestUntrustedMailIsNotSignedForItsAuthor(t *testing.T) {
 		}
 		l := (&store{content: strings.Replace(content, "A <a@corp.example>", c.from, 1)}).letter()
 		l.Untrusted = func() bool { return c.untrusted }
-		if f, _ := prepare(t, &Rules{Sign: []Signer{s}}, l); f.Signatures != c.want {
+		if f, _ := prepare(t, &Rules{Signers: []Signer{s}}, l); f.Signatures != c.want {
 			t.Errorf("%+v: got %d signatures", c, f.Signatures)
 		}
 	}

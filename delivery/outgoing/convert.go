@@ -15,14 +15,14 @@ import (
 // Convert converts 8-bit content and overlong lines as how specifies, or returns a *PrepareError if the message cannot
 // be sent. sevenBit is set if the server lacks 8BITMIME. Call Convert before Prepare, so that signatures cover the
 // converted message. It may read the content one extra time.
-func (l *Input) Convert(sevenBit bool, settings egress.Conversion) error {
+func (in *Input) Convert(sevenBit bool, settings egress.Conversion) error {
 	eightBit := sevenBit && settings.EightBit != egress.EightBitLeave
 	long := settings.LongLines == egress.LinesRepair || settings.LongLines == egress.LinesRefuse
-	byDefault, err := l.repairsByDefault(settings)
+	byDefault, err := in.repairsByDefault(settings)
 	if err != nil || (!eightBit && !long && !byDefault) {
 		return err
 	}
-	survey, err := l.survey()
+	survey, err := in.scan()
 	switch {
 	case err != nil:
 		return err
@@ -32,7 +32,7 @@ func (l *Input) Convert(sevenBit bool, settings egress.Conversion) error {
 		return permanentError("5.6.3", "the message has 8-bit content, which the server does not accept")
 	}
 	want := ConversionRequirements{
-		SevenBit: eightBit, Header: eightBit && !l.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
+		SevenBit: eightBit, Header: eightBit && !in.UTF8, Lines: byDefault || settings.LongLines == egress.LinesRepair, KeepPlain: byDefault,
 	}
 	plan, err := survey.Plan(want)
 	if err != nil && byDefault { // the server may accept the long lines
@@ -43,12 +43,12 @@ func (l *Input) Convert(sevenBit bool, settings egress.Conversion) error {
 		return conversionFailure(settings, err)
 	}
 	if plan != nil {
-		if l.stored.open == nil {
-			l.stored.open = l.Open
+		if in.stored.open == nil {
+			in.stored.open = in.Open
 		}
-		l.Content = plan.Reader(l.Content)
-		l.Open = convertedOpener(plan, l.Open)
-		l.Size = plan.Size()
+		in.Content = plan.Reader(in.Content)
+		in.Open = convertedOpener(plan, in.Open)
+		in.Size = plan.Size()
 	}
 	return nil
 }
@@ -56,11 +56,11 @@ func (l *Input) Convert(sevenBit bool, settings egress.Conversion) error {
 // repairsByDefault reports whether overlong lines are to be repaired although the transport does not say so. A
 // message that keeps a DKIM or ARC signature is left alone: the repair would certainly break the signature, whereas
 // the server may accept the lines.
-func (l *Input) repairsByDefault(settings egress.Conversion) (bool, error) {
-	if settings.LongLines != "" || !l.stored.longLines || l.Delivers {
+func (in *Input) repairsByDefault(settings egress.Conversion) (bool, error) {
+	if settings.LongLines != "" || !in.stored.longLines || in.FinalDelivery {
 		return false, nil
 	}
-	content, err := l.Open()
+	content, err := in.Open()
 	if err != nil {
 		return false, err
 	}
@@ -69,16 +69,16 @@ func (l *Input) repairsByDefault(settings egress.Conversion) (bool, error) {
 	if errors.Is(err, header.ErrTooLong) {
 		return false, nil
 	}
-	removed := header.FieldMatcher(l.Remove)
+	removed := header.FieldMatcher(in.Remove)
 	signed := slices.ContainsFunc(h, func(f header.Field) bool {
 		return (f.Is("DKIM-Signature") || f.Is("ARC-Message-Signature")) && !removed(f)
 	})
 	return !signed, err
 }
 
-// survey scans the content for 8-bit data and overlong lines.
-func (l *Input) survey() (*ContentScan, error) {
-	content, err := l.Open()
+// scan scans the content for 8-bit data and overlong lines.
+func (in *Input) scan() (*ContentScan, error) {
+	content, err := in.Open()
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func TestLongLinesAreRepairedByDefault(t *testing.T) {
 		"too complex":       {top: strings.Repeat("Content-Type: multipart/mixed; boundary=b\r\n\r\n--b\r\n", 200)},
 	} {
 		l := (&store{content: c.top + "From: a@example.org\r\nMIME-Version: 1.0\r\n\r\n" + long + "\r\n"}).letter()
-		l.Remove, l.Delivers = c.remove, c.delivers
+		l.Remove, l.FinalDelivery = c.remove, c.delivers
 		l.SetLongLines(!c.relayed)
 		if err := l.Convert(false, egress.Conversion{LongLines: c.setting}); err != nil {
 			t.Fatalf("%s: %v", name, err)

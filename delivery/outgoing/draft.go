@@ -20,10 +20,10 @@ type draft struct {
 	Input
 	// After loadHeader, source is positioned at the body, and skip is the length of the original header in
 	// octets.
-	source *bufio.Reader
-	header header.Header
-	skip   int64
-	err    error
+	source      *bufio.Reader
+	header      header.Header
+	headerBytes int64
+	err         error
 	// original is the header before address rewriting, if that ran. changed is set if it modified the header.
 	original header.Header
 	changed  bool
@@ -52,7 +52,7 @@ func (d *draft) loadHeader() error {
 	count := &countingReader{Reader: d.Content}
 	d.source = bufio.NewReader(count)
 	d.header, d.err = header.Read(d.source, maxHeaderBytes)
-	d.skip = count.n - int64(d.source.Buffered())
+	d.headerBytes = count.n - int64(d.source.Buffered())
 	if errors.Is(d.err, header.ErrTooLong) {
 		d.err = headerTooLong(d.err)
 	}
@@ -75,11 +75,11 @@ func (r *Rules) changeHeader(ctx context.Context, d *draft) error {
 // rewriteHeader edits the header, rewrites its addresses, and records the applied rules in the trace span. A rule
 // that fails defers the message.
 func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules rewrite.Rules) error {
-	edits, err := edits.Matching(d.Facts)
+	edits, err := edits.Matching(d.PolicyInput)
 	if err != nil {
 		return configError(err)
 	}
-	if len(edits) == 0 && !rules.In(rewrite.AllHeaders) {
+	if len(edits) == 0 && !rules.AppliesTo(rewrite.AllHeaders) {
 		return nil
 	}
 	if err := d.loadHeader(); err != nil {
@@ -92,7 +92,7 @@ func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules re
 	if len(edits) > 0 {
 		d.header, edited = edits.Apply(d.header, d.UTF8)
 	}
-	changed, names, err := rules.Header(d.Facts, d.header, d.UTF8)
+	changed, names, err := rules.RewriteHeader(d.PolicyInput, d.header, d.UTF8)
 	if err != nil {
 		return configError(err)
 	}
@@ -107,13 +107,13 @@ func (d *draft) rewriteHeader(ctx context.Context, edits rewrite.Edits, rules re
 
 // RewriteRecipients applies the rewrite rules of a transport to the recipients of one transaction, in place.
 // facts returns the policy variables for the i-th recipient. An error is a *PrepareError.
-func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient, facts func(i int) *policy.Input, utf8 bool) error {
+func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient, input func(i int) *policy.Input, utf8 bool) error {
 	if r == nil {
 		return nil
 	}
 	rules := r.Rewrites.ForTransport(transport, false)
-	for i := 0; i < len(recipients) && rules.In(rewrite.EnvelopeTo); i++ {
-		steps, err := rules.Rewrite(facts(i), recipients[i].Address, rewrite.EnvelopeTo, utf8)
+	for i := 0; i < len(recipients) && rules.AppliesTo(rewrite.EnvelopeTo); i++ {
+		steps, err := rules.Rewrite(input(i), recipients[i].Address, rewrite.EnvelopeTo, utf8)
 		if err != nil {
 			return configError(err)
 		}
@@ -131,26 +131,26 @@ func (r *Rules) RewriteRecipients(transport string, recipients []mail.Recipient,
 // rejects the null sender. The queue still has the null sender, so their failure causes no further DSN. Double
 // bounces and other hosts' DSNs keep the null sender. Otherwise the provider could bounce them to that address,
 // and its bounce could fail here and cause the next double bounce.
-func (r *Rules) rewriteSender(l *Input) (mail.Address, error) {
+func (r *Rules) rewriteSender(in *Input) (mail.Address, error) {
 	var steps []rewrite.Step
 	var err error
-	if l.From.IsNull() && l.Facts.Report && !l.stored.doubleBounce && !l.Delivers {
-		steps, err = r.Rewrites.ForTransport(l.Transport, true).Supply(l.Facts, rewrite.EnvelopeFrom, l.UTF8)
+	if in.From.IsNull() && in.PolicyInput.IsDSN && !in.stored.doubleBounce && !in.FinalDelivery {
+		steps, err = r.Rewrites.ForTransport(in.Transport, true).Supply(in.PolicyInput, rewrite.EnvelopeFrom, in.UTF8)
 	} else {
-		steps, err = r.Rewrites.ForTransport(l.Transport, false).Rewrite(l.Facts, l.From, rewrite.EnvelopeFrom, l.UTF8)
+		steps, err = r.Rewrites.ForTransport(in.Transport, false).Rewrite(in.PolicyInput, in.From, rewrite.EnvelopeFrom, in.UTF8)
 	}
 	if err != nil {
-		return l.From, configError(err)
+		return in.From, configError(err)
 	}
 	if len(steps) == 0 {
-		return l.From, nil
+		return in.From, nil
 	}
 	return steps[len(steps)-1].Address, nil
 }
 
 // policyVariables returns the message's policy variables, with the author read from the header on demand.
 func (d *draft) policyVariables() *policy.Input {
-	f := *d.Facts
+	f := *d.PolicyInput
 	f.Author = func() mail.Address {
 		if d.loadHeader() != nil {
 			return mail.Address{}

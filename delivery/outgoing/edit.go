@@ -9,15 +9,15 @@ import (
 
 // Edit applies the header edits recorded when the message was accepted. Call it before Convert and Prepare, which
 // work on the edited message. By default, DSNs return the stored message, which is the one that the sender knows.
-func (l *Input) Edit(edits []mail.HeaderEdit) {
+func (in *Input) Edit(edits []mail.HeaderEdit) {
 	if len(edits) == 0 {
 		return
 	}
-	stored := l.Open
-	l.stored.open = stored
-	l.Content = header.ApplyEdits(l.Content, edits)
-	l.Size += header.SizeChange(edits)
-	l.Open = func() (io.ReadCloser, error) {
+	stored := in.Open
+	in.stored.open = stored
+	in.Content = header.ApplyEdits(in.Content, edits)
+	in.Size += header.SizeChange(edits)
+	in.Open = func() (io.ReadCloser, error) {
 		content, err := stored()
 		if err != nil {
 			return nil, err

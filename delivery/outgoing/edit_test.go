@@ -34,7 +34,7 @@ func edits(t *testing.T, content string, add header.Field, remove string) []mail
 
 func TestEditsApplyBeforeConversionAndSigning(t *testing.T) {
 	dir, record := keys(t)
-	r := &Rules{Sign: []Signer{signer(t, dir)}}
+	r := &Rules{Signers: []Signer{signer(t, dir)}}
 	const top = "From: A <a@corp.example>\r\nSubject: x\r\nX-Inside: secret\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n\r\n"
 	for name, body := range map[string]string{"small": "Gr\u00fc\u00dfe\r\n", "large": strings.Repeat("Gr\u00fc\u00dfe\r\n", 20000)} {
 		t.Run(name, func(t *testing.T) {
@@ -79,11 +79,11 @@ func TestARCChainIsVerifiedBeforeEdits(t *testing.T) {
 	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example"}}
 	sealer.Lookup = func(context.Context, string) ([]string, error) { return []string{record}, nil }
 	sealer.If, sealer.Domain, sealer.Sign = nil, text(t, `"corp.example"`), []string{"Subject"}
-	r := &Rules{Seal: []Sealer{sealer}}
+	r := &Rules{Sealers: []Sealer{sealer}}
 	_, arrived := prepare(t, r, (&store{content: "From: A <a@corp.example>\r\nSubject: x\r\n\r\nHello.\r\n"}).letter())
 	at := uint32(strings.Index(arrived, "Subject: x"))
 	l := (&store{content: arrived}).letter()
-	l.Edit([]mail.HeaderEdit{{At: at, Cut: 12, Was: "Subject", Put: "Subject: [spam] x\r\n"}})
+	l.Edit([]mail.HeaderEdit{{Offset: at, RemoveLength: 12, RemovePrefix: "Subject", Insert: "Subject: [spam] x\r\n"}})
 	f, got := prepare(t, r, l)
 	if f.BrokenChain != nil || !strings.Contains(got, "i=2;") || !strings.Contains(got, "cv=pass") || !strings.Contains(got, "Subject: [spam] x\r\n") {
 		t.Errorf("BrokenChain = %v, want nil and a second set with cv=pass over the edited message:\n%s", f.BrokenChain, got)

@@ -22,7 +22,7 @@ func asciiHeader(raw []byte) []byte {
 		if f.Name() == "" && hasEightBit([]byte(f)) { // not a valid header field
 			f = header.NewField("X-Unreadable", strings.TrimSpace(string(f)))
 		}
-		f, _ = f.ASCII()
+		f, _ = f.ToASCII()
 		out.WriteString(string(f))
 	}
 	return out.Bytes()

@@ -22,12 +22,12 @@ type Rules struct {
 	Rewrites rewrite.Rules
 	// Edits change whole header fields, before Rewrites apply.
 	Edits rewrite.Edits
-	// Sign lists the DKIM signers. Every one whose condition matches adds a signature.
-	Sign []Signer
-	// Seal lists the ARC sealers. Only the first whose condition matches is used.
-	Seal []Sealer
-	// Returns holds the reverse-path rules; nil leaves reverse-paths unchanged.
-	Returns *returnpath.Rules
+	// Signers lists the DKIM signers. Every one whose condition matches adds a signature.
+	Signers []Signer
+	// Sealers lists the ARC sealers. Only the first whose condition matches is used.
+	Sealers []Sealer
+	// ReturnPaths holds the reverse-path rules; nil leaves reverse-paths unchanged.
+	ReturnPaths *returnpath.Rules
 }
 
 // Input is a stored message with the delivery settings for one group of recipients.
@@ -39,17 +39,17 @@ type Input struct {
 	Open    func() (io.ReadCloser, error)
 	// Size is the length of the content in octets.
 	Size int64
-	// Facts are the policy variables for expressions.
-	Facts *policy.Input
+	// PolicyInput are the policy variables for expressions.
+	PolicyInput *policy.Input
 	// From is the reverse-path chosen by routing. Forwarded is set if the recipients result from alias
 	// expansion.
 	From      mail.Address
 	Forwarded bool
-	// Delivers is set for final delivery, where nobody checks SPF or bounces to the reverse-path. The Returns
+	// FinalDelivery is set for final delivery, where nobody checks SPF or bounces to the reverse-path. The ReturnPaths
 	// rules are then skipped.
-	Delivers bool
-	// Top holds header fields that precede all others and are not signed.
-	Top string
+	FinalDelivery bool
+	// TopFields holds header fields that precede all others and are not signed.
+	TopFields string
 	// Add lists header fields to append, as "Name: value". Remove lists the names of fields to delete; a
 	// trailing * matches any suffix.
 	Add, Remove []string
@@ -73,11 +73,11 @@ type storedMessage struct {
 }
 
 // SetDoubleBounce records whether the letter is a DSN about a message with the null sender.
-func (l *Input) SetDoubleBounce(is bool) { l.stored.doubleBounce = is }
+func (in *Input) SetDoubleBounce(doubleBounce bool) { in.stored.doubleBounce = doubleBounce }
 
 // SetLongLines records whether the letter came from a trusted client and has overlong lines, which Convert then
 // repairs by default.
-func (l *Input) SetLongLines(has bool) { l.stored.longLines = has }
+func (in *Input) SetLongLines(longLines bool) { in.stored.longLines = longLines }
 
 // Prepared is the final form of a message, ready to send.
 type Prepared struct {
@@ -93,7 +93,7 @@ type Prepared struct {
 	// BrokenChain is the reason why the sealed ARC chain failed validation, or nil.
 	BrokenChain error
 
-	// head is the new header, or only Top if the header was not parsed.
+	// head is the new header, or only TopFields if the header was not parsed.
 	head []byte
 	// skip is how much of the stored content head replaces.
 	skip int64
@@ -142,31 +142,31 @@ func headerTooLong(err error) error {
 
 // Prepare applies the rules to l and returns its final form. An error is either a *PrepareError or a failure to
 // read the content.
-func (r *Rules) Prepare(ctx context.Context, l Input) (Prepared, error) {
-	from, err := r.returnPath(&l)
+func (r *Rules) Prepare(ctx context.Context, in Input) (Prepared, error) {
+	from, err := r.returnPath(&in)
 	if err != nil {
 		return Prepared{}, err
 	}
-	f, err := r.prepareContent(ctx, l)
+	f, err := r.prepareContent(ctx, in)
 	f.From = from
 	return f, err
 }
 
-// Forwards reports whether forwarded mail gets a different reverse-path than other mail from the same sender.
-func (r *Rules) Forwards() bool { return r != nil && r.Returns.Rewrites() }
+// RewritesForwarded reports whether forwarded mail gets a different reverse-path than other mail from the same sender.
+func (r *Rules) RewritesForwarded() bool { return r != nil && r.ReturnPaths.UsesSRS() }
 
-// returnPath returns the reverse-path for l after rewriting and the Returns rules.
-func (r *Rules) returnPath(l *Input) (mail.Address, error) {
+// returnPath returns the reverse-path for l after rewriting and the ReturnPaths rules.
+func (r *Rules) returnPath(in *Input) (mail.Address, error) {
 	if r == nil {
-		return l.From, nil
+		return in.From, nil
 	}
-	sender, err := r.rewriteSender(l)
-	if err != nil || r.Returns == nil || l.Delivers {
+	sender, err := r.rewriteSender(in)
+	if err != nil || r.ReturnPaths == nil || in.FinalDelivery {
 		return sender, err
 	}
-	facts := *l.Facts
-	facts.Sender = sender
-	from, err := r.Returns.RewriteSender(&facts, l.ID, l.Forwarded, l.Now)
+	input := *in.PolicyInput
+	input.Sender = sender
+	from, err := r.ReturnPaths.RewriteSender(&input, in.ID, in.Forwarded, in.Now)
 	if err != nil {
 		return from, configError(err)
 	}
@@ -174,8 +174,8 @@ func (r *Rules) returnPath(l *Input) (mail.Address, error) {
 }
 
 // prepareContent rewrites, edits, signs and seals the content of l.
-func (r *Rules) prepareContent(ctx context.Context, l Input) (Prepared, error) {
-	d := draft{Input: l}
+func (r *Rules) prepareContent(ctx context.Context, in Input) (Prepared, error) {
+	d := draft{Input: in}
 	list, last, err := r.applyRules(ctx, &d)
 	if err == nil {
 		list, err = dropUnpublished(ctx, list)
@@ -183,9 +183,9 @@ func (r *Rules) prepareContent(ctx context.Context, l Input) (Prepared, error) {
 	if err != nil {
 		return Prepared{}, err
 	}
-	edited := len(l.Add)+len(l.Remove) > 0
+	edited := len(in.Add)+len(in.Remove) > 0
 	if !edited && len(list) == 0 && last == nil && d.source == nil {
-		return unmodifiedForm(l), nil
+		return unmodifiedForm(in), nil
 	}
 	if err := d.loadHeader(); err != nil {
 		return Prepared{}, err
@@ -196,7 +196,7 @@ func (r *Rules) prepareContent(ctx context.Context, l Input) (Prepared, error) {
 	if d.header.Get("From") == "" {
 		list = nil // From was removed, so the message cannot be signed
 	}
-	f := Prepared{open: l.Open, skip: d.skip, head: []byte(l.Top)}
+	f := Prepared{open: in.Open, skip: d.headerBytes, head: []byte(in.TopFields)}
 	signed := len(list) > 0 || last != nil
 	if signed {
 		fields, err := d.sign(ctx, list, last, &f)
@@ -212,10 +212,10 @@ func (r *Rules) prepareContent(ctx context.Context, l Input) (Prepared, error) {
 	}
 	head := d.header.Bytes()
 	if !edited && !signed && !d.changed {
-		head = head[:min(int64(len(head)), d.skip)] // omit the empty line if the original had none
+		head = head[:min(int64(len(head)), d.headerBytes)] // omit the empty line if the original had none
 	}
 	f.head = append(f.head, head...)
-	f.Size = int64(len(f.head)) + l.Size - f.skip
+	f.Size = int64(len(f.head)) + in.Size - f.skip
 	if !signed {
 		f.Content = io.MultiReader(bytes.NewReader(f.head), d.source)
 		return f, nil
@@ -242,11 +242,11 @@ func (r *Rules) applyRules(ctx context.Context, d *draft) (list []plannedSignatu
 }
 
 // unmodifiedForm returns the content of l unchanged, preceded by l.Top.
-func unmodifiedForm(l Input) Prepared {
-	f := Prepared{Content: l.Content, Size: l.Size + int64(len(l.Top)), open: l.Open}
-	if l.Top != "" {
-		f.head = []byte(l.Top)
-		f.Content = io.MultiReader(bytes.NewReader(f.head), l.Content)
+func unmodifiedForm(in Input) Prepared {
+	f := Prepared{Content: in.Content, Size: in.Size + int64(len(in.TopFields)), open: in.Open}
+	if in.TopFields != "" {
+		f.head = []byte(in.TopFields)
+		f.Content = io.MultiReader(bytes.NewReader(f.head), in.Content)
 	}
 	return f
 }

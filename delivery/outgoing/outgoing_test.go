@@ -46,7 +46,7 @@ func (s *store) letter() Input {
 	c, _ := s.open()
 	return Input{
 		Content: c, Open: s.open, Size: int64(len(s.content)), Now: time.Now(),
-		Facts: &policy.Input{Sender: mail.Address{Local: "a", Domain: "corp.example"}},
+		PolicyInput: &policy.Input{Sender: mail.Address{Local: "a", Domain: "corp.example"}},
 	}
 }
 
@@ -88,15 +88,15 @@ func form(t *testing.T, r *Rules, l Input) (Prepared, string) {
 func TestContentIsUntouchedWithoutMatchingRules(t *testing.T) {
 	s := &store{content: content}
 	never := compile(t, `sender.domain == "other.example"`)
-	for name, r := range map[string]*Rules{"nil": nil, "empty": {}, "not for it": {Sign: []Signer{{If: never}}}} {
+	for name, r := range map[string]*Rules{"nil": nil, "empty": {}, "not for it": {Signers: []Signer{{If: never}}}} {
 		l := s.letter()
 		f, err := r.Prepare(t.Context(), l)
 		if err != nil || f.Content != l.Content {
 			t.Errorf("%s: Prepare() replaced the content reader (error %v)", name, err)
 		}
 		l = s.letter()
-		l.Top = "traceparent: x\r\n"
-		if _, got := prepare(t, r, l); got != l.Top+content {
+		l.TopFields = "traceparent: x\r\n"
+		if _, got := prepare(t, r, l); got != l.TopFields+content {
 			t.Errorf("%s: content = %q, want Top followed by the original", name, got)
 		}
 	}
@@ -105,7 +105,7 @@ func TestContentIsUntouchedWithoutMatchingRules(t *testing.T) {
 func TestFieldsAddedAndRemoved(t *testing.T) {
 	s := &store{content: content}
 	l := s.letter()
-	l.Top = "traceparent: x\r\n"
+	l.TopFields = "traceparent: x\r\n"
 	l.Remove = []string{"bcc", "X-Spam-*", "x-new"}
 	l.Add = []string{"X-New: one\r\nBcc: evil@x.example", "X-Name: J\u00f6rg", "no name", "B@d name: x", "X-End: last\r\n\r\nbody"}
 	const want = "traceparent: x\r\nReceived: x\r\nFrom: A <a@corp.example>\r\nSubject: one\r\n two\r\n" +
@@ -168,7 +168,7 @@ func keys(t *testing.T) (dir, record string) {
 
 func signer(t *testing.T, dir string) Signer {
 	return Signer{
-		Name: "ours", If: compile(t, `from.domain in lists.ours`), Folder: dir,
+		Name: "ours", If: compile(t, `from.domain in lists.ours`), Directory: dir,
 		Keys:     dkim.NewKeyFileCache(dkim.ParseKey, time.Now, func(string, error) {}),
 		Selector: text(t, `"s1"`), Key: text(t, `from.domain + ".pem"`),
 		Canon: dkim.CanonPair{Header: dkim.Relaxed, Body: dkim.Relaxed}, Oversign: dkim.DefaultOversign(),
@@ -198,14 +198,14 @@ func TestEachMatchingSignerAddsAValidSignature(t *testing.T) {
 	two.Domain, two.Identity, two.Canon.Body = text(t, `"MAIL." + from.domain`), text(t, `"x@mail.corp.example"`), dkim.Simple
 	other := signer(t, dir)
 	other.If = compile(t, `from.domain == "other.example"`)
-	r := &Rules{Sign: []Signer{one, two, other}}
+	r := &Rules{Signers: []Signer{one, two, other}}
 	for name, body := range map[string]string{"small": "Hello.\r\n", "large": strings.Repeat("Hello, hello.\r\n", 10000), "none": ""} {
 		t.Run(name, func(t *testing.T) {
 			s := &store{content: "From: A <a@CORP.example>\r\nSubject: x\r\nBcc: b@x.example\r\n\r\n" + body}
 			l := s.letter()
-			l.Top, l.Remove, l.Add = "traceparent: x\r\n", []string{"Bcc"}, []string{"X-Added: here"}
+			l.TopFields, l.Remove, l.Add = "traceparent: x\r\n", []string{"Bcc"}, []string{"X-Added: here"}
 			f, got := prepare(t, r, l)
-			if f.Signatures != 2 || !strings.HasPrefix(got, l.Top+"DKIM-Signature: ") || strings.Contains(got, "Bcc:") {
+			if f.Signatures != 2 || !strings.HasPrefix(got, l.TopFields+"DKIM-Signature: ") || strings.Contains(got, "Bcc:") {
 				t.Errorf("got %d signatures, want 2 after Top and no Bcc:\n%.500s", f.Signatures, got)
 			}
 			found := verify(t, got, record)
@@ -236,14 +236,14 @@ func TestMessageIsUnsignedWithoutAuthorOrKey(t *testing.T) {
 		"without a name": {nameless, content},
 	} {
 		s := &store{content: c.content}
-		if f, got := prepare(t, &Rules{Sign: []Signer{c.signer}}, s.letter()); got != c.content || f.Signatures != 0 {
+		if f, got := prepare(t, &Rules{Signers: []Signer{c.signer}}, s.letter()); got != c.content || f.Signatures != 0 {
 			t.Errorf("%s: content = %q, want it unchanged and unsigned", name, got)
 		}
 	}
 	always := signer(t, dir)
 	always.If, always.Domain, always.Key = nil, text(t, `"corp.example"`), text(t, `"corp.example.pem"`)
 	s := &store{content: "Subject: x\r\n\r\nx\r\n"}
-	if f, got := prepare(t, &Rules{Sign: []Signer{always}}, s.letter()); got != s.content || f.Signatures != 0 {
+	if f, got := prepare(t, &Rules{Signers: []Signer{always}}, s.letter()); got != s.content || f.Signatures != 0 {
 		t.Errorf("a message without From is signed: %q", got)
 	}
 }
@@ -253,7 +253,7 @@ func TestSigningErrorsBecomeRefusals(t *testing.T) {
 	with := func(change func(*Signer)) *Rules {
 		s := signer(t, dir)
 		change(&s)
-		return &Rules{Sign: []Signer{s}}
+		return &Rules{Signers: []Signer{s}}
 	}
 	long := &store{content: "From: a@corp.example\r\nX: " + strings.Repeat("x", maxHeaderBytes) + "\r\n\r\nx\r\n"}
 	for name, c := range map[string]struct {
@@ -290,8 +290,8 @@ func TestSigningErrorsBecomeRefusals(t *testing.T) {
 }
 
 func TestSRSAppliesToForwardedMail(t *testing.T) {
-	r := &Rules{Returns: &returnpath.Rules{
-		SRS: &returnpath.SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='},
+	r := &Rules{ReturnPaths: &returnpath.Rules{
+		SRS: &returnpath.SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("s")}, HashLength: 4, MaxAgeDays: 21, Separator: '='},
 		// The condition sees the reverse-path chosen by routing, not the original sender.
 		SRSIf: compile(t, `sender.address == "errors@corp.example"`),
 	}}
@@ -314,14 +314,14 @@ func TestSRSAppliesToForwardedMail(t *testing.T) {
 		}
 	}
 	local := s.letter()
-	local.From, local.Forwarded, local.Delivers = mail.Address{Local: "errors", Domain: "corp.example"}, true, true
+	local.From, local.Forwarded, local.FinalDelivery = mail.Address{Local: "errors", Domain: "corp.example"}, true, true
 	if f, _ := prepare(t, r, local); f.From != local.From {
 		t.Errorf("reverse-path for final delivery = %s, want it unchanged", f.From)
 	}
-	if !r.Forwards() || (*Rules)(nil).Forwards() || (&Rules{}).Forwards() {
+	if !r.RewritesForwarded() || (*Rules)(nil).RewritesForwarded() || (&Rules{}).RewritesForwarded() {
 		t.Error("Forwards() must be true only with SRS rules")
 	}
-	r.Returns.SRSIf = compile(t, `sender.domain.substring(100) == ""`)
+	r.ReturnPaths.SRSIf = compile(t, `sender.domain.substring(100) == ""`)
 	l := s.letter()
 	l.From, l.Forwarded = mail.Address{Local: "a", Domain: "corp.example"}, true
 	var refusal *PrepareError
@@ -339,7 +339,7 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 	sealer.Sign, sealer.Oversign = append([]string{"DKIM-Signature"}, dkim.DefaultOversign()...), nil
 	other := sealer
 	other.Name, other.Key = "second", text(t, `"none.pem"`) // never used, because the first match wins
-	r := &Rules{Sign: []Signer{signer(t, dir)}, Seal: []Sealer{sealer, other}}
+	r := &Rules{Signers: []Signer{signer(t, dir)}, Sealers: []Sealer{sealer, other}}
 	for name, body := range map[string]string{"small": "Hello.\r\n", "large": strings.Repeat("Hello, hello.\r\n", 10000)} {
 		text := "Authentication-Results: filter.example; spf=pass smtp.mailfrom=x\r\nFrom: A <a@corp.example>\r\nSubject: x\r\nBcc: b@x.example\r\n\r\n" + body
 		for hop := 1; hop <= 3; hop++ {
@@ -372,8 +372,8 @@ func TestSealCoversOutgoingMessage(t *testing.T) {
 			t.Errorf("%s: a broken chain is sealed as a good one", name)
 		}
 		lost := *r
-		lost.Seal = []Sealer{sealer}
-		lost.Seal[0].Lookup = func(context.Context, string) ([]string, error) { return nil, errors.New("no answer") }
+		lost.Sealers = []Sealer{sealer}
+		lost.Sealers[0].Lookup = func(context.Context, string) ([]string, error) { return nil, errors.New("no answer") }
 		s = &store{content: text}
 		var refusal *PrepareError
 		if _, err := lost.Prepare(t.Context(), s.letter()); !errors.As(err, &refusal) || refusal.Reply.Enhanced != "4.4.3" {
@@ -398,7 +398,7 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example"}, Lookup: lookup}
 	sealer.If, sealer.Domain = nil, text(t, `"corp.example"`)
 	sealer.Sign = []string{"DKIM-Signature"}
-	r := &Rules{Sign: []Signer{signer(t, dir)}, Seal: []Sealer{sealer}}
+	r := &Rules{Signers: []Signer{signer(t, dir)}, Sealers: []Sealer{sealer}}
 	const top = "From: A <a@corp.example>\r\nSubject: x\r\nMIME-Version: 1.0\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: 8bit\r\n"
 	long := "X-Long:" + strings.Repeat(" a", 600) + "\r\n" // folding does not affect a relaxed signature
 	for name, c := range map[string]struct {
@@ -412,8 +412,8 @@ func TestSealCoversConvertedMessage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			first := *r
-			first.Seal = []Sealer{sealer}
-			first.Seal[0].Canon.Body = c.form
+			first.Sealers = []Sealer{sealer}
+			first.Sealers[0].Canon.Body = c.form
 			_, arrived := prepare(t, &first, (&store{content: c.text}).letter())
 			converted := func(content string) (Prepared, string) {
 				l := (&store{content: content}).letter()
@@ -469,7 +469,7 @@ func TestRemovingARCFieldsRestartsOrFailsChain(t *testing.T) {
 	lookup := func(context.Context, string) ([]string, error) { return []string{record}, nil }
 	sealer := Sealer{Signer: signer(t, dir), Servers: []string{"mx.corp.example"}, Lookup: lookup}
 	sealer.If, sealer.Domain = nil, text(t, `"corp.example"`)
-	r := &Rules{Seal: []Sealer{sealer}}
+	r := &Rules{Sealers: []Sealer{sealer}}
 	_, arrived := prepare(t, r, (&store{content: content}).letter())
 	for remove, want := range map[string]string{"ARC-*": "ARC-Seal: i=1;", "ARC-Message-Signature": ""} {
 		l := (&store{content: arrived}).letter()

@@ -13,7 +13,7 @@ import (
 )
 
 // ReturnPath returns the reverse-path that Prepare would choose for l. It does not read the content.
-func (r *Rules) ReturnPath(l Input) (mail.Address, error) { return r.returnPath(&l) }
+func (r *Rules) ReturnPath(in Input) (mail.Address, error) { return r.returnPath(&in) }
 
 // HeaderPlan describes what Prepare would do to a message's header, apart from Input.Add and Input.Remove.
 type HeaderPlan struct {
@@ -25,8 +25,8 @@ type HeaderPlan struct {
 
 // PlanHeader applies the rules to l without signing anything. It reads only the header of l.Content, and only if
 // a rule needs it. Its errors are those of Prepare.
-func (r *Rules) PlanHeader(ctx context.Context, l Input) (p HeaderPlan, err error) {
-	d := draft{Input: l}
+func (r *Rules) PlanHeader(ctx context.Context, in Input) (p HeaderPlan, err error) {
+	d := draft{Input: in}
 	list, last, err := r.applyRules(ctx, &d)
 	if err != nil {
 		return p, err
@@ -64,8 +64,8 @@ func (s *plannedSignature) describe() string {
 }
 
 // Author returns the From address that Prepare would give l.
-func (r *Rules) Author(ctx context.Context, l Input) (mail.Address, error) {
-	d := draft{Input: l}
+func (r *Rules) Author(ctx context.Context, in Input) (mail.Address, error) {
+	d := draft{Input: in}
 	if err := r.changeHeader(ctx, &d); err != nil {
 		return mail.Address{}, err
 	}

@@ -11,7 +11,7 @@ import (
 
 func rewriting(t *testing.T, condition, to string) rewrite.Rules {
 	t.Helper()
-	r := rewrite.Rule{Name: "canonical", In: rewrite.Headers}
+	r := rewrite.Rule{Name: "canonical", Places: rewrite.Headers}
 	var err error
 	if r.If, err = env(t).AddressCondition(condition); err != nil {
 		t.Fatal(err)
@@ -27,7 +27,7 @@ func TestAddressesAreRewrittenBeforeSigning(t *testing.T) {
 	s := &store{content: strings.Replace(content, "a@corp.example", "a@old.example", 1)}
 	r := &Rules{
 		Rewrites: rewriting(t, `address.domain == "old.example" && sender.domain == "corp.example"`, `address.local + "@corp.example"`),
-		Sign:     []Signer{signer(t, dir)},
+		Signers:  []Signer{signer(t, dir)},
 	}
 	f, got := prepare(t, r, s.letter())
 	if f.Signatures != 1 || !strings.Contains(got, "d=corp.example") || !strings.HasSuffix(got, content) {
@@ -36,14 +36,14 @@ func TestAddressesAreRewrittenBeforeSigning(t *testing.T) {
 	if found := verify(t, got, record); len(found) != 1 {
 		t.Errorf("verified %d signatures, want 1", len(found))
 	}
-	r.Sign = nil
+	r.Signers = nil
 	l := s.letter()
 	l.Add = []string{"Sender: b@old.example"} // fields added by routers are not rewritten
 	if _, got := prepare(t, r, l); !strings.Contains(got, "From: A <a@corp.example>\r\n") || !strings.Contains(got, "Sender: b@old.example\r\n") {
 		t.Errorf("want From rewritten and the added Sender unchanged, got\n%s", got)
 	}
 	l = s.letter()
-	l.Facts.Sender = mail.Address{}
+	l.PolicyInput.Sender = mail.Address{}
 	if _, got := prepare(t, r, l); got != s.content {
 		t.Errorf("want no change if no rule matches, got\n%s", got)
 	}
@@ -82,9 +82,9 @@ func TestFixedRuleSuppliesMissingAddresses(t *testing.T) {
 		"only a new domain": {to: `"@corp.example"`, report: true, from: "Floor 2"},
 	} {
 		r := &Rules{Rewrites: rewriting(t, c.condition, c.to)}
-		r.Rewrites[0].In, r.Rewrites[0].Transports = rewrite.From|rewrite.EnvelopeFrom, c.transports
+		r.Rewrites[0].Places, r.Rewrites[0].Transports = rewrite.From|rewrite.EnvelopeFrom, c.transports
 		l := (&store{content: "From: Floor 2\r\n\r\nx\r\n"}).letter()
-		l.Facts.Sender, l.Facts.Report, l.Delivers, l.Transport = mail.Address{}, c.report, c.delivers, "smtp"
+		l.PolicyInput.Sender, l.PolicyInput.IsDSN, l.FinalDelivery, l.Transport = mail.Address{}, c.report, c.delivers, "smtp"
 		l.SetDoubleBounce(c.double)
 		if f, got := prepare(t, r, l); f.From.String() != c.sender || got != "From: "+c.from+"\r\n\r\nx\r\n" {
 			t.Errorf("%s: got <%s> %q, want <%s> and From: %s", name, f.From, got, c.sender, c.from)

@@ -101,8 +101,8 @@ func (r *statsReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// entity starts a new part and checks its header.
-func (s *contentScanner) entity(e *entity) {
+// visitEntity starts a new part and checks its header.
+func (s *contentScanner) visitEntity(e *entity) {
 	p := partScan{media: e.media, encoding: e.encoding, leaf: e.leaf, signed: e.signed}
 	p.nonMIME = len(s.s.parts) == 0 && !slices.ContainsFunc(mimeFields, func(name string) bool {
 		start, end := findField(e.raw, name)
@@ -118,8 +118,8 @@ func (s *contentScanner) entity(e *entity) {
 	s.s.parts = append(s.s.parts, p)
 }
 
-// text checks a piece of the current part's body.
-func (s *contentScanner) text(piece []byte, first, _ bool) {
+// visitBody checks a piece of the current part's body.
+func (s *contentScanner) visitBody(piece []byte, first, _ bool) {
 	p := &s.s.parts[len(s.s.parts)-1]
 	if first {
 		s.line = 0
@@ -138,8 +138,8 @@ func (s *contentScanner) text(piece []byte, first, _ bool) {
 	s.s.LongLines = s.s.LongLines || p.long
 }
 
-// between checks a piece of a delimiter, preamble or epilogue.
-func (s *contentScanner) between(piece []byte, first, _, sealed bool) {
+// visitBetweenParts checks a piece of a delimiter, preamble or epilogue.
+func (s *contentScanner) visitBetweenParts(piece []byte, first, _, signed bool) {
 	if first {
 		s.line = 0
 	}
@@ -148,10 +148,10 @@ func (s *contentScanner) between(piece []byte, first, _, sealed bool) {
 	long := s.line > maxLineOctets
 	s.s.EightBit = s.s.EightBit || has8Bit
 	s.s.LongLines = s.s.LongLines || long
-	s.s.signed = s.s.signed || (sealed && has8Bit)
+	s.s.signed = s.s.signed || (signed && has8Bit)
 }
 
-func (s *contentScanner) end(bool) {}
+func (s *contentScanner) endBody(bool) {}
 
 // ConversionRequirements specifies the conversions that are required.
 type ConversionRequirements struct {

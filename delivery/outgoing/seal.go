@@ -34,8 +34,8 @@ type seal struct {
 // selectSeal returns the seal of the first matching Sealer. It returns nil if none matches or the chain cannot
 // be extended.
 func (r *Rules) selectSeal(d *draft) (*seal, error) {
-	for i := range r.Seal {
-		s := &r.Seal[i]
+	for i := range r.Sealers {
+		s := &r.Sealers[i]
 		c, ok, err := s.planSignature(d)
 		if err != nil {
 			return nil, fmt.Errorf("cannot prepare the ARC seal: %w", err)
@@ -77,7 +77,7 @@ func (s *seal) readArrivedChain(d *draft) error {
 	}
 	s.original = stored.header
 	s.chain = dkim.ReadChain(stored.header)
-	form, ok := s.chain.Body()
+	form, ok := s.chain.BodyCanonicalization()
 	if !ok {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (s *seal) readArrivedChain(d *draft) error {
 // bodyForms returns the canonicalizations in which the seal needs the hash of the outgoing body.
 func (s *seal) bodyForms() []dkim.Canonicalization {
 	forms := []dkim.Canonicalization{s.Signature.Canon.Body}
-	if form, ok := s.chain.Body(); ok && s.body == nil {
+	if form, ok := s.chain.BodyCanonicalization(); ok && s.body == nil {
 		forms = append(forms, form)
 	}
 	return forms
@@ -102,7 +102,7 @@ func (s *seal) bodyForms() []dkim.Canonicalization {
 // outgoing body.
 func (s *seal) buildSet(ctx context.Context, h header.Header, sums map[dkim.Canonicalization][]byte, d *draft) (header.Header, error) {
 	body := s.body
-	if form, ok := s.chain.Body(); ok && body == nil {
+	if form, ok := s.chain.BodyCanonicalization(); ok && body == nil {
 		body = sums[form]
 	}
 	found, reason, err := s.chain.Verify(ctx, s.original, body, s.Lookup, d.Now)

@@ -33,10 +33,10 @@ type Signer struct {
 	// OwnAuthorsOnly withholds a signature of the author's domain from untrusted mail, whose From header may be forged.
 	OwnAuthorsOnly bool
 	// A nil Domain means the author's domain, and a nil Identity omits the i= tag. Key yields the key file's
-	// path, relative to Folder.
+	// path, relative to Directory.
 	Domain, Selector, Identity, Key *policy.Text
 	Keys                            *Keys
-	Folder                          string
+	Directory                       string
 	// Optional skips the signature if the key file does not exist.
 	Optional bool
 	// Staged, unless nil, skips the signature until its key is published in DNS.
@@ -65,8 +65,8 @@ func keyNames(list []plannedSignature) string {
 // selectSignatures returns the DKIM signatures to add to d.
 func (r *Rules) selectSignatures(d *draft) ([]plannedSignature, error) {
 	var list []plannedSignature
-	for i := range r.Sign {
-		c, ok, err := r.Sign[i].planSignature(d)
+	for i := range r.Signers {
+		c, ok, err := r.Signers[i].planSignature(d)
 		if err != nil {
 			return nil, fmt.Errorf("cannot prepare the DKIM signature: %w", err)
 		}
@@ -77,17 +77,17 @@ func (r *Rules) selectSignatures(d *draft) ([]plannedSignature, error) {
 	return list, nil
 }
 
-// SignsReport reports whether one of our DSNs with the given From address would get a signature of the author's
+// SignsDSN reports whether one of our DSNs with the given From address would get a signature of the author's
 // domain or of a domain above it. A rule that fails, for example because its key is missing, signs nothing.
-func (r *Rules) SignsReport(author mail.Address) bool {
+func (r *Rules) SignsDSN(author mail.Address) bool {
 	author.Domain = strings.ToLower(author.Domain)
-	facts := &policy.Input{Report: true, Recipients: 1}
-	facts.Author = func() mail.Address { return author }
-	for i := range r.Sign {
-		if matches, err := r.Sign[i].If.Eval(facts); err != nil || !matches {
+	input := &policy.Input{IsDSN: true, Recipients: 1}
+	input.Author = func() mail.Address { return author }
+	for i := range r.Signers {
+		if matches, err := r.Signers[i].If.Eval(input); err != nil || !matches {
 			continue
 		}
-		if c, ok, err := r.Sign[i].evaluate(facts); err == nil && ok && strings.HasSuffix("."+author.Domain, "."+c.Domain) {
+		if c, ok, err := r.Signers[i].evaluate(input); err == nil && ok && strings.HasSuffix("."+author.Domain, "."+c.Domain) {
 			if usable, err := c.isUsable(context.Background()); usable || err != nil { // after a failed lookup, the DSN waits
 				return true
 			}
@@ -98,17 +98,17 @@ func (r *Rules) SignsReport(author mail.Address) bool {
 
 // planSignature returns the signature for d, or false if the signer does not apply.
 func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
-	facts := d.policyVariables()
+	input := d.policyVariables()
 	var c plannedSignature
-	matches, err := s.If.Eval(facts)
+	matches, err := s.If.Eval(input)
 	if err == nil && matches && d.loadHeader() == nil {
 		if d.header.Get("From") == "" {
 			return c, false, nil // From is required for signing (RFC 6376, section 5.4)
 		}
-		if s.wouldVouchForStranger(d, facts) {
+		if s.wouldAuthenticateUntrusted(d, input) {
 			return c, false, nil
 		}
-		c, matches, err = s.evaluate(facts)
+		c, matches, err = s.evaluate(input)
 	}
 	if d.err != nil { // the header could not be read
 		return c, false, d.err
@@ -123,7 +123,7 @@ func (s *Signer) planSignature(d *draft) (plannedSignature, bool, error) {
 // missing or the domain is empty.
 func (s *Signer) evaluate(f *policy.Input) (plannedSignature, bool, error) {
 	c := plannedSignature{name: s.Name, staged: s.Staged, Signature: dkim.Signature{Canon: s.Canon, Sign: s.Sign, Oversign: s.Oversign, Expire: s.Expire}}
-	path, err := s.Key.Marked(f)
+	path, err := s.Key.EvalMarked(f)
 	if err == nil {
 		path, err = taint.SafePath(path)
 	}
@@ -175,7 +175,7 @@ func (s *Signer) ReadKey(path string) (*dkim.Key, error) {
 		}
 	}
 	if !filepath.IsAbs(path) {
-		path = filepath.Join(s.Folder, path)
+		path = filepath.Join(s.Directory, path)
 	}
 	return s.Keys.Get(path)
 }
@@ -223,9 +223,9 @@ func (d *draft) hashBody(forms []dkim.Canonicalization, f *Prepared) (map[dkim.C
 			writers = append(writers, bodies[form])
 		}
 	}
-	f.whole = d.Size-d.skip <= maxBufferedBody
+	f.whole = d.Size-d.headerBytes <= maxBufferedBody
 	if f.whole {
-		buffered := bytes.NewBuffer(make([]byte, 0, max(0, d.Size-d.skip)+bytes.MinRead))
+		buffered := bytes.NewBuffer(make([]byte, 0, max(0, d.Size-d.headerBytes)+bytes.MinRead))
 		writers = append(writers, buffered)
 		defer func() { f.body = buffered.Bytes() }()
 	}

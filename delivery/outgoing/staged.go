@@ -91,8 +91,8 @@ func (p *Publications) lookUp(ctx context.Context, name, record string) publicat
 
 // RecheckStaged makes the next message look up each staged key again.
 func (r *Rules) RecheckStaged() {
-	for i := range r.Sign {
-		if p := r.Sign[i].Staged; p != nil {
+	for i := range r.Signers {
+		if p := r.Signers[i].Staged; p != nil {
 			p.mu.Lock()
 			for id, x := range p.known {
 				p.known[id] = publication{published: x.published, err: x.err}

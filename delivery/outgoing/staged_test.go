@@ -26,7 +26,7 @@ func TestStagedKey(t *testing.T) {
 			}
 			return texts, err
 		}}
-		both, alone := &Rules{Sign: []Signer{active, staged}}, &Rules{Sign: []Signer{staged}}
+		both, alone := &Rules{Signers: []Signer{active, staged}}, &Rules{Signers: []Signer{staged}}
 		_, refused := alone.Prepare(t.Context(), (&store{content: content}).letter())
 		if r, ok := errors.AsType[*PrepareError](refused); !ok || r.Reply.Code != 451 {
 			t.Errorf("with an unknown key alone, Prepare() = %v, want a deferral", refused)

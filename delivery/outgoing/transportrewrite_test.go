@@ -14,7 +14,7 @@ import (
 func TestRewritesApplyOnlyToTheirTransport(t *testing.T) {
 	s := &store{content: content}
 	r := &Rules{Rewrites: rewriting(t, "", `address.domain == "corp.example" ? "outside@new.example" : ""`)}
-	r.Rewrites[0].In, r.Rewrites[0].Transports = rewrite.Headers|rewrite.EnvelopeFrom, []string{"smtp"}
+	r.Rewrites[0].Places, r.Rewrites[0].Transports = rewrite.Headers|rewrite.EnvelopeFrom, []string{"smtp"}
 	for transport, changed := range map[string]bool{"smtp": true, "boxes": false} {
 		l := s.letter()
 		l.From.Local, l.From.Domain, l.Transport = "a", "corp.example", transport
@@ -36,18 +36,18 @@ func TestTransportRulesSeeTheResultOfGeneralRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return rewrite.Edit{Name: text, Match: []rewrite.Pattern{p}, Do: rewrite.Replace, Text: text, Transports: transports}
+		return rewrite.Edit{Name: text, Match: []rewrite.Pattern{p}, Action: rewrite.Replace, Text: text, Transports: transports}
 	}
 	r := &Rules{
 		Rewrites: append(rewriting(t, "", `address.local + "@inside.example"`), rewriting(t, "", `address.local + "@outside.example"`)...),
 		Edits:    rewrite.Edits{edit("/^From: b@inside/", "From: c@inside.example", "smtp"), edit("/^From: a@/", "From: b@old.example")},
 	}
-	r.Rewrites[1].Transports, r.Rewrites[1].In = []string{"smtp"}, rewrite.From|rewrite.EnvelopeTo
+	r.Rewrites[1].Transports, r.Rewrites[1].Places = []string{"smtp"}, rewrite.From|rewrite.EnvelopeTo
 	for transport, want := range map[string][2]string{"smtp": {"c@outside.example", "to@outside.example"}, "other": {"b@inside.example", "to@old.example"}} {
 		l := (&store{content: "From: a@old.example\r\n\r\nx\r\n"}).letter()
 		l.Transport = transport
 		to := []mail.Recipient{{Address: mail.Address{Local: "to", Domain: "old.example"}}}
-		err := r.RewriteRecipients(transport, to, func(int) *policy.Input { return l.Facts }, false)
+		err := r.RewriteRecipients(transport, to, func(int) *policy.Input { return l.PolicyInput }, false)
 		if _, got := prepare(t, r, l); err != nil || got != "From: "+want[0]+"\r\n\r\nx\r\n" || to[0].Address.String() != want[1] {
 			t.Errorf("%s: got %q to %v, %v; want %v", transport, got, to, err, want)
 		}
@@ -62,7 +62,7 @@ func TestHeaderEditsPrecedeSigning(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"Subject: [tag]$1", "Subject: [tag] \u00fc$1", "Subject: [tag]\r\n\r\nBcc: x$1"} {
-		r := &Rules{Sign: []Signer{signer(t, dir)}, Edits: rewrite.Edits{{Name: "tag", Match: []rewrite.Pattern{p}, Do: rewrite.Replace, Text: text}}}
+		r := &Rules{Signers: []Signer{signer(t, dir)}, Edits: rewrite.Edits{{Name: "tag", Match: []rewrite.Pattern{p}, Action: rewrite.Replace, Text: text}}}
 		for _, subject := range []string{"a\r\n b", "a\r\nSubject: b", "Gr\xfc\xdfe", strings.Repeat("a", 989), strings.Repeat("long\r\n ", 5000) + "a"} {
 			_, got := prepare(t, r, (&store{content: "From: a@corp.example\r\nSubject: " + subject + "\r\n\r\nx\r\n"}).letter())
 			head, body, _ := strings.Cut(got, "\r\n\r\n")

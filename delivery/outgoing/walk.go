@@ -41,13 +41,13 @@ type entity struct {
 // mimeVisitor receives the elements that a walker finds, in order. A piece is all or part of one line, without the
 // line ending; first and last report whether it starts and ends the line.
 type mimeVisitor interface {
-	entity(e *entity)
-	// text receives a piece of a leaf's body, and end is called after the body. If delimited is true, the
+	visitEntity(e *entity)
+	// visitBody receives a piece of a leaf's body, and end is called after the body. If delimited is true, the
 	// final line ending belongs to the delimiter that follows.
-	text(piece []byte, first, last bool)
-	end(delimited bool)
-	// between receives a piece of the text between parts: a delimiter, preamble or epilogue.
-	between(piece []byte, first, last, sealed bool)
+	visitBody(piece []byte, first, last bool)
+	endBody(delimited bool)
+	// visitBetweenParts receives a piece of the text between parts: a delimiter, preamble or epilogue.
+	visitBetweenParts(piece []byte, first, last, signed bool)
 }
 
 // multipartFrame is an open multipart on the walker's stack.
@@ -122,9 +122,9 @@ func (w *mimeWalker) step() error {
 			return w.beginEntity()
 		}
 	case inBody:
-		w.v.text(text, first, ended)
+		w.v.visitBody(text, first, ended)
 	default:
-		w.v.between(text, first, ended, w.signed)
+		w.v.visitBetweenParts(text, first, ended, w.signed)
 	}
 	return nil
 }
@@ -154,9 +154,9 @@ func (w *mimeWalker) handleDelimiter(i int, closing bool, line []byte, ended boo
 		}
 	}
 	if w.section == inBody {
-		w.v.end(true)
+		w.v.endBody(true)
 	}
-	w.v.between(line, true, ended, false)
+	w.v.visitBetweenParts(line, true, ended, false)
 	w.frames = w.frames[:i+1]
 	w.section = inHeader
 	if closing {
@@ -190,7 +190,7 @@ func (w *mimeWalker) beginEntity() error {
 	inside := plain && (e.media == "message/rfc822" || e.media == "message/news")
 	multi := boundary != "" // regardless of the declared encoding (RFC 2045, section 6.4)
 	e.leaf = !inside && !multi
-	w.v.entity(&e)
+	w.v.visitEntity(&e)
 	w.header = w.header[:0]
 	switch {
 	case inside:
@@ -241,7 +241,7 @@ func (w *mimeWalker) finish() {
 		return
 	}
 	if w.section == inBody {
-		w.v.end(false)
+		w.v.endBody(false)
 	}
 	w.section = inBetween
 }

@@ -61,8 +61,8 @@ func (r *convertingReader) Read(p []byte) (int, error) {
 	return 0, r.err
 }
 
-// entity writes the header of e and sets up the encoder for its body.
-func (r *convertingReader) entity(e *entity) {
+// visitEntity writes the header of e and sets up the encoder for its body.
+func (r *convertingReader) visitEntity(e *entity) {
 	r.change = unchanged
 	if r.n < len(r.plan.changes) {
 		r.change = r.plan.changes[r.n]
@@ -168,8 +168,8 @@ func splitPoint(line []byte) int {
 	return at
 }
 
-// text writes a piece of a body with the current conversion applied.
-func (r *convertingReader) text(piece []byte, first, last bool) {
+// visitBody writes a piece of a body with the current conversion applied.
+func (r *convertingReader) visitBody(piece []byte, first, last bool) {
 	if r.change == toFields {
 		if r.pendingEOL {
 			r.field = append(r.field, "\r\n"...)
@@ -261,8 +261,8 @@ func (r *convertingReader) writeBroken(piece []byte) {
 	}
 }
 
-// end finishes the current body and flushes its encoder.
-func (r *convertingReader) end(delimited bool) {
+// endBody finishes the current body and flushes its encoder.
+func (r *convertingReader) endBody(delimited bool) {
 	if r.change == toFields {
 		r.flushField()
 	}
@@ -281,17 +281,17 @@ func (r *convertingReader) end(delimited bool) {
 	r.pendingEOL = false
 }
 
-// between writes a delimiter, preamble or epilogue. Mail clients do not show this text, so outside signed
+// visitBetweenParts writes a delimiter, preamble or epilogue. Mail clients do not show this text, so outside signed
 // parts it simply replaces 8-bit octets and breaks long lines as the plan requires.
-func (r *convertingReader) between(piece []byte, first, last, sealed bool) {
+func (r *convertingReader) visitBetweenParts(piece []byte, first, last, signed bool) {
 	if first {
 		r.column = 0
 	}
 	for _, b := range piece {
-		if r.plan.want.SevenBit && b >= 0x80 && !sealed {
+		if r.plan.want.SevenBit && b >= 0x80 && !signed {
 			b = '?'
 		}
-		if r.plan.want.Lines && r.column == maxLineOctets && !sealed {
+		if r.plan.want.Lines && r.column == maxLineOctets && !signed {
 			r.out.WriteString("\r\n")
 			r.column = 0
 		}

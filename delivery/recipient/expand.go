@@ -28,8 +28,8 @@ const (
 // ExpansionEvents holds the events of one expansion, to be committed in order.
 type ExpansionEvents struct {
 	Parts []*event.Expanded
-	// Report is the action of the success DSN to send with the last part, or "" for none.
-	Report SuccessAction
+	// SuccessAction is the action of the success DSN to send with the last part, or "" for none.
+	SuccessAction SuccessAction
 }
 
 // SuccessAction is the Action of a success DSN (RFC 3464, section 2.3.3).
@@ -46,7 +46,7 @@ const (
 func (f *ExpansionEvents) Count() int {
 	n := 0
 	for _, part := range f.Parts {
-		n += len(part.Into)
+		n += len(part.Children)
 	}
 	return n
 }
@@ -60,12 +60,12 @@ func Expand(m *state.Message, n uint32, d *route.Decision) (ExpansionEvents, err
 // Expand returns the events that expand recipient n according to d, assuming that all events passed to Apply are
 // committed. It fails if the message would exceed maxExpandedRecipients recipients.
 func (b *ExpansionIndex) Expand(n uint32, d *route.Decision) (ExpansionEvents, error) {
-	x := expansion{tracker: b, m: b.m, n: n, d: d}
-	for i := range d.Into {
-		if d.Into[i].Self {
+	x := expansion{index: b, m: b.m, n: n, d: d}
+	for i := range d.Children {
+		if d.Children[i].Self {
 			x.copied = true
 		} else {
-			x.others++
+			x.otherTargets++
 		}
 	}
 	children := x.children()
@@ -73,34 +73,34 @@ func (b *ExpansionIndex) Expand(n uint32, d *route.Decision) (ExpansionEvents, e
 		return ExpansionEvents{}, fmt.Errorf("too many recipients (%d) in the expansion of <%s>: the limit is %d per message",
 			len(children), x.m.Recipients[n].Address, maxExpandedRecipients)
 	}
-	return ExpansionEvents{Parts: x.splitIntoEvents(children), Report: x.successAction()}, nil
+	return ExpansionEvents{Parts: x.splitIntoEvents(children), SuccessAction: x.successAction()}, nil
 }
 
 // expansion is the working state for expanding one recipient.
 type expansion struct {
-	tracker *ExpansionIndex
-	m       *state.Message
-	n       uint32
-	d       *route.Decision
-	// others counts the targets other than the recipient itself. copied is set if the recipient also keeps a
+	index *ExpansionIndex
+	m     *state.Message
+	n     uint32
+	d     *route.Decision
+	// otherTargets counts the targets other than the recipient itself. copied is set if the recipient also keeps a
 	// copy.
-	others int
-	copied bool
+	otherTargets int
+	copied       bool
 }
 
 // children returns the new recipients, omitting duplicates and those that the message already has.
 func (e *expansion) children() []event.Child {
-	known := e.tracker.duplicateFilter(e.n)
-	targets := make(map[recipientKey]bool, len(e.d.Into))
+	known := e.index.duplicateFilter(e.n)
+	targets := make(map[recipientKey]bool, len(e.d.Children))
 	var list []event.Child
-	for i := range e.d.Into {
-		c := &e.d.Into[i]
+	for i := range e.d.Children {
+		c := &e.d.Children[i]
 		key := newRecipientKey(c.Address, c.Item)
 		if targets[key] || known(key) {
 			continue
 		}
 		targets[key] = true
-		child := event.Child{Item: c.Item, Apart: c.Self}
+		child := event.Child{Item: c.Item, SkipHandling: c.Self}
 		child.Recipient = e.childRecipient(c)
 		child.Copy = e.m.Recipients[e.n].Copy || (e.copied && !c.Self)
 		list = append(list, child)
@@ -117,15 +117,15 @@ func (e *expansion) childRecipient(c *route.Child) mail.Recipient {
 	case e.isList() && !e.copied:
 		// A mailing list does not inherit the sender's DSN parameters (section 5.2.7.1).
 		return mail.Recipient{Address: c.Address}
-	case e.copied && e.d.Handling.Errors != nil:
+	case e.copied && e.d.Handling.ErrorsTo != nil:
 		return mail.Recipient{Address: c.Address}
 	case e.copied:
 		// The sender does not know about the copy and gets no DSN for it.
 		return mail.Recipient{Address: c.Address, Notify: mail.NotifyNever}
-	case e.others > 1:
+	case e.otherTargets > 1:
 		of.Notify = withoutSuccess(of.Notify) // section 5.2.7.3 (c)
 	}
-	if of.Original == "" && of.Address.ASCII() {
+	if of.Original == "" && of.Address.IsASCII() {
 		// Preserve the address that the sender used (section 5.2.1).
 		of.Original = "rfc822;" + of.Address.String()
 	}
@@ -146,7 +146,7 @@ func withoutSuccess(n mail.Notify) mail.Notify {
 }
 
 // isList reports whether the expansion is a mailing list, that is, it has its own address for bounces.
-func (e *expansion) isList() bool { return e.d.Handling.Errors != nil }
+func (e *expansion) isList() bool { return e.d.Handling.ErrorsTo != nil }
 
 // successAction returns the action of the success DSN for the expanded recipient, or "" for none. An alias
 // with a single target passes the request on to that target (section 5.2.7.2).
@@ -154,9 +154,9 @@ func (e *expansion) successAction() SuccessAction {
 	switch {
 	case e.copied || e.m.Recipients[e.n].Notify&mail.NotifySuccess == 0:
 		return ""
-	case e.isList() || e.others == 0:
+	case e.isList() || e.otherTargets == 0:
 		return ActionDelivered
-	case e.others > 1:
+	case e.otherTargets > 1:
 		return ActionExpanded
 	}
 	return ""
@@ -166,23 +166,23 @@ func (e *expansion) successAction() SuccessAction {
 func (e *expansion) splitIntoEvents(children []event.Child) []*event.Expanded {
 	count := uint32(len(e.m.Recipients))
 	next := func() *event.Expanded {
-		return &event.Expanded{Recipient: e.n, Router: e.d.Router, Count: count, Handling: e.d.Handling}
+		return &event.Expanded{Recipient: e.n, Router: e.d.Router, ExpectedCount: count, Handling: e.d.Handling}
 	}
 	part := next()
 	size := 0
 	parts := []*event.Expanded{part}
 	for _, c := range children {
 		bytes := len(c.Address.Local) + len(c.Address.Domain) + len(c.Original) + len(c.Item)
-		if len(part.Into) == maxPartRecipients || (size > 0 && size+bytes > maxPartBytes) {
+		if len(part.Children) == maxPartRecipients || (size > 0 && size+bytes > maxPartBytes) {
 			part.More = true
-			count += uint32(len(part.Into))
+			count += uint32(len(part.Children))
 			part = next()
 			size = 0
 			parts = append(parts, part)
 		}
-		part.Into = append(part.Into, c)
+		part.Children = append(part.Children, c)
 		size += bytes
 	}
-	part.Nobody = len(part.Into) == 0
+	part.IntentionallyEmpty = len(part.Children) == 0
 	return parts
 }

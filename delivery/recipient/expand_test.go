@@ -46,7 +46,7 @@ func into(list ...string) *route.Decision {
 		to, c.Self = strings.CutSuffix(to, " self")
 		to, c.Item, _ = strings.Cut(to, "=")
 		c.Address = address(to)
-		d.Into = append(d.Into, c)
+		d.Children = append(d.Children, c)
 	}
 	return d
 }
@@ -54,22 +54,22 @@ func into(list ...string) *route.Decision {
 func show(f ExpansionEvents) string {
 	var out []string
 	for _, p := range f.Parts {
-		s := fmt.Sprintf("%d at %d", p.Recipient, p.Count)
+		s := fmt.Sprintf("%d at %d", p.Recipient, p.ExpectedCount)
 		if p.More {
 			s += " and more"
 		}
-		if p.Nobody {
+		if p.IntentionallyEmpty {
 			s += " by nobody"
 		}
-		for _, c := range p.Into {
+		for _, c := range p.Children {
 			s += fmt.Sprintf(", %s%s/%d/%s", c.Address, c.Item, c.Notify, c.Original)
-			if c.Apart {
+			if c.SkipHandling {
 				s += "/apart"
 			}
 		}
 		out = append(out, s)
 	}
-	return strings.Join(append(out, string(f.Report)), "; ")
+	return strings.Join(append(out, string(f.SuccessAction)), "; ")
 }
 
 // TestExpansionInheritsDSNParameters checks the rules of RFC 3461, section 5.2.7.
@@ -95,7 +95,7 @@ func TestExpansionInheritsDSNParameters(t *testing.T) {
 		{"a copy", all, into("j@x.example", "a@x.example self"), nil, "0 at 1, j@x.example/1/, a@x.example/6//apart; "},
 		{"a copy with a keeper", all, into("j@x.example", "a@x.example self"), &owner, "0 at 1, j@x.example/0/, a@x.example/6//apart; "},
 	} {
-		test.d.Handling.Errors = test.errors
+		test.d.Handling.ErrorsTo = test.errors
 		f, err := Expand(message(test.notify, "a@x.example pending"), 0, test.d)
 		if got := show(f); err != nil || got != test.want {
 			t.Errorf("%s: got %s, %v; want %s", test.name, got, err, test.want)
@@ -103,8 +103,8 @@ func TestExpansionInheritsDSNParameters(t *testing.T) {
 	}
 	m := message(success, "a@x.example pending")
 	m.Recipients[0].Original = "rfc822;first@x.example"
-	if f, _ := Expand(m, 0, into("b@x.example")); f.Parts[0].Into[0].Original != "rfc822;first@x.example" {
-		t.Errorf("child = %+v, want the original ORCPT preserved", f.Parts[0].Into[0])
+	if f, _ := Expand(m, 0, into("b@x.example")); f.Parts[0].Children[0].Original != "rfc822;first@x.example" {
+		t.Errorf("child = %+v, want the original ORCPT preserved", f.Parts[0].Children[0])
 	}
 }
 
@@ -129,10 +129,10 @@ func TestExpansionOmitsDuplicates(t *testing.T) {
 	} {
 		f, err := Expand(test.m, test.n, test.d)
 		var got []string
-		for _, c := range f.Parts[0].Into {
+		for _, c := range f.Parts[0].Children {
 			got = append(got, c.Address.String())
 		}
-		if strings.Join(got, " ") != test.want || err != nil || f.Parts[0].Nobody != (test.want == "") {
+		if strings.Join(got, " ") != test.want || err != nil || f.Parts[0].IntentionallyEmpty != (test.want == "") {
 			t.Errorf("%s: got %v, %v; want %s", test.name, got, err, test.want)
 		}
 	}
@@ -146,19 +146,19 @@ func TestLargeExpansionIsSplitIntoParts(t *testing.T) {
 	d := into(list...)
 	d.Handling.Data = "list"
 	f, err := Expand(message(mail.NotifySuccess, "a@x.example pending", "b@x.example pending"), 1, d)
-	if err != nil || len(f.Parts) != 3 || f.Count() != 1200 || f.Report != ActionExpanded {
-		t.Fatalf("Recipient() = %d parts, %d recipients, report %q, %v, want 3, 1200, expanded", len(f.Parts), f.Count(), f.Report, err)
+	if err != nil || len(f.Parts) != 3 || f.Count() != 1200 || f.SuccessAction != ActionExpanded {
+		t.Fatalf("Recipient() = %d parts, %d recipients, report %q, %v, want 3, 1200, expanded", len(f.Parts), f.Count(), f.SuccessAction, err)
 	}
 	count := uint32(2)
 	for i, p := range f.Parts {
-		if p.Count != count || p.Recipient != 1 || p.More != (i < 2) || p.Handling.Data != "list" || p.Router != "r" {
+		if p.ExpectedCount != count || p.Recipient != 1 || p.More != (i < 2) || p.Handling.Data != "list" || p.Router != "r" {
 			t.Errorf("part %d = %+v, want Count %d, recipient 1, the decision's router and handling, and More unless last", i, *p, count)
 		}
-		count += uint32(len(p.Into))
+		count += uint32(len(p.Children))
 	}
 	long := into()
 	for n := range 400 {
-		long.Into = append(long.Into, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: strings.Repeat("x", 250)}})
+		long.Children = append(long.Children, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: strings.Repeat("x", 250)}})
 	}
 	f, err = Expand(message(0, "a@x.example pending"), 0, long)
 	if err != nil || len(f.Parts) != 2 || f.Count() != 400 {
@@ -174,12 +174,12 @@ func TestLargeExpansionIsSplitIntoParts(t *testing.T) {
 func TestExpansionFailsBeyondRecipientLimit(t *testing.T) {
 	d := &route.Decision{}
 	for n := range maxExpandedRecipients + 1 {
-		d.Into = append(d.Into, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: "x"}})
+		d.Children = append(d.Children, route.Child{Address: mail.Address{Local: fmt.Sprint(n), Domain: "x"}})
 	}
 	if _, err := Expand(message(0, "a@x.example pending"), 0, d); err == nil || !strings.Contains(err.Error(), "too many") {
 		t.Errorf("Recipient() = %v, want a \"too many\" error", err)
 	}
-	d.Into = d.Into[:maxExpandedRecipients]
+	d.Children = d.Children[:maxExpandedRecipients]
 	if events, err := Expand(message(0, "a@x.example pending"), 0, d); err != nil || events.Count() != maxExpandedRecipients {
 		t.Errorf("Recipient() = %v for a list at the limit, want all its members", err)
 	}

@@ -19,8 +19,8 @@ import (
 type RoutingResult struct {
 	// Groups holds the deliverable recipients by destination, in order of first appearance.
 	Groups []Group
-	// Ended holds the recipients that routing failed or deferred, grouped by their handling.
-	Ended []Unrouted
+	// Unrouted holds the recipients that routing failed or deferred, grouped by their handling.
+	Unrouted []Unrouted
 	// Expanded holds the recipients that are aliases or lists.
 	Expanded []Routed
 }
@@ -30,8 +30,8 @@ type Group struct {
 	// NextHops is as in route.Decision.
 	NextHops string
 	Target   route.Target
-	// WaysOut, unless nil, lists all upstreams in the order for this message. Target is one of them.
-	WaysOut    *route.Upstreams
+	// Upstreams, unless nil, lists all upstreams in the order for this message. Target is one of them.
+	Upstreams  *route.Upstreams
 	Router     string
 	Handling   mail.Handling
 	Recipients []uint32
@@ -39,10 +39,10 @@ type Group struct {
 
 // Targets returns all destinations for the group, in order of preference.
 func (g *Group) Targets() []route.Target {
-	if g.WaysOut == nil {
+	if g.Upstreams == nil {
 		return []route.Target{g.Target}
 	}
-	return g.WaysOut.Targets
+	return g.Upstreams.Targets
 }
 
 // Unrouted is a set of failed or deferred recipients whose DSNs go to the same address.
@@ -62,16 +62,16 @@ type RoutingRules struct {
 	Router *route.Table
 	// TLS looks up the TLS policies of domains; nil disables the lookups.
 	TLS *tlspolicy.Checker
-	// Forwards is set if forwarded mail gets a different reverse-path.
-	Forwards bool
-	// Vars reports whether a transport's expressions use variables. If they do not, or Vars is nil, recipients
+	// RewritesForwarded is set if forwarded mail gets a different reverse-path.
+	RewritesForwarded bool
+	// TransportUsesVars reports whether a transport's expressions use variables. If they do not, or TransportUsesVars is nil, recipients
 	// that differ only in variables share a group.
-	Vars func(transport string) bool
-	// Hosts returns the operator's routing override for a recipient. If nil, only the message's own override
+	TransportUsesVars func(transport string) bool
+	// OverrideHosts returns the operator's routing override for a recipient. If nil, only the message's own override
 	// applies.
-	Hosts func(m *state.Message, n uint32) []string
-	// Leaving adds a recipient's egress settings to a target. An error makes the target unusable for now.
-	Leaving func(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error)
+	OverrideHosts func(m *state.Message, n uint32) []string
+	// WithEgress adds a recipient's egress settings to a target. An error makes the target unusable for now.
+	WithEgress func(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error)
 }
 
 // groupKey is what the recipients of a group have in common.
@@ -80,47 +80,47 @@ type groupKey struct {
 	forwarded                        bool // may need a different reverse-path
 }
 
-// Sort routes the given recipients of m and groups the results.
-func (r *RoutingRules) Sort(ctx context.Context, opener Opener, m *state.Message, recipients []uint32) (all RoutingResult) {
+// RouteAndGroup routes the given recipients of m and groups the results.
+func (r *RoutingRules) RouteAndGroup(ctx context.Context, opener Opener, m *state.Message, recipients []uint32) (result RoutingResult) {
 	groups := map[groupKey]int{}
-	endings := map[string]int{}
+	unroutedIndex := map[string]int{}
 	fields := HeaderLoader(opener, &m.Accepted)
 	span := trace.SpanFromContext(ctx)
 	for _, n := range recipients {
 		q := RoutingRequest(m, n, fields)
-		q.Facts.Span = span
-		if r.Hosts != nil {
-			q.Hosts = r.Hosts(m, n)
+		q.Input.Span = span
+		if r.OverrideHosts != nil {
+			q.OverrideHosts = r.OverrideHosts(m, n)
 		}
-		decision := r.applyEgress(ctx, r.Router.Route(ctx, q), q.Facts, m.Accepted.ID)
+		decision := r.applyEgress(ctx, r.Router.Route(ctx, q), q.Input, m.Accepted.ID)
 		handling := m.Handling(n).Merge(decision.Handling)
 		switch decision.Kind {
 		case route.Deliver:
-			g := Group{WaysOut: decision.WaysOut, Target: decision.Target, Router: decision.Router, NextHops: decision.NextHops, Handling: handling}
-			key := r.prepareGroup(ctx, &g, &m.Accepted.Envelope, q.Facts.Rcpt.Domain)
-			key.forwarded = r.Forwards && IsForwarded(m, n)
+			g := Group{Upstreams: decision.Upstreams, Target: decision.Target, Router: decision.Router, NextHops: decision.NextHops, Handling: handling}
+			key := r.prepareGroup(ctx, &g, &m.Accepted.Envelope, q.Input.Rcpt.Domain)
+			key.forwarded = r.RewritesForwarded && IsForwarded(m, n)
 			i, ok := groups[key]
 			if !ok {
-				i = len(all.Groups)
+				i = len(result.Groups)
 				groups[key] = i
-				all.Groups = append(all.Groups, g)
+				result.Groups = append(result.Groups, g)
 			}
-			all.Groups[i].Recipients = append(all.Groups[i].Recipients, n)
+			result.Groups[i].Recipients = append(result.Groups[i].Recipients, n)
 		case route.Expand:
-			all.Expanded = append(all.Expanded, Routed{n, decision})
+			result.Expanded = append(result.Expanded, Routed{n, decision})
 		default:
-			r.TLS.CountDNSSECFailure(decision.Bogus)
+			r.TLS.CountDNSSECFailure(decision.BogusDomain)
 			handling.Vars = nil // DSNs do not use variables
-			i, ok := endings[handling.Key()]
+			i, ok := unroutedIndex[handling.Key()]
 			if !ok {
-				i = len(all.Ended)
-				endings[handling.Key()] = i
-				all.Ended = append(all.Ended, Unrouted{Handling: handling})
+				i = len(result.Unrouted)
+				unroutedIndex[handling.Key()] = i
+				result.Unrouted = append(result.Unrouted, Unrouted{Handling: handling})
 			}
-			all.Ended[i].List = append(all.Ended[i].List, Routed{n, decision})
+			result.Unrouted[i].List = append(result.Unrouted[i].List, Routed{n, decision})
 		}
 	}
-	return all
+	return result
 }
 
 // prepareGroup applies the TLS policy to the targets of g, and returns the group key for a recipient in
@@ -136,8 +136,8 @@ func (r *RoutingRules) prepareGroup(ctx context.Context, g *Group, e *mail.Envel
 			key.target += "\n"
 		}
 		key.target += t.Key
-		vars = vars || (r.Vars != nil && r.Vars(t.Transport))
-		if t.Way != nil && t.Way.Limits.OneDomain {
+		vars = vars || (r.TransportUsesVars != nil && r.TransportUsesVars(t.Transport))
+		if t.Egress != nil && t.Egress.Limits.OneDomain {
 			key.domain = domain
 		}
 	}
@@ -150,14 +150,14 @@ func (r *RoutingRules) prepareGroup(ctx context.Context, g *Group, e *mail.Envel
 }
 
 // applyEgress adds the egress settings to a Deliver decision. If that fails, it returns a Defer decision.
-func (r *RoutingRules) applyEgress(ctx context.Context, x route.Decision, facts *policy.Input, id mail.MessageID) route.Decision {
+func (r *RoutingRules) applyEgress(ctx context.Context, x route.Decision, input *policy.Input, id mail.MessageID) route.Decision {
 	if x.Kind != route.Deliver {
 		return x
 	}
-	if x.WaysOut != nil {
-		return r.applyEgressToUpstreams(ctx, x, facts, id)
+	if x.Upstreams != nil {
+		return r.applyEgressToUpstreams(ctx, x, input, id)
 	}
-	target, err := r.Leaving(ctx, x.Target, facts, id)
+	target, err := r.WithEgress(ctx, x.Target, input, id)
 	if err != nil {
 		return route.Decision{Kind: route.Defer, Router: x.Router, Reply: mail.Reply{Code: 451, Enhanced: "4.3.5", Text: err.Error()}}
 	}
@@ -167,12 +167,12 @@ func (r *RoutingRules) applyEgress(ctx context.Context, x route.Decision, facts 
 
 // applyEgressToUpstreams is applyEgress for several upstreams. It orders them for the message and drops
 // unusable ones, and defers only if none remains.
-func (r *RoutingRules) applyEgressToUpstreams(ctx context.Context, x route.Decision, facts *policy.Input, id mail.MessageID) route.Decision {
-	upstreams := route.Upstreams{Incomplete: x.WaysOut.Incomplete}
+func (r *RoutingRules) applyEgressToUpstreams(ctx context.Context, x route.Decision, input *policy.Input, id mail.MessageID) route.Decision {
+	upstreams := route.Upstreams{Incomplete: x.Upstreams.Incomplete}
 	var last route.Decision
-	for _, t := range x.WaysOut.Ordered(id) {
+	for _, t := range x.Upstreams.Ordered(id) {
 		t.Data = x.Target.Data
-		last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, facts, id)
+		last = r.applyEgress(ctx, route.Decision{Kind: route.Deliver, Router: x.Router, Target: t}, input, id)
 		if last.Kind == route.Deliver {
 			upstreams.Targets = append(upstreams.Targets, last.Target)
 		} else {
@@ -183,7 +183,7 @@ func (r *RoutingRules) applyEgressToUpstreams(ctx context.Context, x route.Decis
 		return last
 	}
 	x.Target = upstreams.Targets[0]
-	x.WaysOut = &upstreams
+	x.Upstreams = &upstreams
 	return x
 }
 

@@ -15,14 +15,14 @@ const maxHeaderBytes = 64 << 10
 
 // Opener opens the content of messages.
 type Opener interface {
-	Open(a *event.Accepted) (io.ReadCloser, error)
+	OpenContent(a *event.Accepted) (io.ReadCloser, error)
 }
 
 // HeaderLoader returns a function that yields the message's header fields, including the edits made at acceptance.
 // The function reads the message once, on its first call, and at most 64 KB of it.
-func HeaderLoader(from Opener, a *event.Accepted) func() (map[string]string, error) {
+func HeaderLoader(opener Opener, a *event.Accepted) func() (map[string]string, error) {
 	return sync.OnceValues(func() (map[string]string, error) {
-		content, err := from.Open(a)
+		content, err := opener.OpenContent(a)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message's header: %w", err)
 		}

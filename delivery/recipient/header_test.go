@@ -17,7 +17,7 @@ type content struct {
 	opened, read int
 }
 
-func (c *content) Open(*event.Accepted) (io.ReadCloser, error) {
+func (c *content) OpenContent(*event.Accepted) (io.ReadCloser, error) {
 	c.opened++
 	return io.NopCloser(&reader{c, strings.NewReader(c.text)}), c.err
 }
@@ -36,7 +36,7 @@ func (r *reader) Read(b []byte) (int, error) {
 func TestHeaderIsReadLazilyOnceWithEdits(t *testing.T) {
 	c := content{text: "X-Team: sales\r\nx-team: north\r\n folded\r\n\r\nX-Body: no\r\n"}
 	added := "X-Spam: yes\r\n"
-	fields := HeaderLoader(&c, &event.Accepted{Header: []mail.HeaderEdit{{At: 0, Cut: 15, Was: "X-Team", Put: added}}})
+	fields := HeaderLoader(&c, &event.Accepted{Header: []mail.HeaderEdit{{Offset: 0, RemoveLength: 15, RemovePrefix: "X-Team", Insert: added}}})
 	if c.opened != 0 {
 		t.Error("the content was opened before the header was needed")
 	}

@@ -53,11 +53,11 @@ func (b *ExpansionIndex) Apply(parts []*event.Expanded) {
 		r.Expansion = &state.Expansion{Router: part.Router, Handling: part.Handling}
 		if !part.More && r.Phase != state.Expanded {
 			b.present[newRecipientKey(r.Address, r.Item)]--
-			r.Close(state.Expanded)
+			r.Complete(state.Expanded)
 		}
-		for _, c := range part.Into {
+		for _, c := range part.Children {
 			b.m.Recipients = append(b.m.Recipients, state.Recipient{
-				Recipient: c.Recipient, Origin: state.Origin{Parent: part.Recipient + 1, Item: c.Item, Apart: c.Apart},
+				Recipient: c.Recipient, Origin: state.Origin{Parent: part.Recipient + 1, Item: c.Item, SkipHandling: c.SkipHandling},
 			})
 			b.index(uint32(len(b.m.Recipients) - 1))
 		}
@@ -95,7 +95,7 @@ func DedupKey(a mail.Address, item string) string {
 // newRecipientKey returns the key for an address and item. The local part is case-sensitive, since Smith and
 // smith may be different mailboxes (RFC 5321, section 2.4). An internationalized domain is converted to ASCII.
 func newRecipientKey(a mail.Address, item string) recipientKey {
-	if !a.ASCII() {
+	if !a.IsASCII() {
 		if name, err := a.HostName(); err == nil {
 			a.Domain = name
 		}

@@ -13,9 +13,9 @@ import (
 // RoutingRequest returns the routing request for recipient n of m. fields is the result of HeaderLoader.
 func RoutingRequest(m *state.Message, n uint32, fields func() (map[string]string, error)) route.Request {
 	r := &m.Recipients[n]
-	q := route.Request{Facts: PolicyVariables(m, n), Hosts: m.HostsOf(n), Item: r.Item}
-	q.Facts.Header = fields
-	for _, a := range q.Facts.Ancestors {
+	q := route.Request{Input: PolicyVariables(m, n), OverrideHosts: m.HostsOf(n), Item: r.Item}
+	q.Input.Header = fields
+	for _, a := range q.Input.Ancestors {
 		q.Ancestors = append(q.Ancestors, route.Ancestor(a))
 	}
 	return q
@@ -53,7 +53,7 @@ func PolicyVariables(m *state.Message, n uint32) *policy.Input {
 		Data:        handling.Data,
 		Size:        a.Size,
 		Recipients:  len(a.Envelope.Recipients),
-		Report:      a.Cause != "",
+		IsDSN:       a.Cause != "",
 		Application: a.Owner(),
 		Fields:      policy.Fields{Vars: handling.Vars, Ancestors: ancestors(m, n)},
 	}

@@ -121,7 +121,7 @@ func (p Pattern) matches(e *Error) bool {
 		// A DNS failure has the code 4.4.3 (RFC 3463, section 3.5).
 		return e.Kind == event.ErrorRouting && e.Reply.Enhanced == "4.4.3"
 	case p.kinds[0] == event.ErrorQuota:
-		return (e.Kind == event.ErrorQuota || e.MailboxFull) && e.Unread >= p.unread
+		return (e.Kind == event.ErrorQuota || e.MailboxFull) && e.MailboxUnreadFor >= p.unread
 	case !slices.Contains(p.kinds, e.Kind):
 		return false
 	}
@@ -148,9 +148,9 @@ func codeMatches(pattern, code string) bool {
 	return len(pattern) == len(code)
 }
 
-// Example returns a sample error that the named pattern matches, for testing rules. ok is false if the name is
+// ExampleError returns a sample error that the named pattern matches, for testing rules. ok is false if the name is
 // invalid.
-func Example(name string) (e Error, ok bool) {
+func ExampleError(name string) (e Error, ok bool) {
 	p, err := ParsePattern(name)
 	if err != nil {
 		return e, false
@@ -159,7 +159,7 @@ func Example(name string) (e Error, ok bool) {
 		e.Kind = p.kinds[0]
 	}
 	e.MX = p.lookup == byMX
-	e.Unread = p.unread
+	e.MailboxUnreadFor = p.unread
 	if p.name == "lookup" {
 		e.Reply.Enhanced = "4.4.3"
 	}

@@ -45,8 +45,8 @@ func TestPatternsMatchErrorsByName(t *testing.T) {
 		"too many":                  {Error{Kind: event.ErrorRecipient, Reply: code(452, "4.5.3")}, "rcpt_4xx rcpt_452 recipient"},
 		"552 that stands for 452":   {Error{Kind: event.ErrorRecipient, Reply: code(552, "5.5.3")}, "rcpt_4xx rcpt_452 recipient"},
 		"a full mailbox elsewhere":  {Error{Kind: event.ErrorRecipient, Reply: code(452, "4.2.2"), MailboxFull: true}, "rcpt_4xx rcpt_452 quota recipient"},
-		"a full mailbox of ours":    {Error{Kind: event.ErrorQuota, Unread: day}, "quota"},
-		"one that nobody reads":     {Error{Kind: event.ErrorQuota, Unread: 8 * day}, "quota quota_7d"},
+		"a full mailbox of ours":    {Error{Kind: event.ErrorQuota, MailboxUnreadFor: day}, "quota"},
+		"one that nobody reads":     {Error{Kind: event.ErrorQuota, MailboxUnreadFor: 8 * day}, "quota quota_7d"},
 		"a sender refused for now":  {Error{Kind: event.ErrorSender, Reply: code(450, "")}, "mail_4xx mail_45x sender"},
 		"content refused for now":   {Error{Kind: event.ErrorContent, Reply: code(452, "")}, "data_4xx data_452 content"},
 		"the host does not know us": {Error{Kind: event.ErrorAuth, Reply: code(535, "5.7.8")}, "auth_failed"},
@@ -72,13 +72,13 @@ func TestPatternsMatchErrorsByName(t *testing.T) {
 
 func TestExampleMatchesItsPattern(t *testing.T) {
 	for _, name := range []string{"*", "rcpt_452", "mail_45x", "data_4xx", "lookup", "quota_2w", "timeout_connect_MX", "refused_A", "auth_failed"} {
-		e, ok := Example(name)
+		e, ok := ExampleError(name)
 		if !ok || !patterns(t, name)[0].matches(&e) {
 			t.Errorf("Example(%s) = %+v, want an error that the pattern matches", name, e)
 		}
 	}
 	for _, name := range []string{"", "rcpt_5xx", "rcpt_4", "rcpt_44x2", "lost_A", "quota_", "quota_7", "nothing"} {
-		if _, ok := Example(name); ok {
+		if _, ok := ExampleError(name); ok {
 			t.Errorf("Example(%q) succeeded, want an invalid name", name)
 		}
 	}

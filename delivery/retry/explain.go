@@ -11,7 +11,7 @@ import (
 type RuleResult struct {
 	Rule    string `json:"rule"`
 	Verdict string `json:"verdict"`
-	Why     string `json:"why,omitempty"`
+	Reason  string `json:"why,omitempty"`
 }
 
 // The values of RuleResult.Verdict. RuleMatched is a match, and RuleSkipped is no match.

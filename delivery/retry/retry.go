@@ -36,10 +36,10 @@ type Options struct {
 	// PerMessage counts the retry time of a recipient from its own first failure. Earlier failures of its host or
 	// address then only select the interval.
 	PerMessage bool
-	// Remember is how long a failure is kept without an update. The default is 7 days.
-	Remember time.Duration
-	// IntervalMost caps the retry interval. The default is 24 hours.
-	IntervalMost time.Duration
+	// FailureTTL is how long a failure is kept without an update. The default is 7 days.
+	FailureTTL time.Duration
+	// MaxInterval caps the retry interval. The default is 24 hours.
+	MaxInterval time.Duration
 	// Random returns a number in [0, n); nil means math/rand/v2.
 	Random func(n int64) int64
 }
@@ -63,11 +63,11 @@ func New(rules []Rule, o Options) (*Rules, error) {
 	if o.Random == nil {
 		o.Random = rand.Int64N
 	}
-	if o.IntervalMost == 0 {
-		o.IntervalMost = day
+	if o.MaxInterval == 0 {
+		o.MaxInterval = day
 	}
-	if o.Remember == 0 {
-		o.Remember = week
+	if o.FailureTTL == 0 {
+		o.FailureTTL = week
 	}
 	var errs []error
 	for i, rule := range rules {
@@ -100,9 +100,9 @@ type Error struct {
 	Reply mail.Reply
 	// MX is set if the host was found through MX records.
 	MX bool
-	// MailboxFull is set if Reply reports a full mailbox, and Unread is how long that has not been read.
-	MailboxFull bool
-	Unread      time.Duration
+	// MailboxFull is set if Reply reports a full mailbox, and MailboxUnreadFor is how long that has not been read.
+	MailboxFull      bool
+	MailboxUnreadFor time.Duration
 	// Since is when the host, message or address first failed, even if for other mail. It is zero on the first
 	// failure.
 	Since time.Time
@@ -121,9 +121,9 @@ type Plan struct {
 	// Due is the time of the next attempt, or zero if Expired is set.
 	Due     time.Time
 	Expired bool
-	// Past is set if the host, message or address has been failing beyond the last cutoff, and not only this
+	// PastCutoff is set if the host, message or address has been failing beyond the last cutoff, and not only this
 	// recipient.
-	Past bool
+	PastCutoff bool
 	// Until is the time from which a failure is final.
 	Until time.Time
 	// Warnings is the rule's delay warning schedule; nil means the global one.
@@ -162,7 +162,7 @@ func (r *Rules) Plan(e Error) Plan {
 		p.Until = own.Add(last)
 		elapsed = min(elapsed, last-1) // the last step continues
 	}
-	p.Past = elapsed >= last
+	p.PastCutoff = elapsed >= last
 	var stepStart time.Duration
 	for p.Step = 0; p.Step < len(rule.Steps) && elapsed >= rule.Steps[p.Step].Cutoff; p.Step++ {
 		stepStart = rule.Steps[p.Step].Cutoff
@@ -176,9 +176,9 @@ func (r *Rules) Plan(e Error) Plan {
 	return p
 }
 
-// Probe returns the next time to try a host or address that has been failing past the last cutoff: one
+// NextProbeTime returns the next time to try a host or address that has been failing past the last cutoff: one
 // interval of the last step from now.
-func (r *Rules) Probe(e Error) time.Time {
+func (r *Rules) NextProbeTime(e Error) time.Time {
 	steps := r.findRule(&e).Steps
 	if len(steps) == 0 {
 		return e.Now
@@ -192,9 +192,9 @@ func (r *Rules) Probe(e Error) time.Time {
 	return e.Now.Add(r.interval(last, elapsed-stepStart))
 }
 
-// interval returns the retry interval of s at the given time into the step, capped at IntervalMost.
+// interval returns the retry interval of s at the given time into the step, capped at MaxInterval.
 func (r *Rules) interval(s Step, since time.Duration) time.Duration {
-	return min(s.interval(since, r.o.Random), r.o.IntervalMost)
+	return min(s.interval(since, r.o.Random), r.o.MaxInterval)
 }
 
 // findRule returns the first rule that matches e, or the default schedule.

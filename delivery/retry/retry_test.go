@@ -27,7 +27,7 @@ func steps(t testing.TB, texts ...string) []Step {
 
 func newRules(t testing.TB, random func(int64) int64, rules ...Rule) *Rules {
 	t.Helper()
-	r, err := New(rules, Options{Random: random, IntervalMost: 520 * week})
+	r, err := New(rules, Options{Random: random, MaxInterval: 520 * week})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,7 +149,7 @@ func TestFirstMatchingRuleApplies(t *testing.T) {
 		}
 	}
 	boom := r.Explain(Error{Sender: mail.Address{Local: "boom", Domain: "x"}, Recipient: x})
-	if len(boom) != 1 || boom[0].Verdict != RuleFailed || boom[0].Why == "" {
+	if len(boom) != 1 || boom[0].Verdict != RuleFailed || boom[0].Reason == "" {
 		t.Errorf("Explain() with a failing condition = %+v, want one Broken result with a reason", boom)
 	}
 }
@@ -201,11 +201,11 @@ func TestPlanUsesHostAndRecipientClocks(t *testing.T) {
 
 func TestProbeUsesLastStepInterval(t *testing.T) {
 	r := newRules(t, nil, Rule{Name: "r", Steps: steps(t, "F 2h 15m", "G 16h 1h 2", "F 4d 6h")}, Rule{Name: "never"})
-	if got := r.Probe(Error{Since: start, Now: start.Add(30 * day)}).Sub(start); got != 30*day+6*time.Hour {
+	if got := r.NextProbeTime(Error{Since: start, Now: start.Add(30 * day)}).Sub(start); got != 30*day+6*time.Hour {
 		t.Errorf("Probe() = start + %v, want 30 days and 6 hours", got)
 	}
 	none := newRules(t, nil, Rule{Name: "none"})
-	if got := none.Probe(Error{Since: start, Now: start.Add(day)}); got != start.Add(day) {
+	if got := none.NextProbeTime(Error{Since: start, Now: start.Add(day)}); got != start.Add(day) {
 		t.Errorf("Probe() for a rule without steps = %v, want now", got)
 	}
 }
@@ -279,10 +279,10 @@ func TestWarningsRepeatLastGap(t *testing.T) {
 		{600 * week, 100, false, 100},
 	} {
 		now := start.Add(test.age)
-		if got := w.Due(start, test.sent, now); got != test.due {
+		if got := w.IsDue(start, test.sent, now); got != test.due {
 			t.Errorf("Due() at %v after %d warnings = %v, want %v", test.age, test.sent, got, test.due)
 		}
-		if got := w.Passed(start, now); got != test.passed {
+		if got := w.CountDue(start, now); got != test.passed {
 			t.Errorf("Passed at %v: got %d, want %d", test.age, got, test.passed)
 		}
 	}
@@ -325,7 +325,7 @@ func FuzzNext(f *testing.F) {
 		if !p.Expired && (!p.Due.After(e.Now) || p.Due.After(start.Add(b.Cutoff)) || p.Due.Sub(e.Now) > day) {
 			t.Fatalf("at age %v: due at age %v, want within a day and the cutoff", age, p.Due.Sub(start))
 		}
-		if probe := r.Probe(e); !probe.After(e.Now) || probe.Sub(e.Now) > day {
+		if probe := r.NextProbeTime(e); !probe.After(e.Now) || probe.Sub(e.Now) > day {
 			t.Fatalf("at age %v: probe at age %v, want within a day", age, probe.Sub(start))
 		}
 	})

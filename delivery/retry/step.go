@@ -29,7 +29,7 @@ func ParseStep(s string) (Step, error) {
 		return Step{}, fmt.Errorf(`retry step %q: expected "F cutoff interval", "G cutoff interval factor" or "H cutoff interval factor"`, s)
 	}
 	if len(fields) != form[fields[0]] {
-		return Step{}, fmt.Errorf("retry step %q: expected %d values after %s, as in %s", s, form[fields[0]]-1, fields[0], example[fields[0]])
+		return Step{}, fmt.Errorf("retry step %q: expected %d values after %s, as in %s", s, form[fields[0]]-1, fields[0], exampleSteps[fields[0]])
 	}
 	step := Step{Letter: fields[0][0], Factor: 1}
 	var err error
@@ -53,7 +53,7 @@ func ParseStep(s string) (Step, error) {
 	return step, nil
 }
 
-var example = map[string]string{"F": "F 2h 15m", "G": "G 16h 1h 1.5", "H": "H 16h 1h 1.5"}
+var exampleSteps = map[string]string{"F": "F 2h 15m", "G": "G 16h 1h 1.5", "H": "H 16h 1h 1.5"}
 
 // validate checks that the step's type, interval, cutoff and factor are in range.
 func (s Step) validate() error {

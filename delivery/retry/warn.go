@@ -6,8 +6,8 @@ import "time"
 // gap repeats: 4h, 8h, 1d continues with 1d16h, 2d8h and so on. A single age does not repeat.
 type Warnings []time.Duration
 
-// Due reports whether warning number sent (from 0) is due.
-func (w Warnings) Due(accepted time.Time, sent uint32, now time.Time) bool {
+// IsDue reports whether warning number sent (from 0) is due.
+func (w Warnings) IsDue(accepted time.Time, sent uint32, now time.Time) bool {
 	at, ok := w.Next(accepted, sent)
 	return ok && !now.Before(at)
 }
@@ -28,10 +28,10 @@ func (w Warnings) Next(accepted time.Time, sent uint32) (at time.Time, ok bool) 
 // maxWarnings limits the repeated delay warnings for one message.
 const maxWarnings = 100
 
-// Passed returns how many warnings are due by now. After a long outage, a single DSN covers all of them.
-func (w Warnings) Passed(accepted time.Time, now time.Time) uint32 {
+// CountDue returns how many warnings are due by now. After a long outage, a single DSN covers all of them.
+func (w Warnings) CountDue(accepted time.Time, now time.Time) uint32 {
 	var n uint32
-	for w.Due(accepted, n, now) {
+	for w.IsDue(accepted, n, now) {
 		n++
 	}
 	return n

@@ -12,8 +12,8 @@ import (
 // RecipientSettings holds the settings that a router attaches to the recipients it takes, for use by transports and DSNs.
 // Empty fields have no effect.
 type RecipientSettings struct {
-	// Errors yields the reverse-path, which receives DSNs. An empty result means the null sender.
-	Errors *policy.Text
+	// ErrorsTo yields the reverse-path, which receives DSNs. An empty result means the null sender.
+	ErrorsTo *policy.Text
 	// Add lists header fields to add, each as "Name: value".
 	Add []*policy.Text
 	// Remove lists the names of header fields to remove. A trailing * matches any suffix.
@@ -28,8 +28,8 @@ type RecipientSettings struct {
 // eval evaluates the settings for one recipient. An error indicates a configuration problem.
 func (s *RecipientSettings) eval(f *policy.Input) (mail.Handling, error) {
 	h := mail.Handling{Remove: s.Remove}
-	if s.Errors != nil {
-		text, err := s.Errors.Marked(f)
+	if s.ErrorsTo != nil {
+		text, err := s.ErrorsTo.EvalMarked(f)
 		if err != nil {
 			return h, fmt.Errorf("errors_to: %w", err)
 		}
@@ -37,10 +37,10 @@ func (s *RecipientSettings) eval(f *policy.Input) (mail.Handling, error) {
 		if err != nil || (a.Domain == "" && !a.IsNull()) {
 			return h, fmt.Errorf("errors_to: %q is not a valid mail address", taint.Unmark(text))
 		}
-		h.Errors = &a
+		h.ErrorsTo = &a
 	}
 	for _, field := range s.Add {
-		text, err := field.Marked(f)
+		text, err := field.EvalMarked(f)
 		if err != nil {
 			return h, fmt.Errorf("headers_add: %w", err)
 		}
@@ -57,7 +57,7 @@ func (s *RecipientSettings) eval(f *policy.Input) (mail.Handling, error) {
 		h.Add = append(h.Add, text)
 	}
 	var err error
-	h.Data, err = s.Data.Marked(f)
+	h.Data, err = s.Data.EvalMarked(f)
 	if err != nil {
 		return h, fmt.Errorf("address_data: %w", err)
 	}

@@ -20,11 +20,11 @@ type Assumption struct {
 	MX, MayPass bool
 }
 
-// assumeHosts returns a router's decision without looking up its hosts. The target is Named, its Key is a
+// assumeHosts returns a router's decision without looking up its hosts. The target is Configured, its Key is a
 // description for humans, and its Hosts have no addresses. Its TLS is the mode that the router enforces. The targets of
-// upstreams have only their TLS and Demand.
+// upstreams have only their TLS and TLSRequirements.
 func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
-	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.Find.mayPass()}); err != nil {
+	if err := w.assume(Assumption{r.Name, rcpt, r.MX, r.HostOptions.mayPass()}); err != nil {
 		return deferDecision(r.Name, "4.3.5", err.Error())
 	}
 	via := w.described[r]
@@ -32,13 +32,13 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 		via = r.describe()
 	}
 	d := Decision{Kind: Deliver, Router: r.Name, Target: Target{
-		Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport, Named: true, TLS: r.enforcedTLS(), Demand: r.Demand,
+		Key: via, Hosts: r.unresolvedHosts(), UnresolvedMX: r.usesMX(), Transport: r.Transport, Configured: true, TLS: r.enforcedTLS(), TLSRequirements: r.TLSRequirements,
 	}}
 	if len(r.upstreams) > 0 {
-		d.WaysOut = &Upstreams{}
+		d.Upstreams = &Upstreams{}
 	}
 	for i := range r.upstreams {
-		d.WaysOut.Targets = append(d.WaysOut.Targets, Target{TLS: r.upstreams[i].enforcedTLS(), Demand: r.upstreams[i].Demand})
+		d.Upstreams.Targets = append(d.Upstreams.Targets, Target{TLS: r.upstreams[i].enforcedTLS(), TLSRequirements: r.upstreams[i].TLSRequirements})
 	}
 	return d
 }
@@ -46,7 +46,7 @@ func (w *walk) assumeHosts(r *router, rcpt mail.Address) Decision {
 // enforcedTLS returns the mode that comes closest to what the router requires of every host.
 func (r *router) enforcedTLS() TLSMode {
 	switch {
-	case r.Demand.DANE == tlspolicy.DANERequire:
+	case r.TLSRequirements.DANE == tlspolicy.DANERequire:
 		return TLSVerify
 	case TLSRequire.exceeds(r.TLS) && r.usesImplicitTLS():
 		return TLSRequire
@@ -89,7 +89,7 @@ func (r *router) describe() string {
 	var upstreams []string
 	for i := range r.upstreams {
 		upstream := r.upstreams[i].describe()
-		if weight := r.Find.WaysOut[i].Weight; weight > 0 {
+		if weight := r.HostOptions.Upstreams[i].Weight; weight > 0 {
 			upstream += fmt.Sprint(" with weight ", weight)
 		}
 		upstreams = append(upstreams, upstream)
@@ -120,6 +120,6 @@ func (r *router) describe() string {
 
 // EachFinalDecision routes a recipient through all aliases and calls f with each final decision. An alias that discards the
 // mail is reported with the kind Expand.
-func (t *Table) EachFinalDecision(ctx context.Context, facts *policy.Input, f func(Request, Decision)) error {
-	return (&preview{end: f}).follow(ctx, t, Request{Facts: facts})
+func (t *Table) EachFinalDecision(ctx context.Context, input *policy.Input, f func(Request, Decision)) error {
+	return (&preview{onFinal: f}).follow(ctx, t, Request{Input: input})
 }

@@ -25,7 +25,7 @@ func TestUnknownAddressIsDeferredWhileFilesChange(t *testing.T) {
 	}
 	changing := false
 	table, err := New(Options{
-		Resolver: world(), Files: &aliases.Files{Now: func() time.Time { return now }}, Changing: func(time.Time) bool { return changing },
+		Resolver: world(), Files: &aliases.Files{Now: func() time.Time { return now }}, TablesChangedSince: func(time.Time) bool { return changing },
 		Routers: []Router{{Name: "aliases", Redirect: &Redirect{Files: []string{path}}, Flow: Flow{Last: true}}},
 	})
 	if err != nil {
@@ -33,7 +33,7 @@ func TestUnknownAddressIsDeferredWhileFilesChange(t *testing.T) {
 	}
 	expect := func(phase, want string) {
 		t.Helper()
-		d := table.Route(t.Context(), Request{Facts: facts("new@corp.example")})
+		d := table.Route(t.Context(), Request{Input: facts("new@corp.example")})
 		if got := describe(d); got != want || d.Kind == Defer && !strings.Contains(d.Reply.Text, "being updated") {
 			t.Errorf("%s: got %s %s, want %s", phase, got, d.Reply.Text, want)
 		}

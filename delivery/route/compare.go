@@ -25,7 +25,7 @@ func (t *Table) Digests() map[string]string {
 	sum := sha256.New()
 	for i := range t.routers {
 		r := &t.routers[i]
-		_, _ = fmt.Fprintf(sum, "%q %q %q %q %q\n", r.Name, r.If.String(), r.Hosts, r.Find.Fallback, r.nextHops) // writing to a hash never fails
+		_, _ = fmt.Fprintf(sum, "%q %q %q %q %q\n", r.Name, r.If.String(), r.Hosts, r.HostOptions.Fallback, r.nextHops) // writing to a hash never fails
 		digests[r.Name] = fmt.Sprintf("%.8x", sum.Sum(nil))
 	}
 	return digests

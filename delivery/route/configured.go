@@ -24,16 +24,16 @@ type ConfiguredHop struct {
 func (t *Table) ConfiguredHops(ctx context.Context, p policy.PartialEvaluator) (hops []ConfiguredHop) {
 	for i := range t.routers {
 		r := &t.routers[i]
-		if canMatch, _ := p.Condition(r.If.String()); !canMatch {
+		if canMatch, _ := p.EvalCondition(r.If.String()); !canMatch {
 			continue
 		}
 		if r.Accept != "" {
 			hops = append(hops, decidedHop(Decision{Kind: Deliver, Router: r.Name, Target: localTarget(r.Accept)}))
 		}
 		for _, one := range append([]router{*r}, r.upstreams...) {
-			for _, entry := range append(slices.Concat(one.Hosts...), one.Find.Fallback...) {
-				if p.Determines(one.Find.Texts.Hosts[entry]) {
-					hops = append(hops, t.hopsOfEntry(ctx, one, entry, p.Facts)...)
+			for _, entry := range append(slices.Concat(one.Hosts...), one.HostOptions.Fallback...) {
+				if p.Determines(one.HostOptions.Templates.Hosts[entry]) {
+					hops = append(hops, t.hopsOfEntry(ctx, one, entry, p.Input)...)
 				}
 			}
 		}
@@ -43,12 +43,12 @@ func (t *Table) ConfiguredHops(ctx context.Context, p policy.PartialEvaluator) (
 
 // hopsOfEntry returns the hops that one entry in the host list of r stands for.
 func (t *Table) hopsOfEntry(ctx context.Context, r router, entry string, f *policy.Input) (hops []ConfiguredHop) {
-	if len(r.Find.Fallback) > 0 {
-		r.key += " or " + strings.Join(r.Find.Fallback, ",") // a suspension may name the key of the whole destination
+	if len(r.HostOptions.Fallback) > 0 {
+		r.key += " or " + strings.Join(r.HostOptions.Fallback, ",") // a suspension may name the key of the whole destination
 	}
 	r.MX = false
 	r.Hosts = [][]string{{entry}}
-	r.Find = HostOptions{Ignore: r.Find.Ignore, Texts: r.Find.Texts}
+	r.HostOptions = HostOptions{Ignore: r.HostOptions.Ignore, Templates: r.HostOptions.Templates}
 	if e, err := parseEndpoint(entry, r.Port); err == nil { // otherwise it is a template
 		r.groups = [][]endpoint{{e}}
 	}

@@ -215,10 +215,10 @@ remote:
 // routersLikeExims returns our equivalent of eximRouters.
 func routersLikeExims(t *testing.T) []Router {
 	below := func(d string) bool { return strings.HasSuffix(d, ".good.example") }
-	mx := func(f HostOptions) Router { return Router{MX: true, Find: f, Flow: Flow{Last: true}} }
+	mx := func(f HostOptions) Router { return Router{MX: true, HostOptions: f, Flow: Flow{Last: true}} }
 	declining := func(r Router) Router { r.Flow.Last = false; return r }
 	hosts := func(f HostOptions, list ...string) Router {
-		r := Router{Find: f}
+		r := Router{HostOptions: f}
 		for _, h := range list {
 			r.Hosts = append(r.Hosts, []string{h})
 		}
@@ -257,7 +257,7 @@ func routersLikeExims(t *testing.T) []Router {
 		{"copy", Router{Redirect: &Redirect{Data: text(t, `"mx@good.example, mx@missing.good.example"`), Unseen: true}}},
 	} {
 		r.Name, r.If = r.name, condition(t, fmt.Sprintf("rcpt.local == %q", r.name))
-		if r.Find.Timeout == ActionPass || r.Find.Self == ActionPass {
+		if r.HostOptions.Timeout == ActionPass || r.HostOptions.Self == ActionPass {
 			r.Flow.Pass = "last"
 		}
 		routers = append(routers, r.Router)
@@ -271,7 +271,7 @@ func TestRoutingMatchesExim(t *testing.T) {
 	servers := dnstest.Start(t, mailZones...)
 	table, err := New(Options{
 		Hostname: "relay.example", Resolver: resolver(t, "@ A 192.0.2.1", servers.Resolver), Routers: routersLikeExims(t),
-		Own: func(at netip.AddrPort) (string, bool) { return "n1", at.Addr().IsLoopback() },
+		MemberAt: func(at netip.AddrPort) (string, bool) { return "n1", at.Addr().IsLoopback() },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -342,7 +342,7 @@ func TestRoutingMatchesExim(t *testing.T) {
 	}
 	theirs := routeWithExim(t, servers, all)
 	for _, test := range tests {
-		if got := joinSorted(finalRoutes(t, table, Request{Facts: facts(test.rcpt)})); got != test.want {
+		if got := joinSorted(finalRoutes(t, table, Request{Input: facts(test.rcpt)})); got != test.want {
 			t.Errorf("%s: got %s, want %s", test.rcpt, got, test.want)
 		}
 		want := test.exim
@@ -361,9 +361,9 @@ func finalRoutes(t *testing.T, table *Table, q Request) (all []string) {
 	if d.Kind != Expand {
 		return []string{compact(d)}
 	}
-	from := append([]Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)
-	for _, child := range d.Into {
-		all = append(all, finalRoutes(t, table, Request{Facts: facts(child.Address.String()), Ancestors: from})...)
+	from := append([]Ancestor{{Address: q.Input.Rcpt, Router: d.Router}}, q.Ancestors...)
+	for _, child := range d.Children {
+		all = append(all, finalRoutes(t, table, Request{Input: facts(child.Address.String()), Ancestors: from})...)
 	}
 	return all
 }

@@ -7,11 +7,11 @@ import (
 
 // parseFallback parses a router's fallback hosts into one group each.
 func parseFallback(r *Router) ([][]endpoint, error) {
-	if r.Find.Texts.hasTemplates(r.Find.Fallback) {
+	if r.HostOptions.Templates.hasTemplates(r.HostOptions.Fallback) {
 		return nil, nil // evalHostTemplates resolves them per recipient
 	}
 	var groups [][]endpoint
-	for _, host := range r.Find.Fallback {
+	for _, host := range r.HostOptions.Fallback {
 		group, err := parseGroup([]string{host}, r.Port)
 		if err != nil {
 			return nil, err
@@ -28,9 +28,9 @@ func (t *Table) addFallbackHosts(ctx context.Context, r *router, d Decision) Dec
 		return d
 	}
 	groups, secure, _ := t.expandMX(ctx, r.fallback)
-	d.Target.Demand.Secure = d.Target.Demand.Secure && secure
+	d.Target.TLSRequirements.Secure = d.Target.TLSRequirements.Secure && secure
 	more, _ := t.resolveHosts(ctx, groups)
-	more, _ = r.Find.dropIgnored(more)
+	more, _ = r.HostOptions.dropIgnored(more)
 	more, _ = t.dropOwnListeners(more)
 	r.markVerified(more)
 	last := d.Target.Hosts[len(d.Target.Hosts)-1].Group
@@ -40,7 +40,7 @@ func (t *Table) addFallbackHosts(ctx context.Context, r *router, d Decision) Dec
 		hosts = append(hosts, h)
 	}
 	d.Target.Hosts = hosts
-	d.Target.Key += " or " + strings.Join(r.Find.Fallback, ",")
+	d.Target.Key += " or " + strings.Join(r.HostOptions.Fallback, ",")
 	if r.verifiesNamed && r.MX {
 		d.Target.Key += verifiesNamedKey
 	}

@@ -23,15 +23,15 @@ var deliveryFields = map[string]struct {
 	survivesReroute bool
 }{
 	"Hosts":     {change: func(r *Router) { r.Hosts = [][]string{{"192.0.2.2"}} }, separatesSites: true},
-	"Fallback":  {change: func(r *Router) { r.Find.Fallback = []string{"192.0.2.2"} }, separatesSites: true},
+	"Fallback":  {change: func(r *Router) { r.HostOptions.Fallback = []string{"192.0.2.2"} }, separatesSites: true},
 	"Port":      {change: func(r *Router) { r.Port = 2525 }, separatesSites: true},
 	"TLS":       {change: func(r *Router) { r.TLS = TLSVerify }, separatesSites: true, survivesReroute: true},
 	"Transport": {change: func(r *Router) { r.Transport = "other" }, separatesSites: true, survivesReroute: true},
-	"Say":       {change: func(r *Router) { r.Say.Remove = []string{"X-Secret"} }, survivesReroute: true},
+	"Say":       {change: func(r *Router) { r.Recipient.Remove = []string{"X-Secret"} }, survivesReroute: true},
 	// The resulting TLS policy is added to the key later.
-	"Demand": {change: func(r *Router) { r.Demand.DANE = tlspolicy.DANERequire }, survivesReroute: true},
+	"Demand": {change: func(r *Router) { r.TLSRequirements.DANE = tlspolicy.DANERequire }, survivesReroute: true},
 	// Only the router's own hosts are trusted with the trace context.
-	"Trace": {change: func(r *Router) { r.Trace = true }},
+	"Trace": {change: func(r *Router) { r.PropagateTrace = true }},
 }
 
 func TestEveryRouterFieldIsClassified(t *testing.T) {
@@ -48,7 +48,7 @@ func TestDeliveryFieldsReachSiteKeysAndReroutedMail(t *testing.T) {
 	decide := func(change func(*Router), override ...string) Decision {
 		r := Router{Name: "all", Hosts: [][]string{{"192.0.2.1"}}}
 		change(&r)
-		return table(t, r).Route(t.Context(), Request{Facts: facts("ann@x.example"), Hosts: override})
+		return table(t, r).Route(t.Context(), Request{Input: facts("ann@x.example"), OverrideHosts: override})
 	}
 	unchanged := func(*Router) {}
 	const override = "192.0.2.9"

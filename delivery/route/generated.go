@@ -14,21 +14,21 @@ const rewriteStep = "(rewrites)"
 //
 // This is a step of routing, not of generating the message, so that a rule that fails defers the message.
 func (w *walk) rewriteGenerated() Decision {
-	if w.rewrite == nil || !w.Facts.Report || len(w.Ancestors) > 0 {
+	if w.rewrite == nil || !w.Input.IsDSN || len(w.Ancestors) > 0 {
 		return Decision{Kind: decline}
 	}
-	to, rules, err := w.rewrite(w.Facts, w.Facts.Rcpt)
+	to, rules, err := w.rewrite(w.Input, w.Input.Rcpt)
 	if err != nil {
 		return deferDecision(rewriteStep, "4.3.5", err.Error())
 	}
-	if to == w.Facts.Rcpt {
+	if to == w.Input.Rcpt {
 		return Decision{Kind: decline}
 	}
-	return Decision{Kind: Expand, Router: rewriteStep, Into: []Child{{Address: to}}, Reply: mail.Reply{Text: "rewritten by " + strings.Join(rules, ", ")}}
+	return Decision{Kind: Expand, Router: rewriteStep, Children: []Child{{Address: to}}, Reply: mail.Reply{Text: "rewritten by " + strings.Join(rules, ", ")}}
 }
 
 // isRewritten reports whether a is the recipient, and the result of rewriteGenerated. A router that redirects
 // bounces to their own recipient in order to rewrite it, as imported configurations may, must not do so again.
 func (w *walk) isRewritten(a mail.Address) bool {
-	return a == w.Facts.Rcpt && len(w.Ancestors) > 0 && w.Ancestors[0].Router == rewriteStep
+	return a == w.Input.Rcpt && len(w.Ancestors) > 0 && w.Ancestors[0].Router == rewriteStep
 }

@@ -27,7 +27,7 @@ func TestGeneratedMailIsRewrittenOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	bounce := func(local, domain string) *policy.Input {
-		return &policy.Input{Report: true, Rcpt: mail.Address{Local: local, Domain: domain}}
+		return &policy.Input{IsDSN: true, Rcpt: mail.Address{Local: local, Domain: domain}}
 	}
 	customer := bounce("ann", "else.example")
 	for name, test := range map[string]struct {
@@ -35,12 +35,12 @@ func TestGeneratedMailIsRewrittenOnce(t *testing.T) {
 		kind Kind
 		want string
 	}{
-		"bounce":        {Request{Facts: customer}, Expand, "(rewrites) into ann-qa@else.example"},
-		"rerouted":      {Request{Facts: customer, Hosts: []string{"192.0.2.1"}}, Expand, "(rewrites) into ann-qa@else.example"},
-		"its result":    {Request{Facts: bounce("ann-qa", "else.example"), Ancestors: []Ancestor{{customer.Rcpt, rewriteStep}}}, Expand, "bounces into ann-qa@else.example"},
-		"no match":      {Request{Facts: bounce("ann", "corp.example")}, Expand, "bounces into ann@corp.example"},
-		"failing rule":  {Request{Facts: bounce("ann", "broken.example")}, Defer, "unavailable"},
-		"client's mail": {Request{Facts: &policy.Input{Rcpt: customer.Rcpt}}, Deliver, "maildir"},
+		"bounce":        {Request{Input: customer}, Expand, "(rewrites) into ann-qa@else.example"},
+		"rerouted":      {Request{Input: customer, OverrideHosts: []string{"192.0.2.1"}}, Expand, "(rewrites) into ann-qa@else.example"},
+		"its result":    {Request{Input: bounce("ann-qa", "else.example"), Ancestors: []Ancestor{{customer.Rcpt, rewriteStep}}}, Expand, "bounces into ann-qa@else.example"},
+		"no match":      {Request{Input: bounce("ann", "corp.example")}, Expand, "bounces into ann@corp.example"},
+		"failing rule":  {Request{Input: bounce("ann", "broken.example")}, Defer, "unavailable"},
+		"client's mail": {Request{Input: &policy.Input{Rcpt: customer.Rcpt}}, Deliver, "maildir"},
 	} {
 		if d := table.Route(t.Context(), test.Request); d.Kind != test.kind || !strings.Contains(formatDecision(d), test.want) {
 			t.Errorf("%s: got %s, want %s", name, formatDecision(d), test.want)

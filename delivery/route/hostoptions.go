@@ -12,8 +12,8 @@ import (
 // HostOptions holds the options that control how a router finds hosts. The zero value follows RFC 5321. Its functions
 // are called concurrently.
 type HostOptions struct {
-	// WaysOut lists upstreams with their own transports. It replaces Router.Hosts.
-	WaysOut []Upstream
+	// Upstreams lists upstreams with their own transports. It replaces Router.Hosts.
+	Upstreams []Upstream
 	// Ignore reports IP addresses that are treated as nonexistent (ignore_target_hosts).
 	Ignore func(netip.Addr) bool
 	// MXDomains reports domains that must have an MX or SRV record; an address record is not enough.
@@ -34,8 +34,8 @@ type HostOptions struct {
 	NotFound, Timeout, Self Action
 	// Fallback lists hosts that are tried, in order, after those from Hosts or MX.
 	Fallback []string
-	// Texts supports hosts that contain expressions.
-	Texts HostTemplates
+	// Templates supports hosts that contain expressions.
+	Templates HostTemplates
 }
 
 // dropIgnored removes the hosts with ignored addresses and reports whether there were any.
@@ -90,15 +90,15 @@ func (f *HostOptions) validate() error {
 func matchesDomain(list func(string) bool, domain string) bool { return list != nil && list(domain) }
 
 // override returns the default decision changed according to the action.
-func (a Action) override(of Decision) Decision {
-	d := of
+func (a Action) override(decision Decision) Decision {
+	d := decision
 	switch a {
 	case ActionFail:
 		d.Kind = Fail
-		d.Reply = withClass(of.Reply, '5')
+		d.Reply = withClass(decision.Reply, '5')
 	case ActionDefer:
 		d.Kind = Defer
-		d.Reply = withClass(of.Reply, '4')
+		d.Reply = withClass(decision.Reply, '4')
 	case ActionPass:
 		d.Kind = pass
 	case ActionDecline:

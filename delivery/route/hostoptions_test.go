@@ -16,8 +16,10 @@ func in(domains ...string) func(string) bool {
 // Later routers catch what the router under test declines or passes.
 func TestHostLookupOptions(t *testing.T) {
 	private := func(a netip.Addr) bool { return a.Is4() && a.As4()[3] < 4 } // the IPv4 addresses of two.example
-	mx := func(f HostOptions) Router { return Router{Name: "r", MX: true, Find: f} }
-	hosts := func(f HostOptions, list ...string) Router { return Router{Name: "r", Hosts: [][]string{list}, Find: f} }
+	mx := func(f HostOptions) Router { return Router{Name: "r", MX: true, HostOptions: f} }
+	hosts := func(f HostOptions, list ...string) Router {
+		return Router{Name: "r", Hosts: [][]string{list}, HostOptions: f}
+	}
 	tests := []struct {
 		name, rcpt string
 		r          Router
@@ -53,11 +55,11 @@ func TestHostLookupOptions(t *testing.T) {
 		{"hosts: none is found", "x@z", hosts(HostOptions{NotFound: ActionFail}, "nowhere.example"), "r fail 550 5.3.5"},
 		{"hosts: none is found, declined", "x@z", hosts(HostOptions{NotFound: ActionDecline}, "nowhere.example"), "next fail 556 5.1.10"},
 		{"hosts: all ignored", "x@z", hosts(HostOptions{Ignore: private}, "b.two.example"), "r defer 451 4.3.5"},
-		{"fallback behind MX", "x@same.example", Router{Name: "r", MX: true, Find: HostOptions{Fallback: []string{"bare.example:26", "nowhere.example"}}},
+		{"fallback behind MX", "x@same.example", Router{Name: "r", MX: true, HostOptions: HostOptions{Fallback: []string{"bare.example:26", "nowhere.example"}}},
 			"r 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25 2:bare.example=192.0.2.4:26"},
-		{"fallback behind hosts", "x@z", Router{Name: "r", Hosts: [][]string{{"b.two.example"}}, Find: HostOptions{Fallback: []string{"bare.example", "192.0.2.9"}}},
+		{"fallback behind hosts", "x@z", Router{Name: "r", Hosts: [][]string{{"b.two.example"}}, HostOptions: HostOptions{Fallback: []string{"bare.example", "192.0.2.9"}}},
 			"r 0:b.two.example=192.0.2.2:25 1:bare.example=192.0.2.4:25 2:192.0.2.9=192.0.2.9:25"},
-		{"fallback is for hosts that fail, not for routing that does", "x@slow.example", Router{Name: "r", MX: true, Find: HostOptions{Fallback: []string{"bare.example"}}}, "r defer 451 4.4.3"},
+		{"fallback is for hosts that fail, not for routing that does", "x@slow.example", Router{Name: "r", MX: true, HostOptions: HostOptions{Fallback: []string{"bare.example"}}}, "r defer 451 4.4.3"},
 		{"hosts: time-out", "x@z", hosts(HostOptions{Timeout: ActionPass}, "slow.host.example"), "last fail 556 5.1.10"},
 	}
 	zones := world()
@@ -77,7 +79,7 @@ func TestHostLookupOptions(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: New() failed: %v", test.name, err)
 		}
-		got := describe(table.Route(t.Context(), Request{Facts: facts(test.rcpt)}))
+		got := describe(table.Route(t.Context(), Request{Input: facts(test.rcpt)}))
 		if got != test.want && sorted(got) != sorted(test.want) {
 			t.Errorf("%s:\n got %s\nwant %s", test.name, got, test.want)
 		}
@@ -117,7 +119,7 @@ func TestShuffleFollowsSRVWeights(t *testing.T) {
 
 func TestNewRejectsInvalidFindFlowAndAffix(t *testing.T) {
 	for want, r := range map[string]Router{
-		`expected "fail"`:                {Name: "r", MX: true, Find: HostOptions{Self: "send"}},
+		`expected "fail"`:                {Name: "r", MX: true, HostOptions: HostOptions{Self: "send"}},
 		"cannot be used for an MX":       {Name: "r", Hosts: [][]string{{"192.0.2.1/mx"}}},
 		"not the name of a later router": {Name: "r", MX: true, Flow: Flow{Pass: "r"}},
 		"unknown router":                 {Name: "r", MX: true, Flow: Flow{Redirect: "x"}},

@@ -131,36 +131,36 @@ func unspecifiedToLoopback(addr netip.Addr) netip.Addr {
 // is deferred unless an Action overrides that.
 func (t *Table) routeByHosts(ctx context.Context, r *router) Decision {
 	target := r.newTarget(r.key)
-	target.Named = true
-	groups, secure, unknown := t.expandMX(ctx, r.groups)
-	target.Demand.Secure = secure
+	target.Configured = true
+	groups, secure, lookupErr := t.expandMX(ctx, r.groups)
+	target.TLSRequirements.Secure = secure
 	hosts, err := t.resolveHosts(ctx, groups)
 	if err == nil {
-		err = unknown
+		err = lookupErr
 	}
-	excluded := slices.ContainsFunc(hosts, r.Find.excludes)
-	hosts, ignored := r.Find.dropIgnored(hosts)
+	excluded := slices.ContainsFunc(hosts, r.HostOptions.excludes)
+	hosts, ignored := r.HostOptions.dropIgnored(hosts)
 	hosts, loop := t.dropOwnListeners(hosts)
 	switch {
 	case len(hosts) > 0:
-		if slices.ContainsFunc(hosts, func(h Host) bool { return h.File }) {
+		if slices.ContainsFunc(hosts, func(h Host) bool { return h.FromHostsFile }) {
 			target.Key += " by /etc/hosts" // the same name in an MX record resolves differently
 		}
 		r.markVerified(hosts)
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
-		return r.Find.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the hosts of router "+r.Name))
+		return r.HostOptions.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the hosts of router "+r.Name))
 	case loop != "":
-		return r.Find.Self.override(deferDecision(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
+		return r.HostOptions.Self.override(deferDecision(r.Name, "4.4.6", "router "+r.Name+" would send the message back to this relay ("+loop+"); fix its configuration"))
 	case excluded:
-		return r.Find.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
+		return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses (ignore_target_hosts); fix its configuration"))
 	case ignored:
-		return r.Find.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
+		return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5", "all hosts of router "+r.Name+" resolve to ignored addresses; fix its configuration"))
 	case r.Name == OverrideName:
 		return deferDecision(r.Name, "4.3.5", "the host to which this mail was rerouted does not exist; reroute it again, or undo the reroute with --clear")
 	}
-	return r.Find.NotFound.override(deferDecision(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
+	return r.HostOptions.NotFound.override(deferDecision(r.Name, "4.3.5", "no host of router "+r.Name+" exists; fix its configuration"))
 }
 
 // expandMX replaces each "name/mx" endpoint with the name's mail exchangers. The error explains missing hosts,
@@ -206,11 +206,11 @@ func (t *Table) expandMX(ctx context.Context, groups [][]endpoint) (all [][]endp
 }
 
 // markExchangers records in each endpoint that it is a mail exchanger of the configured endpoint of.
-func markExchangers(ranks [][]endpoint, of endpoint) {
+func markExchangers(ranks [][]endpoint, configured endpoint) {
 	for _, rank := range ranks {
 		for i := range rank {
-			rank[i].alias = of.name + "/mx"
-			rank[i].template = of.template
+			rank[i].alias = configured.name + "/mx"
+			rank[i].template = configured.template
 		}
 	}
 }
@@ -218,14 +218,14 @@ func markExchangers(ranks [][]endpoint, of endpoint) {
 // newTarget returns a Target with the router's settings and no hosts.
 func (r *Router) newTarget(key string) Target {
 	return Target{
-		Key: key, TLS: r.TLS, Transport: r.Transport, Trace: r.Trace,
-		Demand: tlspolicy.Requirements{DANE: r.Demand.DANE},
+		Key: key, TLS: r.TLS, Transport: r.Transport, PropagateTrace: r.PropagateTrace,
+		TLSRequirements: tlspolicy.Requirements{DANE: r.TLSRequirements.DANE},
 	}
 }
 
 // localTarget returns the target for a transport without hosts. All of its mail forms one destination.
 func localTarget(transport string) Target {
-	return Target{Key: "accept " + transport, Transport: transport, Named: true}
+	return Target{Key: "accept " + transport, Transport: transport, Configured: true}
 }
 
 // siteKey returns the destination key for groups of hosts under the router's transport and TLS mode.
@@ -274,7 +274,7 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 		}
 		lookups.Go(func() {
 			if f.configured {
-				f.HostResult, f.err = t.resolver.LookupNamed(ctx, f.name)
+				f.HostResult, f.err = t.resolver.LookupConfigured(ctx, f.name)
 			} else {
 				f.Addrs, _, f.err = t.resolver.LookupHost(ctx, f.name)
 			}
@@ -294,7 +294,7 @@ func (t *Table) resolveHosts(ctx context.Context, groups [][]endpoint) ([]Host, 
 			f.alias = f.name
 		}
 		for _, addr := range f.Addrs[:min(len(f.Addrs), maxAddresses)] {
-			hosts = append(hosts, Host{Name: f.Name, Addr: addr.Unmap(), Port: f.port, Group: f.group, File: f.File, Alias: f.alias, Template: f.template})
+			hosts = append(hosts, Host{Name: f.Name, Addr: addr.Unmap(), Port: f.port, Group: f.group, FromHostsFile: f.FromHostsFile, Alias: f.alias, Template: f.template})
 		}
 	}
 	return hosts, reason

@@ -21,8 +21,8 @@ type Location struct {
 // Locate runs the routers for a recipient. It queries the DNS only if the result can select another router.
 func (t *Table) Locate(ctx context.Context, q Request) Location {
 	w := walk{Table: t, Request: q, preview: new(preview)}
-	if len(q.Hosts) > 0 {
-		r, hasTLS, err := parseOverride(q.Hosts)
+	if len(q.OverrideHosts) > 0 {
+		r, hasTLS, err := parseOverride(q.OverrideHosts)
 		if err != nil {
 			return Location{}
 		}

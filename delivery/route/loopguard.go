@@ -39,13 +39,13 @@ type LoopGuardOptions struct {
 	Listeners func() []net.Addr
 	// Interfaces returns the machine's IP addresses; nil queries the system.
 	Interfaces func() ([]netip.Addr, error)
-	// Local reports whether the machine accepts connections to an address, even one that is on no interface: a
+	// IsLocalAddr reports whether the machine accepts connections to an address, even one that is on no interface: a
 	// route can make a whole network local. Nil queries the system.
-	Local func(netip.Addr) bool
+	IsLocalAddr func(netip.Addr) bool
 	// Members maps member names to their cluster addresses. It is called concurrently.
 	Members func() map[string]string
-	// Ask returns the result of LocalAddresses on another member. It is not called concurrently.
-	Ask func(ctx context.Context, member string) ([]netip.AddrPort, error)
+	// QueryMember returns the result of LocalAddresses on another member. It is not called concurrently.
+	QueryMember func(ctx context.Context, member string) ([]netip.AddrPort, error)
 }
 
 // LoopGuard tracks the listener addresses of all members. It is safe for concurrent use.
@@ -66,8 +66,8 @@ func NewLoopGuard(o LoopGuardOptions) *LoopGuard {
 	if o.Interfaces == nil {
 		o.Interfaces = interfaceAddrs
 	}
-	if o.Local == nil {
-		o.Local = isLocalAddr
+	if o.IsLocalAddr == nil {
+		o.IsLocalAddr = isLocalAddr
 	}
 	return &LoopGuard{o: o, reported: map[string][]netip.AddrPort{}}
 }
@@ -98,7 +98,7 @@ func (g *LoopGuard) lookupOwner(a netip.AddrPort) (member string, ok bool) {
 		member = ""
 		ok = false
 	}
-	if !ok && open && g.o.Local(a.Addr()) {
+	if !ok && open && g.o.IsLocalAddr(a.Addr()) {
 		return g.o.Name, true
 	}
 	return member, ok
@@ -139,12 +139,12 @@ func (g *LoopGuard) LocalAddresses() ([]netip.AddrPort, error) {
 
 // Run refreshes the listener addresses periodically until ctx is canceled.
 func (g *LoopGuard) Run(ctx context.Context) {
-	again := listenerRetryDelay
+	retryDelay := listenerRetryDelay
 	for {
 		wait := listenerRefreshInterval
 		if !g.refresh(ctx) {
-			wait = again
-			again = min(2*again, listenerRefreshInterval)
+			wait = retryDelay
+			retryDelay = min(2*retryDelay, listenerRefreshInterval)
 		}
 		timer := time.NewTimer(wait)
 		select {
@@ -158,19 +158,19 @@ func (g *LoopGuard) Run(ctx context.Context) {
 
 // refresh polls every member once and updates the LoopGuard. It returns false if the listeners of some member are
 // still unknown.
-func (g *LoopGuard) refresh(ctx context.Context) (all bool) {
-	all = true
+func (g *LoopGuard) refresh(ctx context.Context) (allResponded bool) {
+	allResponded = true
 	members := g.o.Members()
 	reported := map[string][]netip.AddrPort{}
 	for _, name := range slices.Sorted(maps.Keys(members)) {
-		places, err := g.listenersOf(ctx, name, members[name])
+		listeners, err := g.listenersOf(ctx, name, members[name])
 		switch {
-		case err == nil && len(places) <= maxListenerAddrs:
-			reported[name] = places
+		case err == nil && len(listeners) <= maxListenerAddrs:
+			reported[name] = listeners
 		case g.reported[name] != nil:
 			reported[name] = g.reported[name]
 		default:
-			all = false
+			allResponded = false
 		}
 	}
 	by := map[netip.AddrPort]string{}
@@ -179,18 +179,18 @@ func (g *LoopGuard) refresh(ctx context.Context) (all bool) {
 			by[a] = name
 		}
 	}
-	open := map[uint16]bool{}
+	wildcardPorts := map[uint16]bool{}
 	for _, l := range g.o.Listeners() {
 		if tcp, ok := l.(*net.TCPAddr); ok && tcp.IP.IsUnspecified() {
-			open[tcp.AddrPort().Port()] = true
+			wildcardPorts[tcp.AddrPort().Port()] = true
 		}
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.owners = by
-	g.wildcardPorts = open
+	g.wildcardPorts = wildcardPorts
 	g.reported = reported
-	return all
+	return allResponded
 }
 
 // listenersOf returns the listener addresses of a member. It omits loopback addresses if the member is on
@@ -201,15 +201,15 @@ func (g *LoopGuard) listenersOf(ctx context.Context, name, address string) ([]ne
 	}
 	ctx, cancel := context.WithTimeout(ctx, listenerQueryTimeout)
 	defer cancel()
-	places, err := g.o.Ask(ctx, name)
+	listeners, err := g.o.QueryMember(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	host, _, _ := net.SplitHostPort(address)
 	if at, err := netip.ParseAddr(host); err == nil && at.IsLoopback() {
-		return places, nil
+		return listeners, nil
 	}
-	return slices.DeleteFunc(places, func(a netip.AddrPort) bool { return a.Addr().IsLoopback() }), nil
+	return slices.DeleteFunc(listeners, func(a netip.AddrPort) bool { return a.Addr().IsLoopback() }), nil
 }
 
 // interfaceAddrs returns the IP addresses of the machine's network interfaces.

@@ -26,11 +26,11 @@ func TestWhoseFindsListenersOfAllMembers(t *testing.T) {
 		Interfaces: func() ([]netip.Addr, error) {
 			return []netip.Addr{netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("fe80::1%eth0")}, nil
 		},
-		Local: netip.MustParsePrefix("198.51.100.0/24").Contains, // by a route
+		IsLocalAddr: netip.MustParsePrefix("198.51.100.0/24").Contains, // by a route
 		Members: func() map[string]string {
 			return map[string]string{"n1": "10.0.0.1:7900", "n2": "10.0.0.2:7900"}
 		},
-		Ask: func(context.Context, string) ([]netip.AddrPort, error) {
+		QueryMember: func(context.Context, string) ([]netip.AddrPort, error) {
 			if down {
 				return nil, errors.New("down")
 			}
@@ -64,10 +64,10 @@ func TestRemovedMemberIsNoLoopBeforeTheNextRefresh(t *testing.T) {
 	former := netip.MustParseAddrPort("10.0.0.2:25")
 	members := map[string]string{"n1": "10.0.0.1:7900", "n2": "10.0.0.2:7900"}
 	g := NewLoopGuard(LoopGuardOptions{
-		Name:      "n1",
-		Listeners: func() []net.Addr { return nil },
-		Members:   func() map[string]string { return members },
-		Ask:       func(context.Context, string) ([]netip.AddrPort, error) { return []netip.AddrPort{former}, nil },
+		Name:        "n1",
+		Listeners:   func() []net.Addr { return nil },
+		Members:     func() map[string]string { return members },
+		QueryMember: func(context.Context, string) ([]netip.AddrPort, error) { return []netip.AddrPort{former}, nil },
 	})
 	g.refresh(t.Context())
 	if member, _ := g.MemberAt(former); member != "n2" {
@@ -84,7 +84,7 @@ func TestMembersOnOneMachineShareLoopback(t *testing.T) {
 		Name:      "n1",
 		Listeners: func() []net.Addr { return nil },
 		Members:   func() map[string]string { return map[string]string{"n1": "127.0.0.1:7901", "n2": "127.0.0.1:7902"} },
-		Ask: func(context.Context, string) ([]netip.AddrPort, error) {
+		QueryMember: func(context.Context, string) ([]netip.AddrPort, error) {
 			return []netip.AddrPort{netip.MustParseAddrPort("127.0.0.1:8002")}, nil
 		},
 	})
@@ -101,7 +101,7 @@ func TestRunRetriesUnresponsiveMemberWithBackoff(t *testing.T) {
 			Name:      "n1",
 			Listeners: func() []net.Addr { return nil },
 			Members:   func() map[string]string { return map[string]string{"n1": "", "n2": ""} },
-			Ask: func(context.Context, string) ([]netip.AddrPort, error) {
+			QueryMember: func(context.Context, string) ([]netip.AddrPort, error) {
 				if queried.Add(1) < 3 {
 					return nil, errors.New("not yet")
 				}

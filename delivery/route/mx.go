@@ -18,27 +18,27 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	if domain == "" {
 		return failDecision(r.Name, 550, "5.1.3", "the address has no domain")
 	}
-	f := &r.Find
+	f := &r.HostOptions
 	found, d := t.lookupMailHosts(ctx, r, domain)
 	if found == nil {
 		return d
 	}
-	back := failDecision(r.Name, 554, "5.4.6", "the MX of "+domain+" points back to this relay, which has no other route for it")
-	second := declineDecision(r.Name, "this relay is not a secondary MX for "+domain)
+	selfLoop := failDecision(r.Name, 554, "5.4.6", "the MX of "+domain+" points back to this relay, which has no other route for it")
+	notSecondary := declineDecision(r.Name, "this relay is not a secondary MX for "+domain)
 	switch {
 	case len(found.groups) == 0 && f.Secondary:
-		return second
+		return notSecondary
 	case len(found.groups) == 0:
-		return f.Self.override(back)
+		return f.Self.override(selfLoop)
 	}
 	target := r.newTarget(siteKey(&r.Router, found.groups))
-	target.Demand.Domain = canonicalHost(domain)
+	target.TLSRequirements.Domain = canonicalHost(domain)
 	if !found.fromSRV { // MTA-STS applies only to MX hosts
-		target.Demand.STS = r.Demand.STS
-		target.Demand.Alias = found.origin.Name
+		target.TLSRequirements.STS = r.TLSRequirements.STS
+		target.TLSRequirements.Alias = found.origin.Name
 	}
 	// With an implicit MX the host is the domain itself, so its name needs no DNSSEC validation.
-	target.Demand.Secure = found.origin.Secure || found.implicit
+	target.TLSRequirements.Secure = found.origin.Secure || found.implicit
 	hosts, err := t.resolveHosts(ctx, found.groups)
 	known := len(hosts)
 	excluded := slices.ContainsFunc(hosts, f.excludes)
@@ -46,15 +46,15 @@ func (t *Table) routeByMX(ctx context.Context, r *router, domain string) Decisio
 	hosts, _ = f.dropIgnored(hosts)
 	switch {
 	case f.Secondary && !found.backupMX && (loop == "" || len(hosts) == 0):
-		return second
+		return notSecondary
 	case len(hosts) > 0:
 		target.Hosts = hosts
 		return Decision{Kind: Deliver, Router: r.Name, Target: target}
 	case errors.Is(err, dns.ErrTemporary):
 		return f.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the mail hosts of "+domain)).markBogus(domain, err)
 	case loop != "":
-		back.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
-		return f.Self.override(back)
+		selfLoop.Reply.Text = "the MX of " + domain + " points back to this relay (" + loop + "), which has no other route for it"
+		return f.Self.override(selfLoop)
 	case excluded && found.implicit: // the sender may be untrusted, so these replies name no address
 		return f.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes all addresses of "+domain+", which has no MX record"))
 	case excluded:
@@ -74,11 +74,11 @@ func (t *Table) UsesMX(router string) bool {
 }
 
 // domainNotFound applies FailDefer and NotFound to the default decision for a domain without usable records.
-func (f *HostOptions) domainNotFound(domain string, of Decision) Decision {
+func (f *HostOptions) domainNotFound(domain string, decision Decision) Decision {
 	if matchesDomain(f.FailDefer, domain) {
-		return ActionDefer.override(of)
+		return ActionDefer.override(decision)
 	}
-	return f.NotFound.override(of)
+	return f.NotFound.override(decision)
 }
 
 // mailHosts is the DNS result for a domain, without this relay and less preferred hosts.
@@ -99,7 +99,7 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 	if found, d := t.lookupSRV(ctx, r, domain); found != nil || d.Kind != 0 {
 		return found, d
 	}
-	f := &r.Find
+	f := &r.HostOptions
 	list, origin, err := t.resolver.LookupMX(ctx, domain)
 	implicit := errors.Is(err, dns.ErrNoData) || (errors.Is(err, dns.ErrTemporary) && matchesDomain(f.MXFail, domain))
 	if err != nil {
@@ -127,17 +127,17 @@ func (t *Table) lookupMailHosts(ctx context.Context, r *router, domain string) (
 // lookupSRV looks up the router's SRV service for a domain (RFC 2782). It returns nil and a zero Decision if
 // there are no records.
 func (t *Table) lookupSRV(ctx context.Context, r *router, domain string) (*mailHosts, Decision) {
-	if r.Find.SRV == "" {
+	if r.HostOptions.SRV == "" {
 		return nil, Decision{}
 	}
-	list, origin, err := t.resolver.LookupSRV(ctx, "_"+r.Find.SRV+"._tcp."+canonicalHost(domain))
+	list, origin, err := t.resolver.LookupSRV(ctx, "_"+r.HostOptions.SRV+"._tcp."+canonicalHost(domain))
 	switch {
 	case errors.Is(err, dns.ErrNotFound), errors.Is(err, dns.ErrNoData):
 		return nil, Decision{}
 	case errors.Is(err, dns.ErrNoService):
 		return nil, failDecision(r.Name, 556, "5.1.10", "domain "+domain+" does not accept mail (its SRV record says that the service is unavailable)")
 	case err != nil:
-		return nil, r.Find.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the SRV record of "+domain))
+		return nil, r.HostOptions.Timeout.override(deferDecision(r.Name, "4.4.3", dns.FailureReason(err)+" for the SRV record of "+domain))
 	}
 	found := mailHosts{fromSRV: true, origin: origin}
 	for i, srv := range list {
@@ -162,15 +162,15 @@ func (t *Table) routeByLiteral(r *router, domain string) Decision {
 	}
 	addr = addr.Unmap().WithZone("")
 	target := r.newTarget(siteKey(&r.Router, [][]endpoint{{{name: addr.String(), port: r.Port}}}))
-	hosts, loop := t.dropOwnListeners(r.Find.dropPlaceholders([]Host{{Name: addr.String(), Addr: addr, Port: r.Port}}))
+	hosts, loop := t.dropOwnListeners(r.HostOptions.dropPlaceholders([]Host{{Name: addr.String(), Addr: addr, Port: r.Port}}))
 	if loop != "" {
-		return r.Find.Self.override(failDecision(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
+		return r.HostOptions.Self.override(failDecision(r.Name, 554, "5.4.6", "the address literal points back to this relay ("+loop+")"))
 	}
-	if r.Find.excludes(Host{Addr: addr}) {
-		return r.Find.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes the address literal"))
+	if r.HostOptions.excludes(Host{Addr: addr}) {
+		return r.HostOptions.NotFound.override(failDecision(r.Name, 550, "5.4.4", "this relay's ignore_target_hosts excludes the address literal"))
 	}
 	if len(hosts) == 0 {
-		return r.Find.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
+		return r.HostOptions.NotFound.override(failDecision(r.Name, 550, "5.4.4", "the address literal is not reachable from this relay"))
 	}
 	target.Hosts = hosts
 	return Decision{Kind: Deliver, Router: r.Name, Target: target}

@@ -16,7 +16,7 @@ func TestOnlyConfiguredHostsUseSystemLookupRules(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := describe(table.Route(t.Context(), Request{Facts: facts("x@y.example")})); got != want {
+		if got := describe(table.Route(t.Context(), Request{Input: facts("x@y.example")})); got != want {
 			t.Errorf("%s: got %s, want %s", host, got, want)
 		}
 	}
@@ -25,7 +25,7 @@ func TestOnlyConfiguredHostsUseSystemLookupRules(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "mx 0:c.two.example=192.0.2.3:25 0:a.two.example=[2001:db8::1]:25 0:a.two.example=192.0.2.1:25 1:b.two.example=192.0.2.2:25"
-	if got := describe(table.Route(t.Context(), Request{Facts: facts("x@same.example")})); got != want {
+	if got := describe(table.Route(t.Context(), Request{Input: facts("x@same.example")})); got != want {
 		t.Errorf("by MX: got %s, want %s", got, want)
 	}
 }

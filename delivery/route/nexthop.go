@@ -38,8 +38,8 @@ type HopHost struct {
 	Port uint16
 	// MX selects the name's mail exchangers.
 	MX bool
-	// Leads is set if a colon and another host follow, so that the name may really be a transport.
-	Leads bool
+	// MayBeTransport is set if a colon and another host follow, so that the name may really be a transport.
+	MayBeTransport bool
 }
 
 // errUntrustedHost means that untrusted input does not form a valid host name.
@@ -146,7 +146,7 @@ func parseHopHost(item string) (h HopHost, rest string, err error) {
 	}
 	port, rest, _ := strings.Cut(after, ":")
 	if strings.ContainsAny(port, ".[") {
-		h.Leads = h.MX
+		h.MayBeTransport = h.MX
 		return h, after, nil
 	}
 	h.Port, err = parsePort(port)

@@ -73,7 +73,7 @@ func parseOverride(entries []string) (r router, hasTLS bool, err error) {
 // routeOverride routes to the hosts of an operator's routing override, in the given order. The mail keeps the
 // settings of its normal route and, unless the override specifies a TLS mode, its TLS requirements.
 func (w *walk) routeOverride(ctx context.Context) Decision {
-	r, hasTLS, err := parseOverride(w.Hosts)
+	r, hasTLS, err := parseOverride(w.OverrideHosts)
 	if err != nil {
 		return deferDecision(OverrideName, "4.3.5", "the hosts given to reroute are invalid; reroute the message again")
 	}
@@ -82,7 +82,7 @@ func (w *walk) routeOverride(ctx context.Context) Decision {
 	if !hasTLS {
 		replaced = w.findMXTargets(ctx, normal)
 		r.TLS = normal.tls
-		r.Demand.DANE = normal.dane
+		r.TLSRequirements.DANE = normal.dane
 	}
 	transport, listed := w.chooseTransport(normal.router, slices.Concat(r.groups...))
 	r.Transport = transport
@@ -114,7 +114,7 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 	n := &normalRoute{tls: TLSTry, mxDomains: map[string]*router{}}
 	unknown := false
 	p := new(preview)
-	p.end = func(q Request, d Decision) {
+	p.onFinal = func(q Request, d Decision) {
 		r := p.decider
 		p.decider = nil
 		if r == nil || r.Name != d.Router || r.Redirect != nil {
@@ -123,14 +123,14 @@ func (w *walk) findNormalRoute(ctx context.Context) *normalRoute {
 		}
 		n.require(r)
 		if r.MX {
-			n.mxDomains[canonicalHost(q.Facts.Rcpt.Domain)] = r
+			n.mxDomains[canonicalHost(q.Input.Rcpt.Domain)] = r
 		}
-		if r.Accept == "" && q.Item == w.Item && q.Facts.Rcpt == w.Facts.Rcpt {
+		if r.Accept == "" && q.Item == w.Item && q.Input.Rcpt == w.Input.Rcpt {
 			n.router = r
 			n.handling = d.Handling
 		}
 	}
-	err := p.follow(ctx, w.Table, Request{Facts: w.Facts, Ancestors: w.Ancestors, Item: w.Item})
+	err := p.follow(ctx, w.Table, Request{Input: w.Input, Ancestors: w.Ancestors, Item: w.Item})
 	if err != nil || unknown {
 		for i := range w.routers {
 			n.require(&w.routers[i])
@@ -149,7 +149,7 @@ func (n *normalRoute) require(r *router) {
 		if mode.exceeds(n.tls) {
 			n.tls = mode
 		}
-		if hop.Demand.DANE == tlspolicy.DANERequire {
+		if hop.TLSRequirements.DANE == tlspolicy.DANERequire {
 			n.dane = tlspolicy.DANERequire
 		}
 	}
@@ -165,12 +165,12 @@ func (t *Table) findMXTargets(ctx context.Context, n *normalRoute) []Target {
 	for domain, r := range n.mxDomains {
 		d := t.routeByMX(ctx, r, domain)
 		switch {
-		case d.Bogus != "":
+		case d.BogusDomain != "":
 			n.tls = TLSVerify
 		case d.Kind == Deliver:
 			targets = append(targets, d.Target)
 		default: // an MTA-STS policy is cached, and needs no MX records
-			targets = append(targets, Target{Hosts: []Host{{Name: domain}}, Demand: tlspolicy.Requirements{Domain: domain, STS: r.Demand.STS}})
+			targets = append(targets, Target{Hosts: []Host{{Name: domain}}, TLSRequirements: tlspolicy.Requirements{Domain: domain, STS: r.TLSRequirements.STS}})
 		}
 	}
 	return targets
@@ -226,7 +226,9 @@ func (r *router) destinations() []router {
 }
 
 // transportInfo describes the router's transport.
-func (r *router) transportInfo() TransportInfo { return r.Find.Texts.Transports[r.Transport] }
+func (r *router) transportInfo() TransportInfo {
+	return r.HostOptions.Templates.Transports[r.Transport]
+}
 
 // usesImplicitTLS reports whether the router has a host to which it never sends in plaintext, even with TLSTry.
 func (r *router) usesImplicitTLS() bool {

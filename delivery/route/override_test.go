@@ -17,21 +17,21 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 	named := func(name, host string, r Router) Router {
 		r.Name = name
 		r.If = condition(t, fmt.Sprintf("rcpt.local == %q", name))
-		r.Find.Texts = transports
+		r.HostOptions.Templates = transports
 		if host != "" {
 			r.Hosts = [][]string{{host}}
 		}
 		return r
 	}
 	routers := table(t,
-		named("bank", "nowhere.example", Router{TLS: TLSVerify, Transport: "bank", Say: RecipientSettings{Remove: []string{"X-Secret"}}}),
+		named("bank", "nowhere.example", Router{TLS: TLSVerify, Transport: "bank", Recipient: RecipientSettings{Remove: []string{"X-Secret"}}}),
 		named("alias", "", Router{Redirect: &Redirect{Data: text(t, `"ann@x.example, bank@x.example"`)}}),
-		named("mx", "", Router{MX: true, TLS: TLSRequire, Demand: tlspolicy.Requirements{DANE: tlspolicy.DANERequire}}),
+		named("mx", "", Router{MX: true, TLS: TLSRequire, TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANERequire}}),
 		named("smtps", "192.0.2.1:465", Router{}),
 		named("wrapped", "192.0.2.2", Router{Transport: "wrapped"}),
 		named("lmtp", "192.0.2.3", Router{Transport: "lmtp", TLS: TLSOff}),
 		named("box", "", Router{Accept: "maildir"}),
-		named("two", "", Router{Find: HostOptions{WaysOut: []Upstream{
+		named("two", "", Router{HostOptions: HostOptions{Upstreams: []Upstream{
 			{Hosts: [][]string{{"192.0.2.4"}}, Transport: "first", TLS: TLSRequire},
 			{Hosts: [][]string{{"192.0.2.5"}}, Transport: "second"},
 		}}}),
@@ -59,7 +59,7 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 		"bank 192.0.2.9/tls=off 192.0.2.8": "deferred",
 	} {
 		words := strings.Fields(request)
-		d := routers.Route(t.Context(), Request{Facts: facts(words[0] + "@slow.example"), Hosts: words[1:]})
+		d := routers.Route(t.Context(), Request{Input: facts(words[0] + "@slow.example"), OverrideHosts: words[1:]})
 		got := []string{string(d.Target.TLS), d.Target.Transport}
 		if d.Kind == Defer {
 			got = []string{"deferred"}
@@ -67,7 +67,7 @@ func TestRerouteKeepsTheProtectionsOfTheNormalRoute(t *testing.T) {
 		if d.Target.Unlisted {
 			got = append(got, "unlisted")
 		}
-		if d.Target.Demand.DANE == tlspolicy.DANERequire {
+		if d.Target.TLSRequirements.DANE == tlspolicy.DANERequire {
 			got = append(got, "dane")
 		}
 		if got := strings.Join(append(got, d.Handling.Remove...), " "); got != want {
@@ -92,14 +92,14 @@ func (signedZone) LookupTLSA(context.Context, string, uint16) ([]dns.TLSA, dns.O
 }
 
 func TestRerouteHonorsThePublishedTLSPolicy(t *testing.T) {
-	routers := table(t, Router{Name: "mx", MX: true, Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEOn}})
+	routers := table(t, Router{Name: "mx", MX: true, TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANEOn}})
 	for request, want := range map[string]TLSMode{
 		"a@bare.example 192.0.2.9":         TLSVerify,
 		"a@bare.example 192.0.2.9/tls=try": TLSTry,
 		"a@two.example 192.0.2.9":          TLSTry, // its MX records are not signed
 	} {
 		words := strings.Fields(request)
-		target := routers.Route(t.Context(), Request{Facts: facts(words[0]), Hosts: words[1:]}).Target
+		target := routers.Route(t.Context(), Request{Input: facts(words[0]), OverrideHosts: words[1:]}).Target
 		target.LookupTLSPolicy(t.Context(), &tlspolicy.Checker{Resolver: signedZone{}}, &mail.Envelope{})
 		if TLSMode(target.Policy.Mode) != want || !strings.HasSuffix(target.Key, string(want)) {
 			t.Errorf("%s: the mode is %s and the key %q, want %s in both", request, target.Policy.Mode, target.Key, want)

@@ -19,8 +19,8 @@ type preview struct {
 	// listed deduplicates members, and followed holds the router and address pairs already expanded.
 	listed   map[string]bool
 	followed map[[2]string]bool
-	// end, if set, receives each final decision, and members stays empty.
-	end func(Request, Decision)
+	// onFinal, if set, receives each final decision, and members stays empty.
+	onFinal func(Request, Decision)
 	// inherited holds the settings of the expansions that led to the current recipient.
 	inherited mail.Handling
 	// decider is the last router whose action did not decline or pass, with its host templates evaluated.
@@ -29,7 +29,7 @@ type preview struct {
 
 // Journals reports whether any router specifies a journal archive.
 func (t *Table) Journals() bool {
-	return slices.ContainsFunc(t.routers, func(r router) bool { return r.Say.Journal != nil })
+	return slices.ContainsFunc(t.routers, func(r router) bool { return r.Recipient.Journal != nil })
 }
 
 // Preview routes a recipient ahead of delivery, for the journal report that is accepted with the message.
@@ -38,7 +38,7 @@ func (t *Table) Journals() bool {
 // mail. An error is a temporary failure.
 func (t *Table) Preview(ctx context.Context, f *policy.Input) (members, archives []mail.Address, err error) {
 	p := &preview{listed: map[string]bool{}}
-	if err := p.follow(ctx, t, Request{Facts: f}); err != nil {
+	if err := p.follow(ctx, t, Request{Input: f}); err != nil {
 		return nil, nil, err
 	}
 	return p.members, p.archives, nil
@@ -52,43 +52,43 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 	w := walk{Table: t, Request: q, preview: p}
 	d := w.route(ctx)
 	switch {
-	case p.end != nil && (d.Kind != Expand || len(d.Into) == 0):
+	case p.onFinal != nil && (d.Kind != Expand || len(d.Children) == 0):
 		p.finish(q, d)
 		return nil
 	case d.Kind == Defer:
-		return fmt.Errorf("the routing of <%s> was deferred: %s", q.Facts.Rcpt, d.Reply)
+		return fmt.Errorf("the routing of <%s> was deferred: %s", q.Input.Rcpt, d.Reply)
 	case len(p.followed) > maxPreviewedRecipients:
-		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Facts.Rcpt, maxPreviewedRecipients)
-	case d.Kind != Expand || len(d.Into) == 0:
-		p.addMember(q.Facts.Rcpt)
+		return fmt.Errorf("<%s>: the alias expands to more than %d addresses", q.Input.Rcpt, maxPreviewedRecipients)
+	case d.Kind != Expand || len(d.Children) == 0:
+		p.addMember(q.Input.Rcpt)
 		return nil
 	}
-	ancestors := append([]Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)
+	ancestors := append([]Ancestor{{Address: q.Input.Rcpt, Router: d.Router}}, q.Ancestors...)
 	if p.followed == nil {
 		p.followed = map[[2]string]bool{}
 	}
-	above := p.inherited
-	defer func() { p.inherited = above }()
-	for _, c := range d.Into {
-		p.inherited = above
+	inherited := p.inherited
+	defer func() { p.inherited = inherited }()
+	for _, c := range d.Children {
+		p.inherited = inherited
 		if !c.Self {
-			p.inherited = above.Merge(d.Handling)
+			p.inherited = inherited.Merge(d.Handling)
 		}
 		key := [2]string{d.Router, c.Address.Key()}
 		if c.Item != "" { // commands and files are delivered under the alias's address
-			p.addItem(ctx, t, Request{Facts: q.Facts, Ancestors: ancestors, Item: c.Item}, c.Address)
+			p.addItem(ctx, t, Request{Input: q.Input, Ancestors: ancestors, Item: c.Item}, c.Address)
 			continue
 		}
-		if p.followed[key] && !c.Self && c.Address.Key() != q.Facts.Rcpt.Key() {
+		if p.followed[key] && !c.Self && c.Address.Key() != q.Input.Rcpt.Key() {
 			continue
 		}
 		p.followed[key] = true
-		f := *q.Facts
+		f := *q.Input
 		f.Rcpt = c.Address
 		if !c.Self && d.Handling.Data != "" {
 			f.Data = d.Handling.Data
 		}
-		if err := p.follow(ctx, t, Request{Facts: &f, Ancestors: ancestors}); err != nil {
+		if err := p.follow(ctx, t, Request{Input: &f, Ancestors: ancestors}); err != nil {
 			return err
 		}
 	}
@@ -98,12 +98,12 @@ func (p *preview) follow(ctx context.Context, t *Table, q Request) error {
 // finish reports a final decision, with the settings that the recipient inherits from its expansions.
 func (p *preview) finish(q Request, d Decision) {
 	d.Handling = p.inherited.Merge(d.Handling)
-	p.end(q, d)
+	p.onFinal(q, d)
 }
 
 // addItem records a command or file that an alias expands to.
 func (p *preview) addItem(ctx context.Context, t *Table, q Request, alias mail.Address) {
-	if p.end == nil {
+	if p.onFinal == nil {
 		p.addMember(alias)
 		return
 	}
@@ -124,7 +124,7 @@ func (w *walk) collectArchives(r *router, f *policy.Input, d Decision) Decision 
 	if w.preview == nil {
 		return d
 	}
-	archives, err := r.Say.Journal.Addresses(f)
+	archives, err := r.Recipient.Journal.EvalAddresses(f)
 	if err != nil {
 		return deferDecision(r.Name, "4.3.5", "router "+r.Name+": journal: "+err.Error())
 	}
@@ -134,7 +134,7 @@ func (w *walk) collectArchives(r *router, f *policy.Input, d Decision) Decision 
 
 // onlyJournals reports whether the router only specifies a journal archive and takes no mail.
 func (r *Router) onlyJournals() bool {
-	return r.Say.Journal != nil && !r.MX && len(r.Hosts)+len(r.Find.WaysOut) == 0 && r.Accept == "" && r.Redirect == nil
+	return r.Recipient.Journal != nil && !r.MX && len(r.Hosts)+len(r.HostOptions.Upstreams) == 0 && r.Accept == "" && r.Redirect == nil
 }
 
 // mayPass reports whether a DNS result can make the router pass or decline.

@@ -17,13 +17,13 @@ func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
 		return Router{Name: local, If: condition(t, fmt.Sprintf("rcpt.local == %q", local)), Redirect: &Redirect{Data: text(t, fmt.Sprintf("%q", to))}}
 	}
 	all := table(t,
-		Router{Name: "watch", If: condition(t, `rcpt.local == "boss"`), Say: journal("board@archive.example"), Flow: Flow{Last: true}},
+		Router{Name: "watch", If: condition(t, `rcpt.local == "boss"`), Recipient: journal("board@archive.example"), Flow: Flow{Last: true}},
 		alias("team", "ann@corp.example, sub@corp.example, team@corp.example"),
 		alias("sub", "ann@corp.example, out@missing.example, team@corp.example"),
 		alias("later", ":defer: not now"),
 		Router{Name: "local", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
-		Router{Name: "maybe", If: condition(t, `rcpt.local == "maybe"`), MX: true, Find: HostOptions{NotFound: ActionPass}, Say: journal("maybe@archive.example")},
-		Router{Name: "internet", MX: true, Say: journal("${sender.local}@archive.example")})
+		Router{Name: "maybe", If: condition(t, `rcpt.local == "maybe"`), MX: true, HostOptions: HostOptions{NotFound: ActionPass}, Recipient: journal("maybe@archive.example")},
+		Router{Name: "internet", MX: true, Recipient: journal("${sender.local}@archive.example")})
 	for to, want := range map[string]string{
 		"ann@corp.example":      "[ann@corp.example] [] <nil>",
 		"boss@corp.example":     "[boss@corp.example] [board@archive.example] <nil>",
@@ -37,7 +37,7 @@ func TestPreviewListsFinalRecipientsAndArchives(t *testing.T) {
 			t.Errorf("Preview(%s) = %s, want %s", to, got, want)
 		}
 	}
-	if d := all.Route(t.Context(), Request{Facts: facts("boss@corp.example")}); d.Kind != Deliver || d.Router != "local" {
+	if d := all.Route(t.Context(), Request{Input: facts("boss@corp.example")}); d.Kind != Deliver || d.Router != "local" {
 		t.Errorf("Route() after a journal-only router = %+v, want delivery by router local", d)
 	}
 	if plain := table(t, Router{Name: "local", Accept: "lmtp"}); plain.Journals() || !all.Journals() {

@@ -46,7 +46,7 @@ empty           TXT "nothing"
 alias           CNAME corp.example.
 gone            MX  10 nowhere
 `, netip.MustParseAddrPort("127.0.0.1:9"))
-	table, err := New(Options{Hostname: "relay.example", Resolver: r, Routers: []Router{{Name: "r", MX: true, Find: HostOptions{SRV: "smtp"}}}})
+	table, err := New(Options{Hostname: "relay.example", Resolver: r, Routers: []Router{{Name: "r", MX: true, HostOptions: HostOptions{SRV: "smtp"}}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,7 @@ gone            MX  10 nowhere
 		"missing.corp.example": "r fail 550 5.1.2",
 		"elsewhere.example":    "r defer 451 4.4.3", // no server responds
 	} {
-		if got := describe(table.Route(t.Context(), Request{Facts: facts("x@" + domain)})); got != want {
+		if got := describe(table.Route(t.Context(), Request{Input: facts("x@" + domain)})); got != want {
 			t.Errorf("%s: got %s, want %s", domain, got, want)
 		}
 	}
@@ -84,7 +84,7 @@ func TestDNSSECFailureIsNamedInReply(t *testing.T) {
 		"expired.example": "DNSSEC validation failed for the MX of expired.example",
 		"good.example":    "DNSSEC validation failed for the mail hosts of good.example",
 	} {
-		d := table.Route(t.Context(), Request{Facts: facts("x@" + domain)})
+		d := table.Route(t.Context(), Request{Input: facts("x@" + domain)})
 		if d.Kind != Defer || d.Reply.Code != 451 || d.Reply.Enhanced != "4.4.3" || !strings.HasPrefix(d.Reply.Text, want) {
 			t.Errorf("%s: got %s %s, want %s", domain, describe(d), d.Reply.Text, want)
 		}

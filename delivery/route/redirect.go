@@ -61,7 +61,7 @@ func (w *walk) redirect(ctx context.Context, r *router, f *policy.Input) Decisio
 		}
 		return deferDecision(r.Name, enhanced, "router "+r.Name+": "+err.Error())
 	}
-	if entry.foreign {
+	if entry.inapplicable {
 		return declineDecision(r.Name, "no entry for this address; an entry without a domain applies only to our own domains, or to those that the router's if selects")
 	}
 	if !entry.found {
@@ -97,14 +97,14 @@ const lookupSourcePrefix = "lookup "
 type aliasEntry struct {
 	list, source, key string
 	found             bool
-	// foreign is set if only an entry without a domain has matched, and does not apply to the recipient.
-	foreign bool
+	// inapplicable is set if only an entry without a domain has matched, and does not apply to the recipient.
+	inapplicable bool
 }
 
 // findAliasEntry returns the recipient's entry. After an error, only its source is valid.
 func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Input) (aliasEntry, error) {
 	if r.Data != nil {
-		list, err := r.Data.Marked(f)
+		list, err := r.Data.EvalMarked(f)
 		return aliasEntry{list: list, source: "data", found: strings.TrimSpace(list) != ""}, err
 	}
 	if r.Key != nil {
@@ -112,9 +112,9 @@ func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Input)
 		if err != nil || key == "" {
 			return aliasEntry{}, err
 		}
-		return w.searchTables(ctx, r, []string{aliases.Fold(key)})
+		return w.searchTables(ctx, r, []string{aliases.NormalizeKey(key)})
 	}
-	keys := lookupKeys(w.Facts.Rcpt, f.Rcpt)
+	keys := lookupKeys(w.Input.Rcpt, f.Rcpt)
 	e, err := w.searchTables(ctx, r, keys)
 	if err != nil || !e.found || !isBareKey(e.key) || r.TakesBareKeys == nil {
 		return e, err
@@ -124,7 +124,7 @@ func (w *walk) findAliasEntry(ctx context.Context, r *Redirect, f *policy.Input)
 		return e, err
 	}
 	e, err = w.searchTables(ctx, r, slices.DeleteFunc(keys, isBareKey))
-	e.foreign = !e.found
+	e.inapplicable = !e.found
 	return e, err
 }
 
@@ -152,14 +152,14 @@ func isBareKey(key string) bool { return !strings.Contains(key, "@") }
 func lookupKeys(whole, stripped mail.Address) []string {
 	var keys []string
 	for _, a := range []mail.Address{whole, stripped} {
-		keys = append(keys, aliases.Fold(a.Local+"@"+a.Domain))
+		keys = append(keys, aliases.NormalizeKey(a.Local+"@"+a.Domain))
 	}
 	for _, a := range []mail.Address{whole, stripped} {
 		if !strings.Contains(a.Local, "@") { // "boss@corp.example"@other.example is not boss@corp.example
 			keys = append(keys, strings.ToLower(a.Local))
 		}
 	}
-	return append(keys, aliases.Fold("@"+whole.Domain))
+	return append(keys, aliases.NormalizeKey("@"+whole.Domain))
 }
 
 // expandItems converts alias items into a decision, normally of kind Expand.
@@ -175,12 +175,12 @@ func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, sou
 				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": "+err.Error())
 			}
 			by = append(by, rules...)
-			d.Into = append(d.Into, Child{Address: a})
+			d.Children = append(d.Children, Child{Address: a})
 		case aliases.Command:
 			if r.Redirect.Commands == "" {
 				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": commands are not allowed")
 			}
-			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: "|" + item.Text})
+			d.Children = append(d.Children, Child{Address: w.Input.Rcpt, Item: "|" + item.Text})
 		case aliases.Blackhole:
 			dropped = true
 		case aliases.File:
@@ -191,7 +191,7 @@ func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, sou
 			if r.Redirect.Paths == "" {
 				return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": files are not allowed")
 			}
-			d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Item: item.Text})
+			d.Children = append(d.Children, Child{Address: w.Input.Rcpt, Item: item.Text})
 		default:
 			return deferDecision(r.Name, "4.3.5", "router "+r.Name+", "+source+": :fail:, :defer: and :unknown: cannot be combined with other targets")
 		}
@@ -202,33 +202,33 @@ func (w *walk) expandItems(r *router, f *policy.Input, items []aliases.Item, sou
 		d.Reply.Text += ", rewritten by " + strings.Join(slices.Compact(by), ", ")
 	}
 	switch {
-	case len(d.Into) == 0 && (!dropped || r.Redirect.Unseen):
+	case len(d.Children) == 0 && (!dropped || r.Redirect.Unseen):
 		return declineDecision(r.Name, source+" lists no recipients")
 	case r.Redirect.Unseen:
-		d.Into = append(d.Into, Child{Address: w.Facts.Rcpt, Self: true})
+		d.Children = append(d.Children, Child{Address: w.Input.Rcpt, Self: true})
 	}
 	return d
 }
 
 // resolveAddress qualifies and rewrites an address item, and returns the names of the rewrite rules applied.
 func (w *walk) resolveAddress(r *Redirect, item aliases.Item) (mail.Address, []string, error) {
-	a := r.qualify(item, w.Facts.Rcpt)
+	a := r.qualify(item, w.Input.Rcpt)
 	if r.Rewrite == nil || w.isRewritten(a) {
 		return a, nil, nil
 	}
-	return r.Rewrite(w.Facts, a)
+	return r.Rewrite(w.Input, a)
 }
 
 // qualify fills in a missing local-part or domain of item from Qualify or the original recipient.
-func (r *Redirect) qualify(item aliases.Item, of mail.Address) mail.Address {
+func (r *Redirect) qualify(item aliases.Item, original mail.Address) mail.Address {
 	a := item.Address
 	switch {
 	case a.Local == "":
-		a.Local = of.Local
-	case a.Domain == "" && r.Qualify != "" && !item.Here:
+		a.Local = original.Local
+	case a.Domain == "" && r.Qualify != "" && !item.UseRecipientDomain:
 		a.Domain = r.Qualify
 	case a.Domain == "":
-		a.Domain = of.Domain
+		a.Domain = original.Domain
 	}
 	return a
 }
@@ -262,10 +262,10 @@ var replyCodePattern = regexp.MustCompile(`^(?:([45][0-9][0-9])[ -])?(?:([45]\.[
 
 // parseReply builds a reply from the text of a :fail: or :defer: item. Missing parts, and codes of the wrong
 // class, come from otherwise.
-func parseReply(text string, otherwise mail.Reply) mail.Reply {
+func parseReply(text string, defaultReply mail.Reply) mail.Reply {
 	m := replyCodePattern.FindStringSubmatch(text)
-	reply := otherwise
-	class := strconv.Itoa(otherwise.Code / 100)
+	reply := defaultReply
+	class := strconv.Itoa(defaultReply.Code / 100)
 	if m[1] != "" && m[1][:1] == class {
 		reply.Code, _ = strconv.Atoi(m[1])
 	}

@@ -54,7 +54,7 @@ func formatDecision(d Decision) string {
 		return out
 	}
 	var into []string
-	for _, c := range d.Into {
+	for _, c := range d.Children {
 		s := c.Address.String()
 		if c.Item != "" {
 			s += "=" + c.Item
@@ -142,7 +142,7 @@ both: /dev/null, u
 		"self@corp.example":                "aliases into self@corp.example, other@corp.example",
 		"x@far.example":                    "local lmtp",
 	} {
-		got := strings.ReplaceAll(formatDecision(table.Route(t.Context(), Request{Facts: facts(rcpt)})), dir, "DIR")
+		got := strings.ReplaceAll(formatDecision(table.Route(t.Context(), Request{Input: facts(rcpt)})), dir, "DIR")
 		if got != want && !(strings.HasSuffix(want, ": ") && strings.HasPrefix(got, want)) {
 			t.Errorf("%s:\n got %s\nwant %s", rcpt, got, want)
 		}
@@ -151,7 +151,7 @@ both: /dev/null, u
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if got := formatDecision(table.Route(t.Context(), Request{Facts: facts("root@corp.example")})); !strings.HasPrefix(got, "aliases defer 451 4.3.5") {
+	if got := formatDecision(table.Route(t.Context(), Request{Input: facts("root@corp.example")})); !strings.HasPrefix(got, "aliases defer 451 4.3.5") {
 		t.Errorf("router %s without its file: got %s, want defer 451 4.3.5", source, got)
 	}
 }
@@ -172,7 +172,7 @@ func TestRedirectExpandsDataExpression(t *testing.T) {
 		r := Router{
 			Name: "r", Affix: Affix{Suffixes: []string{"+*"}}, Redirect: &Redirect{Data: text(t, expr), Qualify: "q.example"},
 		}
-		d := table(t, r, Router{Name: "next", Accept: "lmtp"}).Route(t.Context(), Request{Facts: facts("info+a@old.example")})
+		d := table(t, r, Router{Name: "next", Accept: "lmtp"}).Route(t.Context(), Request{Input: facts("info+a@old.example")})
 		if got := formatDecision(d); got != want && !(strings.HasSuffix(want, "4.3.5") && strings.HasPrefix(got, want)) {
 			t.Errorf("%s: got %s; want %s", expr, got, want)
 		}
@@ -187,7 +187,7 @@ func TestRedirectByKey(t *testing.T) {
 	r := Router{Name: "r", Redirect: &Redirect{Files: []string{path}, Key: text(t, `rcpt.domain + "/" + client.login`)}}
 	all := table(t, r, Router{Name: "next", Accept: "lmtp"})
 	for rcpt, want := range map[string]string{"info@corp.example": "r into r@far.example", "info@far.example": "next lmtp"} {
-		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(rcpt)})); got != want {
+		if got := formatDecision(all.Route(t.Context(), Request{Input: facts(rcpt)})); got != want {
 			t.Errorf("Route(%s) = %s, want %s", rcpt, got, want)
 		}
 	}
@@ -199,14 +199,14 @@ func TestUnseenRedirectAddsCopyOnce(t *testing.T) {
 		Router{Name: "journal", If: condition(t, `rcpt.domain in lists.ours`), Redirect: &Redirect{Data: text(t, `"journal@archive.example"`), Unseen: true}},
 		Router{Name: "none", Redirect: &Redirect{Data: text(t, `":blackhole:"`), Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
-	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example")})); got != "journal into journal@archive.example, x@corp.example itself" {
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example")})); got != "journal into journal@archive.example, x@corp.example itself" {
 		t.Errorf("Route() = %s, want the journal address and the recipient itself", got)
 	}
 	self := []Ancestor{{Address: mail.Address{Local: "X", Domain: "corp.example"}, Router: "journal"}}
-	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: self})); got != "local lmtp" {
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example"), Ancestors: self})); got != "local lmtp" {
 		t.Errorf("Route() of the recipient itself = %s, want local lmtp", got)
 	}
-	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("y@corp.example"), Ancestors: self})); got != "journal into journal@archive.example, y@corp.example itself" {
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("y@corp.example"), Ancestors: self})); got != "journal into journal@archive.example, y@corp.example itself" {
 		t.Errorf("Route() of another address = %s, want another copy", got)
 	}
 }
@@ -215,15 +215,15 @@ func TestUnseenRouterDeliversInAdditionToLaterRouters(t *testing.T) {
 	all := table(t,
 		Router{Name: "vault", If: condition(t, `rcpt.domain in lists.ours`), Accept: "files", Flow: Flow{Unseen: true}},
 		Router{Name: "local", Accept: "lmtp"})
-	d := all.Route(t.Context(), Request{Facts: facts("x@corp.example")})
-	if len(d.Into) != 2 || d.Into[0].Item == "" || !d.Into[1].Self {
+	d := all.Route(t.Context(), Request{Input: facts("x@corp.example")})
+	if len(d.Children) != 2 || d.Children[0].Item == "" || !d.Children[1].Self {
 		t.Fatalf("Route() = %+v, want an expansion into an item and the recipient itself", d)
 	}
-	by := []Ancestor{{Address: d.Into[0].Address, Router: d.Router}}
-	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: d.Into[0].Item, Ancestors: by})); got != "vault files" {
+	by := []Ancestor{{Address: d.Children[0].Address, Router: d.Router}}
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example"), Item: d.Children[0].Item, Ancestors: by})); got != "vault files" {
 		t.Errorf("Route() of the item = %s, want vault files", got)
 	}
-	if got := formatDecision(all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Ancestors: by})); got != "local lmtp" {
+	if got := formatDecision(all.Route(t.Context(), Request{Input: facts("x@corp.example"), Ancestors: by})); got != "local lmtp" {
 		t.Errorf("Route() of the recipient itself = %s, want local lmtp", got)
 	}
 }
@@ -238,11 +238,11 @@ func TestFlowOptionsControlRouterOrder(t *testing.T) {
 	for local, want := range map[string]string{
 		"n": "last fail 550 5.1.1 no such address: router last has no entry for it", "b": "last fail 550 5.1.1 no such address: router last has no entry for it", "z": "after lmtp", "a": "alias into b@corp.example",
 	} {
-		if got := formatDecision(all.Route(t.Context(), Request{Facts: facts(local + "@corp.example")})); got != want {
+		if got := formatDecision(all.Route(t.Context(), Request{Input: facts(local + "@corp.example")})); got != want {
 			t.Errorf("Route(%s) = %s, want %s", local, got, want)
 		}
 	}
-	child := Request{Facts: facts("b@corp.example"), Ancestors: []Ancestor{{Address: mail.Address{Local: "a", Domain: "corp.example"}, Router: "alias"}}, Explain: true}
+	child := Request{Input: facts("b@corp.example"), Ancestors: []Ancestor{{Address: mail.Address{Local: "a", Domain: "corp.example"}, Router: "alias"}}, Explain: true}
 	d := all.Route(t.Context(), child)
 	if got := formatDecision(d); got != "after lmtp" || len(d.Steps) != 1 {
 		t.Errorf("Route() after a redirect = %s with steps %v, want after lmtp in one step", got, d.Steps)
@@ -261,12 +261,12 @@ func TestExplainRecordsEachRouterStep(t *testing.T) {
 		Router{Name: "inside", If: condition(t, `rcpt.domain in lists.ours`), Accept: "lmtp"},
 		Router{Name: "owners", Affix: Affix{Prefixes: []string{"owner-"}}, Accept: "lmtp"},
 		Router{Name: "old", Redirect: &Redirect{Data: text(t, `""`)}},
-		Router{Name: "partner", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActionPass}},
+		Router{Name: "partner", Hosts: [][]string{{"nowhere.example"}}, HostOptions: HostOptions{NotFound: ActionPass}},
 		Router{Name: "internet", MX: true})
-	d := all.Route(t.Context(), Request{Facts: facts("x@null.example"), Explain: true})
+	d := all.Route(t.Context(), Request{Input: facts("x@null.example"), Explain: true})
 	var got []string
 	for _, s := range d.Steps {
-		got = append(got, fmt.Sprintf("%s %s: %s", s.Router, s.Verdict, s.Why))
+		got = append(got, fmt.Sprintf("%s %s: %s", s.Router, s.Verdict, s.Reason))
 	}
 	want := []string{
 		"inside skipped: if: rcpt.domain in lists.ours is false",
@@ -278,7 +278,7 @@ func TestExplainRecordsEachRouterStep(t *testing.T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got steps\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if d := all.Route(t.Context(), Request{Facts: facts("x@null.example")}); d.Steps != nil {
+	if d := all.Route(t.Context(), Request{Input: facts("x@null.example")}); d.Steps != nil {
 		t.Error("Route() recorded steps without Explain")
 	}
 }
@@ -297,7 +297,7 @@ func TestCommandsAndFilesUseTheirTransports(t *testing.T) {
 		{"strict", "|cat", " defer 451 4.3.5", ""},
 		{"gone", "|cat", " defer 451 4.3.5", ""},
 	} {
-		d := all.Route(t.Context(), Request{Facts: facts("x@corp.example"), Item: test.item, Ancestors: by(test.router)})
+		d := all.Route(t.Context(), Request{Input: facts("x@corp.example"), Item: test.item, Ancestors: by(test.router)})
 		if got := formatDecision(d); !strings.HasPrefix(got, test.want) || d.Handling.Data != test.data {
 			t.Errorf("case %+v: got %s with data %q", test, got, d.Handling.Data)
 		}
@@ -308,15 +308,15 @@ func TestRouterSetsHandling(t *testing.T) {
 	owner := mail.Address{Local: "owner-info", Domain: "corp.example"}
 	r := Router{
 		Name: "r", Accept: "lmtp", Affix: Affix{Suffixes: []string{"+*"}, SuffixOptional: true},
-		Say: RecipientSettings{
-			Errors: text(t, `"owner-" + rcpt.local + "@" + rcpt.domain`),
-			Add:    []*policy.Text{text(t, `"X-Box: " + rcpt.suffix`), text(t, `rcpt.local == "z" ? "X-Z: 1" : ""`)},
-			Remove: []string{"X-*"}, Data: text(t, `rcpt.local`),
+		Recipient: RecipientSettings{
+			ErrorsTo: text(t, `"owner-" + rcpt.local + "@" + rcpt.domain`),
+			Add:      []*policy.Text{text(t, `"X-Box: " + rcpt.suffix`), text(t, `rcpt.local == "z" ? "X-Z: 1" : ""`)},
+			Remove:   []string{"X-*"}, Data: text(t, `rcpt.local`),
 		},
 	}
 	all := table(t, r)
-	d := all.Route(t.Context(), Request{Facts: facts("info+a@corp.example")})
-	want := mail.Handling{Errors: &owner, Add: []string{"X-Box: +a"}, Remove: []string{"X-*"}, Data: "info"}
+	d := all.Route(t.Context(), Request{Input: facts("info+a@corp.example")})
+	want := mail.Handling{ErrorsTo: &owner, Add: []string{"X-Box: +a"}, Remove: []string{"X-*"}, Data: "info"}
 	if !reflect.DeepEqual(d.Handling, want) {
 		t.Errorf("Handling = %+v, want %+v", d.Handling, want)
 	}
@@ -327,19 +327,19 @@ func TestRouterSetsHandling(t *testing.T) {
 		t.Error("VariablesFor() for an unknown router changed the variables")
 	}
 	for name, actions := range map[string]RecipientSettings{
-		"errors_to: \"no\" is not":     {Errors: text(t, `"no"`)},
+		"errors_to: \"no\" is not":     {ErrorsTo: text(t, `"no"`)},
 		"more than one line":           {Add: []*policy.Text{text(t, `"X: a\r\nBcc: b"`)}},
 		`expected "Name: value"`:       {Add: []*policy.Text{text(t, `"X Y: a"`)}},
 		"address_data":                 {Data: text(t, `rcpt.domain.split(".")[9]`)},
 		"headers_add: cannot evaluate": {Add: []*policy.Text{text(t, `rcpt.domain.split(".")[9]`)}},
-		"errors_to: cannot evaluate":   {Errors: text(t, `rcpt.domain.split(".")[9]`)},
+		"errors_to: cannot evaluate":   {ErrorsTo: text(t, `rcpt.domain.split(".")[9]`)},
 	} {
-		d := table(t, Router{Name: "r", Accept: "lmtp", Say: actions}).Route(t.Context(), Request{Facts: facts("a@b.example")})
+		d := table(t, Router{Name: "r", Accept: "lmtp", Recipient: actions}).Route(t.Context(), Request{Input: facts("a@b.example")})
 		if d.Kind != Defer || d.Reply.Enhanced != "4.3.5" || !strings.Contains(d.Reply.Text, name) {
 			t.Errorf("want a 4.3.5 deferral containing %s, got %+v", name, d)
 		}
 	}
-	if d := table(t, Router{Name: "r", Accept: "lmtp", Say: RecipientSettings{Errors: text(t, `""`)}}).Route(t.Context(), Request{Facts: facts("a@b.example")}); d.Handling.Errors == nil || !d.Handling.Errors.IsNull() {
+	if d := table(t, Router{Name: "r", Accept: "lmtp", Recipient: RecipientSettings{ErrorsTo: text(t, `""`)}}).Route(t.Context(), Request{Input: facts("a@b.example")}); d.Handling.ErrorsTo == nil || !d.Handling.ErrorsTo.IsNull() {
 		t.Errorf("Handling with an empty errors_to = %+v, want the null address", d.Handling)
 	}
 }

@@ -23,14 +23,14 @@ var enhancedCodePattern = regexp.MustCompile(`^([45])\.\d{1,3}\.\d{1,3}( |$)`)
 
 // ParseErrorReply parses the text after "error:" in a table: "5.7.1 text", "5.7.1:550 text", "nohost text", or plain
 // text, which gets the enhanced code otherwise.
-func ParseErrorReply(text, otherwise string) mail.Reply {
+func ParseErrorReply(text, defaultCode string) mail.Reply {
 	text = strings.TrimSpace(text)
 	word, rest, _ := strings.Cut(text, " ")
 	reply, named := sendmailErrors[strings.ToLower(word)]
 	if named {
 		text = strings.TrimSpace(rest)
 	} else {
-		reply = mail.Reply{Code: 550, Enhanced: otherwise}
+		reply = mail.Reply{Code: 550, Enhanced: defaultCode}
 	}
 	coded := "ERROR:" + text
 	if m := enhancedCodePattern.FindStringSubmatch(text); m != nil {

@@ -36,19 +36,19 @@ type Decision struct {
 	Router string
 	// Target is set for Deliver.
 	Target Target
-	// WaysOut is set if the router has upstreams. Target is then the first of them.
-	WaysOut *Upstreams
+	// Upstreams is set if the router has upstreams. Target is then the first of them.
+	Upstreams *Upstreams
 	// NextHops lists the hosts or the transport that the router names, whatever their DNS lookups have returned.
 	NextHops string
 	// Reply is set for Fail and Defer. It is generated locally.
 	Reply mail.Reply
-	// Into lists the new recipients for Expand. If it is empty, the mail is discarded.
-	Into []Child
+	// Children lists the new recipients for Expand. If it is empty, the mail is discarded.
+	Children []Child
 	// Handling holds the router's settings for the transport and DSNs. It applies to the delivered recipient
 	// or to its expansion.
 	Handling mail.Handling
-	// Bogus is the domain whose DNS responses failed DNSSEC validation, so that its owner can be notified.
-	Bogus string
+	// BogusDomain is the domain whose DNS responses failed DNSSEC validation, so that its owner can be notified.
+	BogusDomain string
 	// Steps lists each router's verdict if Request.Explain was set.
 	Steps []Step
 
@@ -59,7 +59,7 @@ type Decision struct {
 // DependsOnNode reports whether another node's resolver, lookups or files might avoid a Fail or Defer. Invalid DNSSEC
 // does not count, because a resolver that overlooks it must not be preferred.
 func (d *Decision) DependsOnNode() bool {
-	return (d.Kind == Fail || d.Kind == Defer) && !d.explicit && d.Bogus == ""
+	return (d.Kind == Fail || d.Kind == Defer) && !d.explicit && d.BogusDomain == ""
 }
 
 // IsUnresolved reports whether the recipient is deferred because a condition or a lookup has failed.
@@ -80,15 +80,15 @@ type Step struct {
 	// Verdict is skipped, declined, passed, deferred, failed, expanded or
 	// accepted.
 	Verdict string `json:"verdict"`
-	Why     string `json:"why,omitempty"`
+	Reason  string `json:"why,omitempty"`
 }
 
 // Request is a recipient to be routed.
 type Request struct {
-	// Facts are the variables for conditions and expressions.
-	Facts *policy.Input
-	// Hosts is an operator's routing override. It replaces the hosts of all routers.
-	Hosts []string
+	// Input are the variables for conditions and expressions.
+	Input *policy.Input
+	// OverrideHosts is an operator's routing override. It replaces the hosts of all routers.
+	OverrideHosts []string
 	// Ancestors is the chain of aliases that led to the recipient, nearest first.
 	Ancestors []Ancestor
 	// Item is the recipient's "|command" or "/file", or "" for an address.
@@ -112,22 +112,22 @@ type Target struct {
 	// address, IPv6 first.
 	Hosts []Host
 	TLS   TLSMode
-	// Demand holds the TLS requirements beyond the mode in TLS. Policy is the resulting policy; if nil, only
+	// TLSRequirements holds the TLS requirements beyond the mode in TLS. Policy is the resulting policy; if nil, only
 	// TLS applies.
-	Demand tlspolicy.Requirements
-	Policy *tlspolicy.Policy
+	TLSRequirements tlspolicy.Requirements
+	Policy          *tlspolicy.Policy
 	// Transport is the name of a configured transport, or "smtp".
 	Transport string
-	// Way holds the egress settings, whose key is part of Key. If nil, the system defaults apply.
-	Way *egress.Config
+	// Egress holds the egress settings, whose key is part of Key. If nil, the system defaults apply.
+	Egress *egress.Config
 	// Data is the router's data for the transport. Egress expressions see it as rcpt.data.
 	Data string
 	// UnresolvedMX is set if routing was only assumed, and MX records would supply hosts that Hosts lacks.
 	UnresolvedMX bool
-	// Named is set if the operator configured the hosts.
-	Named bool
-	// Trace is set if the hosts are trusted with our trace context.
-	Trace bool
+	// Configured is set if the operator configured the hosts.
+	Configured bool
+	// PropagateTrace is set if the hosts are trusted with our trace context.
+	PropagateTrace bool
 	// Weight is the weight of the upstream.
 	Weight int
 	// Unlisted is set if an operator has rerouted mail to a host that no router lists with this transport. It
@@ -146,8 +146,8 @@ type Host struct {
 	Port uint16
 	// Group is the preference, lowest first. Hosts in one group are equally preferred.
 	Group int
-	// File is set if the address comes from /etc/hosts, so DNSSEC does not cover it.
-	File bool
+	// FromHostsFile is set if the address comes from /etc/hosts, so DNSSEC does not cover it.
+	FromHostsFile bool
 	// Alias is the configured name that led to Name, if it differs: "name/mx" for a mail exchanger of name, or
 	// a short name that the resolver completed. Template is the router's entry that yielded the host, if that
 	// contains expressions. Credentials can name their hosts by either.
@@ -157,14 +157,14 @@ type Host struct {
 }
 
 // Policy adapts a target's TLS policy to this host. An address from /etc/hosts counts as unsigned.
-func (h Host) Policy(of *tlspolicy.Policy) *tlspolicy.Policy {
+func (h Host) Policy(targetPolicy *tlspolicy.Policy) *tlspolicy.Policy {
 	if h.Verify {
-		of = of.WithVerification()
+		targetPolicy = targetPolicy.WithVerification()
 	}
-	if h.File {
-		return of.WithUnsignedAddress()
+	if h.FromHostsFile {
+		return targetPolicy.WithUnsignedAddress()
 	}
-	return of
+	return targetPolicy
 }
 
 // HostAddrPort returns the host's IP address and port.
@@ -189,10 +189,10 @@ func deferDecision(router, enhanced, text string) Decision {
 	return Decision{Kind: Defer, Router: router, Reply: mail.Reply{Code: 451, Enhanced: enhanced, Text: text}}
 }
 
-// markBogus sets Bogus to domain if err is a DNSSEC validation failure.
+// markBogus sets BogusDomain to domain if err is a DNSSEC validation failure.
 func (d Decision) markBogus(domain string, err error) Decision {
 	if errors.Is(err, dns.ErrBogus) {
-		d.Bogus = canonicalHost(domain)
+		d.BogusDomain = canonicalHost(domain)
 	}
 	return d
 }

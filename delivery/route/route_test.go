@@ -51,10 +51,10 @@ func (z zones) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Ori
 	return nil, dns.Origin{}, dns.ErrNotFound
 }
 
-// LookupNamed simulates a hosts file ("named NAME") and the search domain inside.example.
-func (z zones) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured simulates a hosts file ("named NAME") and the search domain inside.example.
+func (z zones) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	if addrs, _, err := z.LookupHost(ctx, "named "+name); err == nil {
-		return dns.HostResult{Name: name, Addrs: addrs, File: true}, nil
+		return dns.HostResult{Name: name, Addrs: addrs, FromHostsFile: true}, nil
 	}
 	if addrs, _, err := z.LookupHost(ctx, name+".inside.example"); err == nil {
 		return dns.HostResult{Name: name + ".inside.example", Addrs: addrs}, nil
@@ -148,7 +148,7 @@ func TestMXRouting(t *testing.T) {
 		"x@unknown.corp.example": "internet fail 550 5.1.2",
 	}
 	for rcpt, want := range tests {
-		if got := describe(table.Route(t.Context(), Request{Facts: facts(rcpt)})); got != want {
+		if got := describe(table.Route(t.Context(), Request{Input: facts(rcpt)})); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", rcpt, got, want)
 		}
 	}
@@ -167,7 +167,7 @@ func TestStaticHostRouting(t *testing.T) {
 	}
 	for _, test := range tests {
 		table := table(t, Router{Name: "r", Hosts: test.hosts})
-		if got := describe(table.Route(t.Context(), Request{Facts: facts("x@two.example")})); got != test.want {
+		if got := describe(table.Route(t.Context(), Request{Input: facts("x@two.example")})); got != test.want {
 			t.Errorf("%v:\n got %s\nwant %s", test.hosts, got, test.want)
 		}
 	}
@@ -176,7 +176,7 @@ func TestStaticHostRouting(t *testing.T) {
 func TestGroupsAreShuffled(t *testing.T) {
 	table := table(t, Router{Name: "internet", MX: true})
 	table.random = func(int) int { return 0 }
-	d := table.Route(t.Context(), Request{Facts: facts("x@two.example")})
+	d := table.Route(t.Context(), Request{Input: facts("x@two.example")})
 	if d.Target.Hosts[0].Name != "c.two.example" || d.Target.Hosts[3].Name != "b.two.example" {
 		t.Errorf("with shuffling, got %s, want c first and b last", describe(d))
 	}
@@ -186,12 +186,12 @@ func TestGroupsAreShuffled(t *testing.T) {
 func TestKeyDependsOnHostsAndTLSMode(t *testing.T) {
 	plain := table(t, Router{Name: "a", MX: true})
 	verified := table(t, Router{Name: "b", MX: true, TLS: TLSVerify})
-	one := plain.Route(t.Context(), Request{Facts: facts("x@two.example")}).Target.Key
+	one := plain.Route(t.Context(), Request{Input: facts("x@two.example")}).Target.Key
 	plain.random = func(int) int { return 0 }
-	if two := plain.Route(t.Context(), Request{Facts: facts("x@same.example")}).Target.Key; one != two {
+	if two := plain.Route(t.Context(), Request{Input: facts("x@same.example")}).Target.Key; one != two {
 		t.Errorf("keys %q and %q differ, want them equal", one, two)
 	}
-	if other := verified.Route(t.Context(), Request{Facts: facts("x@two.example")}).Target.Key; one == other {
+	if other := verified.Route(t.Context(), Request{Input: facts("x@two.example")}).Target.Key; one == other {
 		t.Errorf("key is %q with and without verification, want different keys", one)
 	}
 	if want := "a.two.example:25,c.two.example:25|b.two.example:25 smtp try"; one != want {
@@ -201,8 +201,8 @@ func TestKeyDependsOnHostsAndTLSMode(t *testing.T) {
 
 func TestNamedIsSetOnlyForConfiguredHosts(t *testing.T) {
 	for want, r := range map[bool]Router{true: {Name: "a", Hosts: [][]string{{"192.0.2.1"}}}, false: {Name: "a", MX: true}} {
-		if d := table(t, r).Route(t.Context(), Request{Facts: facts("x@two.example")}); d.Kind != Deliver || d.Target.Named != want {
-			t.Errorf("%s: Named = %t, want %t", describe(d), d.Target.Named, want)
+		if d := table(t, r).Route(t.Context(), Request{Input: facts("x@two.example")}); d.Kind != Deliver || d.Target.Configured != want {
+			t.Errorf("%s: Named = %t, want %t", describe(d), d.Target.Configured, want)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func TestFirstMatchingRouterDecides(t *testing.T) {
 		"x@two.example":     " fail 550 5.1.2",
 		"boom@corp.example": "broken defer 451 4.3.5",
 	} {
-		if got := describe(table.Route(t.Context(), Request{Facts: facts(rcpt)})); got != want {
+		if got := describe(table.Route(t.Context(), Request{Input: facts(rcpt)})); got != want {
 			t.Errorf("%s: got %s, want %s", rcpt, got, want)
 		}
 	}
@@ -256,13 +256,13 @@ func TestOwnListenersAreNeverNextHops(t *testing.T) {
 		{Router{Name: "r", Hosts: [][]string{{"192.0.2.9"}}}, "x@any.example", "r 0:192.0.2.9=192.0.2.9:25"},
 	} {
 		table, err := New(Options{
-			Hostname: "relay.corp.example", Resolver: world(), Routers: []Router{test.router}, Own: own,
+			Hostname: "relay.corp.example", Resolver: world(), Routers: []Router{test.router}, MemberAt: own,
 			Random: func(n int) int { return n - 1 },
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := table.Route(t.Context(), Request{Facts: facts(test.rcpt)})
+		d := table.Route(t.Context(), Request{Input: facts(test.rcpt)})
 		if got := describe(d); got != test.want {
 			t.Errorf("%s:\n got %s\nwant %s", test.rcpt, got, test.want)
 		}
@@ -275,11 +275,11 @@ func TestOwnListenersAreNeverNextHops(t *testing.T) {
 func TestRoutingOverrideBypassesRouters(t *testing.T) {
 	table := table(t, Router{Name: "internet", MX: true})
 	hosts := []string{"b.two.example:2525", "192.0.2.9"}
-	if got, want := describe(table.Route(t.Context(), Request{Facts: facts("x@null.example"), Hosts: hosts})), "rerouted 0:b.two.example=192.0.2.2:2525 1:192.0.2.9=192.0.2.9:25"; got != want {
+	if got, want := describe(table.Route(t.Context(), Request{Input: facts("x@null.example"), OverrideHosts: hosts})), "rerouted 0:b.two.example=192.0.2.2:2525 1:192.0.2.9=192.0.2.9:25"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 	hosts = []string{"not a host"}
-	if got, want := describe(table.Route(t.Context(), Request{Facts: facts("x@null.example"), Hosts: hosts})), "rerouted defer 451 4.3.5"; got != want {
+	if got, want := describe(table.Route(t.Context(), Request{Input: facts("x@null.example"), OverrideHosts: hosts})), "rerouted defer 451 4.3.5"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -287,8 +287,8 @@ func TestRoutingOverrideBypassesRouters(t *testing.T) {
 func TestLocalTransportHasOneKeyForAllRouters(t *testing.T) {
 	var keys []string
 	for _, name := range []string{"a", "b"} {
-		d := table(t, Router{Name: name, Accept: "boxes"}).Route(t.Context(), Request{Facts: facts("x@two.example")})
-		if d.Kind != Deliver || d.Router != name || d.Target.Transport != "boxes" || len(d.Target.Hosts) != 0 || !d.Target.Named {
+		d := table(t, Router{Name: name, Accept: "boxes"}).Route(t.Context(), Request{Input: facts("x@two.example")})
+		if d.Kind != Deliver || d.Router != name || d.Target.Transport != "boxes" || len(d.Target.Hosts) != 0 || !d.Target.Configured {
 			t.Errorf("Route() = %+v, want delivery by transport boxes without hosts", d)
 		}
 		keys = append(keys, d.Target.Key)

@@ -23,8 +23,8 @@ type Resolver interface {
 	LookupMX(ctx context.Context, domain string) ([]dns.MX, dns.Origin, error)
 	// LookupHost returns the IP addresses of a name.
 	LookupHost(ctx context.Context, name string) ([]netip.Addr, dns.Origin, error)
-	// LookupNamed resolves a host name configured by the operator.
-	LookupNamed(ctx context.Context, name string) (dns.HostResult, error)
+	// LookupConfigured resolves a host name configured by the operator.
+	LookupConfigured(ctx context.Context, name string) (dns.HostResult, error)
 	// LookupSRV returns the hosts of a service, such as "_smtp._tcp.example.com", by ascending priority.
 	LookupSRV(ctx context.Context, service string) ([]dns.SRV, dns.Origin, error)
 }
@@ -34,9 +34,9 @@ type Options struct {
 	// Hostname is this relay's name. MX routing never sends to it.
 	Hostname string
 	Resolver Resolver
-	// Own returns the cluster member that listens on an address, if any. Mail is never routed there. It is
+	// MemberAt returns the cluster member that listens on an address, if any. Mail is never routed there. It is
 	// called concurrently and may be nil.
-	Own func(netip.AddrPort) (member string, ok bool)
+	MemberAt func(netip.AddrPort) (member string, ok bool)
 	// Routers are tried in order.
 	Routers []Router
 	// Filter, if set, is the only router for mail that a policy rule has sent to a filter (policy.FilterVar).
@@ -45,9 +45,9 @@ type Options struct {
 	Rewrite func(*policy.Input, mail.Address) (mail.Address, []string, error)
 	// Random returns a number below n, for shuffling hosts. It defaults to math/rand/v2.
 	Random func(n int) int
-	// Changing reports whether a lookup table has changed since the given time or is about to, so that a
+	// TablesChangedSince reports whether a lookup table has changed since the given time or is about to, so that a
 	// missing address may now exist. It is called concurrently and may be nil.
-	Changing func(since time.Time) bool
+	TablesChangedSince func(since time.Time) bool
 	// Files is the cache of alias files. If nil, a new one is used.
 	Files *aliases.Files
 	// Assume, if set, replaces DNS lookups: a router with hosts takes the recipient without resolving them. An
@@ -55,7 +55,7 @@ type Options struct {
 	Assume func(Assumption) error
 }
 
-// Router is one entry of the routing table. Exactly one of Hosts, MX, Accept, Redirect and Find.WaysOut is
+// Router is one entry of the routing table. Exactly one of Hosts, MX, Accept, Redirect and Find.Upstreams is
 // set, unless it only specifies a journal archive.
 type Router struct {
 	Name string
@@ -68,26 +68,26 @@ type Router struct {
 	Hosts [][]string
 	// MX routes by the recipient's domain.
 	MX bool
-	// Find holds further options for Hosts and MX.
-	Find HostOptions
+	// HostOptions holds further options for Hosts and MX.
+	HostOptions HostOptions
 	// Accept names a transport that needs no hosts.
 	Accept string
 	// Redirect expands the recipient as an alias.
 	Redirect *Redirect
-	// Say holds the settings attached to the recipients that the router takes.
-	Say RecipientSettings
+	// Recipient holds the settings attached to the recipients that the router takes.
+	Recipient RecipientSettings
 	// Flow controls which router runs next.
 	Flow Flow
 	// Port is the default port for Hosts and the port for MX hosts. 0 means 25.
 	Port uint16
 	// TLS defaults to TLSTry.
 	TLS TLSMode
-	// Demand selects whether DANE and MTA-STS policies are honored.
-	Demand tlspolicy.Requirements
+	// TLSRequirements selects whether DANE and MTA-STS policies are honored.
+	TLSRequirements tlspolicy.Requirements
 	// Transport is the transport for Hosts and MX. It defaults to "smtp".
 	Transport string
-	// Trace is set if the hosts are trusted with our trace context.
-	Trace bool
+	// PropagateTrace is set if the hosts are trusted with our trace context.
+	PropagateTrace bool
 }
 
 // Flow controls which router runs after this one.
@@ -131,21 +131,21 @@ type router struct {
 	tlsUnset, verifiesNamed bool
 	// nextHops is the result of describeNextHops.
 	nextHops string
-	// next is the index of the router to run after a pass, and first the index at which the results of an
+	// passIndex is the index of the router to run after a pass, and first the index at which the results of an
 	// expansion start.
-	next, first int
+	passIndex, expansionIndex int
 }
 
 // New validates the routers and returns a table. The error joins all problems found.
 func New(o Options) (*Table, error) {
 	t := &Table{
-		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, ownListener: o.Own, random: o.Random, files: o.Files,
+		hostname: canonicalHost(o.Hostname), resolver: o.Resolver, ownListener: o.MemberAt, random: o.Random, files: o.Files,
 		index: map[string]int{}, assume: o.Assume, rewrite: o.Rewrite, described: map[*router]string{},
 	}
 	if t.files == nil {
 		t.files = &aliases.Files{Now: time.Now}
 	}
-	t.changing = o.Changing
+	t.changing = o.TablesChangedSince
 	if t.changing == nil {
 		t.changing = func(time.Time) bool { return false }
 	}
@@ -197,20 +197,20 @@ func (t *Table) linkRouters() error {
 	var errs []error
 	for i := range t.routers {
 		r := &t.routers[i]
-		r.next = i + 1
+		r.passIndex = i + 1
 		if name := r.Flow.Pass; name != "" {
 			n, ok := t.index[name]
 			if !ok || n <= i {
 				errs = append(errs, &RouterError{r.Name, fmt.Errorf("pass_router: %q is not the name of a later router", name)})
 			}
-			r.next = n
+			r.passIndex = n
 		}
 		if name := r.Flow.Redirect; name != "" {
 			n, ok := t.index[name]
 			if !ok {
 				errs = append(errs, &RouterError{r.Name, fmt.Errorf("redirect_router: unknown router %q", name)})
 			}
-			r.first = n
+			r.expansionIndex = n
 		}
 	}
 	return errors.Join(errs...)
@@ -234,7 +234,7 @@ func newRouter(r Router) (router, error) {
 		return router{}, fmt.Errorf(`invalid TLS mode %q; expected "off", "try", "require" or "verify"`, r.TLS)
 	}
 	kinds := 0
-	for _, is := range []bool{r.MX, len(r.Hosts) > 0, len(r.Find.WaysOut) > 0, r.Accept != "", r.Redirect != nil} {
+	for _, is := range []bool{r.MX, len(r.Hosts) > 0, len(r.HostOptions.Upstreams) > 0, r.Accept != "", r.Redirect != nil} {
 		if is {
 			kinds++
 		}
@@ -242,12 +242,12 @@ func newRouter(r Router) (router, error) {
 	if kinds != 1 && !r.onlyJournals() {
 		return router{}, errors.New(`exactly one of "hosts", "upstreams", "mx", "accept" and "redirect" must be set`)
 	}
-	if err := errors.Join(r.Find.validate(), r.Affix.validate()); err != nil {
+	if err := errors.Join(r.HostOptions.validate(), r.Affix.validate()); err != nil {
 		return router{}, err
 	}
 	checked := router{Router: r, tlsUnset: tlsUnset}
 	for _, group := range r.Hosts {
-		if r.Find.Texts.hasTemplates(r.Hosts...) {
+		if r.HostOptions.Templates.hasTemplates(r.Hosts...) {
 			break // evalHostTemplates resolves them per recipient
 		}
 		endpoints, err := parseGroup(group, r.Port)

@@ -51,13 +51,13 @@ func (t *HostTemplates) hasTemplates(groups ...[]string) bool {
 // hostEval evaluates a router's host templates for one recipient.
 type hostEval struct {
 	*router
-	facts *policy.Input
+	input *policy.Input
 	// transport is the transport that the templates have named so far, or "".
 	transport string
 	// switched is set if that differs from the router's transport. Constant hosts are then skipped.
 	switched bool
-	// domain is set if the mail goes to the recipient's own domain.
-	domain bool
+	// toRecipientDomain is set if the mail goes to the recipient's own domain.
+	toRecipientDomain bool
 	// decision is set if the templates decide the outcome themselves, for example with a rejection.
 	decision *Decision
 }
@@ -65,16 +65,16 @@ type hostEval struct {
 // evalHostTemplates returns the router with its host templates evaluated for one recipient. The result has
 // constant hosts, uses MX or has a transport without hosts. It is nil if the Decision is final.
 func (w *walk) evalHostTemplates(ctx context.Context, r *router, f *policy.Input) (*router, Decision) {
-	if !r.Find.Texts.hasTemplates(r.Hosts...) && !r.Find.Texts.hasTemplates(r.Find.Fallback) {
+	if !r.HostOptions.Templates.hasTemplates(r.Hosts...) && !r.HostOptions.Templates.hasTemplates(r.HostOptions.Fallback) {
 		return r, Decision{}
 	}
 	if f.Queries == nil {
-		queryFacts := *f
-		queryFacts.Queries = policy.NewQueryCache(ctx, lookupTimeout, nil)
-		f = &queryFacts
+		queryInput := *f
+		queryInput.Queries = policy.NewQueryCache(ctx, lookupTimeout, nil)
+		f = &queryInput
 	}
 	resolved := *r
-	s := hostEval{router: &resolved, facts: f}
+	s := hostEval{router: &resolved, input: f}
 	err := s.evalPrimary()
 	if err == nil && s.decision == nil && s.Accept == "" {
 		err = s.evalFallback()
@@ -109,12 +109,12 @@ func (he *hostEval) evalPrimary() error {
 			return err
 		}
 	}
-	carrier, known := he.Find.Texts.Transports[he.Transport]
+	transportInfo, known := he.HostOptions.Templates.Transports[he.Transport]
 	switch {
-	case known && !carrier.Hosts:
+	case known && !transportInfo.Hosts:
 		he.Hosts = nil
 		he.Accept = he.Transport
-	case he.domain:
+	case he.toRecipientDomain:
 		he.Hosts = nil
 		he.MX = true
 	case len(groups) == 0:
@@ -128,18 +128,18 @@ func (he *hostEval) evalPrimary() error {
 // evalFallback evaluates the fallback hosts, which may not change the transport or the outcome.
 func (he *hostEval) evalFallback() error {
 	var list [][]string
-	for _, host := range he.Find.Fallback {
+	for _, host := range he.HostOptions.Fallback {
 		list = append(list, []string{host})
 	}
-	he.domain = false
+	he.toRecipientDomain = false
 	groups, err := he.evalGroups(list)
-	if err == nil && (he.decision != nil || he.domain || (he.transport != "" && he.transport != he.Transport)) {
+	if err == nil && (he.decision != nil || he.toRecipientDomain || (he.transport != "" && he.transport != he.Transport)) {
 		err = errors.New(`the "fallback" expression must return host names, not a transport or an action`)
 	}
 	he.fallback = groups
-	he.Find.Fallback = nil
+	he.HostOptions.Fallback = nil
 	for _, group := range groups {
-		he.Find.Fallback = append(he.Find.Fallback, group[0].String())
+		he.HostOptions.Fallback = append(he.HostOptions.Fallback, group[0].String())
 	}
 	return err
 }
@@ -169,7 +169,7 @@ func (he *hostEval) evalGroups(groups [][]string) (all [][]endpoint, err error) 
 
 // evalHost evaluates one host entry into endpoints, or sets he.decision.
 func (he *hostEval) evalHost(host string) ([]endpoint, error) {
-	template := he.Find.Texts.Hosts[host]
+	template := he.HostOptions.Templates.Hosts[host]
 	if template == nil && he.switched {
 		return nil, nil
 	}
@@ -177,7 +177,7 @@ func (he *hostEval) evalHost(host string) ([]endpoint, error) {
 		e, err := parseEndpoint(host, he.Port)
 		return []endpoint{e}, err
 	}
-	text, err := template.Marked(he.facts)
+	text, err := template.EvalMarked(he.input)
 	if err != nil {
 		return nil, err
 	}
@@ -217,8 +217,8 @@ func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 		he.decision = &Decision{Kind: Expand, Router: he.Name} // an empty expansion discards the mail
 		return nil, nil
 	}
-	carrier, port, err := he.selectTransport(hop.Transport)
-	if hop.URL && carrier.Hosts { // the error omits the text, because a URL may contain a password
+	transportInfo, port, err := he.selectTransport(hop.Transport)
+	if hop.URL && transportInfo.Hosts { // the error omits the text, because a URL may contain a password
 		return nil, fmt.Errorf("the next hop %s://... is a URL; write it as in smtp:[mail.example]:587", hop.Transport)
 	}
 	if errors.Is(err, errUnknownTransport) && len(hop.Hosts) > 0 && !strings.Contains(text, "[") {
@@ -230,13 +230,13 @@ func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 	if err != nil {
 		return nil, fmt.Errorf("next hop %q: %w", text, err)
 	}
-	he.domain = he.domain || (hop.Transport != "" && carrier.Hosts && len(hop.Hosts) == 0)
+	he.toRecipientDomain = he.toRecipientDomain || (hop.Transport != "" && transportInfo.Hosts && len(hop.Hosts) == 0)
 	var found []endpoint
 	for _, h := range hop.Hosts {
-		if h.Leads && strings.EqualFold(h.Name, hop.Transport) {
+		if h.MayBeTransport && strings.EqualFold(h.Name, hop.Transport) {
 			continue // the transport name is repeated before each host
 		}
-		if h.Leads && he.isTransportName(strings.ToLower(h.Name)) {
+		if h.MayBeTransport && he.isTransportName(strings.ToLower(h.Name)) {
 			return nil, fmt.Errorf("next hop %q: the transport %q must come before all hosts", text, h.Name)
 		}
 		if h.Port == 0 {
@@ -246,7 +246,7 @@ func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 		if err != nil {
 			return nil, err
 		}
-		e.mx = h.MX && !carrier.LMTP
+		e.mx = h.MX && !transportInfo.LMTP
 		e.template = host
 		e.configured = false // part of the name may come from the message
 		found = append(found, e)
@@ -256,7 +256,7 @@ func (he *hostEval) evalHop(host, text string) ([]endpoint, error) {
 
 // hasTransport reports whether the transport is configured.
 func (he *hostEval) hasTransport(transport string) bool {
-	_, ok := he.Find.Texts.Transports[transport]
+	_, ok := he.HostOptions.Templates.Transports[transport]
 	return ok
 }
 
@@ -268,7 +268,7 @@ func (he *hostEval) isTransportName(name string) bool {
 // selectTransport resolves a transport name from a template and returns its default port. "" means the
 // router's transport. If that uses SMTP, it also stands in for undefined names such as "esmtp" and "relay".
 func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) {
-	own, ok := he.Find.Texts.Transports[he.Transport]
+	own, ok := he.HostOptions.Templates.Transports[he.Transport]
 	if !ok {
 		own.Hosts = true
 	}
@@ -278,7 +278,7 @@ func (he *hostEval) selectTransport(name string) (TransportInfo, uint16, error) 
 	named := own
 	port := he.Port
 	if he.hasTransport(name) {
-		named = he.Find.Texts.Transports[name]
+		named = he.HostOptions.Templates.Transports[name]
 		port = named.defaultPort()
 	} else {
 		// Postfix's master.cf has services such as smtp-amavis that differ only in their settings.

@@ -26,7 +26,7 @@ func (d directory) Get(ctx context.Context, key string) (string, bool, error) {
 func (d directory) Find(ctx context.Context, key string) (string, bool, error) {
 	return d.Get(ctx, key)
 }
-func (directory) Waits() bool { return true }
+func (directory) MayBlock() bool { return true }
 
 // routerWithExpressions returns a router whose hosts may contain expressions.
 func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) Router {
@@ -44,7 +44,7 @@ func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) 
 		"x@broken.example": "broken", "x@wrong.example": "[b.two.example", "x@drop.example": "discard:", "x@default.example": ":",
 		"url@two.example": "smtp://b.two.example:26", "box@two.example": "boxes://b.two.example", "socket@two.example": "lmtp:///run/dovecot/lmtp",
 	}})
-	r := Router{Name: "r", Hosts: groups, Find: HostOptions{Fallback: fallback, Texts: HostTemplates{
+	r := Router{Name: "r", Hosts: groups, HostOptions: HostOptions{Fallback: fallback, Templates: HostTemplates{
 		Hosts: map[string]*policy.Template{}, Transports: map[string]TransportInfo{"boxes": {Hosts: true, LMTP: true}, "lmtp": {LMTP: true}},
 	}}}
 	for _, group := range append(groups[:len(groups):len(groups)], fallback) {
@@ -52,7 +52,7 @@ func routerWithExpressions(t *testing.T, fallback []string, groups ...[]string) 
 			if !strings.Contains(host, "${") {
 				continue
 			}
-			if r.Find.Texts.Hosts[host], err = env.Template(host); err != nil {
+			if r.HostOptions.Templates.Hosts[host], err = env.Template(host); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -103,8 +103,8 @@ func TestHostsFromLookupTables(t *testing.T) {
 		{"x@a,b", routerWithExpressions(t, nil, []string{"[${rcpt.domain}]"}), "r fail 550 5.1.2"},
 	}
 	for _, test := range tests {
-		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, Find: HostOptions{NotFound: ActionFail}})
-		d := table.Route(t.Context(), Request{Facts: facts(test.rcpt)})
+		table := table(t, test.r, Router{Name: "next", Hosts: [][]string{{"nowhere.example"}}, HostOptions: HostOptions{NotFound: ActionFail}})
+		d := table.Route(t.Context(), Request{Input: facts(test.rcpt)})
 		if got := describe(d); got != test.want {
 			t.Errorf("%s by %q:\n got %s (%s)\nwant %s", test.rcpt, test.r.Hosts, got, d.Reply.Text, test.want)
 		}
@@ -126,7 +126,7 @@ func TestContentFilterOverridesRouters(t *testing.T) {
 		if input != "" {
 			f.Vars = f.Vars.With(policy.FilterVar, input)
 		}
-		if got := describe(all.Route(t.Context(), Request{Facts: f})); got != want {
+		if got := describe(all.Route(t.Context(), Request{Input: f})); got != want {
 			t.Errorf("filter %q: Route() = %s, want %s", input, got, want)
 		}
 	}
@@ -138,7 +138,7 @@ func TestKeyFollowsHostsAndTransportFromTable(t *testing.T) {
 		"x@direct.example": "b.two.example:26 smtp try", "x@relay.example": "b.two.example:25 smtp try",
 		"x@box.example": "bare.example:24 boxes try", "x@socket.example": "accept lmtp",
 	} {
-		if got := table.Route(t.Context(), Request{Facts: facts(rcpt)}).Target.Key; got != want {
+		if got := table.Route(t.Context(), Request{Input: facts(rcpt)}).Target.Key; got != want {
 			t.Errorf("%s: key = %q, want %q", rcpt, got, want)
 		}
 	}

@@ -13,7 +13,7 @@ func (t *Target) LookupTLSPolicy(ctx context.Context, c *tlspolicy.Checker, e *m
 	if len(t.Hosts) == 0 {
 		return
 	}
-	required := t.Demand
+	required := t.TLSRequirements
 	switch {
 	case e.RequireTLS && !e.From.IsNull(): // REQUIRETLS must not cause a DSN to be lost (RFC 8689, section 5)
 		required.Sender = tlspolicy.RequireTLS
@@ -32,7 +32,7 @@ func (t *Target) LookupTLSPolicy(ctx context.Context, c *tlspolicy.Checker, e *m
 	for i, h := range t.Hosts {
 		names[i] = h.Name
 	}
-	t.Key += t.Policy.Class(names)
+	t.Key += t.Policy.KeySuffix(names)
 }
 
 // publishedTLS returns the mode that comes closest to what DANE and MTA-STS require of the target's hosts.
@@ -42,12 +42,12 @@ func (t *Target) publishedTLS(ctx context.Context, c *tlspolicy.Checker, sender 
 		return mode
 	}
 	uncounted := *c
-	uncounted.Count = nil // no session takes place that a TLS report could describe
-	demand := t.Demand
+	uncounted.RecordSession = nil // no session takes place that a TLS report could describe
+	demand := t.TLSRequirements
 	demand.Mode = tlspolicy.Try
 	published := uncounted.Policy(ctx, demand)
 	for _, h := range t.Hosts {
-		rule, rejection := h.Policy(published).Host(ctx, h.Name, h.Port)
+		rule, rejection := h.Policy(published).RuleFor(ctx, h.Name, h.Port)
 		if rejection != nil || rule.RequiresAuth() {
 			return TLSVerify
 		}

@@ -41,28 +41,28 @@ _smtp._tcp.srv  SRV 1 5 2525 mx
 		domain string
 		want   tlspolicy.Requirements
 	}{
-		{Router{MX: true, Demand: both}, "signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, Demand: both}, "plain.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"}},
-		{Router{MX: true, Demand: both}, "Alias.signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, TLSRequirements: both}, "signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, TLSRequirements: both}, "plain.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "plain.example", Alias: "plain.example"}},
+		{Router{MX: true, TLSRequirements: both}, "Alias.signed.example", tlspolicy.Requirements{DANE: on, STS: true, Domain: "alias.signed.example", Alias: "signed.example", Secure: true}},
 		// Without an MX record, the host name cannot have been forged.
-		{Router{MX: true, Demand: dane}, "bare.plain.example", tlspolicy.Requirements{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
-		{Router{MX: true, Demand: both, Find: HostOptions{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Requirements{DANE: on, Domain: "srv.plain.example"}},
-		{Router{MX: true, Demand: both}, "[192.0.2.1]", tlspolicy.Requirements{DANE: on}},
-		{Router{Hosts: [][]string{{"mx.plain.example"}}, Demand: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
-		{Router{Hosts: [][]string{{"signed.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
+		{Router{MX: true, TLSRequirements: dane}, "bare.plain.example", tlspolicy.Requirements{DANE: on, Domain: "bare.plain.example", Alias: "bare.plain.example", Secure: true}},
+		{Router{MX: true, TLSRequirements: both, HostOptions: HostOptions{SRV: "smtp"}}, "srv.plain.example", tlspolicy.Requirements{DANE: on, Domain: "srv.plain.example"}},
+		{Router{MX: true, TLSRequirements: both}, "[192.0.2.1]", tlspolicy.Requirements{DANE: on}},
+		{Router{Hosts: [][]string{{"mx.plain.example"}}, TLSRequirements: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
+		{Router{Hosts: [][]string{{"signed.example/MX"}}, TLSRequirements: dane}, "else.example", tlspolicy.Requirements{DANE: on, Secure: true}},
 		// Fallback hosts count too.
-		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
-		{Router{MX: true, Demand: dane, Find: HostOptions{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
-		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, Demand: dane}, "else.example", tlspolicy.Requirements{DANE: on}},
+		{Router{MX: true, TLSRequirements: dane, HostOptions: HostOptions{Fallback: []string{"mx.plain.example"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example", Secure: true}},
+		{Router{MX: true, TLSRequirements: dane, HostOptions: HostOptions{Fallback: []string{"plain.example/mx"}}}, "signed.example", tlspolicy.Requirements{DANE: on, Domain: "signed.example", Alias: "signed.example"}},
+		{Router{Hosts: [][]string{{"mx.signed.example", "plain.example/MX"}}, TLSRequirements: dane}, "else.example", tlspolicy.Requirements{DANE: on}},
 	} {
 		c.router.Name = "r"
 		table, err := New(Options{Hostname: "relay.example", Resolver: r, Routers: []Router{c.router}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := table.Route(t.Context(), Request{Facts: facts("x@" + c.domain)})
-		if d.Kind != Deliver || d.Target.Demand != c.want {
-			t.Errorf("%s: Route() = %s with demand %+v, want %+v", c.domain, describe(d), d.Target.Demand, c.want)
+		d := table.Route(t.Context(), Request{Input: facts("x@" + c.domain)})
+		if d.Kind != Deliver || d.Target.TLSRequirements != c.want {
+			t.Errorf("%s: Route() = %s with demand %+v, want %+v", c.domain, describe(d), d.Target.TLSRequirements, c.want)
 		}
 	}
 }

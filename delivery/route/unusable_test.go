@@ -32,7 +32,7 @@ func TestUnusableAndOwnAddressesAreSkipped(t *testing.T) {
 		}
 		return "", false
 	}
-	mx, careful := Router{Name: "r", MX: true}, Router{Name: "r", MX: true, Find: HostOptions{Ignore: private}}
+	mx, careful := Router{Name: "r", MX: true}, Router{Name: "r", MX: true, HostOptions: HostOptions{Ignore: private}}
 	for _, test := range []struct {
 		router     Router
 		own        bool
@@ -67,19 +67,19 @@ func TestUnusableAndOwnAddressesAreSkipped(t *testing.T) {
 	} {
 		o := Options{Hostname: "relay.corp.example", Resolver: z, Routers: []Router{test.router}, Random: func(n int) int { return n - 1 }}
 		if test.own {
-			o.Own = own
+			o.MemberAt = own
 		}
 		table, err := New(o)
 		if err != nil {
 			t.Fatal(err)
 		}
-		d := table.Route(t.Context(), Request{Facts: facts(test.rcpt)})
-		excluded := test.router.Find.Ignore != nil && test.want == "r fail 550 5.4.4"
+		d := table.Route(t.Context(), Request{Input: facts(test.rcpt)})
+		excluded := test.router.HostOptions.Ignore != nil && test.want == "r fail 550 5.4.4"
 		if strings.Contains(d.Reply.Text, "ignore_target_hosts") != excluded || (excluded && strings.ContainsAny(d.Reply.Text, "0123456789")) {
 			t.Errorf("%s: the reply is %q, want ignore_target_hosts and no address: %t", test.rcpt, d.Reply.Text, excluded)
 		}
 		if got := describe(d); got != test.want {
-			t.Errorf("%s, own %t, careful %t:\n got %s\nwant %s", test.rcpt, test.own, test.router.Find.Ignore != nil, got, strings.TrimSpace(test.want))
+			t.Errorf("%s, own %t, careful %t:\n got %s\nwant %s", test.rcpt, test.own, test.router.HostOptions.Ignore != nil, got, strings.TrimSpace(test.want))
 		}
 	}
 }

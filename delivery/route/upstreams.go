@@ -14,11 +14,11 @@ import (
 // Upstream is one of a router's upstreams: hosts with their own transport, forming their own destination. The
 // fields are those of Router.
 type Upstream struct {
-	Hosts     [][]string
-	Transport string
-	Port      uint16
-	TLS       TLSMode
-	Demand    tlspolicy.Requirements
+	Hosts           [][]string
+	Transport       string
+	Port            uint16
+	TLS             TLSMode
+	TLSRequirements tlspolicy.Requirements
 	// Weight is its share of the mail among adjacent upstreams that also have a weight. With 0 it keeps its
 	// position.
 	Weight int
@@ -36,14 +36,14 @@ type Upstreams struct {
 // parseUpstreams builds one router per upstream.
 func parseUpstreams(r *Router) ([]router, error) {
 	var all []router
-	for i, upstream := range r.Find.WaysOut {
+	for i, upstream := range r.HostOptions.Upstreams {
 		one := *r
-		one.Find.WaysOut = nil
+		one.HostOptions.Upstreams = nil
 		one.Hosts = upstream.Hosts
 		one.Transport = upstream.Transport
 		one.Port = upstream.Port
 		one.TLS = upstream.TLS
-		one.Demand = upstream.Demand
+		one.TLSRequirements = upstream.TLSRequirements
 		checked, err := newRouter(one)
 		if err != nil {
 			return nil, fmt.Errorf("upstream %d: %w", i+1, err)
@@ -57,23 +57,23 @@ func parseUpstreams(r *Router) ([]router, error) {
 // deferred, unless an Action overrides that for every upstream.
 func (t *Table) routeByUpstreams(ctx context.Context, r *router) Decision {
 	var upstreams Upstreams
-	var none Decision
+	var failure Decision
 	for i := range r.upstreams {
 		d := t.routeByHosts(ctx, &r.upstreams[i])
 		if d.Kind == Deliver {
-			d.Target.Weight = r.Find.WaysOut[i].Weight
+			d.Target.Weight = r.HostOptions.Upstreams[i].Weight
 			upstreams.Targets = append(upstreams.Targets, d.Target)
 			continue
 		}
 		upstreams.Incomplete = upstreams.Incomplete || d.Kind == Defer
-		if none.Kind != Defer {
-			none = d
+		if failure.Kind != Defer {
+			failure = d
 		}
 	}
 	if len(upstreams.Targets) == 0 {
-		return none
+		return failure
 	}
-	return Decision{Kind: Deliver, Router: r.Name, Target: upstreams.Targets[0], WaysOut: &upstreams}
+	return Decision{Kind: Deliver, Router: r.Name, Target: upstreams.Targets[0], Upstreams: &upstreams}
 }
 
 // Ordered returns the targets in the order in which a message tries them. Adjacent targets with weights are

@@ -28,7 +28,7 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 	w := walk{Table: t, Request: q}
 	start := t.files.Now()
 	d := w.route(ctx)
-	if d.Kind == Fail && (t.files.Changing(start) || t.changing(start)) {
+	if d.Kind == Fail && (t.files.ChangedSince(start) || t.changing(start)) {
 		// An address that was added a moment ago must not be rejected permanently.
 		d = deferDecision(d.Router, "4.3.0", "an address table is being updated, try again later: "+d.Reply.Text)
 	}
@@ -40,11 +40,11 @@ func (t *Table) Route(ctx context.Context, q Request) Decision {
 // route handles overrides, items and filters, and otherwise runs the routers in order until one decides.
 func (w *walk) route(ctx context.Context) Decision {
 	if len(w.Ancestors) > 0 {
-		facts := *w.Facts
-		facts.Ancestors = nil
-		w.Facts = &facts
+		input := *w.Input
+		input.Ancestors = nil
+		w.Input = &input
 		for _, a := range w.Ancestors {
-			facts.Ancestors = append(facts.Ancestors, policy.Ancestor(a))
+			input.Ancestors = append(input.Ancestors, policy.Ancestor(a))
 		}
 	}
 	if d := w.rewriteGenerated(); d.Kind != decline {
@@ -52,7 +52,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		return d
 	}
 	switch {
-	case len(w.Hosts) > 0:
+	case len(w.OverrideHosts) > 0:
 		d := w.routeOverride(ctx)
 		w.addStep(d.Router, d.Kind, "rerouted by an operator")
 		return d
@@ -66,7 +66,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		}
 		return w.routeItem()
 	}
-	if w.filter != nil && w.Facts.Vars.Get(policy.FilterVar) != "" {
+	if w.filter != nil && w.Input.Vars.Get(policy.FilterVar) != "" {
 		if d := w.tryRouter(ctx, w.filter); d.Kind != decline && d.Kind != pass {
 			return d
 		}
@@ -77,7 +77,7 @@ func (w *walk) route(ctx context.Context) Decision {
 		d := w.tryRouter(ctx, r)
 		switch {
 		case d.Kind == pass:
-			i = r.next
+			i = r.passIndex
 		case d.Kind != decline:
 			return d
 		case r.Flow.Last && d.Router != "":
@@ -95,7 +95,7 @@ func (w *walk) route(ctx context.Context) Decision {
 func (w *walk) firstRouter() int {
 	if len(w.Ancestors) > 0 {
 		if i, ok := w.index[w.Ancestors[0].Router]; ok {
-			return w.routers[i].first
+			return w.routers[i].expansionIndex
 		}
 	}
 	return 0
@@ -108,12 +108,12 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 		w.addSkippedStep(r, "it has already handled this address")
 		return Decision{Kind: decline}
 	}
-	facts, ok := r.Affix.strip(w.Facts)
+	input, ok := r.Affix.strip(w.Input)
 	if !ok {
 		w.addSkippedStep(r, "the local-part has none of the prefixes or suffixes")
 		return Decision{Kind: decline}
 	}
-	matches, err := r.If.Eval(facts)
+	matches, err := r.If.Eval(input)
 	w.lookedUp = w.lookedUp || matches || r.If.UsesLookups()
 	if err != nil {
 		// Continuing could bypass a router that is meant to keep the mail internal.
@@ -127,12 +127,12 @@ func (w *walk) tryRouter(ctx context.Context, r *router) Decision {
 	}
 	if r.onlyJournals() {
 		w.addSkippedStep(r, "it only specifies a journal archive")
-		return w.collectArchives(r, facts, Decision{Kind: decline})
+		return w.collectArchives(r, input, Decision{Kind: decline})
 	}
-	d := w.decide(ctx, r, facts)
+	d := w.decide(ctx, r, input)
 	if d.Kind == Deliver || d.Kind == Expand {
-		d = w.collectArchives(r, facts, d)
-		actions, err := r.Say.eval(facts)
+		d = w.collectArchives(r, input, d)
+		actions, err := r.Recipient.eval(input)
 		if err != nil {
 			return deferDecision(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
 		}
@@ -151,18 +151,18 @@ const copyItemPrefix = "by "
 // unseenCopy expands the recipient into a copy for router r and the recipient itself, for which routing
 // continues.
 func (w *walk) unseenCopy(r *router) Decision {
-	return Decision{Kind: Expand, Router: r.Name, Into: []Child{{Address: w.Facts.Rcpt, Item: copyItemPrefix + r.Name}, {Address: w.Facts.Rcpt, Self: true}}}
+	return Decision{Kind: Expand, Router: r.Name, Children: []Child{{Address: w.Input.Rcpt, Item: copyItemPrefix + r.Name}, {Address: w.Input.Rcpt, Self: true}}}
 }
 
 // routeOnlyWith routes with r alone, ignoring its condition.
 func (w *walk) routeOnlyWith(ctx context.Context, r *router) Decision {
-	facts, ok := r.Affix.strip(w.Facts)
+	input, ok := r.Affix.strip(w.Input)
 	if !ok {
 		return deferDecision(r.Name, "4.3.5", "router "+r.Name+" no longer matches the address because its prefixes or suffixes have changed")
 	}
-	d := w.decide(ctx, r, facts)
+	d := w.decide(ctx, r, input)
 	if d.Kind == Deliver {
-		actions, err := r.Say.eval(facts)
+		actions, err := r.Recipient.eval(input)
 		if err != nil {
 			return deferDecision(r.Name, "4.3.5", "router "+r.Name+": "+err.Error())
 		}
@@ -176,12 +176,12 @@ func (w *walk) routeOnlyWith(ctx context.Context, r *router) Decision {
 }
 
 // decide evaluates the router's host templates and runs its action.
-func (w *walk) decide(ctx context.Context, r *router, facts *policy.Input) Decision {
-	r, d := w.evalHostTemplates(ctx, r, facts)
+func (w *walk) decide(ctx context.Context, r *router, input *policy.Input) Decision {
+	r, d := w.evalHostTemplates(ctx, r, input)
 	if r == nil {
 		return d
 	}
-	d = w.runAction(ctx, r, facts)
+	d = w.runAction(ctx, r, input)
 	d.NextHops = r.nextHops
 	if w.preview != nil && d.Kind != decline && d.Kind != pass {
 		w.preview.decider = r
@@ -190,20 +190,20 @@ func (w *walk) decide(ctx context.Context, r *router, facts *policy.Input) Decis
 }
 
 // runAction runs the router's action: accept, redirect, upstreams, MX or hosts.
-func (w *walk) runAction(ctx context.Context, r *router, facts *policy.Input) Decision {
+func (w *walk) runAction(ctx context.Context, r *router, input *policy.Input) Decision {
 	switch {
 	case r.Accept != "":
 		return Decision{Kind: Deliver, Router: r.Name, Target: localTarget(r.Accept)}
 	case r.Redirect != nil:
-		return w.redirect(ctx, r, facts)
+		return w.redirect(ctx, r, input)
 	case w.assume != nil:
-		return w.assumeHosts(r, facts.Rcpt)
-	case w.preview != nil && !r.Find.mayPass():
+		return w.assumeHosts(r, input.Rcpt)
+	case w.preview != nil && !r.HostOptions.mayPass():
 		return Decision{Kind: Deliver, Router: r.Name} // no DNS result would select another router
 	case len(r.upstreams) > 0:
 		return w.routeByUpstreams(ctx, r)
 	case r.MX:
-		return w.addFallbackHosts(ctx, r, w.routeByMX(ctx, r, facts.Rcpt.Domain))
+		return w.addFallbackHosts(ctx, r, w.routeByMX(ctx, r, input.Rcpt.Domain))
 	}
 	return w.addFallbackHosts(ctx, r, w.routeByHosts(ctx, r))
 }
@@ -211,7 +211,7 @@ func (w *walk) runAction(ctx context.Context, r *router, facts *policy.Input) De
 // handledBy reports whether r has already expanded this same address earlier in the alias chain.
 func (w *walk) handledBy(r *router) bool {
 	for _, a := range w.Ancestors {
-		if a.Router == r.Name && a.Address.Key() == w.Facts.Rcpt.Key() {
+		if a.Router == r.Name && a.Address.Key() == w.Input.Rcpt.Key() {
 			return true
 		}
 	}
@@ -226,13 +226,13 @@ var verdictNames = map[Kind]string{
 // addStep records a router's verdict if Explain is set.
 func (w *walk) addStep(router string, kind Kind, reason string) {
 	if w.Explain {
-		w.steps = append(w.steps, Step{Router: router, Verdict: verdictNames[kind], Why: reason})
+		w.steps = append(w.steps, Step{Router: router, Verdict: verdictNames[kind], Reason: reason})
 	}
 }
 
 // addSkippedStep records why a router was skipped if Explain is set.
 func (w *walk) addSkippedStep(r *router, reason string) {
 	if w.Explain {
-		w.steps = append(w.steps, Step{Router: r.Name, Verdict: "skipped", Why: reason})
+		w.steps = append(w.steps, Step{Router: r.Name, Verdict: "skipped", Reason: reason})
 	}
 }

@@ -20,7 +20,7 @@ func (s *Site) Breaker() *breaker.Breaker { return s.breaker.Load() }
 // UsesBreaker reports whether transactions with the destination must be passed to Judge.
 func (s *Site) UsesBreaker() bool {
 	m := s.matcher.Load()
-	return m.relay && m.table.CircuitBreaker()
+	return m.configured && m.table.CircuitBreakerEnabled()
 }
 
 // signalBreakerOpened signals the BreakerOpened channel without blocking.
@@ -45,12 +45,12 @@ func (s *Site) Judge(ctx context.Context, conn transport.Conn, t *breaker.Transa
 			return reply
 		}
 		// Some hosts disconnect after every rejection.
-		fresh, failure := s.Connect(ctx, nil)
+		newConn, failure := s.Connect(ctx, nil)
 		if failure != nil {
 			return mail.Reply{}
 		}
-		defer fresh.Leave(ctx)
-		return offerEnvelope(ctx, fresh, e)
+		defer newConn.Close(ctx)
+		return offerEnvelope(ctx, newConn, e)
 	})
 	if c, ok := conn.(*session); ok && slices.ContainsFunc(t.Results, hasRefusedContent) {
 		c.retired = true
@@ -58,7 +58,7 @@ func (s *Site) Judge(ctx context.Context, conn transport.Conn, t *breaker.Transa
 }
 
 // hasRefusedContent reports whether a recipient waits because of the reply to its content.
-func hasRefusedContent(r breaker.Result) bool { return r.Wait && r.Kind == event.ErrorContent }
+func hasRefusedContent(r breaker.Result) bool { return r.MustWait && r.Kind == event.ErrorContent }
 
 // Accepts reports whether the destination accepts an envelope from this node. It sends no message.
 func (s *Site) Accepts(ctx context.Context, e breaker.Envelope) bool {
@@ -67,7 +67,7 @@ func (s *Site) Accepts(ctx context.Context, e breaker.Envelope) bool {
 
 // ReplyTo returns the destination's reply to an envelope, or the zero Reply if there is none. It sends no message.
 func (s *Site) ReplyTo(ctx context.Context, e breaker.Envelope) mail.Reply {
-	if !s.begin(true) && !s.AcquireSlot() {
+	if !s.acquireSlot(true) && !s.AcquireSlot() {
 		return mail.Reply{}
 	}
 	defer s.ReleaseSlot()
@@ -77,7 +77,7 @@ func (s *Site) ReplyTo(ctx context.Context, e breaker.Envelope) mail.Reply {
 	if failure != nil {
 		return mail.Reply{}
 	}
-	defer conn.Leave(ctx)
+	defer conn.Close(ctx)
 	return offerEnvelope(ctx, conn, e)
 }
 

@@ -21,8 +21,8 @@ import (
 // After one timeout, this node's path may be at fault. If another node can take over, the remaining hosts get only these
 // timeouts. Skipping them instead would blame this node for a host that is down for everybody.
 const (
-	hurriedConnectTimeout  = 2 * time.Second
-	hurriedGreetingTimeout = 15 * time.Second
+	shortConnectTimeout  = 2 * time.Second
+	shortGreetingTimeout = 15 * time.Second
 )
 
 // connector holds the state of one call of Connect.
@@ -46,12 +46,12 @@ type connector struct {
 // recover. On failure the caller must call RecordConnectionFailure. policy is the TLS policy of the message; if nil, the target's
 // policy applies.
 func (s *Site) Connect(ctx context.Context, policy *tlspolicy.Policy) (transport.Conn, *Failure) {
-	return s.Continue(ctx, policy, &failover.History{Urgent: true}, failover.Step{})
+	return s.ConnectNext(ctx, policy, &failover.History{Urgent: true}, failover.Step{})
 }
 
-// Continue is like Connect for the attempt with history h, to which it adds every failure. If step is
+// ConnectNext is like Connect for the attempt with history h, to which it adds every failure. If step is
 // OtherAddress, it uses only the addresses of step, and its failure should not count against the destination.
-func (s *Site) Continue(ctx context.Context, policy *tlspolicy.Policy, h *failover.History, step failover.Step) (transport.Conn, *Failure) {
+func (s *Site) ConnectNext(ctx context.Context, policy *tlspolicy.Policy, h *failover.History, step failover.Step) (transport.Conn, *Failure) {
 	return s.openSession(ctx, connector{policy: policy, history: h}, step)
 }
 
@@ -77,9 +77,9 @@ func (s *Site) openSession(ctx context.Context, c connector, step failover.Step)
 	if err != nil {
 		return nil, localFailure(err.Error())
 	}
-	c.history.Addresses = reachable(c.target)
-	c.history.Patience = s.set.o.PlaintextAfter
-	if step.Do != failover.OtherAddress {
+	c.history.Addresses = reachableAddresses(c.target)
+	c.history.PlaintextAfter = s.set.o.PlaintextAfter
+	if step.Action != failover.OtherAddress {
 		step.Addresses = c.history.Addresses
 	}
 	hosts := c.candidates(step)
@@ -115,7 +115,7 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 		step      failover.Step
 		throttled []route.Host
 	)
-	for best := hosts[0].tier; len(hosts) > 0; hosts = allowed(hosts, step) {
+	for best := hosts[0].tier; len(hosts) > 0; hosts = filterCandidates(hosts, step) {
 		conn, at, failure := c.tryRace(ctx, c.nextRace(hosts))
 		switch {
 		case failure == nil:
@@ -127,12 +127,12 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 			return conn, nil
 		case failure.Kind == event.ErrorRouting: // a problem of this node
 			return nil, failure
-		case failure.Kind == event.ErrorAuth && c.set.trial != nil: // the trial must describe this session
+		case failure.Kind == event.ErrorAuth && c.set.diagnostic != nil: // the trial must describe this session
 			return nil, failure
 		case c.isThrottling(failure):
 			throttled = append(throttled, at)
 			last = failure
-			failure.Alone = true
+			failure.OtherHostsUntried = true
 		case len(throttled) == 0 && hosts[0].tier == best:
 			last = failure
 		}
@@ -151,9 +151,9 @@ func (c *connector) tryHosts(ctx context.Context, hosts []candidate) (transport.
 // tryRace opens a session with the address of race that connects first, and returns that address.
 func (c *connector) tryRace(ctx context.Context, race []route.Host) (*session, route.Host, *Failure) {
 	first := race[0]
-	rule, policyErr := first.Policy(c.policy).Host(ctx, first.Name, first.Port)
+	rule, policyErr := first.Policy(c.policy).RuleFor(ctx, first.Name, first.Port)
 	if policyErr != nil {
-		return nil, first, c.noSession(policyFailure(first, policyErr), race...)
+		return nil, first, c.recordSessionFailure(policyFailure(first, policyErr), race...)
 	}
 	nc, i, err := c.dialRace(ctx, race)
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
@@ -163,29 +163,29 @@ func (c *connector) tryRace(ctx context.Context, race []route.Host) (*session, r
 		for _, h := range race {
 			c.set.health.markFailed(c.endpointOf(h))
 		}
-		return nil, first, c.noSession(connectFailure(first, err), race...)
+		return nil, first, c.recordSessionFailure(connectFailure(first, err), race...)
 	}
 	conn, failure := c.sessionWithToken(ctx, rule, race[i], nc)
-	if failure != nil && !failure.Demand && !c.isThrottling(failure) {
+	if failure != nil && !failure.ViolatesTLSPolicy && !c.isThrottling(failure) {
 		c.set.health.markFailed(c.endpointOf(race[i]))
 	}
 	return conn, race[i], failure
 }
 
-// isHurried reports whether the short timeouts apply.
-func (c *connector) isHurried() bool { return c.history.Delegable && c.history.TimedOut }
+// usesShortTimeouts reports whether the short timeouts apply.
+func (c *connector) usesShortTimeouts() bool { return c.history.Delegable && c.history.TimedOut }
 
 // isThrottling reports whether f is a reply that asks us to slow down.
 func (c *connector) isThrottling(f *Failure) bool {
 	class := c.Classify(f.Kind, f.Reply)
-	return class.Temporary && class.Action.Slows()
+	return class.Temporary && class.Action.ReducesRate()
 }
 
-// noSession adds f to the history as the failure of hosts, and returns it.
-func (c *connector) noSession(f *Failure, hosts ...route.Host) *Failure {
+// recordSessionFailure adds f to the history as the failure of hosts, and returns it.
+func (c *connector) recordSessionFailure(f *Failure, hosts ...route.Host) *Failure {
 	for i, h := range hosts {
 		c.history.Tries = append(c.history.Tries, failover.Try{
-			Address: addressOf(h), Fault: failover.NoSession, Setup: failover.Setup{SameTurn: i > 0, Unfit: f.Final},
+			Address: addressOf(h), Fault: failover.NoSession, Setup: failover.Setup{SameTurn: i > 0, FailsRequireTLS: f.Final},
 		})
 	}
 	return f
@@ -219,7 +219,7 @@ func sessionFailure(host, ip string, err error) *Failure {
 		f.Reply.Enhanced = "4.7.5"
 	case e.Timeout():
 		f.Kind = event.ErrorTimeout
-	case e.Phase <= transport.PhaseHello && !e.Lost():
+	case e.Phase <= transport.PhaseHello && !e.IsConnectionLost():
 		f.Kind = event.ErrorGreeting
 	}
 	if e.Reply.Code != 0 {

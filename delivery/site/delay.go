@@ -23,8 +23,8 @@ func (s *Site) DelaysSince(since time.Time) (lastError, rateRule string) {
 	if !s.inOutageLocked() && s.failedUntil.Before(since) {
 		return "", rateRule
 	}
-	reply := s.last.Reply
-	if i := slices.IndexFunc(s.history.Replies, Undelivered{Why: s.last}.resembles); i >= 0 {
+	reply := s.lastFailure.Reply
+	if i := slices.IndexFunc(s.history.Replies, Undelivered{Failure: s.lastFailure}.resembles); i >= 0 {
 		return s.history.Replies[i].Summary, rateRule
 	}
 	if reply.Code != 0 { // its text may quote another message

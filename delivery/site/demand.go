@@ -28,8 +28,8 @@ func (s *Site) SetDemand(d permits.Demand) {
 	}
 }
 
-// maxSummed limits how many destinations' demands are added up. A source address may have mail for thousands.
-const maxSummed = 16
+// maxSummedDemands limits how many destinations' demands are added up. A source address may have mail for thousands.
+const maxSummedDemands = 16
 
 // setDemand records the demand of one destination, and reports the total to the permits.
 func (l limiters) setDemand(s *Site, d permits.Demand) {
@@ -47,7 +47,7 @@ func (l limiters) setDemand(s *Site, d permits.Demand) {
 			n := 0
 			for other, demand := range a.demands {
 				n++
-				if n > maxSummed {
+				if n > maxSummedDemands {
 					break
 				}
 				if other != s {

@@ -15,10 +15,10 @@ import (
 	"quorumta/security/tlspolicy"
 )
 
-// Trial is a private copy of a destination, for diagnosis. It sets up a session with the code and the settings of a
+// Diagnostic is a private copy of a destination, for diagnosis. It sets up a session with the code and the settings of a
 // delivery, but shares only the budget of failed logins and its successes with the destination. It is
 // used by one goroutine.
-type Trial struct {
+type Diagnostic struct {
 	*Site
 	// Login makes a login attempt by calling send, or returns an error without calling it.
 	Login func(credentials sasl.Login, send func() error) error
@@ -35,26 +35,26 @@ type Trial struct {
 	// LoggedIn is set if the host has accepted the credentials of User.
 	LoggedIn bool
 	User     string
-	// Withheld is set if the credentials were not sent, because another host has rejected them.
-	Withheld bool
+	// CredentialsWithheld is set if the credentials were not sent, because another host has rejected them.
+	CredentialsWithheld bool
 }
 
-// NewTrial returns a Trial for t.
-func (s *Set) NewTrial(t route.Target) *Trial {
+// NewDiagnostic returns a Diagnostic for t.
+func (s *Set) NewDiagnostic(t route.Target) *Diagnostic {
 	o := s.o
 	o.Permit = nil
 	private := New(o)
-	private.rules.Store(&rules{known: s.ProviderProfiles(), generation: 1})
+	private.rules.Store(&rules{profiles: s.ProviderProfiles(), generation: 1})
 	private.parent = s
 	private.systemRoots = s.systemRoots
 	private.SetTransports(*s.transports.Load())
-	private.trial = &Trial{Site: private.Site(t, Origin{}), Login: func(_ sasl.Login, send func() error) error { return send() }}
-	return private.trial
+	private.diagnostic = &Diagnostic{Site: private.Site(t, Origin{}), Login: func(_ sasl.Login, send func() error) error { return send() }}
+	return private.diagnostic
 }
 
 // Connect is like Site.Connect. A session also ends the connection failures of the real destination, unless it has
 // needed a TLS downgrade, for which mail would wait.
-func (t *Trial) Connect(ctx context.Context, policy *tlspolicy.Policy, why limit.Purpose) (transport.Conn, *Failure) {
+func (t *Diagnostic) Connect(ctx context.Context, policy *tlspolicy.Policy, why limit.Purpose) (transport.Conn, *Failure) {
 	t.set.o.LoginPurpose = why
 	conn, failure := t.Site.Connect(ctx, policy)
 	if failure == nil && !t.Downgraded {
@@ -77,7 +77,7 @@ func (s *Set) markReachable(key string, loggedIn bool) {
 	}
 	one.mu.Lock()
 	defer one.mu.Unlock()
-	hasLogin := one.target.Way != nil && one.target.Way.Login != nil
+	hasLogin := one.target.Egress != nil && one.target.Egress.Login != nil
 	if !one.broken && (loggedIn || !hasLogin) {
 		one.markReachableLocked()
 	}
@@ -88,21 +88,21 @@ type envelopeProber interface {
 	ProbeEnvelope(ctx context.Context, from, to mail.Address) (transport.Result, error)
 }
 
-// Offer sends MAIL and RCPT over conn, a connection of the trial, and aborts the transaction. The result holds the
+// OfferEnvelope sends MAIL and RCPT over conn, a connection of the trial, and aborts the transaction. The result holds the
 // replies that have arrived, and the failure is nil if the host has accepted both commands.
-func (t *Trial) Offer(ctx context.Context, conn transport.Conn, from, to mail.Address) (transport.Result, *Failure) {
+func (t *Diagnostic) OfferEnvelope(ctx context.Context, conn transport.Conn, from, to mail.Address) (transport.Result, *Failure) {
 	if l, ok := conn.(*localConn); ok {
 		conn = l.Conn
 	}
-	taker, ok := conn.(envelopeProber)
+	prober, ok := conn.(envelopeProber)
 	if !ok {
 		return transport.Result{}, localFailure("the transport cannot verify recipients")
 	}
-	res, err := taker.ProbeEnvelope(ctx, from, to)
+	res, err := prober.ProbeEnvelope(ctx, from, to)
 	switch {
 	case res.Mail.Code != 0 && !res.Mail.Positive():
 		return res, &Failure{Kind: event.ErrorSender, Reply: res.Mail}
-	case res.Accepted():
+	case res.AnyRcptAccepted():
 		return res, nil
 	case res.Rcpts[0].Code == 0 && err != nil:
 		return res, sessionFailure("", "", err)
@@ -110,20 +110,20 @@ func (t *Trial) Offer(ctx context.Context, conn transport.Conn, from, to mail.Ad
 	return res, &Failure{Kind: event.ErrorRecipient, Reply: res.Rcpts[0]}
 }
 
-// Throttled reports whether f only asks us to come back later.
-func (t *Trial) Throttled(f *Failure) bool {
+// IsThrottling reports whether f only asks us to come back later.
+func (t *Diagnostic) IsThrottling(f *Failure) bool {
 	return breaker.Classify(f.Kind, t.Classify(f.Kind, f.Reply), f.Reply) == breaker.Throttling
 }
 
 // recordConnection starts the record of a new session. t may be nil.
-func (t *Trial) recordConnection(h route.Host, localIP string) {
+func (t *Diagnostic) recordConnection(h route.Host, localIP string) {
 	if t != nil {
-		*t = Trial{Site: t.Site, Login: t.Login, Host: h, LocalIP: localIP}
+		*t = Diagnostic{Site: t.Site, Login: t.Login, Host: h, LocalIP: localIP}
 	}
 }
 
 // recordTLS records the result of the TLS negotiation. t may be nil.
-func (t *Trial) recordTLS(n *negotiation, conn *smtpclient.Conn) {
+func (t *Diagnostic) recordTLS(n *negotiation, conn *smtpclient.Conn) {
 	if t != nil {
 		t.Negotiated = true
 		t.Downgraded = n.level > failover.Best

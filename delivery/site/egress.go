@@ -16,19 +16,19 @@ import (
 	"quorumta/policy/providers"
 )
 
-// Assign returns t with the egress settings for one recipient. If the source address is being warmed up, the
+// AssignEgress returns t with the egress settings for one recipient. If the source address is being warmed up, the
 // recipient counts against its quota, at most once a day. An error means that the mail cannot be sent now.
-func (s *Set) Assign(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
+func (s *Set) AssignEgress(ctx context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
 	return s.chooseEgress(t, f, id, func(share limit.WarmUpShare) bool { return s.o.WarmUp.Take(ctx, share, string(id)+f.Rcpt.Key()) })
 }
 
-// WithEgress returns t with the source address, proxy and credentials that a delivery would use. Unlike Assign,
+// WithEgress returns t with the source address, proxy and credentials that a delivery would use. Unlike AssignEgress,
 // it does not count against warm-up quotas, so it suits callers that send no mail.
 func (s *Set) WithEgress(t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
 	return s.chooseEgress(t, f, id, func(share limit.WarmUpShare) bool { return s.o.WarmUp.HasCapacity(share, string(id)+f.Rcpt.Key()) })
 }
 
-// chooseEgress implements Assign and WithEgress. hasCapacity decides whether an address being warmed up may take the
+// chooseEgress implements AssignEgress and WithEgress. hasCapacity decides whether an address being warmed up may take the
 // recipient.
 func (s *Set) chooseEgress(t route.Target, f *policy.Input, id mail.MessageID, hasCapacity func(limit.WarmUpShare) bool) (route.Target, error) {
 	settings, _ := s.transport(t)
@@ -46,21 +46,21 @@ func (s *Set) chooseEgress(t route.Target, f *policy.Input, id mail.MessageID, h
 	}
 	r := s.rules.Load()
 	throttle := r.throttleRule(t.Key)
-	choice := egress.Choice{Pool: throttle.Pool, Avoid: throttle.Avoid, Unlisted: t.Unlisted, MX: !t.Named}
+	choice := egress.Choice{Pool: throttle.Pool, Avoid: throttle.Avoid, Unlisted: t.Unlisted, MX: !t.Configured}
 	for _, h := range t.Hosts {
 		choice.Hosts = append(choice.Hosts, netutil.Host{Name: h.Name, Port: h.Port, Alias: h.Alias, Template: h.Template})
 	}
-	choice.Paused = func(egressKey string) bool { return s.addressPaused(AddressKey(t.Key + egressKey)) }
+	choice.IsPaused = func(egressKey string) bool { return s.addressPaused(AddressKey(t.Key + egressKey)) }
 	if s.o.WarmUp != nil {
-		choice.HasRoom = func(a *egress.Address) bool {
-			return hasCapacity(shareOf(a, r.known.ProviderOf(hostNames(t.Hosts)...).Name))
+		choice.HasQuota = func(a *egress.Address) bool {
+			return hasCapacity(shareOf(a, r.profiles.ProviderOf(hostNames(t.Hosts)...).Name))
 		}
 	}
 	egressSettings, err := settings.Egress.Evaluate(&to, id, choice)
 	if err != nil {
 		return t, fmt.Errorf("transport %s: %w", t.Transport, err)
 	}
-	t.Way = egressSettings
+	t.Egress = egressSettings
 	t.Key += egressSettings.Key
 	return t, nil
 }
@@ -88,7 +88,7 @@ func (s *Set) addressPaused(key string) bool {
 
 // recordBackoffLocked lets addressPaused find the destination if its source address is being warmed up.
 func (s *Site) recordBackoffLocked() {
-	if cfg := s.target.Way; cfg != nil && cfg.Pooled != nil && cfg.Pooled.WarmUp != nil {
+	if cfg := s.target.Egress; cfg != nil && cfg.PoolAddress != nil && cfg.PoolAddress.WarmUp != nil {
 		s.set.backoffs.Store(AddressKey(s.key), s)
 	}
 }
@@ -97,7 +97,7 @@ func (s *Site) recordBackoffLocked() {
 func (s *Site) HasFallback() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.target.Way != nil && s.target.Way.HasFallback
+	return s.target.Egress != nil && s.target.Egress.HasFallback
 }
 
 // NeedsFallback reports whether the destination's mail should be routed again, because its source address is paused and
@@ -121,17 +121,17 @@ func (s *Site) Address() string {
 func (s *Site) Source() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.target.Way.Origin()
+	return s.target.Egress.Origin()
 }
 
 // poolAddress returns the destination's source address if it comes from a pool, or nil.
 func (s *Site) poolAddress() *egress.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.target.Way == nil {
+	if s.target.Egress == nil {
 		return nil
 	}
-	return s.target.Way.Pooled
+	return s.target.Egress.PoolAddress
 }
 
 // CountReplies records how many recipients the destination accepted and how many it rejected because of our

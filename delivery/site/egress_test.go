@@ -30,7 +30,7 @@ func siteWithEgress(t *testing.T, set *Set, s egress.Settings, x route.Target) *
 	t.Helper()
 	set.SetTransports(map[string]Transport{"out": {SMTP: set.o.SMTP, Egress: &s}})
 	x.Transport = "out"
-	x.Named = x.Named || len(s.Logins) > 0 // MX hosts would not get them
+	x.Configured = x.Configured || len(s.Logins) > 0 // MX hosts would not get them
 	x, err := set.WithEgress(x, &policy.Input{}, "m1")
 	if err != nil {
 		t.Fatal(err)
@@ -150,13 +150,13 @@ func TestLoginRequiresVerifiedTLSByDefault(t *testing.T) {
 			}
 			h := host(cmp.Or(c.host, "them.example"), "192.0.2.1", 0)
 			h.Port = port
-			s := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, Over: c.trust, Optional: c.optional}}}, target(c.mode, h))
+			s := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{{User: "me", PasswordFile: file, RequiredSecurity: c.trust, Optional: c.optional}}}, target(c.mode, h))
 			conn, failure := s.Connect(t.Context(), nil)
 			if c.want == "" {
 				if failure != nil {
 					t.Fatalf("Connect() failed: %+v", failure)
 				}
-				conn.Leave(t.Context())
+				conn.Close(t.Context())
 			} else if failure == nil || failure.Kind != event.ErrorAuth || !strings.Contains(failure.Reply.Text, c.want) || strings.Contains(failure.Reply.Text, "geheim") {
 				t.Errorf("Connect() failure = %+v, want ErrorAuth containing %q and no password", failure, c.want)
 			}
@@ -185,7 +185,7 @@ func TestImplicitTLSOnAnyPort(t *testing.T) {
 				t.Errorf("tls: %v, server with TLS %v: Connect() failure = %+v", mode, server != nil, failure)
 			}
 			if failure == nil {
-				conn.Leave(t.Context())
+				conn.Close(t.Context())
 			}
 		}
 	}
@@ -219,7 +219,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 		if failure != nil {
 			t.Fatal(failure)
 		}
-		if p := conn.Peer(); p.Messages != 7 || p.Recipients != 3 {
+		if p := conn.Peer(); p.MaxMessages != 7 || p.MaxRecipients != 3 {
 			t.Errorf("Peer() = %+v, want 7 messages and 3 recipients", p)
 		}
 		if name == "" {
@@ -228,7 +228,7 @@ func TestEgressSettingsSeparateSites(t *testing.T) {
 		if got := <-commands; got != "EHLO "+name {
 			t.Errorf("sent %q, want EHLO with %q", got, name)
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		<-commands // QUIT
 	}
 	if len(sites) != 3 {
@@ -278,7 +278,7 @@ func TestTransportTLSSettingsApply(t *testing.T) {
 		"not readable": {egress.TLS{Cert: "/nonexistent", Key: key, CA: root}, event.ErrorRouting, false},
 		"no roots":     {egress.TLS{Cert: cert, Key: key}, event.ErrorTLS, false},
 		"roots gone":   {egress.TLS{CA: "/nonexistent"}, event.ErrorRouting, false},
-		"TLS 1.3 only": {egress.TLS{Cert: cert, Key: key, CA: root, Min: tls.VersionTLS13}, event.ErrorTLS, false},
+		"TLS 1.3 only": {egress.TLS{Cert: cert, Key: key, CA: root, MinVersion: tls.VersionTLS13}, event.ErrorTLS, false},
 		"a cipher suite": {egress.TLS{Cert: cert, Key: key, CA: root, Ciphers: []uint16{tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256}},
 			event.ErrorTLS, false}, // the server has no RSA key
 	} {
@@ -293,7 +293,7 @@ func TestTransportTLSSettingsApply(t *testing.T) {
 				if failure != nil {
 					t.Fatalf("Connect() failed: %+v", failure)
 				}
-				conn.Leave(t.Context())
+				conn.Close(t.Context())
 				return
 			}
 			if failure == nil || failure.Kind != c.kind {
@@ -327,13 +327,13 @@ func TestPerHostLoginIsNotSentToFallbackHost(t *testing.T) {
 		commands := make(chan string, 16)
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": nil, "192.0.2.2": authServer(nil, commands, "235 in")}}
 		set := New(Options{SMTP: smtpclient.Options{Hostname: "us.example"}, Dial: n.dial})
-		login := egress.Login{If: condition, User: "me", PasswordFile: secretFile(t, "geheim\n"), Over: egress.OverClear, PerHost: true}
+		login := egress.Login{If: condition, User: "me", PasswordFile: secretFile(t, "geheim\n"), RequiredSecurity: egress.OverClear, PerHost: true}
 		to := target(route.TLSOff, host("first.example", "192.0.2.1", 0), host("second.example", "192.0.2.2", 1))
 		conn, failure := siteWithEgress(t, set, egress.Settings{Logins: []egress.Login{login}}, to).Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		got := false
 		for len(commands) > 0 {
 			got = strings.HasPrefix(<-commands, "AUTH") || got

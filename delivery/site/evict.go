@@ -8,8 +8,8 @@ import (
 const (
 	// maxSites is the number of destinations above which idle, healthy ones are evicted.
 	maxSites = 4096
-	// maxSpared limits the idle destinations that are kept because of a block, a delegation or deferred mail.
-	maxSpared = 10_000
+	// maxRetainedIdleSites limits the idle destinations that are kept because of a block, a delegation or deferred mail.
+	maxRetainedIdleSites = 10_000
 	// evictionInterval is how often a set that exceeds maxSites is scanned even if it does not grow.
 	evictionInterval = 10 * time.Minute
 )
@@ -28,7 +28,7 @@ func (s *Set) evictLocked(wanted string) {
 		if key == wanted || len(x.checks) > 0 || !x.isEvictable(now) {
 			continue
 		}
-		if spared < maxSpared && (x.causes.Delegated() || x.causes.Blocked() || x.isAwaitedHop()) {
+		if spared < maxRetainedIdleSites && (x.causes.IsDelegated() || x.causes.IsBlocked() || x.hasDeferredMail()) {
 			spared++
 			continue
 		}
@@ -50,18 +50,18 @@ const busyGrowth = 3
 func (s *Site) isEvictable(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.Breaker().Active() || s.hasJobs.Load() {
+	if s.Breaker().IsActive() || s.hasJobs.Load() {
 		return false
 	}
-	before := now.Add(-s.set.o.SuspendMost)
-	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.Initial+busyGrowth || s.lastGrant.Before(before))
+	before := now.Add(-s.set.o.MaxBackoff)
+	return s.active == 0 && s.backoffEndLocked().Before(before) && (s.limit < s.set.o.InitialConcurrency+busyGrowth || s.lastGrant.Before(before))
 }
 
-// isAwaitedHop reports whether the destination is a failing configured hop that has deferred mail.
-func (s *Site) isAwaitedHop() bool {
+// hasDeferredMail reports whether the destination is a failing configured hop that has deferred mail.
+func (s *Site) hasDeferredMail() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.target.Named && s.inOutageLocked() && len(s.history.waiters) > 0
+	return s.target.Configured && s.inOutageLocked() && len(s.history.waiters) > 0
 }
 
 // evictLimitersLocked removes the idle limiters that no destination uses.

@@ -36,7 +36,7 @@ func (s *Site) Admit(b Backlog) Admission {
 	s.mu.Lock()
 	active := s.active
 	local := len(s.target.Hosts) == 0
-	first := s.target.Named && active == 0
+	first := s.target.Configured && active == 0
 	s.mu.Unlock()
 	switch working := active - int(s.stalled.Load()); {
 	case local, first:
@@ -65,5 +65,5 @@ func (s *Site) IsCongested() bool { return s.path.IsCongested() }
 // includes one that was opened to overtake long transfers.
 func (s *Site) hasExcessConnection() bool {
 	stalled := int(s.stalled.Load())
-	return s.path.Shed() || (stalled >= s.set.o.Initial && s.path.IsFull()) || s.scaling.isAtCeiling(stalled, s.set.o.Now())
+	return s.path.ShouldShed() || (stalled >= s.set.o.InitialConcurrency && s.path.IsFull()) || s.scaling.isAtCeiling(stalled, s.set.o.Now())
 }

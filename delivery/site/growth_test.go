@@ -105,7 +105,7 @@ func (b *burst) newQueues() (queues []*modelQueue) {
 		set := New(Options{})
 		for i := range b.destinations {
 			addr := netip.AddrFrom4([4]byte{192, 0, 2, byte(i)})
-			s := set.Site(route.Target{Key: fmt.Sprint(i), Named: b.destinations == 1, Hosts: []route.Host{{Name: "mx", Addr: addr}}}, Origin{})
+			s := set.Site(route.Target{Key: fmt.Sprint(i), Configured: b.destinations == 1, Hosts: []route.Host{{Name: "mx", Addr: addr}}}, Origin{})
 			for range b.earlier {
 				s.RecordSuccess()
 			}

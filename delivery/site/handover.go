@@ -9,18 +9,18 @@ import (
 // A host's connection limit may count all nodes together. A node that has met it tries for more only once a minute, so
 // a node that has no more mail tells the others.
 
-// crowdedFor is how long after a refused connection other nodes may be waiting for one.
-const crowdedFor = 2 * reducedLimitTTL
+// tooManyConnectionsTTL is how long after a refused connection other nodes may be waiting for one.
+const tooManyConnectionsTTL = 2 * reducedLimitTTL
 
-// isCrowded reports whether other nodes may be waiting for this node's connections.
-func (s *Site) isCrowded() bool {
+// othersMayBeWaiting reports whether other nodes may be waiting for this node's connections.
+func (s *Site) othersMayBeWaiting() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.isCrowdedLocked()
+	return s.othersMayBeWaitingLocked()
 }
 
-func (s *Site) isCrowdedLocked() bool {
-	return !s.crowdedAt.IsZero() && s.set.o.Now().Sub(s.crowdedAt) < crowdedFor
+func (s *Site) othersMayBeWaitingLocked() bool {
+	return !s.tooManyConnectionsAt.IsZero() && s.set.o.Now().Sub(s.tooManyConnectionsAt) < tooManyConnectionsTTL
 }
 
 // HandOverConnections reports whether this node has just closed the last of the connections that other nodes may be
@@ -28,10 +28,10 @@ func (s *Site) isCrowdedLocked() bool {
 func (s *Site) HandOverConnections() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.open > 0 || !s.isCrowdedLocked() || s.set.o.Now().Sub(s.history.Delivered) > s.set.o.Suspend {
+	if s.open > 0 || !s.othersMayBeWaitingLocked() || s.set.o.Now().Sub(s.history.Delivered) > s.set.o.InitialBackoff {
 		return false
 	}
-	s.crowdedAt = time.Time{}
+	s.tooManyConnectionsAt = time.Time{}
 	return true
 }
 
@@ -40,11 +40,11 @@ func (s *Site) HandOverConnections() bool {
 func (s *Site) TakeOverConnections() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	lockedOut := s.failures > 0 && s.Classify(s.last.Kind, s.last.Reply).Action == providers.FewerConnections
+	lockedOut := s.failures > 0 && s.Classify(s.lastFailure.Kind, s.lastFailure.Reply).Action == providers.FewerConnections
 	if lockedOut {
-		s.until = time.Time{}
+		s.backoffUntil = time.Time{}
 	}
-	if lockedOut || s.isCrowdedLocked() {
+	if lockedOut || s.othersMayBeWaitingLocked() {
 		s.rejectedAtConns = 0
 	}
 }

@@ -26,7 +26,7 @@ func TestConnectionsAreHandedOverOnceAfterARefusal(t *testing.T) {
 			if s.HandOverConnections() {
 				t.Error("connections were handed over while one was in use")
 			}
-			conn.Leave(t.Context())
+			conn.Close(t.Context())
 			s.ReleaseSlot()
 			if first, second := s.HandOverConnections(), s.HandOverConnections(); first != refused || second {
 				t.Errorf("refused %t: HandOverConnections() = %t, then %t", refused, first, second)
@@ -51,7 +51,7 @@ func TestHandoverLetsTheConnectionLimitGrow(t *testing.T) {
 		n := &network{hosts: map[string]func(net.Conn){"192.0.2.1": healthy()}}
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		conn, _ := s.Connect(t.Context(), nil)
-		defer conn.Leave(t.Context())
+		defer conn.Close(t.Context())
 		s.RecordConnectionFailure(tooManyConnections)
 		s.TakeOverConnections()
 		s.RecordSuccess()

@@ -8,10 +8,10 @@ import (
 // Hang is a session in which the host has been silent for much longer than working hosts are. SMTP timeouts take up to
 // ten minutes, so the destination would look healthy for as long.
 type Hang struct {
-	// Since is when the session began to wait, and Noticed when that had lasted too long.
-	Since, Noticed time.Time
-	Why            Failure
-	// ended is set by EndHang. The Site's mutex guards it and Noticed.
+	// Since is when the session began to wait, and NoticedAt when that had lasted too long.
+	Since, NoticedAt time.Time
+	Failure          Failure
+	// ended is set by EndHang. The Site's mutex guards it and NoticedAt.
 	ended bool
 }
 
@@ -20,7 +20,7 @@ func (s *Site) BeginHang(h *Hang) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !h.ended {
-		h.Noticed = s.set.o.Now()
+		h.NoticedAt = s.set.o.Now()
 		s.hangs = append(s.hangs, h)
 	}
 }

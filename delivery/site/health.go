@@ -22,7 +22,7 @@ type addrHealth struct {
 	// avoidUntil is the time until which other addresses are preferred.
 	avoidUntil time.Time
 	// level is the TLS level that the endpoint has needed. It is forgotten at the time fresh.
-	level          failover.Level
+	level          failover.TLSLevel
 	downgradeUntil time.Time
 	// smallHelloUntil is the time until which it gets the small ClientHello. It stays set until the full one works.
 	smallHelloUntil time.Time
@@ -46,8 +46,8 @@ type endpoint struct {
 // endpointOf returns the health table key for h under the connector's egress settings.
 func (c *connector) endpointOf(h route.Host) endpoint {
 	p := endpoint{addr: netip.AddrPortFrom(h.Addr, h.Port)}
-	if c.target.Way != nil {
-		p.egressKey = c.target.Way.Key
+	if c.target.Egress != nil {
+		p.egressKey = c.target.Egress.Key
 	}
 	return p
 }
@@ -60,7 +60,7 @@ func (h *health) isBackingOff(at endpoint) bool {
 }
 
 // levelFor returns the TLS level that the endpoint has recently needed.
-func (h *health) levelFor(at endpoint) failover.Level {
+func (h *health) levelFor(at endpoint) failover.TLSLevel {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if n := h.entries[at]; h.o.Now().Before(n.downgradeUntil) {
@@ -72,13 +72,13 @@ func (h *health) levelFor(at endpoint) failover.Level {
 // markFailed records a failure and extends the endpoint's backoff.
 func (h *health) markFailed(at endpoint) {
 	h.update(at, func(n *addrHealth) {
-		n.avoidUntil = h.o.Now().Add(backoff(n.failures, 4*h.o.Suspend, h.o.SuspendMost))
+		n.avoidUntil = h.o.Now().Add(backoff(n.failures, 4*h.o.InitialBackoff, h.o.MaxBackoff))
 		n.failures++
 	})
 }
 
 // markDowngraded remembers for downgradeTTL which TLS level the endpoint needs.
-func (h *health) markDowngraded(at endpoint, s failover.Level) {
+func (h *health) markDowngraded(at endpoint, s failover.TLSLevel) {
 	h.update(at, func(n *addrHealth) {
 		n.level = s
 		n.downgradeUntil = h.o.Now().Add(downgradeTTL)

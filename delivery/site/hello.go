@@ -13,7 +13,7 @@ import (
 
 // The post-quantum key share makes a ClientHello larger than one packet, and some firewalls drop or reset such a
 // handshake. The legacy settings include a small ClientHello. Where they are not permitted, the session is repeated with
-// only that change. It is not a lower failover.Level, because the host is authenticated as strictly as before.
+// only that change. It is not a lower failover.TLSLevel, because the host is authenticated as strictly as before.
 
 // smallHelloTTL is how long an address gets the small ClientHello first. Each expiry can cost a handshake timeout.
 const smallHelloTTL = time.Hour
@@ -26,8 +26,8 @@ func classicalCurves() []tls.CurveID {
 // deliverySet returns the set that delivers mail, with which a trial shares what it learns about ClientHellos.
 func (s *Set) deliverySet() *Set { return cmp.Or(s.parent, s) }
 
-// recallSmallHello starts with the small ClientHello if the address has recently needed it.
-func (n *negotiation) recallSmallHello() {
+// applyCachedSmallHello starts with the small ClientHello if the address has recently needed it.
+func (n *negotiation) applyCachedSmallHello() {
 	n.smallHello = n.mayShrinkHello() && n.set.deliverySet().health.needsSmallHello(n.endpointOf(n.host))
 }
 

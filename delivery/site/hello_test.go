@@ -124,7 +124,7 @@ func TestUnansweredHelloIsRepeatedInSmallForm(t *testing.T) {
 					}
 					return
 				}
-				defer conn.Leave(t.Context())
+				defer conn.Close(t.Context())
 				if got := conn.Peer().TLS; c.tls == "" || !strings.HasPrefix(got, c.tls) || strings.HasSuffix(got, " verified") != (c.mode == route.TLSVerify) {
 					t.Errorf("Peer().TLS = %q, want %q", got, c.tls)
 				}
@@ -147,7 +147,7 @@ func TestSmallHelloOffersTheSameVersionsAndCiphers(t *testing.T) {
 			if failure != nil {
 				t.Fatal(failure)
 			}
-			conn.Leave(t.Context())
+			conn.Close(t.Context())
 		}
 		large, small := <-offers, <-offers
 		if !slices.Equal(large.CipherSuites, small.CipherSuites) || !slices.Equal(large.SupportedVersions, small.SupportedVersions) {
@@ -164,12 +164,12 @@ func TestSmallHelloIsRememberedAndLoggedOnce(t *testing.T) {
 		to := target(route.TLSVerify, host("right.example", "192.0.2.1", 0))
 		limited, cancel := context.WithTimeout(t.Context(), 45*time.Second) // as in a next hop check
 		defer cancel()
-		trial := set.NewTrial(to)
+		trial := set.NewDiagnostic(to)
 		conn, failure := trial.Connect(limited, nil, limit.Purpose{})
 		if failure != nil || trial.Downgraded || f.takeHellos() != "Ls" {
 			t.Fatalf("the trial's failure is %+v, and Downgraded is %t", failure, trial.Downgraded)
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		for i, step := range []struct {
 			wait   time.Duration
 			limit  int
@@ -189,7 +189,7 @@ func TestSmallHelloIsRememberedAndLoggedOnce(t *testing.T) {
 			if failure != nil {
 				t.Fatal(failure)
 			}
-			conn.Leave(t.Context())
+			conn.Close(t.Context())
 			if seen := f.takeHellos(); seen != step.hellos || strings.Count(log.String(), "ClientHello") != step.lines {
 				t.Errorf("step %d: the hellos are %q, want %q; log:\n%s", i, seen, step.hellos, log)
 			}

@@ -19,27 +19,27 @@ func (s *Site) Hosts() []route.Host {
 func (s *Site) HasConfiguredHosts() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.target.Named
+	return s.target.Configured
 }
 
-// Wake ends the backoff no later than at for all destinations that have one of the lowercase host names. It is
+// EndBackoffBy ends the backoff no later than at for all destinations that have one of the lowercase host names. It is
 // called when a host is known to work again.
-func (s *Set) Wake(hosts map[string]bool, at time.Time) {
+func (s *Set) EndBackoffBy(hosts map[string]bool, at time.Time) {
 	for _, one := range s.Matching(hosts) {
-		one.wake(hosts, at)
+		one.endBackoffBy(hosts, at)
 	}
 }
 
-// wake ends the backoff no later than at if the destination matches hosts.
-func (s *Site) wake(hosts map[string]bool, at time.Time) {
+// endBackoffBy ends the backoff no later than at if the destination matches hosts.
+func (s *Site) endBackoffBy(hosts map[string]bool, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.matchesLocked(hosts) {
 		return
 	}
-	s.causes.Wake(at)
-	if s.until.After(at) {
-		s.until = at
+	s.causes.EndPausesBy(at)
+	if s.backoffUntil.After(at) {
+		s.backoffUntil = at
 	}
 }
 

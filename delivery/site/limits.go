@@ -20,27 +20,27 @@ import (
 // Permit is this node's leased share of a cluster-wide limit. Its methods are called concurrently and under a
 // lock, and must not block.
 type Permit interface {
-	// Connection reports whether another connection may be opened in addition to the active ones. wanted is
+	// MayOpenConnection reports whether another connection may be opened in addition to the active ones. wanted is
 	// how many the destination would accept.
-	Connection(active, wanted int) bool
-	// Keeps reports whether this many connections may stay open.
-	Keeps(active int) bool
-	// Ended reports the number of remaining connections. sated means that no more mail is waiting.
-	Ended(active int, satisfied bool)
-	// Rates returns this node's share of the rate limits and the maximum number of nodes sharing them.
-	Rates() (share float64, nodes int)
+	MayOpenConnection(active, wanted int) bool
+	// Covers reports whether this many connections may stay open.
+	Covers(active int) bool
+	// ConnectionClosed reports the number of remaining connections. sated means that no more mail is waiting.
+	ConnectionClosed(active int, satisfied bool)
+	// RateShare returns this node's share of the rate limits and the maximum number of nodes sharing them.
+	RateShare() (share float64, nodes int)
 	// SetDemand reports what is waiting on this node.
 	SetDemand(permits.Demand)
-	// Contended reports whether other nodes are waiting for a connection.
-	Contended() bool
+	// IsContended reports whether other nodes are waiting for a connection.
+	IsContended() bool
 	// CurrentGrant returns the grant without asking for a share.
 	CurrentGrant() (permits.Grant, time.Time)
 }
 
 // rules is an immutable snapshot of the operator's limits, the provider profiles and adaptive throttling.
 type rules struct {
-	find      limit.Rules
-	known     *providers.Table
+	findRules limit.Rules
+	profiles  *providers.Table
 	throttles ThrottlingSource
 	// generation identifies the snapshot. A pointer to it would keep the lookup tables of its conditions in memory.
 	generation uint64
@@ -52,21 +52,21 @@ type ThrottlingSource func(key string) limit.Throttling
 // SetRules replaces the operator's limits; find may be nil. A destination picks them up the next time mail is
 // routed to it.
 func (s *Set) SetRules(find limit.Rules) {
-	s.updateRules(func(r *rules) { r.find = find })
+	s.updateRules(func(r *rules) { r.findRules = find })
 }
 
 // SetProviderProfiles replaces the provider profiles. Their limits take effect as for SetRules.
 func (s *Set) SetProviderProfiles(table *providers.Table) {
-	s.updateRules(func(r *rules) { r.known = table })
+	s.updateRules(func(r *rules) { r.profiles = table })
 	for _, one := range s.All() {
 		if old := one.matcher.Load(); old.table != table { // an idle destination must not keep the old table in memory
-			one.matcher.CompareAndSwap(old, &replyMatcher{table: table, provider: old.provider, relay: old.relay, scaled: old.scaled, login: old.login})
+			one.matcher.CompareAndSwap(old, &replyMatcher{table: table, provider: old.provider, configured: old.configured, scaled: old.scaled, login: old.login})
 		}
 	}
 }
 
 // ProviderProfiles returns the provider profiles.
-func (s *Set) ProviderProfiles() *providers.Table { return s.rules.Load().known }
+func (s *Set) ProviderProfiles() *providers.Table { return s.rules.Load().profiles }
 
 // SetThrottling replaces the source of adaptive throttling state, which may be nil. It takes effect as for
 // SetRules.
@@ -131,23 +131,23 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 	s.resolvedFrom = now.generation
 	dest := DestinationOf(s.target, origin)
 	var site, address *limit.Rule
-	if now.find != nil {
-		site, address = now.find(dest)
+	if now.findRules != nil {
+		site, address = now.findRules(dest)
 	}
 	key := "site/" + dest.Key
 	throttle := now.throttleRule(s.key)
-	reader := &replyMatcher{table: now.known, provider: now.known.ProviderOf(dest.Hosts...), relay: s.target.Named && len(s.target.Hosts) > 0}
-	if egressSettings := s.target.Way; egressSettings != nil && egressSettings.Login != nil {
-		reader.login = egressSettings.Login.User
+	matcher := &replyMatcher{table: now.profiles, provider: now.profiles.ProviderOf(dest.Hosts...), configured: s.target.Configured && len(s.target.Hosts) > 0}
+	if egressSettings := s.target.Egress; egressSettings != nil && egressSettings.Login != nil {
+		matcher.login = egressSettings.Login.User
 	}
 	if site == nil { // an operator's rule replaces all limits of the provider profile
-		site = ProviderRule(reader.provider, s.target, throttle.Scale)
+		site = ProviderRule(matcher.provider, s.target, throttle.Scale)
 		if site != nil {
 			key = providerKey(s.key)
-			reader.scaled = true
+			matcher.scaled = true
 		}
 	}
-	s.matcher.Store(reader)
+	s.matcher.Store(matcher)
 	if throttle.Connections > 0 || throttle.Factor > 0 {
 		if site == nil {
 			site = &limit.Rule{}
@@ -170,9 +170,9 @@ func (s *Site) resolveLimitsLocked(origin Origin) {
 // DestinationOf returns the attributes of a target that limit rules match on.
 func DestinationOf(t route.Target, origin Origin) limit.Destination {
 	// Destinations that differ only in TLS policy reach the same hosts, so they share limits.
-	key := strings.TrimSuffix(t.Key, policyOf(t).Class(hostNames(t.Hosts)))
+	key := strings.TrimSuffix(t.Key, policyOf(t).KeySuffix(hostNames(t.Hosts)))
 	dest := limit.Destination{Key: key, Hosts: hostNames(t.Hosts), Router: origin.Router, Domain: origin.Domain}
-	if cfg := t.Way; cfg != nil {
+	if cfg := t.Egress; cfg != nil {
 		dest.Key = strings.TrimSuffix(key, cfg.Key)
 		dest.Address = sourceAddress(t)
 	}
@@ -181,13 +181,13 @@ func DestinationOf(t route.Target, origin Origin) limit.Destination {
 
 // sourceAddress returns the target's source IP address, or "" if the system chooses it.
 func sourceAddress(t route.Target) string {
-	switch cfg := t.Way; {
+	switch cfg := t.Egress; {
 	case cfg == nil:
 		return ""
-	case cfg.From4.IsValid():
-		return cfg.From4.String()
-	case cfg.From6.IsValid():
-		return cfg.From6.String()
+	case cfg.Source4.IsValid():
+		return cfg.Source4.String()
+	case cfg.Source6.IsValid():
+		return cfg.Source6.String()
 	}
 	return ""
 }
@@ -203,7 +203,7 @@ func (s *Set) limiterLocked(key string, rule *limit.Rule) *limiter {
 		s.limiters[key] = a
 	}
 	t := &limitGrant{rule: rule}
-	if rule.Shared() && s.o.Permit != nil {
+	if rule.IsShared() && s.o.Permit != nil {
 		t.permit = s.o.Permit(key, rule.Connections)
 	}
 	a.grant.Store(t)
@@ -280,7 +280,7 @@ func (l *limiter) takeSlotLocked(wanted int) bool {
 			wanted = min(wanted, maximum)
 		}
 	}
-	if t.permit != nil && !t.permit.Connection(l.active, wanted) {
+	if t.permit != nil && !t.permit.MayOpenConnection(l.active, wanted) {
 		return false
 	}
 	l.active++
@@ -294,7 +294,7 @@ func (l limiters) releaseConnection(now time.Time) {
 		a.active--
 		a.usedAt = now
 		if t := a.grant.Load(); t.permit != nil {
-			t.permit.Ended(a.active, false)
+			t.permit.ConnectionClosed(a.active, false)
 		}
 		a.mu.Unlock()
 	}
@@ -310,7 +310,7 @@ func (s *Site) ClearDemand() {
 	for _, a := range *l {
 		a.mu.Lock()
 		if t := a.grant.Load(); t.permit != nil {
-			t.permit.Ended(a.active, true)
+			t.permit.ConnectionClosed(a.active, true)
 		}
 		a.mu.Unlock()
 	}
@@ -320,7 +320,7 @@ func (s *Site) ClearDemand() {
 func (l *limiter) mayKeepConnections(t *limitGrant) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return t.permit == nil || t.rule.Connections == 0 || t.permit.Keeps(l.active)
+	return t.permit == nil || t.rule.Connections == 0 || t.permit.Covers(l.active)
 }
 
 // rateShare returns this node's share of the rate limits.
@@ -328,7 +328,7 @@ func (t *limitGrant) rateShare() limit.NodeShare {
 	if t.permit == nil {
 		return limit.NodeShare{Share: 1, Nodes: 1}
 	}
-	share, nodes := t.permit.Rates()
+	share, nodes := t.permit.RateShare()
 	return limit.NodeShare{Share: share, Nodes: max(nodes, 1)}
 }
 
@@ -454,14 +454,14 @@ const contendedIdleTimeout = 250 * time.Millisecond
 
 // IdleTimeout returns how long a connection may wait for the next message, capped at upper.
 func (s *Site) IdleTimeout(maximum time.Duration) time.Duration {
-	if s.isCrowded() {
+	if s.othersMayBeWaiting() {
 		maximum = min(maximum, contendedIdleTimeout)
 	}
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
 			if t := a.grant.Load(); t.permit != nil && t.rule.Connections > 0 {
 				maximum = min(maximum, contendedIdleTimeout)
-				if t.permit.Contended() {
+				if t.permit.IsContended() {
 					return 0
 				}
 			}
@@ -481,17 +481,17 @@ func (s *Site) MaxRecipients(maximum int) int {
 	target := s.target
 	s.mu.Unlock()
 	maximum = s.AcceptedRecipients(maximum)
-	if settings, ok := s.set.transport(target); ok && settings.Recipients > 0 {
-		maximum = min(maximum, settings.Recipients)
+	if settings, ok := s.set.transport(target); ok && settings.MaxRecipients > 0 {
+		maximum = min(maximum, settings.MaxRecipients)
 	}
 	return s.lowestLimit(maximum, func(r *limit.Rule) int { return r.RecipientsPerMessage })
 }
 
 // lowestLimit returns the minimum of upper and the positive values of field across the destination's rules.
-func (s *Site) lowestLimit(maximum int, of func(*limit.Rule) int) int {
+func (s *Site) lowestLimit(maximum int, field func(*limit.Rule) int) int {
 	if l := s.limiters.Load(); l != nil {
 		for _, a := range *l {
-			if n := of(a.grant.Load().rule); n > 0 {
+			if n := field(a.grant.Load().rule); n > 0 {
 				maximum = min(maximum, n)
 			}
 		}

@@ -22,27 +22,27 @@ type permit struct {
 	satisfied           bool
 }
 
-func (p *permit) Connection(active, _ int) bool {
+func (p *permit) MayOpenConnection(active, _ int) bool {
 	if active >= p.connections {
 		return false
 	}
 	p.active = active + 1
 	return true
 }
-func (p *permit) Keeps(active int) bool { return active <= p.connections }
+func (p *permit) Covers(active int) bool { return active <= p.connections }
 
 func (*permit) SetDemand(permits.Demand) {}
-func (*permit) Contended() bool          { return false }
+func (*permit) IsContended() bool        { return false }
 
 func (p *permit) CurrentGrant() (permits.Grant, time.Time) {
-	share, nodes := p.Rates()
+	share, nodes := p.RateShare()
 	return permits.Grant{Share: share, Nodes: nodes}, time.Time{}
 }
 
-func (p *permit) Ended(active int, satisfied bool) {
+func (p *permit) ConnectionClosed(active int, satisfied bool) {
 	p.active, p.satisfied = active, p.satisfied || satisfied
 }
-func (p *permit) Rates() (share float64, n int) { return p.share, 3 }
+func (p *permit) RateShare() (share float64, n int) { return p.share, 3 }
 
 // A destination without a rule is unaffected.
 func TestRulesAndPermitsLimitSites(t *testing.T) {
@@ -134,8 +134,8 @@ func TestSourceAddressAndSiteLimitsAreShared(t *testing.T) {
 		return &limit.Rule{Connections: 3}, &limit.Rule{PerNode: 2}
 	})
 	reach := func(key, from string) *Site {
-		w := &egress.Config{Key: " from=" + from, From4: netip.MustParseAddr(from)}
-		return set.Site(route.Target{Key: key + w.Key, Way: w}, Origin{})
+		w := &egress.Config{Key: " from=" + from, Source4: netip.MustParseAddr(from)}
+		return set.Site(route.Target{Key: key + w.Key, Egress: w}, Origin{})
 	}
 	a1, b1, a2 := reach("a", "192.0.2.1"), reach("b", "192.0.2.1"), reach("a", "192.0.2.2")
 	if !a1.AcquireSlot() || !b1.AcquireSlot() || b1.AcquireSlot() || a1.AcquireSlot() {
@@ -163,7 +163,7 @@ func TestLimitIsSharedAcrossTLSPolicies(t *testing.T) {
 	for _, sender := range []tlspolicy.Sender{tlspolicy.NoRequirement, tlspolicy.TLSOptional, tlspolicy.RequireTLS} {
 		dest := target(route.TLSTry, host("a", "192.0.2.1", 0))
 		dest.Policy = new(tlspolicy.Checker).Policy(t.Context(), tlspolicy.Requirements{Mode: tlspolicy.Try, Sender: sender})
-		dest.Key = "big" + dest.Policy.Class([]string{"a"})
+		dest.Key = "big" + dest.Policy.KeySuffix([]string{"a"})
 		s := set.Site(dest, Origin{})
 		for s.AcquireSlot() {
 			started++

@@ -17,9 +17,9 @@ type localConn struct {
 	site *Site
 }
 
-// Leave implements transport.Conn. It closes the connection and updates the destination's count.
-func (c *localConn) Leave(ctx context.Context) {
-	c.Conn.Leave(ctx)
+// Close implements transport.Conn. It closes the connection and updates the destination's count.
+func (c *localConn) Close(ctx context.Context) {
+	c.Conn.Close(ctx)
 	c.site.markDisconnected()
 }
 

@@ -27,7 +27,7 @@ func hostPort(h route.Host) string {
 // authenticate logs in, and records the result for a trial. If it fails, conn is closed.
 func (n *negotiation) authenticate(ctx context.Context, conn *smtpclient.Conn, credentials sasl.Login) (err error) {
 	send := func() error { return n.sendCredentials(ctx, conn, credentials) }
-	if t := n.set.trial; t != nil {
+	if t := n.set.diagnostic; t != nil {
 		err = t.Login(credentials, send)
 		t.LoggedIn = err == nil
 		t.User = credentials.User
@@ -61,8 +61,8 @@ func (n *negotiation) sendCredentials(ctx context.Context, conn *smtpclient.Conn
 	if failure == nil {
 		return nil
 	}
-	if t := n.set.trial; t != nil && failure.Host != login.Host {
-		t.Withheld = true
+	if t := n.set.diagnostic; t != nil && failure.Host != login.Host {
+		t.CredentialsWithheld = true
 		return fmt.Errorf("not tried, to avoid locking the account: the same credentials have failed at %s", failure.Host)
 	}
 	return failure.Err

@@ -31,20 +31,20 @@ func TryOn(c transport.Conn) failover.Try {
 
 // addressOf returns the identity of a host in an attempt's history.
 func addressOf(h route.Host) failover.Address {
-	return failover.Address{Name: h.Name, At: netip.AddrPortFrom(h.Addr, h.Port)}
+	return failover.Address{Name: h.Name, AddrPort: netip.AddrPortFrom(h.Addr, h.Port)}
 }
 
 // Addresses returns the destination's addresses that the egress settings can reach.
 func (s *Site) Addresses() []failover.Address {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return reachable(s.target)
+	return reachableAddresses(s.target)
 }
 
-// reachable returns the addresses of t that its egress settings can reach.
-func reachable(t route.Target) (list []failover.Address) {
+// reachableAddresses returns the addresses of t that its egress settings can reach.
+func reachableAddresses(t route.Target) (list []failover.Address) {
 	for _, h := range t.Hosts {
-		if t.Way.CanReach(h.Addr) {
+		if t.Egress.CanReach(h.Addr) {
 			list = append(list, addressOf(h))
 		}
 	}
@@ -69,7 +69,7 @@ type candidate struct {
 // preferred hosts in random order. Addresses that have failed recently come last.
 func (c *connector) candidates(step failover.Step) []candidate {
 	order := map[string]int{}
-	egressConfig := c.target.Way
+	egressConfig := c.target.Egress
 	var list []candidate
 	for _, h := range c.target.Hosts {
 		if _, ok := order[h.Name]; !ok {
@@ -89,16 +89,16 @@ func (c *connector) candidates(step failover.Step) []candidate {
 			list[i].tier = 3
 		case c.set.health.isBackingOff(c.endpointOf(h)):
 			list[i].tier = 2
-		case slices.Contains(step.Last, addressOf(h)):
+		case slices.Contains(step.LastResort, addressOf(h)):
 			list[i].tier = 1
 		}
 	}
 	slices.SortStableFunc(list, func(a, b candidate) int { return a.tier - b.tier })
-	return allowed(list, step)
+	return filterCandidates(list, step)
 }
 
-// allowed removes the candidates that step does not list.
-func allowed(list []candidate, step failover.Step) []candidate {
+// filterCandidates removes the candidates that step does not list.
+func filterCandidates(list []candidate, step failover.Step) []candidate {
 	return slices.DeleteFunc(list, func(x candidate) bool { return !slices.Contains(step.Addresses, addressOf(x.Host)) })
 }
 
@@ -107,7 +107,7 @@ func allowed(list []candidate, step failover.Step) []candidate {
 func (c *connector) nextRace(list []candidate) (race []route.Host) {
 	first := list[0]
 	for _, x := range list {
-		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group || x.tier != first.tier || c.target.Way.CompareAddresses(x.Addr, first.Addr) != 0 {
+		if x.Name != first.Name || x.Port != first.Port || x.Group != first.Group || x.tier != first.tier || c.target.Egress.CompareAddresses(x.Addr, first.Addr) != 0 {
 			break
 		}
 		race = append(race, x.Host)

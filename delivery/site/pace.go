@@ -27,7 +27,7 @@ type pace struct {
 
 // isPacedReply reports whether the pacer handles replies of class c. A provider profile adapts its own rate limits.
 func (s *Site) isPacedReply(c providers.Class) bool {
-	return c.Limit() && c.Meaning == providers.TooFast && c.Action == providers.Slow && !s.matcher.Load().scaled
+	return c.IsDestinationLimit() && c.Meaning == providers.TooFast && c.Action == providers.Slow && !s.matcher.Load().scaled
 }
 
 // slowDownLocked passes a refusal to the pacer, and pauses the destination if that is necessary. It returns false if
@@ -37,9 +37,9 @@ func (s *Site) slowDownLocked(f Failure, began, now time.Time) bool {
 	if !ok {
 		return false
 	}
-	wait := min(retryAt.Sub(now), s.set.o.SuspendMost)
+	wait := min(retryAt.Sub(now), s.set.o.MaxBackoff)
 	if wait <= 0 {
-		s.last = f
+		s.lastFailure = f
 		s.failedUntil = now
 		return true
 	}
@@ -48,7 +48,7 @@ func (s *Site) slowDownLocked(f Failure, began, now time.Time) bool {
 	}
 	s.pauseLocked(f, now, wait)
 	s.throttleReplies = min(s.throttleReplies+1, maxPacedReplies)
-	s.limit = max(min(s.limit, s.set.o.Initial), s.limit/2)
+	s.limit = max(min(s.limit, s.set.o.InitialConcurrency), s.limit/2)
 	return true
 }
 
@@ -61,7 +61,7 @@ func (s *Site) RecordSenderLimit(f Failure, began time.Time) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.pace.Waiting() { // other senders' mail is being delivered, and must not be slowed down
+	if !s.pace.IsWaiting() { // other senders' mail is being delivered, and must not be slowed down
 		s.pace.Reset()
 	} else if retryAt, ok := s.pace.RecordRefusal(began, s.set.o.Now()); ok {
 		s.Breaker().ScheduleSample(f.Reply, retryAt)
@@ -75,8 +75,8 @@ func (s *Site) RecordPace(began time.Time) {
 	now := s.set.o.Now()
 	s.pace.RecordDelivery(began, now)
 	// The first refusal of a burst can arrive before the replies to the messages that have used up the limit.
-	overtaken := now.Before(s.pausedUntil) && !began.After(s.since) && !s.pace.Active()
-	if !overtaken || !s.isPacedReply(s.Classify(s.last.Kind, s.last.Reply)) {
+	overtaken := now.Before(s.pausedUntil) && !began.After(s.failingSince) && !s.pace.IsActive()
+	if !overtaken || !s.isPacedReply(s.Classify(s.lastFailure.Kind, s.lastFailure.Reply)) {
 		return
 	}
 	if retryAt, ok := s.pace.RecordRefusal(now, now); ok && retryAt.Before(s.pausedUntil) {
@@ -126,7 +126,7 @@ func (s *Site) awaitPace(ctx context.Context, timeout time.Duration) bool {
 func (s *Site) joinPaceLine() chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.pace.Active() {
+	if !s.pace.IsActive() {
 		return nil
 	}
 	if s.pace.turn == nil {

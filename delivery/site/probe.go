@@ -13,21 +13,21 @@ const probeConnectTimeout = 3 * time.Second
 // Probe reports whether the destination accepts a session. It connects as a delivery would, even during
 // backoff, but sends no mail. It returns false and a nil failure if no connection slot is available.
 func (s *Site) Probe(ctx context.Context) (bool, *Failure) {
-	if s.OpenConnections() > 0 && s.Reached() {
+	if s.OpenConnections() > 0 && s.LastConnectSucceeded() {
 		return true, nil
 	}
-	if !s.begin(true) {
+	if !s.acquireSlot(true) {
 		return false, nil
 	}
 	defer s.ReleaseSlot()
 	conn, failure := s.openSession(ctx, connector{history: &failover.History{Urgent: true}, probe: true}, failover.Step{})
 	if failure != nil {
-		if !failure.Demand {
+		if !failure.ViolatesTLSPolicy {
 			s.RecordConnectionFailure(*failure)
 		}
 		return false, failure
 	}
-	conn.Leave(ctx)
+	conn.Close(ctx)
 	return true, nil
 }
 
@@ -53,7 +53,7 @@ func (s *Site) resume(hosts map[string]bool) {
 	s.untested = false
 	s.throttleReplies = 0
 	s.history.superseded = true
-	s.until = time.Time{}
+	s.backoffUntil = time.Time{}
 	s.pausedUntil = time.Time{}
 	s.pace.Reset()
 	c := connector{Site: s, target: s.target}

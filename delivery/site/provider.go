@@ -16,15 +16,15 @@ import (
 type replyMatcher struct {
 	table    *providers.Table
 	provider providers.Provider
-	// relay is set if the operator configured the hosts, and scaled if the provider's limits apply.
-	relay, scaled bool
+	// configured is set if the operator configured the hosts, and scaled if the provider's limits apply.
+	configured, scaled bool
 	// login is the user name for SMTP AUTH, or "".
 	login string
 	// last caches the latest match, because the recipients of a message often get the same reply.
-	last atomic.Pointer[matched]
+	last atomic.Pointer[cachedMatch]
 }
 
-type matched struct {
+type cachedMatch struct {
 	kind  event.ErrorKind
 	reply mail.Reply
 	class providers.Class
@@ -33,13 +33,13 @@ type matched struct {
 // ProviderRule returns a provider's limits for a target, multiplied by scale (0 means 1), or nil if there are
 // none. Hosts configured by the operator have none: they are our own, or we are their customer.
 func ProviderRule(p providers.Provider, t route.Target, scale float64) *limit.Rule {
-	if p.Off || t.Named || p.Connections+p.MessagesPerMinute+p.MessagesPerConnection == 0 {
+	if p.Off || t.Configured || p.Connections+p.MessagesPerMinute+p.MessagesPerConnection == 0 {
 		return nil
 	}
 	scale = min(cmp.Or(scale, 1), float64(max(1, p.GrowsTo)))
 	scaled := func(n int) int { return max(min(n, 1), int(float64(n)*scale)) }
 	rule := &limit.Rule{Name: "known:" + p.Name, Connections: scaled(p.Connections), MessagesPerMinute: scaled(p.MessagesPerMinute)}
-	if t.Way == nil || t.Way.Limits.Messages == 0 { // otherwise the transport's limit applies
+	if t.Egress == nil || t.Egress.Limits.Messages == 0 { // otherwise the transport's limit applies
 		rule.MessagesPerConnection = p.MessagesPerConnection
 	}
 	return rule
@@ -58,11 +58,11 @@ func (s *Site) Classify(kind event.ErrorKind, reply mail.Reply) providers.Class 
 	if last := r.last.Load(); last != nil && last.kind == kind && last.reply == reply {
 		return last.class
 	}
-	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.relay, Login: r.login, Stage: StageOf(kind)}, reply)
-	if c.Action == providers.Pause && r.relay && c.Rule.Provider != "" {
+	c := r.table.Classify(providers.Source{Provider: r.provider.Name, Relay: r.configured, Login: r.login, Stage: StageOf(kind)}, reply)
+	if c.Action == providers.Pause && r.configured && c.Rule.Provider != "" {
 		c.Action = providers.Slow // never pause a configured host, since all mail may depend on it
 	}
-	r.last.Store(&matched{kind, reply, c})
+	r.last.Store(&cachedMatch{kind, reply, c})
 	return c
 }
 

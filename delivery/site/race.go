@@ -27,17 +27,17 @@ var errTimedOut = errors.New("timed out")
 
 // dial connects to one address within the connect timeout.
 func (c *connector) dial(ctx context.Context, h route.Host) (net.Conn, error) {
-	egressSettings := c.target.Way
+	egressSettings := c.target.Egress
 	limit := c.set.o.ConnectTimeout
 	addr := netip.AddrPortFrom(h.Addr, h.Port)
 	if egressSettings != nil {
-		limit = cmp.Or(egressSettings.Connect, limit)
+		limit = cmp.Or(egressSettings.ConnectTimeout, limit)
 	}
 	if c.probe {
 		limit = min(limit, probeConnectTimeout)
 	}
-	if c.isHurried() {
-		limit = min(limit, hurriedConnectTimeout)
+	if c.usesShortTimeouts() {
+		limit = min(limit, shortConnectTimeout)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("connect to %s %w", addr, errTimedOut))
 	defer cancel()
@@ -88,7 +88,7 @@ func (c *connector) dialRace(ctx context.Context, hosts []route.Host) (net.Conn,
 		}()
 	}
 	start()
-	stagger := time.NewTicker(c.set.o.Stagger)
+	stagger := time.NewTicker(c.set.o.DialStagger)
 	defer stagger.Stop()
 	var first error
 	for ended < len(order) {

@@ -11,25 +11,25 @@ import (
 	"quorumta/queue/event"
 )
 
-// record is what this node knows about the health of one next hop. Routing, signing and each provider have one too, for
+// healthRecord is what this node knows about the health of one next hop. Routing, signing and each provider have one too, for
 // the failures that belong to no single hop. Site.mu guards it, unless a field says otherwise.
-type record struct {
-	// since is when sessions began to fail or to be throttled, and last is the latest such failure.
-	since time.Time
-	last  Failure
+type healthRecord struct {
+	// failingSince is when sessions began to fail or to be throttled, and last is the latest such failure.
+	failingSince time.Time
+	lastFailure  Failure
 	// failedUntil is when a success last ended such failures.
 	failedUntil time.Time
 	// failures counts consecutive connection failures. No connection is made before the time until.
-	failures int
-	until    time.Time
+	failures     int
+	backoffUntil time.Time
 	// throttleReplies counts throttling replies since the last accepted message. Nothing is sent before pausedUntil.
 	throttleReplies int
 	pausedUntil     time.Time
 	// An operator can reset those counts, but that does not end the outage. resumed is set from such a reset until
 	// a connection succeeds, and throttled from a throttling reply until a message is accepted.
 	resumed, throttled bool
-	// crowdedAt is when a connection was last refused as one too many, unless this node has handed over since.
-	crowdedAt time.Time
+	// tooManyConnectionsAt is when a connection was last refused as one too many, unless this node has handed over since.
+	tooManyConnectionsAt time.Time
 	// pace is the rate limit that throttling replies have revealed.
 	pace pace
 	// untested is set from the expiry of an outage until a connection succeeds.
@@ -66,7 +66,7 @@ func (s *Site) PollCauses() ([]func(context.Context), time.Duration) { return s.
 // Delegations returns the index of the causes for which this node asks helpers.
 func (s *Set) Delegations() *delegation.Table { return s.delegations }
 
-// causesAt implements delegation.Table.At.
+// causesAt implements delegation.Table.CausesAt.
 func (s *Set) causesAt(key string) *delegation.Causes {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,7 +88,7 @@ func (s *Site) Backoff() (until time.Time, cause Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	until = s.backoffEndLocked()
-	return until, s.last, s.set.o.Now().Before(until)
+	return until, s.lastFailure, s.set.o.Now().Before(until)
 }
 
 // Failing returns the last failure and reports whether the destination is unreachable or throttling us, so
@@ -96,7 +96,7 @@ func (s *Site) Backoff() (until time.Time, cause Failure, ok bool) {
 func (s *Site) Failing() (cause Failure, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.last, s.isFailingLocked()
+	return s.lastFailure, s.isFailingLocked()
 }
 
 // inOutageLocked reports whether the outage that began at s.since continues. A success or ExpireOutage ends it.
@@ -114,7 +114,7 @@ func (s *Site) ExpireOutage(isStale func() bool) {
 	s.mu.Lock()
 	quiet := s.hasQuietOutageLocked()
 	s.mu.Unlock()
-	if !quiet || s.causes.Delegated() || !isStale() {
+	if !quiet || s.causes.IsDelegated() || !isStale() {
 		return
 	}
 	s.mu.Lock()
@@ -136,7 +136,7 @@ func (s *Site) hasQuietOutageLocked() bool {
 	if !s.inOutageLocked() || s.active > 0 || s.hasJobs.Load() {
 		return false
 	}
-	before := s.set.o.Now().Add(-2 * s.set.o.SuspendMost)
+	before := s.set.o.Now().Add(-2 * s.set.o.MaxBackoff)
 	return s.lastGrant.Before(before) && s.backoffEndLocked().Before(before)
 }
 
@@ -150,18 +150,18 @@ type outage struct {
 // currentOutage returns the record's verdict. Refused transactions take precedence over failed sessions.
 func (s *Site) currentOutage() outage {
 	if r, open := s.Breaker().Refusal(); open {
-		return outage{Refusal: r, ongoing: true, refused: !s.Classify(r.Kind, r.Reply).Limit()}
+		return outage{Refusal: r, ongoing: true, refused: !s.Classify(r.Kind, r.Reply).IsDestinationLimit()}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.inOutageLocked() {
 		return outage{}
 	}
-	f := s.last
+	f := s.lastFailure
 	tlsAlert := f.Reply.Code == 0 && f.Kind != event.ErrorRouting &&
 		strings.Contains(f.Reply.Text, "remote error: tls:") && strings.Contains(f.Reply.Text, "certificate") // crypto/tls has no type for these
-	refused := s.target.Named && (tlsAlert || breaker.Classify(f.Kind, s.Classify(f.Kind, f.Reply), f.Reply) == breaker.Access)
-	return outage{Refusal: breaker.Refusal{Since: s.since, Host: f.Host, Kind: f.Kind, Reply: f.Reply}, ongoing: true, refused: refused}
+	refused := s.target.Configured && (tlsAlert || breaker.Classify(f.Kind, s.Classify(f.Kind, f.Reply), f.Reply) == breaker.Access)
+	return outage{Refusal: breaker.Refusal{Since: s.failingSince, Host: f.Host, Kind: f.Kind, Reply: f.Reply}, ongoing: true, refused: refused}
 }
 
 // FailingSince returns when the destination started failing, or false if it is not failing.

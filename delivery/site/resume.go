@@ -31,7 +31,7 @@ func (n *negotiation) clientTLSConfig() *tls.Config {
 		n.baseTLS.RootCAs = n.set.systemRoots.Pool()
 	}
 	cfg := n.rule.Config(n.baseTLS)
-	egressSettings := n.target.Way
+	egressSettings := n.target.Egress
 	switch {
 	case n.rule.RequiresAuth():
 		rejectNegativeSerials(cfg)

@@ -29,12 +29,12 @@ func TestTLSSessionsAreResumedPerSite(t *testing.T) {
 	resumed := func(mode route.TLSMode, place string, egressSettings *egress.Config) bool {
 		t.Helper()
 		dest := target(mode, route.Host{Name: "localhost", Addr: address.Addr(), Port: address.Port()})
-		dest.Key, dest.Way = place, egressSettings
+		dest.Key, dest.Egress = place, egressSettings
 		conn, failure := set.Site(dest, Origin{}).Connect(t.Context(), nil)
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
 		}
-		defer conn.Leave(t.Context())
+		defer conn.Close(t.Context())
 		state := conn.(*session).TLS()
 		if state == nil || len(state.PeerCertificates) == 0 {
 			t.Fatalf("TLS state = %+v, want peer certificates", state)

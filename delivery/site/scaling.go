@@ -64,14 +64,14 @@ func (s *scaling) end(now time.Time) {
 }
 
 // record adds a delivery that began as one of so many concurrent transactions. A ceiling is never below floor.
-func (s *scaling) record(concurrent, floor int, took time.Duration, now time.Time) {
+func (s *scaling) record(concurrent, floor int, duration time.Duration, now time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.duration == 0 {
-		s.duration = took
+		s.duration = duration
 	}
-	s.duration += (took - s.duration) / 8
-	s.fit.add(math.Log(float64(concurrent)), math.Log(max(took, minDuration).Seconds()))
+	s.duration += (duration - s.duration) / 8
+	s.fit.add(math.Log(float64(concurrent)), math.Log(max(duration, minDuration).Seconds()))
 	if now.Before(s.retestAt) {
 		return
 	}

@@ -17,8 +17,8 @@ import (
 	"quorumta/telemetry/transcript"
 )
 
-// smtps is the implicit TLS port (RFC 8314).
-const smtps = 465
+// smtpsPort is the implicit TLS port (RFC 8314).
+const smtpsPort = 465
 
 // session is an open SMTP or LMTP session with one host. It implements transport.Conn.
 type session struct {
@@ -36,7 +36,7 @@ type session struct {
 	// withheld from the host.
 	mayLackLogin bool
 	// level is the session's TLS level. onDelivery, unless nil, is called when it has delivered a message.
-	level      failover.Level
+	level      failover.TLSLevel
 	onDelivery func()
 }
 
@@ -52,7 +52,7 @@ var (
 // generated 452 reply.
 func (s *session) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	s.messages++
-	maximum := s.Extensions().Domains
+	maximum := s.Extensions().MaxDomains
 	if maximum == 0 {
 		return s.transact(ctx, m)
 	}
@@ -84,16 +84,16 @@ func (s *session) Send(ctx context.Context, m *transport.Message) (transport.Res
 // Closed implements transport.Conn. It also returns true once the session is retired or has reached the server's
 // limits.
 func (s *session) Closed() bool {
-	offers := s.Extensions()
-	return s.Conn.Closed() || s.retired || (offers.Messages > 0 && s.messages >= offers.Messages) ||
-		(offers.Domains > 0 && len(s.domains) >= offers.Domains)
+	extensions := s.Extensions()
+	return s.Conn.Closed() || s.retired || (extensions.MaxMessages > 0 && s.messages >= extensions.MaxMessages) ||
+		(extensions.MaxDomains > 0 && len(s.domains) >= extensions.MaxDomains)
 }
 
 // Peer implements transport.Conn.
 func (s *session) Peer() transport.Peer { return s.peer }
 
-// Leave implements transport.Conn. It sends QUIT and closes the session.
-func (s *session) Leave(ctx context.Context) {
+// Close implements transport.Conn. It sends QUIT and closes the session.
+func (s *session) Close(ctx context.Context) {
 	s.Quit(ctx)
 	s.site.markDisconnected()
 }
@@ -102,12 +102,12 @@ func (s *session) Leave(ctx context.Context) {
 // level. It also reconnects if a small ClientHello may help (hello.go).
 func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h route.Host, nc net.Conn) (*session, *Failure) {
 	t := negotiation{connector: c, rule: rule, host: h}
-	t.recallDowngrade()
-	t.recallSmallHello()
+	t.applyCachedDowngrade()
+	t.applyCachedSmallHello()
 	for again := false; ; {
 		conn, failure := t.greet(ctx, nc)
 		if failure == nil {
-			t.rememberDowngrade(conn)
+			t.cacheDowngrade(conn)
 			return conn, nil
 		}
 		if t.helloDropped && !t.smallHello && ctx.Err() == nil {
@@ -115,7 +115,7 @@ func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h rou
 		} else {
 			t.recordFailure(failure, again)
 			step := failover.Next(c.history)
-			if step.Do != failover.LowerTLS || ctx.Err() != nil {
+			if step.Action != failover.LowerTLS || ctx.Err() != nil {
 				return nil, failure
 			}
 			t.level = step.Level
@@ -124,7 +124,7 @@ func (c *connector) openSession(ctx context.Context, rule *tlspolicy.Rule, h rou
 		var err error
 		nc, err = c.dial(ctx, h)
 		if err != nil {
-			return nil, c.noSession(connectFailure(h, err), h)
+			return nil, c.recordSessionFailure(connectFailure(h, err), h)
 		}
 	}
 }
@@ -134,12 +134,12 @@ type negotiation struct {
 	*connector
 	rule *tlspolicy.Rule
 	host route.Host
-	// ends holds the local and remote IP addresses.
-	ends  tlspolicy.Endpoints
-	level failover.Level
-	// known is the level that the address has recently needed. handshakeFailed and timedOut describe the
+	// endpoints holds the local and remote IP addresses.
+	endpoints tlspolicy.Endpoints
+	level     failover.TLSLevel
+	// recentLevel is the level that the address has recently needed. handshakeFailed and timedOut describe the
 	// failures so far.
-	known                     failover.Level
+	recentLevel               failover.TLSLevel
 	handshakeFailed, timedOut bool
 	// smallHello omits the post-quantum key share. helloDropped is set if the full ClientHello has just gone unanswered.
 	smallHello, helloDropped bool
@@ -147,9 +147,9 @@ type negotiation struct {
 
 // greet reads the greeting, sends EHLO, negotiates TLS and authenticates. No message data is sent before that.
 func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failure) {
-	n.ends = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
+	n.endpoints = tlspolicy.Endpoints{Local: ipString(nc.LocalAddr()), Remote: n.host.Addr.String()}
 	ctx = transcript.NewContext(ctx, n.openTranscript(n.host))
-	n.set.trial.recordConnection(n.host, n.ends.Local)
+	n.set.diagnostic.recordConnection(n.host, n.endpoints.Local)
 	nc = smtpclient.WrapOnPath(nc, n.path)
 	if n.usesImplicitTLS() {
 		tc, err := n.handshake(ctx, nc)
@@ -163,12 +163,12 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 	}
 	o := n.settings.SMTP
 	o.Timeouts.TLS = n.handshakeTimeout(ctx)
-	if n.isHurried() && (o.Timeouts.Greeting == 0 || o.Timeouts.Greeting > hurriedGreetingTimeout) {
-		o.Timeouts.Greeting = hurriedGreetingTimeout
+	if n.usesShortTimeouts() && (o.Timeouts.Greeting == 0 || o.Timeouts.Greeting > shortGreetingTimeout) {
+		o.Timeouts.Greeting = shortGreetingTimeout
 	}
-	egressSettings := n.target.Way
+	egressSettings := n.target.Egress
 	if egressSettings != nil {
-		o.Hostname = cmp.Or(egressSettings.Name, o.Hostname)
+		o.Hostname = cmp.Or(egressSettings.HeloName, o.Hostname)
 	}
 	conn, err := smtpclient.Greet(ctx, nc, o)
 	if err == nil {
@@ -177,11 +177,11 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 	if err != nil {
 		return nil, n.toFailure(err)
 	}
-	if unmet := n.rule.CheckRequireTLS(conn.Extensions().RequireTLS && conn.TLS() != nil); unmet != nil {
+	if rejection := n.rule.CheckRequireTLS(conn.Extensions().RequireTLS && conn.TLS() != nil); rejection != nil {
 		conn.Quit(ctx)
-		return nil, policyFailure(n.host, unmet)
+		return nil, policyFailure(n.host, rejection)
 	}
-	n.set.trial.recordTLS(n, conn)
+	n.set.diagnostic.recordTLS(n, conn)
 	if l := egressSettings.LoginFor(n.host.Name, n.host.Port); l != nil {
 		if failure := n.login(ctx, conn, l); failure != nil {
 			return nil, failure
@@ -193,18 +193,18 @@ func (n *negotiation) greet(ctx context.Context, nc net.Conn) (*session, *Failur
 
 // peer returns the identity, capabilities and limits of the remote host.
 func (n *negotiation) peer(conn *smtpclient.Conn) transport.Peer {
-	offers := conn.Extensions()
+	extensions := conn.Extensions()
 	p := transport.Peer{
 		Host: n.host.Name, IP: n.host.Addr.String(), TLS: describeTLS(conn.TLS(), n.rule),
-		Delivers: n.settings.SMTP.LMTP, RelaysDSN: offers.DSN, DeliversBy: offers.DeliverBy > 0, Recipients: offers.Recipients, SevenBit: !offers.EightBit,
+		FinalDelivery: n.settings.SMTP.LMTP, RelaysDSN: extensions.DSN, SupportsDeliverBy: extensions.DeliverBy > 0, MaxRecipients: extensions.MaxRecipients, SevenBit: !extensions.EightBit,
 	}
 	if state := conn.TLS(); state != nil && state.CurveID != 0 {
 		p.KeyExchange = state.CurveID.String()
 	}
-	if egressSettings := n.target.Way; egressSettings != nil {
-		p.Messages = egressSettings.Limits.Messages
-		if egressSettings.Limits.Recipients > 0 && (p.Recipients == 0 || egressSettings.Limits.Recipients < p.Recipients) {
-			p.Recipients = egressSettings.Limits.Recipients
+	if egressSettings := n.target.Egress; egressSettings != nil {
+		p.MaxMessages = egressSettings.Limits.Messages
+		if egressSettings.Limits.Recipients > 0 && (p.MaxRecipients == 0 || egressSettings.Limits.Recipients < p.MaxRecipients) {
+			p.MaxRecipients = egressSettings.Limits.Recipients
 		}
 	}
 	return p
@@ -221,8 +221,8 @@ func (n *negotiation) login(ctx context.Context, conn *smtpclient.Conn, l *egres
 		return nil
 	}
 	if err == nil {
-		credentials, unreadable := l.Credentials()
-		if unreadable == nil {
+		credentials, readErr := l.Credentials()
+		if readErr == nil {
 			credentials.Token = cmp.Or(n.token, credentials.Token)
 			err := n.authenticate(ctx, conn, credentials)
 			if err == nil {
@@ -232,7 +232,7 @@ func (n *negotiation) login(ctx context.Context, conn *smtpclient.Conn, l *egres
 			f.Reply.Text = "login as " + l.User + ": " + f.Reply.Text
 			return f
 		}
-		err = unreadable
+		err = readErr
 	}
 	transcript.FromContext(ctx).Add(transcript.Note, "cannot log in: "+err.Error())
 	conn.Quit(ctx)
@@ -248,7 +248,7 @@ func (c *connector) transportTLSConfig() (*tls.Config, error) {
 	if c.set.o.TLS != nil {
 		cfg = c.set.o.TLS.Clone()
 	}
-	if egressSettings := c.target.Way; egressSettings != nil {
+	if egressSettings := c.target.Egress; egressSettings != nil {
 		if err := egressSettings.TLS.Apply(cfg); err != nil {
 			return nil, err
 		}

@@ -54,7 +54,7 @@ type node struct {
 	permits *permits.Node
 	sites   *site.Set
 	site    *site.Site
-	window  *activequeue.Window
+	window  *activequeue.Queue
 }
 
 func (w *town) lead(shard uint16) lead {
@@ -71,9 +71,9 @@ func (w *town) add(name string) {
 		return &w.rule, nil
 	})
 	n.sites = sites
-	n.site = sites.Site(route.Target{Key: "big", Named: true, Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}}, site.Origin{})
+	n.site = sites.Site(route.Target{Key: "big", Configured: true, Hosts: []route.Host{{Name: "mx", Addr: netip.MustParseAddr("192.0.2.1")}}}, site.Origin{})
 	n.window = activequeue.New(activequeue.Limits{
-		Jobs: 4000, Connections: 100, Pressed: func() bool { return false },
+		Jobs: 4000, Connections: 100, MemoryPressure: func() bool { return false },
 	}, time.Now)
 	w.nodes = append(w.nodes, n)
 }
@@ -139,8 +139,8 @@ func (n *node) work(l *activequeue.DestinationQueue) {
 			n.town.connect(connected, -1)
 			break
 		}
-		if l := n.town.lead(j.Office.Shard); l.node != n || l.term != j.Office.Term {
-			j.Lane.Site.ReleaseRate(1) // another node leads the shard now
+		if l := n.town.lead(j.Leadership.Shard); l.node != n || l.term != j.Leadership.Term {
+			j.Queue.Site.ReleaseRate(1) // another node leads the shard now
 			n.window.Done(j, time.Time{})
 			continue
 		}
@@ -196,13 +196,13 @@ func (w *town) move(shard uint16, to *node) {
 	o := activequeue.Leadership{Shard: shard, Term: old.term + 1}
 	to.window.AddLeadership(o)
 	for i := range 300 {
-		k := activequeue.Key{Office: o, ID: mail.MessageID(fmt.Sprint(i))}
+		k := activequeue.Key{Leadership: o, ID: mail.MessageID(fmt.Sprint(i))}
 		to.window.Admit(k)
 		j := &activequeue.Job{Key: k, Recipients: []uint32{0}}
 		if to.window.Add(j, to.site) {
-			w.running.Go(func() { to.work(j.Lane) })
+			w.running.Go(func() { to.work(j.Queue) })
 		}
-		to.window.Routed(k)
+		to.window.MarkRouted(k)
 	}
 }
 

@@ -29,19 +29,19 @@ type Options struct {
 	SMTP smtpclient.Options
 	// TLS holds the trusted roots for WebPKI verification. It defaults to the system roots.
 	TLS *tls.Config
-	// Concurrency is the maximum number of connections per destination (default 20). NamedConcurrency applies
+	// Concurrency is the maximum number of connections per destination (default 20). ConfiguredConcurrency applies
 	// instead to hosts configured by the operator (default 60), which are our own and may receive all mail.
-	Concurrency, NamedConcurrency int
-	// Initial is the connection limit before a destination has accepted a message (default 5).
-	Initial int
+	Concurrency, ConfiguredConcurrency int
+	// InitialConcurrency is the connection limit before a destination has accepted a message (default 5).
+	InitialConcurrency int
 	// ConnectTimeout applies per address (default 30 s).
 	ConnectTimeout time.Duration
-	// Stagger is the delay before the host's next address is dialed in parallel (RFC 8305, section 5; default
+	// DialStagger is the delay before the host's next address is dialed in parallel (RFC 8305, section 5; default
 	// 250 ms).
-	Stagger time.Duration
-	// Suspend is the backoff after the first failure (default 5 s). It doubles with each further failure, up
-	// to SuspendMost (default 5 min).
-	Suspend, SuspendMost time.Duration
+	DialStagger time.Duration
+	// InitialBackoff is the backoff after the first failure (default 5 s). It doubles with each further failure, up
+	// to MaxBackoff (default 5 min).
+	InitialBackoff, MaxBackoff time.Duration
 	// PlaintextAfter is how long a message waits for failed TLS handshakes to recover before opportunistic TLS
 	// falls back to plaintext (default 5 min, like Postfix).
 	PlaintextAfter time.Duration
@@ -73,16 +73,16 @@ func (o Options) withDefaults() Options {
 	if o.Concurrency == 0 {
 		o.Concurrency = 20
 	}
-	if o.NamedConcurrency == 0 {
-		o.NamedConcurrency = 60
+	if o.ConfiguredConcurrency == 0 {
+		o.ConfiguredConcurrency = 60
 	}
-	if o.Initial == 0 {
-		o.Initial = min(5, o.Concurrency)
+	if o.InitialConcurrency == 0 {
+		o.InitialConcurrency = min(5, o.Concurrency)
 	}
 	set(&o.ConnectTimeout, 30*time.Second)
-	set(&o.Stagger, 250*time.Millisecond)
-	set(&o.Suspend, 5*time.Second)
-	set(&o.SuspendMost, 5*time.Minute)
+	set(&o.DialStagger, 250*time.Millisecond)
+	set(&o.InitialBackoff, 5*time.Second)
+	set(&o.MaxBackoff, 5*time.Minute)
 	set(&o.PlaintextAfter, 5*time.Minute)
 	if o.Logins == nil {
 		o.Logins = limit.NewLoginBudget()
@@ -106,11 +106,11 @@ type Failure struct {
 	// Final means that no host can meet the sender's TLS requirement (RFC 8689, section 4.2.1), so retrying is
 	// pointless.
 	Final bool
-	// Demand means that the host does not meet the TLS policy of the domain or sender. It may still work for
+	// ViolatesTLSPolicy means that the host does not meet the TLS policy of the domain or sender. It may still work for
 	// other mail.
-	Demand bool
-	// Alone means that the destination's other hosts were not tried.
-	Alone bool
+	ViolatesTLSPolicy bool
+	// OtherHostsUntried means that the destination's other hosts were not tried.
+	OtherHostsUntried bool
 }
 
 // Set holds all destinations of a process. It is safe for concurrent use.
@@ -140,9 +140,9 @@ type Set struct {
 	watch       func(*Site)
 	// breakerOpened is the channel that BreakerOpened returns.
 	breakerOpened chan struct{}
-	// trial is set if this is the private set of a Trial, and parent is then the set that has made it.
-	trial  *Trial
-	parent *Set
+	// diagnostic is set if this is the private set of a Diagnostic, and parent is then the set that has made it.
+	diagnostic *Diagnostic
+	parent     *Set
 }
 
 // New returns an empty Set.
@@ -152,25 +152,25 @@ func New(o Options) *Set {
 		o: o, health: newHealth(o), sessions: tls.NewLRUClientSessionCache(maxTLSSessions), systemRoots: new(textfile.SystemRoots),
 		sites: map[string]*Site{}, byName: nameIndex{}, limiters: map[string]*limiter{}, startedAt: o.Now(), breakerOpened: make(chan struct{}, 1),
 	}
-	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), At: s.causesAt, All: s.allCauses}
+	s.delegations = &delegation.Table{Now: o.Now, Log: slog.Default(), CausesAt: s.causesAt, All: s.allCauses}
 	s.watch = s.signalBreakerOpened
 	s.SetTransports(nil)
-	s.rules.Store(&rules{known: providers.Default(), generation: 1})
+	s.rules.Store(&rules{profiles: providers.Default(), generation: 1})
 	return s
 }
 
 // Transport describes how a configured transport delivers mail.
 type Transport struct {
-	// Verifies means that Local opens LMTP sessions, which VerifyRecipient can use to verify recipients.
-	Verifies bool
+	// CanVerify means that Local opens LMTP sessions, which VerifyRecipient can use to verify recipients.
+	CanVerify bool
 	// Local opens connections for a transport without hosts. If nil, mail goes to the target's hosts.
 	Local transport.Opener
 	// SMTP configures sessions with the target's hosts.
 	SMTP smtpclient.Options
 	// Egress holds the egress settings. If nil, the system defaults apply.
 	Egress *egress.Settings
-	// Recipients is the maximum number of recipients per delivery, or 0 for no limit.
-	Recipients int
+	// MaxRecipients is the maximum number of recipients per delivery, or 0 for no limit.
+	MaxRecipients int
 }
 
 // SetTransports replaces the configured transports. "smtp" need not be among them. Open connections are not
@@ -208,7 +208,7 @@ func (s *Set) findLocked(key string) *Site {
 	s.evictLocked(key)
 	found := s.sites[key]
 	if found == nil {
-		found = &Site{set: s, key: key, limit: s.o.Initial, path: s.link.NewPath()}
+		found = &Site{set: s, key: key, limit: s.o.InitialConcurrency, path: s.link.NewPath()}
 		found.recoveredAt = s.startedAt
 		found.causes = s.delegations.NewCauses(found.requestPoll)
 		s.sites[key] = found
@@ -243,7 +243,7 @@ type Site struct {
 	indexedNames []string
 
 	mu sync.Mutex
-	record
+	healthRecord
 	target route.Target
 	// limit is the current connection limit, active the number of slots granted by AcquireSlot and not yet returned
 	// by ReleaseSlot, and open the number of established connections.
@@ -275,9 +275,9 @@ type Site struct {
 
 	// limiters holds the limiters, or nil, as resolved from generation resolvedFrom of the rules. charged holds the
 	// limiters charged for each slot, in the order of AcquireSlot.
-	limiters     atomic.Pointer[limiters]
-	resolvedFrom uint64
-	charged      []*limiters
+	limiters         atomic.Pointer[limiters]
+	resolvedFrom     uint64
+	acquiredLimiters []*limiters
 
 	// demand is what the limiters in demandFor were last told. Only SetDemand uses these fields.
 	demand    permits.Demand
@@ -294,8 +294,8 @@ func (s *Site) update(t route.Target, origin Origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.target = t
-	s.target.Way = t.Way.WithoutExpressions()
-	if t.Named && s.Breaker() == nil {
+	s.target.Egress = t.Egress.WithoutExpressions()
+	if t.Configured && s.Breaker() == nil {
 		s.breaker.Store(breaker.New(s.set.o.Now, s.requestPoll))
 	}
 	s.resolveLimitsLocked(origin)
@@ -307,11 +307,11 @@ const probeWait = 30 * time.Second
 
 // AcquireSlot acquires a connection slot, which ReleaseSlot releases. It returns false if the destination is backing off or
 // at its limit.
-func (s *Site) AcquireSlot() bool { return s.begin(false) }
+func (s *Site) AcquireSlot() bool { return s.acquireSlot(false) }
 
-// begin implements AcquireSlot. A probe ignores the backoff and may run alongside one other connection, which may be
+// acquireSlot implements AcquireSlot. A probe ignores the backoff and may run alongside one other connection, which may be
 // hanging.
-func (s *Site) begin(probe bool) bool {
+func (s *Site) acquireSlot(probe bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
@@ -321,24 +321,24 @@ func (s *Site) begin(probe bool) bool {
 	} else if s.needsTestLocked() {
 		limit = 1 // a single connection tests the destination
 		if now.Sub(s.lastGrant) >= probeWait {
-			limit = min(s.active+1, s.set.o.Initial) // it is hanging, so allow one more
+			limit = min(s.active+1, s.set.o.InitialConcurrency) // it is hanging, so allow one more
 		}
 	} else if s.rejectedAtConns == 0 && !now.Before(s.growAfter) {
 		limit = max(limit, min(limit+int(s.stalled.Load()), s.maxConcurrencyLocked()))
 	}
-	allow := s.limiters.Load()
-	if allow != nil {
-		allow.signalDemand()
+	limiters := s.limiters.Load()
+	if limiters != nil {
+		limiters.signalDemand()
 	}
 	if s.active >= limit || (!probe && (now.Before(s.backoffEndLocked()) || s.isAheadOfPaceLocked(now))) {
 		return false
 	}
-	if allow != nil {
-		if !allow.acquireConnection(s, limit, now) {
+	if limiters != nil {
+		if !limiters.acquireConnection(s, limit, now) {
 			s.limited.Store(true)
 			return false
 		}
-		s.charged = append(s.charged, allow)
+		s.acquiredLimiters = append(s.acquiredLimiters, limiters)
 	}
 	s.active++
 	if !probe {
@@ -352,16 +352,16 @@ func (s *Site) ReleaseSlot() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.active--
-	if n := len(s.charged); n > 0 {
-		s.charged[n-1].releaseConnection(s.set.o.Now())
-		s.charged = s.charged[:n-1]
+	if n := len(s.acquiredLimiters); n > 0 {
+		s.acquiredLimiters[n-1].releaseConnection(s.set.o.Now())
+		s.acquiredLimiters = s.acquiredLimiters[:n-1]
 	}
 }
 
 // maxConcurrencyLocked returns the destination's connection ceiling before any rule is applied.
 func (s *Site) maxConcurrencyLocked() int {
-	if s.target.Named {
-		return s.set.o.NamedConcurrency
+	if s.target.Configured {
+		return s.set.o.ConfiguredConcurrency
 	}
 	return s.set.o.Concurrency
 }
@@ -394,14 +394,14 @@ func (s *Site) markReachableLocked() {
 		s.Breaker().RecordReconnection()
 	}
 	s.failures = 0
-	s.until = time.Time{}
+	s.backoffUntil = time.Time{}
 	s.resumed = false
 	s.untested = false
 }
 
-// Reached reports whether the last connection succeeded. If not, or if there was none, the next one may hang
+// LastConnectSucceeded reports whether the last connection succeeded. If not, or if there was none, the next one may hang
 // for ConnectTimeout.
-func (s *Site) Reached() bool {
+func (s *Site) LastConnectSucceeded() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.reached
@@ -424,7 +424,7 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := s.set.o.Now()
-	s.last = f
+	s.lastFailure = f
 	// When a firewall starts to drop packets, the open connections hang until their SMTP timeouts.
 	silenced := f.Kind == event.ErrorConnectTimeout && now.Sub(s.history.Delivered) >= s.set.o.ConnectTimeout/2
 	if s.open > 0 && (!silenced || s.path.IsCongested()) {
@@ -434,20 +434,20 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 	tooMany := s.Classify(f.Kind, f.Reply).Action == providers.FewerConnections
 	if s.active > 1 && tooMany { // other connections are being opened
 		s.reduceLimitLocked(s.active)
-		if end := now.Add(closeDelay); end.After(s.until) {
-			s.until = end
+		if end := now.Add(closeDelay); end.After(s.backoffUntil) {
+			s.backoffUntil = end
 		}
 		return false
 	}
-	if now.Before(s.until) { // one of several connections that started together
+	if now.Before(s.backoffUntil) { // one of several connections that started together
 		return true
 	}
 	if !s.inOutageLocked() {
-		s.since = now
+		s.failingSince = now
 	}
-	s.until = now.Add(backoff(s.failures, s.set.o.Suspend, s.set.o.SuspendMost))
+	s.backoffUntil = now.Add(backoff(s.failures, s.set.o.InitialBackoff, s.set.o.MaxBackoff))
 	s.failures++
-	s.limit = s.set.o.Initial
+	s.limit = s.set.o.InitialConcurrency
 	s.reached = false
 	s.recordBackoffLocked()
 	if !tooMany {
@@ -461,8 +461,8 @@ func (s *Site) RecordConnectionFailure(f Failure) (suspended bool) {
 func (s *Site) ShortenBackoff(next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if next.Before(s.until) && next.After(s.set.o.Now()) {
-		s.until = next
+	if next.Before(s.backoffUntil) && next.After(s.set.o.Now()) {
+		s.backoffUntil = next
 	}
 }
 

@@ -103,21 +103,21 @@ func TestHostGroupsAreTriedInOrder(t *testing.T) {
 		if failure != nil || conn.Peer().Host != "d" {
 			t.Fatalf("Connect() = %+v, %+v, want host d", conn, failure)
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		if want := []string{"192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4"}; !slices.Equal(n.dialled, want) {
 			t.Errorf("dialed %v, want %v", n.dialled, want)
 		}
 		// Failed hosts are skipped for a while, then tried again.
 		n.dialled = nil
 		conn, _ = s.Connect(t.Context(), nil)
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		if !slices.Equal(n.dialled, []string{"192.0.2.4"}) {
 			t.Errorf("dialed %v during the backoff, want only the working host", n.dialled)
 		}
 		time.Sleep(time.Minute)
 		n.dialled = nil
 		conn, _ = s.Connect(t.Context(), nil)
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		if len(n.dialled) != 4 {
 			t.Errorf("dialed %v after the backoff, want all 4", n.dialled)
 		}
@@ -146,7 +146,7 @@ func TestFileDescriptorShortageDoesNotPenalizeHost(t *testing.T) {
 		if failure != nil {
 			t.Fatalf("Connect() failed: %+v", failure)
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 	})
 }
 
@@ -160,7 +160,7 @@ func TestEqualHostsShareTheWork(t *testing.T) {
 			t.Fatal(failure)
 		}
 		seen[conn.Peer().Host]++
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 	}
 	if seen["a"] == 0 || seen["b"] == 0 {
 		t.Errorf("connections by host = %v, want both used", seen)
@@ -183,7 +183,7 @@ func TestHappyEyeballs(t *testing.T) {
 			if failure != nil {
 				t.Fatal(failure)
 			}
-			conn.Leave(t.Context())
+			conn.Close(t.Context())
 			if got := n.at[1].Sub(n.at[0]); n.dialled[0] != "2001:db8::1" || got != c.want {
 				t.Errorf("%s: dialed %v with a gap of %v, want IPv6 first and %v", name, n.dialled, got, c.want)
 			}
@@ -220,7 +220,7 @@ func TestOnlyOpportunisticTLSFallsBackToPlaintext(t *testing.T) {
 				t.Fatalf("mode %s: Connect() failure = %+v, want success: %v", mode, failure, succeeds)
 			}
 			if succeeds {
-				conn.Leave(t.Context())
+				conn.Close(t.Context())
 			}
 		}
 		if want := map[route.TLSMode]int{route.TLSTry: 6}[mode]; want != 0 && len(n.dialled) != want {
@@ -287,7 +287,7 @@ func TestFailingSiteBacksOffAndIsProbed(t *testing.T) {
 		if !s.RecoveredAt().Equal(time.Now()) { // mail accepted since the last failure has waited too
 			t.Errorf("RecoveredAt() = %v, want the time of this connection", s.RecoveredAt())
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 	})
 }
 
@@ -314,7 +314,7 @@ func TestRefusedExtraConnectionLowersLimitWithoutBackoff(t *testing.T) {
 		if !s.AcquireSlot() {
 			t.Error("the limit did not grow again after a minute")
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 	})
 }
 
@@ -325,11 +325,11 @@ func TestOutageDoesNotLowerConnectionLimit(t *testing.T) {
 		s := newSet(n).Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
 		conn, _ := s.Connect(t.Context(), nil)
 		s.RecordConnectionFailure(Failure{Kind: event.ErrorRefused})
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 		s.RecordConnectionFailure(Failure{Kind: event.ErrorRefused})
 		time.Sleep(10 * time.Minute)
 		conn, _ = s.Connect(t.Context(), nil)
-		defer conn.Leave(t.Context())
+		defer conn.Close(t.Context())
 		for range 100 {
 			s.RecordSuccess()
 		}
@@ -342,7 +342,7 @@ func TestOutageDoesNotLowerConnectionLimit(t *testing.T) {
 func TestConnectionLimitGrowsWithSuccess(t *testing.T) {
 	for named, want := range map[bool]int{false: 20, true: 60} {
 		dest := target(route.TLSOff, host("a", "192.0.2.1", 0))
-		dest.Named = named
+		dest.Configured = named
 		s := newSet(&network{}).Site(dest, Origin{})
 		for range 100 {
 			s.RecordSuccess()
@@ -377,7 +377,7 @@ func TestFrequentlyUsedSiteSurvivesEviction(t *testing.T) {
 				continue
 			}
 			s := set.Site(target(route.TLSOff, host("a", "192.0.2.1", 0)), Origin{})
-			if i > 1000 && !s.Reached() {
+			if i > 1000 && !s.LastConnectSucceeded() {
 				t.Fatalf("the destination was evicted after %d others", i)
 			}
 			if !s.AcquireSlot() {
@@ -388,7 +388,7 @@ func TestFrequentlyUsedSiteSurvivesEviction(t *testing.T) {
 				t.Fatal(failure)
 			}
 			s.RecordSuccess()
-			conn.Leave(t.Context())
+			conn.Close(t.Context())
 			s.ReleaseSlot()
 		}
 		time.Sleep(time.Hour)

@@ -21,7 +21,7 @@ func TestStaleReadsOneRecipientUntilTheMailIsGone(t *testing.T) {
 		reads     int
 	}{{waiting, false, 1}, {waiting, false, 1}, {nil, true, maxWaiters}, {nil, true, 0}} {
 		reads := 0
-		stale := s.Stale(func(mail.MessageID, uint32) *state.Recipient {
+		stale := s.IsStale(func(mail.MessageID, uint32) *state.Recipient {
 			reads++
 			return x.recipient
 		})

@@ -33,7 +33,7 @@ func (n *negotiation) wantsTLS() bool { return n.rule.UseTLS() && n.level < fail
 // usesImplicitTLS reports whether the session starts with a TLS handshake. A transport that is configured for
 // that never uses plaintext, whatever the policy allows.
 func (n *negotiation) usesImplicitTLS() bool {
-	return (n.target.Way != nil && n.target.Way.TLS.Implicit) || (n.host.Port == smtps && n.wantsTLS())
+	return (n.target.Egress != nil && n.target.Egress.TLS.Implicit) || (n.host.Port == smtpsPort && n.wantsTLS())
 }
 
 // startTLS issues STARTTLS if the policy calls for it and the session is not yet encrypted.
@@ -84,7 +84,7 @@ func (n *negotiation) reportTLSResult(ctx context.Context, state *tls.Connection
 	if err != nil && !refused && n.level == failover.Best && n.weakestLevel() > failover.Best {
 		return // the negotiation will be retried
 	}
-	n.rule.Count(n.ends, state, err, n.baseTLS.RootCAs)
+	n.rule.RecordSession(n.endpoints, state, err, n.baseTLS.RootCAs)
 }
 
 // toFailure converts an error during session setup into a Failure. A host that cannot meet the sender's TLS
@@ -93,18 +93,18 @@ func (n *negotiation) toFailure(err error) *Failure {
 	f := sessionFailure(n.host.Name, n.host.Addr.String(), err)
 	n.timedOut = n.timedOut || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	if tlspolicy.IsVerificationError(err) || f.Kind == event.ErrorTLSRequired {
-		policyErr := policyFailure(n.host, n.rule.Failed(f.Reply.Text))
+		policyErr := policyFailure(n.host, n.rule.Reject(f.Reply.Text))
 		f.Reply = policyErr.Reply
 		f.Final = policyErr.Final
 	}
-	f.Demand = n.rule.StricterThanRouter() && (f.Kind == event.ErrorTLS || f.Kind == event.ErrorTLSRequired)
+	f.ViolatesTLSPolicy = n.rule.StricterThanRouter() && (f.Kind == event.ErrorTLS || f.Kind == event.ErrorTLSRequired)
 	return f
 }
 
 // policyFailure returns the Failure for a host that does not satisfy the TLS policy.
 func policyFailure(h route.Host, cause *tlspolicy.Rejection) *Failure {
 	return &Failure{
-		Kind: event.ErrorTLS, Host: h.Name, IP: h.Addr.String(), Final: cause.Permanent, Demand: true,
+		Kind: event.ErrorTLS, Host: h.Name, IP: h.Addr.String(), Final: cause.Permanent, ViolatesTLSPolicy: true,
 		Reply: mail.Reply{Enhanced: cause.Enhanced, Text: cause.Text},
 	}
 }

@@ -9,9 +9,9 @@ import (
 
 // Status is one node's view of a destination.
 type Status struct {
-	Key   string
-	Place string // the key without the egress and TLS policy parts
-	Hosts []string
+	Key     string
+	BaseKey string // the key without the egress and TLS policy parts
+	Hosts   []string
 	// Provider is the provider that operates the hosts, or "" if unknown.
 	Provider string
 	// Connections counts connections that are open or being opened. Limit is the current maximum.
@@ -20,12 +20,12 @@ type Status struct {
 	Rules  []string
 	Shared bool
 	Share  float64
-	// Suspended is the end of the backoff, or zero.
-	Suspended time.Time
-	// Since is when the destination started failing, or zero. Why is the last failure.
-	Since time.Time
-	Why   Failure
-	// Limited is set if Why only reports a limit on our rate or connections.
+	// BackoffUntil is the end of the backoff, or zero.
+	BackoffUntil time.Time
+	// Since is when the destination started failing, or zero. Failure is the last failure.
+	Since   time.Time
+	Failure Failure
+	// Limited is set if Failure only reports a limit on our rate or connections.
 	Limited bool
 	// Hangs lists the sessions that are hanging, in the order in which that was noticed.
 	Hangs []Hang
@@ -39,10 +39,10 @@ type Usage struct {
 	Rule limit.Rule
 	// Connections counts only this node's connections.
 	Connections int
-	// Wait is how long the next message must wait for the rate limits. None means that this node holds no
+	// Wait is how long the next message must wait for the rate limits. NoShare means that this node holds no
 	// share of them.
-	Wait time.Duration
-	None bool
+	Wait    time.Duration
+	NoShare bool
 }
 
 // currentShare is like rateShare, but does not ask for a share.
@@ -63,7 +63,7 @@ func (l *limiter) usage(now time.Time) Usage {
 	if t.rule.HasRateLimit() {
 		wait, ok := l.pace.Wait(t.rule, t.currentShare(), now)
 		u.Wait = wait
-		u.None = !ok
+		u.NoShare = !ok
 	}
 	return u
 }
@@ -72,23 +72,23 @@ func (l *limiter) usage(now time.Time) Usage {
 func (s *Site) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	x := Status{Key: s.key, Place: DestinationOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
+	x := Status{Key: s.key, BaseKey: DestinationOf(s.target, Origin{}).Key, Hosts: hostNames(s.target.Hosts), Connections: s.active, Limit: s.limit}
 	x.Provider = s.Provider()
 	x.Outcomes = s.history.Outcomes
 	x.Outcomes.Domains = slices.Clone(x.Outcomes.Domains)
 	x.Outcomes.Replies = slices.Clone(x.Outcomes.Replies)
 	x.Outcomes.Times = slices.Clone(x.Outcomes.Times)
 	if until := s.backoffEndLocked(); s.set.o.Now().Before(until) {
-		x.Suspended = until
+		x.BackoffUntil = until
 	}
-	if !x.Suspended.IsZero() || s.isFailingLocked() {
-		x.Why = s.last
-		x.Since = s.since
+	if !x.BackoffUntil.IsZero() || s.isFailingLocked() {
+		x.Failure = s.lastFailure
+		x.Since = s.failingSince
 	} else if r, open := s.Breaker().Refusal(); open {
-		x.Why = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
+		x.Failure = Failure{Kind: r.Kind, Host: r.Host, Reply: r.Reply}
 		x.Since = r.Since
 	}
-	x.Limited = x.Why.Reply.Code != 0 && s.Classify(x.Why.Kind, x.Why.Reply).Limit()
+	x.Limited = x.Failure.Reply.Code != 0 && s.Classify(x.Failure.Kind, x.Failure.Reply).IsDestinationLimit()
 	for _, h := range s.hangs {
 		x.Hangs = append(x.Hangs, *h)
 	}

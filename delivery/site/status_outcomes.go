@@ -27,10 +27,10 @@ type Outcomes struct {
 
 // Undelivered describes recipients that a destination has deferred or rejected for the same reason.
 type Undelivered struct {
-	// Why and At describe the last of Count failures.
-	Why   Failure
-	At    time.Time
-	Count int
+	// Failure and At describe the last of Count failures.
+	Failure Failure
+	At      time.Time
+	Count   int
 	// Permanent is set for a rejection. PassedOn is set if another upstream may have taken the recipient.
 	Permanent, PassedOn bool
 	// Mailbox is set if the failure concerns only the recipient.
@@ -71,9 +71,9 @@ type history struct {
 type waiter struct {
 	id mail.MessageID
 	n  uint32
-	// failed is its LastFailed when it was sampled, and reply the reply that may have been committed since.
-	failed time.Time
-	reply  mail.Reply
+	// failedAt is its LastFailed when it was sampled, and reply the reply that may have been committed since.
+	failedAt time.Time
+	reply    mail.Reply
 }
 
 // FindRecipient returns the status of recipient n of a queued message, or nil.
@@ -82,7 +82,7 @@ type FindRecipient func(id mail.MessageID, n uint32) *state.Recipient
 // isWaiting reports whether the recipient is still queued, and has not been deferred elsewhere since it was sampled.
 func (w *waiter) isWaiting(find FindRecipient) bool {
 	r := find(w.id, w.n)
-	return r != nil && r.Phase.IsQueued() && (r.LastFailed.Equal(w.failed) || (r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text))) // stored replies are truncated
+	return r != nil && r.Phase.IsQueued() && (r.LastFailed.Equal(w.failedAt) || (r.Reply.Code == w.reply.Code && strings.HasPrefix(w.reply.Text, r.Reply.Text))) // stored replies are truncated
 }
 
 // RecordDelivery records that the destination has accepted a message.
@@ -101,7 +101,7 @@ func (s *Site) RecordDelivery() {
 // and count of u.
 func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	_, open := s.Breaker().Refusal()
-	u.Limit = u.Why.Reply.Transient() && s.Classify(u.Why.Kind, u.Why.Reply).Limit()
+	u.Limit = u.Failure.Reply.Transient() && s.Classify(u.Failure.Kind, u.Failure.Reply).IsDestinationLimit()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h := &s.history
@@ -129,13 +129,13 @@ func (s *Site) RecordFailure(m *state.Message, n uint32, u Undelivered) {
 	}
 	h.Replies = slices.Insert(h.Replies[:min(len(h.Replies), maxReplies-1)], 0, u)
 	if !u.Permanent {
-		h.addWaiter(m, n, u.Why.Reply)
+		h.addWaiter(m, n, u.Failure.Reply)
 	}
 }
 
 // resembles reports whether two failures have the same kind and codes.
 func (u Undelivered) resembles(o Undelivered) bool {
-	return u.Why.Kind == o.Why.Kind && u.Why.Reply.Code == o.Why.Reply.Code && u.Why.Reply.Enhanced == o.Why.Reply.Enhanced
+	return u.Failure.Kind == o.Failure.Kind && u.Failure.Reply.Code == o.Failure.Reply.Code && u.Failure.Reply.Enhanced == o.Failure.Reply.Enhanced
 }
 
 // RecordWaiting records that recipient n of m is waiting for the destination, if that is failing.
@@ -143,7 +143,7 @@ func (s *Site) RecordWaiting(m *state.Message, n uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.isFailingLocked() {
-		s.history.addWaiter(m, n, s.last.Reply)
+		s.history.addWaiter(m, n, s.lastFailure.Reply)
 	}
 }
 
@@ -160,8 +160,8 @@ func (h *history) addWaiter(m *state.Message, n uint32, reply mail.Reply) {
 	h.waiters[i] = waiter{mail.MessageID(strings.Clone(string(m.Accepted.ID))), n, m.Recipients[n].LastFailed, reply}
 }
 
-// Supersede marks the failures of all destinations as predating the current routers.
-func (s *Set) Supersede() {
+// MarkFailuresSuperseded marks the failures of all destinations as predating the current routers.
+func (s *Set) MarkFailuresSuperseded() {
 	for _, one := range s.All() {
 		one.mu.Lock()
 		one.history.superseded = true
@@ -173,11 +173,11 @@ func (s *Set) Supersede() {
 	}
 }
 
-// Stale reports whether the destination's last failure is irrelevant, because another node delivers
+// IsStale reports whether the destination's last failure is irrelevant, because another node delivers
 // there or no mail is waiting for it. A failure that leaves no mail behind, such as a rejection, matters for failureTTL
 // unless it is superseded. find is called without locks.
-func (s *Site) Stale(find FindRecipient) bool {
-	if s.causes.Delegated() {
+func (s *Site) IsStale(find FindRecipient) bool {
+	if s.causes.IsDelegated() {
 		return true
 	}
 	if _, open := s.Breaker().Refusal(); open {

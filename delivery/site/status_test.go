@@ -22,8 +22,8 @@ func queuedFor(local string) *state.Message {
 
 func TestUndeliveredRecipientsAreCountedUntilADelivery(t *testing.T) {
 	s := newSet(&network{}).Site(target(route.TLSTry), Origin{})
-	unknown := Undelivered{Permanent: true, Mailbox: true, Why: Failure{Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Enhanced: "5.1.1"}}}
-	blocked := Undelivered{Permanent: true, Why: Failure{Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1"}}}
+	unknown := Undelivered{Permanent: true, Mailbox: true, Failure: Failure{Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Enhanced: "5.1.1"}}}
+	blocked := Undelivered{Permanent: true, Failure: Failure{Kind: event.ErrorRecipient, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1"}}}
 	for _, u := range []Undelivered{unknown, unknown, unknown, blocked, blocked} {
 		s.RecordFailure(queuedFor("ann"), 0, u)
 	}
@@ -34,7 +34,7 @@ func TestUndeliveredRecipientsAreCountedUntilADelivery(t *testing.T) {
 		t.Errorf("Outcomes after a delivery = %+v, want none undelivered", s.Status().Outcomes)
 	}
 	for i := range 1000 {
-		s.RecordFailure(queuedFor(fmt.Sprint(i)), 0, Undelivered{Why: Failure{Reply: mail.Reply{Code: i}}})
+		s.RecordFailure(queuedFor(fmt.Sprint(i)), 0, Undelivered{Failure: Failure{Reply: mail.Reply{Code: i}}})
 	}
 	if h := &s.history; len(h.Replies) != maxReplies || len(h.waiters) != maxWaiters {
 		t.Errorf("the history has %d replies and %d waiters, want %d and %d", len(h.Replies), len(h.waiters), maxReplies, maxWaiters)
@@ -60,15 +60,15 @@ func TestFailureIsStaleOnceItsCauseHasGone(t *testing.T) {
 		"taken by another upstream":  {Undelivered{PassedOn: true}, func(_ *Set, m *state.Message) { m.Recipients[0].Phase = state.Delivered }, false},
 		"rejected":                   {Undelivered{Permanent: true}, func(*Set, *state.Message) {}, false},
 		"rejected long ago":          {Undelivered{Permanent: true}, func(*Set, *state.Message) { time.Sleep(failureTTL) }, true},
-		"rejected under old routers": {Undelivered{Permanent: true}, func(s *Set, _ *state.Message) { s.Supersede() }, true},
+		"rejected under old routers": {Undelivered{Permanent: true}, func(s *Set, _ *state.Message) { s.MarkFailuresSuperseded() }, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			set, m := newSet(&network{}), queuedFor("ann")
 			s := set.Site(target(route.TLSTry), Origin{})
-			x.failure.Why = refused
+			x.failure.Failure = refused
 			s.RecordFailure(m, 0, x.failure)
 			x.then(set, m)
-			if got := s.Stale(func(_ mail.MessageID, n uint32) *state.Recipient { return &m.Recipients[n] }); got != x.stale {
+			if got := s.IsStale(func(_ mail.MessageID, n uint32) *state.Recipient { return &m.Recipients[n] }); got != x.stale {
 				t.Errorf("%s: Stale() = %v, want %v", name, got, x.stale)
 			}
 		})

@@ -31,8 +31,8 @@ func (s *Site) RecordThrottling(f Failure, began time.Time) {
 	if s.isPacedReply(c) && s.slowDownLocked(f, began, now) {
 		return
 	}
-	wait := backoff(s.throttleReplies, s.set.o.Suspend, s.set.o.SuspendMost)
-	if c.Limit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.history.Delivered) < s.set.o.Suspend {
+	wait := backoff(s.throttleReplies, s.set.o.InitialBackoff, s.set.o.MaxBackoff)
+	if c.IsDestinationLimit() && c.Meaning != providers.Quota && s.throttleReplies == 0 && now.Sub(s.history.Delivered) < s.set.o.InitialBackoff {
 		wait = min(wait, ratePause)
 	}
 	s.pauseLocked(f, now, wait)
@@ -44,12 +44,12 @@ func (s *Site) RecordThrottling(f Failure, began time.Time) {
 // pauseLocked stops all sending for the time wait, because of the throttling reply in f.
 func (s *Site) pauseLocked(f Failure, now time.Time, wait time.Duration) {
 	if !s.inOutageLocked() {
-		s.since = now
+		s.failingSince = now
 	}
 	s.throttled = true
 	s.pausedUntil = now.Add(wait)
 	s.recordBackoffLocked()
-	s.last = f
+	s.lastFailure = f
 }
 
 // OpenConnections returns the number of open connections.
@@ -59,9 +59,9 @@ func (s *Site) OpenConnections() int {
 	return s.open
 }
 
-// CountOpen starts observing the open connections. The returned function gives a lower bound on how many were
+// TrackMaxOpen starts observing the open connections. The returned function gives a lower bound on how many were
 // open at once since then, allowing for one that opened and closed in between.
-func (s *Site) CountOpen() (maximum func() int) {
+func (s *Site) TrackMaxOpen() (maximum func() int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	open := s.open
@@ -82,7 +82,7 @@ func (s *Site) LowerConnectionLimit(open int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.reduceLimitLocked(open)
-	s.until = s.set.o.Now().Add(closeDelay)
+	s.backoffUntil = s.set.o.Now().Add(closeDelay)
 }
 
 // reduceLimitLocked caps the limit at the open connections and remembers the count that was refused.
@@ -94,7 +94,7 @@ func (s *Site) reduceLimitLocked(refused int) {
 	s.limit = max(1, s.open)
 	s.rejectedAtConns = refused
 	s.retryLimitAt = exceed
-	s.crowdedAt = s.set.o.Now()
+	s.tooManyConnectionsAt = s.set.o.Now()
 }
 
 // RecordSuccess records an accepted message and raises the connection limit by one if allowed. A count that was
@@ -163,10 +163,10 @@ func (s *Site) AcceptedRecipients(n int) int {
 
 // backoffEndLocked returns the time before which no connection may be opened.
 func (s *Site) backoffEndLocked() time.Time {
-	if s.pausedUntil.After(s.until) {
+	if s.pausedUntil.After(s.backoffUntil) {
 		return s.pausedUntil
 	}
-	return s.until
+	return s.backoffUntil
 }
 
 // isPaused reports whether throttling forbids sending, even over open connections.

@@ -5,7 +5,7 @@ import "testing"
 func TestCountOpenIncludesClosedConnections(t *testing.T) {
 	s := new(Site)
 	s.markConnected()
-	maximum := s.CountOpen()
+	maximum := s.TrackMaxOpen()
 	if n := maximum(); n != 1 {
 		t.Errorf("count with one connection = %d, want 1", n)
 	}

@@ -176,7 +176,7 @@ func TestTLSModes(t *testing.T) {
 			if failure != nil {
 				t.Fatal(failure)
 			}
-			defer conn.Leave(t.Context())
+			defer conn.Close(t.Context())
 			if got := conn.Peer().TLS; !strings.HasSuffix(got, " "+c.verified) && got != c.verified || (got == "") != (c.verified == "") {
 				t.Errorf("Peer().TLS = %q, want verification %q", got, c.verified)
 			}

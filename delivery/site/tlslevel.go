@@ -10,11 +10,11 @@ import (
 )
 
 // weakestLevel returns the weakest level that the policy permits. Authenticated sessions are never downgraded.
-func (n *negotiation) weakestLevel() failover.Level {
+func (n *negotiation) weakestLevel() failover.TLSLevel {
 	switch {
 	case n.rule.RequiresAuth() || !n.rule.UseTLS():
 		return failover.Best
-	case n.rule.RequiresTLS() || n.host.Port == smtps || n.usesImplicitTLS():
+	case n.rule.RequiresTLS() || n.host.Port == smtpsPort || n.usesImplicitTLS():
 		return failover.Legacy
 	}
 	return failover.Plaintext
@@ -24,7 +24,7 @@ func (n *negotiation) weakestLevel() failover.Level {
 func (n *negotiation) recordFailure(f *Failure, again bool) {
 	try := failover.Try{
 		Address: addressOf(n.host), Level: n.level, Class: n.Classify(f.Kind, f.Reply),
-		Setup: failover.Setup{Weakest: n.weakestLevel(), SameTurn: again, Unfit: f.Final},
+		Setup: failover.Setup{WeakestLevel: n.weakestLevel(), SameTurn: again, FailsRequireTLS: f.Final},
 	}
 	switch {
 	case f.Kind != event.ErrorTLS:
@@ -35,9 +35,9 @@ func (n *negotiation) recordFailure(f *Failure, again bool) {
 		try.Fault = failover.TLSRefused
 	default:
 		try.Fault = failover.HandshakeFailed
-		try.BrokenTLS = n.known == failover.Plaintext || n.isDownForTLS()
+		try.BrokenTLS = n.recentLevel == failover.Plaintext || n.isDownForTLS()
 		n.handshakeFailed = true
-		if n.known == failover.Legacy {
+		if n.recentLevel == failover.Legacy {
 			n.set.health.markDowngraded(n.endpointOf(n.host), failover.Best)
 		}
 	}
@@ -49,24 +49,24 @@ func (n *negotiation) recordFailure(f *Failure, again bool) {
 func (s *Site) isDownForTLS() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.failures > 0 && s.last.Kind == event.ErrorTLS && s.set.o.Now().Sub(s.since) >= s.set.o.PlaintextAfter
+	return s.failures > 0 && s.lastFailure.Kind == event.ErrorTLS && s.set.o.Now().Sub(s.failingSince) >= s.set.o.PlaintextAfter
 }
 
-// recallDowngrade sets the first level to try. That is never plaintext, so TLS is used as soon as it recovers.
-func (n *negotiation) recallDowngrade() {
-	n.known = n.set.health.levelFor(n.endpointOf(n.host))
-	if n.known == failover.Legacy {
-		n.level = min(n.known, n.weakestLevel())
+// applyCachedDowngrade sets the first level to try. That is never plaintext, so TLS is used as soon as it recovers.
+func (n *negotiation) applyCachedDowngrade() {
+	n.recentLevel = n.set.health.levelFor(n.endpointOf(n.host))
+	if n.recentLevel == failover.Legacy {
+		n.level = min(n.recentLevel, n.weakestLevel())
 	}
 }
 
-// rememberDowngrade saves later sessions a wait, once this one has delivered a message: the timeout of a host
+// cacheDowngrade saves later sessions a wait, once this one has delivered a message: the timeout of a host
 // that ignores modern handshakes, or PlaintextAfter. A working handshake ends the latter.
-func (n *negotiation) rememberDowngrade(s *session) {
+func (n *negotiation) cacheDowngrade(s *session) {
 	health := n.set.health
 	at := n.endpointOf(n.host)
 	level := n.level
-	if s.TLS() != nil && n.known == failover.Plaintext {
+	if s.TLS() != nil && n.recentLevel == failover.Plaintext {
 		health.markDowngraded(at, failover.Best)
 	}
 	if (level == failover.Legacy && n.timedOut) || (level == failover.Plaintext && n.handshakeFailed) {
@@ -91,22 +91,22 @@ func (n *negotiation) allowLegacyTLS(cfg *tls.Config) {
 	}
 }
 
-// errSerial rejects certificates that the process parses only for the sake of unverified sessions
+// errNegativeSerial rejects certificates that the process parses only for the sake of unverified sessions
 // (cmd/quorumta/debug.go).
-var errSerial = errors.New("the certificate has a negative serial number (RFC 5280, section 4.1.2.2)")
+var errNegativeSerial = errors.New("the certificate has a negative serial number (RFC 5280, section 4.1.2.2)")
 
 // rejectNegativeSerials makes cfg reject peer certificates with a negative serial number.
 func rejectNegativeSerials(cfg *tls.Config) {
-	more := cfg.VerifyConnection
+	nextVerify := cfg.VerifyConnection
 	cfg.VerifyConnection = func(state tls.ConnectionState) error {
 		for _, c := range state.PeerCertificates {
 			if c.SerialNumber.Sign() < 0 {
-				return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: errSerial}
+				return &tls.CertificateVerificationError{UnverifiedCertificates: state.PeerCertificates, Err: errNegativeSerial}
 			}
 		}
-		if more == nil {
+		if nextVerify == nil {
 			return nil
 		}
-		return more(state)
+		return nextVerify(state)
 	}
 }

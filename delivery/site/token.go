@@ -25,7 +25,7 @@ type Tokens interface {
 
 // tokenName returns the name of the OAuth token to authenticate with, or "" if none is needed from Tokens.
 func (c *connector) tokenName() string {
-	if egressSettings := c.target.Way; egressSettings != nil && egressSettings.Login != nil {
+	if egressSettings := c.target.Egress; egressSettings != nil && egressSettings.Login != nil {
 		return egressSettings.Login.OAuth
 	}
 	return ""
@@ -38,7 +38,7 @@ func (c *connector) getToken(ctx context.Context, h route.Host) *Failure {
 	if name == "" {
 		return nil
 	}
-	defer tracing.Waited(ctx, "oauth.token", time.Now())
+	defer tracing.RecordWait(ctx, "oauth.token", time.Now())
 	err := errors.New("OAuth tokens can be obtained only by a running node")
 	if c.set.o.Tokens != nil {
 		c.token, err = c.set.o.Tokens.Token(ctx, name)
@@ -67,7 +67,7 @@ func (c *connector) sessionWithToken(ctx context.Context, rule *tlspolicy.Rule, 
 	c.token = fresh
 	nc, err = c.dial(ctx, h)
 	if err != nil {
-		return nil, c.noSession(connectFailure(h, err), h)
+		return nil, c.recordSessionFailure(connectFailure(h, err), h)
 	}
 	conn, failure = c.openSession(ctx, rule, h, nc)
 	if failure != nil && failure.Kind == event.ErrorAuth {

@@ -15,7 +15,7 @@ func (s *Site) Trouble() Trouble {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return Trouble{
-		Configured:  s.target.Named || len(s.target.Hosts) == 0,
+		Configured:  s.target.Configured || len(s.target.Hosts) == 0,
 		Failing:     s.isFailingLocked() || s.set.o.Now().Before(s.backoffEndLocked()),
 		Hanging:     len(s.hangs) > 0,
 		Undelivered: s.history.Undelivered,

@@ -80,13 +80,13 @@ func (w *turns) queueAt(s *site.Site, node, count int, like activequeue.Job) {
 	for range count {
 		w.added++
 		j := like
-		j.Key = activequeue.Key{Office: activequeue.Leadership{Shard: uint16(node), Term: 1}, ID: mail.MessageID(fmt.Sprint(w.added))}
-		j.Recipients, j.Accepted = []uint32{0}, time.Now()
+		j.Key = activequeue.Key{Leadership: activequeue.Leadership{Shard: uint16(node), Term: 1}, ID: mail.MessageID(fmt.Sprint(w.added))}
+		j.Recipients, j.AcceptedAt = []uint32{0}, time.Now()
 		n.window.Admit(j.Key)
 		if n.window.Add(&j, s) {
-			w.running.Go(func() { n.work(j.Lane) })
+			w.running.Go(func() { n.work(j.Queue) })
 		}
-		n.window.Routed(j.Key)
+		n.window.MarkRouted(j.Key)
 	}
 }
 
@@ -96,7 +96,7 @@ func (w *turns) since(start time.Time, sender string) (count int, longest time.D
 	defer w.mu.Unlock()
 	for _, d := range w.delivered {
 		if d.at.After(start) && strings.HasPrefix(d.job.Sender, sender) {
-			count, longest = count+1, max(longest, d.at.Sub(d.job.Accepted))
+			count, longest = count+1, max(longest, d.at.Sub(d.job.AcceptedAt))
 		}
 	}
 	return count, longest
@@ -197,8 +197,8 @@ func TestUrgentMailOvertakesBacklogsOfOtherNodes(t *testing.T) {
 func TestSourceAddressesTakeTurnsAtDestination(t *testing.T) {
 	for _, rule := range []limit.Rule{{Connections: 1}, {MessagesPerMinute: 120}} {
 		withTurns(t, 1, rule, func(w *turns) {
-			way := &egress.Config{Key: " from=192.0.2.9", From4: netip.MustParseAddr("192.0.2.9")}
-			other := w.nodes[0].sites.Site(route.Target{Key: "big" + way.Key, Way: way}, site.Origin{})
+			way := &egress.Config{Key: " from=192.0.2.9", Source4: netip.MustParseAddr("192.0.2.9")}
+			other := w.nodes[0].sites.Site(route.Target{Key: "big" + way.Key, Egress: way}, site.Origin{})
 			w.queue(0, 1000, news)
 			time.Sleep(3 * time.Second)
 			start := time.Now()

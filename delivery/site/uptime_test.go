@@ -34,7 +34,7 @@ func TestIdleSiteKeepsNoReplacedConfiguration(t *testing.T) {
 		return &limit.Rule{Connections: 1}, nil
 	})
 	settings := &egress.Settings{Helo: text, Logins: []egress.Login{{If: condition}}}
-	set.Site(route.Target{Key: "idle", Way: &egress.Config{Settings: settings, Login: &settings.Logins[0]}}, Origin{})
+	set.Site(route.Target{Key: "idle", Egress: &egress.Config{Settings: settings, Login: &settings.Logins[0]}}, Origin{})
 	set.SetRules(nil)
 	set.SetProviderProfiles(providers.Default())
 	runtime.GC()
@@ -77,9 +77,9 @@ type watchedPermit struct {
 	requests int
 }
 
-func (p *watchedPermit) Rates() (float64, int) {
+func (p *watchedPermit) RateShare() (float64, int) {
 	p.requests++
-	return p.Permit.Rates()
+	return p.Permit.RateShare()
 }
 
 func TestStatusAsksForNoShare(t *testing.T) {
@@ -105,18 +105,18 @@ func TestSuccessfulTrialEndsOnlyTheOutageThatItDisproves(t *testing.T) {
 			failing := tried
 			switch name {
 			case "login omitted":
-				failing.Way = &egress.Config{Settings: &egress.Settings{}, Login: &egress.Login{User: "relay"}}
+				failing.Egress = &egress.Config{Settings: &egress.Settings{}, Login: &egress.Login{User: "relay"}}
 			case "other destination":
 				failing.Key += " from=192.0.2.9"
 			}
 			s := set.Site(failing, Origin{})
 			s.SetBroken(name == "breaks off transactions")
 			s.RecordConnectionFailure(Failure{Kind: event.ErrorLost})
-			conn, failure := set.NewTrial(tried).Connect(t.Context(), nil, limit.Purpose{})
+			conn, failure := set.NewDiagnostic(tried).Connect(t.Context(), nil, limit.Purpose{})
 			if failure != nil {
 				t.Fatal(failure)
 			}
-			conn.Leave(t.Context())
+			conn.Close(t.Context())
 			if _, ongoing := s.FailingSince(); ongoing != (name != "unreachable") {
 				t.Errorf("%s: FailingSince() reports %t", name, ongoing)
 			}

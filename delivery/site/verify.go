@@ -16,10 +16,10 @@ type verifier interface {
 	ProbeRecipient(ctx context.Context, to mail.Address) (transport.Result, error)
 }
 
-// Verifies reports whether a target has a server that can verify recipients.
-func (s *Set) Verifies(t route.Target) bool {
+// CanVerify reports whether a target has a server that can verify recipients.
+func (s *Set) CanVerify(t route.Target) bool {
 	settings, _ := s.transport(t)
-	return len(t.Hosts) > 0 || settings.Verifies
+	return len(t.Hosts) > 0 || settings.CanVerify
 }
 
 // VerifyRecipient connects as a delivery would and returns the host's reply to RCPT for the address, without sending
@@ -30,7 +30,7 @@ func (s *Site) VerifyRecipient(ctx context.Context, to mail.Address) (mail.Reply
 	if failure != nil {
 		return mail.Reply{}, failure
 	}
-	defer conn.Leave(ctx)
+	defer conn.Close(ctx)
 	inner := conn
 	peer := conn.Peer()
 	if l, ok := conn.(*localConn); ok {

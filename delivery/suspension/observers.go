@@ -16,12 +16,12 @@ func (w *Watcher) observerFor(s *site.Site, c providers.Class) string {
 	return w.o.Node
 }
 
-// applicable returns those of a destination's throttles that apply to a node. Another node's throttle applies only if a
+// applicableThrottles returns those of a destination's throttles that apply to a node. Another node's throttle applies only if a
 // third node confirms it. A scale that is specific to some nodes replaces a common one that was last raised.
-func applicable(lessons []Throttle, node string) []Throttle {
-	has := func(match func(Throttle) bool) bool { return slices.ContainsFunc(lessons, match) }
+func applicableThrottles(throttles []Throttle, node string) []Throttle {
+	has := func(match func(Throttle) bool) bool { return slices.ContainsFunc(throttles, match) }
 	var list []Throttle
-	for _, l := range lessons {
+	for _, l := range throttles {
 		overridden := has(func(own Throttle) bool { return own.Node == node && own.Kind() == l.Kind() })
 		confirmed := has(func(other Throttle) bool {
 			return other.Node != "" && other.Node != l.Node && other.Kind() == l.Kind() && other.Reply != ""
@@ -40,8 +40,8 @@ func applicable(lessons []Throttle, node string) []Throttle {
 func isNodeScale(l Throttle) bool { return l.Node != "" && l.Scale > 0 }
 
 // lowestScale returns the throttle that determines a destination's scale, which is zero if there is none.
-func lowestScale(lessons []Throttle) (lowest Throttle) {
-	for _, l := range lessons {
+func lowestScale(throttles []Throttle) (lowest Throttle) {
+	for _, l := range throttles {
 		if l.Scale > 0 && (lowest.Scale == 0 || l.Scale < lowest.Scale) {
 			lowest = l
 		}

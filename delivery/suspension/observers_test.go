@@ -16,14 +16,14 @@ func TestPauseAppliesToOthersOnlyOnceConfirmed(t *testing.T) {
 		{[]string{"n1", "n2"}, true},
 		{[]string{""}, true}, // an account or a shared address
 	} {
-		var notes []Note
+		var notes []Entry
 		for _, node := range x.observers {
 			l := Throttle{Site: "mx.example", Reply: "421 4.7.28", Suspend: true, Node: node}
-			notes = append(notes, Note{Key: l.Key(), Value: l.Value(), Until: now.Add(time.Minute)})
+			notes = append(notes, Entry{Key: l.Key(), Value: l.Value(), Until: now.Add(time.Minute)})
 		}
 		list := List{node: "n3"}
 		list.Set(notes)
-		if paused := list.Site("mx.example", nil, now) != ""; paused != x.paused {
+		if paused := list.SiteSuspensionKey("mx.example", nil, now) != ""; paused != x.paused {
 			t.Errorf("after replies to %q, n3 is paused: %t", x.observers, paused)
 		}
 	}

@@ -10,29 +10,29 @@ import (
 
 // HasSuspensions reports whether an operator has suspended any mail.
 func (w *Watcher) HasSuspensions() bool {
-	t := w.known.current.Load()
+	t := w.list.current.Load()
 	return t != nil && len(t.expiries) > 0
 }
 
-// OfSite returns the key of an operator's suspension of a destination, or "" if there is none.
-func (w *Watcher) OfSite(s Site) string {
+// SiteSuspensionKey returns the key of an operator's suspension of a destination, or "" if there is none.
+func (w *Watcher) SiteSuspensionKey(s Site) string {
 	if !w.HasSuspensions() {
 		return ""
 	}
 	key, hosts := s.Names()
-	return w.known.current.Load().siteSuspension(key, hosts, w.o.Now())
+	return w.list.current.Load().siteSuspension(key, hosts, w.o.Now())
 }
 
-// OfHop returns the key of an operator's suspension that stops all mail to a next hop, or "" if there is none. sites
+// HopSuspensionKey returns the key of an operator's suspension that stops all mail to a next hop, or "" if there is none. sites
 // holds the hop's destinations that this node knows.
-func (w *Watcher) OfHop(hop string, sites []*site.Site) (key string) {
+func (w *Watcher) HopSuspensionKey(hop string, sites []*site.Site) (key string) {
 	for _, s := range sites {
-		key = w.OfSite(s)
+		key = w.SiteSuspensionKey(s)
 		if key == "" {
 			return ""
 		}
 	}
-	t := w.known.current.Load()
+	t := w.list.current.Load()
 	if key != "" || t == nil {
 		return key
 	}
@@ -41,7 +41,7 @@ func (w *Watcher) OfHop(hop string, sites []*site.Site) (key string) {
 		name, _, _ := net.SplitHostPort(host)
 		names = append(names, name)
 	}
-	for name := range t.expiries[OfSite] {
+	for name := range t.expiries[SubjectSite] {
 		if strings.EqualFold(netutil.NextHopKey(name), hop) && site.AddressKey(name) == "" { // a pool has further addresses
 			names = append(names, name)
 		}

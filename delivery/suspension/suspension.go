@@ -17,40 +17,40 @@ type Subject string
 
 // The subjects.
 const (
-	OfSite   Subject = "site"   // by destination key, host name or host:port
-	OfSender Subject = "sender" // an address or a whole domain
-	OfDomain Subject = "domain" // the recipient's domain
-	OfLogin  Subject = "login"
-	// OfApplication takes the text form of a mail.Application. Nodes ignore it before format version 11.
-	OfApplication Subject = "application"
+	SubjectSite   Subject = "site"   // by destination key, host name or host:port
+	SubjectSender Subject = "sender" // an address or a whole domain
+	SubjectDomain Subject = "domain" // the recipient's domain
+	SubjectLogin  Subject = "login"
+	// SubjectApplication takes the text form of a mail.Application. Nodes ignore it before format version 11.
+	SubjectApplication Subject = "application"
 )
 
 // Subjects lists all subjects.
-var Subjects = []Subject{OfSite, OfSender, OfDomain, OfLogin, OfApplication}
+var Subjects = []Subject{SubjectSite, SubjectSender, SubjectDomain, SubjectLogin, SubjectApplication}
 
 // The key prefixes of the shared entries.
 const (
-	Suspensions    = "suspend/"
-	ThrottlePrefix = "learnt/"
-	// Reroutes is followed by a domain. The value is a space-separated list of hosts.
-	Reroutes = "reroute/"
+	SuspensionPrefix = "suspend/"
+	ThrottlePrefix   = "learnt/"
+	// ReroutePrefix is followed by a domain. The value is a space-separated list of hosts.
+	ReroutePrefix = "reroute/"
 )
 
 // Key returns the key of the shared entry that suspends name.
 func Key(s Subject, name string) string {
-	return Suspensions + string(s) + "/" + Name(s, name)
+	return SuspensionPrefix + string(s) + "/" + CanonicalName(s, name)
 }
 
-// Name returns the canonical form of name: normalized for a sender, domain or login, and otherwise lowercase
+// CanonicalName returns the canonical form of name: normalized for a sender, domain or login, and otherwise lowercase
 // without a trailing dot or the brackets that a host may have in the configuration. It is "" for an invalid
 // application.
-func Name(s Subject, name string) string {
+func CanonicalName(s Subject, name string) string {
 	switch s {
-	case OfSender, OfDomain:
+	case SubjectSender, SubjectDomain:
 		return mail.Fold(name)
-	case OfLogin:
+	case SubjectLogin:
 		return mail.FoldLogin(name)
-	case OfApplication:
+	case SubjectApplication:
 		a, _ := mail.ParseApplication(name) // the zero value on error
 		return a.String()
 	}
@@ -64,9 +64,9 @@ func Name(s Subject, name string) string {
 	return strings.TrimSuffix(strings.Trim(name, "[]"), ".")
 }
 
-// Parse is the inverse of Key.
-func Parse(key string) (s Subject, name string, ok bool) {
-	rest, ok := strings.CutPrefix(key, Suspensions)
+// ParseKey is the inverse of Key.
+func ParseKey(key string) (s Subject, name string, ok bool) {
+	rest, ok := strings.CutPrefix(key, SuspensionPrefix)
 	subject, name, found := strings.Cut(rest, "/")
 	for _, s := range Subjects {
 		if ok && found && string(s) == subject && name != "" {
@@ -136,8 +136,8 @@ func (l *Throttle) Value() string {
 	return string(b)
 }
 
-// Note is a shared key-value entry with its expiry.
-type Note struct {
+// Entry is a shared key-value entry with its expiry.
+type Entry struct {
 	Key, Value string
 	Until      time.Time
 }
@@ -149,7 +149,7 @@ type table struct {
 	// throttles holds the adaptive throttling actions by destination key.
 	throttles map[string][]Throttle
 	// reroutes holds the routing overrides by domain.
-	reroutes map[string]Note
+	reroutes map[string]Entry
 	// addresses holds the expiries of the suspensions of destinations that use a pool, by site.AddressKey.
 	addresses map[string][]time.Time
 }
@@ -169,16 +169,16 @@ type List struct {
 
 // Set replaces the contents of the list with entries. It returns the earliest expiry, or the zero time if none
 // expires.
-func (ls *List) Set(entries []Note) (ends time.Time) {
-	o := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Note{}, addresses: map[string][]time.Time{}}
+func (ls *List) Set(entries []Entry) (nextExpiry time.Time) {
+	o := &table{expiries: map[Subject]map[string]time.Time{}, throttles: map[string][]Throttle{}, reroutes: map[string]Entry{}, addresses: map[string][]time.Time{}}
 	for _, n := range entries {
-		switch s, name, ok := Parse(n.Key); {
+		switch s, name, ok := ParseKey(n.Key); {
 		case ok:
 			if o.expiries[s] == nil {
 				o.expiries[s] = map[string]time.Time{}
 			}
-			o.expiries[s][Name(s, name)] = n.Until
-			if s == OfSite {
+			o.expiries[s][CanonicalName(s, name)] = n.Until
+			if s == SubjectSite {
 				o.indexAddress(name, n.Until)
 			}
 		case strings.HasPrefix(n.Key, ThrottlePrefix):
@@ -191,23 +191,23 @@ func (ls *List) Set(entries []Note) (ends time.Time) {
 			if l.Suspend {
 				o.indexAddress(l.Site, n.Until)
 			}
-		case strings.HasPrefix(n.Key, Reroutes):
-			o.reroutes[strings.TrimPrefix(n.Key, Reroutes)] = n
+		case strings.HasPrefix(n.Key, ReroutePrefix):
+			o.reroutes[strings.TrimPrefix(n.Key, ReroutePrefix)] = n
 		default:
 			continue
 		}
-		if !n.Until.IsZero() && (ends.IsZero() || n.Until.Before(ends)) {
-			ends = n.Until
+		if !n.Until.IsZero() && (nextExpiry.IsZero() || n.Until.Before(nextExpiry)) {
+			nextExpiry = n.Until
 		}
 	}
 	for key, throttles := range o.throttles {
-		o.throttles[key] = applicable(throttles, ls.node)
+		o.throttles[key] = applicableThrottles(throttles, ls.node)
 	}
 	if len(o.expiries)+len(o.throttles)+len(o.reroutes) == 0 {
 		o = nil
 	}
 	ls.current.Store(o)
-	return ends
+	return nextExpiry
 }
 
 // indexAddress adds the suspension of a destination to t.addresses if the destination uses a pool.
@@ -240,70 +240,70 @@ func (t *table) suspends(s Subject, name string, now time.Time) bool {
 	if len(t.expiries[s]) == 0 {
 		return false
 	}
-	until, ok := t.expiries[s][Name(s, name)]
+	until, ok := t.expiries[s][CanonicalName(s, name)]
 	return ok && (until.IsZero() || now.Before(until))
 }
 
-// Application returns the key of an application's suspension, or "" if there is none.
-func (ls *List) Application(a mail.Application, now time.Time) (key string) {
-	if o := ls.current.Load(); o != nil && len(o.expiries[OfApplication]) > 0 && o.suspends(OfApplication, a.String(), now) {
-		return Key(OfApplication, a.String())
+// ApplicationSuspensionKey returns the key of an application's suspension, or "" if there is none.
+func (ls *List) ApplicationSuspensionKey(a mail.Application, now time.Time) (key string) {
+	if o := ls.current.Load(); o != nil && len(o.expiries[SubjectApplication]) > 0 && o.suspends(SubjectApplication, a.String(), now) {
+		return Key(SubjectApplication, a.String())
 	}
 	return ""
 }
 
-// Mail returns the key of a suspension of the sender, login or recipient domain, or "" if there is none.
-func (ls *List) Mail(sender mail.Address, login, domain string, now time.Time) (key string) {
+// MailSuspensionKey returns the key of a suspension of the sender, login or recipient domain, or "" if there is none.
+func (ls *List) MailSuspensionKey(sender mail.Address, login, domain string, now time.Time) (key string) {
 	current := ls.current.Load()
 	if current == nil {
 		return ""
 	}
 	if login != "" {
 		if name := ls.suspendedLogin(current, login, now); name != "" {
-			return Key(OfLogin, name)
+			return Key(SubjectLogin, name)
 		}
 	}
 	switch {
-	case current.suspends(OfDomain, domain, now):
-		return Key(OfDomain, domain)
+	case current.suspends(SubjectDomain, domain, now):
+		return Key(SubjectDomain, domain)
 	case sender.Domain == "":
 		return ""
-	case current.suspends(OfSender, sender.String(), now):
-		return Key(OfSender, sender.String())
-	case current.suspends(OfSender, sender.Domain, now):
-		return Key(OfSender, sender.Domain)
+	case current.suspends(SubjectSender, sender.String(), now):
+		return Key(SubjectSender, sender.String())
+	case current.suspends(SubjectSender, sender.Domain, now):
+		return Key(SubjectSender, sender.Domain)
 	}
 	return ""
 }
 
 // suspendedLogin returns the name under which login is suspended, checking its equivalent names too, or "".
 func (ls *List) suspendedLogin(o *table, login string, now time.Time) string {
-	if o.suspends(OfLogin, login, now) {
+	if o.suspends(SubjectLogin, login, now) {
 		return login
 	}
-	if len(o.expiries[OfLogin]) > 0 && ls.accounts != nil {
+	if len(o.expiries[SubjectLogin]) > 0 && ls.accounts != nil {
 		for _, other := range ls.accounts(login) {
-			if o.suspends(OfLogin, other, now) {
+			if o.suspends(SubjectLogin, other, now) {
 				return other
 			}
 		}
 	}
-	name, at, whole := strings.Cut(Name(OfLogin, login), "@")
+	name, at, whole := strings.Cut(CanonicalName(SubjectLogin, login), "@")
 	for _, domain := range ls.domains {
 		other := name
 		if !whole {
 			other = name + "@" + domain
 		}
-		if (!whole || at == domain) && o.suspends(OfLogin, other, now) {
+		if (!whole || at == domain) && o.suspends(SubjectLogin, other, now) {
 			return other
 		}
 	}
 	return ""
 }
 
-// Site returns the key of the suspension or throttle that pauses a destination, matched by its key or host
+// SiteSuspensionKey returns the key of the suspension or throttle that pauses a destination, matched by its key or host
 // names, or "" if there is none.
-func (ls *List) Site(key string, hosts []string, now time.Time) (by string) {
+func (ls *List) SiteSuspensionKey(key string, hosts []string, now time.Time) (by string) {
 	o := ls.current.Load()
 	if o == nil {
 		return ""
@@ -322,12 +322,12 @@ func (t *table) siteSuspension(key string, hosts []string, now time.Time) string
 		return ""
 	}
 	for _, h := range hosts {
-		if t.suspends(OfSite, h, now) {
-			return Key(OfSite, h)
+		if t.suspends(SubjectSite, h, now) {
+			return Key(SubjectSite, h)
 		}
 	}
-	if t.suspends(OfSite, key, now) {
-		return Key(OfSite, key)
+	if t.suspends(SubjectSite, key, now) {
+		return Key(SubjectSite, key)
 	}
 	return ""
 }
@@ -347,8 +347,8 @@ func (ls *List) Throttles(key string, now time.Time) []Throttle {
 	return list
 }
 
-// Hosts returns the hosts of the routing override for domain, or nil if there is none.
-func (ls *List) Hosts(domain string, now time.Time) []string {
+// OverrideHosts returns the hosts of the routing override for domain, or nil if there is none.
+func (ls *List) OverrideHosts(domain string, now time.Time) []string {
 	o := ls.current.Load()
 	if o == nil || len(o.reroutes) == 0 {
 		return nil

@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	// pauseFor and avoidFor are how long the actions pause and other_address last.
-	pauseFor = 10 * time.Minute
-	avoidFor = time.Hour
+	// pauseDuration and avoidDuration are how long the actions pause and other_address last.
+	pauseDuration = 10 * time.Minute
+	avoidDuration = time.Hour
 
-	// A destination's provider limits are halved at most once per lowerEvery, down to minScale. They grow by
-	// the factor raiseBy after raiseEvery without a throttling reply, and return to the profile's values after
-	// scaleFor without a change.
-	lowerEvery = time.Minute
-	minScale   = 1.0 / 32
-	raiseEvery = 5 * time.Minute
-	raiseBy    = 1.5
-	scaleFor   = 12 * time.Hour
+	// A destination's provider limits are halved at most once per lowerInterval, down to minScale. They grow by
+	// the factor raiseFactor after raiseInterval without a throttling reply, and return to the profile's values after
+	// scaleDuration without a change.
+	lowerInterval = time.Minute
+	minScale      = 1.0 / 32
+	raiseInterval = 5 * time.Minute
+	raiseFactor   = 1.5
+	scaleDuration = 12 * time.Hour
 
 	// maxThrottledSites limits the destinations for which provider profiles write shared entries. Anyone can
 	// set up a host that rejects mail, and operators need capacity for their own entries. For known providers
@@ -55,7 +55,7 @@ func (w *Watcher) applyRulePattern(s *site.Site, r mail.Reply) bool {
 	if p.Pool != "" {
 		l.Site = s.BaseKey()
 	}
-	w.publishThrottle(l, p.For, p.For/2)
+	w.publishThrottle(l, p.Duration, p.Duration/2)
 	return true
 }
 
@@ -69,38 +69,38 @@ func (w *Watcher) applyProviderProfile(s *site.Site, r mail.Reply, c providers.C
 	if c.Action == providers.Pause {
 		l := base
 		l.Suspend = true
-		w.publishThrottle(l, pauseFor, pauseFor/2)
+		w.publishThrottle(l, pauseDuration, pauseDuration/2)
 	}
-	if (c.Action.Slows() || c.Action == providers.FewerConnections) && s.MaxGrowthFactor() > 0 {
+	if (c.Action.ReducesRate() || c.Action == providers.FewerConnections) && s.MaxGrowthFactor() > 0 {
 		l := base
 		l.Scale = max(w.scale(s)/2, minScale)
-		w.publishThrottle(l, scaleFor, lowerEvery)
+		w.publishThrottle(l, scaleDuration, lowerInterval)
 	}
 	if c.Action == providers.OtherAddress && s.Address() != "" {
 		l := base
 		l.Site = s.BaseKey()
 		l.Avoid = s.Address()
-		w.publishThrottle(l, avoidFor, avoidFor/2)
+		w.publishThrottle(l, avoidDuration, avoidDuration/2)
 	}
 }
 
-// Delivered records that a destination accepted mail. Sustained success raises its provider limits back to the
+// RecordDelivery records that a destination accepted mail. Sustained success raises its provider limits back to the
 // profile's values, and beyond them while the limits are delaying mail.
-func (w *Watcher) Delivered(s *site.Site) {
+func (w *Watcher) RecordDelivery(s *site.Site) {
 	ceiling := float64(s.MaxGrowthFactor())
 	if ceiling == 0 {
 		return
 	}
-	periodEnded, constrained := s.CountAccepted(raiseEvery)
+	periodEnded, constrained := s.CountAccepted(raiseInterval)
 	if !constrained {
 		ceiling = 1
 	}
 	if scale := w.scale(s); periodEnded && scale < ceiling && w.canThrottle(s) {
-		raised := Throttle{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseBy, ceiling)}
-		if isNodeScale(lowestScale(w.known.Throttles(s.Key(), w.o.Now()))) {
+		raised := Throttle{Site: s.Key(), Rule: "known:" + s.Provider(), Scale: min(scale*raiseFactor, ceiling)}
+		if isNodeScale(lowestScale(w.list.Throttles(s.Key(), w.o.Now()))) {
 			raised.Node = w.o.Node
 		}
-		w.publishThrottle(raised, scaleFor, raiseEvery)
+		w.publishThrottle(raised, scaleDuration, raiseInterval)
 	}
 }
 
@@ -111,8 +111,8 @@ func (w *Watcher) scale(s *site.Site) float64 {
 
 // canThrottle reports whether maxThrottledSites allows writing an entry for s.
 func (w *Watcher) canThrottle(s *site.Site) bool {
-	n := w.known.throttledSites()
-	return n < maxThrottledSites || (s.Provider() != "" && (n < 2*maxThrottledSites || len(w.known.Throttles(s.Key(), w.o.Now())) > 0))
+	n := w.list.throttledSites()
+	return n < maxThrottledSites || (s.Provider() != "" && (n < 2*maxThrottledSites || len(w.list.Throttles(s.Key(), w.o.Now())) > 0))
 }
 
 // publishThrottle shares l with all nodes in the background, valid for the duration ttl. It does nothing if an
@@ -120,7 +120,7 @@ func (w *Watcher) canThrottle(s *site.Site) bool {
 func (w *Watcher) publishThrottle(l Throttle, ttl, fresh time.Duration) {
 	now := w.o.Now()
 	l.Until = now.Add(ttl)
-	for _, old := range w.known.Throttles(l.Site, now) {
+	for _, old := range w.list.Throttles(l.Site, now) {
 		// Limits that were just raised may be lowered immediately.
 		superseded := old.Reply == "" && l.Reply != ""
 		if old.Key() == l.Key() && old.Until.Sub(now) > ttl-fresh && !superseded {
@@ -136,10 +136,10 @@ func (w *Watcher) publishThrottle(l Throttle, ttl, fresh time.Duration) {
 	}
 	w.o.Spawn(func(ctx context.Context) {
 		defer w.publishing.Delete(l.Key())
-		w.o.Lessons.Add(ctx, 1, metric.WithAttributes(attribute.String("what", l.Kind())))
+		w.o.ThrottleCounter.Add(ctx, 1, metric.WithAttributes(attribute.String("what", l.Kind())))
 		w.o.Log.Log(ctx, level, "adaptive throttling adjusted", "site", l.Site, "rule", l.Rule, "pattern", l.Pattern, "reply", l.Reply,
 			"suspend", l.Suspend, "connections", l.Connections, "factor", l.Factor, "pool", l.Pool, "scale", l.Scale, "avoid", l.Avoid, "until", l.Until)
-		if err := w.o.Notes.Note(ctx, l.Key(), l.Value(), l.Until); err != nil {
+		if err := w.o.Entries.SetEntry(ctx, l.Key(), l.Value(), l.Until); err != nil {
 			w.o.Log.WarnContext(ctx, "failed to share an adaptive throttling change with the other nodes", "site", l.Site, "error", err)
 		}
 	})

@@ -13,44 +13,44 @@ import (
 	"quorumta/queue/state"
 )
 
-// Notes is the queue's store of shared key-value entries. It is called concurrently.
-type Notes interface {
-	// EachNote calls f for each entry whose key starts with prefix.
-	EachNote(prefix string, f func(key, value string, until time.Time))
-	// NotesChanged returns a channel that is closed at the next change.
-	NotesChanged() <-chan struct{}
-	// NotesKnown reports whether this node has loaded all existing entries.
-	NotesKnown() bool
-	// Note writes an entry and waits until it is committed.
-	Note(ctx context.Context, key, value string, until time.Time) error
+// EntryStore is the queue's store of shared key-value entries. It is called concurrently.
+type EntryStore interface {
+	// EachEntry calls f for each entry whose key starts with prefix.
+	EachEntry(prefix string, f func(key, value string, until time.Time))
+	// EntriesChanged returns a channel that is closed at the next change.
+	EntriesChanged() <-chan struct{}
+	// EntriesLoaded reports whether this node has loaded all existing entries.
+	EntriesLoaded() bool
+	// SetEntry writes an entry and waits until it is committed.
+	SetEntry(ctx context.Context, key, value string, until time.Time) error
 }
 
 // Options configure a Watcher. All fields except Node, Domains and Accounts are required. The functions are called
 // concurrently.
 type Options struct {
-	Notes Notes
+	Entries EntryStore
 	// Node is this node's name. If it is "", all adaptive throttling applies to all nodes.
 	Node string
 	// Domains are the relay's own domains, in which user@domain and user are the same login.
 	Domains []string
 	// Accounts returns all known names of a login's account.
 	Accounts func(login string) []string
-	// Changes is called when the entries have changed.
-	Changes func()
+	// OnChange is called when the entries have changed.
+	OnChange func()
 	// Spawn runs f in the background, with a context that lasts as long as delivery results are being
 	// recorded.
 	Spawn func(f func(context.Context))
 	Now   func() time.Time
 	Log   *slog.Logger
-	// Lessons counts adaptive throttling actions.
-	Lessons metric.Int64Counter
+	// ThrottleCounter counts adaptive throttling actions.
+	ThrottleCounter metric.Int64Counter
 }
 
 // Watcher keeps a process's List current and applies adaptive throttling. It is safe for concurrent use.
 type Watcher struct {
 	o          Options
-	known      List
-	entries    []Note   // from which known was built
+	list       List
+	entries    []Entry  // from which known was built
 	publishing sync.Map // keys of the throttles being written
 	loaded     chan struct{}
 }
@@ -63,7 +63,7 @@ type Site interface {
 
 // NewWatcher returns a Watcher, which is empty until Run is called.
 func NewWatcher(o Options) *Watcher {
-	return &Watcher{o: o, known: List{node: o.Node, domains: o.Domains, accounts: o.Accounts}, loaded: make(chan struct{})}
+	return &Watcher{o: o, list: List{node: o.Node, domains: o.Domains, accounts: o.Accounts}, loaded: make(chan struct{})}
 }
 
 // Wait blocks until the existing suspensions are loaded, initialLoadTimeout has passed or ctx is canceled.
@@ -86,9 +86,9 @@ func (w *Watcher) Run(ctx context.Context) {
 	start := w.o.Now()
 	loaded := false
 	for ctx.Err() == nil {
-		changed := w.o.Notes.NotesChanged()
-		complete := w.o.Notes.NotesKnown() || w.o.Now().Sub(start) > initialLoadTimeout
-		ends := w.Refresh()
+		changed := w.o.Entries.EntriesChanged()
+		complete := w.o.Entries.EntriesLoaded() || w.o.Now().Sub(start) > initialLoadTimeout
+		nextExpiry := w.Refresh()
 		wait := time.Hour
 		if complete && !loaded {
 			loaded = true
@@ -97,8 +97,8 @@ func (w *Watcher) Run(ctx context.Context) {
 		if !loaded {
 			wait = minReloadInterval
 		}
-		if !ends.IsZero() && loaded {
-			wait = max(ends.Sub(w.o.Now()), 0)
+		if !nextExpiry.IsZero() && loaded {
+			wait = max(nextExpiry.Sub(w.o.Now()), 0)
 		}
 		sleepOrChange(ctx, minReloadInterval, nil)
 		sleepOrChange(ctx, wait, changed)
@@ -106,21 +106,21 @@ func (w *Watcher) Run(ctx context.Context) {
 }
 
 // Refresh reads the entries once, and returns their earliest expiry, if any. It must not be called during Run.
-func (w *Watcher) Refresh() (ends time.Time) {
-	var entries []Note
-	for _, prefix := range []string{Suspensions, ThrottlePrefix, Reroutes} {
-		w.o.Notes.EachNote(prefix, func(key, value string, until time.Time) {
-			entries = append(entries, Note{Key: key, Value: value, Until: until})
+func (w *Watcher) Refresh() (nextExpiry time.Time) {
+	var entries []Entry
+	for _, prefix := range []string{SuspensionPrefix, ThrottlePrefix, ReroutePrefix} {
+		w.o.Entries.EachEntry(prefix, func(key, value string, until time.Time) {
+			entries = append(entries, Entry{Key: key, Value: value, Until: until})
 		})
 	}
 	if !slices.Equal(entries, w.entries) {
 		w.entries = entries
-		ends = w.known.Set(entries)
-		w.o.Changes()
+		nextExpiry = w.list.Set(entries)
+		w.o.OnChange()
 	} else if len(entries) > 0 {
-		ends = w.known.Set(entries)
+		nextExpiry = w.list.Set(entries)
 	}
-	return ends
+	return nextExpiry
 }
 
 // sleepOrChange waits until d has passed, changed is closed or ctx is canceled.
@@ -137,13 +137,13 @@ func sleepOrChange(ctx context.Context, d time.Duration, changed <-chan struct{}
 // Throttling returns the combined effect of the throttles for a destination key, a Site.BaseKey key or a
 // site.AddressKey.
 func (w *Watcher) Throttling(key string) (l limit.Throttling) {
-	if w.known.IsEmpty() {
+	if w.list.IsEmpty() {
 		return l
 	}
-	l.Suspended = w.known.addressSuspended(key, w.o.Now())
-	lessons := w.known.Throttles(key, w.o.Now())
-	l.Scale = lowestScale(lessons).Scale
-	for _, one := range lessons {
+	l.Suspended = w.list.addressSuspended(key, w.o.Now())
+	throttles := w.list.Throttles(key, w.o.Now())
+	l.Scale = lowestScale(throttles).Scale
+	for _, one := range throttles {
 		l.Connections = max(l.Connections, one.Connections)
 		l.Factor = max(l.Factor, one.Factor)
 		if one.Avoid != "" {
@@ -159,47 +159,47 @@ func (w *Watcher) Throttling(key string) (l limit.Throttling) {
 // Unsuspended returns the recipients that are not suspended by application, sender, login or domain. It does not modify
 // its argument.
 func (w *Watcher) Unsuspended(m *state.Message, recipients []uint32) []uint32 {
-	if w.known.IsEmpty() {
+	if w.list.IsEmpty() {
 		return recipients
 	}
 	now := w.o.Now()
-	if w.known.Application(m.Accepted.Owner(), now) != "" {
+	if w.list.ApplicationSuspensionKey(m.Accepted.Owner(), now) != "" {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(recipients), func(n uint32) bool {
-		return w.known.Mail(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now) != ""
+		return w.list.MailSuspensionKey(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now) != ""
 	})
 }
 
-// Hosts returns the routing override for recipient n: its own or that of the message, or else that of its
+// OverrideHosts returns the routing override for recipient n: its own or that of the message, or else that of its
 // domain, or nil. Domain overrides do not apply to the commands and files of an alias.
-func (w *Watcher) Hosts(m *state.Message, n uint32) []string {
+func (w *Watcher) OverrideHosts(m *state.Message, n uint32) []string {
 	hosts := m.HostsOf(n)
-	if r := &m.Recipients[n]; len(hosts) == 0 && r.Item == "" && !w.known.IsEmpty() {
-		return w.known.Hosts(r.Address.Domain, w.o.Now())
+	if r := &m.Recipients[n]; len(hosts) == 0 && r.Item == "" && !w.list.IsEmpty() {
+		return w.list.OverrideHosts(r.Address.Domain, w.o.Now())
 	}
 	return hosts
 }
 
 // IsSuspended reports whether the destination is suspended.
 func (w *Watcher) IsSuspended(s Site) bool {
-	if w.known.IsEmpty() {
+	if w.list.IsEmpty() {
 		return false
 	}
 	key, hosts := s.Names()
-	return w.known.Site(key, hosts, w.o.Now()) != ""
+	return w.list.SiteSuspensionKey(key, hosts, w.o.Now()) != ""
 }
 
 // SuspendedBy returns the key of the entry that suspends recipient n, or "". s is its destination, or nil if unknown.
 func (w *Watcher) SuspendedBy(m *state.Message, n uint32, s Site) (key string) {
 	now := w.o.Now()
-	key = w.known.Application(m.Accepted.Owner(), now)
+	key = w.list.ApplicationSuspensionKey(m.Accepted.Owner(), now)
 	if key == "" {
-		key = w.known.Mail(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now)
+		key = w.list.MailSuspensionKey(m.Accepted.Envelope.From, m.Accepted.Client.Login, m.Recipients[n].Address.Domain, now)
 	}
 	if key == "" && s != nil {
 		site, hosts := s.Names()
-		key = w.known.Site(site, hosts, now)
+		key = w.list.SiteSuspensionKey(site, hosts, now)
 	}
 	return key
 }

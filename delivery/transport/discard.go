@@ -26,7 +26,7 @@ func (Discard) Send(_ context.Context, m *Message) (Result, error) {
 	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
-	res.Dot = true
+	res.DotSent = true
 	res.Final = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "discarded"}
 	return res, nil
 }
@@ -34,5 +34,5 @@ func (Discard) Send(_ context.Context, m *Message) (Result, error) {
 // Closed implements transport.Conn.
 func (Discard) Closed() bool { return false }
 
-// Leave implements transport.Conn.
-func (Discard) Leave(context.Context) {}
+// Close implements transport.Conn.
+func (Discard) Close(context.Context) {}

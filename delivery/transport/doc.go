@@ -8,7 +8,7 @@
 //
 //   - Message.BeforeDot is called once per message, just before that point. If it fails, the message is not
 //     sent.
-//   - Result.Dot is set if that point may have been passed. Otherwise the message was not delivered.
+//   - Result.DotSent is set if that point may have been passed. Otherwise the message was not delivered.
 //   - After that point, a recipient whose outcome is unknown has a final reply with Code 0, and is in doubt. A
 //     transport that knows the outcome reports it.
 package transport

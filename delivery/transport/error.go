@@ -48,8 +48,8 @@ type Error struct {
 	Reply mail.Reply
 	// Err is nil if Reply alone describes the failure.
 	Err error
-	// Ours is set for a local cause: the content was unreadable, BeforeDot failed, or the context ended.
-	Ours bool
+	// Local is set for a local cause: the content was unreadable, BeforeDot failed, or the context ended.
+	Local bool
 }
 
 // Error implements error.
@@ -72,7 +72,7 @@ func (e *Error) Timeout() bool {
 	return errors.As(e.Err, &ne) && ne.Timeout()
 }
 
-// Lost reports whether the server, or the network, closed the connection.
-func (e *Error) Lost() bool {
-	return !e.Ours && e.Err != nil && !e.Timeout() && !errors.Is(e.Err, ErrProtocol) && !errors.Is(e.Err, ErrNoTLS)
+// IsConnectionLost reports whether the server, or the network, closed the connection.
+func (e *Error) IsConnectionLost() bool {
+	return !e.Local && e.Err != nil && !e.Timeout() && !errors.Is(e.Err, ErrProtocol) && !errors.Is(e.Err, ErrNoTLS)
 }

@@ -25,8 +25,8 @@ type Conn interface {
 	Send(ctx context.Context, m *Message) (Result, error)
 	// Closed reports whether the Conn can send no more messages.
 	Closed() bool
-	// Leave closes the Conn, gracefully if it is still open. It is called once.
-	Leave(ctx context.Context)
+	// Close closes the Conn, gracefully if it is still open. It is called once.
+	Close(ctx context.Context)
 }
 
 // Peer describes the other end of a Conn, for events and logs, and its capabilities.
@@ -38,19 +38,19 @@ type Peer struct {
 	TLS string `json:"TLS"`
 	// KeyExchange names the TLS key exchange group, such as X25519MLKEM768, or is "" if there is none.
 	KeyExchange string `json:"KeyExchange"`
-	// Delivers is set for final delivery, as opposed to relaying. It determines the action of a success DSN
+	// FinalDelivery is set for final delivery, as opposed to relaying. It determines the action of a success DSN
 	// (RFC 3464, section 2.3.3).
-	Delivers bool `json:"Delivers"`
+	FinalDelivery bool `json:"Delivers"`
 	// RelaysDSN is set if the peer takes over sending success DSNs (RFC 3461).
 	RelaysDSN bool `json:"RelaysDSN"`
-	// Recipients is the maximum number of recipients per message; 0 means no limit.
-	Recipients int `json:"Recipients"`
+	// MaxRecipients is the maximum number of recipients per message; 0 means no limit.
+	MaxRecipients int `json:"Recipients"`
 	// SevenBit is set if the peer does not accept 8-bit content (RFC 6152).
 	SevenBit bool `json:"SevenBit"`
-	// DeliversBy is set if the peer supports DELIVERBY (RFC 2852).
-	DeliversBy bool `json:"DeliversBy"`
-	// Messages is the maximum number of messages on this Conn; 0 means the default.
-	Messages int `json:"Messages"`
+	// SupportsDeliverBy is set if the peer supports DELIVERBY (RFC 2852).
+	SupportsDeliverBy bool `json:"DeliversBy"`
+	// MaxMessages is the maximum number of messages on this Conn; 0 means the default.
+	MaxMessages int `json:"Messages"`
 }
 
 // Message is the envelope and content of one delivery.
@@ -72,11 +72,11 @@ type Message struct {
 	// Size is the content's length in bytes.
 	Size    int64
 	Content io.Reader
-	// Again lets a transport reopen the content and get policy variables.
-	Again Source
-	// Plain forces DATA even if the server offers CHUNKING. It is for a retry after BDAT may have caused a
+	// Source lets a transport reopen the content and get policy variables.
+	Source Source
+	// NoChunking forces DATA even if the server offers CHUNKING. It is for a retry after BDAT may have caused a
 	// failure.
-	Plain bool
+	NoChunking bool
 	// BeforeDot, unless nil, is the fencing check. It is called once, after the content is written and before
 	// the final dot. If it fails, no dot is sent and the Conn is unusable.
 	BeforeDot func() error
@@ -84,7 +84,7 @@ type Message struct {
 
 // Deadline is the time remaining until a DELIVERBY deadline, with the modes of mail.DeliverBy.
 type Deadline struct {
-	Left          time.Duration
+	Remaining     time.Duration
 	Return, Trace bool
 }
 
@@ -95,7 +95,7 @@ func (m *Message) CheckFence() error {
 		return nil
 	}
 	if err := m.BeforeDot(); err != nil {
-		return &Error{Phase: PhaseContent, Err: err, Ours: true}
+		return &Error{Phase: PhaseContent, Err: err, Local: true}
 	}
 	return nil
 }
@@ -105,8 +105,8 @@ func (m *Message) CheckFence() error {
 type Source interface {
 	// Open opens the content from its beginning.
 	Open() (io.ReadCloser, error)
-	// Facts returns the policy variables for recipient i. They must not be modified.
-	Facts(i int) *policy.Input
+	// PolicyInput returns the policy variables for recipient i. They must not be modified.
+	PolicyInput(i int) *policy.Input
 }
 
 // Result holds the replies to one message. A reply with Code 0 was not received.
@@ -122,13 +122,13 @@ type Result struct {
 	Final mail.Reply
 	// Finals holds per-recipient final replies (RFC 2033, section 4.2), or is nil if Final applies.
 	Finals []mail.Reply
-	// Unread is, per recipient, how long a full mailbox has not been read. It is nil if unknown.
-	Unread []time.Duration
-	// Dot is set if the point of no return may have been passed: the final dot, or BDAT 0 LAST, may have
+	// MailboxUnreadFor is, per recipient, how long a full mailbox has not been read. It is nil if unknown.
+	MailboxUnreadFor []time.Duration
+	// DotSent is set if the point of no return may have been passed: the final dot, or BDAT 0 LAST, may have
 	// reached the server.
-	Dot bool
-	// Sent counts the content bytes written, before dot-stuffing.
-	Sent int64
+	DotSent bool
+	// SentBytes counts the content bytes written, before dot-stuffing.
+	SentBytes int64
 }
 
 // FinalOf returns the final reply for recipient i.
@@ -149,8 +149,8 @@ func (r *Result) AnyDelivered() bool {
 	return r.Final.Positive()
 }
 
-// Accepted reports whether at least one RCPT command was accepted.
-func (r *Result) Accepted() bool {
+// AnyRcptAccepted reports whether at least one RCPT command was accepted.
+func (r *Result) AnyRcptAccepted() bool {
 	for _, reply := range r.Rcpts {
 		if reply.Positive() {
 			return true

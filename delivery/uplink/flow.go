@@ -56,11 +56,11 @@ type Flow struct {
 // stall describes a series of retransmission timeouts without progress.
 type stall struct {
 	since time.Time
-	// excused is set if congestion has been seen during the stall. strikes counts the timeouts without congestion, of
+	// congested is set if congestion has been seen during the stall. strikes counts the timeouts without congestion, of
 	// which the last was at struckAt.
-	excused  bool
-	strikes  int
-	struckAt time.Time
+	congested bool
+	strikes   int
+	struckAt  time.Time
 }
 
 // Close stops watching the flow. Call it before closing the socket, so that a short connection is measured too.
@@ -129,7 +129,7 @@ func (f *Flow) recordStall(last Sample, now time.Time) {
 		f.stall.since = now
 	}
 	if f.path.link.explainsLossLocked(f.remote, now) {
-		f.stall.excused = true
+		f.stall.congested = true
 		f.path.congestedAt = now
 	} else if f.last.Timeouts > last.Timeouts {
 		f.stall.strikes++
@@ -143,7 +143,7 @@ func (f *Flow) isLost(now time.Time) bool {
 	if s.since.IsZero() || now.Sub(s.since) < f.timeout {
 		return false
 	}
-	return !s.excused || (s.strikes >= minStrikes && now.Sub(s.struckAt) >= strikeWait)
+	return !s.congested || (s.strikes >= minStrikes && now.Sub(s.struckAt) >= strikeWait)
 }
 
 // isDelayed reports whether the flow's packets wait in a queue.
@@ -151,8 +151,8 @@ func (f *Flow) isDelayed() bool {
 	return f.last.RTT-f.last.MinRTT >= queuedDelay || f.last.RTT >= starvingRTT
 }
 
-// load returns what the flow contributes to the load of its path at this moment.
-func (f *Flow) load(now time.Time) load {
+// currentLoad returns what the flow contributes to the load of its path at this moment.
+func (f *Flow) currentLoad(now time.Time) load {
 	if !f.last.Sending {
 		return load{}
 	}

@@ -114,7 +114,7 @@ func (l *Link) update(samples map[*Flow]Sample, now time.Time) (lost []*Flow) {
 			continue
 		}
 		sum := loads[f.path]
-		sum.add(f.load(now))
+		sum.add(f.currentLoad(now))
 		loads[f.path] = sum
 	}
 	var total load
@@ -148,7 +148,7 @@ func (l *Link) ageLocked(now time.Time) {
 	}
 	l.congestedBytes *= decay
 	l.clearBytes *= decay
-	l.loss.age()
+	l.loss.decay()
 	maps.DeleteFunc(l.lossyAt, func(_ netip.Addr, at time.Time) bool { return !isFresh(at, now) })
 }
 

@@ -20,8 +20,8 @@ func (l *loss) add(change loss) {
 	l.lost += change.lost
 }
 
-// age reduces the weight of the segments counted so far.
-func (l *loss) age() {
+// decay reduces the weight of the segments counted so far.
+func (l *loss) decay() {
 	l.sent *= decay
 	l.lost *= decay
 }

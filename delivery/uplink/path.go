@@ -56,7 +56,7 @@ func (p *Path) Watch(socket Socket, remote netip.Addr, timeout time.Duration) *F
 // updateLocked records the current load of the path's flows, and reduces the weight of past observations.
 func (p *Path) updateLocked(current load, now time.Time) {
 	p.load.follow(current)
-	p.loss.age()
+	p.loss.decay()
 	p.credit *= decay
 	if current.queued > 0 {
 		p.congestedAt = now
@@ -114,8 +114,8 @@ func (p *Path) Refund() {
 	p.charged = 0
 }
 
-// Shed reports whether so many connections are congested that one should be closed. If so, the caller must close one.
-func (p *Path) Shed() bool {
+// ShouldShed reports whether so many connections are congested that one should be closed. If so, the caller must close one.
+func (p *Path) ShouldShed() bool {
 	l := p.link
 	l.mu.Lock()
 	defer l.mu.Unlock()

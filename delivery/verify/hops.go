@@ -29,18 +29,18 @@ const (
 	maxCacheEntries    = 100_000
 )
 
-// HopsOptions configure Hops.
-type HopsOptions struct {
+// Options configure Verifier.
+type Options struct {
 	// Sites provides the connections.
 	Sites *site.Set
 	// Router and TLS return the current routers and TLS policy checker. If TLS is nil or returns nil, no
 	// policies are looked up.
 	Router func() *route.Table
 	TLS    func() *tlspolicy.Checker
-	// Exchangers routes any domain to its MX hosts, for sender verification.
-	Exchangers *route.Table
-	// Others shares results with other nodes; nil means there are none.
-	Others SharedCache
+	// MXRouter routes any domain to its MX hosts, for sender verification.
+	MXRouter *route.Table
+	// SharedCache shares results with other nodes; nil means there are none.
+	SharedCache SharedCache
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -53,9 +53,9 @@ type SharedCache interface {
 	Note(ctx context.Context, name string, keep time.Duration)
 }
 
-// Hops verifies addresses by callouts to their next hops. It is safe for concurrent use.
-type Hops struct {
-	o     HopsOptions
+// Verifier verifies addresses by callouts to their next hops. It is safe for concurrent use.
+type Verifier struct {
+	o     Options
 	mu    sync.Mutex
 	cache map[string]cachedResult
 	sites map[string]*calloutSite
@@ -75,40 +75,40 @@ type calloutSite struct {
 	lastErr      error
 }
 
-// NewHops returns a Hops with an empty cache.
-func NewHops(o HopsOptions) *Hops {
+// New returns a Verifier with an empty cache.
+func New(o Options) *Verifier {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
 	if o.TLS == nil {
 		o.TLS = func() *tlspolicy.Checker { return nil }
 	}
-	return &Hops{o: o, cache: map[string]cachedResult{}, sites: map[string]*calloutSite{}}
+	return &Verifier{o: o, cache: map[string]cachedResult{}, sites: map[string]*calloutSite{}}
 }
 
-// Recipient reports whether the next hop accepts facts.Rcpt. It returns false if the routers reject the
+// VerifyRecipient reports whether the next hop accepts facts.Rcpt. It returns false if the routers reject the
 // address, and true if its transport does not allow a callout. An error is a temporary failure, such as a 4xx
 // reply.
-func (h *Hops) Recipient(ctx context.Context, facts *policy.Input) (bool, error) {
-	d, f, err := resolveRecipient(ctx, h.o.Router(), facts)
+func (h *Verifier) VerifyRecipient(ctx context.Context, input *policy.Input) (bool, error) {
+	d, f, err := resolveRecipient(ctx, h.o.Router(), input)
 	if err != nil {
 		return false, err
 	}
 	return h.callout(ctx, d, f)
 }
 
-// Sender reports whether the next hop for facts.Sender would accept a DSN to it. If no router matches its
+// VerifySender reports whether the next hop for facts.Sender would accept a DSN to it. If no router matches its
 // domain, the MX hosts are queried. The null sender is always valid.
-func (h *Hops) Sender(ctx context.Context, facts *policy.Input) (bool, error) {
-	if facts.Sender.IsNull() {
+func (h *Verifier) VerifySender(ctx context.Context, input *policy.Input) (bool, error) {
+	if input.Sender.IsNull() {
 		return true, nil
 	}
-	to := *facts
+	to := *input
 	to.Sender = mail.Address{}
-	to.Rcpt = facts.Sender
+	to.Rcpt = input.Sender
 	d, f, err := resolveRecipient(ctx, h.o.Router(), &to)
-	if err == nil && d.Kind == route.Fail && d.Router == "" && h.o.Exchangers != nil {
-		d, f, err = resolveRecipient(ctx, h.o.Exchangers, &to)
+	if err == nil && d.Kind == route.Fail && d.Router == "" && h.o.MXRouter != nil {
+		d, f, err = resolveRecipient(ctx, h.o.MXRouter, &to)
 	}
 	if err != nil {
 		return false, err
@@ -118,8 +118,8 @@ func (h *Hops) Sender(ctx context.Context, facts *policy.Input) (bool, error) {
 
 // callout reports whether the target of d accepts f.Rcpt, using the cache if possible. If there is no host to
 // query, only a Fail decision yields false.
-func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Input) (bool, error) {
-	if d.Kind != route.Deliver || !h.o.Sites.Verifies(d.Target) {
+func (h *Verifier) callout(ctx context.Context, d route.Decision, f *policy.Input) (bool, error) {
+	if d.Kind != route.Deliver || !h.o.Sites.CanVerify(d.Target) {
 		return d.Kind != route.Fail, nil
 	}
 	target, err := h.o.Sites.WithEgress(d.Target, f, "")
@@ -146,21 +146,21 @@ func (h *Hops) callout(ctx context.Context, d route.Decision, f *policy.Input) (
 	if !reply.Positive() && reply.Code/100 != 5 {
 		return false, fmt.Errorf("the next hop deferred the verification of <%s>: %s", f.Rcpt, reply)
 	}
-	if isAboutUs(destination.Classify(event.ErrorRecipient, reply)) {
+	if concernsClient(destination.Classify(event.ErrorRecipient, reply)) {
 		return false, fmt.Errorf("the next hop rejected this relay during the verification of <%s>: %s", f.Rcpt, reply)
 	}
 	accepted := reply.Positive()
 	h.storeResult(key, accepted)
-	if h.o.Others != nil {
-		h.o.Others.Note(ctx, sharedCacheKey(key, accepted), cacheTTL(accepted))
+	if h.o.SharedCache != nil {
+		h.o.SharedCache.Note(ctx, sharedCacheKey(key, accepted), cacheTTL(accepted))
 	}
 	return accepted, nil
 }
 
-// isAboutUs reports whether a rejection is due to a limit on our mail or to the standing of our IP address, so
+// concernsClient reports whether a rejection is due to a limit on our mail or to the standing of our IP address, so
 // that it says nothing about the address that was queried.
-func isAboutUs(c providers.Class) bool {
-	return c.Temporary || (!c.Scope.Narrow() && (c.Meaning == providers.TooFast || c.Meaning == providers.Listed || c.Meaning == providers.Reputation))
+func concernsClient(c providers.Class) bool {
+	return c.Temporary || (!c.Scope.IsNarrow() && (c.Meaning == providers.TooFast || c.Meaning == providers.Listed || c.Meaning == providers.Reputation))
 }
 
 // cacheTTL returns how long a positive or negative result is cached.
@@ -180,16 +180,16 @@ func sharedCacheKey(key string, accepted bool) string {
 }
 
 // lookupCache returns the result for key from the local or the cluster-wide cache.
-func (h *Hops) lookupCache(ctx context.Context, key string) (accepted, ok bool) {
+func (h *Verifier) lookupCache(ctx context.Context, key string) (accepted, ok bool) {
 	h.mu.Lock()
 	k, ok := h.cache[key]
 	h.mu.Unlock()
 	if ok && h.o.Now().Before(k.until) {
 		return k.accepted, true
 	}
-	if h.o.Others != nil {
+	if h.o.SharedCache != nil {
 		for _, accepted := range []bool{false, true} { // if both are cached, the negative one is newer
-			if h.o.Others.Noted(ctx, sharedCacheKey(key, accepted), cacheTTL(accepted)) {
+			if h.o.SharedCache.Noted(ctx, sharedCacheKey(key, accepted), cacheTTL(accepted)) {
 				return accepted, true
 			}
 		}
@@ -198,7 +198,7 @@ func (h *Hops) lookupCache(ctx context.Context, key string) (accepted, ok bool) 
 }
 
 // storeResult adds a result to the local cache, evicting entries if it is full.
-func (h *Hops) storeResult(key string, accepted bool) {
+func (h *Verifier) storeResult(key string, accepted bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	now := h.o.Now()
@@ -219,7 +219,7 @@ var errBusy = errors.New("too many address verifications are in progress at the 
 
 // acquireSlot waits for a callout slot at a destination, and fails if that is in backoff. The caller releases
 // the slot by receiving from slots.
-func (h *Hops) acquireSlot(ctx context.Context, key string) (*calloutSite, error) {
+func (h *Verifier) acquireSlot(ctx context.Context, key string) (*calloutSite, error) {
 	h.mu.Lock()
 	s := h.sites[key]
 	now := h.o.Now()
@@ -247,7 +247,7 @@ func (h *Hops) acquireSlot(ctx context.Context, key string) (*calloutSite, error
 }
 
 // startBackoff suspends callouts to s after a failure, unless the client canceled the request.
-func (h *Hops) startBackoff(ctx context.Context, s *calloutSite, lastErr error) {
+func (h *Verifier) startBackoff(ctx context.Context, s *calloutSite, lastErr error) {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return
 	}

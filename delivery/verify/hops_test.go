@@ -91,8 +91,8 @@ func (h *host) seen() []string {
 	return seen
 }
 
-// hops returns a Hops whose routers send corp.example and an alias to h, and deliver local.example locally.
-func hops(t *testing.T, h *host) *Hops {
+// hops returns a Verifier whose routers send corp.example and an alias to h, and deliver local.example locally.
+func hops(t *testing.T, h *host) *Verifier {
 	t.Helper()
 	at := func(expr string) *policy.Condition {
 		c, _ := compile(t, expr)
@@ -112,9 +112,9 @@ func hops(t *testing.T, h *host) *Hops {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return NewHops(HopsOptions{
+	return New(Options{
 		Sites:  site.New(site.Options{SMTP: smtpclient.Options{Hostname: "relay.example"}, Dial: h.dial}),
-		Router: func() *route.Table { return table }, Exchangers: exchangers,
+		Router: func() *route.Table { return table }, MXRouter: exchangers,
 	})
 }
 
@@ -148,7 +148,7 @@ func TestRecipientCalloutsAreCached(t *testing.T) {
 			{"anybody@unknown.example", false, "", nil},
 			{"ann@strict.example", false, "550 5.7.1 Nothing from nobody", nil},
 		} {
-			accepted, err := hops.Recipient(t.Context(), facts(t, test.rcpt))
+			accepted, err := hops.VerifyRecipient(t.Context(), facts(t, test.rcpt))
 			if accepted != test.accepted || (err == nil) != (test.err == "") || err != nil && !strings.Contains(err.Error(), test.err) {
 				t.Errorf("Recipient(%s) = %v, %v, want %v, %s", test.rcpt, accepted, err, test.accepted, test.err)
 			}
@@ -157,8 +157,8 @@ func TestRecipientCalloutsAreCached(t *testing.T) {
 			}
 		}
 		time.Sleep(time.Hour) // the negative result expires
-		_, _ = hops.Recipient(t.Context(), facts(t, "nobody@corp.example"))
-		_, _ = hops.Recipient(t.Context(), facts(t, "ann@corp.example"))
+		_, _ = hops.VerifyRecipient(t.Context(), facts(t, "nobody@corp.example"))
+		_, _ = hops.VerifyRecipient(t.Context(), facts(t, "ann@corp.example"))
 		if queried := h.seen(); !slices.Equal(queried, []string{"nobody@corp.example"}) {
 			t.Errorf("callouts an hour later = %q, want only the rejected address", queried)
 		}
@@ -173,7 +173,7 @@ func TestUnresponsiveHostIsTemporaryErrorWithBackoff(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
 			start := time.Now()
-			accepted, err := hops.Recipient(ctx, facts(t, rcpt))
+			accepted, err := hops.VerifyRecipient(ctx, facts(t, rcpt))
 			if accepted == (err != nil) {
 				t.Errorf("Recipient(%s) = %v, %v, want true or an error", rcpt, accepted, err)
 			}
@@ -203,14 +203,14 @@ func TestSenderCalloutFallsBackToMX(t *testing.T) {
 		h := &host{}
 		hops := hops(t, h)
 		for sender, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false, "eve@far.example": true, "nobody@far.example": false} {
-			if accepted, err := hops.Sender(t.Context(), facts(t, sender)); accepted != want || err != nil {
+			if accepted, err := hops.VerifySender(t.Context(), facts(t, sender)); accepted != want || err != nil {
 				t.Errorf("Sender(%s) = %v, %v, want %v", sender, accepted, err, want)
 			}
 		}
 		if queried := h.seen(); len(queried) != 4 {
 			t.Errorf("callouts = %q, want 4", queried)
 		}
-		if accepted, err := hops.Sender(t.Context(), &policy.Input{}); !accepted || err != nil || len(h.seen()) > 0 {
+		if accepted, err := hops.VerifySender(t.Context(), &policy.Input{}); !accepted || err != nil || len(h.seen()) > 0 {
 			t.Errorf("Sender() of the null sender = %v, %v, want true without a callout", accepted, err)
 		}
 	})
@@ -230,11 +230,11 @@ func TestNodesShareCalloutResults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{}
 		one, other := hops(t, h), hops(t, h)
-		one.o.Others = notes{}
-		other.o.Others = one.o.Others
-		for _, hops := range []*Hops{one, other} {
+		one.o.SharedCache = notes{}
+		other.o.SharedCache = one.o.SharedCache
+		for _, hops := range []*Verifier{one, other} {
 			for rcpt, want := range map[string]bool{"ann@corp.example": true, "nobody@corp.example": false} {
-				if accepted, err := hops.Recipient(t.Context(), facts(t, rcpt)); accepted != want || err != nil {
+				if accepted, err := hops.VerifyRecipient(t.Context(), facts(t, rcpt)); accepted != want || err != nil {
 					t.Errorf("Recipient(%s) = %v, %v, want %v", rcpt, accepted, err, want)
 				}
 			}
@@ -246,7 +246,7 @@ func TestNodesShareCalloutResults(t *testing.T) {
 }
 
 func TestCacheSizeIsLimited(t *testing.T) {
-	h := NewHops(HopsOptions{})
+	h := New(Options{})
 	for i := range maxCacheEntries + 10 {
 		h.storeResult(string(rune(i%0xd000))+string(rune(i/0xd000)), true)
 	}
@@ -274,9 +274,9 @@ func TestLMTPSocketIsQueriedOnlyIfEnabled(t *testing.T) {
 	for _, verifies := range []bool{false, true} {
 		h := hops(t, &host{})
 		server := smtpclient.NewLMTPServer(smtpclient.LMTPOptions{Socket: dir + "/s", SMTP: smtpclient.Options{Hostname: "relay.example"}})
-		h.o.Sites.SetTransports(map[string]site.Transport{"mailboxes": {Local: server, Verifies: verifies}})
+		h.o.Sites.SetTransports(map[string]site.Transport{"mailboxes": {Local: server, CanVerify: verifies}})
 		for local, want := range map[string]bool{"ann": true, "nobody": !verifies} {
-			if got, err := h.Recipient(t.Context(), &policy.Input{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
+			if got, err := h.VerifyRecipient(t.Context(), &policy.Input{Rcpt: mail.Address{Local: local, Domain: "local.example"}}); got != want || err != nil {
 				t.Errorf("Verifies %v: Recipient(%s) = %v, %v, want %v", verifies, local, got, err, want)
 			}
 		}
@@ -287,7 +287,7 @@ func TestRejectionOfTheRelaySaysNothingAboutTheAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hops := hops(t, &host{})
 		for _, rcpt := range []string{"quota@corp.example", "listed@corp.example"} {
-			if accepted, err := hops.Recipient(t.Context(), facts(t, rcpt)); err == nil {
+			if accepted, err := hops.VerifyRecipient(t.Context(), facts(t, rcpt)); err == nil {
 				t.Errorf("Recipient(%s) = %v, want a temporary failure", rcpt, accepted)
 			}
 		}

@@ -14,11 +14,11 @@ import (
 // maxAliasDepth limits how many nested aliases are followed. An address beyond it counts as valid.
 const maxAliasDepth = 30
 
-// Refusal returns the reply with which the routers reject facts.Rcpt, or "" if they accept it. An address
+// RoutingRejection returns the reply with which the routers reject facts.Rcpt, or "" if they accept it. An address
 // counts as valid if routing depends on the message content, or if it is an alias with several targets. An
 // error is a temporary failure.
-func Refusal(ctx context.Context, table *route.Table, facts *policy.Input) (string, error) {
-	d, _, err := resolveRecipient(ctx, table, facts)
+func RoutingRejection(ctx context.Context, table *route.Table, input *policy.Input) (string, error) {
+	d, _, err := resolveRecipient(ctx, table, input)
 	if err != nil || d.Kind != route.Fail {
 		return "", err
 	}
@@ -28,16 +28,16 @@ func Refusal(ctx context.Context, table *route.Table, facts *policy.Input) (stri
 // resolveRecipient routes facts.Rcpt, following single-target aliases until an address fails or is
 // deliverable. It returns that decision and that address's variables. The decision is zero if the result
 // cannot be determined this way.
-func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Input) (route.Decision, *policy.Input, error) {
+func resolveRecipient(ctx context.Context, table *route.Table, input *policy.Input) (route.Decision, *policy.Input, error) {
 	if table == nil {
 		return route.Decision{}, nil, errors.New("cannot verify the address because the routers have not been loaded yet")
 	}
 	usedContent := false // whether a router used the content, which is not available yet
-	f := *facts
+	f := *input
 	if f.Vars.Get(policy.FilterVar) != "" { // a content filter accepts everyone, so skip to the routers after it
 		f.Vars = f.Vars.With(policy.FilterVar, "")
 	}
-	f.Field = nil
+	f.HeaderField = nil
 	f.Header = func() (map[string]string, error) {
 		usedContent = true
 		return map[string]string{}, nil
@@ -46,7 +46,7 @@ func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Inp
 		usedContent = true
 		return mail.Address{}
 	}
-	q := route.Request{Facts: &f}
+	q := route.Request{Input: &f}
 	for range maxAliasDepth {
 		d := table.Route(ctx, q)
 		if usedContent {
@@ -58,7 +58,7 @@ func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Inp
 		if d.Kind != route.Expand {
 			return d, &f, nil
 		}
-		next := singleTarget(d.Into)
+		next := singleTarget(d.Children)
 		if next == nil {
 			break
 		}
@@ -76,14 +76,14 @@ func resolveRecipient(ctx context.Context, table *route.Table, facts *policy.Inp
 
 // singleTarget returns the recipient itself if the expansion keeps it, or else the only target address. It
 // returns nil for several targets, none, a command or a file.
-func singleTarget(into []route.Child) *route.Child {
-	for i := range into {
-		if into[i].Self {
-			return &into[i]
+func singleTarget(children []route.Child) *route.Child {
+	for i := range children {
+		if children[i].Self {
+			return &children[i]
 		}
 	}
-	if len(into) != 1 || into[0].Item != "" {
+	if len(children) != 1 || children[0].Item != "" {
 		return nil
 	}
-	return &into[0]
+	return &children[0]
 }

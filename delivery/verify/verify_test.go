@@ -45,7 +45,7 @@ func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 	_, archive := compile(t, `"archive@corp.example"`)
 	rob, _ := compile(t, `rcpt.address == "rob@corp.example" || rcpt.address == "archive@corp.example"`)
 	table, err := route.New(route.Options{
-		Hostname: "relay.corp.example", Files: &aliases.Files{Now: time.Now, Told: func(string, []aliases.LineProblem) {}},
+		Hostname: "relay.corp.example", Files: &aliases.Files{Now: time.Now, OnErrors: func(string, []aliases.LineProblem) {}},
 		Routers: []route.Router{
 			{Name: "copy", Redirect: &route.Redirect{Data: archive, Unseen: true}},
 			{Name: "aliases", If: corp, Redirect: &route.Redirect{Files: []string{file}, Commands: "pipe", Paths: "file"}},
@@ -68,7 +68,7 @@ func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 			t.Fatal(err)
 		}
 		facts := &policy.Input{Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.1")}
-		reply, err := Refusal(t.Context(), table, facts)
+		reply, err := RoutingRejection(t.Context(), table, facts)
 		if err != nil {
 			reply = "error"
 		}
@@ -77,10 +77,10 @@ func TestRefusalFollowsRoutersAndAliases(t *testing.T) {
 		}
 	}
 	rcpt := mail.Address{Local: "round", Domain: "corp.example"}
-	if reply, err := Refusal(t.Context(), table, &policy.Input{Rcpt: rcpt}); err == nil && strings.HasPrefix(reply, "5") {
+	if reply, err := RoutingRejection(t.Context(), table, &policy.Input{Rcpt: rcpt}); err == nil && strings.HasPrefix(reply, "5") {
 		t.Errorf("Refusal() for an alias loop = %q, want no permanent rejection", reply)
 	}
-	if _, err := Refusal(t.Context(), nil, &policy.Input{}); err == nil {
+	if _, err := RoutingRejection(t.Context(), nil, &policy.Input{}); err == nil {
 		t.Error("Refusal() without routers succeeded, want an error")
 	}
 }

@@ -25,13 +25,13 @@ func (w *worker) untilRerouted(parent context.Context, a *Attempt) (ctx context.
 	leader := a.leader
 	recipients := a.recipients
 	first := recipients[0]
-	hosts := w.o.Suspensions.Hosts(m, first)
+	hosts := w.o.Suspensions.OverrideHosts(m, first)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(parent))
 	detach := context.AfterFunc(parent, cancel)
 	stopped := make(chan struct{})
 	result := make(chan bool, 1)
 	watch := time.AfterFunc(reroutePollInterval, func() {
-		for len(leader.Rerouted(m, recipients)) == 0 && slices.Equal(hosts, w.o.Suspensions.Hosts(m, first)) {
+		for len(leader.ReroutedRecipients(m, recipients)) == 0 && slices.Equal(hosts, w.o.Suspensions.OverrideHosts(m, first)) {
 			select {
 			case <-stopped:
 				result <- false
@@ -56,5 +56,5 @@ func (w *worker) giveUpRerouted(a *Attempt, j *activequeue.Job) {
 		return
 	}
 	w.unrecorded.Release(a.weight)
-	w.o.Window.Done(j, w.o.Now())
+	w.o.ActiveQueue.Done(j, w.o.Now())
 }

@@ -64,7 +64,7 @@ func isConfirmedByTwoNodes(results []nodeResult) bool {
 // has no vote on its replies.
 func (r *nodeResult) confirms(failed *nodeResult) bool {
 	unheard := r.Stage < delegation.Transaction || r.Verdict.Reply.Code == 0
-	if r.Verdict.What == outcome.Failed || (unheard && failed.Stage == delegation.Transaction) {
+	if r.Verdict.Outcome == outcome.Failed || (unheard && failed.Stage == delegation.Transaction) {
 		return true
 	}
 	// A node defers a refusal until it has evidence that other mail is accepted, which the other node has.
@@ -80,7 +80,7 @@ func (r *nodeResult) confirms(failed *nodeResult) bool {
 func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now time.Time) (int, outcome.Verdict) {
 	chosen := -1
 	for i := range results {
-		if results[i].Verdict.What == outcome.Failed && (chosen < 0 || results[i].Stage > results[chosen].Stage) {
+		if results[i].Verdict.Outcome == outcome.Failed && (chosen < 0 || results[i].Stage > results[chosen].Stage) {
 			chosen = i
 		}
 	}
@@ -112,7 +112,7 @@ func chooseResult(results []nodeResult, complete bool, r *state.Recipient, now t
 	if waited < maxConfirmWait {
 		delay = min(delay, maxConfirmWait-waited)
 	}
-	v.What = outcome.Deferred
-	v.Wait = now.Add(max(delay, minConfirmRetry))
+	v.Outcome = outcome.Deferred
+	v.WaitUntil = now.Add(max(delay, minConfirmRetry))
 	return chosen, v
 }

@@ -14,7 +14,7 @@ import (
 // Each case repeats the same results at the times that chooseResult asks for.
 func TestWhenAFailureBecomesPermanent(t *testing.T) {
 	result := func(stage delegation.Stage, what outcome.Result, code int) nodeResult {
-		return nodeResult{Stage: stage, Verdict: outcome.Verdict{What: what, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: code, Text: "no"}}}
+		return nodeResult{Stage: stage, Verdict: outcome.Verdict{Outcome: what, Kind: event.ErrorRecipient, Reply: mail.Reply{Code: code, Text: "no"}}}
 	}
 	noDomain := result(delegation.Routing, outcome.Failed, 550)
 	noAnswer := result(delegation.Routing, outcome.Deferred, 451)
@@ -44,14 +44,14 @@ func TestWhenAFailureBecomesPermanent(t *testing.T) {
 		var r state.Recipient
 		for now.Sub(start) < never {
 			_, v := chooseResult(x.results, x.complete, &r, now)
-			if v.What == outcome.Failed {
+			if v.Outcome == outcome.Failed {
 				break
 			}
 			r.FirstFailed = start
 			r.Reply = v.Reply
 			now = now.Add(time.Hour)
-			if !v.Wait.IsZero() {
-				now = v.Wait
+			if !v.WaitUntil.IsZero() {
+				now = v.WaitUntil
 			}
 		}
 		if got := now.Sub(start); got != x.after {

@@ -36,14 +36,14 @@ type Attempt struct {
 	outcome.Attempt
 
 	// These fields hold the hosts that an attempt may use, how to reach them, and which of them have failed.
-	hosts  []route.Host
-	failed []failures.Key
+	hosts       []route.Host
+	failedHosts []failures.Key
 	// policy is the TLS policy for connections.
 	policy *tlspolicy.Policy
 	// egressSettings holds the egress settings. If nil, the system defaults apply.
 	egressSettings *egress.Config
-	// traced is set if the hosts receive a traceparent header.
-	traced bool
+	// propagateTrace is set if the hosts receive a traceparent header.
+	propagateTrace bool
 	// ownRetryTime is set if the mail has other upstreams. Its retry time then must not count from failures that
 	// other mail saw at these hosts.
 	ownRetryTime bool
@@ -52,8 +52,8 @@ type Attempt struct {
 	//
 	// settled counts the recipients whose outcome was decided at an earlier host. more is set if some of them
 	// are due again immediately.
-	settled int
-	more    bool
+	decidedEarlier int
+	hasReturned    bool
 	// singleUse is set if the connection is only for this message. A lower-preference host receives only mail
 	// that other hosts have deferred, and every message gets its own chance of TLS.
 	singleUse bool
@@ -64,8 +64,8 @@ type Attempt struct {
 	// stalledInEnvelope is set if that was at MAIL or RCPT.
 	stalledAt         time.Time
 	stalledInEnvelope bool
-	// judged holds the envelopes of the last transaction, if the destination has a circuit breaker.
-	judged []breaker.Result
+	// breakerResults holds the envelopes of the last transaction, if the destination has a circuit breaker.
+	breakerResults []breaker.Result
 	// repliesAfterContent is set if the host has replied for each recipient after the content, as in LMTP.
 	repliesAfterContent bool
 	// parts has a channel for each earlier host, which is closed once the outcomes there are recorded.
@@ -81,8 +81,8 @@ type Attempt struct {
 	leader     *leader.Leader
 	recipients []uint32
 	startedAt  time.Time
-	// form is the message as it is sent, after conversion and signing.
-	form outgoing.Prepared
+	// prepared is the message as it is sent, after conversion and signing.
+	prepared outgoing.Prepared
 	// damaged is set if the stored content differs from what was accepted.
 	damaged bool
 	// unsent is set if the message could not be prepared, so that the host has not seen it.
@@ -98,9 +98,9 @@ type Attempt struct {
 	//
 	// proposed is set once the claim has been proposed. claiming is non-nil until its result is known, and
 	// claimErr is set if it failed.
-	proposed bool
-	claiming *leader.PendingClaim
-	claimErr error
+	proposed     bool
+	pendingClaim *leader.PendingClaim
+	claimErr     error
 	// claim is valid after awaitClaim has succeeded.
 	claim     leader.Claim
 	claimSpan trace.Span
@@ -115,25 +115,25 @@ func (p *Pool) NewAttempt(q *leader.Leader, m *state.Message, recipients []uint3
 		pool: p, leader: q, recipients: recipients, startedAt: p.o.Now(),
 		Attempt: outcome.Attempt{
 			Message: m, By: p.o.Process, Term: q.Term(),
-			Content: contentOpener(q, m),
+			OpenContent: contentOpener(q, m),
 		},
 	}
 }
 
-// contentOpener returns the value of outcome.Attempt.Content for m.
+// contentOpener returns the value of outcome.Attempt.OpenContent for m.
 func contentOpener(q *leader.Leader, m *state.Message) func() (io.ReadCloser, error) {
-	return func() (io.ReadCloser, error) { return q.Open(&m.Accepted) }
+	return func() (io.ReadCloser, error) { return q.OpenContent(&m.Accepted) }
 }
 
 // SetRoute stores the routing result in the attempt.
 func (a *Attempt) SetRoute(router string, t route.Target, handling *mail.Handling) {
 	a.Router = router
 	a.Transport = t.Transport
-	a.traced = t.Trace
+	a.propagateTrace = t.PropagateTrace
 	a.policy = t.Policy
 	a.hosts = t.Hosts
-	a.MX = !t.Named
-	a.egressSettings = t.Way
+	a.MX = !t.Configured
+	a.egressSettings = t.Egress
 	if handling != nil {
 		a.Handling = *handling
 	}
@@ -151,41 +151,41 @@ func (a *Attempt) remainingDeadline() *transport.Deadline {
 	if by.IsZero() {
 		return nil
 	}
-	return &transport.Deadline{Left: by.At.Sub(a.leader.Now()), Return: by.Return, Trace: by.Trace}
+	return &transport.Deadline{Remaining: by.At.Sub(a.leader.Now()), Return: by.Return, Trace: by.Trace}
 }
 
-// overdue reports whether a DELIVERBY deadline in return mode has passed, so that the message must bounce.
-func (a *Attempt) overdue() bool {
+// isOverdue reports whether a DELIVERBY deadline in return mode has passed, so that the message must bounce.
+func (a *Attempt) isOverdue() bool {
 	by := a.Message.Accepted.Envelope.DeliverBy
-	return by.Return && by.Passed(a.leader.Now())
+	return by.Return && by.HasPassed(a.leader.Now())
 }
 
 // prepareContent converts, rewrites and signs the content for peer, and stores the result in a.form.
 func (a *Attempt) prepareContent(ctx context.Context, content io.Reader, peer transport.Peer) error {
-	defer tracing.Waited(ctx, "delivery.prepare", time.Now())
+	defer tracing.RecordWait(ctx, "delivery.prepare", time.Now())
 	accepted := &a.Message.Accepted
 	l := outgoing.Input{
-		ID: accepted.ID, Content: content, Open: a.Content, Size: accepted.Size,
-		Facts: a.Facts(0), From: a.Envelope().From, Forwarded: recipient.IsForwarded(a.Message, a.recipients[0]), Delivers: a.Delivers, Top: a.traceFields(),
-		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Time(), Transport: a.Transport,
+		ID: accepted.ID, Content: content, Open: a.OpenContent, Size: accepted.Size,
+		PolicyInput: a.PolicyInput(0), From: a.Envelope().From, Forwarded: recipient.IsForwarded(a.Message, a.recipients[0]), FinalDelivery: a.FinalDelivery, TopFields: a.traceFields(),
+		Add: a.Handling.Add, Remove: a.Handling.Remove, UTF8: accepted.Envelope.UTF8, Now: a.pool.o.Queue.Now(), Transport: a.Transport,
 		Untrusted: func() bool { return a.pool.o.Queue.IsKnownUntrusted(accepted) },
 	}
 	l.SetDoubleBounce(accepted.IsDoubleBounce())
 	l.SetLongLines(slices.Contains(accepted.Rules, event.LongLinesMarker))
-	l.Facts.Span = trace.SpanFromContext(ctx)
+	l.PolicyInput.Span = trace.SpanFromContext(ctx)
 	l.Edit(accepted.Header)
 	err := l.Convert(peer.SevenBit, a.egressSettings.Conversion())
 	if err == nil {
-		a.form, err = a.pool.rules.Load().Outgoing.Prepare(ctx, l)
+		a.prepared, err = a.pool.rules.Load().Outgoing.Prepare(ctx, l)
 	}
 	return err
 }
 
 // Open implements transport.Source. It reopens the outbound content.
-func (a *Attempt) Open() (io.ReadCloser, error) { return a.form.Open() }
+func (a *Attempt) Open() (io.ReadCloser, error) { return a.prepared.Open() }
 
-// Facts implements transport.Source. It returns the policy variables for the attempt's i-th recipient.
-func (a *Attempt) Facts(i int) *policy.Input {
+// PolicyInput implements transport.Source. It returns the policy variables for the attempt's i-th recipient.
+func (a *Attempt) PolicyInput(i int) *policy.Input {
 	f := recipient.PolicyVariables(a.Message, a.recipients[i])
 	f.Data = a.Handling.Data
 	return a.pool.rules.Load().Router.VariablesFor(a.Router, f)
@@ -201,8 +201,8 @@ func (a *Attempt) beginClaim() {
 		a.claimErr = a.requestClaim()
 		return
 	}
-	_, a.claimSpan = a.ChildSpan(a.pool.o.Records, "queue.claim")
-	a.claiming, a.claimErr = a.leader.BeginClaim(a.Message.Accepted.ID, a.recipients, a.delegated)
+	_, a.claimSpan = a.ChildSpan(a.pool.o.RecordCtx, "queue.claim")
+	a.pendingClaim, a.claimErr = a.leader.BeginClaim(a.Message.Accepted.ID, a.recipients, a.delegated)
 	if a.claimErr != nil {
 		tracing.End(a.claimSpan, a.claimErr)
 	}
@@ -210,15 +210,15 @@ func (a *Attempt) beginClaim() {
 
 // awaitClaim waits for the proposed claim, if there is one, and returns its error.
 func (a *Attempt) awaitClaim() error {
-	if a.claiming != nil {
-		a.claim, a.claimErr = a.claiming.Wait(a.pool.o.Records, claimTimeout)
+	if a.pendingClaim != nil {
+		a.claim, a.claimErr = a.pendingClaim.Wait(a.pool.o.RecordCtx, claimTimeout)
 		if a.claimErr != nil {
 			a.claimSpan.SetStatus(codes.Error, a.claimErr.Error())
 		}
 		if a.claimSpan.IsRecording() { // the claim may have been committed long before it was needed
-			a.claimSpan.End(trace.WithTimestamp(a.claiming.SettledAt()))
+			a.claimSpan.End(trace.WithTimestamp(a.pendingClaim.VerdictTime()))
 		}
-		a.claiming = nil
+		a.pendingClaim = nil
 	}
 	return a.claimErr
 }
@@ -252,5 +252,5 @@ func (a *Attempt) fencingCheck() error {
 	if !a.leader.IsDeliverable(a.Message, a.recipients) {
 		return leader.ErrStale
 	}
-	return a.leader.MaySend(a.claim)
+	return a.leader.CheckFence(a.claim)
 }

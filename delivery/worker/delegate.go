@@ -29,12 +29,12 @@ type DelegationOptions struct {
 	// Route routes recipients on this node.
 	Route func(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32) recipient.RoutingResult
 	// Expand commits the alias expansions of a helper.
-	Expand func(q *leader.Leader, m *state.Message, list []recipient.Routed) (again bool)
-	// Started is called when a helper begins to deliver for a cause, with the local destinations of the first
+	Expand func(q *leader.Leader, m *state.Message, list []recipient.Routed) (nextDue bool)
+	// OnStarted is called when a helper begins to deliver for a cause, with the local destinations of the first
 	// message. Other mail may have been deferred for that cause.
-	Started func(f delegation.Failure, targets []route.Target)
-	// Adopt, unless nil, is called after a configured next hop has deferred a message that a helper sent.
-	Adopt func(*state.Message)
+	OnStarted func(f delegation.Failure, targets []route.Target)
+	// OnDeferred, unless nil, is called after a configured next hop has deferred a message that a helper sent.
+	OnDeferred func(*state.Message)
 }
 
 // Delegate queues a copy of j for the helpers. If the ticket has verdicts, the copy has only their recipients. The
@@ -45,10 +45,10 @@ func (p *Pool) Delegate(j activequeue.Job, t *Ticket) {
 	}
 	j.Ticket = t
 	j.Plan = nil
-	j.WaysOut = nil
+	j.Upstreams = nil
 	destQueue := p.delegationQueues.Site(route.Target{Key: "delegated " + t.Cause.Key + " " + t.Cause.Domain}, site.Origin{})
-	if p.o.Window.Add(&j, destQueue) {
-		p.Start(j.Lane)
+	if p.o.ActiveQueue.Add(&j, destQueue) {
+		p.Start(j.Queue)
 	}
 }
 
@@ -72,11 +72,11 @@ type delegatedJob struct {
 	task    delegation.Task
 	targets []route.Target
 
-	// open lists the recipients that have no recorded outcome, and failures holds their results on each node.
-	open     []uint32
+	// pending lists the recipients that have no recorded outcome, and failures holds their results on each node.
+	pending  []uint32
 	failures map[uint32][]nodeFailure
-	// again is when a recipient is next due, on the shard's clock, or zero.
-	again time.Time
+	// nextDue is when a recipient is next due, on the shard's clock, or zero.
+	nextDue time.Time
 	// helped is set if a helper has decided the outcome of a recipient.
 	helped bool
 	// waitTraced is set once the time before the first helper has its span.
@@ -111,30 +111,30 @@ func (p *Pool) runDelegated(j *activequeue.Job) {
 	defer p.recoverJob(j, func() {})
 	a := p.readDelegatedJob(j)
 	if a == nil || !p.awaitMayDeliver(a.leader) {
-		p.o.Window.Done(j, time.Time{})
+		p.o.ActiveQueue.Done(j, time.Time{})
 		return
 	}
 	d := delegatedJob{
-		Pool: p, job: j, ticket: j.Ticket.(*Ticket), leader: a.leader, m: a.Message, open: a.recipients, failures: map[uint32][]nodeFailure{},
-		task: delegation.Task{ID: j.ID, Term: j.Office.Term, Hosts: a.Message.Hosts, Reroutes: a.Message.Reroutes},
+		Pool: p, job: j, ticket: j.Ticket.(*Ticket), leader: a.leader, m: a.Message, pending: a.recipients, failures: map[uint32][]nodeFailure{},
+		task: delegation.Task{ID: j.ID, Term: j.Leadership.Term, Hosts: a.Message.Hosts, Reroutes: a.Message.Reroutes},
 	}
 	d.task.Refused = d.ticket.refused
-	nodeRefused := p.causes(d.ticket.Cause.Key).DeliveredLately()
+	nodeRefused := p.causes(d.ticket.Cause.Key).DeliveredRecently()
 	for _, v := range d.ticket.verdicts {
 		result := nodeResult{Stage: d.ticket.Stage, Verdict: v, NodeRefused: nodeRefused}
 		d.failures[v.Recipient] = []nodeFailure{{nodeResult: result, node: p.o.Process.Node, record: &d.ticket.record}}
 	}
 	d.run()
-	p.o.Window.Done(j, p.toLocalTime(d.leader, d.again))
+	p.o.ActiveQueue.Done(j, p.toLocalTime(d.leader, d.nextDue))
 }
 
 // readDelegatedJob is readJob for a job that has a ticket.
 func (p *Pool) readDelegatedJob(j *activequeue.Job) *Attempt {
-	q := p.o.Dispatcher.Office(j.Office)
+	q := p.o.Dispatcher.ActiveLeader(j.Leadership)
 	if q == nil {
 		return nil
 	}
-	m, ok := p.mailings.readDelegated(q, j.ID, j.Recipients)
+	m, ok := p.largeMessages.readDelegated(q, j.ID, j.Recipients)
 	if !ok || m.Held {
 		return nil
 	}
@@ -151,15 +151,15 @@ func (d *delegatedJob) run() {
 		d.recordDueTime(d.leader.Now().Add(time.Second))
 		return
 	}
-	helpers, missing := d.o.Queue.Helpers(d.leader.Shard())
+	helpers, missing := d.o.Queue.DelegationCandidates(d.leader.Shard())
 	d.unreachable = missing
 	if i := slices.Index(helpers, d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)); i > 0 {
 		helpers = slices.Concat(helpers[i:], helpers[:i])
 	}
-	doubts, _ := d.countDoubts(d.m, d.open[0])
+	doubts, _ := d.countInDoubt(d.m, d.pending[0])
 	slices.SortStableFunc(helpers, func(a, b string) int { return doubts[a] - doubts[b] })
 	for _, helper := range helpers {
-		if !d.tryHelper(helper) || len(d.open) == 0 {
+		if !d.tryHelper(helper) || len(d.pending) == 0 {
 			return
 		}
 	}
@@ -173,8 +173,8 @@ func (d *delegatedJob) describeRoute() bool {
 		d.task.Digests = d.rules.Load().Router.Digests()
 		return true
 	}
-	places := d.o.Delegation.Route(d.workCtx, d.leader, d.m, d.open)
-	if len(places.Groups) != 1 || len(places.Ended)+len(places.Expanded) > 0 {
+	places := d.o.Delegation.Route(d.workCtx, d.leader, d.m, d.pending)
+	if len(places.Groups) != 1 || len(places.Unrouted)+len(places.Expanded) > 0 {
 		return false
 	}
 	g := &places.Groups[0]
@@ -198,7 +198,7 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 		if len(untried) == 0 {
 			return true
 		}
-		switch d.converse(helper, untried) {
+		switch d.runHelperSession(helper, untried) {
 		case helperFinished: // its progress is checked below
 		case helperUnsuitable:
 			return true
@@ -209,7 +209,7 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 			d.undecided = true
 			return true
 		case helperSuspended:
-			d.o.Window.Park(d.job.Key, nil, d.job.Deadline)
+			d.o.ActiveQueue.Park(d.job.Key, nil, d.job.Deadline)
 			return false
 		case jobInterrupted:
 			d.recordDueTime(d.leader.Now().Add(time.Second))
@@ -225,7 +225,7 @@ func (d *delegatedJob) tryHelper(helper string) bool {
 
 // untriedBy returns the open recipients for which a node has no result, and for which one is still needed.
 func (d *delegatedJob) untriedBy(node string) []uint32 {
-	return slices.DeleteFunc(slices.Clone(d.open), func(n uint32) bool {
+	return slices.DeleteFunc(slices.Clone(d.pending), func(n uint32) bool {
 		return isConfirmedByTwoNodes(d.results(n)) || slices.ContainsFunc(d.failures[n], func(f nodeFailure) bool { return f.node == node })
 	})
 }
@@ -238,24 +238,24 @@ func (d *delegatedJob) results(n uint32) (results []nodeResult) {
 	return results
 }
 
-// isWanted reports whether the open recipients should still be delivered now, under this leadership.
-func (d *delegatedJob) isWanted() bool {
-	if d.o.Dispatcher.Office(d.job.Office) == nil || !d.leader.IsDeliverable(d.m, d.open) || d.NewAttempt(d.leader, d.m, nil).overdue() {
+// isStillDue reports whether the open recipients should still be delivered now, under this leadership.
+func (d *delegatedJob) isStillDue() bool {
+	if d.o.Dispatcher.ActiveLeader(d.job.Leadership) == nil || !d.leader.IsDeliverable(d.m, d.pending) || d.NewAttempt(d.leader, d.m, nil).isOverdue() {
 		return false
 	}
-	return len(d.o.Suspensions.Unsuspended(d.m, d.open)) == len(d.open)
+	return len(d.o.Suspensions.Unsuspended(d.m, d.pending)) == len(d.pending)
 }
 
 // recordDueTime records that a recipient is due at t, keeping the earliest such time. It ignores the zero time.
 func (d *delegatedJob) recordDueTime(t time.Time) {
-	if !t.IsZero() && (d.again.IsZero() || t.Before(d.again)) {
-		d.again = t
+	if !t.IsZero() && (d.nextDue.IsZero() || t.Before(d.nextDue)) {
+		d.nextDue = t
 	}
 }
 
 // markDecided records that a recipient has an outcome.
 func (d *delegatedJob) markDecided(recipient uint32) {
-	d.open = slices.DeleteFunc(d.open, func(n uint32) bool { return n == recipient })
+	d.pending = slices.DeleteFunc(d.pending, func(n uint32) bool { return n == recipient })
 }
 
 // markHelped records that a helper has got further than this node, and decided the outcome of a recipient.
@@ -265,8 +265,8 @@ func (d *delegatedJob) markHelped(helper string, recipient uint32) {
 		return
 	}
 	d.helped = true
-	if f := d.ticket.Failure; d.causes(f.Cause.Key).Helped(f, helper) {
-		d.o.Delegation.Started(f, d.targets)
+	if f := d.ticket.Failure; d.causes(f.Cause.Key).RecordHelp(f, helper) {
+		d.o.Delegation.OnStarted(f, d.targets)
 	}
 }
 
@@ -276,7 +276,7 @@ func (d *delegatedJob) recordFailures() {
 	usual := d.causes(d.ticket.Cause.Key).Helper(d.ticket.Cause.Domain)
 	lost := usual != "" && d.unreachable && len(d.untriedBy(usual)) > 0
 	chosen := map[*Recorder][]outcome.Verdict{}
-	for _, n := range d.open {
+	for _, n := range d.pending {
 		failures := d.failures[n]
 		if len(failures) == 0 { // the delegation ends below, so the next attempt is a local one
 			d.recordDueTime(now)
@@ -285,10 +285,10 @@ func (d *delegatedJob) recordFailures() {
 		alone := len(failures) == 1 && d.unreachable
 		complete := (d.ticket.verdicts != nil || d.ticket.Stage != delegation.Routing) && !d.undecided && !alone
 		i, v := chooseResult(d.results(n), complete, &d.m.Recipients[n], now)
-		adopted := !d.ticket.Public && len(d.targets) > 0 && d.targets[0].Named && isRejectionKind(v.Kind)
+		adopted := !d.ticket.Public && len(d.targets) > 0 && d.targets[0].Configured && isRejectionKind(v.Kind)
 		unwatched := failures[i].node != d.o.Process.Node && !adopted
-		if v.What == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || unwatched) {
-			v.Soon = true // nothing on this node would notice the recovery
+		if v.Outcome == outcome.Deferred && !rejectsContent(&v) && (lost || d.undecided || unwatched) {
+			v.RetrySoon = true // nothing on this node would notice the recovery
 		}
 		if isConfirmedByTwoNodes(d.results(n)) || (len(failures) > 1 && !d.unreachable && !d.undecided) {
 			d.ticket.breaker.RecordTriedEverywhere(breaker.Key{ID: d.job.ID, N: n})
@@ -296,9 +296,9 @@ func (d *delegatedJob) recordFailures() {
 		chosen[failures[i].record] = append(chosen[failures[i].record], v)
 	}
 	if lost && d.ticket.Variant != inDoubtVariant { // only a pause returns such a retry to this node
-		d.causes(d.ticket.Cause.Key).HelperLost(d.ticket.Cause.Domain)
+		d.causes(d.ticket.Cause.Key).RecordHelperLost(d.ticket.Cause.Domain)
 	} else if d.failedAlike() {
-		d.causes(d.ticket.Cause.Key).FailedEverywhere(d.ticket.Failure)
+		d.causes(d.ticket.Cause.Key).RecordFailureEverywhere(d.ticket.Failure)
 	}
 	for record, verdicts := range chosen {
 		d.recordDueTime((*record)(d.m, verdicts))
@@ -307,9 +307,9 @@ func (d *delegatedJob) recordFailures() {
 
 // failedAlike reports whether all failures are temporary, and no helper got further than this node.
 func (d *delegatedJob) failedAlike() bool {
-	for _, n := range d.open {
+	for _, n := range d.pending {
 		for _, f := range d.failures[n] {
-			if f.Stage > d.ticket.Stage || f.Verdict.What == outcome.Failed {
+			if f.Stage > d.ticket.Stage || f.Verdict.Outcome == outcome.Failed {
 				return false
 			}
 		}

@@ -23,10 +23,10 @@ func isTimeoutOrDisconnect(kind event.ErrorKind) bool {
 	return kind == event.ErrorTimeout || kind == event.ErrorLost
 }
 
-// countDoubts returns how many attempts for recipient n have ended in doubt on each node, and the node of the last
+// countInDoubt returns how many attempts for recipient n have ended in doubt on each node, and the node of the last
 // attempt if that is among them.
-func (p *Pool) countDoubts(m *state.Message, n uint32) (counts map[string]int, last string) {
-	if m.Recipients[n].Doubts == 0 {
+func (p *Pool) countInDoubt(m *state.Message, n uint32) (counts map[string]int, last string) {
+	if m.Recipients[n].InDoubtCount == 0 {
 		return nil, ""
 	}
 	counts = map[string]int{}
@@ -49,7 +49,7 @@ func (p *Pool) countDoubts(m *state.Message, n uint32) (counts map[string]int, l
 // retryRecords returns the Doubted and Deferred records of a message, at least up to the time at which m was read.
 func (p *Pool) retryRecords(m *state.Message) []state.Record {
 	id := m.Accepted.ID
-	return p.mailings.retries(m, func() []state.Record {
+	return p.largeMessages.retries(m, func() []state.Record {
 		return slices.DeleteFunc(p.o.Queue.LocalHistory(id), func(r state.Record) bool {
 			return r.Event.Kind() != event.KindInDoubt && r.Event.Kind() != event.KindDeferred
 		})
@@ -60,11 +60,11 @@ func (p *Pool) retryRecords(m *state.Message) []state.Record {
 // helper's turn to retry it at s. Otherwise it returns nil.
 func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticket {
 	r := &m.Recipients[n]
-	if p.o.Delegation.Send == nil || r.Doubts == 0 || !isTimeoutOrDisconnect(r.Error) || p.isBlockedAt(s) {
+	if p.o.Delegation.Send == nil || r.InDoubtCount == 0 || !isTimeoutOrDisconnect(r.Error) || p.isBlockedAt(s) {
 		return nil
 	}
-	counts, last := p.countDoubts(m, n)
-	helpers, _ := p.o.Queue.Helpers(m.Accepted.ID.Shard())
+	counts, last := p.countInDoubt(m, n)
+	helpers, _ := p.o.Queue.DelegationCandidates(m.Accepted.ID.Shard())
 	self := p.o.Process.Node
 	hasTurn := func(helper string) bool { return last == self || counts[helper] < counts[self] }
 	f := delegation.Failure{
@@ -72,11 +72,11 @@ func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticke
 		Reason: breaker.Quote(r.Reply), Summary: breaker.Quote(r.Reply), Variant: inDoubtVariant,
 		Public: hopOf(s) == delegation.Public, Sticky: true, Sporadic: true,
 	}
-	if last == "" || !slices.ContainsFunc(helpers, hasTurn) || p.causes(f.Cause.Key).Paused(f) {
+	if last == "" || !slices.ContainsFunc(helpers, hasTurn) || p.causes(f.Cause.Key).IsPaused(f) {
 		return nil
 	}
 	if last == self {
-		p.causes(f.Cause.Key).Failed(f)
+		p.causes(f.Cause.Key).RecordFailure(f)
 	}
 	return &Ticket{Failure: f}
 }
@@ -84,5 +84,5 @@ func (p *Pool) TicketAfterDoubt(s *site.Site, m *state.Message, n uint32) *Ticke
 // isFirstDoubt reports whether v is the recipient's first attempt that was broken off after the final dot. Only its
 // retry is made early, because each further one may be another duplicate.
 func (a *Attempt) isFirstDoubt(v *outcome.Verdict) bool {
-	return v.What == outcome.InDoubt && isTimeoutOrDisconnect(v.Kind) && a.Message.Recipients[v.Recipient].Doubts == 0
+	return v.Outcome == outcome.InDoubt && isTimeoutOrDisconnect(v.Kind) && a.Message.Recipients[v.Recipient].InDoubtCount == 0
 }

@@ -15,10 +15,10 @@ import (
 // for it.
 type FailingSite struct {
 	Site string
-	// Named is set if a router lists the hosts explicitly, which suggests that they are the operator's own.
-	Named   bool
-	Since   time.Duration
-	Waiting int
+	// Configured is set if a router lists the hosts explicitly, which suggests that they are the operator's own.
+	Configured bool
+	Duration   time.Duration
+	Waiting    int
 }
 
 // maxFailing limits the destinations reported, since there can be one per domain.
@@ -28,7 +28,7 @@ const maxFailing = 10
 // isStale only until it has enough of them, and reorders all.
 func WorstFailing(all []FailingSite, isStale func(site string) bool) (worst []FailingSite) {
 	slices.SortFunc(all, func(a, b FailingSite) int {
-		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Since, a.Since), cmp.Compare(a.Site, b.Site))
+		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Duration, a.Duration), cmp.Compare(a.Site, b.Site))
 	})
 	for _, f := range all {
 		if len(worst) == maxFailing {
@@ -53,8 +53,8 @@ func ObserveFailing(m metric.Meter, failing func() []FailingSite) error {
 	}
 	_, err := m.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		for _, f := range failing() {
-			attrs := metric.WithAttributes(attribute.String("site", f.Site), attribute.Bool("named", f.Named))
-			to.ObserveFloat64(since, f.Since.Seconds(), attrs)
+			attrs := metric.WithAttributes(attribute.String("site", f.Site), attribute.Bool("named", f.Configured))
+			to.ObserveFloat64(since, f.Duration.Seconds(), attrs)
 			to.ObserveInt64(waiting, int64(f.Waiting), attrs)
 		}
 		return nil

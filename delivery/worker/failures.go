@@ -16,7 +16,7 @@ import (
 func (a *Attempt) peerKeys(host, ip string) []failures.Key {
 	for _, h := range a.hosts {
 		if h.Name == host && h.Addr.String() == ip {
-			return failures.Hosts([]route.Host{h})
+			return failures.HostKeys([]route.Host{h})
 		}
 	}
 	return nil
@@ -26,25 +26,25 @@ func (a *Attempt) peerKeys(host, ip string) []failures.Key {
 // large provider's hosts after its own, so hosts that were not tried must not be marked as failing.
 func (a *Attempt) failedHostKeys(f *site.Failure) []failures.Key {
 	switch {
-	case f.Demand:
-		return a.failed
-	case f.Alone:
+	case f.ViolatesTLSPolicy:
+		return a.failedHosts
+	case f.OtherHostsUntried:
 		return a.peerKeys(f.Host, f.IP)
 	}
-	return failures.Hosts(a.hosts)
+	return failures.HostKeys(a.hosts)
 }
 
 // recordFailures updates the cluster's failure table from the verdicts. It must run before the retry rules,
 // which count from the first failure that any message saw.
 func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
-	known := a.pool.o.Failures
+	table := a.pool.o.Failures
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Delivered || v.What == outcome.Failed {
-			known.RecordSuccess(failures.Recipient(r, a.Message, v.Recipient), nil)
+		if v.Outcome == outcome.Delivered || v.Outcome == outcome.Failed {
+			table.RecordSuccess(failures.RecipientKey(r, a.Message, v.Recipient), nil)
 			continue
 		}
-		if v.What != outcome.Deferred || !v.Wait.IsZero() {
+		if v.Outcome != outcome.Deferred || !v.WaitUntil.IsZero() {
 			continue
 		}
 		var deferredFor time.Duration
@@ -53,19 +53,19 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 		}
 		switch retry.ClassOf(v.Kind) {
 		case retry.Host:
-			for _, key := range a.failed {
-				known.RecordRetry(key, deferredFor)
-				known.Failed(a.egressSettings.Origin(), key, v.Kind, v.Reply)
+			for _, key := range a.failedHosts {
+				table.RecordRetry(key, deferredFor)
+				table.RecordFailure(a.egressSettings.Origin(), key, v.Kind, v.Reply)
 				if name, ok := key.HostName(); ok {
-					known.Failed("", failures.Name(name), v.Kind, v.Reply)
+					table.RecordFailure("", failures.NameKey(name), v.Kind, v.Reply)
 				}
 			}
-			a.failed = nil // record each host only once
+			a.failedHosts = nil // record each host only once
 		case retry.Address:
-			if v.Kind != event.ErrorRouting && v.AboutAddress() { // a DNS failure is not specific to the address
-				key := failures.Recipient(r, a.Message, v.Recipient)
-				known.RecordRetry(key, deferredFor)
-				known.Failed("", key, v.Kind, v.Reply)
+			if v.Kind != event.ErrorRouting && v.ConcernsAddress() { // a DNS failure is not specific to the address
+				key := failures.RecipientKey(r, a.Message, v.Recipient)
+				table.RecordRetry(key, deferredFor)
+				table.RecordFailure("", key, v.Kind, v.Reply)
 			}
 		}
 	}
@@ -75,17 +75,17 @@ func (a *Attempt) recordFailures(verdicts []outcome.Verdict, r *retry.Rules) {
 // message. That function returns the zero time if no failure is known.
 func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Time {
 	return func(class retry.Class, n uint32) time.Time {
-		if a.Message.Accepted.Resent.Of != "" { // otherwise it would expire like its original
+		if a.Message.Accepted.Resent.OriginalID != "" { // otherwise it would expire like its original
 			return time.Time{}
 		}
 		var f failures.Failure
 		switch class {
 		case retry.Host:
 			if !a.ownRetryTime {
-				f, _ = a.pool.o.Failures.Combined(a.egressSettings.Origin(), failures.Hosts(a.hosts))
+				f, _ = a.pool.o.Failures.CombinedFailure(a.egressSettings.Origin(), failures.HostKeys(a.hosts))
 			}
 		case retry.Address:
-			f, _ = a.pool.o.Failures.Get(failures.Recipient(r, a.Message, n))
+			f, _ = a.pool.o.Failures.Get(failures.RecipientKey(r, a.Message, n))
 		}
 		return f.Shifted(a.pool.o.Failures.ClockLag(a.leader.Now())).First
 	}
@@ -93,20 +93,20 @@ func (a *Attempt) firstFailure(r *retry.Rules) func(retry.Class, uint32) time.Ti
 
 // recordNextTry stores the next retry time of failing hosts and addresses in the failure table.
 func (a *Attempt) recordNextTry(verdicts []outcome.Verdict, r *retry.Rules) {
-	known := a.pool.o.Failures
+	table := a.pool.o.Failures
 	hosts := a.hosts
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What != outcome.Deferred || !v.Wait.IsZero() || v.Next.IsZero() {
+		if v.Outcome != outcome.Deferred || !v.WaitUntil.IsZero() || v.NextHostRetry.IsZero() {
 			continue
 		}
-		next := v.Next.Add(-known.ClockLag(a.leader.Now()))
+		next := v.NextHostRetry.Add(-table.ClockLag(a.leader.Now()))
 		switch retry.ClassOf(v.Kind) {
 		case retry.Host:
-			known.SetNextRetry(failures.Hosts(hosts), next, v.Past)
+			table.SetNextRetry(failures.HostKeys(hosts), next, v.PastCutoff)
 			hosts = nil // the first verdict decides
 		case retry.Address:
-			known.SetNextRetry([]failures.Key{failures.Recipient(r, a.Message, v.Recipient)}, next, false)
+			table.SetNextRetry([]failures.Key{failures.RecipientKey(r, a.Message, v.Recipient)}, next, false)
 		}
 	}
 }

@@ -25,17 +25,17 @@ func (a *Attempt) recordFallback(verdicts []outcome.Verdict) {
 	id := a.Message.Accepted.ID
 	defer func() { _ = goroutine.ReportPanic(p.o.Log, "recording the outcome of "+string(id), recover()) }()
 	rules := p.rules.Load()
-	a.Took = p.o.Now().Sub(a.startedAt)
+	a.Duration = p.o.Now().Sub(a.startedAt)
 	a.recordFailures(verdicts, rules.Retry)
 	var delivered []outcome.Verdict
 	var unsent, rejected []uint32
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Failed {
+		if v.Outcome == outcome.Failed {
 			rejected = append(rejected, v.Recipient)
-			v.What = outcome.Deferred
+			v.Outcome = outcome.Deferred
 		}
-		switch v.What {
+		switch v.Outcome {
 		case outcome.Delivered:
 			delivered = append(delivered, *v)
 		case outcome.Deferred, outcome.Returned:
@@ -45,8 +45,8 @@ func (a *Attempt) recordFallback(verdicts []outcome.Verdict) {
 	now := a.leader.Now()
 	groups, _ := rules.Events(&a.Attempt, 0, delivered, now) // only a bounce can fail
 	for _, g := range groups {
-		if err := a.session.Fallback.Record(g.Events, g.Report); err != nil {
-			p.o.Log.ErrorContext(p.o.Records, "failed to record a delivery in the fallback queue; it stays in doubt", "id", id, "error", err)
+		if err := a.session.Fallback.Record(g.Events, g.DSN); err != nil {
+			p.o.Log.ErrorContext(p.o.RecordCtx, "failed to record a delivery in the fallback queue; it stays in doubt", "id", id, "error", err)
 		}
 	}
 	a.session.Fallback.Finish(recipientsOf(verdicts), unsent, rejected)

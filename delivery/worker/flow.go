@@ -43,7 +43,7 @@ func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
 	}
 	silent := &Attempt{Attempt: a.Attempt, pool: a.pool, site: a.site, hosts: a.hosts, recipients: slices.Clone(a.recipients)}
 	limit := maxSilence + time.Duration(a.Message.Accepted.Size/slowBytesPerSecond)*time.Second
-	hang := &site.Hang{Since: a.pool.o.Now(), Why: site.Failure{Kind: kind, Host: a.hosts[0].Name, Reply: mail.Reply{Text: "the host is not responding"}}}
+	hang := &site.Hang{Since: a.pool.o.Now(), Failure: site.Failure{Kind: kind, Host: a.hosts[0].Name, Reply: mail.Reply{Text: "the host is not responding"}}}
 	var early *time.Timer
 	if kind == event.ErrorConnectTimeout {
 		early = time.AfterFunc(maxSetupTime, func() { silent.site.BeginHang(hang) })
@@ -52,7 +52,7 @@ func (a *Attempt) watchSilence(kind event.ErrorKind) (done func() bool) {
 		if early == nil {
 			silent.site.BeginHang(hang)
 		}
-		silent.RecordWaiting(silent.site, silent.recipients, hang.Why)
+		silent.RecordWaiting(silent.site, silent.recipients, hang.Failure)
 	})
 	return func() bool {
 		inTime := stopLate()
@@ -109,7 +109,7 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 	shared := mailflow.Mail{Untrusted: !a.pool.o.Queue.IsOwnMail(accepted), Application: accepted.Owner().String(), Sender: mail.Fold(from.String())}
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Returned || (!v.HopRefused && mailflow.IsEveryday(v.Reply, v.Class)) {
+		if v.Outcome == outcome.Returned || (!v.HopRefused && mailflow.IsRoutineFailure(v.Reply, v.Class)) {
 			continue
 		}
 		to := &a.Message.Recipients[v.Recipient]
@@ -121,7 +121,7 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 		if x.Provider != "" {
 			x.Node = a.pool.o.Process.Node
 		}
-		if x.Provider != "" && v.What == outcome.Deferred && !v.Expired && mailflow.MayBeGreylisting(v.Reply, v.Class) {
+		if x.Provider != "" && v.Outcome == outcome.Deferred && !v.Expired && mailflow.MayBeGreylisting(v.Reply, v.Class) {
 			switch to.Tries {
 			case 0:
 				continue
@@ -129,7 +129,7 @@ func (a *Attempt) recordFlow(verdicts []outcome.Verdict) {
 				x.FirstTried = a.startedAt
 			}
 		}
-		if v.What != outcome.Delivered {
+		if v.Outcome != outcome.Delivered {
 			x.Failure = a.flowFailure(v, &x.Mail)
 		}
 		flow.Add(x, time.Now())
@@ -154,7 +154,7 @@ func (a *Attempt) provider() string {
 // flowFailure returns the cause of a negative verdict. It sets the provider of m if routing has failed for the
 // recipient's domain.
 func (a *Attempt) flowFailure(v *outcome.Verdict, m *mailflow.Mail) *mailflow.Failure {
-	f := &mailflow.Failure{Error: v.Kind.String(), Queued: v.What != outcome.Failed && !v.Expired}
+	f := &mailflow.Failure{Error: v.Kind.String(), Queued: v.Outcome != outcome.Failed && !v.Expired}
 	f.UnknownDomain = mailflow.IsUnknownDomain(v.Reply) && m.Router != "" && !v.HopRefused
 	f.Reply = breaker.Quote(v.Reply)
 	if a.mayQuoteMessage(v) {
@@ -182,10 +182,10 @@ func (a *Attempt) flowFailure(v *outcome.Verdict, m *mailflow.Mail) *mailflow.Fa
 		return f
 	}
 	if a.site != nil {
-		f.Site = a.site.Key()
+		f.Destination = a.site.Key()
 		f.AnySender = a.site.Breaker().RefusesOtherSenders(a.Message.Accepted.Envelope.From, v.Reply)
 	} else if len(a.hosts) > 0 {
-		f.Site = net.JoinHostPort(a.hosts[0].Name, fmt.Sprint(a.hosts[0].Port))
+		f.Destination = net.JoinHostPort(a.hosts[0].Name, fmt.Sprint(a.hosts[0].Port))
 	}
 	return f
 }

@@ -39,7 +39,7 @@ func (p *Pool) isCurrent(j *activequeue.Job) bool {
 	if j.Session != nil {
 		return j.Session.Context().Err() == nil
 	}
-	return p.o.Dispatcher.Office(j.Office) != nil
+	return p.o.Dispatcher.ActiveLeader(j.Leadership) != nil
 }
 
 // requestClaim asks the leader to claim the attempt's recipients.
@@ -55,13 +55,13 @@ func (a *Attempt) requestClaim() error {
 // requestPermit returns nil if the leader has just permitted the final dot.
 func (a *Attempt) requestPermit() error {
 	for range maxPermitRequests {
-		asked := time.Now()
-		answer := a.session.Request(delegation.Step{Action: delegation.Permit, Attempt: a.sessionAttempt, Recipients: a.recipients})
-		if !answer.OK {
+		requestedAt := time.Now()
+		response := a.session.Request(delegation.Step{Action: delegation.Permit, Attempt: a.sessionAttempt, Recipients: a.recipients})
+		if !response.OK {
 			break
 		}
-		a.claim.Number = answer.Claim
-		if time.Since(asked) < delegation.PermitTTL {
+		a.claim.Number = response.Claim
+		if time.Since(requestedAt) < delegation.PermitTTL {
 			return nil
 		}
 	}
@@ -71,27 +71,27 @@ func (a *Attempt) requestPermit() error {
 // reportToLeader passes the verdicts to the leader, and waits until it has recorded them or the session has ended.
 func (a *Attempt) reportToLeader(verdicts []outcome.Verdict) {
 	p := a.pool
-	a.Took = p.o.Now().Sub(a.startedAt)
+	a.Duration = p.o.Now().Sub(a.startedAt)
 	a.returnIfInconclusive(verdicts)
 	a.recordFailures(verdicts, p.rules.Load().Retry)
 	report := delegation.Report{
 		By: a.By, Stage: a.stage, Router: a.Router, Transport: a.Transport, Handling: a.Handling,
-		Peer: a.Peer, MX: a.MX, DKIM: a.DKIM, Took: a.Took,
+		Peer: a.Peer, MX: a.MX, DKIM: a.DKIM, Duration: a.Duration,
 	}
 	for i := range verdicts {
 		v := &verdicts[i]
 		report.Verdicts = append(report.Verdicts, EncodeVerdict(v, a.needsOtherNode(v)))
 	}
 	recorded := make(chan struct{})
-	late := time.AfterFunc(deliveredWait, func() {
+	timeout := time.AfterFunc(deliveredWait, func() {
 		defer close(recorded)
 		a.recordDelivered(verdicts)
 	})
-	answer := a.session.Request(delegation.Step{Action: delegation.Record, Attempt: a.sessionAttempt, Report: report})
+	response := a.session.Request(delegation.Step{Action: delegation.Record, Attempt: a.sessionAttempt, Report: report})
 	switch {
-	case !late.Stop():
+	case !timeout.Stop():
 		<-recorded
-	case !answer.OK:
+	case !response.OK:
 		a.recordDelivered(verdicts)
 	}
 }
@@ -102,14 +102,14 @@ func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 	defer func() {
 		_ = goroutine.ReportPanic(a.pool.o.Log, "recording the delivery of "+string(a.Message.Accepted.ID), recover())
 	}()
-	delivered := slices.DeleteFunc(slices.Clone(verdicts), func(v outcome.Verdict) bool { return v.What != outcome.Delivered })
+	delivered := slices.DeleteFunc(slices.Clone(verdicts), func(v outcome.Verdict) bool { return v.Outcome != outcome.Delivered })
 	if len(delivered) == 0 {
 		return
 	}
 	all, _ := a.pool.rules.Load().Events(&a.Attempt, a.claim.Number, delivered, a.leader.Now()) // only a bounce can fail
 	for _, events := range all {
 		if err := a.Resolve(events); err != nil {
-			a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record a delegated delivery; the shard leader will resolve the attempt", "id", a.Message.Accepted.ID, "error", err)
+			a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx, "failed to record a delegated delivery; the shard leader will resolve the attempt", "id", a.Message.Accepted.ID, "error", err)
 		}
 	}
 }
@@ -118,12 +118,12 @@ func (a *Attempt) recordDelivered(verdicts []outcome.Verdict) {
 // node too, because the leader can ask another one.
 func (p *Pool) AwaitSession(key activequeue.Key, s *delegation.Session) {
 	for {
-		jobs, _ := p.o.Window.Locate(key)
+		jobs, _ := p.o.ActiveQueue.Locate(key)
 		jobs = slices.DeleteFunc(jobs, func(j *activequeue.Job) bool { return j.Session != s })
 		ended := s.Context().Err() != nil
 		for _, j := range jobs {
-			if ended || p.isHopeless(j) {
-				for _, waiting := range p.o.Window.TakeWaiting(j.Lane, func(other *activequeue.Job) bool { return other == j }) {
+			if ended || p.isBlockedByBackoff(j) {
+				for _, waiting := range p.o.ActiveQueue.TakeWaiting(j.Queue, func(other *activequeue.Job) bool { return other == j }) {
 					p.Postpone(waiting)
 				}
 			}
@@ -135,8 +135,8 @@ func (p *Pool) AwaitSession(key activequeue.Key, s *delegation.Session) {
 	}
 }
 
-// isHopeless reports whether a job would have to wait for the backoff of a destination that this node cannot use.
-func (p *Pool) isHopeless(j *activequeue.Job) bool {
-	_, _, backingOff := j.Lane.Site.Backoff()
-	return backingOff && p.isUnusable(j.Lane.Site) && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
+// isBlockedByBackoff reports whether a job would have to wait for the backoff of a destination that this node cannot use.
+func (p *Pool) isBlockedByBackoff(j *activequeue.Job) bool {
+	_, _, backingOff := j.Queue.Site.Backoff()
+	return backingOff && p.isUnusable(j.Queue.Site) && (j.Upstreams == nil || p.FirstUsable(j.Upstreams.Sites) < 0)
 }

@@ -53,9 +53,9 @@ type delegatedClaim struct {
 	permitted bool
 }
 
-// converse gives recipients to a helper and serves its requests. When it returns, all of their claims have ended.
-func (d *delegatedJob) converse(helper string, recipients []uint32) sessionResult {
-	if !d.isWanted() {
+// runHelperSession gives recipients to a helper and serves its requests. When it returns, all of their claims have ended.
+func (d *delegatedJob) runHelperSession(helper string, recipients []uint32) sessionResult {
+	if !d.isStillDue() {
 		return jobInterrupted
 	}
 	c := helperSession{delegatedJob: d, helper: event.Process{Node: helper}, claims: map[int]*delegatedClaim{}}
@@ -91,7 +91,7 @@ func (c *helperSession) rejections(recipients []uint32) map[uint32]mail.Reply {
 	rejected := map[uint32]mail.Reply{}
 	for _, n := range recipients {
 		for _, f := range c.failures[n] {
-			if v := &f.Verdict; f.Stage == delegation.Transaction && v.What == outcome.Failed && !c.isDisputed(v) {
+			if v := &f.Verdict; f.Stage == delegation.Transaction && v.Outcome == outcome.Failed && !c.isDisputed(v) {
 				rejected[n] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
 			}
 		}
@@ -108,9 +108,9 @@ func (c *helperSession) reason() string {
 // exchange answers the helper's steps until the session ends.
 func (c *helperSession) exchange(client *delegation.Client) sessionResult {
 	deadline := c.o.Now().Add(maxConfirmWait)
-	var answer delegation.Answer
+	var response delegation.Response
 	for {
-		step, err := client.Next(c.workCtx, answer)
+		step, err := client.Next(c.workCtx, response)
 		switch {
 		case errors.Is(err, rpc.ErrNoMethod):
 			return helperUnsuitable
@@ -120,16 +120,16 @@ func (c *helperSession) exchange(client *delegation.Client) sessionResult {
 			c.span.SetStatus(codes.Error, err.Error())
 			return helperUnreachable
 		}
-		answer = c.serveStep(&step)
-		if end, ended := c.endingAfter(step.Action, deadline); ended {
-			client.End(c.workCtx, answer)
+		response = c.serveStep(&step)
+		if end, ended := c.resultAfter(step.Action, deadline); ended {
+			client.End(c.workCtx, response)
 			return end
 		}
 	}
 }
 
-// endingAfter reports whether the session ends after a step, and how. An attempt in progress is never cut short.
-func (c *helperSession) endingAfter(action delegation.Action, deadline time.Time) (sessionResult, bool) {
+// resultAfter reports whether the session ends after a step, and how. An attempt in progress is never cut short.
+func (c *helperSession) resultAfter(action delegation.Action, deadline time.Time) (sessionResult, bool) {
 	switch {
 	case action == delegation.Finished:
 		return helperFinished, true
@@ -143,25 +143,25 @@ func (c *helperSession) endingAfter(action delegation.Action, deadline time.Time
 		return 0, false
 	case len(c.untriedBy(c.helper.Node)) == 0:
 		return helperFinished, true
-	case !c.isWanted():
+	case !c.isStillDue():
 		return jobInterrupted, true
 	}
 	return helperUnavailable, c.o.Now().After(deadline)
 }
 
 // serveStep carries out one step of the helper.
-func (c *helperSession) serveStep(step *delegation.Step) delegation.Answer {
+func (c *helperSession) serveStep(step *delegation.Step) delegation.Response {
 	switch step.Action {
 	case delegation.Claim:
-		return delegation.Answer{OK: c.claim(step)}
+		return delegation.Response{OK: c.claim(step)}
 	case delegation.Permit:
 		return c.permit(step)
 	case delegation.Record:
-		return delegation.Answer{OK: c.record(step)}
+		return delegation.Response{OK: c.record(step)}
 	case delegation.Expand:
-		return delegation.Answer{OK: c.expand(step.Expansions)}
+		return delegation.Response{OK: c.expand(step.Expansions)}
 	}
-	return delegation.Answer{}
+	return delegation.Response{}
 }
 
 // isSubset reports whether part is not empty and has only elements of all.
@@ -178,7 +178,7 @@ func (c *helperSession) newAttempt(recipients []uint32) *Attempt {
 
 // claim proposes the claim for an attempt of the helper, and reports whether that was possible.
 func (c *helperSession) claim(step *delegation.Step) bool {
-	if c.claims[step.Attempt] != nil || !isSubset(step.Recipients, c.open) {
+	if c.claims[step.Attempt] != nil || !isSubset(step.Recipients, c.pending) {
 		return false
 	}
 	c.helper.Boot = step.Report.By.Boot
@@ -193,20 +193,20 @@ func (c *helperSession) claim(step *delegation.Step) bool {
 }
 
 // permit runs the fencing check for the helper's final dot.
-func (c *helperSession) permit(step *delegation.Step) delegation.Answer {
+func (c *helperSession) permit(step *delegation.Step) delegation.Response {
 	held := c.claims[step.Attempt]
 	if held == nil || held.awaitClaim() != nil || !isSubset(step.Recipients, held.recipients) {
-		return delegation.Answer{}
+		return delegation.Response{}
 	}
 	if len(c.o.Suspensions.Unsuspended(c.m, step.Recipients)) < len(step.Recipients) {
-		return delegation.Answer{}
+		return delegation.Response{}
 	}
 	held.claim.Recipients = step.Recipients
 	if held.fencingCheck() != nil {
-		return delegation.Answer{}
+		return delegation.Response{}
 	}
 	held.permitted = true
-	return delegation.Answer{OK: true, Claim: held.claim.Number}
+	return delegation.Response{OK: true, Claim: held.claim.Number}
 }
 
 // record commits the helper's verdicts, except that it keeps back the failures for which other nodes must be asked.
@@ -226,21 +226,21 @@ func (c *helperSession) record(step *delegation.Step) bool {
 	for i := range verdicts {
 		v := &verdicts[i]
 		switch {
-		case v.What == outcome.Returned:
+		case v.Outcome == outcome.Returned:
 			v.Kind = event.ErrorNone // the helper's internal error must not delay the next helper
-		case v.What == outcome.InDoubt:
-			v.Soon = a.isFirstDoubt(v)
+		case v.Outcome == outcome.InDoubt:
+			v.RetrySoon = a.isFirstDoubt(v)
 			c.markDecided(v.Recipient)
 		case report.Verdicts[i].DependsOnNode || c.isDisputed(v):
 			result := nodeResult{Stage: report.Stage, Verdict: *v}
 			if report.Stage < c.ticket.Stage { // this node has got past that stage
-				result.Verdict.What = outcome.Deferred
+				result.Verdict.Outcome = outcome.Deferred
 			}
 			c.failures[v.Recipient] = append(c.failures[v.Recipient], nodeFailure{nodeResult: result, node: c.helper.Node, record: &late})
 			*v = returnedAfter(c.helper.Node, v)
 		case c.isInconclusive(v, report.Stage) || c.repeatsLeader(v):
 			c.markDecided(v.Recipient)
-		case v.What == outcome.Delivered:
+		case v.Outcome == outcome.Delivered:
 			c.causes(c.ticket.Cause.Key).RecordDelivery()
 			c.markHelped(c.helper.Node, v.Recipient)
 		default:
@@ -254,7 +254,7 @@ func (c *helperSession) record(step *delegation.Step) bool {
 // takeAttempt returns the attempt that records the outcome of recipients, and removes them from the helper's claim.
 // It returns nil if the helper may not report on them.
 func (c *helperSession) takeAttempt(number int, recipients []uint32) *Attempt {
-	if number == 0 && isSubset(recipients, c.open) {
+	if number == 0 && isSubset(recipients, c.pending) {
 		return c.newAttempt(recipients)
 	}
 	held := c.claims[number]
@@ -280,13 +280,13 @@ func (a *Attempt) adoptReport(r *delegation.Report) {
 	a.Peer = r.Peer
 	a.MX = r.MX
 	a.DKIM = r.DKIM
-	a.startedAt = a.pool.o.Now().Add(-r.Took)
+	a.startedAt = a.pool.o.Now().Add(-r.Duration)
 }
 
 // isDisputed reports whether a helper's rejection is the reply that another node has found the next hop to give to
 // everybody. The helper's own circuit breaker may not have seen enough mail to know that.
 func (c *helperSession) isDisputed(v *outcome.Verdict) bool {
-	return v.What == outcome.Failed && slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool {
+	return v.Outcome == outcome.Failed && slices.ContainsFunc(c.failures[v.Recipient], func(f nodeFailure) bool {
 		return f.Disputes(v.Reply)
 	})
 }
@@ -301,7 +301,7 @@ func (c *helperSession) repeatsLeader(v *outcome.Verdict) bool {
 // isInconclusive reports whether a helper's verdict is a deferral that does not show this node to be at fault: the
 // helper has got no reply either, or has been throttled by a next hop that rejects everybody.
 func (c *helperSession) isInconclusive(v *outcome.Verdict, stage delegation.Stage) bool {
-	if v.What != outcome.Deferred || stage > c.ticket.Stage {
+	if v.Outcome != outcome.Deferred || stage > c.ticket.Stage {
 		return false
 	}
 	rejectsEverybody := func(f nodeFailure) bool { return f.Disputes(f.Verdict.Reply) }
@@ -312,12 +312,12 @@ func (c *helperSession) isInconclusive(v *outcome.Verdict, stage delegation.Stag
 func (c *helperSession) expand(expansions []delegation.Expansion) bool {
 	var list []recipient.Routed
 	for _, e := range expansions {
-		if !slices.Contains(c.open, e.Recipient) {
+		if !slices.Contains(c.pending, e.Recipient) {
 			return false
 		}
 		decision := route.Decision{Kind: route.Expand, Router: e.Router, Reply: e.Reply, Handling: e.Handling}
-		for _, child := range e.Into {
-			decision.Into = append(decision.Into, route.Child(child))
+		for _, child := range e.Children {
+			decision.Children = append(decision.Children, route.Child(child))
 		}
 		list = append(list, recipient.Routed{N: e.Recipient, Decision: decision})
 	}
@@ -339,10 +339,10 @@ func (c *helperSession) abandonClaims(vanished bool) {
 			continue
 		}
 		number := held.claim.Number
-		events := []event.Event{&event.Returned{Number: number, Recipients: held.recipients, Why: "node " + c.helper.Node + " did not finish the attempt"}}
+		events := []event.Event{&event.Returned{Number: number, Recipients: held.recipients, Reason: "node " + c.helper.Node + " did not finish the attempt"}}
 		if held.permitted {
 			events[0] = &event.InDoubt{Number: number, Recipients: held.recipients, By: c.helper, Term: c.leader.Term()}
-			c.o.Meters.Doubts.Add(c.o.Records, int64(len(held.recipients)))
+			c.o.Meters.InDoubt.Add(c.o.RecordCtx, int64(len(held.recipients)))
 			c.span.SetAttributes(attribute.Bool("quorumta.in_doubt", true))
 		}
 		c.commit(c.job.ID, events)
@@ -354,7 +354,7 @@ func (c *helperSession) abandonClaims(vanished bool) {
 
 // commit commits events that cause no DSN, and logs any error.
 func (p *Pool) commit(id mail.MessageID, events []event.Event) {
-	if err := p.o.Queue.Resolve(p.o.Records, queue.Outcome{ID: id, Events: events}); err != nil {
-		p.o.Log.ErrorContext(p.o.Records, "failed to record the end of a delegated attempt; the shard leader will resolve it", "id", id, "error", err)
+	if err := p.o.Queue.CommitOutcome(p.o.RecordCtx, queue.Outcome{ID: id, Events: events}); err != nil {
+		p.o.Log.ErrorContext(p.o.RecordCtx, "failed to record the end of a delegated attempt; the shard leader will resolve it", "id", id, "error", err)
 	}
 }

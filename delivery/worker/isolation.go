@@ -71,13 +71,13 @@ func (w *worker) runIsolated(t task) (connected bool) {
 		return w.runTask(t)
 	}
 	if !w.suspects.enter(t.job, w.o.Now()) {
-		w.o.Window.Done(t.job, time.Time{})
+		w.o.ActiveQueue.Done(t.job, time.Time{})
 		return true
 	}
 	connected = w.runTask(t)
 	w.awaitOutcomes() // until then, a crash would still count against this message
 	for _, j := range w.suspects.leave(t.job) {
-		w.o.Window.Done(j, w.o.Now())
+		w.o.ActiveQueue.Done(j, w.o.Now())
 	}
 	return connected
 }

@@ -25,8 +25,8 @@ const (
 // all recipients for each would take quadratic time. An entry lives as long as the message is referenced or retained. It
 // is safe for concurrent use.
 type largeMessageCache struct {
-	mu    sync.Mutex // guards the other fields, and those of the entries
-	known map[mail.MessageID]*cachedMessage
+	mu      sync.Mutex // guards the other fields, and those of the entries
+	entries map[mail.MessageID]*cachedMessage
 	// retained counts the recipients of the retained messages.
 	retained int
 }
@@ -92,7 +92,7 @@ func isLarge(q *leader.Leader, id mail.MessageID, recipients []uint32) bool {
 func (c *largeMessageCache) lookup(id mail.MessageID) (*cachedMessage, *state.Message) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.known[id]
+	e := c.entries[id]
 	if e == nil {
 		return nil, nil
 	}
@@ -105,10 +105,10 @@ func (c *largeMessageCache) lookup(id mail.MessageID) (*cachedMessage, *state.Me
 
 // beginLoad lets one caller at a time replace the outdated entry seen, which may be nil: every worker loading its own
 // copy would exhaust the memory. That caller must call done. Others wait for it and get nil, and must repeat the lookup.
-func (c *largeMessageCache) beginLoad(id mail.MessageID, seen *cachedMessage) (done func()) {
+func (c *largeMessageCache) beginLoad(id mail.MessageID, outdated *cachedMessage) (done func()) {
 	c.mu.Lock()
-	e := c.known[id]
-	if e != seen {
+	e := c.entries[id]
+	if e != outdated {
 		c.mu.Unlock()
 		return nil
 	}
@@ -131,7 +131,7 @@ func (c *largeMessageCache) beginLoad(id mail.MessageID, seen *cachedMessage) (d
 
 // store caches m if it has enough recipients to be worth it. It skips a message that cannot be decrypted yet.
 func (c *largeMessageCache) store(m *state.Message) {
-	if len(m.Recipients) <= maxUncachedRecipients || m.Accepted.Concealed() {
+	if len(m.Recipients) <= maxUncachedRecipients || m.Accepted.HasEncryptedPrivateFields() {
 		return
 	}
 	id := mail.MessageID(strings.Clone(string(m.Accepted.ID))) // a decoded string retains its neighbors
@@ -145,22 +145,22 @@ func (c *largeMessageCache) store(m *state.Message) {
 
 // setLocked replaces the entry of a message.
 func (c *largeMessageCache) setLocked(id mail.MessageID, e *cachedMessage) {
-	if old := c.known[id]; old != nil {
+	if old := c.entries[id]; old != nil {
 		c.releaseLocked(old)
 	}
-	if c.known == nil {
-		c.known = map[mail.MessageID]*cachedMessage{}
+	if c.entries == nil {
+		c.entries = map[mail.MessageID]*cachedMessage{}
 	}
-	c.known[id] = e
+	c.entries[id] = e
 }
 
 // remove deletes e, unless another entry has replaced it.
 func (c *largeMessageCache) remove(id mail.MessageID, e *cachedMessage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.known[id] == e {
+	if c.entries[id] == e {
 		c.releaseLocked(e)
-		delete(c.known, id)
+		delete(c.entries, id)
 	}
 }
 
@@ -195,7 +195,7 @@ func (c *largeMessageCache) releaseLocked(e *cachedMessage) {
 // retries returns the result of load, which is called only once for each cached version of a message.
 func (c *largeMessageCache) retries(m *state.Message, load func() []state.Record) []state.Record {
 	c.mu.Lock()
-	if e := c.known[m.Accepted.ID]; e != nil && e.message.Value() == m {
+	if e := c.entries[m.Accepted.ID]; e != nil && e.message.Value() == m {
 		if e.retries == nil {
 			e.retries = sync.OnceValue(load)
 		}

@@ -18,16 +18,16 @@ func (a *Attempt) newLateRecorder(verdicts []outcome.Verdict) Recorder {
 	late := a.pool.NewAttempt(a.leader, nil, nil)
 	late.Attempt = a.Attempt
 	late.Message = nil
-	late.Content = nil
-	late.Since = nil
+	late.OpenContent = nil
+	late.FailingSince = nil
 	late.hosts = a.hosts
-	late.failed = a.failed
+	late.failedHosts = a.failedHosts
 	late.egressSettings = a.egressSettings
 	late.ownRetryTime = a.ownRetryTime
 	late.spanContext = a.spanContext
 	late.routeSpan = a.routeSpan
 	late.site = a.site
-	took := a.pool.o.Now().Sub(a.startedAt)
+	duration := a.pool.o.Now().Sub(a.startedAt)
 	routes := map[uint32][]string{}
 	for i := range verdicts {
 		if hosts := a.Message.HostsOf(verdicts[i].Recipient); len(hosts) > 0 {
@@ -37,16 +37,16 @@ func (a *Attempt) newLateRecorder(verdicts []outcome.Verdict) Recorder {
 	return func(m *state.Message, verdicts []outcome.Verdict) time.Time {
 		for i := range verdicts {
 			v := &verdicts[i]
-			unsuccessful := v.What == outcome.Deferred || v.What == outcome.Failed
+			unsuccessful := v.Outcome == outcome.Deferred || v.Outcome == outcome.Failed
 			if unsuccessful && !slices.Equal(routes[v.Recipient], m.HostsOf(v.Recipient)) {
 				*v = returnedAfterChange(rerouteChange, v)
 			}
 		}
 		late.Message = m
-		late.Content = contentOpener(late.leader, m)
-		late.startedAt = late.pool.o.Now().Add(-took)
-		again := late.Record(verdicts)
-		late.shortenBackoff(verdicts, again)
-		return again
+		late.OpenContent = contentOpener(late.leader, m)
+		late.startedAt = late.pool.o.Now().Add(-duration)
+		nextDue := late.Record(verdicts)
+		late.shortenBackoff(verdicts, nextDue)
+		return nextDue
 	}
 }

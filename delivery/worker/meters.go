@@ -17,12 +17,12 @@ import (
 // Meters holds the delivery counters and histograms. It is safe for concurrent use.
 type Meters struct {
 	Recipients  metric.Int64Counter
-	Doubts      metric.Int64Counter
+	InDoubt     metric.Int64Counter
 	Connections metric.Int64Counter
 	Signatures  metric.Int64Counter
 	Duration    metric.Float64Histogram
 	Delay       metric.Float64Histogram
-	Lessons     metric.Int64Counter
+	Throttles   metric.Int64Counter
 	Refusals    metric.Int64Counter
 
 	JournalRefused metric.Int64Counter
@@ -39,16 +39,18 @@ type Meters struct {
 type OutcomeLabels struct{ Outcome, Transport string }
 
 // CountOutcome counts the outcome of a delivery attempt for one recipient.
-func (m *Meters) CountOutcome(ctx context.Context, by OutcomeLabels) { m.addRecipients(ctx, 1, by) }
+func (m *Meters) CountOutcome(ctx context.Context, labels OutcomeLabels) {
+	m.addRecipients(ctx, 1, labels)
+}
 
 // addRecipients adds n to the Recipients counter with the given labels.
-func (m *Meters) addRecipients(ctx context.Context, n int64, by OutcomeLabels) {
+func (m *Meters) addRecipients(ctx context.Context, n int64, labels OutcomeLabels) {
 	m.mu.Lock()
-	o := m.outcomeAttrs[by]
+	o := m.outcomeAttrs[labels]
 	if o == nil {
 		o = metric.WithAttributeSet(attribute.NewSet(
-			attribute.String("outcome", by.Outcome), attribute.String("transport", by.Transport)))
-		m.outcomeAttrs[by] = o
+			attribute.String("outcome", labels.Outcome), attribute.String("transport", labels.Transport)))
+		m.outcomeAttrs[labels] = o
 	}
 	m.mu.Unlock()
 	m.Recipients.Add(ctx, n, o)
@@ -60,7 +62,7 @@ func NewMeters(m metric.Meter, outcomes []string) (*Meters, error) {
 	var errs [8]error
 	x.Recipients, errs[0] = m.Int64Counter("quorumta_delivery_recipients",
 		metric.WithDescription("Recipient outcomes of delivery attempts; by outcome, transport"))
-	x.Doubts, errs[1] = m.Int64Counter("quorumta_delivery_doubts",
+	x.InDoubt, errs[1] = m.Int64Counter("quorumta_delivery_doubts",
 		metric.WithDescription("Recipients in doubt because the end of DATA got no reply"))
 	x.Connections, errs[2] = m.Int64Counter("quorumta_delivery_connects",
 		metric.WithDescription("Outbound connection attempts; by ok"))
@@ -71,7 +73,7 @@ func NewMeters(m metric.Meter, outcomes []string) (*Meters, error) {
 		metric.WithDescription("Histogram: time from acceptance to delivery, up to 7 days"))
 	x.Signatures, errs[5] = m.Int64Counter("quorumta_delivery_signatures",
 		metric.WithDescription("DKIM signatures created, counted at each delivery attempt"))
-	x.Lessons, errs[6] = m.Int64Counter("quorumta_delivery_lessons",
+	x.Throttles, errs[6] = m.Int64Counter("quorumta_delivery_lessons",
 		metric.WithDescription("Adaptive throttling actions triggered by remote replies"))
 	x.Refusals, errs[7] = m.Int64Counter("quorumta_delivery_refusals",
 		metric.WithDescription("Recipients deferred or rejected by a remote host; by provider, means"))
@@ -94,17 +96,17 @@ var delayBuckets = []float64{
 // its first event.
 func (m *Meters) initCounters() {
 	ctx := context.Background()
-	m.Doubts.Add(ctx, 0)
+	m.InDoubt.Add(ctx, 0)
 	m.JournalRefused.Add(ctx, 0)
 	m.Signatures.Add(ctx, 0)
 	for _, ok := range []bool{true, false} {
 		m.Connections.Add(ctx, 0, metric.WithAttributes(attribute.Bool("ok", ok)))
 	}
-	m.Expect("", "smtp")
+	m.InitTransports("", "smtp")
 }
 
-// Expect exports the Recipients counter with the value 0 for every outcome of the given transports.
-func (m *Meters) Expect(transports ...string) {
+// InitTransports exports the Recipients counter with the value 0 for every outcome of the given transports.
+func (m *Meters) InitTransports(transports ...string) {
 	for _, transport := range transports {
 		for _, outcome := range m.outcomes {
 			m.addRecipients(context.Background(), 0, OutcomeLabels{Outcome: outcome, Transport: transport})
@@ -112,21 +114,21 @@ func (m *Meters) Expect(transports ...string) {
 	}
 }
 
-// Refused counts a deferred or rejected recipient, by provider profile and by the profile's classification of
+// CountRefusal counts a deferred or rejected recipient, by provider profile and by the profile's classification of
 // the reply.
-func (m *Meters) Refused(provider string, meaning providers.Meaning) {
+func (m *Meters) CountRefusal(provider string, meaning providers.Meaning) {
 	m.Refusals.Add(context.Background(), 1, metric.WithAttributes(
 		attribute.String("provider", cmp.Or(provider, providers.Others)), attribute.String("means", cmp.Or(string(meaning), "unknown"))))
 }
 
-// Signed counts n DKIM signatures.
-func (m *Meters) Signed(n int) {
+// CountSignatures counts n DKIM signatures.
+func (m *Meters) CountSignatures(n int) {
 	if n > 0 {
 		m.Signatures.Add(context.Background(), int64(n))
 	}
 }
 
-// Connected counts a successful or failed connection attempt.
-func (m *Meters) Connected(ok bool) {
+// CountConnection counts a successful or failed connection attempt.
+func (m *Meters) CountConnection(ok bool) {
 	m.Connections.Add(context.Background(), 1, metric.WithAttributes(attribute.Bool("ok", ok)))
 }

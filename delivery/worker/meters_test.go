@@ -33,7 +33,7 @@ func TestCountersBeginAtZero(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x.Expect("lmtp")
+	x.InitTransports("lmtp")
 	all := read(t, reader)
 	for name, series := range map[string]int{"quorumta_delivery_recipients": 9, "quorumta_delivery_doubts": 1, "quorumta_delivery_connects": 2} {
 		sum, ok := all[name].(metricdata.Sum[int64])
@@ -69,7 +69,7 @@ func TestOnlyTenWorstFailingSitesAreReported(t *testing.T) {
 	examined := 0
 	err := ObserveFailing(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)).Meter(""), func() (list []FailingSite) {
 		for i := range 100 {
-			list = append(list, FailingSite{Site: fmt.Sprint("s", i), Since: time.Duration(i) * time.Second, Waiting: i / 99})
+			list = append(list, FailingSite{Site: fmt.Sprint("s", i), Duration: time.Duration(i) * time.Second, Waiting: i / 99})
 		}
 		return WorstFailing(list, func(site string) bool {
 			examined++

@@ -12,14 +12,14 @@ import (
 
 // beginHistory empties the worker's history for a new attempt, and keeps its memory.
 func (w *worker) beginHistory(a *Attempt, upstreams bool) {
-	w.history = failover.History{Tries: w.history.Tries[:0], Upstreams: upstreams}
+	w.history = failover.History{Tries: w.history.Tries[:0], HasUpstreams: upstreams}
 	if r := &a.Message.Recipients[a.recipients[0]]; r.Error == event.ErrorLost || r.Error == event.ErrorTimeout {
-		w.history.Doubts = int(r.Doubts)
+		w.history.InDoubtAttempts = int(r.InDoubtCount)
 	}
 }
 
-// decide adds a transaction to the history and returns the next step.
-func (w *worker) decide(t failover.Try) failover.Step {
+// nextStep adds a transaction to the history and returns the next step.
+func (w *worker) nextStep(t failover.Try) failover.Step {
 	if t.Deferred+t.Rejected > 0 {
 		w.history.Addresses = w.destQueue.Site.Addresses()
 	}
@@ -27,8 +27,8 @@ func (w *worker) decide(t failover.Try) failover.Step {
 	return failover.Next(&w.history)
 }
 
-// halt returns the last step of an attempt that cannot open another session.
-func (w *worker) halt() failover.Step {
+// finalStep returns the last step of an attempt that cannot open another session.
+func (w *worker) finalStep() failover.Step {
 	w.history.Halted = true
 	return failover.Next(&w.history)
 }
@@ -39,15 +39,15 @@ func (w *worker) openSession(ctx context.Context, a *Attempt, step failover.Step
 	w.history.Urgent = a.leader.WasRetried(a.Message.Accepted.ID)
 	// A retry gets the full timeouts, in case all nodes need them.
 	w.history.Delegable = a.Message.Recipients[a.recipients[0]].Tries == 0 && w.canDelegate(a)
-	if upstreams := w.job.WaysOut; upstreams != nil && slices.ContainsFunc(upstreams.Sites, w.isOtherSilentSite) {
+	if upstreams := w.job.Upstreams; upstreams != nil && slices.ContainsFunc(upstreams.Sites, w.isOtherSilentSite) {
 		w.history.TimedOut = true
 	}
 	w.dialedAt = w.o.Now()
-	conn, failure := w.destQueue.Site.Continue(ctx, a.policy, &w.history, step)
+	conn, failure := w.destQueue.Site.ConnectNext(ctx, a.policy, &w.history, step)
 	if failure != nil {
 		return failure
 	}
-	w.o.Meters.Connected(true)
+	w.o.Meters.CountConnection(true)
 	w.conn = conn
 	w.sentOnConn = 0
 	a.singleUse = a.singleUse || site.TryOn(conn).Level == failover.Plaintext
@@ -66,14 +66,14 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 	var rest []uint32
 	var deferred, done []outcome.Verdict
 	for _, v := range x.verdicts {
-		if v.What == outcome.Deferred {
+		if v.Outcome == outcome.Deferred {
 			rest = append(rest, v.Recipient)
 			deferred = append(deferred, v)
 		} else {
 			done = append(done, v)
 		}
 	}
-	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.destQueue.Site.AwaitRate(ctx, len(rest), w.o.Idle) {
+	if w.workCtx.Err() != nil || a.awaitClaim() != nil || !w.destQueue.Site.AwaitRate(ctx, len(rest), w.o.IdleTimeout) {
 		return false
 	}
 	if x.result.AnyDelivered() {
@@ -86,9 +86,9 @@ func (w *worker) tryOtherAddress(ctx context.Context, a *Attempt, x *transaction
 		return false
 	}
 	// A limit that applies to one address family must not pause the destination while the other one works.
-	w.observeReplies(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SparesOtherHosts() && affectsSite(v.Class) }))
-	closed := x.err != nil && !x.try.Class.Scope.Narrow()
-	if x.try.Fault != failover.Dropped && (closed || affectsSite(x.try.Sparing)) {
+	w.observeReplies(slices.DeleteFunc(deferred, func(v outcome.Verdict) bool { return v.Class.Action.SkipsOtherHosts() && affectsSite(v.Class) }))
+	closed := x.err != nil && !x.try.Class.Scope.IsNarrow()
+	if x.try.Fault != failover.Dropped && (closed || affectsSite(x.try.SiteWideClass)) {
 		w.destQueue.Site.Avoid(from)
 	}
 	if len(done) > 0 {
@@ -107,9 +107,9 @@ func (w *worker) recordPart(a *Attempt, verdicts []outcome.Verdict) {
 	own.recipients = nil
 	for i := range verdicts {
 		own.recipients = append(own.recipients, verdicts[i].Recipient)
-		a.more = a.more || verdicts[i].What == outcome.Returned
+		a.hasReturned = a.hasReturned || verdicts[i].Outcome == outcome.Returned
 	}
-	a.settled += len(verdicts)
+	a.decidedEarlier += len(verdicts)
 	w.observeReplies(verdicts)
 	ticket := w.planDelegation(&own, verdicts)
 	job := *w.job

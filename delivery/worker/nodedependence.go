@@ -15,10 +15,10 @@ import (
 // is assumed of every temporary failure, unless it would be the same everywhere or another node would only evade it.
 func isNodeFailure(v *outcome.Verdict, stage delegation.Stage, hop delegation.Hop) bool {
 	switch {
-	case v.What != outcome.Deferred && v.What != outcome.Failed:
+	case v.Outcome != outcome.Deferred && v.Outcome != outcome.Failed:
 		return false
 	case stage == delegation.Signing:
-		return v.What == outcome.Deferred // a permanent failure is a property of the message
+		return v.Outcome == outcome.Deferred // a permanent failure is a property of the message
 	case v.Reply.Code == 0:
 		return true
 	case mustWait(v, hop):
@@ -70,15 +70,15 @@ type Ticket struct {
 // EncodeVerdict returns the wire form of v.
 func EncodeVerdict(v *outcome.Verdict, dependsOnNode bool) delegation.Verdict {
 	return delegation.Verdict{
-		Recipient: v.Recipient, What: uint8(v.What), Kind: v.Kind, Reply: v.Reply, Router: v.Router, Unread: v.Unread,
-		Class: v.Class, Soon: v.Soon, HopRefused: v.HopRefused, DependsOnNode: dependsOnNode,
+		Recipient: v.Recipient, Outcome: uint8(v.Outcome), Kind: v.Kind, Reply: v.Reply, Router: v.Router, MailboxUnreadFor: v.MailboxUnreadFor,
+		Class: v.Class, RetrySoon: v.RetrySoon, HopRefused: v.HopRefused, DependsOnNode: dependsOnNode,
 	}
 }
 
 // decodeVerdict is the inverse of EncodeVerdict.
 func decodeVerdict(v *delegation.Verdict) outcome.Verdict {
 	return outcome.Verdict{
-		Recipient: v.Recipient, What: outcome.Result(v.What), Kind: v.Kind, Reply: v.Reply, Router: v.Router, Unread: v.Unread,
-		Class: v.Class, Soon: v.Soon, HopRefused: v.HopRefused,
+		Recipient: v.Recipient, Outcome: outcome.Result(v.Outcome), Kind: v.Kind, Reply: v.Reply, Router: v.Router, MailboxUnreadFor: v.MailboxUnreadFor,
+		Class: v.Class, RetrySoon: v.RetrySoon, HopRefused: v.HopRefused,
 	}
 }

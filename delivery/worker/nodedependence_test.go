@@ -22,10 +22,10 @@ func TestRepliesOfTransportsWithoutHosts(t *testing.T) {
 		{Code: 554, Enhanced: "5.3.0", Text: "HTTP 404 Not Found"}:                 false,
 		{Code: 451, Enhanced: "4.3.0", Text: "HTTP 429 Too Many Requests"}:         false,
 	} {
-		v := outcome.Verdict{What: outcome.Deferred, Kind: event.ErrorContent, Reply: reply}
+		v := outcome.Verdict{Outcome: outcome.Deferred, Kind: event.ErrorContent, Reply: reply}
 		v.Class = providers.Default().Classify(providers.Source{Relay: true, Stage: providers.AtData}, reply)
 		if reply.Permanent() {
-			v.What = outcome.Failed
+			v.Outcome = outcome.Failed
 		}
 		if got := isNodeFailure(&v, delegation.Transaction, delegation.Mailbox); got != want {
 			t.Errorf("%s depends on the node: %t, want %t", reply, got, want)

@@ -35,16 +35,16 @@ func hopOf(s *site.Site) delegation.Hop {
 func blockKeyOf(s *site.Site) string { return cmp.Or(s.Provider(), s.BaseKey()) }
 
 // causes returns the causes in the record with the given key.
-func (p *Pool) causes(key string) *delegation.Causes { return p.o.Delegation.Causes.At(key) }
+func (p *Pool) causes(key string) *delegation.Causes { return p.o.Delegation.Causes.CausesAt(key) }
 
 // isBlockedAt reports whether s is a public destination that has recently blocked or throttled this node.
 func (p *Pool) isBlockedAt(s *site.Site) bool {
-	return hopOf(s) == delegation.Public && p.causes(blockKeyOf(s)).Blocked()
+	return hopOf(s) == delegation.Public && p.causes(blockKeyOf(s)).IsBlocked()
 }
 
 // dependsOnNode reports whether another node might do better than a verdict at the destination s.
 func (p *Pool) dependsOnNode(s *site.Site, stage delegation.Stage, v *outcome.Verdict) bool {
-	if v.What == outcome.Delivered {
+	if v.Outcome == outcome.Delivered {
 		return false
 	}
 	if pattern, _ := s.MatchPattern(v.Reply); pattern != nil && v.Reply.Code != 0 {
@@ -63,19 +63,19 @@ func (a *Attempt) needsOtherNode(v *outcome.Verdict) bool {
 		return false
 	}
 	repeated := rejectsContent(v) && breaker.SameCodes(a.Message.Recipients[v.Recipient].Reply, v.Reply)
-	if r := a.judgmentOf(v); r != nil && r.TriedEverywhere && a.session == nil {
+	if r := a.breakerResultOf(v); r != nil && r.TriedEverywhere && a.session == nil {
 		repeated = repeated || !a.leader.WasRetried(a.Message.Accepted.ID)
 	}
-	return !repeated || a.pool.causes(a.site.Key()).Delegated()
+	return !repeated || a.pool.causes(a.site.Key()).IsDelegated()
 }
 
-// judgmentOf returns the circuit breaker's result for the recipient of a verdict, or nil.
-func (a *Attempt) judgmentOf(v *outcome.Verdict) *breaker.Result {
-	i := slices.IndexFunc(a.judged, func(r breaker.Result) bool { return r.N == v.Recipient })
+// breakerResultOf returns the circuit breaker's result for the recipient of a verdict, or nil.
+func (a *Attempt) breakerResultOf(v *outcome.Verdict) *breaker.Result {
+	i := slices.IndexFunc(a.breakerResults, func(r breaker.Result) bool { return r.N == v.Recipient })
 	if i < 0 {
 		return nil
 	}
-	return &a.judged[i]
+	return &a.breakerResults[i]
 }
 
 // isUnusable reports whether a destination is down for a reason that may depend on this node.
@@ -104,7 +104,7 @@ func (w *worker) recordBlocks(verdicts []outcome.Verdict) {
 func (w *worker) recordProgress(a *Attempt, x *transaction, began time.Time) {
 	a.stalledAt = time.Time{}
 	a.stalledInEnvelope = false
-	if e, ok := errors.AsType[*transport.Error](x.err); ok && e.Timeout() && !e.Ours && e.Phase < transport.PhaseContent {
+	if e, ok := errors.AsType[*transport.Error](x.err); ok && e.Timeout() && !e.Local && e.Phase < transport.PhaseContent {
 		a.stalledAt = began
 		a.stalledInEnvelope = e.Phase == transport.PhaseMail || e.Phase == transport.PhaseRcpt
 	}
@@ -140,13 +140,13 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 		if a.needsOtherNode(v) {
 			failed = append(failed, v)
 		} else if a.isFirstDoubt(v) {
-			v.Soon = w.canDelegate(a)
+			v.RetrySoon = w.canDelegate(a)
 		}
 	}
-	if len(failed) == 0 && w.o.Delegation.Causes.Empty() {
+	if len(failed) == 0 && w.o.Delegation.Causes.IsEmpty() {
 		return nil
 	}
-	worked := w.recordWorked(a, verdicts)
+	worked := w.recordSuccesses(a, verdicts)
 	if len(failed) == 0 {
 		return nil
 	}
@@ -164,7 +164,7 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 	ticket.breaker = a.site.Breaker()
 	ticket.refused = map[uint32]mail.Reply{}
 	for _, v := range failed {
-		if r := a.judgmentOf(v); r != nil && r.Early && v.Reply.Code != 0 && !a.leader.WasRetried(r.ID) {
+		if r := a.breakerResultOf(v); r != nil && r.RetryEarly && v.Reply.Code != 0 && !a.leader.WasRetried(r.ID) {
 			ticket.refused[v.Recipient] = mail.Reply{Code: v.Reply.Code, Enhanced: v.Reply.Enhanced}
 		}
 		*v = returnedAfter(a.By.Node, v)
@@ -172,18 +172,18 @@ func (w *worker) planDelegation(a *Attempt, verdicts []outcome.Verdict) *Ticket 
 	return ticket
 }
 
-// recordWorked records one success for each cause that a delivered recipient has got past, and returns those causes.
-func (w *worker) recordWorked(a *Attempt, verdicts []outcome.Verdict) map[delegation.Cause]bool {
+// recordSuccesses records one success for each cause that a delivered recipient has got past, and returns those causes.
+func (w *worker) recordSuccesses(a *Attempt, verdicts []outcome.Verdict) map[delegation.Cause]bool {
 	worked := map[delegation.Cause]bool{}
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What != outcome.Delivered {
+		if v.Outcome != outcome.Delivered {
 			continue
 		}
 		for _, c := range causesAt(a.site, a.Message.Accepted.Envelope.From, a.Message.Recipients[v.Recipient].Address) {
 			if !worked[c] {
 				worked[c] = true
-				w.causes(c.Key).Worked(c.Domain)
+				w.causes(c.Key).RecordSuccess(c.Domain)
 			}
 		}
 	}
@@ -193,7 +193,7 @@ func (w *worker) recordWorked(a *Attempt, verdicts []outcome.Verdict) map[delega
 // returnedAfter returns the verdict that ends a claim after a failure for which other nodes are asked.
 func returnedAfter(node string, v *outcome.Verdict) outcome.Verdict {
 	text := "asking the other nodes after this failure on " + node + ": " + replyText(v.Reply)
-	return outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: mail.Reply{Text: text}}
+	return outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Returned, Reply: mail.Reply{Text: text}}
 }
 
 // replyText returns a host's reply with its codes, or the text of a local error.
@@ -210,12 +210,12 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 	sender := a.Message.Accepted.Envelope.From
 	f := delegation.Failure{
 		Cause: delegation.Cause{Key: s.Key()}, Stage: a.stage, Subject: "transport " + a.Transport, Reason: replyText(v.Reply),
-		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.What == outcome.Deferred,
+		Summary: a.quoteReply(v), Variant: sender.String(), Public: hopOf(s) == delegation.Public, Sticky: v.Outcome == outcome.Deferred,
 		Sporadic: a.stage == delegation.Transaction && v.Reply.Transient() && !v.HopRefused,
 	}
 	f.Deferral = f.Sporadic
 	if v.Reply.Code == 0 {
-		f.Stalled = a.stalledAt
+		f.StalledAt = a.stalledAt
 	}
 	if len(a.hosts) > 0 {
 		f.Subject = "next hop " + a.hosts[0].Name
@@ -244,7 +244,7 @@ func (a *Attempt) describeFailure(v *outcome.Verdict) delegation.Failure {
 // newEnvelopeCheck returns a function that reports whether a configured hop has begun to accept the envelope that it
 // refused with v, or to answer the one at which it stalled. It returns nil if v is any other verdict.
 func (a *Attempt) newEnvelopeCheck(v *outcome.Verdict) func(context.Context) bool {
-	r := a.judgmentOf(v)
+	r := a.breakerResultOf(v)
 	if r == nil || (!a.isEnvelopeReply(v) && !a.stalledInEnvelope) {
 		return nil
 	}
@@ -283,16 +283,16 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *T
 	if p.o.Delegation.Send == nil {
 		return nil
 	}
-	p.causes(f.Cause.Key).Failed(f)
-	permanent := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.What == outcome.Failed })
+	p.causes(f.Cause.Key).RecordFailure(f)
+	permanent := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Outcome == outcome.Failed })
 	// A deferral that all nodes have had may have been about another recipient.
 	untested := f.Sporadic && a.Message.Recipients[verdicts[0].Recipient].Tries == 0
-	if !permanent && !untested && p.causes(f.Cause.Key).Paused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
+	if !permanent && !untested && p.causes(f.Cause.Key).IsPaused(f) && !a.leader.WasRetried(a.Message.Accepted.ID) {
 		return nil
 	}
-	ready, missing := p.o.Queue.Helpers(a.leader.Shard())
+	ready, missing := p.o.Queue.DelegationCandidates(a.leader.Shard())
 	if len(ready) == 0 && (!permanent || !missing) {
-		p.causes(f.Cause.Key).HelperLost(f.Cause.Domain)
+		p.causes(f.Cause.Key).RecordHelperLost(f.Cause.Domain)
 		return nil
 	}
 	return &Ticket{Failure: f, verdicts: verdicts, record: a.newLateRecorder(verdicts)}
@@ -300,28 +300,28 @@ func (a *Attempt) NewTicket(f delegation.Failure, verdicts []outcome.Verdict) *T
 
 // shortenBackoff lets the attempt's destination be tried when the retry rules say so. An early retry waits for the
 // backoff instead.
-func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, again time.Time) {
-	early := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Soon })
-	if a.site != nil && !again.IsZero() && !early {
-		a.site.ShortenBackoff(a.pool.toLocalTime(a.leader, again))
+func (a *Attempt) shortenBackoff(verdicts []outcome.Verdict, nextDue time.Time) {
+	early := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.RetrySoon })
+	if a.site != nil && !nextDue.IsZero() && !early {
+		a.site.ShortenBackoff(a.pool.toLocalTime(a.leader, nextDue))
 	}
 }
 
-// KnownFailure returns a ticket if mail for s should go to a helper without a local attempt, and otherwise nil.
+// TicketForKnownFailure returns a ticket if mail for s should go to a helper without a local attempt, and otherwise nil.
 // Mail that has been deferred before gets its own attempt, unless the destination is down.
-func (p *Pool) KnownFailure(j *activequeue.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *Ticket {
-	if p.o.Delegation.Causes.Empty() {
+func (p *Pool) TicketForKnownFailure(j *activequeue.Job, s *site.Site, sender, recipient mail.Address, deferred bool) *Ticket {
+	if p.o.Delegation.Causes.IsEmpty() {
 		return nil
 	}
 	ticket := p.ticketIfDown(j, s)
-	if ticket == nil && !deferred && j.WaysOut == nil && !p.isBlockedAt(s) {
+	if ticket == nil && !deferred && j.Upstreams == nil && !p.isBlockedAt(s) {
 		for _, c := range causesAt(s, sender, recipient) {
-			if f, held, _ := p.causes(c.Key).Active(c.Domain); held {
+			if f, held, _ := p.causes(c.Key).ActiveFailure(c.Domain); held {
 				ticket = &Ticket{Failure: f}
 			}
 		}
 	}
-	if ticket == nil || !p.HasHelper(j.Office.Shard) {
+	if ticket == nil || !p.HasHelper(j.Leadership.Shard) {
 		return nil
 	}
 	return ticket
@@ -329,18 +329,18 @@ func (p *Pool) KnownFailure(j *activequeue.Job, s *site.Site, sender, recipient 
 
 // HasHelper reports whether another replica of the shard is ready to deliver for this node.
 func (p *Pool) HasHelper(shard uint16) bool {
-	ready, _ := p.o.Queue.Helpers(shard)
+	ready, _ := p.o.Queue.DelegationCandidates(shard)
 	return len(ready) > 0
 }
 
 // ticketIfDown returns a ticket if all of a job's destinations are down, and a helper is known to deliver instead.
 func (p *Pool) ticketIfDown(j *activequeue.Job, s *site.Site) *Ticket {
 	sites := []*site.Site{s}
-	if j.WaysOut != nil {
-		sites = j.WaysOut.Sites
+	if j.Upstreams != nil {
+		sites = j.Upstreams.Sites
 	}
 	for _, one := range sites {
-		f, _, active := p.causes(one.Key()).Active("")
+		f, _, active := p.causes(one.Key()).ActiveFailure("")
 		if active && p.FirstUsable(sites) < 0 && p.isUnusable(one) {
 			return &Ticket{Failure: f}
 		}
@@ -350,26 +350,26 @@ func (p *Pool) ticketIfDown(j *activequeue.Job, s *site.Site) *Ticket {
 
 // DelegateBacklog passes the jobs that wait for a destination that is down or stalls to the helper that delivers there.
 func (p *Pool) DelegateBacklog() {
-	if p.o.Delegation.Causes.Empty() {
+	if p.o.Delegation.Causes.IsEmpty() {
 		return
 	}
 	helped := map[uint16]bool{}
-	for _, shard := range p.o.Queue.Hosted() {
+	for _, shard := range p.o.Queue.HostedShards() {
 		helped[shard] = p.HasHelper(shard)
 	}
-	for _, dq := range p.o.Window.Backlogged() {
-		f, held, active := p.causes(dq.Site.Key()).Active("")
+	for _, dq := range p.o.ActiveQueue.Backlogged() {
+		f, held, active := p.causes(dq.Site.Key()).ActiveFailure("")
 		stalls := held && f.Stage == delegation.Transaction && !p.isBlockedAt(dq.Site)
 		if !active || (!stalls && !p.isUnusable(dq.Site)) {
 			continue
 		}
 		stuck := func(j *activequeue.Job) bool {
-			return j.Session == nil && helped[j.Office.Shard] && (j.WaysOut == nil || p.FirstUsable(j.WaysOut.Sites) < 0)
+			return j.Session == nil && helped[j.Leadership.Shard] && (j.Upstreams == nil || p.FirstUsable(j.Upstreams.Sites) < 0)
 		}
 		ticket := &Ticket{Failure: f}
-		for _, j := range p.o.Window.TakeWaiting(dq, stuck) {
+		for _, j := range p.o.ActiveQueue.TakeWaiting(dq, stuck) {
 			p.Delegate(*j, ticket)
-			p.o.Window.Done(j, time.Time{})
+			p.o.ActiveQueue.Done(j, time.Time{})
 		}
 	}
 }

@@ -21,14 +21,14 @@ const (
 	maxPastOutcomes       = 64
 )
 
-// recallOutcomes implements breaker.Transaction.Recall with this node's replicas.
-func (a *Attempt) recallOutcomes() (past []breaker.Past) {
+// loadPastOutcomes implements breaker.Transaction.LoadHistory with this node's replicas.
+func (a *Attempt) loadPastOutcomes() (past []breaker.PastOutcome) {
 	q := a.pool.o.Queue
-	now := q.Time()
+	now := q.Now()
 	before := query.FirstID(now)
 	for age := maxPastOutcomeAge >> 16; age <= maxPastOutcomeAge && len(past) < maxPastOutcomes; age *= 4 {
 		from := query.FirstID(now.Add(-age))
-		for _, shard := range q.Hosted() {
+		for _, shard := range q.HostedShards() {
 			_ = q.View(shard, func(r state.Reader) { // a replica that has just gone has nothing to add
 				read := 0
 				for _, day := range state.HistoryDays(r) {
@@ -47,7 +47,7 @@ func (a *Attempt) recallOutcomes() (past []breaker.Past) {
 
 // outcomesAtHop returns the first delivery and the first rejection in a history that took the attempt's route. now is
 // the time on the cluster's clock.
-func (a *Attempt) outcomesAtHop(history []state.Record, now time.Time) (past []breaker.Past) {
+func (a *Attempt) outcomesAtHop(history []state.Record, now time.Time) (past []breaker.PastOutcome) {
 	accepted, ok := history[0].Event.(*event.Accepted)
 	if !ok {
 		return nil
@@ -55,16 +55,16 @@ func (a *Attempt) outcomesAtHop(history []state.Record, now time.Time) (past []b
 	local := func(t time.Time) time.Time { return a.pool.o.Now().Add(t.Sub(now)) }
 	add := func(at time.Time, recipients []uint32, x *event.Attempt, kind event.ErrorKind) {
 		sameHost := slices.ContainsFunc(a.hosts, func(h route.Host) bool { return h.Name == x.Host })
-		repeated := slices.ContainsFunc(past, func(p breaker.Past) bool { return p.Reply.Positive() == x.Reply.Positive() })
+		repeated := slices.ContainsFunc(past, func(p breaker.PastOutcome) bool { return p.Reply.Positive() == x.Reply.Positive() })
 		original := len(recipients) > 0 && int(recipients[0]) < len(accepted.Envelope.Recipients)
 		if !sameHost || x.Router != a.Router || x.Transport != a.Transport || repeated || !original {
 			return
 		}
 		e := breaker.Envelope{From: accepted.Envelope.From, To: accepted.Envelope.Recipients[recipients[0]].Address}
-		past = append(past, breaker.Past{
-			Key: breaker.Key{ID: history[0].ID, N: recipients[0]}, Queued: e.Clone(), Application: accepted.Owner(),
+		past = append(past, breaker.PastOutcome{
+			Key: breaker.Key{ID: history[0].ID, N: recipients[0]}, QueuedEnvelope: e.Clone(), Application: accepted.Owner(),
 			Kind: kind, Reply: mail.Reply{Code: x.Reply.Code, Enhanced: strings.Clone(x.Reply.Enhanced)},
-			Accepted: local(history[0].At), Ended: local(at),
+			AcceptedAt: local(history[0].At), CompletedAt: local(at),
 		})
 	}
 	for _, record := range history {

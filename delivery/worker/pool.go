@@ -31,17 +31,17 @@ import (
 
 // Dispatcher is the source of the jobs that workers run. Workers call it concurrently.
 type Dispatcher interface {
-	// Office returns the shard's active leader, or nil if that leadership has ended.
-	Office(leadership activequeue.Leadership) *leader.Leader
+	// ActiveLeader returns the shard's active leader, or nil if that leadership has ended.
+	ActiveLeader(leadership activequeue.Leadership) *leader.Leader
 	// MayDeliver reports whether the leader's store is healthy and its lease is valid. It is called before
 	// each attempt and right before each final dot.
 	MayDeliver(q *leader.Leader) bool
 	// Reroute routes the recipients again. It returns false unless all of them still go to s; the job then
 	// ends and they are routed from scratch.
 	Reroute(ctx context.Context, q *leader.Leader, m *state.Message, recipients []uint32, s *site.Site) (recipient.Group, bool)
-	// PutOff reports that a recipient was deferred, and at which host. tried is set if the deferral resulted
+	// OnDeferred reports that a recipient was deferred, and at which host. tried is set if the deferral resulted
 	// from an attempt.
-	PutOff(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
+	OnDeferred(m *state.Message, n uint32, kind event.ErrorKind, host string, tried bool)
 }
 
 // Options configures a Pool. All fields except Flow, Propagator and Delegation are required.
@@ -50,23 +50,23 @@ type Options struct {
 	// Process identifies this run of the node in claims.
 	Process event.Process
 	Queue   *queue.Queue
-	// Window is the active queue that supplies the jobs.
-	Window      *activequeue.Window
+	// ActiveQueue is the active queue that supplies the jobs.
+	ActiveQueue *activequeue.Queue
 	Suspensions *suspension.Watcher
 	Failures    *failures.Table
 	Meters      *Meters
-	Flow        *mailflow.Record
-	// Recorders commits outcomes in the background. Records is canceled when uncommitted outcomes must be
+	Flow        *mailflow.Tracker
+	// Recorders commits outcomes in the background. RecordCtx is canceled when uncommitted outcomes must be
 	// abandoned.
 	Recorders *goroutine.Pool
-	Records   context.Context
-	// Idle is how long an open connection waits for the next message. Messages is the maximum number of
+	RecordCtx context.Context
+	// IdleTimeout is how long an open connection waits for the next message. MessagesPerConnection is the maximum number of
 	// messages per connection.
-	Idle     time.Duration
-	Messages int
-	Now      func() time.Time
-	Log      *slog.Logger
-	Tracer   trace.Tracer
+	IdleTimeout           time.Duration
+	MessagesPerConnection int
+	Now                   func() time.Time
+	Log                   *slog.Logger
+	Tracer                trace.Tracer
 	// Propagator writes the trace context for the next hop; nil means W3C Trace Context.
 	Propagator propagation.TextMapPropagator
 	Delegation DelegationOptions
@@ -77,21 +77,21 @@ type Rules struct {
 	Router *route.Table
 	// Outgoing transforms outbound messages. It may be nil.
 	Outgoing *outgoing.Rules
-	// Known classifies the stored replies of earlier attempts. It may be nil.
-	Known *providers.Table
+	// Profiles classifies the stored replies of earlier attempts. It may be nil.
+	Profiles *providers.Table
 	// Rules turns verdicts into events.
 	outcome.Rules
 }
 
 // Pool manages the delivery workers of a process. It is safe for concurrent use.
 type Pool struct {
-	o          Options
-	rules      atomic.Pointer[Rules]
-	mailings   largeMessageCache
-	prefetches prefetchQueues
-	waiters    waiters
-	stalls     stalls
-	suspects   isolation
+	o             Options
+	rules         atomic.Pointer[Rules]
+	largeMessages largeMessageCache
+	prefetches    prefetchQueues
+	waiters       waiters
+	stalls        stalls
+	suspects      isolation
 	// delegationQueues supplies the stand-in destinations of the queues that delegate.
 	delegationQueues *site.Set
 	// workCtx is canceled by abort to abort the attempts in flight.
@@ -108,7 +108,7 @@ func New(o Options) *Pool {
 		o.Delegation.Causes = site.New(site.Options{Now: o.Now}).Delegations()
 	}
 	p := &Pool{o: o}
-	p.delegationQueues = site.New(site.Options{Initial: delegatorsPerCause, Concurrency: delegatorsPerCause, Now: o.Now})
+	p.delegationQueues = site.New(site.Options{InitialConcurrency: delegatorsPerCause, Concurrency: delegatorsPerCause, Now: o.Now})
 	p.workCtx, p.abort = context.WithCancel(context.Background())
 	return p
 }
@@ -116,16 +116,16 @@ func New(o Options) *Pool {
 // SetRules replaces the rules. The outcome of an attempt in progress is evaluated under the new rules.
 func (p *Pool) SetRules(r Rules) { p.rules.Store(&r) }
 
-// Share caches m for later attempts if it has very many recipients.
-func (p *Pool) Share(m *state.Message) { p.mailings.store(m) }
+// CacheMessage caches m for later attempts if it has very many recipients.
+func (p *Pool) CacheMessage(m *state.Message) { p.largeMessages.store(m) }
 
-// Read returns a message for work on some of its recipients, using that cache. It must not be modified. On a helper,
+// ReadMessage returns a message for work on some of its recipients, using that cache. It must not be modified. On a helper,
 // the Phase, Attempt and Due of the recipients may be stale.
-func (p *Pool) Read(q *leader.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
-	if q.IsFollower() {
-		return p.mailings.readDelegated(q, id, recipients)
+func (p *Pool) ReadMessage(q *leader.Leader, id mail.MessageID, recipients []uint32) (*state.Message, bool) {
+	if q.IsReadOnly() {
+		return p.largeMessages.readDelegated(q, id, recipients)
 	}
-	return p.mailings.read(q, id, recipients)
+	return p.largeMessages.read(q, id, recipients)
 }
 
 // Start starts a worker for the destination queue, using a slot that the window has already granted.
@@ -137,7 +137,7 @@ func (p *Pool) Start(dq *activequeue.DestinationQueue) {
 			w.requeue(t)
 		}
 		dq.Site.ReleaseSlot()
-		p.o.Window.ReleaseWorker(dq)
+		p.o.ActiveQueue.ReleaseWorker(dq)
 	})
 }
 

@@ -12,23 +12,23 @@ import (
 func (p *Pool) Postpone(j *activequeue.Job) {
 	a := p.readJob(j, nil)
 	if a == nil {
-		p.o.Window.Done(j, time.Time{})
+		p.o.ActiveQueue.Done(j, time.Time{})
 		return
 	}
-	cause, _ := j.Lane.Site.Failing()
+	cause, _ := j.Queue.Site.Failing()
 	if j.Handling != nil {
 		a.Handling = *j.Handling
 	}
 	a.setHost(cause)
-	a.site = j.Lane.Site
+	a.site = j.Queue.Site
 	a.stage = delegation.Connecting
-	j.Lane.Site.RecordWaiting(a.Message, a.recipients[0])
+	j.Queue.Site.RecordWaiting(a.Message, a.recipients[0])
 	a.continueJobTrace(j)
-	a.hosts = j.Lane.Site.Hosts()
-	a.ownRetryTime = j.WaysOut != nil
-	verdicts := siteVerdicts(j.Lane.Site, a.recipients, outcome.Deferred, cause)
+	a.hosts = j.Queue.Site.Hosts()
+	a.ownRetryTime = j.Upstreams != nil
+	verdicts := siteVerdicts(j.Queue.Site, a.recipients, outcome.Deferred, cause)
 	a.traceUntried(verdicts)
-	a.traceJobWait(p.o.Records, j)
-	again := a.Record(verdicts)
-	p.o.Window.Done(j, p.toLocalTime(a.leader, again))
+	a.traceJobWait(p.o.RecordCtx, j)
+	nextDue := a.Record(verdicts)
+	p.o.ActiveQueue.Done(j, p.toLocalTime(a.leader, nextDue))
 }

@@ -149,13 +149,13 @@ func (q *prefetchQueue) adjustDepth(highLatency, waited bool) {
 func (w *worker) nextTask(wait time.Duration) (t task, ok bool) {
 	t, ok = w.prefetch.take()
 	if !ok {
-		t.job = w.o.Window.Next(w.destQueue, wait, w.prefetch.hasReady)
+		t.job = w.o.ActiveQueue.Next(w.destQueue, wait, w.prefetch.hasReady)
 		if t.job == nil { // another worker may have claimed one ahead in the meantime
 			return w.prefetch.take()
 		}
 	}
 	for w.prefetch.reserve() {
-		j := w.o.Window.Prefetch(w.destQueue)
+		j := w.o.ActiveQueue.Prefetch(w.destQueue)
 		if j == nil {
 			w.prefetch.add(task{})
 			break
@@ -180,7 +180,7 @@ func (p *Pool) prefetchClaims(x *prefetchQueue, j *activequeue.Job) {
 		return
 	}
 	if ok {
-		p.o.Window.Wake(j.Lane)
+		p.o.ActiveQueue.Wake(j.Queue)
 	} else {
 		p.requeue(t)
 	}
@@ -205,18 +205,18 @@ func (w *worker) isSuspended(a *Attempt) bool {
 // requeue gives up a task that was not carried out, and returns its claim if it has one.
 func (p *Pool) requeue(t task) {
 	if t.attempt == nil {
-		p.o.Window.Requeue(t.job)
+		p.o.ActiveQueue.Requeue(t.job)
 		return
 	}
 	t.span.End()
 	a := t.attempt
 	if !a.proposed {
-		p.o.Window.Done(t.job, p.o.Now())
+		p.o.ActiveQueue.Done(t.job, p.o.Now())
 		return
 	}
 	p.o.Recorders.Go(func() {
-		again := a.Record(uniformVerdicts(a.recipients, outcome.Returned, site.Failure{}))
-		p.o.Window.Done(t.job, p.toLocalTime(a.leader, again))
+		nextDue := a.Record(uniformVerdicts(a.recipients, outcome.Returned, site.Failure{}))
+		p.o.ActiveQueue.Done(t.job, p.toLocalTime(a.leader, nextDue))
 	})
 }
 

@@ -41,7 +41,7 @@ func TestConnectionHasAtMostTwoUnrecordedClaims(t *testing.T) {
 		running.Go(func() { _ = q.Run(ctx) })
 		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *leader.Leader) { leaders <- o }) })
 		o := <-leaders
-		w := worker{Pool: New(Options{Records: ctx, Now: time.Now}), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
+		w := worker{Pool: New(Options{RecordCtx: ctx, Now: time.Now}), unrecorded: semaphore.NewWeighted(maxUnrecorded)}
 		begin := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
@@ -164,14 +164,14 @@ func TestOperatorActionsApplyToPrefetchedTasks(t *testing.T) {
 		running.Go(func() { _ = q.RunLeaders(ctx, func(_ context.Context, o *leader.Leader) { leaders <- o }) })
 		o := <-leaders
 		w := worker{destQueue: &activequeue.DestinationQueue{}, prefetch: &prefetchQueue{}, Pool: New(Options{
-			Dispatcher: steady{}, Queue: q, Records: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),
+			Dispatcher: steady{}, Queue: q, RecordCtx: ctx, Now: time.Now, Suspensions: suspension.NewWatcher(suspension.Options{}),
 		})}
 		to := []mail.Recipient{{Address: mail.Address{Local: "a", Domain: "b.example"}}, {Address: mail.Address{Local: "b", Domain: "c.example"}}}
 		for name, action := range map[string]func(id mail.MessageID) error{
 			"none":    func(mail.MessageID) error { return nil },
-			"hold":    func(id mail.MessageID) error { return q.Operate(ctx, queue.ActionHold, id, "op", "") },
+			"hold":    func(id mail.MessageID) error { return q.ApplyAction(ctx, queue.ActionHold, id, "op", "") },
 			"reroute": func(id mail.MessageID) error { return q.Reroute(ctx, id, []string{"d.example"}, "op", "") },
-			"remove":  func(id mail.MessageID) error { return q.Operate(ctx, queue.ActionRemove, id, "op", "") },
+			"remove":  func(id mail.MessageID) error { return q.ApplyAction(ctx, queue.ActionRemove, id, "op", "") },
 			"edit": func(id mail.MessageID) error {
 				return q.Edit(ctx, id, queue.RecipientEdit{Drop: []mail.Address{to[0].Address}}, "op", "")
 			},

@@ -20,7 +20,7 @@ import (
 
 // Record commits the verdicts and waits for the commit. It returns the time at which a recipient is next due,
 // or the zero time if none is.
-func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
+func (a *Attempt) Record(verdicts []outcome.Verdict) (nextDue time.Time) {
 	if a.isFallback() {
 		a.recordFallback(verdicts)
 		return time.Time{}
@@ -33,60 +33,60 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 	id := a.Message.Accepted.ID
 	defer func() {
 		if err := goroutine.ReportPanic(log, "recording the outcome of "+string(id), recover()); err != nil {
-			again = a.leader.Now().Add(outcome.InternalErrorDelay)
-			a.recordInDoubt(again)
+			nextDue = a.leader.Now().Add(outcome.InternalErrorDelay)
+			a.recordInDoubt(nextDue)
 			a.hold(outcome.Holder, err.Error()) // the message may have been delivered
 		}
 	}()
 	if err := a.awaitClaim(); err != nil {
 		// Another attempt owns the recipients, or the claim's outcome is unknown and the leader will resolve
 		// it.
-		log.DebugContext(a.pool.o.Records, "claim refused", "id", id, "error", err)
+		log.DebugContext(a.pool.o.RecordCtx, "claim refused", "id", id, "error", err)
 		return a.leader.Now().Add(time.Second)
 	}
 	a.traceUntried(verdicts)
 	now := a.leader.Now()
 	rules := a.pool.rules.Load()
-	a.Took = a.pool.o.Now().Sub(a.startedAt)
+	a.Duration = a.pool.o.Now().Sub(a.startedAt)
 	a.recordFailures(verdicts, rules.Retry)
 	a.returnIfInconclusive(verdicts)
-	a.Since = a.firstFailure(rules.Retry)
+	a.FailingSince = a.firstFailure(rules.Retry)
 	a.Pause = a.pool.stalls.pause(&a.Attempt, verdicts)
-	again = rules.Schedule(&a.Attempt, verdicts, now)
+	nextDue = rules.Schedule(&a.Attempt, verdicts, now)
 	a.recordNextTry(verdicts, rules.Retry)
 	all, err := rules.Events(&a.Attempt, a.claim.Number, verdicts, now)
 	if err != nil {
-		log.ErrorContext(a.pool.o.Records, "failed to build a DSN; the recipients stay in the queue", "id", id, "error", err)
+		log.ErrorContext(a.pool.o.RecordCtx, "failed to build a DSN; the recipients stay in the queue", "id", id, "error", err)
 	}
 	for _, events := range all {
 		if err := a.Resolve(events); err != nil {
-			log.ErrorContext(a.pool.o.Records, "failed to record the delivery outcome; the shard leader will resolve the attempt", "id", id, "error", err)
-			return again
+			log.ErrorContext(a.pool.o.RecordCtx, "failed to record the delivery outcome; the shard leader will resolve the attempt", "id", id, "error", err)
+			return nextDue
 		}
-		if events.Hold != "" {
-			a.hold(outcome.Freezer, events.Hold)
+		if events.HoldReason != "" {
+			a.hold(outcome.Freezer, events.HoldReason)
 		}
 	}
 	for i := range verdicts {
-		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Expired {
-			a.pool.o.Dispatcher.PutOff(a.Message, v.Recipient, v.Kind, a.Host, v.Wait.IsZero())
+		if v := &verdicts[i]; v.Outcome == outcome.Deferred && !v.Expired {
+			a.pool.o.Dispatcher.OnDeferred(a.Message, v.Recipient, v.Kind, a.Host, v.WaitUntil.IsZero())
 		}
 	}
-	deferred := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.What == outcome.Deferred })
-	if deferred && !a.MX && a.By.Node != a.pool.o.Process.Node && a.pool.o.Delegation.Adopt != nil {
-		a.pool.o.Delegation.Adopt(a.Message)
+	deferred := slices.ContainsFunc(verdicts, func(v outcome.Verdict) bool { return v.Outcome == outcome.Deferred })
+	if deferred && !a.MX && a.By.Node != a.pool.o.Process.Node && a.pool.o.Delegation.OnDeferred != nil {
+		a.pool.o.Delegation.OnDeferred(a.Message)
 	}
 	a.logOutcome(verdicts, now)
-	if rules.Tried != nil {
-		a.reportTried(rules.Tried, rules.Known, verdicts)
+	if rules.OnResult != nil {
+		a.reportResults(rules.OnResult, rules.Profiles, verdicts)
 	}
 	if a.damaged {
 		// A damaged message must neither be sent nor bounced (PROTOCOL 13).
-		log.ErrorContext(a.pool.o.Records, "stored content is damaged: the message is held; check the disk of this node, "+
+		log.ErrorContext(a.pool.o.RecordCtx, "stored content is damaged: the message is held; check the disk of this node, "+
 			"then release the message", "id", id)
 		a.hold(outcome.Holder, "stored content is damaged")
 	}
-	return again
+	return nextDue
 }
 
 // returnIfInconclusive turns deferrals and failures into Returned verdicts if an operator has rerouted their recipients
@@ -95,7 +95,7 @@ func (a *Attempt) Record(verdicts []outcome.Verdict) (again time.Time) {
 func (a *Attempt) returnIfInconclusive(verdicts []outcome.Verdict) {
 	var inconclusive []uint32
 	for _, v := range verdicts {
-		if v.What == outcome.Deferred || v.What == outcome.Failed {
+		if v.Outcome == outcome.Deferred || v.Outcome == outcome.Failed {
 			inconclusive = append(inconclusive, v.Recipient)
 		}
 	}
@@ -105,7 +105,7 @@ func (a *Attempt) returnIfInconclusive(verdicts []outcome.Verdict) {
 	change := "the message's encryption key was removed"
 	if !a.leader.LacksKey(&a.Message.Accepted) {
 		change = rerouteChange
-		inconclusive = a.leader.Rerouted(a.Message, inconclusive)
+		inconclusive = a.leader.ReroutedRecipients(a.Message, inconclusive)
 	}
 	for i, v := range verdicts {
 		if slices.Contains(inconclusive, v.Recipient) {
@@ -120,7 +120,7 @@ const rerouteChange = "the message was rerouted"
 // returnedAfterChange returns the verdict that replaces v after a change has made it inconclusive.
 func returnedAfterChange(change string, v *outcome.Verdict) outcome.Verdict {
 	cause := mail.Reply{Text: change + " during the attempt, which ended with: " + v.Reply.String()}
-	return outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: cause}
+	return outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Returned, Reply: cause}
 }
 
 // recordInDoubt marks the attempt as in doubt when no other outcome can be recorded. Otherwise its recipients
@@ -131,8 +131,8 @@ func (a *Attempt) recordInDoubt(due time.Time) {
 	}
 	inDoubt := &event.InDoubt{Number: a.claim.Number, Recipients: a.recipients, By: a.By, Term: a.Term, Due: due}
 	id := a.Message.Accepted.ID
-	if err := a.pool.o.Queue.Resolve(a.pool.o.Records, queue.Outcome{ID: id, Events: []event.Event{inDoubt}}); err != nil {
-		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
+	if err := a.pool.o.Queue.CommitOutcome(a.pool.o.RecordCtx, queue.Outcome{ID: id, Events: []event.Event{inDoubt}}); err != nil {
+		a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx, "failed to record an in-doubt delivery; the shard leader will resolve the attempt", "id", id, "error", err)
 	}
 }
 
@@ -142,46 +142,46 @@ func (p *Pool) releaseClaimAfterPanic(a *Attempt) {
 		return
 	}
 	kind := outcome.Returned
-	if a.claiming == nil {
+	if a.pendingClaim == nil {
 		kind = outcome.InDoubt // the fencing check has run, so the dot may have been sent
 	}
 	cause := site.Failure{Kind: event.ErrorInternal, Reply: mail.Reply{Text: "internal error"}}
 	p.o.Recorders.Go(func() { a.Record(uniformVerdicts(a.recipients, kind, cause)) })
 }
 
-// reportTried calls tried for each recipient that was delivered or rejected and had not been rejected before.
+// reportResults calls tried for each recipient that was delivered or rejected and had not been rejected before.
 // Host failures and replies about all of our mail are skipped, because they say nothing about the sender.
-func (a *Attempt) reportTried(tried func(context.Context, *policy.Input, bool), known *providers.Table, verdicts []outcome.Verdict) {
+func (a *Attempt) reportResults(onResult func(context.Context, *policy.Input, bool), profiles *providers.Table, verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
-		failed := (v.What == outcome.Failed || v.What == outcome.Deferred) && isRejectionKind(v.Kind) && v.Class.FaultsSubmitter()
-		if v.What == outcome.Deferred && known != nil && breaker.IsAnnotated(v.Reply) {
-			failed = a.faultsSubmitter(known, v.Kind, a.Host, v.Reply)
+		failed := (v.Outcome == outcome.Failed || v.Outcome == outcome.Deferred) && isRejectionKind(v.Kind) && v.Class.BlamesSubmitter()
+		if v.Outcome == outcome.Deferred && profiles != nil && breaker.IsAnnotated(v.Reply) {
+			failed = a.faultsSubmitter(profiles, v.Kind, a.Host, v.Reply)
 		}
 		before := &a.Message.Recipients[v.Recipient]
-		if (failed || v.What == outcome.Delivered) && !a.faultsSubmitter(known, before.Error, before.Host, before.Reply) {
-			tried(a.pool.o.Records, recipient.PolicyVariables(a.Message, v.Recipient), failed)
+		if (failed || v.Outcome == outcome.Delivered) && !a.faultsSubmitter(profiles, before.Error, before.Host, before.Reply) {
+			onResult(a.pool.o.RecordCtx, recipient.PolicyVariables(a.Message, v.Recipient), failed)
 		}
 	}
 }
 
-// faultsSubmitter reports whether a stored reply counts as a failure in reportTried. While the hop rejects other mail
+// faultsSubmitter reports whether a stored reply counts as a failure in reportResults. While the hop rejects other mail
 // too, only a reply that names the sender or the content does: all of that mail may be spam from one account. known may
 // be nil.
-func (a *Attempt) faultsSubmitter(known *providers.Table, kind event.ErrorKind, host string, stored mail.Reply) bool {
-	if !isRejectionKind(kind) || known == nil {
+func (a *Attempt) faultsSubmitter(profiles *providers.Table, kind event.ErrorKind, host string, stored mail.Reply) bool {
+	if !isRejectionKind(kind) || profiles == nil {
 		return isRejectionKind(kind)
 	}
-	from := providers.Source{Provider: known.ProviderOf(host).Name, Relay: !a.MX, Stage: site.StageOf(kind)}
+	from := providers.Source{Provider: profiles.ProviderOf(host).Name, Relay: !a.MX, Stage: site.StageOf(kind)}
 	if a.egressSettings != nil && a.egressSettings.Login != nil {
 		from.Login = a.egressSettings.Login.User
 	}
 	reply := breaker.WithoutAnnotation(stored)
-	class := known.Classify(from, reply)
+	class := profiles.Classify(from, reply)
 	if breaker.IsAnnotated(stored) && (class.RejectsRecipient() || breaker.Classify(kind, class, reply) != breaker.Rejection) {
 		return false
 	}
-	return class.FaultsSubmitter()
+	return class.BlamesSubmitter()
 }
 
 // isRejectionKind reports whether errors of this kind concern a message or an address, as opposed to a host.
@@ -196,11 +196,11 @@ const DSNMergePeriod = 10 * time.Second
 // Resolve commits f. DSNs about the same message that are generated in the same DSNMergePeriod period get the same
 // due time, so that they can be merged.
 func (a *Attempt) Resolve(f outcome.EventGroup) error {
-	if _, expands := f.Events[0].(*event.Expanded); f.Report != nil && (expands || len(a.Message.Recipients) > 1) {
-		f.Report.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(DSNMergePeriod))
+	if _, expands := f.Events[0].(*event.Expanded); f.DSN != nil && (expands || len(a.Message.Recipients) > 1) {
+		f.DSN.Due = a.Message.At.Add(max(0, a.leader.Now().Sub(a.Message.At)).Truncate(DSNMergePeriod))
 	}
-	ctx, end := a.startResolveSpan(a.pool.o.Records, f.Report)
-	err := a.pool.o.Queue.Resolve(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: f.Events, Report: f.Report})
+	ctx, end := a.startResolveSpan(a.pool.o.RecordCtx, f.DSN)
+	err := a.pool.o.Queue.CommitOutcome(ctx, queue.Outcome{ID: a.Message.Accepted.ID, Events: f.Events, Report: f.DSN})
 	end(err)
 	return err
 }
@@ -208,7 +208,7 @@ func (a *Attempt) Resolve(f outcome.EventGroup) error {
 // hold puts the attempt's message on hold and logs any error.
 func (a *Attempt) hold(by, cause string) {
 	id := a.Message.Accepted.ID
-	if err := a.pool.o.Queue.Operate(a.pool.o.Records, queue.ActionHold, id, by, cause); err != nil {
-		a.pool.o.Log.ErrorContext(a.pool.o.Records, "failed to hold the message", "id", id, "error", err)
+	if err := a.pool.o.Queue.ApplyAction(a.pool.o.RecordCtx, queue.ActionHold, id, by, cause); err != nil {
+		a.pool.o.Log.ErrorContext(a.pool.o.RecordCtx, "failed to hold the message", "id", id, "error", err)
 	}
 }

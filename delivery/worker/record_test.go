@@ -31,14 +31,14 @@ func TestThrottlingDoesNotCountForSenderFailureRate(t *testing.T) {
 		if reply, ok := providers.ParseReply(c.before); ok {
 			before.Error, before.Reply = event.ErrorRecipient, reply
 		}
-		v := outcome.Verdict{What: outcome.Delivered}
+		v := outcome.Verdict{Outcome: outcome.Delivered}
 		if v.Reply, _ = providers.ParseReply(c.now); !v.Reply.Positive() {
-			v.What, v.Kind = outcome.Deferred, event.ErrorRecipient
+			v.Outcome, v.Kind = outcome.Deferred, event.ErrorRecipient
 			v.Class = known.Classify(providers.Source{Relay: true, Stage: providers.AtRcpt}, v.Reply)
 		}
 		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []state.Recipient{before}}}}
 		got := ""
-		a.reportTried(func(_ context.Context, _ *policy.Input, failed bool) {
+		a.reportResults(func(_ context.Context, _ *policy.Input, failed bool) {
 			got += map[bool]string{true: "failed", false: "delivered"}[failed]
 		}, known, []outcome.Verdict{v})
 		if got != c.want {

@@ -14,7 +14,7 @@ import (
 // omits it, because it can quote a subject.
 type RefusingSite struct {
 	Site, Reply string
-	Since       time.Duration
+	Duration    time.Duration
 }
 
 // ObserveRefusing registers a gauge for the next hops that have been refusing mail the longest. refusing is called
@@ -24,9 +24,9 @@ func ObserveRefusing(m metric.Meter, refusing func() []RefusingSite) error {
 		metric.WithDescription("How long a configured next hop has been refusing this node's mail, for up to ten sites; by site"),
 		metric.WithFloat64Callback(func(_ context.Context, to metric.Float64Observer) error {
 			list := refusing()
-			slices.SortFunc(list, func(a, b RefusingSite) int { return cmp.Compare(b.Since, a.Since) })
+			slices.SortFunc(list, func(a, b RefusingSite) int { return cmp.Compare(b.Duration, a.Duration) })
 			for _, r := range list[:min(len(list), maxFailing)] {
-				to.Observe(r.Since.Seconds(), metric.WithAttributes(attribute.String("site", r.Site)))
+				to.Observe(r.Duration.Seconds(), metric.WithAttributes(attribute.String("site", r.Site)))
 			}
 			return nil
 		}))

@@ -80,7 +80,7 @@ func (p *Pool) RetryResumed() {
 		for id, recipients := range resumed {
 			// Without an error and a time, Deferred makes them due now and uses no retry step.
 			due := &event.Deferred{Recipients: recipients, Attempt: attempt}
-			if p.workCtx.Err() != nil || p.o.Queue.Resolve(p.o.Records, queue.Outcome{ID: id, Events: []event.Event{due}}) != nil {
+			if p.workCtx.Err() != nil || p.o.Queue.CommitOutcome(p.o.RecordCtx, queue.Outcome{ID: id, Events: []event.Event{due}}) != nil {
 				return // shutting down: the retry schedule still applies
 			}
 		}

@@ -37,7 +37,7 @@ type stalls struct {
 // pause counts the attempt if it made no progress, and returns how long its recipients must wait.
 func (s *stalls) pause(a *outcome.Attempt, verdicts []outcome.Verdict) time.Duration {
 	for i := range verdicts {
-		if verdicts[i].What != outcome.Returned {
+		if verdicts[i].Outcome != outcome.Returned {
 			return 0
 		}
 	}

@@ -11,7 +11,7 @@ import (
 func TestStalledAttemptsPause(t *testing.T) {
 	var s stalls
 	a := &outcome.Attempt{Message: &state.Message{Recipients: make([]state.Recipient, 2)}}
-	returned := []outcome.Verdict{{What: outcome.Returned}}
+	returned := []outcome.Verdict{{Outcome: outcome.Returned}}
 	attempts := 0
 	for now, end := time.Unix(0, 0), time.Unix(3600, 0); now.Before(end) && attempts < 1000; attempts++ {
 		a.Pause = s.pause(a, returned)
@@ -21,7 +21,7 @@ func TestStalledAttemptsPause(t *testing.T) {
 		t.Errorf("got %d attempts in an hour, want at most 80", attempts)
 	}
 	for i := range 100 {
-		if s.pause(a, []outcome.Verdict{{What: outcome.Returned}, {Recipient: 1, What: outcome.Delivered}}) != 0 {
+		if s.pause(a, []outcome.Verdict{{Outcome: outcome.Returned}, {Recipient: 1, Outcome: outcome.Delivered}}) != 0 {
 			t.Fatal("an attempt that delivered to one recipient causes a pause")
 		}
 		a.Message.Recipients[0].Tries = uint32(i + 1)

@@ -12,12 +12,12 @@ import (
 func (w *worker) updateSiteStatus(a *Attempt, j *activequeue.Job, verdicts []outcome.Verdict) {
 	delivered := false
 	for i := range verdicts {
-		switch v := &verdicts[i]; v.What {
+		switch v := &verdicts[i]; v.Outcome {
 		case outcome.Delivered:
 			delivered = true
 		case outcome.Deferred, outcome.InDoubt, outcome.Failed:
 			w.destQueue.Site.RecordFailure(a.Message, v.Recipient, site.Undelivered{
-				Why: site.Failure{Kind: v.Kind, Host: a.Host, Reply: v.Reply}, Permanent: v.What == outcome.Failed, PassedOn: j.WaysOut != nil,
+				Failure: site.Failure{Kind: v.Kind, Host: a.Host, Reply: v.Reply}, Permanent: v.Outcome == outcome.Failed, PassedOn: j.Upstreams != nil,
 				Mailbox: v.Class.Scope == providers.ScopeRecipient || v.Kind == event.ErrorQuota, Greylisted: v.Class.Meaning == "greylisted",
 				First: a.session == nil && a.Message.Recipients[v.Recipient].LastFailed.IsZero(), Summary: a.quoteReply(v),
 			})
@@ -39,7 +39,7 @@ func (w *worker) attributeToNode(a *Attempt, verdicts []outcome.Verdict) {
 		v := &verdicts[i]
 		v.Kind = event.ErrorInternal
 		v.Class = providers.Class{}
-		v.Soon = false
+		v.RetrySoon = false
 	}
 	w.sent = false
 }

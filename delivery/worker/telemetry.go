@@ -42,7 +42,7 @@ func (a *Attempt) startMessageSpan(ctx context.Context, name string, options ...
 		a.leader.DescribeSpan(span, a.Message)
 		return ctx, span
 	}
-	if a.routeSpan.IsValid() && !a.leader.InTrace(a.Message) {
+	if a.routeSpan.IsValid() && !a.leader.IsInAcceptingTrace(a.Message) {
 		ctx = trace.ContextWithSpanContext(ctx, a.routeSpan)
 	}
 	return a.leader.StartSpan(ctx, a.pool.o.Tracer, a.Message, name, options...)
@@ -56,7 +56,7 @@ func (a *Attempt) startSpan(ctx context.Context, j *activequeue.Job) (context.Co
 	if !span.IsRecording() {
 		return spanCtx, span
 	}
-	if doubts := a.Message.Recipients[a.recipients[0]].Doubts; doubts > 0 { // this may be a duplicate
+	if doubts := a.Message.Recipients[a.recipients[0]].InDoubtCount; doubts > 0 { // this may be a duplicate
 		span.SetAttributes(attribute.Int64("quorumta.attempts_in_doubt", int64(doubts)))
 	}
 	a.traceJobWait(ctx, j)
@@ -69,7 +69,7 @@ func (a *Attempt) traceUntried(verdicts []outcome.Verdict) {
 	if a.spanContext.IsValid() {
 		return
 	}
-	ctx, span := a.startMessageSpan(a.pool.o.Records, "delivery.outcome")
+	ctx, span := a.startMessageSpan(a.pool.o.RecordCtx, "delivery.outcome")
 	a.spanContext = span.SpanContext()
 	a.traceOutcome(ctx, verdicts)
 	span.End()
@@ -78,7 +78,7 @@ func (a *Attempt) traceUntried(verdicts []outcome.Verdict) {
 // traceFields returns the header fields that pass the trace context to a trusted host, or "". Receivers use
 // the topmost fields, as with Received, so existing ones are kept.
 func (a *Attempt) traceFields() string {
-	if !a.traced {
+	if !a.propagateTrace {
 		return ""
 	}
 	carrier := propagation.MapCarrier{}
@@ -100,10 +100,10 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 	delivered := 0
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Delivered {
+		if v.Outcome == outcome.Delivered {
 			delivered++
 		}
-		if severity(v.What) > severity(worst.What) {
+		if severity(v.Outcome) > severity(worst.Outcome) {
 			worst = v
 		}
 	}
@@ -111,9 +111,9 @@ func (a *Attempt) traceOutcome(ctx context.Context, verdicts []outcome.Verdict) 
 		attribute.String("quorumta.router", cmp.Or(worst.Router, a.Router)), attribute.String("quorumta.transport", a.Transport),
 		attribute.String("server.address", a.Host), attribute.String("network.peer.address", a.IP),
 		attribute.Int("quorumta.recipients", len(verdicts)), attribute.Int("quorumta.recipients.delivered", delivered),
-		attribute.String("quorumta.outcome", worst.Name()), attribute.Bool("quorumta.in_doubt", worst.What == outcome.InDoubt),
+		attribute.String("quorumta.outcome", worst.Name()), attribute.Bool("quorumta.in_doubt", worst.Outcome == outcome.InDoubt),
 	)
-	traceReply(span, worst.Reply, worst.Kind, worst.What != outcome.Delivered && worst.What != outcome.Returned)
+	traceReply(span, worst.Reply, worst.Kind, worst.Outcome != outcome.Delivered && worst.Outcome != outcome.Returned)
 }
 
 // severity ranks outcomes from delivered (0) to failed (4).
@@ -161,7 +161,7 @@ func (a *Attempt) ChildSpan(ctx context.Context, name string) (context.Context, 
 		ctx, span := a.pool.o.Tracer.Start(trace.ContextWithSpanContext(ctx, a.spanContext), name)
 		a.leader.DescribeSpan(span, a.Message)
 		return ctx, span
-	case a.routeSpan.IsValid() || a.leader.InTrace(a.Message):
+	case a.routeSpan.IsValid() || a.leader.IsInAcceptingTrace(a.Message):
 		return a.startMessageSpan(ctx, name)
 	}
 	return ctx, trace.SpanFromContext(context.Background())
@@ -185,26 +185,26 @@ func (a *Attempt) startResolveSpan(ctx context.Context, report *event.Accepted) 
 
 // logOutcome updates the metrics and logs one line per recipient, except for returned ones.
 func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
-	ctx := trace.ContextWithSpanContext(a.pool.o.Records, a.spanContext)
+	ctx := trace.ContextWithSpanContext(a.pool.o.RecordCtx, a.spanContext)
 	accepted := &a.Message.Accepted
-	a.pool.o.Meters.Duration.Record(ctx, a.Took.Seconds())
+	a.pool.o.Meters.Duration.Record(ctx, a.Duration.Seconds())
 	a.recordFlow(verdicts)
 	lines := a.pool.o.Log.Enabled(ctx, slog.LevelInfo)
 	for i := range verdicts {
 		v := &verdicts[i]
 		a.pool.o.Meters.CountOutcome(ctx, OutcomeLabels{Outcome: v.Name(), Transport: a.Transport})
-		if v.What == outcome.InDoubt {
-			a.pool.o.Meters.Doubts.Add(ctx, 1)
+		if v.Outcome == outcome.InDoubt {
+			a.pool.o.Meters.InDoubt.Add(ctx, 1)
 		}
 		if v.IsRetainedJournal() {
 			a.pool.o.Meters.JournalRefused.Add(ctx, 1)
 			a.pool.o.Log.ErrorContext(ctx, "journal report could not be delivered and stays in the queue; fix the archive or its route, then run queue retry",
 				"id", accepted.ID, "to", a.Message.Recipients[v.Recipient].Address.String(), "reply", v.Reply.String())
 		}
-		if v.What == outcome.Delivered {
+		if v.Outcome == outcome.Delivered {
 			a.pool.o.Meters.Delay.Record(ctx, now.Sub(a.Message.At).Seconds())
 		}
-		if v.What == outcome.Returned || !lines {
+		if v.Outcome == outcome.Returned || !lines {
 			continue
 		}
 		router := a.Router
@@ -223,7 +223,7 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 			slog.String("tls", a.TLS),
 			slog.String("key_exchange", a.KeyExchange),
 			slog.String("reply", v.Reply.String()),
-			slog.Bool("in_doubt", v.What == outcome.InDoubt),
+			slog.Bool("in_doubt", v.Outcome == outcome.InDoubt),
 			slog.Int64("delay_ms", now.Sub(a.Message.At).Milliseconds()),
 			slog.Uint64("attempt", uint64(a.claim.Number)),
 			slog.Uint64("shard", uint64(a.leader.Shard())),
@@ -234,6 +234,6 @@ func (a *Attempt) logOutcome(verdicts []outcome.Verdict, now time.Time) {
 
 // fencingCheckTraced runs fencingCheck, and records the time for which it kept the server waiting.
 func (w *worker) fencingCheckTraced(ctx context.Context, a *Attempt) error {
-	defer tracing.Waited(ctx, "queue.fence", time.Now())
+	defer tracing.RecordWait(ctx, "queue.fence", time.Now())
 	return w.fencingCheck(a)
 }

@@ -19,9 +19,9 @@ func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all boo
 	all = true
 	for i := range verdicts {
 		switch v := &verdicts[i]; {
-		case v.What != outcome.Deferred:
+		case v.Outcome != outcome.Deferred:
 			all = false
-		case widest.What == 0 || (affectsSite(v.Class) && !affectsSite(widest.Class)):
+		case widest.Outcome == 0 || (affectsSite(v.Class) && !affectsSite(widest.Class)):
 			widest = *v
 		}
 	}
@@ -29,12 +29,12 @@ func widestDeferral(verdicts []outcome.Verdict) (widest outcome.Verdict, all boo
 }
 
 // affectsSite reports whether a reply calls for an action on the connection or the destination.
-func affectsSite(c providers.Class) bool { return c.Limit() || c.Action.Slows() }
+func affectsSite(c providers.Class) bool { return c.IsDestinationLimit() || c.Action.ReducesRate() }
 
 // blamesHost reports whether a session that ended with a reply of class c, or with none, counts as a failure of
 // the host. It does not if the reply is handled otherwise.
 func blamesHost(c providers.Class) bool {
-	return !c.Action.SparesOtherHosts() && c.Scope != providers.ScopeSender && c.Scope != providers.ScopeRecipient && c.Meaning != providers.TooManyRecipients
+	return !c.Action.SkipsOtherHosts() && c.Scope != providers.ScopeSender && c.Scope != providers.ScopeRecipient && c.Meaning != providers.TooManyRecipients
 }
 
 // adjustPace reports a transaction that began at the given time to adaptive throttling. The destination slows down if
@@ -48,7 +48,7 @@ func (w *worker) adjustPace(a *Attempt, x *transaction, began time.Time) {
 		s.RecordPace(began)
 	}
 	switch do := refused.Class.Action; {
-	case do.Slows() || do == providers.FewerConnections || do == providers.FewerOrNextHost:
+	case do.ReducesRate() || do == providers.FewerConnections || do == providers.FewerOrNextHost:
 		s.RecordThrottling(failure, began)
 	case refused.Class.Scope == providers.ScopeSender && refused.Class.Meaning == providers.TooFast:
 		s.RecordSenderLimit(failure, began)
@@ -57,11 +57,11 @@ func (w *worker) adjustPace(a *Attempt, x *transaction, began time.Time) {
 	}
 }
 
-// hastenIfYielding marks deferred recipients for an early retry if they can be sent from another source address.
-func (w *worker) hastenIfYielding(verdicts []outcome.Verdict) {
+// retrySoonIfFallback marks deferred recipients for an early retry if they can be sent from another source address.
+func (w *worker) retrySoonIfFallback(verdicts []outcome.Verdict) {
 	for i := range verdicts {
-		if v := &verdicts[i]; v.What == outcome.Deferred && !v.Class.Scope.Narrow() && w.destQueue.Site.HasFallback() {
-			v.Soon = true
+		if v := &verdicts[i]; v.Outcome == outcome.Deferred && !v.Class.Scope.IsNarrow() && w.destQueue.Site.HasFallback() {
+			v.RetrySoon = true
 		}
 	}
 }
@@ -73,9 +73,9 @@ func (w *worker) dropExcessConnection(ctx context.Context, a *Attempt, j *active
 		w.destQueue.Site.Avoid(from)
 	}
 	w.disconnect()
-	w.destQueue.Site.LowerConnectionLimit(x.try.Open)
+	w.destQueue.Site.LowerConnectionLimit(x.try.OpenConnections)
 	for i := range x.verdicts {
-		x.verdicts[i].What = outcome.Returned
+		x.verdicts[i].Outcome = outcome.Returned
 	}
 	a.traceOutcome(ctx, x.verdicts)
 	w.recordAsync(a, j, x.verdicts, failover.ShedConnection)
@@ -104,14 +104,14 @@ func (w *worker) observeReplies(verdicts []outcome.Verdict) {
 	var last mail.Reply
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Delivered {
+		if v.Outcome == outcome.Delivered {
 			delivered++
 		}
 		if v.Reply.Code < 400 {
 			continue
 		}
-		w.o.Meters.Refused(s.Provider(), v.Class.Meaning)
-		if v.Class.Blames() {
+		w.o.Meters.CountRefusal(s.Provider(), v.Class.Meaning)
+		if v.Class.BlamesUs() {
 			rejected++
 		}
 		if v.Reply != last {
@@ -121,7 +121,7 @@ func (w *worker) observeReplies(verdicts []outcome.Verdict) {
 	}
 	s.CountReplies(delivered, rejected)
 	if delivered > 0 {
-		w.o.Suspensions.Delivered(s)
+		w.o.Suspensions.RecordDelivery(s)
 	}
 }
 
@@ -129,7 +129,7 @@ func (w *worker) observeReplies(verdicts []outcome.Verdict) {
 func uniformVerdicts(recipients []uint32, kind outcome.Result, cause site.Failure) []outcome.Verdict {
 	verdicts := make([]outcome.Verdict, len(recipients))
 	for i, n := range recipients {
-		verdicts[i] = outcome.Verdict{Recipient: n, What: kind, Kind: cause.Kind, Reply: cause.Reply}
+		verdicts[i] = outcome.Verdict{Recipient: n, Outcome: kind, Kind: cause.Kind, Reply: cause.Reply}
 	}
 	return verdicts
 }
@@ -140,7 +140,7 @@ func siteVerdicts(s *site.Site, recipients []uint32, kind outcome.Result, cause 
 	class := s.Classify(cause.Kind, cause.Reply)
 	for i := range verdicts {
 		verdicts[i].Class = class
-		verdicts[i].Soon = class.Limit()
+		verdicts[i].RetrySoon = class.IsDestinationLimit()
 	}
 	return verdicts
 }

@@ -26,7 +26,7 @@ func (a *Attempt) traceJobWait(ctx context.Context, j *activequeue.Job) {
 		a.routeSpan = a.spanContext // the attempt may have started a new trace
 	}
 	_, span := a.startMessageSpan(ctx, "delivery.wait", trace.WithTimestamp(time.Now().Add(-min(waited, leader.TraceAge))))
-	a.pool.explainWait(j, waited).Describe(span, waited)
+	a.pool.explainWait(j, waited).SetAttributes(span, waited)
 	span.End()
 	j.Routed.At = time.Now() // the job may have to wait again
 }
@@ -37,7 +37,7 @@ func (t task) traceWait(waited time.Duration) {
 		return
 	}
 	_, span := tracing.StartAt(trace.ContextWithSpan(context.Background(), t.span), "delivery.wait", time.Now().Add(-waited))
-	t.attempt.pool.explainWait(t.job, waited).Describe(span, waited)
+	t.attempt.pool.explainWait(t.job, waited).SetAttributes(span, waited)
 	span.End()
 }
 
@@ -46,12 +46,12 @@ func (p *Pool) explainWait(j *activequeue.Job, waited time.Duration) Wait {
 	if t, ok := j.Ticket.(*Ticket); ok {
 		return Wait{Reason: "delegated", For: waitForConnection, Detail: t.Subject + " fails on the shard's leader", Error: t.Summary}
 	}
-	w, specific := p.explainWaitAt(j.Lane.Site, waited)
-	if specific || j.WaysOut == nil {
+	w, specific := p.explainWaitAt(j.Queue.Site, waited)
+	if specific || j.Upstreams == nil {
 		return w
 	}
-	for _, s := range j.WaysOut.Sites { // the job may have been diverted from a better upstream
-		if s == j.Lane.Site {
+	for _, s := range j.Upstreams.Sites { // the job may have been diverted from a better upstream
+		if s == j.Queue.Site {
 			break
 		}
 		if earlier, specific := p.explainWaitAt(s, waited); specific {

@@ -32,7 +32,7 @@ type transaction struct {
 // connection was opened for an earlier message.
 func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x transaction) {
 	s := w.destQueue.Site
-	maxOpen := s.CountOpen()
+	maxOpen := s.TrackMaxOpen()
 	began := w.o.Now()
 	done := s.WatchTransaction()
 	x.result, x.err = w.send(ctx, a)
@@ -42,7 +42,7 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 		x.failure = site.SessionFailure(w.conn.Peer(), x.err)
 	}
 	cause := outcome.Cause{Kind: x.failure.Kind, Reply: x.failure.Reply}
-	if isLocalError(x.err) && !x.result.Dot {
+	if isLocalError(x.err) && !x.result.DotSent {
 		cause = localCause(x.err)
 	}
 	x.verdicts = outcome.JudgeTransaction(a.recipients, x.result, x.err, cause, s.Classify)
@@ -57,15 +57,15 @@ func (w *worker) transact(ctx context.Context, a *Attempt, reused bool) (x trans
 	x.try = site.TryOn(w.conn)
 	x.try.Class = x.widest.Class
 	x.try.Transaction = summarize(s, x.verdicts)
-	x.try.Matched = x.try.Matched || x.doubtful
-	x.try.Dot = x.result.Dot
+	x.try.MatchesPattern = x.try.MatchesPattern || x.doubtful
+	x.try.DotSent = x.result.DotSent
 	x.try.Reused = reused
-	x.try.Carried = w.sentOnConn > 0
-	x.try.Open = maxOpen()
+	x.try.DeliveredBefore = w.sentOnConn > 0
+	x.try.OpenConnections = maxOpen()
 	switch {
 	case a.unsent || isLocalError(x.err):
 		x.try.Fault = failover.Local
-	case explained || (all && x.widest.Class.Action.SparesOtherHosts()): // not a failure of this host
+	case explained || (all && x.widest.Class.Action.SkipsOtherHosts()): // not a failure of this host
 	case x.err != nil && blamesHost(s.Classify(cause.Kind, cause.Reply)):
 		x.try.Fault = failover.Dropped
 	}
@@ -87,10 +87,10 @@ func (x *transaction) blameMailbox(s *site.Site) bool {
 	for i := range x.verdicts {
 		switch v := &x.verdicts[i]; {
 		case i == at:
-			*v = outcome.Verdict{Recipient: v.Recipient, What: outcome.Deferred, Kind: event.ErrorRecipient, Reply: reply}
+			*v = outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Deferred, Kind: event.ErrorRecipient, Reply: reply}
 			v.Class = class
 		case v.Reply == reply:
-			*v = outcome.Verdict{Recipient: v.Recipient, What: outcome.Returned, Reply: mail.Reply{Text: "the host closed the session because of another recipient"}}
+			*v = outcome.Verdict{Recipient: v.Recipient, Outcome: outcome.Returned, Reply: mail.Reply{Text: "the host closed the session because of another recipient"}}
 		}
 	}
 	return true
@@ -100,7 +100,7 @@ func (x *transaction) blameMailbox(s *site.Site) bool {
 func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 	t := failover.Transaction{Recipients: len(verdicts)}
 	for i := range verdicts {
-		switch v := &verdicts[i]; v.What {
+		switch v := &verdicts[i]; v.Outcome {
 		case outcome.InDoubt:
 			t.InDoubt = true
 		case outcome.Failed:
@@ -111,10 +111,10 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 		case outcome.Deferred:
 			t.Deferred++
 			if matchesPattern(s, v) {
-				t.Matched = true
+				t.MatchesPattern = true
 			}
-			if v.Class.Action.SparesOtherHosts() && !affectsSite(t.Sparing) {
-				t.Sparing = v.Class
+			if v.Class.Action.SkipsOtherHosts() && !affectsSite(t.SiteWideClass) {
+				t.SiteWideClass = v.Class
 			}
 		}
 	}
@@ -126,9 +126,9 @@ func summarize(s *site.Site, verdicts []outcome.Verdict) failover.Transaction {
 func applyStep(step failover.Step, verdicts []outcome.Verdict) {
 	for i := range verdicts {
 		v := &verdicts[i]
-		if v.What == outcome.Failed && !step.Final.Covers(v.Class) {
-			v.What = outcome.Deferred
+		if v.Outcome == outcome.Failed && !step.Final.Covers(v.Class) {
+			v.Outcome = outcome.Deferred
 		}
-		v.Soon = v.Soon || (step.Soon && v.What == outcome.Deferred)
+		v.RetrySoon = v.RetrySoon || (step.RetrySoon && v.Outcome == outcome.Deferred)
 	}
 }

@@ -21,7 +21,7 @@ func (p *Pool) FirstUsable(sites []*site.Site) int {
 // rerouteTime returns when a job that was not tried should be routed again: now if its destination is
 // suspended and it has other upstreams or source addresses, and otherwise the zero time.
 func (p *Pool) rerouteTime(j *activequeue.Job) time.Time {
-	if (j.WaysOut != nil && p.o.Suspensions.IsSuspended(j.Lane.Site)) || j.Lane.Site.NeedsFallback() {
+	if (j.Upstreams != nil && p.o.Suspensions.IsSuspended(j.Queue.Site)) || j.Queue.Site.NeedsFallback() {
 		return p.o.Now()
 	}
 	return time.Time{}
@@ -40,36 +40,36 @@ type handover struct {
 // Delivered and in-doubt recipients never move. If no upstream is left the verdicts stand, except that
 // failures become deferrals when another upstream may accept the mail later.
 func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.Verdict) (h handover) {
-	if j.WaysOut == nil {
+	if j.Upstreams == nil {
 		return h
 	}
 	var open []*outcome.Verdict
 	refused := false
 	final := false
 	for i := range verdicts {
-		if v := &verdicts[i]; v.What == outcome.Deferred || (v.What == outcome.Failed && !v.Class.RejectsRecipient()) {
+		if v := &verdicts[i]; v.Outcome == outcome.Deferred || (v.Outcome == outcome.Failed && !v.Class.RejectsRecipient()) {
 			open = append(open, v)
-			final = final || v.What == outcome.Failed
-			refused = refused || v.What == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
+			final = final || v.Outcome == outcome.Failed
+			refused = refused || v.Outcome == outcome.Failed || retry.ClassOf(v.Kind) != retry.Host
 		}
 	}
 	if len(open) == 0 {
 		return h
 	}
-	upstreams := *j.WaysOut
+	upstreams := *j.Upstreams
 	upstreams.Rejected = upstreams.Rejected || final
-	others := slices.DeleteFunc(slices.Clone(upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Lane.Site.Key() })
+	others := slices.DeleteFunc(slices.Clone(upstreams.Sites), func(s *site.Site) bool { return s.Key() == j.Queue.Site.Key() })
 	next := p.FirstUsable(others)
 	if final && next < 0 {
 		// Waiting for an upstream that is down is better than bouncing. A suspended upstream
 		// cannot hold the job: it would be routed again and offered to this one at once.
 		next = slices.IndexFunc(others, func(s *site.Site) bool { return !p.o.Suspensions.IsSuspended(s) })
-		upstreams.MayTakeLater = upstreams.MayTakeLater || (next < 0 && len(others) > 0)
+		upstreams.MayAcceptLater = upstreams.MayAcceptLater || (next < 0 && len(others) > 0)
 	}
-	if next < 0 || (!refused && upstreams.Moves == 0) {
+	if next < 0 || (!refused && upstreams.MovesLeft == 0) {
 		for _, v := range open {
-			if upstreams.MayTakeLater {
-				v.What = outcome.Deferred
+			if upstreams.MayAcceptLater {
+				v.Outcome = outcome.Deferred
 			}
 			h.recipients = append(h.recipients, v.Recipient)
 		}
@@ -79,14 +79,14 @@ func (p *Pool) planHandover(a *Attempt, j *activequeue.Job, verdicts []outcome.V
 	if refused {
 		upstreams.Sites = others
 	} else {
-		upstreams.Moves--
+		upstreams.MovesLeft--
 	}
-	p.o.Log.InfoContext(p.o.Records, "trying the next upstream", "id", a.Message.Accepted.ID, "transport", a.Transport,
+	p.o.Log.InfoContext(p.o.RecordCtx, "trying the next upstream", "id", a.Message.Accepted.ID, "transport", a.Transport,
 		"host", a.Host, "reply", open[0].Reply.String(), "next", others[next].Key())
 	for _, v := range open {
-		upstreams.MayTakeLater = upstreams.MayTakeLater || (refused && v.What == outcome.Deferred)
+		upstreams.MayAcceptLater = upstreams.MayAcceptLater || (refused && v.Outcome == outcome.Deferred)
 		h.recipients = append(h.recipients, v.Recipient)
-		v.What = outcome.Returned
+		v.Outcome = outcome.Returned
 		v.Reply.Text = "trying the next upstream after " + a.Host + ": " + v.Reply.String()
 	}
 	h.upstreams = &upstreams
@@ -103,7 +103,7 @@ func (p *Pool) handOver(j *activequeue.Job, h handover) {
 	if h.to == nil {
 		return
 	}
-	if dq := p.o.Window.FailOver(j, h.recipients, h.upstreams, h.to); dq != nil {
+	if dq := p.o.ActiveQueue.FailOver(j, h.recipients, h.upstreams, h.to); dq != nil {
 		p.Start(dq)
 	}
 }

@@ -29,8 +29,8 @@ type Wait struct {
 // localPartPattern matches the start of a mail address. A suspension or an error may be about other mail.
 var localPartPattern = regexp.MustCompile(`("[^"]*"|[^\s<(]+)@`)
 
-// Describe sets the attributes of a span that covers the wait, or its end.
-func (w Wait) Describe(span trace.Span, waited time.Duration) {
+// SetAttributes sets the attributes of a span that covers the wait, or its end.
+func (w Wait) SetAttributes(span trace.Span, waited time.Duration) {
 	span.SetAttributes(attribute.Float64("quorumta.wait.seconds", waited.Seconds()))
 	set := func(key attribute.Key, text string) {
 		if text != "" {

@@ -61,7 +61,7 @@ func (w *worker) run() {
 			w.announceFreeConnections(w.destQueue.Site)
 			return
 		}
-		if !w.destQueue.Site.AwaitRate(w.workCtx, len(t.job.Recipients), w.o.Idle) {
+		if !w.destQueue.Site.AwaitRate(w.workCtx, len(t.job.Recipients), w.o.IdleTimeout) {
 			w.requeue(t) // the job keeps waiting without a connection
 			break
 		}
@@ -75,7 +75,7 @@ func (w *worker) run() {
 		}
 		wait = 0
 		if w.conn != nil {
-			wait = w.destQueue.Site.IdleTimeout(w.o.Idle)
+			wait = w.destQueue.Site.IdleTimeout(w.o.IdleTimeout)
 		}
 	}
 	w.disconnect()
@@ -84,7 +84,7 @@ func (w *worker) run() {
 // disconnect closes the connection, if there is one.
 func (w *worker) disconnect() {
 	if w.conn != nil {
-		w.conn.Leave(w.workCtx)
+		w.conn.Close(w.workCtx)
 		w.conn = nil
 	}
 }
@@ -104,7 +104,7 @@ func (w *worker) runTask(t task) (connected bool) {
 		if t.attempt == nil {
 			return true
 		}
-	case !w.isCurrent(t.job) || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.overdue() || !w.stillDeliverable(t):
+	case !w.isCurrent(t.job) || !w.awaitMayDeliver(t.attempt.leader) || t.attempt.isOverdue() || !w.stillDeliverable(t):
 		w.requeue(t)
 		return true
 	default:
@@ -122,28 +122,28 @@ func (p *Pool) prepareTask(j *activequeue.Job) (t task) {
 	defer p.recoverJob(j, func() { t = task{} })
 	plan := j.Plan
 	j.Plan = nil
-	if plan != nil && p.o.Now().Sub(plan.At) > planTTL {
+	if plan != nil && p.o.Now().Sub(plan.ReadAt) > planTTL {
 		plan = nil
 	}
 	a := p.readJob(j, plan)
 	if a != nil {
 		a.recipients = p.o.Suspensions.Unsuspended(a.Message, a.recipients)
 	}
-	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.IsSuspended(j.Lane.Site) || !p.awaitMayDeliver(a.leader) {
-		p.o.Window.Done(j, p.rerouteTime(j))
+	if a == nil || len(a.recipients) == 0 || p.o.Suspensions.IsSuspended(j.Queue.Site) || !p.awaitMayDeliver(a.leader) {
+		p.o.ActiveQueue.Done(j, p.rerouteTime(j))
 		return task{}
 	}
-	if a.overdue() {
-		p.o.Window.Done(j, p.o.Now()) // routing it again bounces it
+	if a.isOverdue() {
+		p.o.ActiveQueue.Done(j, p.o.Now()) // routing it again bounces it
 		return task{}
 	}
-	a.ownRetryTime = j.WaysOut != nil
+	a.ownRetryTime = j.Upstreams != nil
 	ctx, span := a.startSpan(p.workCtx, j)
 	if plan != nil {
 		a.SetRoute(plan.Router, plan.Target, j.Handling)
-	} else if !p.reroute(ctx, a, j.Lane.Site) {
+	} else if !p.reroute(ctx, a, j.Queue.Site) {
 		span.End()
-		p.o.Window.Done(j, p.o.Now())
+		p.o.ActiveQueue.Done(j, p.o.Now())
 		return task{}
 	}
 	return task{job: j, attempt: a, span: span}
@@ -154,7 +154,7 @@ func (p *Pool) prepareTask(j *activequeue.Job) (t task) {
 func (p *Pool) recoverJob(j *activequeue.Job, cleanup func()) {
 	if panicked := recover(); panicked != nil {
 		_ = goroutine.ReportPanic(p.o.Log, "a delivery attempt for "+string(j.ID), panicked)
-		p.o.Window.Done(j, p.o.Now().Add(outcome.InternalErrorDelay))
+		p.o.ActiveQueue.Done(j, p.o.Now().Add(outcome.InternalErrorDelay))
 		cleanup()
 	}
 }
@@ -169,14 +169,14 @@ func (p *Pool) readJob(j *activequeue.Job, plan *activequeue.Plan) *Attempt {
 	if j.Session != nil {
 		return p.newHelperAttempt(j)
 	}
-	q := p.o.Dispatcher.Office(j.Office)
+	q := p.o.Dispatcher.ActiveLeader(j.Leadership)
 	if q == nil {
 		return nil
 	}
 	if plan != nil {
 		return p.NewAttempt(q, plan.Message, j.Recipients)
 	}
-	m, ok := p.mailings.read(q, j.ID, j.Recipients)
+	m, ok := p.largeMessages.read(q, j.ID, j.Recipients)
 	if !ok || m.Held {
 		return nil
 	}
@@ -210,7 +210,7 @@ func (p *Pool) reroute(ctx context.Context, a *Attempt, s *site.Site) bool {
 func (w *worker) deliver(ctx context.Context, a *Attempt, j *activequeue.Job) bool {
 	w.job = j
 	a.site = w.destQueue.Site
-	w.beginHistory(a, j.WaysOut != nil)
+	w.beginHistory(a, j.Upstreams != nil)
 	if w.deferIfWithheld(ctx, a, j) {
 		return true
 	}
@@ -224,17 +224,17 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 		if a.unsent {
 			a.stage = delegation.Signing
 		}
-		step := w.decide(x.try)
-		if step.Do == failover.Reconnect {
+		step := w.nextStep(x.try)
+		if step.Action == failover.Reconnect {
 			w.sent = false
 			w.disconnect()
-			w.beginHistory(a, j.WaysOut != nil)
+			w.beginHistory(a, j.Upstreams != nil)
 			continue
 		}
 		if n := outcome.RecipientLimit(x.verdicts); n > 0 {
 			w.destQueue.Site.LimitRecipients(n)
 		}
-		if step.Do == failover.ShedConnection {
+		if step.Action == failover.ShedConnection {
 			w.dropExcessConnection(ctx, a, j, &x)
 			return false
 		}
@@ -242,11 +242,11 @@ func (w *worker) deliver(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 			w.destQueue.Site.Avoid(from)
 		}
 		applyStep(step, x.verdicts)
-		if step.Do == failover.OtherAddress {
+		if step.Action == failover.OtherAddress {
 			if w.tryOtherAddress(ctx, a, &x, step) {
 				continue
 			}
-			step = w.halt()
+			step = w.finalStep()
 			applyStep(step, x.verdicts)
 		}
 		w.finish(ctx, a, j, &x, step)
@@ -261,19 +261,19 @@ func (w *worker) finish(ctx context.Context, a *Attempt, j *activequeue.Job, x *
 		w.adjustPace(a, x, w.offeredAt)
 	}
 	if x.try.Fault == failover.Dropped {
-		a.failed = a.peerKeys(a.Host, a.IP)
+		a.failedHosts = a.peerKeys(a.Host, a.IP)
 	}
 	if a.singleUse || endsSession(x.verdicts) {
 		w.disconnect()
 	}
 	a.traceOutcome(ctx, x.verdicts)
-	w.recordAsync(a, j, x.verdicts, step.Do)
+	w.recordAsync(a, j, x.verdicts, step.Action)
 }
 
 // isLocalError reports whether err was caused by this node and not by the remote host.
 func isLocalError(err error) bool {
 	e, ok := errors.AsType[*transport.Error](err)
-	return ok && e.Ours
+	return ok && e.Local
 }
 
 // localCause converts a local error into a Cause. Its kind is ErrorNone if the claim or leadership was lost, the
@@ -300,8 +300,8 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 	}
 	if failure == nil {
 		peer := w.conn.Peer()
-		hostKeys := failures.Hosts(a.hosts)
-		if w.o.Failures.RecordSuccess(failures.Name(peer.Host), hostKeys) {
+		hostKeys := failures.HostKeys(a.hosts)
+		if w.o.Failures.RecordSuccess(failures.NameKey(peer.Host), hostKeys) {
 			hostKeys = nil // report the recovery only once
 		}
 		for _, key := range a.peerKeys(peer.Host, peer.IP) {
@@ -314,10 +314,10 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 	case w.workCtx.Err() != nil:
 		kind = outcome.Returned
 	case failure.Final:
-		w.o.Meters.Connected(false)
+		w.o.Meters.CountConnection(false)
 		kind = outcome.Failed
 	default:
-		w.o.Meters.Connected(false)
+		w.o.Meters.CountConnection(false)
 		if !w.destQueue.Site.RecordConnectionFailure(*failure) {
 			kind = outcome.Returned
 		}
@@ -329,24 +329,24 @@ func (w *worker) connect(ctx context.Context, a *Attempt, j *activequeue.Job) bo
 	if failure.Kind == event.ErrorTimeout || failure.Kind == event.ErrorConnectTimeout {
 		a.stalledAt = w.dialedAt
 	}
-	a.failed = a.failedHostKeys(failure)
+	a.failedHosts = a.failedHostKeys(failure)
 	trace.SpanFromContext(ctx).SetStatus(codes.Error, failure.Reply.Text)
 	if kind == outcome.Returned && !a.proposed {
 		w.o.Suspensions.ApplyThrottling(w.destQueue.Site, failure.Reply, w.destQueue.Site.Classify(failure.Kind, failure.Reply))
-		w.o.Window.Requeue(j)
+		w.o.ActiveQueue.Requeue(j)
 		return false
 	}
 	verdicts := siteVerdicts(w.destQueue.Site, a.recipients, kind, *failure)
-	step := w.halt()
+	step := w.finalStep()
 	applyStep(step, verdicts)
 	a.traceOutcome(ctx, verdicts)
-	w.waitForRecord(w.recordAsync(a, j, verdicts, step.Do))
+	w.awaitRecorded(w.recordAsync(a, j, verdicts, step.Action))
 	return false
 }
 
-// waitForRecord holds the connection slot for up to a second until a connection failure is committed.
+// awaitRecorded holds the connection slot for up to a second until a connection failure is committed.
 // Otherwise thousands of destinations that refuse instantly would flood the log ahead of new mail.
-func (w *worker) waitForRecord(recorded <-chan struct{}) {
+func (w *worker) awaitRecorded(recorded <-chan struct{}) {
 	timer := time.NewTimer(time.Second)
 	defer timer.Stop()
 	select {
@@ -361,40 +361,40 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 	defer func() {
 		if panicErr := goroutine.ReportPanic(w.o.Log, "delivery of "+string(a.Message.Accepted.ID), recover()); panicErr != nil {
 			res = untriedResult(a)
-			err = &transport.Error{Phase: transport.PhaseContent, Err: panicErr, Ours: true}
-			res.Dot = a.proposed && a.claiming == nil && a.claimErr == nil // the fencing check has run, so the dot may have been sent
+			err = &transport.Error{Phase: transport.PhaseContent, Err: panicErr, Local: true}
+			res.DotSent = a.proposed && a.pendingClaim == nil && a.claimErr == nil // the fencing check has run, so the dot may have been sent
 		}
 	}()
 	peer := w.conn.Peer()
 	a.Peer = peer
-	content, err := a.Content()
+	content, err := a.OpenContent()
 	if err != nil {
 		a.damaged = errors.Is(err, leader.ErrDamaged)
-		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Ours: true}
+		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: fmt.Errorf("cannot read the content of the message: %w", err), Local: true}
 	}
 	defer func() { _ = content.Close() }()
 	if n := len(a.recipients); n > 1 && !a.proposed {
-		a.recipients = a.recipients[:w.destQueue.Site.AcceptedRecipients(min(n, cmp.Or(peer.Recipients, n)))]
+		a.recipients = a.recipients[:w.destQueue.Site.AcceptedRecipients(min(n, cmp.Or(peer.MaxRecipients, n)))]
 	}
 	if err := w.claim(ctx, a); err != nil {
-		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
+		return untriedResult(a), &transport.Error{Phase: transport.PhaseMail, Err: err, Local: true}
 	}
 	if err := a.prepareContent(ctx, content, peer); err != nil {
 		return w.prepareFailureResult(ctx, a, err)
 	}
-	defer a.form.Close()
-	w.o.Meters.Signed(a.form.Signatures)
-	a.DKIM = cmp.Or(a.form.Keys, event.Unsigned)
-	if a.form.BrokenChain != nil {
-		w.o.Log.InfoContext(ctx, "ARC chain validation failed; sealing the message with cv=fail", "id", a.Message.Accepted.ID, "error", a.form.BrokenChain)
+	defer a.prepared.Close()
+	w.o.Meters.CountSignatures(a.prepared.Signatures)
+	a.DKIM = cmp.Or(a.prepared.Keys, event.Unsigned)
+	if a.prepared.BrokenChain != nil {
+		w.o.Log.InfoContext(ctx, "ARC chain validation failed; sealing the message with cv=fail", "id", a.Message.Accepted.ID, "error", a.prepared.BrokenChain)
 	}
 	ctx, span := tracing.Start(ctx, "smtp.data")
 	defer span.End()
 	e := a.Envelope()
 	w.message = transport.Message{
-		ID: a.Message.Accepted.ID, From: a.form.From, Return: e.Return, EnvID: e.EnvID, EightBit: e.EightBit, UTF8: e.UTF8,
+		ID: a.Message.Accepted.ID, From: a.prepared.From, Return: e.Return, EnvID: e.EnvID, EightBit: e.EightBit, UTF8: e.UTF8,
 		RequireTLS: e.RequireTLS, Priority: e.Priority, DeliverBy: a.remainingDeadline(),
-		Size: a.form.Size, Content: a.form.Content, Again: a,
+		Size: a.prepared.Size, Content: a.prepared.Content, Source: a,
 		BeforeDot:  func() error { return w.fencingCheckTraced(ctx, a) },
 		Recipients: w.message.Recipients[:0],
 	}
@@ -403,14 +403,14 @@ func (w *worker) send(ctx context.Context, a *Attempt) (res transport.Result, er
 		w.message.Recipients = append(w.message.Recipients, r.Recipient)
 		// Retries avoid CHUNKING, in case the server advertises it but cannot handle it. A helper's copy of a mailing may
 		// not show the earlier attempt.
-		w.message.Plain = w.message.Plain || r.Attempt > 0 || (a.session != nil && len(a.Message.Recipients) > maxUncachedRecipients)
+		w.message.NoChunking = w.message.NoChunking || r.Attempt > 0 || (a.session != nil && len(a.Message.Recipients) > maxUncachedRecipients)
 	}
-	if err := a.pool.rules.Load().Outgoing.RewriteRecipients(a.Transport, w.message.Recipients, a.Facts, e.UTF8); err != nil {
+	if err := a.pool.rules.Load().Outgoing.RewriteRecipients(a.Transport, w.message.Recipients, a.PolicyInput, e.UTF8); err != nil {
 		return w.prepareFailureResult(ctx, a, err)
 	}
 	defer a.watchSilence(event.ErrorTimeout)()
 	res, err = w.conn.Send(ctx, &w.message)
-	w.sent = err == nil || res.Dot || !isLocalError(err)
+	w.sent = err == nil || res.DotSent || !isLocalError(err)
 	traceReplies(span, &res)
 	if err != nil {
 		span.SetStatus(codes.Error, err.Error())
@@ -430,7 +430,7 @@ func (w *worker) prepareFailureResult(ctx context.Context, a *Attempt, err error
 		return res, nil
 	}
 	a.damaged = errors.Is(err, leader.ErrDamaged)
-	return res, &transport.Error{Phase: transport.PhaseMail, Err: err, Ours: true}
+	return res, &transport.Error{Phase: transport.PhaseMail, Err: err, Local: true}
 }
 
 // untriedResult returns the result of a transaction that was never started.
@@ -442,7 +442,7 @@ func untriedResult(a *Attempt) transport.Result {
 // done.
 func (w *worker) claim(ctx context.Context, a *Attempt) error {
 	if a.weight == 0 {
-		defer tracing.Waited(ctx, "queue.backpressure", time.Now())
+		defer tracing.RecordWait(ctx, "queue.backpressure", time.Now())
 		weight := int64(2)
 		if a.leader.HasDistantReplicas() {
 			weight = 1
@@ -474,7 +474,7 @@ func (w *worker) updateSiteHealth(x *transaction) {
 			w.sentOnConn++
 			w.destQueue.Site.RecordSuccess()
 		}
-		if w.conn.Closed() || w.sentOnConn >= w.destQueue.Site.MaxMessages(cmp.Or(w.conn.Peer().Messages, w.o.Messages)) {
+		if w.conn.Closed() || w.sentOnConn >= w.destQueue.Site.MaxMessages(cmp.Or(w.conn.Peer().MaxMessages, w.o.MessagesPerConnection)) {
 			w.disconnect()
 		}
 	} else {
@@ -492,7 +492,7 @@ func (w *worker) recordAsync(a *Attempt, j *activequeue.Job, verdicts []outcome.
 	if !a.unsent && !a.withheld {
 		w.observeReplies(verdicts)
 		w.updateSiteStatus(a, j, verdicts)
-		w.hastenIfYielding(verdicts)
+		w.retrySoonIfFallback(verdicts)
 	}
 	var rerouted handover
 	if last == failover.OtherUpstream {
@@ -501,21 +501,21 @@ func (w *worker) recordAsync(a *Attempt, j *activequeue.Job, verdicts []outcome.
 	ticket := w.planDelegation(a, verdicts)
 	w.o.Recorders.Go(func() {
 		defer close(done)
-		again := a.Record(verdicts)
+		nextDue := a.Record(verdicts)
 		w.handOver(j, rerouted)
 		if ticket != nil {
 			w.Delegate(*j, ticket)
 		} else {
-			a.shortenBackoff(verdicts, again)
+			a.shortenBackoff(verdicts, nextDue)
 		}
 		for _, recorded := range a.parts {
 			<-recorded
 		}
 		w.unrecorded.Release(a.weight)
-		if a.more || len(a.recipients)+a.settled < len(j.Recipients) {
-			again = a.leader.Now() // the server accepts fewer recipients per transaction
+		if a.hasReturned || len(a.recipients)+a.decidedEarlier < len(j.Recipients) {
+			nextDue = a.leader.Now() // the server accepts fewer recipients per transaction
 		}
-		w.o.Window.Done(j, w.toLocalTime(a.leader, again))
+		w.o.ActiveQueue.Done(j, w.toLocalTime(a.leader, nextDue))
 	})
 	return done
 }

@@ -55,17 +55,17 @@ func TestOnlyFirstHostReplyCountsForSenderFailureRate(t *testing.T) {
 		verdict outcome.Verdict
 		want    string
 	}{
-		"delivered":              {0, outcome.Verdict{What: outcome.Delivered}, "taken"},
-		"refused":                {0, outcome.Verdict{What: outcome.Failed, Kind: event.ErrorRecipient}, "refused"},
-		"refused for now":        {0, outcome.Verdict{What: outcome.Deferred, Kind: event.ErrorContent}, "refused"},
-		"refused again":          {event.ErrorContent, outcome.Verdict{What: outcome.Failed, Kind: event.ErrorContent}, ""},
-		"the host is away":       {0, outcome.Verdict{What: outcome.Deferred, Kind: event.ErrorConnect}, ""},
-		"it was away to the end": {event.ErrorConnect, outcome.Verdict{What: outcome.Failed, Kind: event.ErrorConnect, Expired: true}, ""},
-		"not tried in time":      {0, outcome.Verdict{What: outcome.Failed, Kind: event.ErrorInternal, Expired: true}, ""},
+		"delivered":              {0, outcome.Verdict{Outcome: outcome.Delivered}, "taken"},
+		"refused":                {0, outcome.Verdict{Outcome: outcome.Failed, Kind: event.ErrorRecipient}, "refused"},
+		"refused for now":        {0, outcome.Verdict{Outcome: outcome.Deferred, Kind: event.ErrorContent}, "refused"},
+		"refused again":          {event.ErrorContent, outcome.Verdict{Outcome: outcome.Failed, Kind: event.ErrorContent}, ""},
+		"the host is away":       {0, outcome.Verdict{Outcome: outcome.Deferred, Kind: event.ErrorConnect}, ""},
+		"it was away to the end": {event.ErrorConnect, outcome.Verdict{Outcome: outcome.Failed, Kind: event.ErrorConnect, Expired: true}, ""},
+		"not tried in time":      {0, outcome.Verdict{Outcome: outcome.Failed, Kind: event.ErrorInternal, Expired: true}, ""},
 	} {
 		a := &Attempt{pool: &Pool{}, Attempt: outcome.Attempt{Message: &state.Message{Recipients: []state.Recipient{{Error: c.before}}}}}
 		got := ""
-		a.reportTried(func(_ context.Context, _ *policy.Input, failed bool) {
+		a.reportResults(func(_ context.Context, _ *policy.Input, failed bool) {
 			got += map[bool]string{true: "refused", false: "taken"}[failed]
 		}, nil, []outcome.Verdict{c.verdict})
 		if got != c.want {

@@ -27,7 +27,7 @@ type congestion struct {
 
 // yieldToInbound pauses before a task, if it is backlog and clients are waiting for commits.
 func (w *worker) yieldToInbound(t task) {
-	c := congestion{latency: w.o.Queue.Strain(), roundTrip: t.attempt.leader.RoundTrip(), pausing: w.yielding.Load()}
+	c := congestion{latency: w.o.Queue.CommitLatency(), roundTrip: t.attempt.leader.RoundTrip(), pausing: w.yielding.Load()}
 	wait := c.yieldTime(t.attempt.Message.At, w.destQueue.Site.RecoveredAt().Add(-activequeue.RecoveryDetectionDelay))
 	if wait == 0 {
 		return

@@ -16,7 +16,7 @@ import (
 const checksumFile = "SHA256SUMS"
 
 // artifactDir returns the staging directory for the files that are published.
-func (j *job) artifactDir() string { return filepath.Join(j.Stage, "artifacts") }
+func (j *job) artifactDir() string { return filepath.Join(j.StagingDir, "artifacts") }
 
 // writeSBOMs writes the SBOM of each program, both as an artifact and into its package.
 func (j *job) writeSBOMs() error {
@@ -24,12 +24,12 @@ func (j *job) writeSBOMs() error {
 		return err
 	}
 	for _, name := range programs {
-		text, err := buildSBOM(filepath.Join(j.Stage, name), name, j.Version, j.Made)
+		text, err := buildSBOM(filepath.Join(j.StagingDir, name), name, j.Version, j.CommitTime)
 		if err != nil {
 			return err
 		}
 		if err := errors.Join(
-			os.WriteFile(filepath.Join(j.Stage, "doc", name, "sbom.cdx.json"), text, 0o644),
+			os.WriteFile(filepath.Join(j.StagingDir, "doc", name, "sbom.cdx.json"), text, 0o644),
 			os.WriteFile(filepath.Join(j.artifactDir(), name+"_"+j.Version+"_"+runtime.GOARCH+".cdx.json"), text, 0o644),
 		); err != nil {
 			return err
@@ -38,9 +38,9 @@ func (j *job) writeSBOMs() error {
 	return nil
 }
 
-// normalize gives all files and directories below dir the same modification time, and the mode 0644 or 0755.
+// normalizeFileMetadata gives all files and directories below dir the same modification time, and the mode 0644 or 0755.
 // Packages record both, and the modes of copied files depend on the umask of the checkout.
-func normalize(dir string, at time.Time) error {
+func normalizeFileMetadata(dir string, modTime time.Time) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.Type() == fs.ModeSymlink {
 			return err
@@ -53,7 +53,7 @@ func normalize(dir string, at time.Time) error {
 		if info.Mode()&0o100 != 0 {
 			mode = 0o755
 		}
-		return errors.Join(os.Chmod(path, mode), os.Chtimes(path, at, at))
+		return errors.Join(os.Chmod(path, mode), os.Chtimes(path, modTime, modTime))
 	})
 }
 

@@ -20,11 +20,11 @@ import (
 // buildManPages has the built binary write its man pages and completions, and generates the client's man page
 // from docs/sendmail.md.
 func (j *job) buildManPages() error {
-	share := filepath.Join(j.Stage, "share")
+	share := filepath.Join(j.StagingDir, "share")
 	if err := os.MkdirAll(share, 0o755); err != nil {
 		return err
 	}
-	if out, err := exec.Command(filepath.Join(j.Stage, "quorumta"), "manual", share).CombinedOutput(); err != nil {
+	if out, err := exec.Command(filepath.Join(j.StagingDir, "quorumta"), "manual", share).CombinedOutput(); err != nil {
 		if j.Program == "" {
 			return fmt.Errorf("the command quorumta manual failed: %w: %s", err, out)
 		}
@@ -33,18 +33,18 @@ func (j *job) buildManPages() error {
 	if err := compressPages(share); err != nil {
 		return err
 	}
-	if err := j.moveZsh(share); err != nil {
+	if err := j.moveZshCompletion(share); err != nil {
 		return err
 	}
 	text, err := os.ReadFile(filepath.Join(j.Root, "docs/sendmail.md"))
 	if err != nil {
 		return err
 	}
-	pages := filepath.Join(j.Stage, "client-share/man")
+	pages := filepath.Join(j.StagingDir, "client-share/man")
 	if err := errors.Join(os.MkdirAll(filepath.Join(pages, "man8"), 0o755), os.MkdirAll(filepath.Join(pages, "man1"), 0o755)); err != nil {
 		return err
 	}
-	page, err := j.clientPage(text)
+	page, err := j.clientManPage(text)
 	if err != nil {
 		return err
 	}
@@ -61,24 +61,24 @@ func (j *job) buildManPages() error {
 	return nil
 }
 
-// moveZsh moves the zsh completion to its own staging directory, because each package format installs it in a
+// moveZshCompletion moves the zsh completion to its own staging directory, because each package format installs it in a
 // different place.
-func (j *job) moveZsh(share string) error {
-	from, to := filepath.Join(share, "zsh/site-functions"), filepath.Join(j.Stage, "zsh")
+func (j *job) moveZshCompletion(share string) error {
+	from, to := filepath.Join(share, "zsh/site-functions"), filepath.Join(j.StagingDir, "zsh")
 	if _, err := os.Stat(from); err != nil { // the binary given by --program wrote none
 		return errors.Join(os.Mkdir(to, 0o755), os.WriteFile(filepath.Join(to, "_quorumta"), []byte("#compdef quorumta\n"), 0o644))
 	}
 	return errors.Join(os.Rename(from, to), os.Remove(filepath.Join(share, "zsh")))
 }
 
-// clientPage converts the Markdown text to the man page of the sendmail command. Links are reduced to their
+// clientManPage converts the Markdown text to the man page of the sendmail command. Links are reduced to their
 // text.
-func (j *job) clientPage(text []byte) ([]byte, error) {
+func (j *job) clientManPage(text []byte) ([]byte, error) {
 	_, body, _ := bytes.Cut(text, []byte("\n"))
 	body = regexp.MustCompile(`\[([^\]]+)\]\([^)]*\)`).ReplaceAll(body, []byte("$1"))
 	body = regexp.MustCompile(`(?m)^## `).ReplaceAll(body, []byte("# "))
 	const head = "% QUORUMTA-CLIENT 8\n\n# NAME\n\nquorumta-client, sendmail, mailq, newaliases, rmail, runq - submit mail from local programs\n\n# DESCRIPTION\n\n"
-	cmd := exec.Command(filepath.Join(j.Stage, "go-md2man"))
+	cmd := exec.Command(filepath.Join(j.StagingDir, "go-md2man"))
 	cmd.Stdin = bytes.NewReader(append([]byte(head), body...))
 	return cmd.Output()
 }
@@ -113,22 +113,22 @@ func writeCompressed(path string, text []byte) error {
 // stageDocs assembles the files for /usr/share/doc: the manual, examples, Prometheus and HAProxy files for
 // the node, and a changelog and copyright file for both packages.
 func (j *job) stageDocs() error {
-	doc := filepath.Join(j.Stage, "doc/quorumta")
+	doc := filepath.Join(j.StagingDir, "doc/quorumta")
 	for from, to := range map[string]string{"docs": ".", "deploy/examples": "examples", "deploy/prometheus": "prometheus", "deploy/haproxy": "haproxy"} {
 		if err := os.CopyFS(filepath.Join(doc, to), os.DirFS(filepath.Join(j.Root, from))); err != nil {
 			return err
 		}
 	}
 	for _, name := range programs {
-		dir := filepath.Join(j.Stage, "doc", name)
+		dir := filepath.Join(j.StagingDir, "doc", name)
 		copyright, err := j.copyright(name)
 		if err != nil {
 			return err
 		}
-		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.Made.Format(time.RFC1123Z))
+		changes := fmt.Sprintf("%s (%s) unstable; urgency=medium\n\n  * Built from the source tree at this version.\n\n -- %s  %s\n", name, j.Version, j.Maintainer, j.CommitTime.Format(time.RFC1123Z))
 		if err := errors.Join(
-			os.WriteFile(filepath.Join(j.Stage, name+".rpm.copyright"), copyright, 0o644),
-			os.WriteFile(filepath.Join(j.Stage, name+".deb.copyright"), debianCopyright(copyright), 0o644),
+			os.WriteFile(filepath.Join(j.StagingDir, name+".rpm.copyright"), copyright, 0o644),
+			os.WriteFile(filepath.Join(j.StagingDir, name+".deb.copyright"), debianCopyright(copyright), 0o644),
 		); err != nil {
 			return err
 		}

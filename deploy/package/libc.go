@@ -10,7 +10,7 @@ import (
 
 // libcDependency returns the binary's dependency on glibc in the syntax of the package format, deb or rpm. It
 // names the oldest version that has all imported symbols, and is "" if the binary imports none.
-func libcDependency(program, form string) (string, error) {
+func libcDependency(program, format string) (string, error) {
 	f, err := elf.Open(program)
 	if err != nil {
 		return "", err
@@ -34,7 +34,7 @@ func libcDependency(program, form string) (string, error) {
 	switch {
 	case name == "":
 		return "", nil
-	case form == "rpm":
+	case format == "rpm":
 		return fmt.Sprintf("libc.so.6(GLIBC_%s)(64bit)", name), nil
 	}
 	return fmt.Sprintf("libc6 (>= %s)", name), nil

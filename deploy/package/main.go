@@ -37,23 +37,23 @@ var programs = []string{"quorumta", "quorumta-client"}
 
 // job holds the settings of one packaging run.
 type job struct {
-	// Root is the checkout, Stage is a temporary directory for intermediate files, and To is the output
+	// Root is the checkout, StagingDir is a temporary directory for intermediate files, and OutputDir is the output
 	// directory.
-	Root, Stage, To string
+	Root, StagingDir, OutputDir string
 	// Program and Client are the paths of prebuilt quorumta and quorumta-client binaries. If one is "", that
 	// binary is built.
 	Program, Client string
 	// FIPS builds with fipsModule, which also turns FIPS 140-3 mode on by default.
 	FIPS bool
-	// Version and Maintainer go into the package metadata. Made is the time of the commit.
+	// Version and Maintainer go into the package metadata. CommitTime is the time of the commit.
 	Version    string
-	Made       time.Time
+	CommitTime time.Time
 	Maintainer string
 }
 
 func main() {
 	j := job{Maintainer: os.Getenv("DEBFULLNAME") + " <" + os.Getenv("DEBEMAIL") + ">"}
-	flag.StringVar(&j.To, "to", "dist", "output `directory` for the packages")
+	flag.StringVar(&j.OutputDir, "to", "dist", "output `directory` for the packages")
 	flag.StringVar(&j.Version, "version", "", "package version (default: derived from git describe)")
 	flag.StringVar(&j.Program, "program", "", "package this prebuilt quorumta `binary` instead of building one")
 	flag.StringVar(&j.Client, "client", "", "package this prebuilt quorumta-client `binary` instead of building one")
@@ -73,25 +73,25 @@ func (j *job) run() (err error) {
 	if j.Root, err = j.runCommand("git", "rev-parse", "--show-toplevel"); err != nil {
 		return fmt.Errorf("run this command in a Git checkout of quorumta: %w", err)
 	}
-	if j.To, err = filepath.Abs(j.To); err != nil {
+	if j.OutputDir, err = filepath.Abs(j.OutputDir); err != nil {
 		return err
 	}
 	if err := j.readGitMetadata(); err != nil {
 		return err
 	}
-	if j.Stage, err = os.MkdirTemp("", "package"); err != nil {
+	if j.StagingDir, err = os.MkdirTemp("", "package"); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(j.Stage)) }()
+	defer func() { err = errors.Join(err, os.RemoveAll(j.StagingDir)) }()
 	for _, step := range []func() error{j.installTools, j.build, j.buildManPages, j.stageDocs, j.writeSBOMs, j.createPackages} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	if err := publish(j.artifactDir(), j.To); err != nil {
+	if err := publish(j.artifactDir(), j.OutputDir); err != nil {
 		return err
 	}
-	_, err = fmt.Println("packages are in", j.To)
+	_, err = fmt.Println("packages are in", j.OutputDir)
 	return err
 }
 
@@ -113,11 +113,11 @@ func (j *job) readGitMetadata() error {
 	if err != nil {
 		return err
 	}
-	j.Made = time.Unix(at, 0).UTC()
+	j.CommitTime = time.Unix(at, 0).UTC()
 	if j.Version == "" {
 		tag, err := j.runCommand("git", "describe", "--abbrev=8", "--tags", "--match", "v[0-9]*")
 		if err != nil { // no release tag precedes the commit
-			tag = "v0.0.0~" + j.Made.Format("20060102150405") + "." + hash
+			tag = "v0.0.0~" + j.CommitTime.Format("20060102150405") + "." + hash
 		}
 		j.Version = tag
 	}
@@ -145,7 +145,7 @@ func packageVersion(tag string) string {
 // installTools downloads and builds nfpm and go-md2man in the staging directory.
 func (j *job) installTools() error {
 	for _, program := range []string{nfpm, md2man} {
-		if _, err := j.runCommand("env", "GOBIN="+j.Stage, "go", "install", program); err != nil {
+		if _, err := j.runCommand("env", "GOBIN="+j.StagingDir, "go", "install", program); err != nil {
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func (j *job) build() error {
 	}
 	for i, prebuilt := range []string{j.Program, j.Client} {
 		if prebuilt == "" {
-			if _, err := j.runCommand("env", "GOFIPS140="+module, filepath.Join(j.Root, "deploy/build"), j.Stage, j.Version, programs[i]); err != nil {
+			if _, err := j.runCommand("env", "GOFIPS140="+module, filepath.Join(j.Root, "deploy/build"), j.StagingDir, j.Version, programs[i]); err != nil {
 				return err
 			}
 			continue
@@ -169,7 +169,7 @@ func (j *job) build() error {
 		if err != nil {
 			return err
 		}
-		if err := os.WriteFile(filepath.Join(j.Stage, programs[i]), text, 0o755); err != nil {
+		if err := os.WriteFile(filepath.Join(j.StagingDir, programs[i]), text, 0o755); err != nil {
 			return err
 		}
 	}
@@ -191,21 +191,21 @@ func (j *job) runCommand(name string, args ...string) (string, error) {
 
 // createPackages creates the .deb and .rpm packages for the node and the client.
 func (j *job) createPackages() error {
-	if err := normalize(j.Stage, j.Made); err != nil {
+	if err := normalizeFileMetadata(j.StagingDir, j.CommitTime); err != nil {
 		return err
 	}
 	for file, program := range map[string]string{"node.yaml": "quorumta", "client.yaml": "quorumta-client"} {
-		for _, form := range []string{"deb", "rpm"} {
-			libc, err := libcDependency(filepath.Join(j.Stage, program), form)
+		for _, format := range []string{"deb", "rpm"} {
+			libc, err := libcDependency(filepath.Join(j.StagingDir, program), format)
 			if err != nil {
 				return err
 			}
-			cmd := exec.Command(filepath.Join(j.Stage, "nfpm"), "package", "--config", file, "--packager", form, "--target", j.artifactDir())
+			cmd := exec.Command(filepath.Join(j.StagingDir, "nfpm"), "package", "--config", file, "--packager", format, "--target", j.artifactDir())
 			cmd.Dir = filepath.Join(j.Root, "deploy/package")
-			cmd.Env = append(os.Environ(), "ARCH="+runtime.GOARCH, "VERSION="+j.Version, "MAINTAINER="+j.Maintainer, "STAGE="+j.Stage, "LIBC="+libc,
-				"RELEASE="+map[string]string{"rpm": "1"}[form], "SOURCE_DATE_EPOCH="+strconv.FormatInt(j.Made.Unix(), 10))
+			cmd.Env = append(os.Environ(), "ARCH="+runtime.GOARCH, "VERSION="+j.Version, "MAINTAINER="+j.Maintainer, "STAGE="+j.StagingDir, "LIBC="+libc,
+				"RELEASE="+map[string]string{"rpm": "1"}[format], "SOURCE_DATE_EPOCH="+strconv.FormatInt(j.CommitTime.Unix(), 10))
 			if out, err := cmd.CombinedOutput(); err != nil {
-				return fmt.Errorf("%s as %s: %w: %s", program, form, err, bytes.TrimSpace(out))
+				return fmt.Errorf("%s as %s: %w: %s", program, format, err, bytes.TrimSpace(out))
 			}
 		}
 	}

@@ -59,7 +59,7 @@ type dependency struct {
 
 // buildSBOM returns the SBOM of the binary at path. It lists the modules that the linker has recorded in the
 // binary, so it has neither test dependencies nor omissions. The result depends only on the arguments.
-func buildSBOM(path, name, version string, made time.Time) ([]byte, error) {
+func buildSBOM(path, name, version string, builtAt time.Time) ([]byte, error) {
 	binary, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func buildSBOM(path, name, version string, made time.Time) ([]byte, error) {
 		}
 	}
 	doc := sbom{Format: "CycloneDX", Spec: "1.6", Serial: serialNumber(program.Ref, sum), Version: 1, Components: modules(info)}
-	doc.Metadata.Timestamp, doc.Metadata.Component = made.UTC(), program
+	doc.Metadata.Timestamp, doc.Metadata.Component = builtAt.UTC(), program
 	doc.Dependencies = []dependency{{Ref: program.Ref}}
 	for _, c := range doc.Components {
 		doc.Dependencies[0].DependsOn = append(doc.Dependencies[0].DependsOn, c.Ref)

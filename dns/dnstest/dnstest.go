@@ -60,7 +60,7 @@ func Start(t testing.TB, zones ...Zone) *Servers {
 	if os.Geteuid() != 0 {
 		port = testenv.ReserveAddress(t).Port()
 	}
-	s.Resolver = netip.AddrPortFrom(Address(), port)
+	s.Resolver = netip.AddrPortFrom(RandomLoopback(), port)
 	source := testenv.ReserveAddress(t).Port()
 	delegations := ""
 	for _, z := range zones {
@@ -72,8 +72,8 @@ func Start(t testing.TB, zones ...Zone) *Servers {
 	return s
 }
 
-// Address returns a random loopback address, for a server that must listen on a well-known port.
-func Address() netip.Addr {
+// RandomLoopback returns a random loopback address, for a server that must listen on a well-known port.
+func RandomLoopback() netip.Addr {
 	var n [3]byte
 	_, _ = rand.Read(n[:])
 	return netip.AddrFrom4([4]byte{127, 64 | n[0]>>2, n[1], n[2] | 1})
@@ -189,15 +189,15 @@ func (s *Servers) await(t testing.TB, name string, addr netip.AddrPort, zone str
 	m := new(dns.Msg)
 	m.SetQuestion(zone, dns.TypeSOA)
 	client := dns.Client{Timeout: 200 * time.Millisecond}
-	again := time.NewTicker(20 * time.Millisecond)
-	defer again.Stop()
+	ticker := time.NewTicker(20 * time.Millisecond)
+	defer ticker.Stop()
 	for {
 		reply, _, err := client.ExchangeContext(ctx, m, addr.String())
 		if err == nil && len(reply.Answer) > 0 {
 			return
 		}
 		select {
-		case <-again.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			t.Fatalf("%s does not answer at %s: %v, %v", name, addr, reply, err)
 		}

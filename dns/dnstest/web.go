@@ -12,12 +12,12 @@ import (
 	"quorumta/internal/testenv"
 )
 
-// Web serves HTTPS on port 443 of a random loopback address until the test ends, and returns that address. It
+// ServeHTTPS serves HTTPS on port 443 of a random loopback address until the test ends, and returns that address. It
 // presents the certificate that matches the SNI name, or else the first. It requires root.
-func Web(t testing.TB, handler http.Handler, certificates ...tls.Certificate) netip.Addr {
+func ServeHTTPS(t testing.TB, handler http.Handler, certificates ...tls.Certificate) netip.Addr {
 	t.Helper()
 	testenv.RequireRoot(t, "policies are fetched at port 443")
-	addr := Address()
+	addr := RandomLoopback()
 	listener, err := net.Listen("tcp", netip.AddrPortFrom(addr, 443).String())
 	if err != nil {
 		t.Fatal(err)

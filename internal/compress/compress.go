@@ -15,12 +15,12 @@ import (
 )
 
 const (
-	// minSize is the smallest input worth compressing.
-	minSize = 512
+	// minInputBytes is the smallest input worth compressing.
+	minInputBytes = 512
 	// Compression must save at least 1/minSavingDivisor of the input.
 	minSavingDivisor = 8
-	// window limits back references, and thus the memory that decompression needs in addition to its result.
-	window = 1 << 20
+	// windowBytes limits back references, and thus the memory that decompression needs in addition to its result.
+	windowBytes = 1 << 20
 	// maxEncoders limits concurrent compression, because each encoder retains about 2.6 MB.
 	maxEncoders = 4
 )
@@ -35,36 +35,36 @@ type Compressor struct {
 	decoder func() (*zstd.Decoder, error)
 }
 
-// New returns a Compressor.
-func New() *Compressor {
+// NewCompressor returns a Compressor.
+func NewCompressor() *Compressor {
 	return &Compressor{
 		encoder: sync.OnceValues(func() (*zstd.Encoder, error) {
-			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(window),
+			return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithWindowSize(windowBytes),
 				zstd.WithEncoderConcurrency(min(runtime.GOMAXPROCS(0), maxEncoders)),
 				zstd.WithAllLitEntropyCompression(true), // otherwise base64 would not shrink
 				zstd.WithEncoderCRC(false))              // TLS already protects integrity
 		}),
 		decoder: sync.OnceValues(func() (*zstd.Decoder, error) {
-			return zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxWindow(window))
+			return zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxWindow(windowBytes))
 		}),
 	}
 }
 
 // Compress appends the compressed form of b to dst. If that saves too little, it returns dst's original content
 // and false.
-func (c *Compressor) Compress(dst, b []byte) (packed []byte, ok bool) {
-	if len(b) < minSize {
+func (c *Compressor) Compress(dst, b []byte) (compressed []byte, ok bool) {
+	if len(b) < minInputBytes {
 		return dst, false
 	}
 	e, err := c.encoder()
 	if err != nil {
 		return dst, false
 	}
-	packed = e.EncodeAll(b, dst)
-	if len(packed)-len(dst) > len(b)-len(b)/minSavingDivisor {
-		return packed[:len(dst)], false
+	compressed = e.EncodeAll(b, dst)
+	if len(compressed)-len(dst) > len(b)-len(b)/minSavingDivisor {
+		return compressed[:len(dst)], false
 	}
-	return packed, true
+	return compressed, true
 }
 
 // Decompress decompresses b, whose original length must be size. The output never grows beyond size, whatever b

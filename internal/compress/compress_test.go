@@ -25,7 +25,7 @@ func samples() map[string][]byte {
 }
 
 func TestMailShrinks(t *testing.T) {
-	p := New()
+	p := NewCompressor()
 	all := samples()
 	for desc, maxRatio := range map[string]float64{"text": 0.5, "base64": 0.8} {
 		b := all[desc]
@@ -41,8 +41,8 @@ func TestMailShrinks(t *testing.T) {
 }
 
 func TestIncompressibleDataIsNotPacked(t *testing.T) {
-	p := New()
-	for desc, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minSize-1), "nothing": nil} {
+	p := NewCompressor()
+	for desc, b := range map[string][]byte{"noise": samples()["noise"], "little": bytes.Repeat([]byte("x"), minInputBytes-1), "nothing": nil} {
 		if packed, ok := p.Compress([]byte("before"), b); ok || string(packed) != "before" {
 			t.Errorf("%s: Compress() returned %d bytes, want only the prefix and false", desc, len(packed))
 		}
@@ -51,7 +51,7 @@ func TestIncompressibleDataIsNotPacked(t *testing.T) {
 
 // A decompression bomb cannot expand beyond the given size.
 func TestUnpackNeverExceedsGivenSize(t *testing.T) {
-	p := New()
+	p := NewCompressor()
 	bomb, ok := p.Compress(nil, make([]byte, 64<<20))
 	if !ok {
 		t.Fatal("Compress() of 64 MB of zeros returned false")
@@ -67,7 +67,7 @@ func TestUnpackNeverExceedsGivenSize(t *testing.T) {
 }
 
 func FuzzUnpack(f *testing.F) {
-	p := New()
+	p := NewCompressor()
 	for _, b := range samples() {
 		packed, _ := p.Compress(nil, b)
 		f.Add(packed, len(b))
@@ -81,7 +81,7 @@ func FuzzUnpack(f *testing.F) {
 }
 
 func BenchmarkPack(b *testing.B) {
-	p := New()
+	p := NewCompressor()
 	for desc, all := range samples() {
 		b.Run(desc, func(b *testing.B) {
 			var buf []byte

@@ -9,7 +9,7 @@ import (
 func TestMemoryDoesNotDependOnCores(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(96))
 	text := bytes.Repeat([]byte("a line of a long message\r\n"), 12_000)
-	c := New()
+	c := NewCompressor()
 	for range 100 {
 		packed, _ := c.Compress(nil, text)
 		if _, err := c.Decompress(packed, len(text)); err != nil {

@@ -83,8 +83,8 @@ func (k *Key) Cipher(context string) Cipher {
 	return Cipher{must(cipher.NewGCMWithRandomNonce(must(aes.NewCipher(k.derive("cipher " + context)))))}
 }
 
-// Blind returns a keyed hash of a digest. Unlike the digest, it cannot confirm a guess without the key.
-func (k *Key) Blind(digest []byte) []byte { return k.derive("blind " + string(digest)) }
+// KeyedHash returns a keyed hash of a digest. Unlike the digest, it cannot confirm a guess without the key.
+func (k *Key) KeyedHash(digest []byte) []byte { return k.derive("blind " + string(digest)) }
 
 // Cipher is AES-256-GCM with random nonces.
 type Cipher struct{ aead cipher.AEAD }

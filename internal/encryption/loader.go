@@ -127,12 +127,12 @@ func (l *KeyLoader) merge(last *loadResult, s KeySource, ring *Ring, err error) 
 	if last.ring == nil || l.Needed == nil {
 		return next
 	}
-	var kept []*Key
+	var retained []*Key
 	var missing []KeyID
 	for _, id := range l.Needed() {
 		key, err := last.ring.Key(id)
 		if err == nil && !slices.Contains(next.supplied, id) {
-			kept = append(kept, key)
+			retained = append(retained, key)
 			missing = append(missing, id)
 		}
 	}
@@ -142,7 +142,7 @@ func (l *KeyLoader) merge(last *loadResult, s KeySource, ring *Ring, err error) 
 			next.err = fmt.Errorf("the new keys were loaded too and may become active, but %w", next.err)
 		}
 	}
-	next.ring = ring.WithOlder(kept)
+	next.ring = ring.WithOlder(retained)
 	return next
 }
 

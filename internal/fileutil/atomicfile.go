@@ -11,16 +11,16 @@ import (
 )
 
 // CreateSynced writes a new file with mode 0600. It fails with fs.ErrExist if the file exists.
-func CreateSynced(path string, text []byte) error {
-	if err := writeNew(path, text, 0o600, nil); err != nil {
+func CreateSynced(path string, content []byte) error {
+	if err := writeNew(path, content, 0o600, nil); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
 }
 
 // ReplaceAtomically atomically replaces or creates a file, with mode 0600.
-func ReplaceAtomically(path string, text []byte) error {
-	s, err := Stage(path, text, 0o600, nil)
+func ReplaceAtomically(path string, content []byte) error {
+	s, err := Stage(path, content, 0o600, nil)
 	if err != nil {
 		return err
 	}
@@ -29,9 +29,9 @@ func ReplaceAtomically(path string, text []byte) error {
 
 // ReplaceUnsynced is like ReplaceAtomically, but does not sync. It is for frequent writes of data that can be lost: after
 // a power loss, the file may be outdated or incomplete.
-func ReplaceUnsynced(path string, text []byte) error {
+func ReplaceUnsynced(path string, content []byte) error {
 	s := StagedFile{path}
-	if err := os.WriteFile(s.Name(), text, 0o600); err != nil {
+	if err := os.WriteFile(s.Name(), content, 0o600); err != nil {
 		return err
 	}
 	return os.Rename(s.Name(), path)
@@ -42,12 +42,12 @@ type StagedFile struct{ path string }
 
 // Stage writes the new version of a file next to it. If owner is not nil, the new version gets the user and
 // group of that file. A symbolic link at path is replaced, not followed; see ResolveSymlinks.
-func Stage(path string, text []byte, mode fs.FileMode, owner fs.FileInfo) (StagedFile, error) {
+func Stage(path string, content []byte, mode fs.FileMode, owner fs.FileInfo) (StagedFile, error) {
 	s := StagedFile{path}
 	if err := os.Remove(s.Name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return s, err
 	}
-	return s, writeNew(s.Name(), text, mode, owner)
+	return s, writeNew(s.Name(), content, mode, owner)
 }
 
 // Name returns the path of the new version until it is committed.
@@ -84,8 +84,8 @@ func SyncDir(dir string) error {
 }
 
 // ChownLike gives f the user and group of another file.
-func ChownLike(f *os.File, model fs.FileInfo) error {
-	s, ok := model.Sys().(*syscall.Stat_t)
+func ChownLike(f *os.File, reference fs.FileInfo) error {
+	s, ok := reference.Sys().(*syscall.Stat_t)
 	if !ok {
 		return nil
 	}
@@ -93,12 +93,12 @@ func ChownLike(f *os.File, model fs.FileInfo) error {
 }
 
 // writeNew creates and syncs a file that must not exist. It removes the file if that fails.
-func writeNew(path string, text []byte, mode fs.FileMode, owner fs.FileInfo) error {
+func writeNew(path string, content []byte, mode fs.FileMode, owner fs.FileInfo) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(text)
+	_, err = f.Write(content)
 	if owner != nil {
 		err = errors.Join(err, ChownLike(f, owner))
 	}

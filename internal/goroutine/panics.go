@@ -16,12 +16,12 @@ func (e *PanicError) Error() string { return fmt.Sprintf("internal error: %v", e
 
 // ReportPanic logs a recovered panic with its stack trace and returns it as an error, or returns nil if panicked is
 // nil. Call it from a deferred function with the result of recover. at names the operation.
-func ReportPanic(log *slog.Logger, at string, panicked any) error {
+func ReportPanic(log *slog.Logger, operation string, panicked any) error {
 	if panicked == nil {
 		return nil
 	}
 	p := withStack(panicked)
-	log.Error("internal error: please report this bug as described in CONTRIBUTING.md", "at", at, "panic", fmt.Sprint(p.value), "stack", string(p.stack))
+	log.Error("internal error: please report this bug as described in CONTRIBUTING.md", "at", operation, "panic", fmt.Sprint(p.value), "stack", string(p.stack))
 	return &PanicError{p.value}
 }
 

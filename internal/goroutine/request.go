@@ -44,8 +44,8 @@ func (g *Group) Wait() {
 }
 
 // CatchPanic calls f. If f panics, CatchPanic logs the panic and returns it as an error. at names the operation.
-func CatchPanic(log *slog.Logger, at string, f func()) (err error) {
-	defer func() { err = ReportPanic(log, at, recover()) }()
+func CatchPanic(log *slog.Logger, operation string, f func()) (err error) {
+	defer func() { err = ReportPanic(log, operation, recover()) }()
 	f()
 	return nil
 }

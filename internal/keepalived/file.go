@@ -46,7 +46,7 @@ type Settings struct {
 func (s Settings) Render(template string) string {
 	text := template
 	for name, value := range map[string]any{"ADDRESS": s.Address, "INTERFACE": s.Interface, "ROUTER_ID": s.RouterID, "METRICS": s.Metrics} {
-		text = definition(name).ReplaceAllLiteralString(text, fmt.Sprintf("$%s=%v", name, value))
+		text = definitionPattern(name).ReplaceAllLiteralString(text, fmt.Sprintf("$%s=%v", name, value))
 	}
 	return withChecksum(text)
 }
@@ -56,20 +56,20 @@ type Origin int
 
 // The origins.
 const (
-	Absent    Origin = iota
-	Generated        // by a command or the playbook, and not edited since
-	Copied           // the shipped template, in which only the variables were set
-	Custom           // any other file
+	OriginAbsent    Origin = iota
+	OriginGenerated        // by a command or the playbook, and not edited since
+	OriginCopied           // the shipped template, in which only the variables were set
+	OriginCustom           // any other file
 )
 
-// File is a keepalived.conf. The settings of a Custom file may be incomplete.
+// File is a keepalived.conf. The settings of a OriginCustom file may be incomplete.
 type File struct {
 	Settings
 	Origin Origin
 	Text   string
 }
 
-// Read returns the file at path. A missing file is Absent, and not an error.
+// Read returns the file at path. A missing file is OriginAbsent, and not an error.
 func Read(path string) (File, error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -82,12 +82,12 @@ func Read(path string) (File, error) {
 	if err != nil {
 		return File{}, err
 	}
-	f := File{Origin: Custom, Text: string(content)}
+	f := File{Origin: OriginCustom, Text: string(content)}
 	var addressErr, idErr error
-	f.Address, addressErr = netip.ParseAddr(variable(f.Text, "ADDRESS"))
-	f.RouterID, idErr = strconv.Atoi(variable(f.Text, "ROUTER_ID"))
-	f.Interface = variable(f.Text, "INTERFACE")
-	f.Metrics = variable(f.Text, "METRICS")
+	f.Address, addressErr = netip.ParseAddr(variableValue(f.Text, "ADDRESS"))
+	f.RouterID, idErr = strconv.Atoi(variableValue(f.Text, "ROUTER_ID"))
+	f.Interface = variableValue(f.Text, "INTERFACE")
+	f.Metrics = variableValue(f.Text, "METRICS")
 	if addressErr == nil && idErr == nil && info.Mode().IsRegular() {
 		f.Origin = originOf(f.Text, ShippedPath)
 	}
@@ -95,15 +95,15 @@ func Read(path string) (File, error) {
 }
 
 // IsStandard reports whether the file is a template of ours, so that its settings describe what keepalived does.
-func (f File) IsStandard() bool { return f.Origin == Generated || f.Origin == Copied }
+func (f File) IsStandard() bool { return f.Origin == OriginGenerated || f.Origin == OriginCopied }
 
-// MayServe reports whether a Custom file may configure the address. Its text is empty if it could not be read.
+// MayServe reports whether a OriginCustom file may configure the address. Its text is empty if it could not be read.
 func (f File) MayServe(address netip.Addr) bool {
 	return f.Text == "" || regexp.MustCompile(`(?m)^\s*include|\b`+regexp.QuoteMeta(address.String())+`\b`).MatchString(f.Text)
 }
 
-// MarksChecks reports whether the file's health check sends CheckMarker. Those of earlier releases do not.
-func (f File) MarksChecks() bool { return strings.Contains(f.Text, "?fallback="+CheckMarker) }
+// SendsCheckMarker reports whether the file's health check sends CheckMarker. Those of earlier releases do not.
+func (f File) SendsCheckMarker() bool { return strings.Contains(f.Text, "?fallback="+CheckMarker) }
 
 // DefaultRouterID returns the router ID for an IPv4 address, which differs for all hosts of a /24 network. It must
 // never change, because nodes with different IDs would each take the address. The playbook has the same formula.
@@ -111,8 +111,8 @@ func DefaultRouterID(address netip.Addr) int {
 	return int(binary.BigEndian.Uint32(address.AsSlice())%MaxRouterID) + 1
 }
 
-// Arguments returns an address as the commands take it, with --router-id unless the ID is the default.
-func Arguments(address string, routerID int) string {
+// FormatArguments returns an address as the commands take it, with --router-id unless the ID is the default.
+func FormatArguments(address string, routerID int) string {
 	if ip, err := netip.ParseAddr(address); err == nil && ip.Is4() && routerID == DefaultRouterID(ip) {
 		return address
 	}
@@ -123,16 +123,16 @@ func Arguments(address string, routerID int) string {
 func originOf(text, shippedPath string) Origin {
 	_, rest, _ := strings.Cut(text, "\n")
 	if text == withChecksum(rest) {
-		return Generated
+		return OriginGenerated
 	}
 	digest := templateDigest(text)
 	if slices.Contains(earlierTemplates, digest) {
-		return Generated
+		return OriginGenerated
 	}
 	if shipped, err := os.ReadFile(shippedPath); err == nil && templateDigest(string(shipped)) == digest {
-		return Copied
+		return OriginCopied
 	}
-	return Custom
+	return OriginCustom
 }
 
 // variableLine matches the definition of any of the settings.
@@ -149,11 +149,13 @@ func withChecksum(text string) string {
 	return fmt.Sprintf("# Written by quorumta, which never replaces an edited file. SHA-256 of the rest: %x\n%s", sha256.Sum256([]byte(text)), text)
 }
 
-// definition matches the line that defines a variable.
-func definition(name string) *regexp.Regexp { return regexp.MustCompile(`(?m)^\$` + name + `=.*`) }
+// definitionPattern matches the line that defines a variable.
+func definitionPattern(name string) *regexp.Regexp {
+	return regexp.MustCompile(`(?m)^\$` + name + `=.*`)
+}
 
-// variable returns the value of a variable in a configuration, or "".
-func variable(text, name string) string {
-	_, value, _ := strings.Cut(definition(name).FindString(text), "=")
+// variableValue returns the value of a variable in a configuration, or "".
+func variableValue(text, name string) string {
+	_, value, _ := strings.Cut(definitionPattern(name).FindString(text), "=")
 	return value
 }

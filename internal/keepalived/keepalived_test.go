@@ -30,32 +30,32 @@ func TestOrigins(t *testing.T) {
 		text string
 		want Origin
 	}{
-		"command":          {settings.Render(current), Generated},
-		"earlier command":  {settings.Render(earlier), Generated},
-		"earlier playbook": {withoutChecksum(earlier), Generated},
-		"copy":             {withoutChecksum(current), Copied},
-		"edited":           {strings.Replace(settings.Render(current), "ens3", "ens4", 1), Custom},
-		"extended":         {withoutChecksum(earlier) + "vrrp_instance web {}\n", Custom},
+		"command":          {settings.Render(current), OriginGenerated},
+		"earlier command":  {settings.Render(earlier), OriginGenerated},
+		"earlier playbook": {withoutChecksum(earlier), OriginGenerated},
+		"copy":             {withoutChecksum(current), OriginCopied},
+		"edited":           {strings.Replace(settings.Render(current), "ens3", "ens4", 1), OriginCustom},
+		"extended":         {withoutChecksum(earlier) + "vrrp_instance web {}\n", OriginCustom},
 	} {
 		if got := originOf(c.text, shippedInTree); got != c.want {
 			t.Errorf("%s: got the origin %d, want %d", name, got, c.want)
 		}
 	}
-	if !(File{Text: current}).MarksChecks() || (File{Text: earlier}).MarksChecks() {
+	if !(File{Text: current}).SendsCheckMarker() || (File{Text: earlier}).SendsCheckMarker() {
 		t.Error("only the current template must mark its health check")
 	}
 }
 
 func TestReadReturnsTheRenderedSettings(t *testing.T) {
 	path := t.TempDir() + "/keepalived.conf"
-	if f, err := Read(path); err != nil || f.Origin != Absent {
+	if f, err := Read(path); err != nil || f.Origin != OriginAbsent {
 		t.Errorf("got %+v, %v for a missing file", f, err)
 	}
 	settings := Settings{netip.MustParseAddr("192.0.2.7"), "ens3", 77, "[::1]:9000"}
 	if err := os.WriteFile(path, []byte(settings.Render(readText(t, shippedInTree))), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if f, err := Read(path); err != nil || f.Settings != settings || f.Origin != Generated {
+	if f, err := Read(path); err != nil || f.Settings != settings || f.Origin != OriginGenerated {
 		t.Errorf("got %+v, %v, want %+v", f, err, settings)
 	}
 }
@@ -65,7 +65,7 @@ func TestReaches(t *testing.T) {
 		"127.0.0.1:9125": true, ":9125": true, "0.0.0.0:9125": true, "[::]:9125": true, "localhost:9125": true,
 		"10.0.0.1:9125": false, "[::1]:9125": false, ":9126": false, "": false,
 	} {
-		if got := (Settings{Metrics: "127.0.0.1:9125"}).Reaches(listen); got != want {
+		if got := (Settings{Metrics: "127.0.0.1:9125"}).HealthCheckReaches(listen); got != want {
 			t.Errorf("Reaches(%q) = %t", listen, got)
 		}
 	}

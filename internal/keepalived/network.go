@@ -64,8 +64,8 @@ func ListenerPort(listeners []string, address netip.Addr) (found string) {
 	return found
 }
 
-// Reaches reports whether the health check connects to a node whose admin.metrics is listen.
-func (s Settings) Reaches(listen string) bool {
+// HealthCheckReaches reports whether the health check connects to a node whose admin.metrics is listen.
+func (s Settings) HealthCheckReaches(listen string) bool {
 	host, port, err := net.SplitHostPort(listen)
 	checkedHost, checkedPort, _ := net.SplitHostPort(s.Metrics)
 	if err != nil || port != checkedPort {

@@ -46,8 +46,8 @@ func RequiredFileLimit(open int64) int64 {
 	return threshold
 }
 
-// Files tracks how close the process is to its file descriptor limit. It is safe for concurrent use.
-type Files struct {
+// FileMonitor tracks how close the process is to its file descriptor limit. It is safe for concurrent use.
+type FileMonitor struct {
 	limit     int64
 	log       *slog.Logger
 	started   time.Time
@@ -57,10 +57,10 @@ type Files struct {
 	count     func() (int64, error)
 }
 
-// NewFiles returns a file descriptor monitor and registers its metrics with m.
-func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
-	f := &Files{limit: FileLimit(), log: log, started: time.Now(), count: countFiles}
-	f.lastCount.Store(-int64(freshness))
+// NewFileMonitor returns a file descriptor monitor and registers its metrics with m.
+func NewFileMonitor(log *slog.Logger, m metric.Meter) (*FileMonitor, error) {
+	f := &FileMonitor{limit: FileLimit(), log: log, started: time.Now(), count: countFiles}
+	f.lastCount.Store(-int64(maxReadingAge))
 	_, err := m.Float64ObservableGauge("quorumta_open_files_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Open file descriptors as a fraction of the limit; new clients are rejected above 0.75"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -78,17 +78,17 @@ func NewFiles(log *slog.Logger, m metric.Meter) (*Files, error) {
 }
 
 // Low reports whether file descriptors are so scarce that new clients must be rejected.
-func (f *Files) Low() bool {
+func (f *FileMonitor) Low() bool {
 	f.refresh()
 	return f.shortage.isActive()
 }
 
 // Exhausted reports whether file descriptors have been low for longer than a brief peak.
-func (f *Files) Exhausted() bool { return f.Low() && f.shortage.isLasting() }
+func (f *FileMonitor) Exhausted() bool { return f.Low() && f.shortage.isLasting() }
 
 // Overloaded is like Low, but also checks the descriptor of a newly accepted connection. The kernel assigns the
 // lowest free number, so at least that many are in use.
-func (f *Files) Overloaded(conn net.Conn) bool {
+func (f *FileMonitor) Overloaded(conn net.Conn) bool {
 	number := int64(-1)
 	if c, ok := conn.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
@@ -103,9 +103,9 @@ func (f *Files) Overloaded(conn net.Conn) bool {
 }
 
 // refresh recounts the open file descriptors if the last count is stale.
-func (f *Files) refresh() {
+func (f *FileMonitor) refresh() {
 	now, last := int64(time.Since(f.started)), f.lastCount.Load()
-	if now-last < int64(freshness) || !f.lastCount.CompareAndSwap(last, now) {
+	if now-last < int64(maxReadingAge) || !f.lastCount.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}
 	if n, err := f.count(); err == nil {
@@ -136,7 +136,7 @@ func countFiles() (int64, error) {
 }
 
 // recordCount stores the number of open file descriptors, and logs when a shortage begins or ends.
-func (f *Files) recordCount(open int64) {
+func (f *FileMonitor) recordCount(open int64) {
 	f.open.Store(open)
 	threshold := ClientThreshold(f.limit)
 	switch {

@@ -13,7 +13,7 @@ import (
 
 func TestFileShortageHasHysteresis(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, err := NewFiles(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
+		f, err := NewFileMonitor(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +24,7 @@ func TestFileShortageHasHysteresis(t *testing.T) {
 			short bool
 		}{{10, false}, {74, false}, {75, true}, {73, true}, {68, false}, {74, false}, {100, true}} {
 			open = step.open
-			time.Sleep(freshness) // virtual
+			time.Sleep(maxReadingAge) // virtual
 			if f.Low() != step.short {
 				t.Errorf("Low() with %d open files = %v, want %v", step.open, f.Low(), step.short)
 			}
@@ -59,7 +59,7 @@ func TestFilesAreCounted(t *testing.T) {
 
 // TestCrowdedDetectsShortageImmediately checks that descriptors opened since the last count are noticed.
 func TestCrowdedDetectsShortageImmediately(t *testing.T) {
-	f, err := NewFiles(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
+	f, err := NewFileMonitor(slog.New(slog.DiscardHandler), noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,9 +13,9 @@ import (
 // WorkingSetBytes is the Go memory that a busy node needs with a simple configuration.
 const WorkingSetBytes = 450 << 20
 
-// DefaultLimit returns the Go memory limit for this process, in bytes. It depends on the machine's memory and on
+// DefaultMemoryLimit returns the Go memory limit for this process, in bytes. It depends on the machine's memory and on
 // the lowest limit of the process's cgroup and its ancestors.
-func DefaultLimit() int64 {
+func DefaultMemoryLimit() int64 {
 	return limitFor(memlimit.FromSystem, memlimit.FromCgroup, fromMeminfo("/proc/meminfo"))
 }
 
@@ -34,11 +34,11 @@ func fromMeminfo(path string) memlimit.Provider {
 	}
 }
 
-// Limit returns the value of GOMEMLIMIT in bytes, or DefaultLimit if that variable sets no limit.
-func Limit() int64 {
+// MemoryLimit returns the value of GOMEMLIMIT in bytes, or DefaultMemoryLimit if that variable sets no limit.
+func MemoryLimit() int64 {
 	limit := debug.SetMemoryLimit(-1) // a negative value only reads the limit
 	if os.Getenv("GOMEMLIMIT") == "" || limit == math.MaxInt64 {
-		return DefaultLimit()
+		return DefaultMemoryLimit()
 	}
 	return limit
 }
@@ -63,10 +63,10 @@ func limitFor(sources ...memlimit.Provider) int64 {
 	return int64(max(available/2, min(WorkingSetBytes, available/4*3)))
 }
 
-// targetFor returns the collector's target for the given bytes of live memory: the working set, or about twice the
+// gcTargetFor returns the collector's target for the given bytes of live memory: the working set, or about twice the
 // live memory if that is more. On a large machine, the limit alone would let garbage triple the heap. The target moves
 // in steps, because each change stops the world.
-func targetFor(used int64) int64 {
+func gcTargetFor(used int64) int64 {
 	const step = 32 << 20
 	return max(WorkingSetBytes, 2*used/step*step)
 }

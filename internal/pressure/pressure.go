@@ -26,15 +26,15 @@ const (
 	// lowWatermark. The gap prevents flapping.
 	highWatermark = 0.90
 	lowWatermark  = 0.85
-	// freshness is the maximum age of a cached reading.
-	freshness = 100 * time.Millisecond
-	// collectEvery is the interval of forced collections while memory is short. Released memory counts until
+	// maxReadingAge is the maximum age of a cached reading.
+	maxReadingAge = 100 * time.Millisecond
+	// forcedGCInterval is the interval of forced collections while memory is short. Released memory counts until
 	// it is collected, and a node that accepts nothing allocates too little to trigger a collection.
-	collectEvery = 2 * time.Second
+	forcedGCInterval = 2 * time.Second
 )
 
-// Options configures a Gauge. Zero values select the defaults.
-type Options struct {
+// MemoryOptions configures a MemoryMonitor. Zero values select the defaults.
+type MemoryOptions struct {
 	// Limit is the memory limit in bytes. The default is the Go memory limit; without one, memory is never
 	// short.
 	Limit int64
@@ -51,15 +51,15 @@ type Options struct {
 	Meter metric.Meter
 }
 
-// Gauge tracks memory pressure. It is safe for concurrent use.
-type Gauge struct {
+// MemoryMonitor tracks memory pressure. It is safe for concurrent use.
+type MemoryMonitor struct {
 	limit   int64
 	used    func() int64
 	gc      func()
 	log     *slog.Logger
 	started time.Time
 	// The times of the last reading and the last forced collection, relative to began.
-	lastRead, collected atomic.Int64
+	lastRead, lastGC atomic.Int64
 	// usage is the last reading, as float64 bits.
 	usage    atomic.Uint64
 	shortage shortage
@@ -68,9 +68,9 @@ type Gauge struct {
 	setTarget func(int64) int64
 }
 
-// New returns a memory gauge and registers its metrics.
-func New(o Options) (*Gauge, error) {
-	g := &Gauge{limit: o.Limit, used: o.Used, gc: o.Collect, setTarget: o.SetTarget, log: o.Log, started: time.Now()}
+// NewMemoryMonitor returns a memory gauge and registers its metrics.
+func NewMemoryMonitor(o MemoryOptions) (*MemoryMonitor, error) {
+	g := &MemoryMonitor{limit: o.Limit, used: o.Used, gc: o.Collect, setTarget: o.SetTarget, log: o.Log, started: time.Now()}
 	if g.limit <= 0 {
 		g.limit = debug.SetMemoryLimit(-1) // a negative value only reads the limit
 	}
@@ -86,12 +86,12 @@ func New(o Options) (*Gauge, error) {
 	if o.Meter == nil {
 		o.Meter = noop.NewMeterProvider().Meter("")
 	}
-	g.lastRead.Store(-int64(freshness))
+	g.lastRead.Store(-int64(maxReadingAge))
 	return g, g.registerMetrics(o.Meter)
 }
 
 // registerMetrics registers the memory pressure and memory limit gauges with m.
-func (g *Gauge) registerMetrics(m metric.Meter) error {
+func (g *MemoryMonitor) registerMetrics(m metric.Meter) error {
 	_, err := m.Float64ObservableGauge("quorumta_memory_pressure", metric.WithUnit("1"),
 		metric.WithDescription("Live memory as a fraction of the limit; new clients are rejected above 0.9"),
 		metric.WithFloat64Callback(func(_ context.Context, o metric.Float64Observer) error {
@@ -109,35 +109,35 @@ func (g *Gauge) registerMetrics(m metric.Meter) error {
 
 // Low reports whether memory is running out. It is cheap to call, because it reads the runtime's metrics at
 // most ten times per second.
-func (g *Gauge) Low() bool {
+func (g *MemoryMonitor) Low() bool {
 	g.refresh()
 	return g.shortage.isActive()
 }
 
 // Exhausted reports whether memory has been low for longer than a brief peak.
-func (g *Gauge) Exhausted() bool { return g.Low() && g.shortage.isLasting() }
+func (g *MemoryMonitor) Exhausted() bool { return g.Low() && g.shortage.isLasting() }
 
 // Usage returns live memory as a fraction of the limit, or 0 if there is no limit.
-func (g *Gauge) Usage() float64 {
+func (g *MemoryMonitor) Usage() float64 {
 	g.refresh()
 	return math.Float64frombits(g.usage.Load())
 }
 
 // refresh takes a new reading if the last one is stale, and logs when a shortage begins or ends.
-func (g *Gauge) refresh() {
+func (g *MemoryMonitor) refresh() {
 	now, last := int64(time.Since(g.started)), g.lastRead.Load()
-	if now-last < int64(freshness) || !g.lastRead.CompareAndSwap(last, now) {
+	if now-last < int64(maxReadingAge) || !g.lastRead.CompareAndSwap(last, now) {
 		return // still fresh, or another goroutine is refreshing
 	}
 	if g.limit == math.MaxInt64 {
 		return
 	}
-	if g.shortage.isActive() && now-g.collected.Load() >= int64(collectEvery) {
-		g.collected.Store(now)
+	if g.shortage.isActive() && now-g.lastGC.Load() >= int64(forcedGCInterval) {
+		g.lastGC.Store(now)
 		g.gc()
 	}
 	used := g.used()
-	target := min(targetFor(used), g.limit)
+	target := min(gcTargetFor(used), g.limit)
 	if g.setTarget != nil && g.target.Swap(target) != target {
 		g.setTarget(target)
 	}
@@ -145,7 +145,7 @@ func (g *Gauge) refresh() {
 	g.usage.Store(math.Float64bits(share))
 	switch {
 	case share >= highWatermark && g.shortage.begin():
-		g.collected.Store(now)
+		g.lastGC.Store(now)
 		g.log.Warn("running out of memory, rejecting new clients; if this persists, raise GOMEMLIMIT",
 			"used", used, "limit", g.limit)
 	case share < lowWatermark && g.shortage.end():
@@ -156,17 +156,17 @@ func (g *Gauge) refresh() {
 // Runtime metrics for liveMemory: the live heap plus all mapped memory that is not heap objects, unused or
 // free heap, or released pages.
 const (
-	live     = "/gc/heap/live:bytes"
-	total    = "/memory/classes/total:bytes"
-	objects  = "/memory/classes/heap/objects:bytes"
-	unused   = "/memory/classes/heap/unused:bytes"
-	free     = "/memory/classes/heap/free:bytes"
-	released = "/memory/classes/heap/released:bytes"
+	metricLiveHeap     = "/gc/heap/live:bytes"
+	metricTotalMemory  = "/memory/classes/total:bytes"
+	metricHeapObjects  = "/memory/classes/heap/objects:bytes"
+	metricHeapUnused   = "/memory/classes/heap/unused:bytes"
+	metricHeapFree     = "/memory/classes/heap/free:bytes"
+	metricHeapReleased = "/memory/classes/heap/released:bytes"
 )
 
 // liveMemory returns the number of bytes that a garbage collection would not free.
 func liveMemory() int64 {
-	samples := []metrics.Sample{{Name: live}, {Name: total}, {Name: objects}, {Name: unused}, {Name: free}, {Name: released}}
+	samples := []metrics.Sample{{Name: metricLiveHeap}, {Name: metricTotalMemory}, {Name: metricHeapObjects}, {Name: metricHeapUnused}, {Name: metricHeapFree}, {Name: metricHeapReleased}}
 	metrics.Read(samples)
 	sum := samples[0].Value.Uint64() + samples[1].Value.Uint64()
 	for _, s := range samples[2:] {

@@ -13,7 +13,7 @@ import (
 func TestMemoryShortageHasHysteresis(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Int64
-		g, err := New(Options{Limit: 1000, Used: used.Load, Log: slog.New(slog.DiscardHandler)})
+		g, err := NewMemoryMonitor(MemoryOptions{Limit: 1000, Used: used.Load, Log: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -22,7 +22,7 @@ func TestMemoryShortageHasHysteresis(t *testing.T) {
 			short bool
 		}{{0, false}, {899, false}, {900, true}, {870, true}, {849, false}, {870, false}, {2000, true}} {
 			used.Store(step.used)
-			time.Sleep(freshness) // virtual
+			time.Sleep(maxReadingAge) // virtual
 			if g.Low() != step.short || g.Usage() != float64(step.used)/1000 {
 				t.Errorf("at %d bytes Low(), Share() = %v, %v; want %v and the used fraction", step.used, g.Low(), g.Usage(), step.short)
 			}
@@ -34,7 +34,7 @@ func TestCollectorTargetFollowsLiveMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var megabytes int64
 		var targets []int64
-		g, err := New(Options{Limit: 4000 << 20, Used: func() int64 { return megabytes << 20 }, SetTarget: func(bytes int64) int64 {
+		g, err := NewMemoryMonitor(MemoryOptions{Limit: 4000 << 20, Used: func() int64 { return megabytes << 20 }, SetTarget: func(bytes int64) int64 {
 			targets = append(targets, bytes>>20)
 			return 0
 		}})
@@ -42,7 +42,7 @@ func TestCollectorTargetFollowsLiveMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, megabytes = range []int64{0, 40, 225, 512, 513, 3000, 40} {
-			time.Sleep(freshness) // virtual
+			time.Sleep(maxReadingAge) // virtual
 			if g.Low() {
 				t.Errorf("memory is short at %d MiB, although only the limit may reject clients", megabytes)
 			}
@@ -56,7 +56,7 @@ func TestCollectorTargetFollowsLiveMemory(t *testing.T) {
 func TestReadingsAreCached(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reads := 0
-		g, err := New(Options{Limit: 1000, Used: func() int64 { reads++; return 1 }})
+		g, err := NewMemoryMonitor(MemoryOptions{Limit: 1000, Used: func() int64 { reads++; return 1 }})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,19 +75,19 @@ func TestShortageForcesCollection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used atomic.Int64
 		used.Store(950)
-		g, err := New(Options{
+		g, err := NewMemoryMonitor(MemoryOptions{
 			Limit: 1000, Used: used.Load, Log: slog.New(slog.DiscardHandler),
 			Collect: func() { used.Store(100) },
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(freshness) // virtual
+		time.Sleep(maxReadingAge) // virtual
 		start := time.Now()
 		for g.Low() {
-			time.Sleep(freshness)
+			time.Sleep(maxReadingAge)
 		}
-		if elapsed := time.Since(start); elapsed == 0 || elapsed > collectEvery+freshness {
+		if elapsed := time.Since(start); elapsed == 0 || elapsed > forcedGCInterval+maxReadingAge {
 			t.Errorf("the shortage lasted %v, want about collectEvery", elapsed)
 		}
 	})

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// maxPeak is how long a shortage may last and still count as a brief peak.
-const maxPeak = 10 * time.Second
+// maxPeakDuration is how long a shortage may last and still count as a brief peak.
+const maxPeakDuration = 10 * time.Second
 
 // shortage tracks whether a resource is short, and since when. It is safe for concurrent use.
 type shortage struct {
@@ -22,8 +22,8 @@ func (s *shortage) end() bool { return s.since.Swap(nil) != nil }
 // isActive reports whether the resource is short.
 func (s *shortage) isActive() bool { return s.since.Load() != nil }
 
-// isLasting reports whether the resource has been short for at least maxPeak.
+// isLasting reports whether the resource has been short for at least maxPeakDuration.
 func (s *shortage) isLasting() bool {
 	since := s.since.Load()
-	return since != nil && time.Since(*since) >= maxPeak
+	return since != nil && time.Since(*since) >= maxPeakDuration
 }

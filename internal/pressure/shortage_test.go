@@ -11,21 +11,21 @@ func TestOnlyAnUninterruptedShortageIsExhaustion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var used int64
 		log := slog.New(slog.DiscardHandler)
-		memory, err := New(Options{Limit: 100, Used: func() int64 { return used }, Collect: func() {}, Log: log})
+		memory, err := NewMemoryMonitor(MemoryOptions{Limit: 100, Used: func() int64 { return used }, Collect: func() {}, Log: log})
 		if err != nil {
 			t.Fatal(err)
 		}
-		files := &Files{limit: 100, log: log, started: time.Now(), count: func() (int64, error) { return used, nil }}
+		files := &FileMonitor{limit: 100, log: log, started: time.Now(), count: func() (int64, error) { return used, nil }}
 		for i, step := range []struct {
 			after time.Duration
 			used  int64
 			want  bool
 		}{
 			{time.Hour, 95, false},
-			{maxPeak - time.Second, 95, false},
+			{maxPeakDuration - time.Second, 95, false},
 			{time.Second, 10, false},
 			{time.Hour, 95, false},
-			{maxPeak, 95, true},
+			{maxPeakDuration, 95, true},
 			{time.Second, 10, false},
 		} {
 			time.Sleep(step.after)

@@ -7,7 +7,7 @@ import (
 )
 
 // UntypedTransport is a transport that does its own JSON encoding. Only released options have this type, such as
-// controller.BalancerOptions.Ask; new code takes a Transport.
+// controller.BalancerOptions.Call; new code takes a Transport.
 type UntypedTransport = func(ctx context.Context, node, method string, request, response any) error
 
 // Untyped returns send as an UntypedTransport.

@@ -11,11 +11,11 @@ import (
 
 // Chown recursively changes the owner of a root-owned directory and of root's files in it. It skips directories
 // that belong to another user or that others can write to, since they may contain links to anything.
-func (o Owner) Chown(dir string) error { return o.ChownEntries(dir, ".") }
+func (o User) Chown(dir string) error { return o.ChownEntries(dir, ".") }
 
 // ChownEntries is like Chown for the named entries of dir. dir may belong to another user; nothing outside it is
 // changed.
-func (o Owner) ChownEntries(dir string, names ...string) error {
+func (o User) ChownEntries(dir string, names ...string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
@@ -29,21 +29,21 @@ func (o Owner) ChownEntries(dir string, names ...string) error {
 	return nil
 }
 
-// Of returns the owner of a file or directory.
-func Of(path string) (Owner, error) {
+// FileOwner returns the owner of a file or directory.
+func FileOwner(path string) (User, error) {
 	info, err := os.Stat(path)
 	if err != nil {
-		return Owner{}, err
+		return User{}, err
 	}
 	s, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
-		return Owner{}, fmt.Errorf("%s: cannot determine the file's owner on this system", path)
+		return User{}, fmt.Errorf("%s: cannot determine the file's owner on this system", path)
 	}
-	return Owner{uid: int(s.Uid), gid: int(s.Gid), groups: []int{int(s.Gid)}}, nil
+	return User{uid: int(s.Uid), gid: int(s.Gid), groups: []int{int(s.Gid)}}, nil
 }
 
 // chownTree changes the owner of name and its contents, under the conditions described at Chown.
-func (o Owner) chownTree(root *os.Root, name string) error {
+func (o User) chownTree(root *os.Root, name string) error {
 	const others = 0o022
 	info, err := root.Lstat(name)
 	if err != nil {

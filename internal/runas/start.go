@@ -20,10 +20,10 @@ const defaultTimerSlack = 50 * time.Microsecond
 // Start starts cmd as the owner in a new session. The command inherits no capabilities and no open files
 // except those in cmd. It cannot gain privileges through set-user-ID programs or file capabilities unless gain
 // is set.
-func (o Owner) Start(cmd *exec.Cmd, gain bool) error {
+func (o User) Start(cmd *exec.Cmd, mayGainPrivileges bool) error {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: o.Credential()}
 	return onOwnThread(func() error {
-		if err := o.dropInheritable(gain); err != nil {
+		if err := o.dropInheritable(mayGainPrivileges); err != nil {
 			return fmt.Errorf("cannot drop privileges: %w", err)
 		}
 		return cmd.Start()
@@ -48,11 +48,11 @@ func onOwnThread(f func() error) error {
 
 // dropInheritable removes from this thread everything that a command must not inherit. The capabilities for
 // switching to the owner remain until exec, which clears them because they are not inheritable.
-func (o Owner) dropInheritable(gain bool) error {
+func (o User) dropInheritable(mayGainPrivileges bool) error {
 	if err := closeOnExec(); err != nil {
 		return err
 	}
-	if !gain {
+	if !mayGainPrivileges {
 		if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
 			return err
 		}
@@ -97,9 +97,9 @@ func closeOnExec() error {
 
 // setGroups sets the supplementary groups of the calling thread only.
 func setGroups(groups []uint32) error {
-	_, _, failed := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(unsafe.SliceData(groups))), 0)
-	if failed != 0 {
-		return failed
+	_, _, errno := unix.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(unsafe.SliceData(groups))), 0)
+	if errno != 0 {
+		return errno
 	}
 	return nil
 }

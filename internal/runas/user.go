@@ -18,8 +18,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Owner is a user and a group.
-type Owner struct {
+// User is a user and a group.
+type User struct {
 	// Name is the name given in the configuration.
 	Name   string
 	uid    int
@@ -29,14 +29,14 @@ type Owner struct {
 }
 
 // Owns reports whether a file belongs to the user. It is always false for root.
-func (o Owner) Owns(info fs.FileInfo) bool {
+func (o User) Owns(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && o.uid != 0 && int(stat.Uid) == o.uid
 }
 
-// Lookup resolves "user" or "user:group", given as names or numbers. "" means the node's own user. Use
+// LookupUser resolves "user" or "user:group", given as names or numbers. "" means the node's own user. Use
 // Permitted to check whether the node may act as the result.
-func Lookup(name string) (Owner, error) {
+func LookupUser(name string) (User, error) {
 	if name == "" {
 		return nodeUser(), nil
 	}
@@ -45,22 +45,22 @@ func Lookup(name string) (Owner, error) {
 	if err != nil {
 		u, err = user.LookupId(userName)
 		if err != nil {
-			return Owner{}, fmt.Errorf("user %q does not exist on this host", userName)
+			return User{}, fmt.Errorf("user %q does not exist on this host", userName)
 		}
 	}
-	o := Owner{Name: name, home: u.HomeDir}
+	o := User{Name: name, home: u.HomeDir}
 	o.uid, _ = strconv.Atoi(u.Uid)
 	o.gid, _ = strconv.Atoi(u.Gid)
 	o.groups, err = groupsOf(u)
 	if err != nil {
-		return Owner{}, fmt.Errorf("cannot find the groups of user %s: %w", userName, err)
+		return User{}, fmt.Errorf("cannot find the groups of user %s: %w", userName, err)
 	}
 	if group != "" {
 		g, err := user.LookupGroup(group)
 		if err != nil {
 			g, err = user.LookupGroupId(group)
 			if err != nil {
-				return Owner{}, fmt.Errorf("group %q does not exist on this host", group)
+				return User{}, fmt.Errorf("group %q does not exist on this host", group)
 			}
 		}
 		o.gid, _ = strconv.Atoi(g.Gid)
@@ -69,15 +69,15 @@ func Lookup(name string) (Owner, error) {
 	return o, nil
 }
 
-// Current returns this process's user with the groups that it has now, including any that systemd has added.
-func Current() Owner {
+// CurrentUser returns this process's user with the groups that it has now, including any that systemd has added.
+func CurrentUser() User {
 	groups, _ := unix.Getgroups()
-	return Owner{uid: os.Geteuid(), gid: os.Getegid(), groups: groups}
+	return User{uid: os.Geteuid(), gid: os.Getegid(), groups: groups}
 }
 
-// Permitted returns an error with advice if this process cannot act as the owner.
-func (o Owner) Permitted() error {
-	if o.Self() || canSwitchUser() {
+// CheckPermitted returns an error with advice if this process cannot act as the owner.
+func (o User) CheckPermitted() error {
+	if o.IsCurrent() || canSwitchUser() {
 		return nil
 	}
 	return fmt.Errorf("the node lacks permission to deliver as %s; if the top-level \"user\" key is set, restart the node; otherwise, grant the node CAP_SETUID and CAP_SETGID", o.Name)
@@ -85,8 +85,8 @@ func (o Owner) Permitted() error {
 
 // nodeUser returns the user that runs the node, with its groups from the system database, which may differ
 // from those of the process. A user without an entry keeps the process's groups.
-func nodeUser() Owner {
-	o := Owner{uid: os.Geteuid(), gid: os.Getegid()}
+func nodeUser() User {
+	o := User{uid: os.Geteuid(), gid: os.Getegid()}
 	if u, err := user.LookupId(strconv.Itoa(o.uid)); err == nil {
 		if groups, err := groupsOf(u); err == nil {
 			o.groups = groups
@@ -119,24 +119,24 @@ func canSwitchUser() bool {
 	return data[0].Effective&needed == needed
 }
 
-// Self reports whether the owner is this process's effective user and group.
-func (o Owner) Self() bool { return o.uid == os.Geteuid() && o.gid == os.Getegid() }
+// IsCurrent reports whether the owner is this process's effective user and group.
+func (o User) IsCurrent() bool { return o.uid == os.Geteuid() && o.gid == os.Getegid() }
 
 // Is reports whether both are the same user and group.
-func (o Owner) Is(other Owner) bool { return o.uid == other.uid && o.gid == other.gid }
+func (o User) Is(other User) bool { return o.uid == other.uid && o.gid == other.gid }
 
 // UID returns the user ID.
-func (o Owner) UID() int { return o.uid }
+func (o User) UID() int { return o.uid }
 
 // GID returns the group ID.
-func (o Owner) GID() int { return o.gid }
+func (o User) GID() int { return o.gid }
 
 // Home returns the user's home directory, or "" for the node's own user.
-func (o Owner) Home() string { return o.home }
+func (o User) Home() string { return o.home }
 
 // Credential returns the credentials for running a command as the owner, or nil if this process cannot switch
 // users.
-func (o Owner) Credential() *syscall.Credential {
+func (o User) Credential() *syscall.Credential {
 	if !canSwitchUser() {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (o Owner) Credential() *syscall.Credential {
 }
 
 // groupIDs returns the owner's groups in the form that system calls take.
-func (o Owner) groupIDs() []uint32 {
+func (o User) groupIDs() []uint32 {
 	groups := make([]uint32, len(o.groups))
 	for i, g := range o.groups {
 		groups[i] = uint32(g)
@@ -154,8 +154,8 @@ func (o Owner) groupIDs() []uint32 {
 
 // Do runs f with the owner's file system permissions. f must not start goroutines or read the node's own
 // files.
-func (o Owner) Do(f func() error) error {
-	if o.Self() {
+func (o User) Do(f func() error) error {
+	if o.IsCurrent() {
 		return f()
 	}
 	done := make(chan error, 1)
@@ -174,13 +174,13 @@ func (o Owner) Do(f func() error) error {
 
 // runSwitched runs f as the owner on this thread, and reports whether the original credentials were restored
 // afterward.
-func (o Owner) runSwitched(f func() error) (err error, restored bool) {
-	own, err := unix.Getgroups()
+func (o User) runSwitched(f func() error) (err error, restored bool) {
+	originalGroups, err := unix.Getgroups()
 	if err != nil {
 		return fmt.Errorf("cannot find the node's groups: %w", err), true
 	}
-	back := Owner{uid: os.Geteuid(), gid: os.Getegid(), groups: own}
-	defer func() { restored = back.setFileCredentials() == nil }()
+	original := User{uid: os.Geteuid(), gid: os.Getegid(), groups: originalGroups}
+	defer func() { restored = original.setFileCredentials() == nil }()
 	if err := o.setFileCredentials(); err != nil {
 		return err, false
 	}
@@ -189,7 +189,7 @@ func (o Owner) runSwitched(f func() error) (err error, restored bool) {
 
 // setFileCredentials sets this thread's groups and file system IDs to the owner's. It sets the user last,
 // since that can drop privileges.
-func (o Owner) setFileCredentials() error {
+func (o User) setFileCredentials() error {
 	if err := setGroups(o.groupIDs()); err != nil {
 		return fmt.Errorf("cannot switch to the groups of user %s: %w", o.Name, err)
 	}
@@ -205,7 +205,7 @@ func (o Owner) setFileCredentials() error {
 }
 
 // String describes the owner for error messages.
-func (o Owner) String() string {
+func (o User) String() string {
 	if o.Name == "" {
 		return "the node's user"
 	}

@@ -15,7 +15,7 @@ import (
 
 func TestDoSwitchesUserOnlyForItsFunction(t *testing.T) {
 	testenv.RequireRoot(t, "it switches users")
-	nobody, err := Lookup("nobody")
+	nobody, err := LookupUser("nobody")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,11 +63,11 @@ func TestDoSwitchesUserOnlyForItsFunction(t *testing.T) {
 
 func TestLookup(t *testing.T) {
 	for name, want := range map[string]string{"nobody-of-that-name": `user "nobody-of-that-name" does not`, "root:no-such-group": `group "no-such-group" does not`} {
-		if _, err := Lookup(name); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := LookupUser(name); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("Lookup(%s) = %v, want an error containing %q", name, err, want)
 		}
 	}
-	if o, err := Lookup(""); err != nil || !o.Self() || o.Credential() == nil != !canSwitchUser() {
+	if o, err := LookupUser(""); err != nil || !o.IsCurrent() || o.Credential() == nil != !canSwitchUser() {
 		t.Errorf("Lookup of the empty name = %+v, %v, want the current user", o, err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 // Release is a released commit, with the newest format version that it supports.
 type Release struct {
-	Commit string
-	Format int
+	Commit        string
+	FormatVersion int
 }
 
 // Releases lists all releases, newest first.

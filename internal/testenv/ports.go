@@ -34,14 +34,14 @@ func FreeAddress() (netip.AddrPort, error) {
 
 // isUnused reports whether the TCP and UDP ports can be bound. It does not listen, because a process forked
 // meanwhile briefly holds a copy of the socket, which must not block the caller's own listener.
-func isUnused(at netip.AddrPort) bool {
+func isUnused(address netip.AddrPort) bool {
 	for _, kind := range []int{unix.SOCK_STREAM, unix.SOCK_DGRAM} {
 		s, err := unix.Socket(unix.AF_INET, kind|unix.SOCK_CLOEXEC, 0)
 		if err != nil {
 			return false
 		}
 		err = errors.Join(unix.SetsockoptInt(s, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
-			unix.Bind(s, &unix.SockaddrInet4{Addr: at.Addr().As4(), Port: int(at.Port())}), unix.Close(s))
+			unix.Bind(s, &unix.SockaddrInet4{Addr: address.Addr().As4(), Port: int(address.Port())}), unix.Close(s))
 		if err != nil {
 			return false
 		}

@@ -18,7 +18,7 @@ import (
 // RequireProgram returns the path of a program from the given Debian package, also searching the sbin directories. If
 // try is given, the program must succeed with these arguments, which lets a test check for language modules.
 // Otherwise RequireProgram calls SkipMissing.
-func RequireProgram(t testing.TB, debian, name string, try ...string) string {
+func RequireProgram(t testing.TB, debianPackage, name string, try ...string) string {
 	t.Helper()
 	SkipIfShort(t, "runs "+name)
 	recordTest(t, "NEED_LIST")
@@ -29,28 +29,28 @@ func RequireProgram(t testing.TB, debian, name string, try ...string) string {
 		}
 		if len(try) > 0 {
 			if out, err := exec.CommandContext(t.Context(), path, try...).CombinedOutput(); err != nil {
-				SkipMissing(t, fmt.Sprintf("needs the Debian package %s: %s %s: %v\n%s", debian, name, strings.Join(try, " "), err, out))
+				SkipMissing(t, fmt.Sprintf("needs the Debian package %s: %s %s: %v\n%s", debianPackage, name, strings.Join(try, " "), err, out))
 			}
 		}
 		return path
 	}
-	SkipMissing(t, fmt.Sprintf("needs %s of the Debian package %s", name, debian))
+	SkipMissing(t, fmt.Sprintf("needs %s of the Debian package %s", name, debianPackage))
 	return ""
 }
 
 // RequirePython returns the path of the system RequirePython after checking that it can import the modules.
-func RequirePython(t testing.TB, debian string, modules ...string) string {
+func RequirePython(t testing.TB, debianPackage string, modules ...string) string {
 	t.Helper()
-	return RequireProgram(t, debian, "/usr/bin/python3", "-c", "import "+strings.Join(modules, ", "))
+	return RequireProgram(t, debianPackage, "/usr/bin/python3", "-c", "import "+strings.Join(modules, ", "))
 }
 
 // RequireUser returns a system user that the given Debian package creates, or calls SkipMissing.
-func RequireUser(t testing.TB, debian, name string) *user.User {
+func RequireUser(t testing.TB, debianPackage, name string) *user.User {
 	t.Helper()
 	recordTest(t, "NEED_LIST")
 	u, err := user.Lookup(name)
 	if err != nil {
-		SkipMissing(t, fmt.Sprintf("needs the user %s of the Debian package %s", name, debian))
+		SkipMissing(t, fmt.Sprintf("needs the user %s of the Debian package %s", name, debianPackage))
 	}
 	return u
 }

@@ -24,8 +24,8 @@ func DecodePEM(raw []byte) []byte {
 	return bytes.ReplaceAll(Decode(raw), []byte("----------BEGIN "), []byte("-----\n-----BEGIN "))
 }
 
-// KeyPair loads a certificate chain and its private key. The error names the faulty file and suggests a fix.
-func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
+// LoadKeyPair loads a certificate chain and its private key. The error names the faulty file and suggests a fix.
+func LoadKeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	cert, err := ReadPEM(certFile)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -50,8 +50,8 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return pair, fmt.Errorf("cannot use the certificate %s with the key %s: %w", certFile, keyFile, err)
 }
 
-// Roots loads a PEM file of trusted CA certificates.
-func Roots(path string) (*x509.CertPool, error) {
+// LoadRoots loads a PEM file of trusted CA certificates.
+func LoadRoots(path string) (*x509.CertPool, error) {
 	text, err := ReadPEM(path)
 	if err != nil {
 		return nil, err

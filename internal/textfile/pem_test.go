@@ -50,7 +50,7 @@ func TestKeyPairLoadsOrExplainsError(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got, err := KeyPair(cert, key)
+			got, err := LoadKeyPair(cert, key)
 			if x.problem == "" {
 				if err != nil || len(got.Certificate) != x.chain {
 					t.Errorf("KeyPair() = %d certificates, %v; want %d", len(got.Certificate), err, x.chain)
@@ -72,7 +72,7 @@ func TestRootsReadsConcatenatedCertificates(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		pool, err := Roots(path)
+		pool, err := LoadRoots(path)
 		if problem != "" {
 			if err == nil || !strings.Contains(err.Error(), problem) {
 				t.Errorf("Roots() = %v, want an error containing %q", err, problem)

@@ -92,7 +92,7 @@ func NormalizeUnquotedSpaces(text []byte) []byte {
 				break
 			}
 			quoted := 1
-			if before, _ := utf8.DecodeLastRune(out); line[0] == '"' || !unicode.IsLetter(before) && !unicode.IsDigit(before) {
+			if previous, _ := utf8.DecodeLastRune(out); line[0] == '"' || !unicode.IsLetter(previous) && !unicode.IsDigit(previous) {
 				quoted += 1 + bytes.IndexByte(line[1:], line[0])
 			}
 			out, line = append(out, line[:quoted]...), line[quoted:]
@@ -120,8 +120,8 @@ func (f EncodingError) String() string { return fmt.Sprintf("%d: %s", f.Line, f.
 
 // Messages for encoding errors. They never quote the bytes, which may be secret.
 const (
-	notUTF8 = "the line is not valid UTF-8: save the file as UTF-8"
-	zeros   = "the line contains NUL bytes, which suggests mixed encodings or damaged UTF-16: save the file as UTF-8"
+	invalidUTF8Message = "the line is not valid UTF-8: save the file as UTF-8"
+	nulBytesMessage    = "the line contains NUL bytes, which suggests mixed encodings or damaged UTF-16: save the file as UTF-8"
 )
 
 // maxErrors is the maximum number of lines that are reported individually.
@@ -129,15 +129,15 @@ const maxErrors = 20
 
 // EncodingErrors returns the lines of a decoded text that contain invalid UTF-8 or NUL bytes. Lines beyond
 // maxErrors are summarized in one fault. If comment is not empty, lines that start with it are ignored.
-func EncodingErrors(text []byte, comment string) []EncodingError {
+func EncodingErrors(text []byte, commentPrefix string) []EncodingError {
 	if utf8.Valid(text) && bytes.IndexByte(text, 0) < 0 {
 		return nil
 	}
 	var errs []EncodingError
-	number, more := 0, 0
+	lineNumber, more := 0, 0
 	for line := range bytes.Lines(text) {
-		number++
-		if comment != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(comment)) {
+		lineNumber++
+		if commentPrefix != "" && bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte(commentPrefix)) {
 			continue
 		}
 		switch {
@@ -146,13 +146,13 @@ func EncodingErrors(text []byte, comment string) []EncodingError {
 				more++
 			}
 		case !utf8.Valid(line):
-			errs = append(errs, EncodingError{number, notUTF8})
+			errs = append(errs, EncodingError{lineNumber, invalidUTF8Message})
 		case bytes.IndexByte(line, 0) >= 0:
-			errs = append(errs, EncodingError{number, zeros})
+			errs = append(errs, EncodingError{lineNumber, nulBytesMessage})
 		}
 	}
 	if more > 0 {
-		errs = append(errs, EncodingError{number, fmt.Sprintf("%d more lines up to this one have encoding errors", more)})
+		errs = append(errs, EncodingError{lineNumber, fmt.Sprintf("%d more lines up to this one have encoding errors", more)})
 	}
 	return errs
 }

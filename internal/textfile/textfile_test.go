@@ -93,7 +93,7 @@ func TestEncodingErrorsAreLocated(t *testing.T) {
 	}
 	text := []byte("# B\xfcro\nm\xfcller: anna\nb\x00e\x00\n\xe4")
 	got := EncodingErrors(text, "#")
-	if want := []EncodingError{{2, notUTF8}, {3, zeros}, {4, notUTF8}}; !reflect.DeepEqual(got, want) {
+	if want := []EncodingError{{2, invalidUTF8Message}, {3, nulBytesMessage}, {4, invalidUTF8Message}}; !reflect.DeepEqual(got, want) {
 		t.Errorf("faults = %v, want %v", got, want)
 	}
 	if got := EncodingErrors(text, ""); len(got) != 4 {

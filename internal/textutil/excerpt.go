@@ -39,8 +39,8 @@ func (s *ExcerptSource) IsQuotedIn(text string) bool {
 	return s != nil && strings.Contains(text, s.text)
 }
 
-// Replace returns text with placeholder instead of each excerpt.
-func (s *ExcerptSource) Replace(text, placeholder string) string {
+// ReplaceExcerpts returns text with placeholder instead of each excerpt.
+func (s *ExcerptSource) ReplaceExcerpts(text, placeholder string) string {
 	if s == nil {
 		return text
 	}

@@ -18,7 +18,7 @@ func TestReplace(t *testing.T) {
 		{long, "<" + long + ">", "<*>"},
 	} {
 		s := NewExcerptSource(x.source)
-		if got := s.Replace(x.text, "*"); got != x.want {
+		if got := s.ReplaceExcerpts(x.text, "*"); got != x.want {
 			t.Errorf("Replace(%.40q) = %.40q, want %q", x.text, got, x.want)
 		}
 	}

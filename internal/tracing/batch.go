@@ -18,8 +18,8 @@ func WithBatch(ctx context.Context, spans []trace.SpanContext) context.Context {
 	return context.WithValue(trace.ContextWithRemoteSpanContext(ctx, spans[0]), batchKey{}, spans)
 }
 
-// Batch returns the spans from WithBatch, or else the context's span if it is sampled.
-func Batch(ctx context.Context) []trace.SpanContext {
+// BatchSpans returns the spans from WithBatch, or else the context's span if it is sampled.
+func BatchSpans(ctx context.Context) []trace.SpanContext {
 	span := trace.SpanContextFromContext(ctx)
 	if !span.IsSampled() {
 		return nil

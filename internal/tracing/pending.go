@@ -11,51 +11,51 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 )
 
-// A Pending span buffers up to maxPendingSteps steps. The last reservedSteps of them are left for steps that
+// A PendingSpan span buffers up to maxPendingSteps steps. The last reservedSteps of them are left for steps that
 // are slow or fail, so that a long list of recipients cannot crowd out the step that matters.
 const (
 	maxPendingSteps = 300
 	reservedSteps   = 100
 )
 
-// Pending stands in for a span that cannot be started yet because its parent, and therefore its sampling
+// PendingSpan stands in for a span that cannot be started yet because its parent, and therefore its sampling
 // decision, is unknown. Steps are started under it as usual, and are exported once Resolve supplies the real
 // span. Steps that are still running then, or start later, follow. It is safe for concurrent use.
 //
 // It supports attributes, a status and steps, and ignores the other methods of trace.Span.
-type Pending struct {
+type PendingSpan struct {
 	noop.Span
 	// root is nil for the span that stands in. Its mutex guards all of its descendants.
-	root, parent *Pending
+	root, parent *PendingSpan
 	mu           sync.Mutex
 	// steps lists the root's buffered descendants, parents first.
-	steps []*Pending
+	steps []*PendingSpan
 
-	name           string
-	kind           trace.SpanKind
-	started, ended time.Time
-	attributes     []attribute.KeyValue
-	status         codes.Code
-	description    string
+	name               string
+	kind               trace.SpanKind
+	startedAt, endedAt time.Time
+	attributes         []attribute.KeyValue
+	status             codes.Code
+	description        string
 	// buffered is set once the step is in the root's list.
 	buffered bool
 	// real is nil until the span has been started.
 	real trace.Span
 }
 
-// NewPending returns the stand-in for a span that begins now.
-func NewPending() *Pending { return &Pending{started: time.Now()} }
+// NewPendingSpan returns the stand-in for a span that begins now.
+func NewPendingSpan() *PendingSpan { return &PendingSpan{startedAt: time.Now()} }
 
 // StartTime returns the start time for the real span. If p is nil, it returns the zero time, which means now.
-func (p *Pending) StartTime() time.Time {
+func (p *PendingSpan) StartTime() time.Time {
 	if p == nil {
 		return time.Time{}
 	}
-	return p.started
+	return p.startedAt
 }
 
 // lock locks the tree that p belongs to and returns its root.
-func (p *Pending) lock() *Pending {
+func (p *PendingSpan) lock() *PendingSpan {
 	root := p
 	if p.root != nil {
 		root = p.root
@@ -65,25 +65,25 @@ func (p *Pending) lock() *Pending {
 }
 
 // startChild returns a new step under p.
-func (p *Pending) startChild(name string, start time.Time, kind trace.SpanKind) *Pending {
+func (p *PendingSpan) startChild(name string, start time.Time, kind trace.SpanKind) *PendingSpan {
 	if start.IsZero() {
 		start = time.Now()
 	}
 	root := p.lock()
 	defer root.mu.Unlock()
-	child := &Pending{root: root, parent: p, name: name, kind: kind, started: start}
+	child := &PendingSpan{root: root, parent: p, name: name, kind: kind, startedAt: start}
 	if root.real != nil || len(root.steps) < maxPendingSteps-reservedSteps {
-		child.keepLocked()
+		child.retainLocked()
 	}
 	return child
 }
 
-// keepLocked buffers the step and its ancestors, or starts their spans if the root has been resolved.
-func (p *Pending) keepLocked() {
+// retainLocked buffers the step and its ancestors, or starts their spans if the root has been resolved.
+func (p *PendingSpan) retainLocked() {
 	if p.root == nil || p.buffered {
 		return
 	}
-	p.parent.keepLocked()
+	p.parent.retainLocked()
 	p.buffered = true
 	if p.root.real != nil {
 		p.exportLocked()
@@ -93,23 +93,23 @@ func (p *Pending) keepLocked() {
 }
 
 // exportLocked starts the step's real span under that of its parent, and replays the buffered calls.
-func (p *Pending) exportLocked() {
+func (p *PendingSpan) exportLocked() {
 	if !p.root.real.IsRecording() {
-		p.real = inert()
+		p.real = noopSpan()
 		return
 	}
 	parent := trace.ContextWithSpan(context.Background(), p.parent.real) // it may have ended already
-	_, p.real = p.root.real.TracerProvider().Tracer(scope).Start(parent, p.name, trace.WithTimestamp(p.started), trace.WithSpanKind(p.kind))
+	_, p.real = p.root.real.TracerProvider().Tracer(scope).Start(parent, p.name, trace.WithTimestamp(p.startedAt), trace.WithSpanKind(p.kind))
 	p.real.SetAttributes(p.attributes...)
 	p.real.SetStatus(p.status, p.description)
-	if !p.ended.IsZero() {
-		p.real.End(trace.WithTimestamp(p.ended))
+	if !p.endedAt.IsZero() {
+		p.real.End(trace.WithTimestamp(p.endedAt))
 	}
 }
 
 // Resolve makes span the parent of all steps under p. If it is not being recorded, they are dropped. Resolve
 // must be called at most once, and does nothing if p is nil.
-func (p *Pending) Resolve(span trace.Span) {
+func (p *PendingSpan) Resolve(span trace.Span) {
 	if p == nil {
 		return
 	}
@@ -126,7 +126,7 @@ func (p *Pending) Resolve(span trace.Span) {
 
 // IsRecording implements trace.Span. It is true until the real span turns out not to be recorded, and false if
 // p is nil.
-func (p *Pending) IsRecording() bool {
+func (p *PendingSpan) IsRecording() bool {
 	if p == nil {
 		return false
 	}
@@ -136,7 +136,7 @@ func (p *Pending) IsRecording() bool {
 }
 
 // SpanContext implements trace.Span. It is invalid until the real span has been started.
-func (p *Pending) SpanContext() trace.SpanContext {
+func (p *PendingSpan) SpanContext() trace.SpanContext {
 	defer p.lock().mu.Unlock()
 	if p.real == nil {
 		return trace.SpanContext{}
@@ -145,7 +145,7 @@ func (p *Pending) SpanContext() trace.SpanContext {
 }
 
 // SetAttributes implements trace.Span.
-func (p *Pending) SetAttributes(attributes ...attribute.KeyValue) {
+func (p *PendingSpan) SetAttributes(attributes ...attribute.KeyValue) {
 	defer p.lock().mu.Unlock()
 	if p.real != nil {
 		p.real.SetAttributes(attributes...)
@@ -155,7 +155,7 @@ func (p *Pending) SetAttributes(attributes ...attribute.KeyValue) {
 }
 
 // SetStatus implements trace.Span.
-func (p *Pending) SetStatus(status codes.Code, description string) {
+func (p *PendingSpan) SetStatus(status codes.Code, description string) {
 	defer p.lock().mu.Unlock()
 	if p.real != nil {
 		p.real.SetStatus(status, description)
@@ -164,17 +164,17 @@ func (p *Pending) SetStatus(status codes.Code, description string) {
 }
 
 // End implements trace.Span. It ignores the options.
-func (p *Pending) End(...trace.SpanEndOption) {
+func (p *PendingSpan) End(...trace.SpanEndOption) {
 	root := p.lock()
 	defer root.mu.Unlock()
-	if p == root || !p.ended.IsZero() {
+	if p == root || !p.endedAt.IsZero() {
 		return
 	}
-	p.ended = time.Now()
+	p.endedAt = time.Now()
 	switch {
 	case p.real != nil:
 		p.real.End()
-	case len(root.steps) < maxPendingSteps && (p.status == codes.Error || p.ended.Sub(p.started) >= minWait):
-		p.keepLocked()
+	case len(root.steps) < maxPendingSteps && (p.status == codes.Error || p.endedAt.Sub(p.startedAt) >= minWait):
+		p.retainLocked()
 	}
 }

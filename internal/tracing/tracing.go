@@ -18,11 +18,11 @@ import (
 // scope is the instrumentation scope of steps.
 const scope = "quorumta/steps"
 
-// minWait is the shortest wait that Waited records.
+// minWait is the shortest wait that RecordWait records.
 const minWait = 5 * time.Millisecond
 
-// inert returns a span that ignores all calls. Unlike noop.Span{}, it needs no allocation.
-func inert() trace.Span { return trace.SpanFromContext(context.Background()) }
+// noopSpan returns a span that ignores all calls. Unlike noop.Span{}, it needs no allocation.
+func noopSpan() trace.Span { return trace.SpanFromContext(context.Background()) }
 
 // Start starts a child of the span in ctx. If that span is not being recorded, it returns ctx and a span that
 // ignores all calls.
@@ -44,9 +44,9 @@ func StartClient(ctx context.Context, name string, started time.Time) (context.C
 func start(ctx context.Context, name string, started time.Time, kind trace.SpanKind) (context.Context, trace.Span) {
 	parent := trace.SpanFromContext(ctx)
 	if !parent.IsRecording() {
-		return ctx, inert()
+		return ctx, noopSpan()
 	}
-	if pending, ok := parent.(*Pending); ok {
+	if pending, ok := parent.(*PendingSpan); ok {
 		child := pending.startChild(name, started, kind)
 		return trace.ContextWithSpan(ctx, child), child
 	}
@@ -62,32 +62,32 @@ func End(span trace.Span, err error) {
 	span.End()
 }
 
-// Waited records a step that began at the given time and has just ended, unless it was too short to matter. It
+// RecordWait records a step that began at the given time and has just ended, unless it was too short to matter. It
 // is for places that rarely block, where a span for each pass would only clutter the trace.
-func Waited(ctx context.Context, name string, started time.Time) {
+func RecordWait(ctx context.Context, name string, started time.Time) {
 	if time.Since(started) >= minWait {
 		_, span := StartAt(ctx, name, started)
 		span.End()
 	}
 }
 
-// With returns ctx with the given span, or ctx itself if the span is nil or is not being recorded.
-func With(ctx context.Context, span trace.Span) context.Context {
+// WithSpan returns ctx with the given span, or ctx itself if the span is nil or is not being recorded.
+func WithSpan(ctx context.Context, span trace.Span) context.Context {
 	if span == nil || !span.IsRecording() {
 		return ctx
 	}
 	return trace.ContextWithSpan(ctx, span)
 }
 
-// Passthrough is the tracer of a process that exports no spans. It leaves an existing span context unchanged,
+// PassthroughTracer is the tracer of a process that exports no spans. It leaves an existing span context unchanged,
 // so that the next process attaches its spans to a parent that was exported, and still sees the sampled flag.
-type Passthrough struct {
+type PassthroughTracer struct {
 	// Tracer generates the IDs of new traces. It must not sample them.
 	trace.Tracer
 }
 
 // Start implements trace.Tracer.
-func (p Passthrough) Start(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
+func (p PassthroughTracer) Start(ctx context.Context, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
 	if parent := trace.SpanFromContext(ctx); parent.SpanContext().IsValid() {
 		return ctx, parent
 	}
@@ -97,7 +97,7 @@ func (p Passthrough) Start(ctx context.Context, name string, options ...trace.Sp
 // Enabled reports whether the tracer may record spans.
 func Enabled(t trace.Tracer) bool {
 	switch t.(type) {
-	case nil, Passthrough, noop.Tracer:
+	case nil, PassthroughTracer, noop.Tracer:
 		return false
 	}
 	return true

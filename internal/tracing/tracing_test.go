@@ -32,12 +32,12 @@ func newTracer(sampler sdk.Sampler) (trace.Tracer, func() map[string]sdk.ReadOnl
 func TestUnsampledStepsAllocateNothing(t *testing.T) {
 	tracer, ended := newTracer(sdk.NeverSample())
 	unsampled, span := tracer.Start(t.Context(), "root")
-	pending, failure := NewPending(), errors.New("failed")
+	pending, failure := NewPendingSpan(), errors.New("failed")
 	pending.Resolve(span)
 	for _, ctx := range []context.Context{t.Context(), unsampled, trace.ContextWithSpan(t.Context(), pending)} {
 		allocations := testing.AllocsPerRun(100, func() {
-			ctx, span := Start(With(ctx, (*Pending)(nil)), "step")
-			Waited(ctx, "wait", time.Now().Add(-time.Hour))
+			ctx, span := Start(WithSpan(ctx, (*PendingSpan)(nil)), "step")
+			RecordWait(ctx, "wait", time.Now().Add(-time.Hour))
 			End(span, failure)
 		})
 		if allocations > 0 || len(ended()) > 0 {
@@ -49,8 +49,8 @@ func TestUnsampledStepsAllocateNothing(t *testing.T) {
 func TestPendingStepsKeepTheirTimesAndParents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tracer, ended := newTracer(sdk.AlwaysSample())
-		pending := NewPending()
-		ctx := With(t.Context(), pending)
+		pending := NewPendingSpan()
+		ctx := WithSpan(t.Context(), pending)
 		inOuter, outer := Start(ctx, "outer")
 		_, inner := Start(inOuter, "inner")
 		inner.SetAttributes(attribute.Int("n", 1))
@@ -85,9 +85,9 @@ func TestPendingStepsKeepTheirTimesAndParents(t *testing.T) {
 func TestPendingIsBoundedButKeepsSlowSteps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tracer, ended := newTracer(sdk.AlwaysSample())
-		pending := NewPending()
+		pending := NewPendingSpan()
 		for i := range 5000 {
-			ctx, outer := Start(With(t.Context(), pending), fmt.Sprint("outer", i))
+			ctx, outer := Start(WithSpan(t.Context(), pending), fmt.Sprint("outer", i))
 			_, inner := Start(ctx, fmt.Sprint("inner", i))
 			if i >= 1000 {
 				time.Sleep(time.Second)

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	// MaxRead is the number of bytes of a message that are parsed. The important parts of a report come first,
+	// MaxParsedBytes is the number of bytes of a message that are parsed. The important parts of a report come first,
 	// and the returned message last.
-	MaxRead = 512 << 10
+	MaxParsedBytes = 512 << 10
 	// maxParts and maxDepth limit the MIME parts that are inspected.
 	maxParts, maxDepth = 20, 3
 	// maxIDs limits the IDs taken from a report, and therefore a forger's guesses per message.
@@ -53,17 +53,17 @@ type Recipient struct {
 	Reply mail.Reply
 }
 
-// digest matches a local-part that looks like a hash in hexadecimal or base64, and mask one that is blanked out.
+// digestPattern matches a local-part that looks like a hash in hexadecimal or base64, and mask one that is blanked out.
 var (
-	digest = lazyregexp.New(`^[0-9A-Za-z+/_-]{16,}=*$`)
-	mask   = lazyregexp.New(`(?i)xxx|\*|\.\.\.|###|hidden|removed|undisclosed|anonymi[sz]ed`)
+	digestPattern    = lazyregexp.New(`^[0-9A-Za-z+/_-]{16,}=*$`)
+	redactionPattern = lazyregexp.New(`(?i)xxx|\*|\.\.\.|###|hidden|removed|undisclosed|anonymi[sz]ed`)
 )
 
 // MayBeRedacted reports whether the address looks like a provider's substitute for the real one (RFC 6590,
 // section 3).
 func (r Recipient) MayBeRedacted() bool {
 	local := r.Address.Local
-	return mask.MatchString(local) || digest.MatchString(local) && strings.ContainsAny(local, "0123456789=")
+	return redactionPattern.MatchString(local) || digestPattern.MatchString(local) && strings.ContainsAny(local, "0123456789=")
 }
 
 // IsComplaintSubject reports whether subject marks a complaint that consists only of the attached message, as in
@@ -76,7 +76,7 @@ func IsComplaintSubject(subject string) bool {
 // Read parses a message as a bounce or complaint. It returns nil for anything else, including delay warnings,
 // success notifications and automatic replies. It fails only if r does.
 func Read(r io.Reader) (*Report, error) {
-	text, err := io.ReadAll(io.LimitReader(r, MaxRead))
+	text, err := io.ReadAll(io.LimitReader(r, MaxParsedBytes))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read a bounce or complaint report: %w", err)
 	}
@@ -84,7 +84,7 @@ func Read(r io.Reader) (*Report, error) {
 	if top == nil {
 		return nil, nil
 	}
-	var p parts
+	var p reportParts
 	p.collect(top, 0)
 	var report *Report
 	switch {
@@ -103,18 +103,18 @@ func Read(r io.Reader) (*Report, error) {
 	return report, nil
 }
 
-// parts holds the first decoded MIME part of each relevant type.
-type parts struct {
+// reportParts holds the first decoded MIME part of each relevant type.
+type reportParts struct {
 	text, status, feedback, returned string
-	seen                             int
+	partCount                        int
 }
 
 // collect walks e and its subparts and stores the relevant ones. It does not descend into attached messages,
 // because a forwarded report is not a report.
-func (p *parts) collect(e *message.Entity, depth int) {
+func (p *reportParts) collect(e *message.Entity, depth int) {
 	if inner := e.MultipartReader(); inner != nil {
-		for depth < maxDepth && p.seen < maxParts {
-			p.seen++
+		for depth < maxDepth && p.partCount < maxParts {
+			p.partCount++
 			next, _ := inner.NextPart()
 			if next == nil {
 				return
@@ -124,25 +124,25 @@ func (p *parts) collect(e *message.Entity, depth int) {
 		return
 	}
 	kind, _, _ := strings.Cut(e.Header.Get("Content-Type"), ";")
-	var into *string
+	var target *string
 	switch strings.ToLower(strings.TrimSpace(kind)) {
 	case "", "text/plain":
-		into = &p.text
+		target = &p.text
 	case "message/delivery-status", "message/global-delivery-status":
-		into = &p.status
+		target = &p.status
 	case "message/feedback-report":
-		into = &p.feedback
+		target = &p.feedback
 	case "message/rfc822", "message/global", "text/rfc822-headers", "message/global-headers", "message/rfc822-headers":
-		into = &p.returned
+		target = &p.returned
 	default:
 		return
 	}
-	if into == &p.text && p.text != "" {
-		into = &p.returned // some servers return the header as a second text part
+	if target == &p.text && p.text != "" {
+		target = &p.returned // some servers return the header as a second text part
 	}
-	if *into == "" {
-		body, _ := io.ReadAll(e.Body) // a body truncated by MaxRead is still used
-		*into = strings.ReplaceAll(string(body), "\r\n", "\n")
+	if *target == "" {
+		body, _ := io.ReadAll(e.Body) // a body truncated by MaxParsedBytes is still used
+		*target = strings.ReplaceAll(string(body), "\r\n", "\n")
 	}
 }
 
@@ -151,7 +151,7 @@ var firstField = lazyregexp.New(`(?im)^(?:Received|Return-Path|DKIM-Signature):`
 
 // returnedHeader returns the header of the message that the report is about. It omits the body, which may
 // quote other messages.
-func (p *parts) returnedHeader() string {
+func (p *reportParts) returnedHeader() string {
 	text := strings.TrimLeft(p.returned, "\n")
 	if text == "" {
 		at := firstField.FindStringIndex(p.text)

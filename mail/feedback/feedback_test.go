@@ -74,7 +74,7 @@ func TestRead(t *testing.T) {
 		{"international and encoded", fromDaemon + "Content-Type: multipart/report; boundary=b\n\n--b\nContent-Type: message/global-delivery-status\nContent-Transfer-Encoding: base64\n\n" +
 			base64.StdEncoding.EncodeToString([]byte("Final-Recipient: utf-8; jörg@them.example\r\nAction: failed\r\nStatus: 5.1.1\r\n")) +
 			"\n--b\nContent-Type: text/rfc822-headers; charset=x-unknown\n\n" + returned + "\n--b--\n", `by "" about [ID]; jörg@them.example 000 5.1.1`},
-		{"cut off in the returned message", strings.TrimSuffix(status(ann+"Action: failed\nStatus: 5.1.1\n"), "\n--b--\n") + strings.Repeat("x\n", MaxRead),
+		{"cut off in the returned message", strings.TrimSuffix(status(ann+"Action: failed\nStatus: 5.1.1\n"), "\n--b--\n") + strings.Repeat("x\n", MaxParsedBytes),
 			by + "ann@them.example 000 5.1.1"},
 		{"a report that somebody forwards", "From: bob@them.example\nContent-Type: multipart/mixed; boundary=o\n\n--o\nContent-Type: message/rfc822\n\n" +
 			status(ann+"Action: failed\nStatus: 5.1.1\n") + "\n--o--\n", "none"},

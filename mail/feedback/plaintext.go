@@ -13,29 +13,29 @@ import (
 const maxParagraph = 1000
 
 var (
-	// daemon matches the From field of a bounce.
-	daemon = lazyregexp.New(`(?i)mailer-daemon|postmaster|mail delivery (?:sub)?system`)
-	// failed matches the subject or text of a bounce. delayedSubject and delayedText match those of a delay
+	// daemonPattern matches the From field of a bounce.
+	daemonPattern = lazyregexp.New(`(?i)mailer-daemon|postmaster|mail delivery (?:sub)?system`)
+	// failurePattern matches the subject or text of a bounce. delayedSubject and delayedText match those of a delay
 	// warning.
-	failed         = lazyregexp.New(`(?i)fail(?:ed|ure)|undeliver|returned mail|(?:not|n't) (?:be )?delivered|able to deliver|error`)
+	failurePattern = lazyregexp.New(`(?i)fail(?:ed|ure)|undeliver|returned mail|(?:not|n't) (?:be )?delivered|able to deliver|error`)
 	delayedSubject = lazyregexp.New(`(?i)^\W*(?:warning|delayed|delivery (?:delayed|status notification\W+delay))`)
 	delayedText    = lazyregexp.New(`(?i)not\s+yet\s+been\s+delivered|(?:is|been)\s+delayed|will\s+(?:be\s+retried|retry|keep\s+trying)|warning\s+(?:message\s+)?only|only\s+a\s+warning`)
 	// returnedMessage matches the line where a bounce's own text ends.
 	returnedMessage = lazyregexp.New(`(?im)^(?:(?:Received|Return-Path|DKIM-Signature|From|To|Subject|Message-ID):|.{0,40}(?:copy of (?:the|your) (?:original )?message|original message))`)
-	// named matches a line that starts the paragraph about an address.
-	named = lazyregexp.New(`(?i)(?:^\s*|\b(?:mail|message) to )<?([^\s<>:;,()"@]+@[^\s<>:;,()"@]*[^\s<>:;,()"@.])>?[:.]?`)
-	// generated matches Exim's reference to the original recipient.
-	generated = lazyregexp.New(`generated from ([^\s()]+)\)`)
+	// addressLinePattern matches a line that starts the paragraph about an address.
+	addressLinePattern = lazyregexp.New(`(?i)(?:^\s*|\b(?:mail|message) to )<?([^\s<>:;,()"@]+@[^\s<>:;,()"@]*[^\s<>:;,()"@.])>?[:.]?`)
+	// generatedFromPattern matches Exim's reference to the original recipient.
+	generatedFromPattern = lazyregexp.New(`generated from ([^\s()]+)\)`)
 )
 
 // parsePlainBounce parses a bounce without a machine-readable part, as written by qmail, OpenSMTPD, dma and
 // older versions of Exim and Sendmail. It returns nil if the message is not a bounce.
 func parsePlainBounce(h message.Header, text string) *Report {
-	subject, own := h.Get("Subject"), ownText(text)
+	subject, bounceText := h.Get("Subject"), textWithoutReturnedMessage(text)
 	switch listed := h.Has("X-Failed-Recipients"); {
-	case !listed && !daemon.MatchString(h.Get("From")),
-		!listed && !failed.MatchString(subject) && !failed.MatchString(own),
-		!listed && (delayedSubject.MatchString(subject) || delayedText.MatchString(own)):
+	case !listed && !daemonPattern.MatchString(h.Get("From")),
+		!listed && !failurePattern.MatchString(subject) && !failurePattern.MatchString(bounceText),
+		!listed && (delayedSubject.MatchString(subject) || delayedText.MatchString(bounceText)):
 		return nil
 	}
 	report, seen := &Report{}, map[string]bool{}
@@ -45,12 +45,12 @@ func parsePlainBounce(h message.Header, text string) *Report {
 		}
 		seen[a.Key()] = true
 		r := Recipient{Address: a, Reply: parseReply(reason, "")}
-		if m := generated.FindStringSubmatch(reason); m != nil {
+		if m := generatedFromPattern.FindStringSubmatch(reason); m != nil {
 			r.Original = parseAddress(m[1])
 		}
 		report.Recipients = append(report.Recipients, r)
 	}
-	for _, p := range paragraphs(text) {
+	for _, p := range splitParagraphs(text) {
 		add(p.address, p.reason)
 	}
 	for one := range strings.SplitSeq(h.Get("X-Failed-Recipients"), ",") {
@@ -62,8 +62,8 @@ func parsePlainBounce(h message.Header, text string) *Report {
 	return report
 }
 
-// ownText returns the text of a bounce without the returned message.
-func ownText(text string) string {
+// textWithoutReturnedMessage returns the text of a bounce without the returned message.
+func textWithoutReturnedMessage(text string) string {
 	if at := returnedMessage.FindStringIndex(text); at != nil {
 		return text[:at[0]]
 	}
@@ -76,10 +76,10 @@ type paragraph struct {
 	reason  string
 }
 
-// paragraphs splits a bounce's text at the lines that introduce an address.
-func paragraphs(text string) (list []paragraph) {
-	for line := range strings.Lines(ownText(text)) {
-		if m := named.FindStringSubmatchIndex(line); m != nil {
+// splitParagraphs splits a bounce's text at the lines that introduce an address.
+func splitParagraphs(text string) (list []paragraph) {
+	for line := range strings.Lines(textWithoutReturnedMessage(text)) {
+		if m := addressLinePattern.FindStringSubmatchIndex(line); m != nil {
 			a := parseAddress(line[m[2]:m[3]])
 			if !a.IsNull() && (len(list) == 0 || a.Key() != list[len(list)-1].address.Key()) {
 				if len(list) == maxRecipients {

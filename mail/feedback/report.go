@@ -40,7 +40,7 @@ func lineEnd(text string, from int) int {
 // nil if no recipient failed.
 func parseDSN(status, text string) *Report {
 	report, reasons := &Report{}, map[string]string{}
-	for _, p := range paragraphs(text) {
+	for _, p := range splitParagraphs(text) {
 		reasons[p.address.Key()] = p.reason
 	}
 	group := map[string]string{}
@@ -57,7 +57,7 @@ func parseDSN(status, text string) *Report {
 		case "reporting-mta":
 			report.Reporter = stripType(value)
 		case "final-recipient", "original-recipient", "action", "status", "diagnostic-code":
-			if _, again := group[name]; again { // the blank line between two recipients is missing
+			if _, repeated := group[name]; repeated { // the blank line between two recipients is missing
 				flush()
 			}
 			group[name] = value
@@ -98,8 +98,8 @@ var (
 	// part of an IP address.
 	replyCode    = lazyregexp.New(`(?:^|[:(]\s*|(?:<<<|said|replied|responded|error) )([45][0-9][0-9])[ -]+(?:#?[45]\.[0-9]{1,3}\.[0-9]{1,3}\s+)?`)
 	enhancedCode = lazyregexp.New(`(?:^|[\s(#-])([45]\.[0-9]{1,3}\.[0-9]{1,3})(?:$|[\s):,;])`)
-	// noMailbox matches the ways in which servers without status codes express 5.1.1.
-	noMailbox = lazyregexp.New(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
+	// noMailboxPattern matches the ways in which servers without status codes express 5.1.1.
+	noMailboxPattern = lazyregexp.New(`(?i)user unknown|unknown user|no such (?:user|mailbox|recipient)|no mailbox here|unrouteable address|(?:mailbox|user|account) (?:does not|doesn't) exist`)
 )
 
 // parseReply extracts an SMTP reply from a failure reason and an optional Status field. If the reason quotes a
@@ -118,7 +118,7 @@ func parseReply(reason, status string) mail.Reply {
 			r.Enhanced = m[1]
 		}
 	}
-	if (r.Enhanced == "" || r.Enhanced == "5.0.0") && r.Code/100 != 4 && noMailbox.MatchString(reason) {
+	if (r.Enhanced == "" || r.Enhanced == "5.0.0") && r.Code/100 != 4 && noMailboxPattern.MatchString(reason) {
 		r.Enhanced = "5.1.1"
 	}
 	r.Text = sanitize(r.Text, maxReason)

@@ -9,27 +9,27 @@ import (
 	"quorumta/mail"
 )
 
-// ASCII returns the field downgraded to ASCII. Text becomes encoded words (RFC 2047), file names use RFC 2231,
-// and domains become A-labels. Addresses and links remain usable. whole is false if an address has no ASCII
+// ToASCII returns the field downgraded to ToASCII. Text becomes encoded words (RFC 2047), file names use RFC 2231,
+// and domains become A-labels. Addresses and links remain usable. whole is false if an address has no ToASCII
 // form, in which case it survives only as text.
-func (f Field) ASCII() (in Field, whole bool) {
+func (f Field) ToASCII() (downgraded Field, lossless bool) {
 	name := f.Name()
 	if isASCII(string(f)) || name == "" {
 		return f, isASCII(string(f))
 	}
 	value, width := f.Text(), preferredLineLen-len(name)-len(": ")
-	whole = true
+	lossless = true
 	switch lower := strings.ToLower(name); {
 	case lower == "content-type" || lower == "content-disposition":
 		value = downgradeParameters(value)
 	case strings.HasPrefix(lower, "list-") || strings.HasSuffix(lower, "-id") || lower == "references" || lower == "in-reply-to" || lower == "archived-at":
 		value = downgradeLinks(value, width)
 	case isAddressField(lower) || !strings.ContainsAny(value, " \t") && strings.Contains(value, "@"):
-		value, whole = downgradeAddressList(value, width)
+		value, lossless = downgradeAddressList(value, width)
 	default:
 		value = downgradeText(value, width)
 	}
-	return NewField(name, value).Folded(), whole
+	return NewField(name, value).Folded(), lossless
 }
 
 // isAddressField reports whether the lowercase name is that of a field containing addresses (RFC 5322, section
@@ -91,7 +91,7 @@ func downgradeAddress(text string) (address string, ok bool) {
 		return text, true
 	}
 	a, err := mail.ParseAddress(stripComments(text, ""))
-	if a = a.InASCII(); err != nil || !a.ASCII() {
+	if a = a.ToASCII(); err != nil || !a.IsASCII() {
 		return "", false
 	}
 	return a.String(), true
@@ -122,15 +122,15 @@ func downgradeLinks(value string, width int) string {
 
 // downgradeAddressList converts an address list to ASCII, encoding the display names. An address without an ASCII
 // form becomes the name of an empty group (RFC 6857, section 3.1.4), and whole is then false.
-func downgradeAddressList(value string, width int) (list string, whole bool) {
+func downgradeAddressList(value string, width int) (list string, lossless bool) {
 	var b strings.Builder
-	whole = true
+	lossless = true
 	for value != "" {
 		end := nextDelimiter(value)
 		before, width := value[:end], width-b.Len()
 		if !strings.HasPrefix(value[end:], "<") {
 			text, ok := downgradeMailbox(before, width)
-			whole = whole && ok
+			lossless = lossless && ok
 			end = min(end+1, len(value))
 			b.WriteString(text + value[len(before):end])
 			value = value[end:]
@@ -142,10 +142,10 @@ func downgradeAddressList(value string, width int) (list string, whole bool) {
 			b.WriteString(downgradePhrase(before, width) + "<" + plain + ">")
 			continue
 		}
-		whole = false
+		lossless = false
 		b.WriteString(downgradePhrase(before+address, width) + ":;")
 	}
-	return b.String(), whole
+	return b.String(), lossless
 }
 
 // nextDelimiter returns the offset of the first character that ends a display name or address, or len(value).
@@ -169,7 +169,7 @@ func nextDelimiter(value string) int {
 
 // downgradeMailbox converts a list element without angle brackets to ASCII. It is either an address with optional
 // comments, or a group name.
-func downgradeMailbox(text string, width int) (in string, whole bool) {
+func downgradeMailbox(text string, width int) (downgraded string, lossless bool) {
 	if isASCII(text) {
 		return text, true
 	}

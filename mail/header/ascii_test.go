@@ -31,7 +31,7 @@ func TestASCII(t *testing.T) {
 		`Content-Disposition: attachment; filename*0="aü"; filename*1="b.pdf"; size=3`:     "Content-Disposition: attachment; filename*=utf-8''a%C3%BCb.pdf; size=3",
 		`Content-Type: multipart/mixed; boundary="a=b" (für alle); charset=x; charset=utf`: `Content-Type: multipart/mixed; boundary="a=b" (f??r alle); charset=x;` + "\r\n charset=utf",
 	} {
-		got, _ := Field(text + "\r\n").ASCII()
+		got, _ := Field(text + "\r\n").ToASCII()
 		if string(got) != want+"\r\n" {
 			t.Errorf("%s\nbecame\n%swant\n%s", text, got, want)
 		}

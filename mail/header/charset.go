@@ -30,8 +30,8 @@ func DecodeCharset(charset, text string) string {
 	if (charset == "utf-16" || charset == "utf-32") && isWideLatinWithoutBOM(text) {
 		return DecodeCharsetNarrow(charset, text) // senders disagree about the default byte order
 	}
-	if set := lookupCharset(charset); set != nil {
-		if plain, err := set.NewDecoder().String(text); err == nil {
+	if decoder := lookupCharset(charset); decoder != nil {
+		if plain, err := decoder.NewDecoder().String(text); err == nil {
 			text = plain
 		}
 	}
@@ -105,11 +105,11 @@ var codePageNames = map[string]string{"932": "windows-31j", "950": "big5", "6500
 // lookupCharset returns the encoding with a normalized label, or nil. It accepts other spellings of the labels in
 // the indexes, such as cp932 and euc_kr.
 func lookupCharset(charset string) encoding.Encoding {
-	if set := wideCharsets[charset]; set != nil {
-		return set
+	if decoder := wideCharsets[charset]; decoder != nil {
+		return decoder
 	}
-	if set := lookupCharsetLabel(charset); set != nil {
-		return set
+	if decoder := lookupCharsetLabel(charset); decoder != nil {
+		return decoder
 	}
 	if m := codePageLabel.FindStringSubmatch(charset); m != nil {
 		return lookupCharsetLabel(cmp.Or(codePageNames[m[1]], "windows-"+m[1]))
@@ -120,14 +120,14 @@ func lookupCharset(charset string) encoding.Encoding {
 // lookupCharsetLabel returns the encoding that the WHATWG or IANA index has for a label, or nil. The latter includes some
 // that browsers refuse but mail clients support.
 func lookupCharsetLabel(charset string) encoding.Encoding {
-	if set, err := htmlindex.Get(charset); err == nil && set != encoding.Replacement {
-		return set
+	if decoder, err := htmlindex.Get(charset); err == nil && decoder != encoding.Replacement {
+		return decoder
 	}
-	set, err := ianaindex.MIME.Encoding(charset)
-	if err != nil || set == encoding.Replacement {
+	decoder, err := ianaindex.MIME.Encoding(charset)
+	if err != nil || decoder == encoding.Replacement {
 		return nil
 	}
-	return set
+	return decoder
 }
 
 // decodeUTF7 decodes UTF-7 (RFC 2152): "a+AC4-b" is "a.b".

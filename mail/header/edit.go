@@ -20,7 +20,7 @@ func ParseField(line string, utf8 bool) (Field, bool) {
 		return "", false
 	}
 	f := NewField(name, value)
-	if plain, whole := f.ASCII(); whole || !utf8 {
+	if plain, lossless := f.ToASCII(); lossless || !utf8 {
 		f = plain
 	}
 	return f.Folded(), true
@@ -47,19 +47,19 @@ func NormalizeAdded(from, to Header, utf8 bool) (Header, error) {
 // that appear in both in the same order are untouched. All fields must be complete, as returned by NewField, NewRawField
 // and NormalizeAdded.
 func Diff(from, to Header) []mail.HeaderEdit {
-	d := differ{from: from, left: map[Field]int{}}
+	d := differ{remaining: from, remainingCounts: map[Field]int{}}
 	for _, f := range from {
-		d.left[f]++
+		d.remainingCounts[f]++
 	}
 	for _, f := range to {
-		if d.left[f] > 0 {
+		if d.remainingCounts[f] > 0 {
 			d.keep(f)
 			continue
 		}
 		d.pending.WriteString(string(f))
 	}
-	for len(d.from) > 0 {
-		d.cut()
+	for len(d.remaining) > 0 {
+		d.removeNext()
 	}
 	d.flushInsert()
 	return d.edits
@@ -67,33 +67,33 @@ func Diff(from, to Header) []mail.HeaderEdit {
 
 // differ holds the state of Diff.
 type differ struct {
-	edits   []mail.HeaderEdit
-	from    Header          // original fields not yet processed
-	left    map[Field]int   // occurrences of each field in from
-	at      uint32          // offset of from in the message
-	pending strings.Builder // new fields waiting to be inserted
+	edits           []mail.HeaderEdit
+	remaining       Header          // original fields not yet processed
+	remainingCounts map[Field]int   // occurrences of each field in from
+	offset          uint32          // offset of from in the message
+	pending         strings.Builder // new fields waiting to be inserted
 }
 
 // advance moves past the next original field.
 func (d *differ) advance() {
-	d.left[d.from[0]]--
-	d.at += uint32(len(d.from[0]))
-	d.from = d.from[1:]
+	d.remainingCounts[d.remaining[0]]--
+	d.offset += uint32(len(d.remaining[0]))
+	d.remaining = d.remaining[1:]
 }
 
 // keep removes the original fields before f, inserts the pending ones, and moves past f.
 func (d *differ) keep(f Field) {
-	for d.from[0] != f {
-		d.cut()
+	for d.remaining[0] != f {
+		d.removeNext()
 	}
 	d.flushInsert()
 	d.advance()
 }
 
-// cut records the removal of the next original field.
-func (d *differ) cut() {
-	name := d.from[0].Name()
-	d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Cut: uint32(len(d.from[0])), Was: name[:min(len(name), maxRecordedName)]})
+// removeNext records the removal of the next original field.
+func (d *differ) removeNext() {
+	name := d.remaining[0].Name()
+	d.edits = append(d.edits, mail.HeaderEdit{Offset: d.offset, RemoveLength: uint32(len(d.remaining[0])), RemovePrefix: name[:min(len(name), maxRecordedName)]})
 	d.advance()
 }
 
@@ -102,10 +102,10 @@ func (d *differ) cut() {
 func (d *differ) flushInsert() {
 	last := len(d.edits) - 1
 	if d.pending.Len() > 0 {
-		if last >= 0 && d.edits[last].At+d.edits[last].Cut == d.at {
-			d.edits[last].Put = d.pending.String()
+		if last >= 0 && d.edits[last].Offset+d.edits[last].RemoveLength == d.offset {
+			d.edits[last].Insert = d.pending.String()
 		} else {
-			d.edits = append(d.edits, mail.HeaderEdit{At: d.at, Put: d.pending.String()})
+			d.edits = append(d.edits, mail.HeaderEdit{Offset: d.offset, Insert: d.pending.String()})
 		}
 	}
 	d.pending.Reset()
@@ -119,8 +119,8 @@ func ApplyEdits(content io.Reader, edits []mail.HeaderEdit) io.Reader {
 	all := make([]io.Reader, 0, 3*len(edits)+1)
 	at := int64(0)
 	for _, e := range edits {
-		all = append(all, io.LimitReader(content, int64(e.At)-at), &discardingReader{content, int64(e.Cut)}, strings.NewReader(e.Put))
-		at = int64(e.At) + int64(e.Cut)
+		all = append(all, io.LimitReader(content, int64(e.Offset)-at), &discardingReader{content, int64(e.RemoveLength)}, strings.NewReader(e.Insert))
+		at = int64(e.Offset) + int64(e.RemoveLength)
 	}
 	return io.MultiReader(append(all, content)...)
 }
@@ -129,7 +129,7 @@ func ApplyEdits(content io.Reader, edits []mail.HeaderEdit) io.Reader {
 func SizeChange(edits []mail.HeaderEdit) int64 {
 	n := int64(0)
 	for _, e := range edits {
-		n += int64(len(e.Put)) - int64(e.Cut)
+		n += int64(len(e.Insert)) - int64(e.RemoveLength)
 	}
 	return n
 }

@@ -33,11 +33,11 @@ func TestEdits(t *testing.T) {
 		edits []mail.HeaderEdit
 	}{
 		"nothing":  {from, nil},
-		"at end":   {append(slices.Clone(from), add), []mail.HeaderEdit{{At: 32, Put: string(add)}}},
-		"at top":   {append(Header{add}, from...), []mail.HeaderEdit{{Put: string(add)}}},
-		"taken":    {Header{from[0], from[2], from[3]}, []mail.HeaderEdit{{At: 6, Cut: 14, Was: "B"}}},
-		"replaced": {Header{from[0], add, from[2], from[3]}, []mail.HeaderEdit{{At: 6, Cut: 14, Was: "B", Put: string(add)}}},
-		"all gone": {nil, []mail.HeaderEdit{{Cut: 6, Was: "A"}, {At: 6, Cut: 14, Was: "B"}, {At: 20, Cut: 6, Was: "A"}, {At: 26, Cut: 6, Was: "C"}}},
+		"at end":   {append(slices.Clone(from), add), []mail.HeaderEdit{{Offset: 32, Insert: string(add)}}},
+		"at top":   {append(Header{add}, from...), []mail.HeaderEdit{{Insert: string(add)}}},
+		"taken":    {Header{from[0], from[2], from[3]}, []mail.HeaderEdit{{Offset: 6, RemoveLength: 14, RemovePrefix: "B"}}},
+		"replaced": {Header{from[0], add, from[2], from[3]}, []mail.HeaderEdit{{Offset: 6, RemoveLength: 14, RemovePrefix: "B", Insert: string(add)}}},
+		"all gone": {nil, []mail.HeaderEdit{{RemoveLength: 6, RemovePrefix: "A"}, {Offset: 6, RemoveLength: 14, RemovePrefix: "B"}, {Offset: 20, RemoveLength: 6, RemovePrefix: "A"}, {Offset: 26, RemoveLength: 6, RemovePrefix: "C"}}},
 	} {
 		edits := Diff(from, c.to)
 		if !slices.Equal(edits, c.edits) {

@@ -40,7 +40,7 @@ func decodeWordRuns(text string, r wordRun) string {
 			continue
 		}
 		// White space between encoded words is ignored (section 6.2).
-		if between := text[:start]; !r.open || strings.Trim(between, " \t\r\n") != "" {
+		if between := text[:start]; !r.isOpen || strings.Trim(between, " \t\r\n") != "" {
 			r.flush(&b)
 			b.WriteString(between)
 		}
@@ -82,23 +82,23 @@ type wordRun struct {
 	// join and narrow select the behavior of DecodeWordsJoined and DecodeWordsNarrow.
 	join, narrow bool
 
-	open    bool
-	charset string
-	octets  []byte
-	base64  []byte // not yet decoded
+	isOpen        bool
+	charset       string
+	octets        []byte
+	pendingBase64 []byte // not yet decoded
 }
 
 // add appends w to the run, first flushing the run to b if the charset changes.
 func (r *wordRun) add(b *strings.Builder, w encodedWord) {
-	if r.open && !strings.EqualFold(r.charset, w.charset) {
+	if r.isOpen && !strings.EqualFold(r.charset, w.charset) {
 		r.flush(b)
 	}
-	r.open, r.charset = true, w.charset
+	r.isOpen, r.charset = true, w.charset
 	if !w.base64 || !r.join {
 		r.decode()
 	}
 	if w.base64 {
-		r.base64 = append(r.base64, w.text...)
+		r.pendingBase64 = append(r.pendingBase64, w.text...)
 	} else {
 		r.octets = appendDecodedQ(r.octets, w.text)
 	}
@@ -106,13 +106,13 @@ func (r *wordRun) add(b *strings.Builder, w encodedWord) {
 
 // decode decodes the pending base64.
 func (r *wordRun) decode() {
-	r.octets = appendDecodedBase64(r.octets, r.base64)
-	r.base64 = r.base64[:0]
+	r.octets = appendDecodedBase64(r.octets, r.pendingBase64)
+	r.pendingBase64 = r.pendingBase64[:0]
 }
 
 // flush writes the run to b as UTF-8 and resets it.
 func (r *wordRun) flush(b *strings.Builder) {
-	if !r.open {
+	if !r.isOpen {
 		return
 	}
 	r.decode()
@@ -121,7 +121,7 @@ func (r *wordRun) flush(b *strings.Builder) {
 	} else {
 		b.WriteString(DecodeCharset(r.charset, string(r.octets)))
 	}
-	r.open, r.octets = false, r.octets[:0]
+	r.isOpen, r.octets = false, r.octets[:0]
 }
 
 // appendDecodedBase64 appends the decoded text to octets. It skips invalid characters, and restarts decoding after

@@ -71,24 +71,24 @@ func (f Field) Folded() Field {
 
 // foldPoint returns the offset after from at which to fold a long line, or -1 to leave it unchanged. blank is
 // the space to insert at the start of the continuation line, if it needs one.
-func foldPoint(line string, from int) (at int, blank string) {
+func foldPoint(line string, from int) (offset int, blank string) {
 	const whitespace = " \t"
 	text := strings.TrimRight(line, whitespace+"\r\n")
 	first := len(text) - len(strings.TrimLeft(text[from:], whitespace))
-	if at = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], whitespace); at >= 0 {
-		return len(strings.TrimRight(text[:first+at], whitespace)), ""
+	if offset = strings.LastIndexAny(text[first:min(len(text), max(first, preferredLineLen)+1)], whitespace); offset >= 0 {
+		return len(strings.TrimRight(text[:first+offset], whitespace)), ""
 	}
-	at = strings.IndexAny(text[first:], whitespace)
+	offset = strings.IndexAny(text[first:], whitespace)
 	switch {
-	case at >= 0 && first+at <= maxLineLen:
-		return first + at, ""
+	case offset >= 0 && first+offset <= maxLineLen:
+		return first + offset, ""
 	case len(text) <= maxLineLen:
 		return -1, ""
-	case from > 0 && first > from && at < maxLineLen && (at >= 0 || len(text)-first < maxLineLen):
+	case from > 0 && first > from && offset < maxLineLen && (offset >= 0 || len(text)-first < maxLineLen):
 		return from, "" // the first word fits on a line of its own
 	}
-	if at = strings.LastIndexAny(text[first:maxLineLen], ",;"); at >= 0 {
-		return first + at + 1, " "
+	if offset = strings.LastIndexAny(text[first:maxLineLen], ",;"); offset >= 0 {
+		return first + offset + 1, " "
 	}
 	return maxLineLen, " "
 }

@@ -30,22 +30,22 @@ const (
 func Read(r *bufio.Reader, limit int) (Header, error) {
 	text := make([]byte, 0, typicalSize)
 	var buf [typicalFields]int
-	begins := buf[:0]
+	fieldOffsets := buf[:0]
 	whole := true // the last piece read ended a line
 	for size := 0; ; {
 		line, err := r.ReadSlice('\n')
 		size += len(line)
 		switch {
 		case err == io.EOF && len(line) == 0:
-			return splitFields(text, begins), nil
+			return splitFields(text, fieldOffsets), nil
 		case err != nil && err != io.EOF && !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
 		case size > limit:
 			return nil, ErrTooLong
 		case whole && (string(line) == "\r\n" || string(line) == "\n"):
-			return splitFields(text, begins), nil
+			return splitFields(text, fieldOffsets), nil
 		case whole && line[0] != ' ' && line[0] != '\t' || len(text) == 0:
-			begins = append(begins, len(text))
+			fieldOffsets = append(fieldOffsets, len(text))
 		}
 		text = append(text, line...)
 		whole = err == nil
@@ -53,18 +53,18 @@ func Read(r *bufio.Reader, limit int) (Header, error) {
 }
 
 // splitFields splits header text into fields at the given offsets.
-func splitFields(text []byte, begins []int) Header {
-	if len(begins) == 0 {
+func splitFields(text []byte, fieldOffsets []int) Header {
+	if len(fieldOffsets) == 0 {
 		return nil
 	}
 	if text[len(text)-1] != '\n' {
 		text = append(text, "\r\n"...)
 	}
-	all, h := string(text), make(Header, len(begins))
-	for i, at := range begins {
+	all, h := string(text), make(Header, len(fieldOffsets))
+	for i, at := range fieldOffsets {
 		end := len(all)
-		if i+1 < len(begins) {
-			end = begins[i+1]
+		if i+1 < len(fieldOffsets) {
+			end = fieldOffsets[i+1]
 		}
 		h[i] = Field(all[at:end])
 	}

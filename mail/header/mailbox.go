@@ -20,9 +20,9 @@ func (m Mailbox) Address(value string) string {
 func Mailboxes(value string) []Mailbox { return scanMailboxes(value, true) }
 
 // scanMailboxes returns the mailboxes in value that have a domain or, if domain is false, those that lack one.
-func scanMailboxes(value string, domain bool) []Mailbox {
-	s := mailboxScanner{value: value, domain: domain}
-	for s.at < len(value) {
+func scanMailboxes(value string, withDomain bool) []Mailbox {
+	s := mailboxScanner{value: value, withDomain: withDomain}
+	for s.offset < len(value) {
 		s.step()
 	}
 	s.endMailbox()
@@ -44,14 +44,14 @@ func (s *span) add(start, end int) {
 // inside it.
 type mailboxScanner struct {
 	value string
-	// domain selects mailboxes with a domain, or those without.
-	domain bool
-	at     int
-	found  []Mailbox
-	// whole is the current mailbox, inside is the text in its angle brackets, and trailing is the text after
+	// withDomain selects mailboxes with a domain, or those without.
+	withDomain bool
+	offset     int
+	found      []Mailbox
+	// mailbox is the current mailbox, inside is the text in its angle brackets, and trailing is the text after
 	// them.
-	whole, inside, trailing span
-	state                   bracketState
+	mailbox, inside, trailing span
+	state                     bracketState
 }
 
 // bracketState is the scanner's position relative to a mailbox's angle brackets.
@@ -65,40 +65,40 @@ const (
 
 // step consumes one token: a quoted string, a comment, a literal or a character.
 func (s *mailboxScanner) step() {
-	start, c := s.at, s.value[s.at]
-	s.at++
+	start, c := s.offset, s.value[s.offset]
+	s.offset++
 	switch c {
 	case ' ', '\t', '\r', '\n':
 		return
 	case '(':
-		s.at = skipComment(s.value, start)
+		s.offset = skipComment(s.value, start)
 		return
 	case '"':
-		s.at = skipQuoted(s.value, start, '"')
+		s.offset = skipQuoted(s.value, start, '"')
 	case '[':
-		s.at = skipQuoted(s.value, start, ']')
+		s.offset = skipQuoted(s.value, start, ']')
 	case '<':
 		if s.state == afterBrackets { // a comma is missing
 			next := s.trailing
 			s.trailing = span{}
 			s.endMailbox()
-			s.whole = next
+			s.mailbox = next
 		}
 		if s.state == beforeBrackets {
-			s.whole.add(start, s.at)
+			s.mailbox.add(start, s.offset)
 			s.state = inBrackets
 			return
 		}
 	case '>':
 		if s.state == inBrackets {
-			s.whole.add(start, s.at)
+			s.mailbox.add(start, s.offset)
 			s.state = afterBrackets
 			return
 		}
 	case ':':
 		// A colon ends a group name (section 3.4). Inside <> it ends a source route.
 		if s.state == beforeBrackets {
-			s.whole = span{}
+			s.mailbox = span{}
 			return
 		}
 	case ',', ';':
@@ -107,16 +107,16 @@ func (s *mailboxScanner) step() {
 			return
 		}
 	}
-	s.addToken(start, s.at)
+	s.addToken(start, s.offset)
 }
 
 // addToken adds a token to the current mailbox.
 func (s *mailboxScanner) addToken(start, end int) {
 	switch s.state {
 	case beforeBrackets:
-		s.whole.add(start, end)
+		s.mailbox.add(start, end)
 	case inBrackets:
-		s.whole.add(start, end)
+		s.mailbox.add(start, end)
 		s.inside.add(start, end)
 	case afterBrackets:
 		s.trailing.add(start, end)
@@ -125,22 +125,22 @@ func (s *mailboxScanner) addToken(start, end int) {
 
 // endMailbox emits the current mailbox, if any, and starts the next.
 func (s *mailboxScanner) endMailbox() {
-	address := s.whole
+	address := s.mailbox
 	if s.state == afterBrackets {
 		address = s.inside
 	}
 	trailing := s.trailing
 	if trailing.end > trailing.start && !strings.Contains(s.value[trailing.start:trailing.end], "@") {
-		s.whole.end, trailing = trailing.end, span{}
+		s.mailbox.end, trailing = trailing.end, span{}
 	}
-	s.emit(s.whole, address)
+	s.emit(s.mailbox, address)
 	s.emit(trailing, trailing)
-	s.whole, s.inside, s.trailing, s.state = span{}, span{}, span{}, beforeBrackets
+	s.mailbox, s.inside, s.trailing, s.state = span{}, span{}, span{}, beforeBrackets
 }
 
 // emit records a mailbox if its address is nonempty, and has or lacks a domain as s.domain requires.
 func (s *mailboxScanner) emit(whole, address span) {
-	if address.start < address.end && strings.Contains(s.value[address.start:address.end], "@") == s.domain {
+	if address.start < address.end && strings.Contains(s.value[address.start:address.end], "@") == s.withDomain {
 		s.found = append(s.found, Mailbox{whole.start, whole.end, address.start, address.end})
 	}
 }
@@ -177,7 +177,7 @@ func skipComment(s string, i int) int {
 }
 
 // stripComments removes the comments from an address, and replaces unquoted white space with between.
-func stripComments(s, between string) string {
+func stripComments(s, replacement string) string {
 	if !strings.ContainsAny(s, "( \t\r\n") {
 		return s
 	}
@@ -191,7 +191,7 @@ func stripComments(s, between string) string {
 		case '(':
 			next = skipComment(s, i)
 		case ' ', '\t', '\r', '\n':
-			b.WriteString(between)
+			b.WriteString(replacement)
 		default:
 			b.WriteByte(s[i])
 		}

@@ -29,12 +29,12 @@ const (
 // ParseParameters parses a value such as that of Content-Type into its lowercased first token and its parameters.
 // Like mail clients, it tolerates comments, missing semicolons or quotes, and duplicates.
 func ParseParameters(value string) (first string, list []Parameter) {
-	return SplitWords.Parameters(value)
+	return SplitWords.ParseParameters(value)
 }
 
-// Parameters is like the function Parameters, but ends parameters according to s. SplitSemicolons lists a quoted
+// ParseParameters is like the function ParseParameters, but ends parameters according to s. SplitSemicolons lists a quoted
 // parameter once for each text that mail clients derive from it. Parsing takes linear time.
-func (s SplitMode) Parameters(value string) (first string, list []Parameter) {
+func (s SplitMode) ParseParameters(value string) (first string, list []Parameter) {
 	start, stops, whitespace := 0, "; \t", " \t"
 	if s == SplitWords {
 		start, stops, whitespace = skipSeparators(value, 0), "; \t\r\n(", " \t\r\n"

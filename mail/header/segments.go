@@ -29,25 +29,25 @@ func ParameterValue(list []Parameter, name string) string {
 // duplicates and missing segments. RFC 2231 values come first, because plain ones may be only fallbacks.
 func ParameterVariants(list []Parameter, name string) []ParameterVariant {
 	plain, extended, numbered := findSegments(list, name)
-	var readings []ParameterVariant
+	var variants []ParameterVariant
 	for _, s := range extended {
-		readings = append(readings, joinSegments([]segment{s}))
+		variants = append(variants, joinSegments([]segment{s}))
 	}
 	if len(numbered) > 0 {
 		first := sortSegments(numbered)
-		readings = append(readings, joinSegments(first))
+		variants = append(variants, joinSegments(first))
 		slices.Reverse(numbered)
 		if last := sortSegments(numbered); !slices.Equal(first, last) {
-			readings = append(readings, joinSegments(last))
+			variants = append(variants, joinSegments(last))
 		}
 		if consecutive := segmentsBeforeGap(first); len(consecutive) < len(first) {
-			readings = append(readings, joinSegments(consecutive))
+			variants = append(variants, joinSegments(consecutive))
 		}
 	}
 	for _, s := range plain {
-		readings = append(readings, joinSegments([]segment{s}))
+		variants = append(variants, joinSegments([]segment{s}))
 	}
-	return readings
+	return variants
 }
 
 // segment is a parameter whose name has been split at its RFC 2231 suffixes, as in name*1*=text (sections 3

@@ -10,8 +10,8 @@ import (
 func (f Field) HasAnyName(names []string) bool {
 	name := f.Name()
 	for _, n := range names {
-		start, any := strings.CutSuffix(n, "*")
-		if name != "" && (strings.EqualFold(n, name) || any && len(name) >= len(start) && strings.EqualFold(name[:len(start)], start)) {
+		start, matches := strings.CutSuffix(n, "*")
+		if name != "" && (strings.EqualFold(n, name) || matches && len(name) >= len(start) && strings.EqualFold(name[:len(start)], start)) {
 			return true
 		}
 	}
@@ -32,10 +32,10 @@ func CompilePattern(text string) (p *regexp.Regexp, ok bool, err error) {
 
 // FieldMatcher returns a predicate for the fields that match one of the names (see HasAnyName) or patterns (see CompilePattern).
 // An invalid pattern matches nothing, so callers must validate patterns first.
-func FieldMatcher(chosen []string) func(Field) bool {
+func FieldMatcher(namesOrPatterns []string) func(Field) bool {
 	var names []string
 	var patterns []*regexp.Regexp
-	for _, c := range chosen {
+	for _, c := range namesOrPatterns {
 		switch p, ok, _ := CompilePattern(c); {
 		case p != nil:
 			patterns = append(patterns, p)

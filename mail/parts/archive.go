@@ -9,17 +9,17 @@ import (
 	"quorumta/mail/header"
 )
 
-// maxDirectory is how many bytes of an archive's end are retained. The zip directory is stored there, and this
+// maxZipDirectoryBytes is how many bytes of an archive's end are retained. The zip directory is stored there, and this
 // fits about 10,000 files.
-const maxDirectory = 1 << 20
+const maxZipDirectoryBytes = 1 << 20
 
 // errDirectoryTooLarge means that the zip directory starts before the retained bytes.
 var errDirectoryTooLarge = errors.New("the attached archive's file list is too large to inspect")
 
 // archive lists the files in a streamed zip archive, retaining only its end.
 type archive struct {
-	// zipName is set if the part has a .zip name.
-	zipName bool
+	// hasZipName is set if the part has a .zip name.
+	hasZipName bool
 	// isZip means that the part starts with a zip signature, and notZip that it is known not to be an archive.
 	isZip, notZip bool
 	tail          []byte
@@ -32,16 +32,16 @@ func (a *archive) write(b []byte) {
 		return
 	}
 	a.size += int64(len(b))
-	if len(a.tail)+len(b) > maxDirectory+maxDirectory/4 {
-		a.tail = append(a.tail[:0], a.tail[max(0, len(a.tail)-maxDirectory):]...)
+	if len(a.tail)+len(b) > maxZipDirectoryBytes+maxZipDirectoryBytes/4 {
+		a.tail = append(a.tail[:0], a.tail[max(0, len(a.tail)-maxZipDirectoryBytes):]...)
 	}
 	a.tail = append(a.tail, b...)
 	if a.isZip || a.size < 4 || a.size > int64(len(a.tail)) {
 		return
 	}
-	begin := string(a.tail[:4])
-	a.isZip = begin == "PK\x03\x04" || begin == "PK\x05\x06"
-	if !a.isZip && !a.zipName {
+	signature := string(a.tail[:4])
+	a.isZip = signature == "PK\x03\x04" || signature == "PK\x05\x06"
+	if !a.isZip && !a.hasZipName {
 		a.notZip, a.tail = true, nil
 	}
 }
@@ -72,9 +72,9 @@ func (a *archive) addFiles(s *Summary) error {
 	if err != nil && !errors.Is(err, zip.ErrInsecurePath) {
 		switch {
 		case errors.Is(err, errDirectoryTooLarge):
-			return malformed("an archive has too many files: its list exceeds %d bytes, which hold about 10,000", maxDirectory)
+			return malformedErrorf("an archive has too many files: its list exceeds %d bytes, which hold about 10,000", maxZipDirectoryBytes)
 		case a.isZip:
-			return malformed("an archive is damaged")
+			return malformedErrorf("an archive is damaged")
 		default:
 			return nil // not an archive, despite its name
 		}

@@ -13,23 +13,23 @@ import (
 type body struct {
 	summary *Summary
 	info    partInfo
-	// part is the index in Summary.Parts of the part's first name.
-	part int
-	size int64
+	// partIndex is the index in Summary.Parts of the part's first name.
+	partIndex int
+	size      int64
 	// pending holds an incomplete base64 group or quoted-printable escape.
 	pending []byte
 	// decoded is the decoded form of the last line.
 	decoded []byte
-	// message parses the part if it is a transfer-encoded message.
-	message *message
-	archive archive
+	// nestedParser parses the part if it is a transfer-encoded message.
+	nestedParser *messageParser
+	archive      archive
 }
 
 // newBody returns a body for a part of m whose first entry in the summary has the index part.
-func newBody(m *message, k partInfo, part int) *body {
-	b := &body{summary: m.summary, info: k, part: part, archive: archive{zipName: slices.ContainsFunc(k.names, func(name string) bool { return header.FileExtension(name) == "zip" })}}
-	if k.isMessage() {
-		b.message = newMessage(m.summary, m.depth+len(m.open)+encodedDepth)
+func newBody(m *messageParser, info partInfo, part int) *body {
+	b := &body{summary: m.summary, info: info, partIndex: part, archive: archive{hasZipName: slices.ContainsFunc(info.names, func(name string) bool { return header.FileExtension(name) == "zip" })}}
+	if info.isMessage() {
+		b.nestedParser = newMessageParser(m.summary, m.depth+len(m.openLevels)+encodedMessageDepthCost)
 	}
 	return b
 }
@@ -43,8 +43,8 @@ func (b *body) write(line []byte) error {
 		line = b.decodeQuotedPrintable(line)
 	}
 	b.size += int64(len(line))
-	if b.message != nil {
-		_, err := b.message.Write(line)
+	if b.nestedParser != nil {
+		_, err := b.nestedParser.Write(line)
 		return err
 	}
 	b.archive.write(line)
@@ -53,19 +53,19 @@ func (b *body) write(line []byte) error {
 
 // close finishes the part and records its size. ended is the number of trailing bytes that belong to the
 // following boundary.
-func (b *body) close(ended int) error {
+func (b *body) close(trailingBytes int) error {
 	if b.info.encoding == "base64" {
 		if err := b.write([]byte("=")); err != nil { // the padding may be missing
 			return err
 		}
 	} else if b.info.encoding == "" || bytes.HasSuffix(b.decoded, []byte("\n")) {
-		b.size = max(0, b.size-int64(ended))
+		b.size = max(0, b.size-int64(trailingBytes))
 	}
 	for i := range b.info.names {
-		b.summary.Parts[b.part+i].Size = b.size
+		b.summary.Parts[b.partIndex+i].Size = b.size
 	}
-	if b.message != nil {
-		return b.message.Close()
+	if b.nestedParser != nil {
+		return b.nestedParser.Close()
 	}
 	return b.archive.addFiles(b.summary)
 }

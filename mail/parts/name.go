@@ -31,7 +31,7 @@ func fileNames(h header.Header) []string {
 func namesInField(split header.SplitMode, value string, parameters ...string) []string {
 	var names []string
 	for _, text := range slices.Compact([]string{value, header.DecodeWords(value), header.DecodeWordsNarrow(value)}) {
-		_, list := split.Parameters(strings.TrimSpace(text))
+		_, list := split.ParseParameters(strings.TrimSpace(text))
 		for _, parameter := range parameters {
 			for _, r := range header.ParameterVariants(list, parameter) {
 				names = append(names, decodeName(r)...)

@@ -9,10 +9,10 @@ import (
 
 // partInfo is the MIME information in a part's header.
 type partInfo struct {
-	// media is the media type, such as "text/plain".
-	media string
+	// mediaType is the media type, such as "text/plain".
+	mediaType string
 	// boundaries lists the readings of a multipart's boundary, and is empty for other types. It stops growing
-	// once it exceeds maxReadings.
+	// once it exceeds maxBoundaryVariants.
 	boundaries []string
 	// ambiguous is set if mail clients may disagree about the boundary, or may not find one.
 	ambiguous bool
@@ -25,15 +25,15 @@ type partInfo struct {
 
 // isMessage reports whether the part is an embedded message.
 func (p partInfo) isMessage() bool {
-	return p.media == "message/rfc822" || p.media == "message/global" || p.media == "message/news"
+	return p.mediaType == "message/rfc822" || p.mediaType == "message/global" || p.mediaType == "message/news"
 }
 
 // parsePartInfo extracts the MIME information from a part's header. If Content-Type is repeated, a multipart
 // type wins, and otherwise the first. digest makes message/rfc822 the default type.
 func parsePartInfo(h header.Header, digest bool) partInfo {
-	k := partInfo{media: "text/plain"}
+	k := partInfo{mediaType: "text/plain"}
 	if digest {
-		k.media = "message/rfc822"
+		k.mediaType = "message/rfc822"
 	}
 	for i, f := range h.All("Content-Type") {
 		text := strings.TrimSpace(f.Text())
@@ -43,7 +43,7 @@ func parsePartInfo(h header.Header, digest bool) partInfo {
 			k.addBoundaries(text, list)
 		}
 		if first && len(k.boundaries) > 0 || i == 0 && strings.Contains(media, "/") {
-			k.media = media
+			k.mediaType = media
 		}
 	}
 	k.names = fileNames(h)
@@ -57,7 +57,7 @@ func parsePartInfo(h header.Header, digest bool) partInfo {
 
 // addBoundaries adds the readings of the boundary in the Content-Type value text, whose parameters are list.
 func (p *partInfo) addBoundaries(text string, list []header.Parameter) {
-	media, bySemicolons := header.SplitSemicolons.Parameters(text)
+	media, bySemicolons := header.SplitSemicolons.ParseParameters(text)
 	if !strings.HasPrefix(media, "multipart/") || header.ParameterValue(bySemicolons, "boundary") == "" {
 		p.ambiguous = true
 	}
@@ -71,7 +71,7 @@ func (p *partInfo) addBoundaries(text string, list []header.Parameter) {
 // addBoundary adds one reading of the boundary. Trailing white space is not part of it (RFC 2046, section 5.1.1).
 func (p *partInfo) addBoundary(boundary string) {
 	boundary = strings.TrimRight(boundary, " \t\r\n")
-	if boundary != "" && len(p.boundaries) <= maxReadings && !slices.Contains(p.boundaries, boundary) {
+	if boundary != "" && len(p.boundaries) <= maxBoundaryVariants && !slices.Contains(p.boundaries, boundary) {
 		p.boundaries = append(p.boundaries, boundary)
 	}
 	p.ambiguous = p.ambiguous || boundary == "" || len(p.boundaries) > 1

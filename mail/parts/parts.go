@@ -27,22 +27,22 @@ type Part struct {
 type Summary struct {
 	// Fields lists the unfolded header fields, each as "Name: value".
 	Fields []string
-	// attached lists the header fields of embedded messages that are not transfer-encoded.
-	attached []string
+	// attachedFields lists the header fields of embedded messages that are not transfer-encoded.
+	attachedFields []string
 	// attachedBytes is the total size of their headers.
 	attachedBytes int
 	Parts         []Part
-	// Longest is the length of the longest line in bytes, excluding the line ending.
-	Longest int
+	// LongestLineBytes is the length of the longest line in bytes, excluding the line ending.
+	LongestLineBytes int
 }
 
 // AttachedFields is like Fields for the embedded messages that are not transfer-encoded. It fails with ErrMalformed if
 // their headers are too large to keep.
 func (s *Summary) AttachedFields() ([]string, error) {
-	if s.attachedBytes > maxAttached {
-		return nil, malformed("the headers of its attached messages exceed %d bytes", maxAttached)
+	if s.attachedBytes > maxAttachedHeaderBytes {
+		return nil, malformedErrorf("the headers of its attached messages exceed %d bytes", maxAttachedHeaderBytes)
 	}
-	return s.attached, nil
+	return s.attachedFields, nil
 }
 
 // appendFields appends the fields of h to list, each as "Name: value".
@@ -59,8 +59,8 @@ func appendFields(list []string, h header.Header) []string {
 // The error is permanent, so the message is rejected rather than deferred.
 var ErrMalformed = errors.New("the message content cannot be parsed")
 
-// malformed returns an error that wraps ErrMalformed with a formatted reason.
-func malformed(format string, a ...any) error {
+// malformedErrorf returns an error that wraps ErrMalformed with a formatted reason.
+func malformedErrorf(format string, a ...any) error {
 	return malformedError(fmt.Sprintf(format, a...))
 }
 
@@ -77,28 +77,28 @@ func (malformedError) Unwrap() error { return ErrMalformed }
 func (e malformedError) Reason() string { return string(e) }
 
 const (
-	// maxHeader and maxBoundary limit a header and a boundary, in bytes. Conforming boundaries have at most 70
+	// maxHeaderBytes and maxBoundaryBytes limit a header and a boundary, in bytes. Conforming boundaries have at most 70
 	// characters (RFC 2046, section 5.1.1).
-	maxHeader   = 1 << 20
-	maxBoundary = 1000
-	// maxAttached limits the headers of all embedded messages, in bytes.
-	maxAttached = 4 << 20
-	// maxReadings limits the readings of one boundary, each of which is compared with the lines of the body.
-	maxReadings = 8
+	maxHeaderBytes   = 1 << 20
+	maxBoundaryBytes = 1000
+	// maxAttachedHeaderBytes limits the headers of all embedded messages, in bytes.
+	maxAttachedHeaderBytes = 4 << 20
+	// maxBoundaryVariants limits the readings of one boundary, each of which is compared with the lines of the body.
+	maxBoundaryVariants = 8
 	// maxParts limits the parts of a message, including files in archives.
 	maxParts = 20_000
 	// maxDepth limits nesting, with ample room for repeatedly forwarded messages.
 	maxDepth = 100
-	// encodedDepth is the depth charged for a transfer-encoded message, whose content must be parsed a second
+	// encodedMessageDepthCost is the depth charged for a transfer-encoded message, whose content must be parsed a second
 	// time. RFC 2046, section 5.2.1, forbids such messages.
-	encodedDepth = 10
+	encodedMessageDepthCost = 10
 )
 
 // Read consumes a message and returns its summary. It fails with ErrMalformed, header.ErrTooLong or an error
 // from r.
 func Read(r io.Reader) (*Summary, error) {
 	s := &Summary{}
-	m := newMessage(s, 0)
+	m := newMessageParser(s, 0)
 	if _, err := io.CopyBuffer(struct{ io.Writer }{m}, struct{ io.Reader }{r}, make([]byte, 64<<10)); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func Read(r io.Reader) (*Summary, error) {
 func ValidateHeader(h header.Header) error {
 	for i, f := range h {
 		if f.Name() == "" && (i > 0 || !strings.HasPrefix(strings.TrimPrefix(string(f), ">"), "From ")) {
-			return malformed("a header line is malformed")
+			return malformedErrorf("a header line is malformed")
 		}
 	}
 	return nil

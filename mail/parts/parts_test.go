@@ -242,7 +242,7 @@ func TestArchives(t *testing.T) {
 // Fields are listed unfolded, and a malformed header is a permanent error.
 func TestFields(t *testing.T) {
 	s, err := Read(strings.NewReader("From ann Mon Dec 21 08:00:00 2026\r\nSubject: a\r\n  b\r\nX-Empty:\r\nX \t: \xff\r\n\r\nno: field\r\n" + strings.Repeat("x", 5000)))
-	if want := []string{"Subject: a  b", "X-Empty: ", "X: ?"}; err != nil || !slices.Equal(s.Fields, want) || s.Longest != 5000 {
+	if want := []string{"Subject: a  b", "X-Empty: ", "X: ?"}; err != nil || !slices.Equal(s.Fields, want) || s.LongestLineBytes != 5000 {
 		t.Errorf("Read() = %+v, %v, want the fields %q and a longest line of 5000", s, err, want)
 	}
 	for format, message := range map[string]string{
@@ -309,7 +309,7 @@ func FuzzRead(f *testing.F) {
 			}
 			return
 		}
-		if s.Longest > len(content) || len(s.Parts) == 0 && !bytes.Contains(bytes.ToLower(content), []byte("multipart/")) {
+		if s.LongestLineBytes > len(content) || len(s.Parts) == 0 && !bytes.Contains(bytes.ToLower(content), []byte("multipart/")) {
 			t.Errorf("Read() = %+v, want a longest line within the input, and a part unless it is multipart", s)
 		}
 	})
@@ -325,7 +325,7 @@ func TestAttachedFieldsAreThoseOfEmbeddedMessages(t *testing.T) {
 	if got, err := s.AttachedFields(); len(got) != 1 || got[0] != "Subject: inner one" || err != nil {
 		t.Errorf("AttachedFields() = %q, %v; want only the inner subject", got, err)
 	}
-	if s, err = Read(strings.NewReader(start + strings.Repeat(attached+"X: "+strings.Repeat("x", maxHeader/2)+"\r\n\r\n", 9))); err != nil {
+	if s, err = Read(strings.NewReader(start + strings.Repeat(attached+"X: "+strings.Repeat("x", maxHeaderBytes/2)+"\r\n\r\n", 9))); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.AttachedFields(); !errors.Is(err, ErrMalformed) {

@@ -11,8 +11,8 @@ import (
 
 // entity is what the header of a message or MIME part says about its body (RFC 2045).
 type entity struct {
-	// media, charset and encoding are in lowercase, and "" if the header does not specify them.
-	media, charset, encoding string
+	// mediaType, charset and encoding are in lowercase, and "" if the header does not specify them.
+	mediaType, charset, encoding string
 	// boundary is set for a multipart.
 	boundary     string
 	hasVersion   bool
@@ -55,8 +55,8 @@ func parseEntity(head []byte) entity {
 			if strings.HasPrefix(media, "multipart/") {
 				e.boundary = strings.TrimRight(header.ParameterValue(parameters, "boundary"), " \t\r\n")
 			}
-			if e.boundary != "" || (e.media == "" && strings.Contains(media, "/")) {
-				e.media = media
+			if e.boundary != "" || (e.mediaType == "" && strings.Contains(media, "/")) {
+				e.mediaType = media
 				e.charset = strings.ToLower(header.ParameterValue(parameters, "charset"))
 			}
 		case hasName(field, "Content-Transfer-Encoding") && e.encoding == "":
@@ -77,7 +77,7 @@ func (e *entity) isEncoded() bool {
 
 // isMessage reports whether the body is an embedded message.
 func (e *entity) isMessage() bool {
-	return !e.isEncoded() && (e.media == "message/rfc822" || e.media == "message/global" || e.media == "message/news")
+	return !e.isEncoded() && (e.mediaType == "message/rfc822" || e.mediaType == "message/global" || e.mediaType == "message/news")
 }
 
 // hasWideCharset reports whether the declared charset has code units of several bytes.
@@ -93,7 +93,7 @@ var textSubtypes = []string{"json", "xml", "yaml", "javascript", "sh", "shellscr
 
 // isText reports whether the media type is one of text.
 func (e *entity) isText() bool {
-	kind, subtype, _ := strings.Cut(e.media, "/")
+	kind, subtype, _ := strings.Cut(e.mediaType, "/")
 	subtype = strings.TrimPrefix(subtype[strings.LastIndexByte(subtype, '+')+1:], "x-")
 	return kind == "" || kind == "text" || kind == "message" || kind == "multipart" || slices.Contains(textSubtypes, subtype)
 }
@@ -121,10 +121,10 @@ func detectWideCharset(sample []byte) string {
 			big++
 		}
 	}
-	switch most := len(sample) / 2 * 3 / 4; {
-	case little >= most:
+	switch threshold := len(sample) / 2 * 3 / 4; {
+	case little >= threshold:
 		return "utf-16le"
-	case big >= most:
+	case big >= threshold:
 		return "utf-16be"
 	}
 	return ""

@@ -6,33 +6,33 @@ import (
 	"encoding/base64"
 )
 
-// maxHeld is how much of a body is held back until it is known whether it must be encoded.
-const maxHeld = 256 << 10
+// maxBufferedBytes is how much of a body is held back until it is known whether it must be encoded.
+const maxBufferedBytes = 256 << 10
 
-// fragility says which repairs would damage a body.
-type fragility uint8
+// contentKind says which repairs would damage a body.
+type contentKind uint8
 
 const (
-	// robust is text, which every repair may change.
-	robust fragility = iota
-	// fragileNUL consists of lines, unless it has a NUL.
-	fragileNUL
-	// fragile is data, in which every byte counts.
-	fragile
+	// plainText is text, which every repair may change.
+	plainText contentKind = iota
+	// textUnlessNUL consists of lines, unless it has a NUL.
+	textUnlessNUL
+	// binaryData is data, in which every byte counts.
+	binaryData
 )
 
 // isDamagedBy reports whether repairing p, which does not end inside a CRLF, would damage the body.
-func (f fragility) isDamagedBy(p []byte) bool {
-	return (f == fragile && !isWellFormed(p)) || (f == fragileNUL && bytes.IndexByte(p, 0) >= 0)
+func (f contentKind) isDamagedBy(p []byte) bool {
+	return (f == binaryData && !isWellFormed(p)) || (f == textUnlessNUL && bytes.IndexByte(p, 0) >= 0)
 }
 
-// treatment is what happens to the next bytes of a body.
-type treatment uint8
+// bodyMode is what happens to the next bytes of a body.
+type bodyMode uint8
 
 const (
 	// sampling and holding keep them, and the header, until one of the others is chosen.
-	sampling treatment = iota
-	holding
+	sampling bodyMode = iota
+	buffering
 	repairing
 	encoding
 )
@@ -40,121 +40,121 @@ const (
 // part is the body that is being read.
 type part struct {
 	entity
-	fragility fragility
-	treatment treatment
+	kind contentKind
+	mode bodyMode
 	// topOfMessage is set if its header is that of a message, and fixed if its transfer encoding cannot be changed.
-	topOfMessage, fixed bool
+	topOfMessage, encodingIsFixed bool
 	// wideCharset is the UTF-16 or UTF-32 charset that it has, or "".
 	wideCharset string
-	// checked is the number of held bytes that a repair would not damage.
-	checked int
-	// recent holds the last four bytes that were encoded.
-	recent uint32
+	// checkedBytes is the number of held bytes that a repair would not damage.
+	checkedBytes int
+	// lastFourBytes holds the last four bytes that were encoded.
+	lastFourBytes uint32
 }
 
 // beginLeaf starts a body that has no parts.
 func (r *Reader) beginLeaf(e entity) {
-	p := part{entity: e, topOfMessage: r.topOfMessage, fixed: r.signed || e.isEncoded()}
+	p := part{entity: e, topOfMessage: r.topOfMessage, encodingIsFixed: r.signed || e.isEncoded()}
 	if e.hasWideCharset() {
 		p.wideCharset = e.charset
 	}
 	isData := p.wideCharset != "" || !e.isText()
 	switch {
 	case e.isEncoded():
-		p.treatment = holding
+		p.mode = buffering
 		if isData && e.encoding == "quoted-printable" {
-			p.fragility = fragileNUL
+			p.kind = textUnlessNUL
 		}
 	case p.wideCharset != "", isData && (!r.signed || e.encoding == "binary"):
-		p.fragility = fragile
+		p.kind = binaryData
 	case isData, e.encoding == "binary": // a signature covers lines that end with CRLF
-		p.fragility = fragileNUL
+		p.kind = textUnlessNUL
 	}
 	r.part = p
 }
 
 // beginText starts text that has no transfer encoding of its own, such as a preamble.
-func (r *Reader) beginText(f fragility) {
+func (r *Reader) beginText(f contentKind) {
 	r.flushHeader()
-	r.part = part{treatment: repairing, fragility: f}
+	r.part = part{mode: repairing, kind: f}
 }
 
 // writeBody processes the next bytes of the body.
 func (r *Reader) writeBody(p []byte) error {
-	switch r.part.treatment {
+	switch r.part.mode {
 	case repairing:
-		if r.part.fragility.isDamagedBy(p) {
+		if r.part.kind.isDamagedBy(p) {
 			return ErrBinary
 		}
 		r.out = r.text.appendRepaired(r.out, p)
 		return nil
 	case encoding:
-		r.held = append(r.held, p...)
-		return r.encodeHeld(p)
+		r.bufferedBody = append(r.bufferedBody, p...)
+		return r.encodeBuffered(p)
 	}
-	r.held = append(r.held, p...)
-	if len(r.held) < sampleSize {
+	r.bufferedBody = append(r.bufferedBody, p...)
+	if len(r.bufferedBody) < sampleSize {
 		return nil
 	}
-	return r.chooseTreatment(false)
+	return r.chooseBodyMode(false)
 }
 
-// endBody completes the body. atEnd is set if the content ends with it.
+// endBody completes the body. atEndOfMessage is set if the content ends with it.
 func (r *Reader) endBody(atEnd bool) error {
 	p := &r.part
-	if p.treatment == sampling || p.treatment == holding {
-		p.sample(r.held)
+	if p.mode == sampling || p.mode == buffering {
+		p.sample(r.bufferedBody)
 		// The repair would append a missing line ending.
-		if atEnd && p.fragility == fragile && !p.fixed && len(r.held) > 0 && !bytes.HasSuffix(r.held, []byte(crlf)) {
+		if atEnd && p.kind == binaryData && !p.encodingIsFixed && len(r.bufferedBody) > 0 && !bytes.HasSuffix(r.bufferedBody, []byte(crlf)) {
 			if err := r.beginEncoding(); err != nil {
 				return err
 			}
-		} else if err := r.chooseTreatment(true); err != nil {
+		} else if err := r.chooseBodyMode(true); err != nil {
 			return err
 		}
 	}
-	if p.treatment != encoding {
+	if p.mode != encoding {
 		return nil
 	}
 	if atEnd && p.wideCharset != "" { // SMTP needs this line ending, and in such text it is none
-		r.held = bytes.TrimSuffix(r.held, []byte(crlf))
+		r.bufferedBody = bytes.TrimSuffix(r.bufferedBody, []byte(crlf))
 	}
-	r.out = appendBase64(r.out, r.held)
-	r.held = r.held[:0]
+	r.out = appendBase64(r.out, r.bufferedBody)
+	r.bufferedBody = r.bufferedBody[:0]
 	r.text = textRepairer{Options: r.text.Options, midLine: true}
 	return nil
 }
 
 // sample examines the start of the body once, for data that is declared as text or not at all.
 func (p *part) sample(body []byte) {
-	if p.treatment != sampling {
+	if p.mode != sampling {
 		return
 	}
-	p.treatment = holding
+	p.mode = buffering
 	body = body[:min(len(body), sampleSize)]
 	p.wideCharset = cmp.Or(p.wideCharset, detectWideCharset(body))
 	if p.wideCharset != "" || looksBinary(body) {
-		p.fragility = fragile
+		p.kind = binaryData
 	}
 }
 
-// chooseTreatment starts to repair or to encode the held bytes, unless later ones must decide.
-func (r *Reader) chooseTreatment(complete bool) error {
+// chooseBodyMode starts to repair or to encode the held bytes, unless later ones must decide.
+func (r *Reader) chooseBodyMode(complete bool) error {
 	p := &r.part
-	p.sample(r.held)
-	damaged := p.fragility.isDamagedBy(r.held[p.checked:])
-	p.checked = len(r.held)
-	tooLarge := len(r.held) > maxHeld
+	p.sample(r.bufferedBody)
+	damaged := p.kind.isDamagedBy(r.bufferedBody[p.checkedBytes:])
+	p.checkedBytes = len(r.bufferedBody)
+	tooLarge := len(r.bufferedBody) > maxBufferedBytes
 	switch {
-	case damaged && p.fixed:
+	case damaged && p.encodingIsFixed:
 		return ErrBinary
-	case damaged, tooLarge && p.fragility == fragile && !p.fixed:
+	case damaged, tooLarge && p.kind == binaryData && !p.encodingIsFixed:
 		return r.beginEncoding()
-	case complete, tooLarge, p.fixed, p.fragility == robust:
-		p.treatment = repairing
+	case complete, tooLarge, p.encodingIsFixed, p.kind == plainText:
+		p.mode = repairing
 		r.flushHeader()
-		r.out = r.text.appendRepaired(r.out, r.held)
-		r.held = r.held[:0]
+		r.out = r.text.appendRepaired(r.out, r.bufferedBody)
+		r.bufferedBody = r.bufferedBody[:0]
 	}
 	return nil
 }
@@ -162,7 +162,7 @@ func (r *Reader) chooseTreatment(complete bool) error {
 // beginEncoding writes the header with base64 as its transfer encoding, and encodes the held bytes.
 func (r *Reader) beginEncoding() error {
 	p := &r.part
-	p.treatment = encoding
+	p.mode = encoding
 	for field := range fields(r.head) {
 		if !hasName(field, "Content-Transfer-Encoding") {
 			r.out = append(r.out, field...)
@@ -171,45 +171,45 @@ func (r *Reader) beginEncoding() error {
 	if p.topOfMessage && !p.hasVersion {
 		r.out = append(r.out, "MIME-Version: 1.0\r\n"...)
 	}
-	if p.media == "" && p.wideCharset != "" {
+	if p.mediaType == "" && p.wideCharset != "" {
 		r.out = append(r.out, "Content-Type: text/plain; charset="+p.wideCharset+"\r\n"...)
 	}
 	r.out = append(r.out, "Content-Transfer-Encoding: base64\r\n\r\n"...)
 	r.head = r.head[:0]
 	r.hasEmptyLine = false
 	if r.text.afterLF {
-		p.recent = '\n'
+		p.lastFourBytes = '\n'
 	}
-	return r.encodeHeld(r.held)
+	return r.encodeBuffered(r.bufferedBody)
 }
 
-// lineBytes is the number of bytes in a base64 line of 76 characters (RFC 2045, section 6.8).
-const lineBytes = 57
+// base64LineBytes is the number of bytes in a base64 line of 76 characters (RFC 2045, section 6.8).
+const base64LineBytes = 57
 
-// encodeHeld encodes the held bytes, of which added are new, except for those that endBody may need.
-func (r *Reader) encodeHeld(added []byte) error {
+// encodeBuffered encodes the held bytes, of which added are new, except for those that endBody may need.
+func (r *Reader) encodeBuffered(added []byte) error {
 	if r.text.StuffedAfterLF {
 		const lfAndDots = '\n'<<16 | '.'<<8 | '.'
 		for _, c := range added {
-			r.part.recent = r.part.recent<<8 | uint32(c)
-			if r.part.recent&0xffffff == lfAndDots && r.part.recent>>24 != '\r' {
+			r.part.lastFourBytes = r.part.lastFourBytes<<8 | uint32(c)
+			if r.part.lastFourBytes&0xffffff == lfAndDots && r.part.lastFourBytes>>24 != '\r' {
 				return ErrBinary // clients differ on whether this is a stuffed dot
 			}
 		}
 	}
-	n := max(len(r.held)-len(crlf)-1, 0) / lineBytes * lineBytes
+	n := max(len(r.bufferedBody)-len(crlf)-1, 0) / base64LineBytes * base64LineBytes
 	if n > 0 {
-		r.out = append(appendBase64(r.out, r.held[:n]), crlf...)
-		r.held = append(r.held[:0], r.held[n:]...)
+		r.out = append(appendBase64(r.out, r.bufferedBody[:n]), crlf...)
+		r.bufferedBody = append(r.bufferedBody[:0], r.bufferedBody[n:]...)
 	}
 	return nil
 }
 
 // appendBase64 appends data as lines of base64, without the last line ending.
 func appendBase64(out, data []byte) []byte {
-	for len(data) > lineBytes {
-		out = append(base64.StdEncoding.AppendEncode(out, data[:lineBytes]), crlf...)
-		data = data[lineBytes:]
+	for len(data) > base64LineBytes {
+		out = append(base64.StdEncoding.AppendEncode(out, data[:base64LineBytes]), crlf...)
+		data = data[base64LineBytes:]
 	}
 	return base64.StdEncoding.AppendEncode(out, data)
 }

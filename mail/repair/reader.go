@@ -10,13 +10,13 @@ import (
 
 const (
 	bufferSize = 32 << 10
-	// maxLine is how much of a line is examined to recognize a header field or a delimiter.
-	maxLine = 1000
-	// maxHeader and maxDepth limit the size of a header and the nesting of multiparts. Beyond them the structure is
+	// maxLineBytes is how much of a line is examined to recognize a header field or a delimiter.
+	maxLineBytes = 1000
+	// maxHeaderBytes and maxDepth limit the size of a header and the nesting of multiparts. Beyond them the structure is
 	// unknown, so a NUL may be data.
-	maxHeader = 1 << 20
-	maxDepth  = 100
-	crlf      = "\r\n"
+	maxHeaderBytes = 1 << 20
+	maxDepth       = 100
+	crlf           = "\r\n"
 	// lookahead is the longest text that can precede a boundary.
 	lookahead = len("\r\r\n--")
 )
@@ -44,7 +44,7 @@ type buffers struct {
 	in *bufio.Reader
 	// head is the repaired header that has not been written yet, without its empty line. held is the unprocessed
 	// start or rest of its body, and out is the output.
-	head, held, out []byte
+	head, bufferedBody, out []byte
 }
 
 // Pool creates Readers, and reuses the memory of those that have been read to the end. The zero value is ready to use.
@@ -53,14 +53,14 @@ type Pool struct{ buffers sync.Pool }
 
 // Reader reads repaired content, which has no NUL, has CR and LF only as CRLF, and ends with CRLF unless it is empty.
 type Reader struct {
-	*buffers // nil once the last byte has been returned
-	pool     *Pool
-	returned int   // bytes of out that Read has returned
-	srcErr   error // has ended the input
-	err      error // ends the output
-	text     textRepairer
+	*buffers      // nil once the last byte has been returned
+	pool          *Pool
+	returnedBytes int   // bytes of out that Read has returned
+	srcErr        error // has ended the input
+	err           error // ends the output
+	text          textRepairer
 
-	open []multipart
+	openMultiparts []multipart
 	// lineEnd is the line ending of the last delimiter. Before the next one, it does not belong to the body.
 	lineEnd string
 	// inHeader is set while a header is being read, and inField inside one of its lines.
@@ -85,22 +85,22 @@ func (p *Pool) NewReader(src io.Reader, o Options) *Reader {
 }
 
 // EndedInData reports whether the content, which must have been read completely, ended inside an encoded part.
-func (r *Reader) EndedInData() bool { return r.part.treatment == encoding }
+func (r *Reader) EndedInData() bool { return r.part.mode == encoding }
 
 // Read implements io.Reader.
 func (r *Reader) Read(p []byte) (int, error) {
 	if r.buffers == nil {
 		return 0, r.err
 	}
-	if r.returned == len(r.out) {
-		r.returned = 0
+	if r.returnedBytes == len(r.out) {
+		r.returnedBytes = 0
 		r.out = r.out[:0]
 		for r.err == nil && (len(r.out) == 0 || (len(r.out) < len(p) && r.in.Buffered() > lookahead)) {
 			r.err = r.step()
 		}
 	}
-	n := copy(p, r.out[r.returned:])
-	r.returned += n
+	n := copy(p, r.out[r.returnedBytes:])
+	r.returnedBytes += n
 	if n == 0 && len(r.out) == 0 {
 		r.release()
 		return 0, r.err
@@ -110,10 +110,10 @@ func (r *Reader) Read(p []byte) (int, error) {
 
 // release returns the buffers to the pool, unless an unusual message has made them large.
 func (r *Reader) release() {
-	if b := r.buffers; cap(b.head)+cap(b.held)+cap(b.out) <= 8*bufferSize {
+	if b := r.buffers; cap(b.head)+cap(b.bufferedBody)+cap(b.out) <= 8*bufferSize {
 		b.in.Reset(nil)
 		b.head = b.head[:0]
-		b.held = b.held[:0]
+		b.bufferedBody = b.bufferedBody[:0]
 		r.pool.buffers.Put(b)
 	}
 	r.buffers = nil
@@ -128,14 +128,14 @@ func (r *Reader) peek(n int) []byte {
 	return b
 }
 
-// peekLine returns the line that starts after offset buffered bytes, or its first maxLine bytes.
+// peekLine returns the line that starts after offset buffered bytes, or its first maxLineBytes bytes.
 func (r *Reader) peekLine(offset int) []byte {
 	for b := r.peek(offset); ; b = r.peek(len(b) + 1) {
-		line := b[offset:min(len(b), offset+maxLine)]
+		line := b[offset:min(len(b), offset+maxLineBytes)]
 		if i := bytes.IndexByte(line, '\n'); i >= 0 {
 			return line[:i+1]
 		}
-		if len(line) == maxLine || r.srcErr != nil {
+		if len(line) == maxLineBytes || r.srcErr != nil {
 			return line
 		}
 	}
@@ -155,7 +155,7 @@ func (r *Reader) step() error {
 	case r.srcErr != io.EOF:
 		return r.srcErr
 	case r.inHeader:
-		r.beginText(robust)
+		r.beginText(plainText)
 	}
 	if err := r.endBody(true); err != nil {
 		return err
@@ -184,10 +184,10 @@ func (r *Reader) readHeaderLine() {
 	r.head = r.text.appendRepaired(r.head, line)
 	r.inField = line[len(line)-1] != '\n'
 	r.consume(len(line))
-	if len(r.head) > maxHeader {
+	if len(r.head) > maxHeaderBytes {
 		r.inHeader = false
 		r.inField = false
-		r.beginText(fragileNUL)
+		r.beginText(textUnlessNUL)
 	}
 }
 
@@ -219,8 +219,8 @@ func (r *Reader) flushHeader() {
 // beginBody parses the header that has been read, and prepares for its body.
 func (r *Reader) beginBody() {
 	e := parseEntity(r.head)
-	if e.media == "" && r.inDigest {
-		e.media = "message/rfc822" // RFC 2046, section 5.1.5
+	if e.mediaType == "" && r.inDigest {
+		e.mediaType = "message/rfc822" // RFC 2046, section 5.1.5
 	}
 	r.inDigest = false
 	r.signed = r.signed || e.hasSignature
@@ -228,16 +228,16 @@ func (r *Reader) beginBody() {
 	r.atBodyStart = true
 	switch {
 	case e.isMessage():
-		r.beginText(robust)
+		r.beginText(plainText)
 		r.topOfMessage = true
 	case e.boundary == "":
 		r.beginLeaf(e)
-	case len(r.open) == maxDepth:
-		r.beginText(fragileNUL)
+	case len(r.openMultiparts) == maxDepth:
+		r.beginText(textUnlessNUL)
 	default:
-		signed := r.signed || e.media == "multipart/signed" || e.media == "multipart/encrypted"
-		r.open = append(r.open, multipart{boundary: e.boundary, signed: signed, digest: e.media == "multipart/digest"})
-		r.beginText(robust)
+		signed := r.signed || e.mediaType == "multipart/signed" || e.mediaType == "multipart/encrypted"
+		r.openMultiparts = append(r.openMultiparts, multipart{boundary: e.boundary, signed: signed, digest: e.mediaType == "multipart/digest"})
+		r.beginText(plainText)
 	}
 }
 
@@ -246,13 +246,13 @@ func (r *Reader) readBody() error {
 	b := r.peek(lookahead + len(crlf))
 	start := 0
 	switch {
-	case len(r.open) == 0:
+	case len(r.openMultiparts) == 0:
 	case len(b) >= len(r.lineEnd) && string(b[:len(r.lineEnd)]) == r.lineEnd:
 		start = len(r.lineEnd)
 	case b[0] == '\n':
 		start = 1
 	}
-	if len(r.open) > 0 && (start > 0 || r.atBodyStart) && bytes.HasPrefix(b[start:], []byte("--")) {
+	if len(r.openMultiparts) > 0 && (start > 0 || r.atBodyStart) && bytes.HasPrefix(b[start:], []byte("--")) {
 		line := r.peekLine(start)
 		if depth, closing := r.matchDelimiter(line); depth >= 0 {
 			return r.readDelimiter(r.peek(0)[:start+len(line)], depth, closing)
@@ -268,7 +268,7 @@ func (r *Reader) readBody() error {
 // bodyLen returns how much of the buffered input b certainly belongs to the body, given that its first start bytes do.
 // It is at least one byte, and does not end inside a CRLF that belongs to the body.
 func (r *Reader) bodyLen(b []byte, start int) int {
-	if len(r.open) > 0 {
+	if len(r.openMultiparts) > 0 {
 		if i := bytes.Index(b[start:], []byte("\n--")); i >= 0 {
 			line := b[start : start+i+1]
 			if bytes.HasSuffix(line, []byte(r.lineEnd)) {
@@ -291,11 +291,11 @@ func (r *Reader) bodyLen(b []byte, start int) int {
 // (RFC 2046, section 5.1.1).
 func (r *Reader) matchDelimiter(line []byte) (depth int, closing bool) {
 	line, ok := bytes.CutPrefix(bytes.TrimRight(line, " \t\r\n\x00"), []byte("--"))
-	for i := len(r.open) - 1; ok && i >= 0; i-- {
-		if string(line) == r.open[i].boundary {
+	for i := len(r.openMultiparts) - 1; ok && i >= 0; i-- {
+		if string(line) == r.openMultiparts[i].boundary {
 			return i, false
 		}
-		if name, found := bytes.CutSuffix(line, []byte("--")); found && string(name) == r.open[i].boundary {
+		if name, found := bytes.CutSuffix(line, []byte("--")); found && string(name) == r.openMultiparts[i].boundary {
 			return i, true
 		}
 	}
@@ -309,11 +309,11 @@ func (r *Reader) readDelimiter(delimiter []byte, depth int, closing bool) error 
 	}
 	r.out = r.text.appendRepaired(r.out, delimiter)
 	r.consume(len(delimiter))
-	r.beginText(robust)
+	r.beginText(plainText)
 	r.atBodyStart = true
-	r.open = r.open[:depth+1]
+	r.openMultiparts = r.openMultiparts[:depth+1]
 	if closing {
-		r.open = r.open[:depth]
+		r.openMultiparts = r.openMultiparts[:depth]
 		return nil
 	}
 	for _, end := range []string{"\n", "\r\n", "\r\r\n"} {
@@ -323,7 +323,7 @@ func (r *Reader) readDelimiter(delimiter []byte, depth int, closing bool) error 
 	}
 	r.inHeader = true
 	r.topOfMessage = false
-	r.signed = r.open[depth].signed
-	r.inDigest = r.open[depth].digest
+	r.signed = r.openMultiparts[depth].signed
+	r.inDigest = r.openMultiparts[depth].digest
 	return nil
 }

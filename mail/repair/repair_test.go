@@ -45,7 +45,7 @@ func TestDataKeepsItsBytes(t *testing.T) {
 	for name, c := range map[string]struct{ fields, data string }{
 		"archive":            {"Content-Type: application/zip\nContent-Transfer-Encoding: binary", string(noise)},
 		"line endings":       {"Content-Type: application/pdf", "%PDF\n--b\r1 0 obj\r\n--b:-\n\r"},
-		"late NUL":           {"Content-Type: image/x", strings.Repeat("line\r\n", maxHeld/4) + "\x00"},
+		"late NUL":           {"Content-Type: image/x", strings.Repeat("line\r\n", maxBufferedBytes/4) + "\x00"},
 		"UTF-16":             {"Content-Type: text/csv; charset=UTF-16LE\nContent-Transfer-Encoding: 8bit", "a\x00"},
 		"byte order mark":    {"Content-Type: application/xml", "\xff\xfe" + utf16},
 		"undeclared UTF-16":  {"Subject: x", utf16},

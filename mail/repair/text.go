@@ -10,11 +10,11 @@ const maxSpaces = 998
 // take CRLF NUL "." CRLF for the end of the content.
 type textRepairer struct {
 	Options
-	crs     int  // CRs read and not yet written
-	cr      bool // the previous byte was CR
-	afterLF bool // the previous byte was a bare LF, which a stuffed dot may follow
-	dot     bool // the previous byte was such a dot, which has not been written
-	midLine bool // the output does not end with CRLF
+	pendingCRs int  // CRs read and not yet written
+	afterCR    bool // the previous byte was CR
+	afterLF    bool // the previous byte was a bare LF, which a stuffed dot may follow
+	pendingDot bool // the previous byte was such a dot, which has not been written
+	midLine    bool // the output does not end with CRLF
 }
 
 // appendRepaired appends the repaired form of p to out.
@@ -22,25 +22,25 @@ func (t *textRepairer) appendRepaired(out, p []byte) []byte {
 	if len(p) == 0 {
 		return out
 	}
-	if t.crs == 0 && !t.afterLF && !t.dot && isWellFormed(p) {
-		t.cr = false
+	if t.pendingCRs == 0 && !t.afterLF && !t.pendingDot && isWellFormed(p) {
+		t.afterCR = false
 		t.midLine = p[len(p)-1] != '\n'
 		return append(out, p...)
 	}
 	onlyLF := bytes.IndexByte(p, '\r') < 0 && bytes.IndexByte(p, 0) < 0
 	for len(p) > 0 {
 		c := p[0]
-		if t.dot && (c == '\r' || c == '\n') { // a lone dot was not stuffed
+		if t.pendingDot && (c == '\r' || c == '\n') { // a lone dot was not stuffed
 			out = append(out, '.')
 		}
-		t.dot = t.afterLF && c == '.'
-		t.afterLF = t.StuffedAfterLF && c == '\n' && !t.cr
-		t.cr = c == '\r'
+		t.pendingDot = t.afterLF && c == '.'
+		t.afterLF = t.StuffedAfterLF && c == '\n' && !t.afterCR
+		t.afterCR = c == '\r'
 		n := 1
 		switch {
-		case c == 0, t.dot:
+		case c == 0, t.pendingDot:
 		case c == '\r':
-			t.crs = min(t.crs+1, maxSpaces)
+			t.pendingCRs = min(t.pendingCRs+1, maxSpaces)
 		case c == '\n':
 			out = t.appendLineEnd(out)
 		default:
@@ -55,10 +55,10 @@ func (t *textRepairer) appendRepaired(out, p []byte) []byte {
 
 // appendBareCRs appends the replacement for the pending CRs, which text follows.
 func (t *textRepairer) appendBareCRs(out []byte) []byte {
-	if t.CREndsLine && t.crs > 0 {
+	if t.CREndsLine && t.pendingCRs > 0 {
 		return t.appendLineEnd(out)
 	}
-	for ; t.crs > 0; t.crs-- {
+	for ; t.pendingCRs > 0; t.pendingCRs-- {
 		out = append(out, ' ')
 	}
 	return out
@@ -66,14 +66,14 @@ func (t *textRepairer) appendBareCRs(out []byte) []byte {
 
 // appendLineEnd appends CRLF in place of the pending CRs.
 func (t *textRepairer) appendLineEnd(out []byte) []byte {
-	t.crs = 0
+	t.pendingCRs = 0
 	t.midLine = false
 	return append(out, "\r\n"...)
 }
 
 // appendEnd appends the final CRLF if it is missing.
 func (t *textRepairer) appendEnd(out []byte) []byte {
-	if t.midLine || t.crs > 0 {
+	if t.midLine || t.pendingCRs > 0 {
 		return t.appendLineEnd(out)
 	}
 	return out

@@ -49,9 +49,9 @@ func (r *Rules) repairAuthor(f header.Field, o Origin) header.Field {
 		name, author = value, r.defaultAuthor(o)
 	}
 	if !o.UTF8 {
-		author = author.InASCII()
+		author = author.ToASCII()
 	}
-	if !o.UTF8 && !author.ASCII() {
+	if !o.UTF8 && !author.IsASCII() {
 		return f
 	}
 	return header.NewField(f.Name(), header.FormatMailbox(header.DisplayName(name), author)).Folded()
@@ -69,7 +69,7 @@ func hasValidAuthors(value string) bool {
 		return false // "Miller, Ann" is a name, not two local users
 	}
 	return validAuthors.MatchString(masked) &&
-		!slices.ContainsFunc(bareItems(value), func(item bareItem) bool { return item.likelihood != isAccount }) &&
+		!slices.ContainsFunc(unqualifiedItems(value), func(item unqualifiedItem) bool { return item.kind != kindAccount }) &&
 		!slices.ContainsFunc(header.Mailboxes(value), func(m header.Mailbox) bool { return !isValidAddress(m.Address(value)) })
 }
 
@@ -81,7 +81,7 @@ func (r *Rules) cutAuthor(value string) (rest string, author mail.Address) {
 		if slices.ContainsFunc(names, func(name []int) bool { return name[0] < offset && offset < name[1] }) {
 			return text
 		}
-		return r.Sender(text)
+		return r.QualifySender(text)
 	})
 }
 

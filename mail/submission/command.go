@@ -16,8 +16,8 @@ const (
 	OwnSender       = "OWNSENDER"
 )
 
-// Command configures how mail from local accounts is treated. The zero value changes nothing.
-type Command struct {
+// CommandSettings configures how mail from local accounts is treated. The zero value changes nothing.
+type CommandSettings struct {
 	// RemoveArguments makes "sendmail -t" remove its arguments from the recipients.
 	RemoveArguments bool
 	// Trusted lists the accounts to which the remaining settings do not apply.
@@ -26,23 +26,23 @@ type Command struct {
 	FullName bool
 	// OwnSender replaces any sender but the null sender with the account's address.
 	OwnSender bool
-	// RemoveSender removes Sender fields. AddSender also adds one if the account is not the author.
+	// RemoveSender removes QualifySender fields. AddSender also adds one if the account is not the author.
 	RemoveSender, AddSender bool
 }
 
-// For returns the settings that apply to a local account. account is "" for other clients.
-func (c *Command) For(account string) Command {
+// ForAccount returns the settings that apply to a local account. account is "" for other clients.
+func (c *CommandSettings) ForAccount(account string) CommandSettings {
 	switch {
 	case account == "":
-		return Command{}
+		return CommandSettings{}
 	case slices.Contains(c.Trusted, account):
-		return Command{RemoveArguments: c.RemoveArguments}
+		return CommandSettings{RemoveArguments: c.RemoveArguments}
 	}
 	return *c
 }
 
 // Extension returns the EHLO line for the settings that the sendmail command applies, or "" if there are none.
-func (c Command) Extension() string {
+func (c CommandSettings) Extension() string {
 	var parameters string
 	if c.RemoveArguments {
 		parameters += " " + RemoveArguments
@@ -59,9 +59,9 @@ func (c Command) Extension() string {
 	return CommandKeyword + parameters
 }
 
-// Header removes and adds the Sender field in the completed header h, which it modifies. own is the account's
+// AdjustSenderField removes and adds the QualifySender field in the completed header h, which it modifies. own is the account's
 // address. In a resent message, Resent-Sender takes its place.
-func (c Command) Header(h header.Header, own mail.Address) header.Header {
+func (c CommandSettings) AdjustSenderField(h header.Header, accountAddress mail.Address) header.Header {
 	if !c.RemoveSender && !c.AddSender {
 		return h
 	}
@@ -76,9 +76,9 @@ func (c Command) Header(h header.Header, own mail.Address) header.Header {
 	from := h.All(prefix + "From")
 	if len(from) == 1 {
 		value := from[0].Value()
-		if authors := header.Mailboxes(value); len(authors) == 1 && strings.EqualFold(authors[0].Address(value), own.String()) {
+		if authors := header.Mailboxes(value); len(authors) == 1 && strings.EqualFold(authors[0].Address(value), accountAddress.String()) {
 			return h
 		}
 	}
-	return insertFields(h, prefix, []header.Field{header.NewField(prefix+"Sender", own.String())})
+	return insertFields(h, prefix, []header.Field{header.NewField(prefix+"Sender", accountAddress.String())})
 }

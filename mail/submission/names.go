@@ -22,29 +22,29 @@ func maskEncodedWords(value string) string {
 	return encodedWord.ReplaceAllStringFunc(value, func(word string) string { return "=?" + strings.Repeat("x", len(word)-len("=?")) })
 }
 
-// likelihood says whether an item without a domain in an address list is a local account or a display name.
-type likelihood uint8
+// itemKind says whether an item without a domain in an address list is a local account or a display name.
+type itemKind uint8
 
 const (
-	isAccount likelihood = iota
-	// isEither is an account only if something else shows it, such as the envelope.
-	isEither
-	// isProbablyName is the same, but looks like the surname in "Roth, Anna <anna@example.com>".
-	isProbablyName
-	isName
+	kindAccount itemKind = iota
+	// kindAmbiguous is an account only if something else shows it, such as the envelope.
+	kindAmbiguous
+	// kindProbableName is the same, but looks like the surname in "Roth, Anna <anna@example.com>".
+	kindProbableName
+	kindName
 )
 
-// bareItem is an item without a domain in an address list.
-type bareItem struct {
+// unqualifiedItem is an item without a domain in an address list.
+type unqualifiedItem struct {
 	header.Mailbox
-	likelihood likelihood
+	kind itemKind
 }
 
 // noRecipients matches what programs write in place of an empty group.
 var noRecipients = regexp.MustCompile(`(?i)^(?:undisclosed|unlisted)(?:[-_. ]?recipients?)?$`)
 
-// bareItems returns the items without a domain in an address list, in order.
-func bareItems(value string) []bareItem {
+// unqualifiedItems returns the items without a domain in an address list, in order.
+func unqualifiedItems(value string) []unqualifiedItem {
 	value = maskEncodedWords(value)
 	all := header.UnqualifiedMailboxes(value)
 	if len(all) == 0 {
@@ -52,7 +52,7 @@ func bareItems(value string) []bareItem {
 	}
 	all = append(all, header.Mailboxes(value)...)
 	slices.SortFunc(all, func(a, b header.Mailbox) int { return cmp.Compare(a.Start, b.Start) })
-	var items []bareItem
+	var items []unqualifiedItem
 	beforeName := false // only bare words and commas separate the item from an unquoted display name
 	for i, m := range slices.Backward(all) {
 		text := value[m.AddrStart:m.AddrEnd]
@@ -63,18 +63,18 @@ func bareItems(value string) []bareItem {
 		}
 		beforeName = beforeName && !strings.ContainsAny(separator, ";:")
 		qualified := strings.Contains(text, "@")
-		item := bareItem{Mailbox: m}
+		item := unqualifiedItem{Mailbox: m}
 		switch {
 		case qualified:
 		case strings.Contains(text, "=?"), noRecipients.MatchString(text), bracketed && !strings.ContainsAny(separator, ",;"):
-			item.likelihood = isName
+			item.kind = kindName
 		case bracketed, text == "root", strings.EqualFold(text, "postmaster"):
 		case text[0] == '"':
-			item.likelihood = isName
+			item.kind = kindName
 		case beforeName && !isLowercaseWord(text):
-			item.likelihood = isProbablyName
+			item.kind = kindProbableName
 		case beforeName, !isLowercaseWord(text) && (len(all) > 1 || !isASCII(text)):
-			item.likelihood = isEither
+			item.kind = kindAmbiguous
 		}
 		if !qualified {
 			items = append(items, item)
@@ -105,8 +105,8 @@ func HeaderRecipients(value string) []string {
 			all = append(all, m.Address(decoded))
 		}
 	}
-	for _, item := range bareItems(value) {
-		if item.likelihood < isProbablyName {
+	for _, item := range unqualifiedItems(value) {
+		if item.kind < kindProbableName {
 			all = append(all, strings.ReplaceAll(value[item.AddrStart:item.AddrEnd], "\r\n", ""))
 		}
 	}

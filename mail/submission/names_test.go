@@ -20,7 +20,7 @@ func TestOnlyAccountsAreQualified(t *testing.T) {
 		"=?utf-8?q?Alle_Mitarbeiter?=", "=?utf-8?Q?a,b,c?= <a@b.example>", "=?utf-8?b?Wm/DqyA8ekBiLmV4YW1wbGU+?=", "=?utf-8?q?B=C3=BCro_<nord>?=",
 	} {
 		for _, name := range []string{"To", "Cc", "Reply-To", "Sender", "Resent-To"} {
-			got := r.Header(header.Header{header.NewField(name, strings.ReplaceAll(text, "|", ""))}, origin).Get(name).Text()
+			got := r.CompleteHeader(header.Header{header.NewField(name, strings.ReplaceAll(text, "|", ""))}, origin).Get(name).Text()
 			if want := strings.ReplaceAll(text, "|", "@mx.example"); got != want {
 				t.Errorf("%s: got %s, want %s", name, got, want)
 			}

@@ -43,7 +43,7 @@ func TestMalformedFromIsRepaired(t *testing.T) {
 }
 
 func TestSeparateBody(t *testing.T) {
-	long := strings.Repeat("x", 3*maxPeek)
+	long := strings.Repeat("x", 3*maxPeekBytes)
 	// A bar marks where the empty line is inserted.
 	for _, text := range []string{
 		"", "\r\ntext\r\n", "A: b\r\n", "A : b\r\n c\r\n\r\ntext\r\nmore\r\n", "A: " + long + "\r\n " + long + "\r\nB: c\r\n\r\n" + long + "\r\n",

@@ -9,8 +9,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// maxPeek is how much of a line is examined to decide whether it starts a header field.
-const maxPeek = 1000
+// maxPeekBytes is how much of a line is examined to decide whether it starts a header field.
+const maxPeekBytes = 1000
 
 var (
 	// mboxLine matches the usual form of the line that precedes a message in an mbox file.
@@ -26,25 +26,25 @@ var (
 // This changes the content, not just the header, so that filters, signatures and later hosts all agree on where
 // the body starts.
 func SeparateBody(content io.Reader) io.Reader {
-	return &separator{src: content, in: bufio.NewReader(content), first: true}
+	return &bodySeparator{src: content, in: bufio.NewReader(content), atFirstLine: true}
 }
 
-// separator implements SeparateBody.
-type separator struct {
+// bodySeparator implements SeparateBody.
+type bodySeparator struct {
 	src io.Reader
 	in  *bufio.Reader
 	// insert is returned before any more content, and err after all of it.
 	insert string
 	err    error
 
-	first   bool // only mbox lines have been examined
-	started bool // a line has been examined
-	midLine bool // the current header line has been examined
-	inBody  bool
+	atFirstLine bool // only mbox lines have been examined
+	started     bool // a line has been examined
+	midLine     bool // the current header line has been examined
+	inBody      bool
 }
 
 // Read implements io.Reader.
-func (s *separator) Read(p []byte) (int, error) {
+func (s *bodySeparator) Read(p []byte) (int, error) {
 	if !s.inBody && !s.midLine {
 		s.examineLine()
 	}
@@ -70,10 +70,10 @@ func (s *separator) Read(p []byte) (int, error) {
 }
 
 // examineLine decides whether the next line belongs to the header, and what to insert before it.
-func (s *separator) examineLine() {
+func (s *bodySeparator) examineLine() {
 	line := s.peekLine(0)
-	first := s.first
-	s.first = false
+	first := s.atFirstLine
+	s.atFirstLine = false
 	s.midLine = true
 	switch {
 	case len(line) == 0, string(line) == "\r\n":
@@ -81,7 +81,7 @@ func (s *separator) examineLine() {
 	case s.started && (line[0] == ' ' || line[0] == '\t'): // a continuation line stays in the header
 	case startsField(line): // a new field needs no separator
 	case first && s.isMboxLine(line):
-		s.first = true
+		s.atFirstLine = true
 		s.insert = "X-Mailbox-Line: "
 	default:
 		s.insert, s.inBody = "\r\n", true
@@ -97,23 +97,23 @@ func startsField(line []byte) bool {
 
 // isMboxLine reports whether the current line is an mbox line. One in an unusual form must be followed by a header
 // field, so that text which starts with "From " stays in the body. The call invalidates line.
-func (s *separator) isMboxLine(line []byte) bool {
+func (s *bodySeparator) isMboxLine(line []byte) bool {
 	if mboxLine.Match(line) {
 		return true
 	}
 	return mboxPrefix.Match(line) && bytes.HasSuffix(line, []byte("\n")) && startsField(s.peekLine(len(line)))
 }
 
-// peekLine returns up to maxPeek bytes of the line that follows offset buffered bytes, without consuming them. It
+// peekLine returns up to maxPeekBytes bytes of the line that follows offset buffered bytes, without consuming them. It
 // returns less than that only at the end of the line, or after it has set s.err.
-func (s *separator) peekLine(offset int) []byte {
+func (s *bodySeparator) peekLine(offset int) []byte {
 	for {
-		b, _ := s.in.Peek(min(s.in.Buffered(), offset+maxPeek)) // these bytes are buffered
+		b, _ := s.in.Peek(min(s.in.Buffered(), offset+maxPeekBytes)) // these bytes are buffered
 		b = b[offset:]
 		if i := bytes.IndexByte(b, '\n'); i >= 0 {
 			return b[:i+1]
 		}
-		if len(b) == maxPeek || s.err != nil {
+		if len(b) == maxPeekBytes || s.err != nil {
 			return b
 		}
 		_, s.err = s.in.Peek(offset + len(b) + 1)

@@ -21,8 +21,8 @@ type Rules struct {
 	HideClient bool
 	// Remove lists the header fields to remove. A name may end in *.
 	Remove []string
-	// Bare leaves unqualified addresses and a malformed From in the header for the next program to complete.
-	Bare bool
+	// LeaveUnqualified leaves unqualified addresses and a malformed From in the header for the next program to complete.
+	LeaveUnqualified bool
 	// EnvelopeOnly leaves the header as it is, apart from Remove. HeaderOnly leaves the envelope as it is.
 	EnvelopeOnly, HeaderOnly bool
 }
@@ -44,19 +44,19 @@ type Origin struct {
 	UTF8 bool
 }
 
-// Recipient appends the domain to an unqualified envelope recipient, given without angle brackets. A bare
+// QualifyRecipient appends the domain to an unqualified envelope recipient, given without angle brackets. A bare
 // "postmaster" is valid and unchanged (RFC 5321, section 4.5.1).
-func (r *Rules) Recipient(s string) string {
+func (r *Rules) QualifyRecipient(s string) string {
 	if isValidAddress(s) {
 		return s
 	}
-	return r.Sender(s)
+	return r.QualifySender(s)
 }
 
-// Sender appends the domain to an unqualified envelope sender. The null sender is unchanged.
-func (r *Rules) Sender(s string) string {
-	if whole := s + "@" + r.Domain; s != "" && !r.HeaderOnly && isValidAddress(whole) {
-		return whole
+// QualifySender appends the domain to an unqualified envelope sender. The null sender is unchanged.
+func (r *Rules) QualifySender(s string) string {
+	if qualified := s + "@" + r.Domain; s != "" && !r.HeaderOnly && isValidAddress(qualified) {
+		return qualified
 	}
 	return s
 }
@@ -66,9 +66,9 @@ func isValidAddress(address string) bool {
 	return err == nil
 }
 
-// Header returns a copy of h with fields removed, From repaired, addresses qualified and missing fields added.
+// CompleteHeader returns a copy of h with fields removed, From repaired, addresses qualified and missing fields added.
 // Fields that a DKIM signature covers are not repaired, since that would break it.
-func (r *Rules) Header(h header.Header, o Origin) header.Header {
+func (r *Rules) CompleteHeader(h header.Header, o Origin) header.Header {
 	if r.EnvelopeOnly {
 		return slices.DeleteFunc(slices.Clone(h), func(f header.Field) bool { return f.HasAnyName(r.Remove) })
 	}
@@ -83,7 +83,7 @@ func (r *Rules) Header(h header.Header, o Origin) header.Header {
 		if strings.HasPrefix(strings.ToLower(f.Name()), "resent-") {
 			prefix = "Resent-"
 		}
-		if !r.Bare && header.HasAddresses(f.Name()) && !signed[strings.ToLower(f.Name())] {
+		if !r.LeaveUnqualified && header.HasAddresses(f.Name()) && !signed[strings.ToLower(f.Name())] {
 			if f.Is("From") {
 				f = r.repairAuthor(f, o)
 			}
@@ -128,17 +128,17 @@ func (r *Rules) localRecipients(o Origin) func(local string) bool {
 // missingFields returns the From, Date and Message-ID fields that h lacks (RFC 5322, section 3.6). A resent
 // message gets the Resent- fields instead, because the others belong to its author (section 3.6.6).
 func (r *Rules) missingFields(h header.Header, prefix string, o Origin) []header.Field {
-	var add []header.Field
+	var missing []header.Field
 	if h.Get(prefix+"From") == "" {
-		add = append(add, header.NewField(prefix+"From", header.FormatMailbox(o.Name, r.defaultAuthor(o))))
+		missing = append(missing, header.NewField(prefix+"From", header.FormatMailbox(o.Name, r.defaultAuthor(o))))
 	}
 	if h.Get(prefix+"Date") == "" {
-		add = append(add, header.NewField(prefix+"Date", o.At.Format("Mon, 2 Jan 2006 15:04:05 -0700")))
+		missing = append(missing, header.NewField(prefix+"Date", o.At.Format("Mon, 2 Jan 2006 15:04:05 -0700")))
 	}
 	if h.Get(prefix+"Message-ID") == "" {
-		add = append(add, header.NewField(prefix+"Message-ID", "<"+o.ID+"@"+r.Domain+">"))
+		missing = append(missing, header.NewField(prefix+"Message-ID", "<"+o.ID+"@"+r.Domain+">"))
 	}
-	return add
+	return missing
 }
 
 // defaultAuthor returns the author of a message whose header names none: its envelope sender.
@@ -147,19 +147,19 @@ func (r *Rules) defaultAuthor(o Origin) mail.Address {
 	if from.IsNull() {
 		from.Local = "MAILER-DAEMON"
 	}
-	if from.Domain == "" && !r.Bare {
+	if from.Domain == "" && !r.LeaveUnqualified {
 		from.Domain = r.Domain
 	}
 	if !o.UTF8 {
-		from = from.InASCII()
+		from = from.ToASCII()
 	}
 	return from
 }
 
 // insertFields adds Resent- fields at the start of the header, and other fields at the end. They go before any
 // malformed line, which many programs treat as the end of the header.
-func insertFields(h header.Header, prefix string, add []header.Field) header.Header {
-	if len(add) == 0 {
+func insertFields(h header.Header, prefix string, added []header.Field) header.Header {
+	if len(added) == 0 {
 		return h
 	}
 	at := len(h)
@@ -170,7 +170,7 @@ func insertFields(h header.Header, prefix string, add []header.Field) header.Hea
 		}
 	}
 	out := append(header.Header{}, h[:at]...)
-	return append(append(out, add...), h[at:]...)
+	return append(append(out, added...), h[at:]...)
 }
 
 // qualifyField appends the domain to the local accounts in f, but not to display names. It returns f unchanged if the
@@ -179,9 +179,9 @@ func (r *Rules) qualifyField(f header.Field, isRecipient func(local string) bool
 	value := f.Value()
 	var b strings.Builder
 	done := 0
-	for _, m := range bareItems(value) {
+	for _, m := range unqualifiedItems(value) {
 		local := value[m.AddrStart:m.AddrEnd]
-		if (m.likelihood == isAccount || isRecipient(strings.Trim(local, `"`))) && isValidAddress(local+"@"+r.Domain) {
+		if (m.kind == kindAccount || isRecipient(strings.Trim(local, `"`))) && isValidAddress(local+"@"+r.Domain) {
 			b.WriteString(value[done:m.AddrEnd] + "@" + r.Domain)
 			done = m.AddrEnd
 		}
@@ -204,12 +204,12 @@ func isASCII(s string) bool {
 	return !strings.ContainsFunc(s, func(r rune) bool { return r >= 0x80 })
 }
 
-// maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1), less space for the field name.
-const maxLine = 998 - len("Resent-Reply-To:")
+// maxValueLineBytes is the line length limit without CRLF (RFC 5322, section 2.1.1), less space for the field name.
+const maxValueLineBytes = 998 - len("Resent-Reply-To:")
 
 func hasOverlongLine(value string) bool {
 	for line := range strings.Lines(value) {
-		if len(line) > maxLine {
+		if len(line) > maxValueLineBytes {
 			return true
 		}
 	}

@@ -19,8 +19,8 @@ func completed(t *testing.T, r *Rules, text string, from mail.Address, utf8 bool
 		t.Fatal(err)
 	}
 	at := time.Date(2026, 12, 21, 4, 0, 0, 0, time.FixedZone("", 3600))
-	out := r.Header(h, Origin{From: from, ID: "x1", At: at, UTF8: utf8})
-	if again := r.Header(out, Origin{ID: "x2", UTF8: utf8}); string(again.Bytes()) != string(out.Bytes()) {
+	out := r.CompleteHeader(h, Origin{From: from, ID: "x1", At: at, UTF8: utf8})
+	if again := r.CompleteHeader(out, Origin{ID: "x2", UTF8: utf8}); string(again.Bytes()) != string(out.Bytes()) {
 		t.Errorf("a second call of Header() changed the result:\n%s", again.Bytes())
 	}
 	return strings.TrimSuffix(string(out.Bytes()), "\r\n")
@@ -71,13 +71,13 @@ func TestEnvelopeAddressesAreQualified(t *testing.T) {
 		"": "", "root": "root@web1.corp.example", "Postmaster": "Postmaster", "a@b.example": "a@b.example",
 		`"night shift"`: `"night shift"@web1.corp.example`, "night shift": "night shift", "a@": "a@", "a b@c": "a b@c",
 	} {
-		if got := r.Recipient(address); got != want {
+		if got := r.QualifyRecipient(address); got != want {
 			t.Errorf("Recipient(%s) = %s, want %s", address, got, want)
 		}
 		if address == "Postmaster" {
 			want = "Postmaster@web1.corp.example"
 		}
-		if got := r.Sender(address); got != want {
+		if got := r.QualifySender(address); got != want {
 			t.Errorf("Sender(%s) = %s, want %s", address, got, want)
 		}
 	}
@@ -92,8 +92,8 @@ func TestDisplayNameIsEncodedSafely(t *testing.T) {
 		"Günther":              "From: =?utf-8?q?G=C3=BCnther?= <ann>\r\n",
 		"Ann\r\nBcc: x@y\x00 ": "From: \"Ann Bcc: x@y\" <ann>\r\n",
 	} {
-		r := &Rules{Domain: "web1.corp.example", Bare: true}
-		h := r.Header(header.Header{"To: bob\r\n"}, Origin{From: ann, Name: name, ID: "x1"})
+		r := &Rules{Domain: "web1.corp.example", LeaveUnqualified: true}
+		h := r.CompleteHeader(header.Header{"To: bob\r\n"}, Origin{From: ann, Name: name, ID: "x1"})
 		if h.Get("From") != header.Field(want) || h.Get("To") != "To: bob\r\n" || h.Get("Message-ID") != "Message-ID: <x1@web1.corp.example>\r\n" {
 			t.Errorf("Header() with the name %q =\n%s\nwant %q, To unchanged and a Message-ID", name, h.Bytes(), want)
 		}

@@ -31,10 +31,10 @@ func (c *conversion) convertForwardRouter(d driverConfig, cond migrate.Expressio
 	o, ok := findOption(d.Options, "file")
 	local, _ := findOption(d.Options, "check_local_user")
 	t, err := parseExpansion(o.Value)
-	if _, known := expandAccountPath(t, migrate.Account{}); !ok || err != nil || !known || local.Value != "true" {
+	if _, isExpanded := expandAccountPath(t, migrate.Account{}); !ok || err != nil || !isExpanded || local.Value != "true" {
 		return nil, false
 	}
-	rows, outcome, reason := c.result.Forwards(d.Name, cond, c.qualifyDomain(), func(a migrate.Account) string {
+	rows, outcome, reason := c.result.ForwardRouters(d.Name, cond, c.qualifyDomain(), func(a migrate.Account) string {
 		path, _ := expandAccountPath(t, a)
 		return path
 	})
@@ -42,26 +42,26 @@ func (c *conversion) convertForwardRouter(d driverConfig, cond migrate.Expressio
 		rows[i] = c.withAffixes(d, rows[i])
 	}
 	c.skippedDrivers[d.configLine] = true
-	c.note(configOption{configLine: d.configLine}, outcome, reason)
+	c.report(configOption{configLine: d.configLine}, outcome, reason)
 	return rows, true
 }
 
 // requiredFiles converts require_files to a condition, based on the files that exist at import time.
-// ofAccounts is set if the router applies only to local accounts.
-func (s scope) requiredFiles(t expansionText, ofAccounts bool) (migrate.Expression, error) {
-	is := migrate.Always()
+// perAccount is set if the router applies only to local accounts.
+func (s scope) requiredFiles(t expansionText, perAccount bool) (migrate.Expression, error) {
+	condition := migrate.Always()
 	list, _ := splitItems(t)
 	var unknown error
 	for _, m := range list {
-		sample, known := expandAccountPath(m, migrate.Account{Name: "name", Home: "/home"})
+		sample, isExpanded := expandAccountPath(m, migrate.Account{Name: "name", Home: "/home"})
 		_, fixed := constantText(m)
 		var e migrate.Expression
 		switch bare := strings.TrimLeft(sample, "!+ "); {
-		case known && !strings.Contains(bare, "/"):
+		case isExpanded && !strings.Contains(bare, "/"):
 			continue // this item is the user who must be able to read the files
 		case fixed:
 			e = s.fileExists(bare)
-		case known && ofAccounts:
+		case isExpanded && perAccount:
 			e = s.accountsWithFile(m)
 		default:
 			var err error
@@ -74,12 +74,12 @@ func (s scope) requiredFiles(t expansionText, ofAccounts bool) (migrate.Expressi
 		if strings.HasPrefix(sample, "!") {
 			e = migrate.Not(e)
 		}
-		is = migrate.And(is, e)
+		condition = migrate.And(condition, e)
 	}
-	if is.IsNever() { // the unconvertible items cannot change the result
-		return is, nil
+	if condition.IsNever() { // the unconvertible items cannot change the result
+		return condition, nil
 	}
-	return is, unknown
+	return condition, unknown
 }
 
 // accountsWithFile returns a condition that matches the accounts for which file exists at import time.

@@ -19,7 +19,7 @@ var aclStages = []struct{ option, rules string }{
 // convertACLs converts the ACLs of the SMTP dialogue to policy rules.
 func (c *conversion) convertACLs() {
 	if o, _ := findOption(c.file.Main, "acl_smtp_data_prdr"); acceptsUnchanged(c.findACL(o.Value)) {
-		c.noteConverted(o, migrate.NotNeededPrefix+"this ACL accepts all mail")
+		c.reportConverted(o, migrate.NotNeededPrefix+"this ACL accepts all mail")
 	}
 	for _, stage := range aclStages {
 		o, ok := findOption(c.file.Main, stage.option)
@@ -36,14 +36,14 @@ func (c *conversion) convertACLs() {
 		}
 		if a == nil {
 			if stage.option == "acl_smtp_rcpt" {
-				c.note(o, migrate.Stricter, "the value is not the name of an ACL in this file; all recipients are rejected until you write rules in policy.rcpt")
+				c.report(o, migrate.Stricter, "the value is not the name of an ACL in this file; all recipients are rejected until you write rules in policy.rcpt")
 				c.result.Rcpt = append(c.result.Rcpt, migrate.Mapping{}.With("name", "nobody").With("do", "reject"))
 			} else {
-				c.note(o, migrate.MorePermissive, "the value is not the name of an ACL in this file"+migrate.OmittedAndAcceptedSuffix)
+				c.report(o, migrate.MorePermissive, "the value is not the name of an ACL in this file"+migrate.OmittedAndAcceptedSuffix)
 			}
 			continue
 		}
-		c.noteConverted(o, "the statements of this ACL are converted to rules in policy."+stage.rules)
+		c.reportConverted(o, "the statements of this ACL are converted to rules in policy."+stage.rules)
 		last := stage.option == "acl_smtp_rcpt"
 		steps := c.convertStatements(a, stage.rules)
 		if !last {
@@ -84,14 +84,14 @@ func (c *conversion) convertMIMEACL(o configOption) {
 	defer clear(c.knownVars)
 	passes, err := (&stepBuilder{conversion: c, stage: "content"}).convertNestedACL(o)
 	if err != nil {
-		c.note(o, migrate.MorePermissive, err.Error()+migrate.OmittedAndAcceptedSuffix)
+		c.report(o, migrate.MorePermissive, err.Error()+migrate.OmittedAndAcceptedSuffix)
 		return
 	}
-	c.noteConverted(o, "policy.content")
+	c.reportConverted(o, "policy.content")
 	// Files inside an archive have no content type, and Exim does not see them.
 	if refused := migrate.And(migrate.Relation(migrate.Member("p.type"), "!=", migrate.Text("")), migrate.Not(passes)); !refused.IsNever() {
-		row := migrate.Mapping{}.With("name", o.Value).From(migrate.ReportEntry{File: o.File, Line: o.No, Option: o.Text})
-		row = row.Condition(migrate.Member("parts").Call("exists", migrate.Member("p"), refused))
+		row := migrate.Mapping{}.With("name", o.Value).WithSource(migrate.ReportEntry{File: o.File, Line: o.Number, Option: o.Text})
+		row = row.WithCondition(migrate.Member("parts").Call("exists", migrate.Member("p"), refused))
 		c.result.Content = append(c.result.Content, row.With("do", "reject").With("reply", "550 5.7.1 The message contains a prohibited MIME part"))
 	}
 }
@@ -104,7 +104,7 @@ func withUniqueNames(before, rows []migrate.Mapping) []migrate.Mapping {
 		names[row[0].Value.(string)] = 1
 	}
 	for _, row := range rows {
-		row[0].Value = names.New(row[0].Value.(string))
+		row[0].Value = names.Reserve(row[0].Value.(string))
 	}
 	return rows
 }
@@ -129,7 +129,7 @@ func (c *conversion) convertStatements(a *aclConfig, stage string) []migrate.Ste
 	defer clear(c.knownVars)
 	for _, s := range a.Statements {
 		b := &stepBuilder{conversion: c, aclStatement: s, stage: stage, cond: migrate.Always(), reachable: open}
-		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.No), Action: actionByVerb[s.Verb]}
+		b.step = migrate.Step{Name: fmt.Sprintf("%s %d", s.Verb, s.Number), Action: actionByVerb[s.Verb]}
 		// Convert ratelimit last, because it counts only mail that meets all other conditions.
 		isRate := func(o configOption) bool { return o.Name == "ratelimit" }
 		rates := slices.DeleteFunc(slices.Clone(s.Options), func(o configOption) bool { return !isRate(o) })
@@ -140,7 +140,7 @@ func (c *conversion) convertStatements(a *aclConfig, stage string) []migrate.Ste
 		}
 		more := b.finish()
 		for i := range more {
-			more[i].From = migrate.ReportEntry{File: s.File, Line: s.No, Option: s.Text}
+			more[i].Source = migrate.ReportEntry{File: s.File, Line: s.Number, Option: s.Text}
 		}
 		steps = append(steps, more...)
 		for _, step := range more {
@@ -202,7 +202,7 @@ func changesMail(o configOption) bool {
 // reportUnconvertible reports a condition that cannot be converted. Dropping only that condition would make an
 // accept too permissive and a denial too strict, so an accept is omitted and a denial normally becomes a
 // deferral. It returns true if a denial is to be omitted instead.
-func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (left bool) {
+func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (omitted bool) {
 	outcome, text := migrate.Stricter, reason.Error()
 	switch {
 	case b.Verb == "accept" || b.Verb == "discard":
@@ -212,25 +212,25 @@ func (b *stepBuilder) reportUnconvertible(o configOption, reason error) (left bo
 			outcome = migrate.Changed
 		}
 	case b.OmitUnsupported || b.stage == "content" || slices.ContainsFunc(harmlessConditions, func(word string) bool { return strings.Contains(o.Name+" "+o.Value, word) }):
-		outcome, left = migrate.MorePermissive, true
+		outcome, omitted = migrate.MorePermissive, true
 		text += migrate.OmittedAndAcceptedSuffix
 	default:
-		b.noteLine(o, migrate.ReportEntry{Outcome: outcome, Reason: text + migrate.DeferredSuffix + " until you replace or remove the placeholder rule", PlaceholderCause: text})
+		b.reportEntry(o, migrate.ReportEntry{Outcome: outcome, Reason: text + migrate.DeferredSuffix + " until you replace or remove the placeholder rule", PlaceholderCause: text})
 		return false
 	}
-	b.note(o, outcome, text)
-	return left
+	b.report(o, outcome, text)
+	return omitted
 }
 
 // finish returns the steps for the statement, after all its options have been added.
 func (b *stepBuilder) finish() []migrate.Step {
-	defer b.noteConverted(configOption{configLine: b.configLine}, "policy."+b.stage) // unless the line is already in the report
+	defer b.reportConverted(configOption{configLine: b.configLine}, "policy."+b.stage) // unless the line is already in the report
 	if b.handledElsewhere {
 		return b.extra
 	}
 	if len(b.failures) > 0 && b.cond.IsNever() && b.Verb != "require" { // the statement never matches
 		for _, w := range b.failures {
-			b.noteConverted(w.option, migrate.NotNeededPrefix+"the statement never matches")
+			b.reportConverted(w.option, migrate.NotNeededPrefix+"the statement never matches")
 		}
 		return b.extra
 	}
@@ -261,10 +261,10 @@ func (b *stepBuilder) finish() []migrate.Step {
 		b.cond = migrate.Not(b.cond)
 	}
 	if b.beforeEndpass != nil { // a condition that fails after endpass rejects the mail
-		not := b.step
-		not.Action, not.If, not.Name = "reject", migrate.And(*b.beforeEndpass, migrate.Not(b.cond)), not.Name+" else"
-		not.Effects = nil
-		b.extra = append(b.extra, not)
+		negated := b.step
+		negated.Action, negated.If, negated.Name = "reject", migrate.And(*b.beforeEndpass, migrate.Not(b.cond)), negated.Name+" else"
+		negated.Effects = nil
+		b.extra = append(b.extra, negated)
 		b.step.If = *b.beforeEndpass
 		b.step.Reply = ""
 		return append(b.extra, b.step)
@@ -283,7 +283,7 @@ func (b *stepBuilder) addOption(o configOption) error {
 	}
 	if modifier, err := b.applyModifier(o); modifier {
 		if err == nil {
-			b.noteConverted(o, "policy."+b.stage)
+			b.reportConverted(o, "policy."+b.stage)
 		}
 		return err
 	}
@@ -297,7 +297,7 @@ func (b *stepBuilder) addOption(o configOption) error {
 	if e.Text != "" {
 		b.addCondition(o, e)
 	}
-	b.noteConverted(o, "policy."+b.stage)
+	b.reportConverted(o, "policy."+b.stage)
 	return nil
 }
 
@@ -312,7 +312,7 @@ func (b *stepBuilder) setVariable(name string, o configOption) error {
 	delete(b.knownVars, name)
 	if err != nil {
 		b.failedVars[name] = err
-		b.note(o, migrate.Omitted, err.Error()+"; the variable is not set")
+		b.report(o, migrate.Omitted, err.Error()+"; the variable is not set")
 		return nil
 	}
 	if b.cond.IsAlways() {
@@ -321,12 +321,12 @@ func (b *stepBuilder) setVariable(name string, o configOption) error {
 			b.knownVars[name] = e
 		}
 	}
-	b.noteConverted(o, "converted to a rule that sets vars."+varName(name))
+	b.reportConverted(o, "converted to a rule that sets vars."+varName(name))
 	effects := migrate.Mapping{}.With("set", migrate.Mapping{{Name: varName(name), Value: e.Template()}})
 	if b.Verb == "warn" && !b.cond.IsAlways() {
 		effects = effects.With("on_error", "skip")
 	}
-	b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("set %d", o.No), If: b.cond, Effects: effects})
+	b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("set %d", o.Number), If: b.cond, Effects: effects})
 	return nil
 }
 
@@ -346,7 +346,7 @@ func (b *stepBuilder) applyModifier(o configOption) (bool, error) {
 	case "message":
 		e, err := b.scope().compileString(o.Value)
 		if err != nil {
-			b.note(o, migrate.Partial, err.Error()+"; the default reply text is used")
+			b.report(o, migrate.Partial, err.Error()+"; the default reply text is used")
 			return true, nil
 		}
 		if branchWithCode.MatchString(e.Text) && b.step.Action != "accept" { // the reply code is known only at run time
@@ -362,29 +362,29 @@ func (b *stepBuilder) applyModifier(o configOption) (bool, error) {
 	case "add_header":
 		for _, field := range strings.Split(strings.ReplaceAll(headerPosition.ReplaceAllString(o.Value, ""), `\n`, "\n"), "\n") {
 			if e, err := b.scope().compileString(strings.TrimSpace(field)); err != nil {
-				b.note(o, migrate.Changed, err.Error()+"; the header is not added")
+				b.report(o, migrate.Changed, err.Error()+"; the header is not added")
 			} else if fieldName.MatchString(e.Template()) {
 				b.appendEffect("headers_add", e.Text)
 				name, _, _ := strings.Cut(e.Template(), ":")
 				b.addedHeaders = append(b.addedHeaders, name)
 			} else if e.Template() != "" {
-				b.note(o, migrate.Changed, "a line that does not start with a header name is not added")
+				b.report(o, migrate.Changed, "a line that does not start with a header name is not added")
 			}
 		}
 	case "remove_header":
 		if strings.ContainsAny(o.Value, "$^") {
-			b.note(o, migrate.Changed, "only constant header names are converted; the headers are not removed")
+			b.report(o, migrate.Changed, "only constant header names are converted; the headers are not removed")
 			break
 		}
 		b.appendEffect("headers_remove", splitList(o.Value, ':')...)
 	case "control":
 		b.applyControl(o)
 	case "log_message", "logwrite", "log_reject_target":
-		b.noteConverted(o, migrate.NotNeededPrefix+"the log and the message history record the name of the rule instead")
+		b.reportConverted(o, migrate.NotNeededPrefix+"the log and the message history record the name of the rule instead")
 	case "queue":
-		b.note(o, migrate.Rerouted, unknownEffect)
+		b.report(o, migrate.Rerouted, unknownEffect)
 	case "continue", "udpsend":
-		b.note(o, migrate.Omitted, "this modifier is not converted")
+		b.report(o, migrate.Omitted, "this modifier is not converted")
 	default:
 		return false, nil
 	}
@@ -408,24 +408,24 @@ func (b *stepBuilder) appendEffect(key string, texts ...string) {
 func (b *stepBuilder) setDelay(o configOption) {
 	d, err := time.ParseDuration(o.Value)
 	if err != nil {
-		b.note(o, migrate.Omitted, "the delay is not a constant duration, so the reply is not delayed")
+		b.report(o, migrate.Omitted, "the delay is not a constant duration, so the reply is not delayed")
 		return
 	}
 	if d > time.Minute {
 		o.Value = "1m"
-		b.note(o, migrate.Partial, "the delay is reduced to the maximum of one minute")
+		b.report(o, migrate.Partial, "the delay is reduced to the maximum of one minute")
 	}
 	b.step.Effects = withoutKey(b.step.Effects, "delay").With("delay", o.Value)
 }
 
 // replyTemplate converts an ACL message to an SMTP reply template. It adds the default code for the action do,
 // unless the message is empty or starts with a literal code.
-func replyTemplate(do string, e migrate.Expression) string {
+func replyTemplate(action string, e migrate.Expression) string {
 	text := e.Template()
 	if text == "" || startsWithCode.MatchString(text) {
 		return text
 	}
-	if do == "defer" {
+	if action == "defer" {
 		return "451 4.7.1 " + text
 	}
 	return "550 5.7.1 " + text

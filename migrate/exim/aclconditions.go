@@ -96,7 +96,7 @@ func (b *stepBuilder) convertGenericCondition(o configOption, s scope) (migrate.
 			for i := range b.result.Logins {
 				b.result.Logins[i] = withoutKey(b.result.Logins[i], "senders").With("senders", b.senders.Text)
 			}
-			b.note(o, migrate.Converted, "converted to logins[].senders, which applies to the envelope sender and the From header")
+			b.report(o, migrate.Converted, "converted to logins[].senders, which applies to the envelope sender and the From header")
 			return migrate.Expression{}, nil
 		}
 	}
@@ -117,7 +117,7 @@ func withoutKey(r migrate.Mapping, name string) migrate.Mapping {
 // convertVerify converts the verify condition, which checks an address or the client.
 func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) {
 	if e, err := b.scope().compileString(o.Value); err == nil {
-		if text, known := e.Constant(); known {
+		if text, isConstant := e.Constant(); isConstant {
 			o.Value = text
 		}
 	}
@@ -125,7 +125,7 @@ func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) 
 	callout := strings.Contains(options, "callout")
 	b.skipOnError = b.skipOnError || callout && strings.Contains(options, "defer_ok") && b.Verb != "accept"
 	if strings.Contains(options, "success_on_redirect") || strings.Contains(options, "use_sender") || strings.Contains(options, "random") || strings.Contains(options, "postmaster") {
-		b.caveat(migrate.Stricter, "the options of the verification are not converted")
+		b.addCaveat(migrate.Stricter, "the options of the verification are not converted")
 	}
 	switch kind = strings.TrimSpace(kind); kind {
 	case "recipient":
@@ -140,14 +140,14 @@ func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) 
 			if b.beforeEndpass != nil {
 				cond = *b.beforeEndpass
 			}
-			b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("recipient %d", o.No), If: cond, Verdict: migrate.Member("rcpt.refusal")})
+			b.extra = append(b.extra, migrate.Step{Name: fmt.Sprintf("recipient %d", o.Number), If: cond, Verdict: migrate.Member("rcpt.refusal")})
 		default:
 			return migrate.Member("rcpt.known"), nil
 		}
 		return migrate.Expression{}, nil
 	case "sender":
 		if len(b.file.Rows["rewrite"]) > 0 {
-			b.caveat(migrate.Stricter, "the sender is verified after the rewrite rules for recipients, whereas Exim applies those for senders")
+			b.addCaveat(migrate.Stricter, "the sender is verified after the rewrite rules for recipients, whereas Exim applies those for senders")
 		}
 		if callout {
 			return migrate.Member("sender.verified"), nil
@@ -160,7 +160,7 @@ func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) 
 	case "reverse_host_lookup":
 		return migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), nil
 	case "helo":
-		b.caveat(migrate.Stricter, "the HELO name must equal the client's verified name; Exim also accepts its IP address, or any name that resolves to it")
+		b.addCaveat(migrate.Stricter, "the HELO name must equal the client's verified name; Exim also accepts its IP address, or any name that resolves to it")
 		return migrate.Relation(migrate.Member("client.helo"), "==", migrate.Member("client.name")), nil
 	}
 	return migrate.Expression{}, fmt.Errorf("verify = %s cannot be converted", o.Value)
@@ -168,9 +168,9 @@ func (b *stepBuilder) convertVerify(o configOption) (migrate.Expression, error) 
 
 // convertDNSLists converts the dnslists condition, which looks up the client or a given key in DNS lists.
 func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error) {
-	is := migrate.Never()
+	condition := migrate.Never()
 	if strings.Contains(o.Value, "+defer_unknown") || strings.Contains(o.Value, "+include_unknown") {
-		b.caveat(migrate.MorePermissive, "a DNS list that does not respond is treated as listing nobody")
+		b.addCaveat(migrate.MorePermissive, "a DNS list that does not respond is treated as listing nobody")
 	}
 	for _, member := range splitList(o.Value, ':') {
 		zone, key, keyed := strings.Cut(member, "/")
@@ -179,7 +179,7 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 		}
 		zone, replies, picked := strings.Cut(zone, "=")
 		if strings.ContainsAny(zone, "&!,$< ") || strings.HasPrefix(key, "<") || strings.HasPrefix(replies, "=") {
-			return is, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
+			return condition, fmt.Errorf("this form of DNS list entry cannot be converted (%s)", member)
 		}
 		subject := migrate.Member("client.ip")
 		if keyed {
@@ -193,10 +193,10 @@ func (b *stepBuilder) convertDNSLists(o configOption) (migrate.Expression, error
 			if picked {
 				list += "=" + strings.TrimSpace(reply)
 			}
-			is = migrate.Or(is, migrate.Relation(migrate.Function("dnsbl", migrate.Text(list), subject), "!=", migrate.Text("")))
+			condition = migrate.Or(condition, migrate.Relation(migrate.Function("dnsbl", migrate.Text(list), subject), "!=", migrate.Text("")))
 		}
 	}
-	return is, nil
+	return condition, nil
 }
 
 // convertRateLimit converts the ratelimit condition to an entry in rates, and returns an empty expression.
@@ -223,7 +223,7 @@ func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, erro
 			}
 		}
 	}
-	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.No)).From(migrate.ReportEntry{File: o.File, Line: o.No, Option: o.Text}).Condition(migrate.And(b.reachable, b.cond)).With("per", per.Text).
+	row := migrate.Mapping{}.With("name", fmt.Sprintf("rate_%d", o.Number)).WithSource(migrate.ReportEntry{File: o.File, Line: o.Number, Option: o.Text}).WithCondition(migrate.And(b.reachable, b.cond)).With("per", per.Text).
 		With(counts, strings.TrimSpace(parts[0])+"/"+strings.TrimSpace(parts[1]))
 	if b.step.Action == "reject" {
 		row = row.With("do", "reject")
@@ -240,7 +240,7 @@ func (b *stepBuilder) convertRateLimit(o configOption) (migrate.Expression, erro
 	}
 	b.result.Rates = append(b.result.Rates, row)
 	b.handledElsewhere = true
-	b.note(o, migrate.Converted, "rates")
+	b.report(o, migrate.Converted, "rates")
 	return migrate.Expression{}, nil
 }
 
@@ -256,15 +256,15 @@ func (b *stepBuilder) convertNestedACL(o configOption) (migrate.Expression, erro
 	}
 	b.depth++
 	defer func() { b.depth-- }()
-	is := migrate.Never()
+	condition := migrate.Never()
 	for i := len(a.Statements) - 1; i >= 0; i-- {
 		s := &stepBuilder{conversion: b.conversion, aclStatement: a.Statements[i], stage: b.stage, cond: migrate.Always(), reachable: migrate.Always()}
 		for _, option := range s.Options {
 			if modifier, _ := s.applyModifier(option); modifier {
 				if changesMail(option) && (option.Name != "message" || s.Verb == "warn") {
-					s.note(option, migrate.Changed, "modifiers in a nested ACL are not converted")
+					s.report(option, migrate.Changed, "modifiers in a nested ACL are not converted")
 				} else if !strings.HasPrefix(option.Name, "log") {
-					s.note(option, migrate.Omitted, "modifiers in a nested ACL are not converted")
+					s.report(option, migrate.Omitted, "modifiers in a nested ACL are not converted")
 				}
 				continue
 			}
@@ -273,23 +273,23 @@ func (b *stepBuilder) convertNestedACL(o configOption) (migrate.Expression, erro
 				err = fmt.Errorf("the condition %s is supported only in a top-level ACL", option.Name)
 			}
 			if err != nil {
-				return is, fmt.Errorf("the nested ACL %s cannot be converted: %w", name, err)
+				return condition, fmt.Errorf("the nested ACL %s cannot be converted: %w", name, err)
 			}
 			s.addCondition(option, e)
-			s.noteConverted(option, "policy."+b.stage)
+			s.reportConverted(option, "policy."+b.stage)
 		}
 		if s.beforeEndpass != nil || s.Verb == "defer" || s.Verb == "discard" || len(s.extra) > 0 || s.usesRouterVerdict {
-			return is, fmt.Errorf("the nested ACL %s cannot be converted, because it does more than accept or deny", name)
+			return condition, fmt.Errorf("the nested ACL %s cannot be converted, because it does more than accept or deny", name)
 		}
-		b.noteConverted(configOption{configLine: s.configLine}, "inlined in the rule that calls the ACL "+name)
+		b.reportConverted(configOption{configLine: s.configLine}, "inlined in the rule that calls the ACL "+name)
 		switch s.Verb {
 		case "accept":
-			is = migrate.Or(s.cond, is)
+			condition = migrate.Or(s.cond, condition)
 		case "deny", "drop":
-			is = migrate.And(migrate.Not(s.cond), is)
+			condition = migrate.And(migrate.Not(s.cond), condition)
 		case "require":
-			is = migrate.And(s.cond, is)
+			condition = migrate.And(s.cond, condition)
 		}
 	}
-	return is, nil
+	return condition, nil
 }

@@ -16,22 +16,22 @@ func (c *conversion) convertBounces() {
 	warnings := []string{"24h"}
 	if o, set := findOption(c.file.Main, "delay_warning"); set && strings.Trim(o.Value, "0smhdw") == "" {
 		warnings = []string{}
-		c.noteConverted(o, "dsn.warn_after")
+		c.reportConverted(o, "dsn.warn_after")
 	} else if set && warningTimes.MatchString(o.Value) {
 		warnings = splitList(o.Value, ':')
-		c.noteConverted(o, "dsn.warn_after")
+		c.reportConverted(o, "dsn.warn_after")
 	}
 	dsn, full := migrate.Mapping{{Name: "warn_after", Value: warnings}}, true
 	for _, name := range []string{"bounce_return_message", "bounce_return_body"} {
 		o, set := findOption(c.file.Main, name)
 		full = full && (!set || isTrue(o.Value))
-		c.noteConverted(o, "dsn.return")
+		c.reportConverted(o, "dsn.return")
 	}
 	if full {
 		limit := "100K"
 		if o, set := findOption(c.file.Main, "bounce_return_size_limit"); set && limitValue.MatchString(o.Value) {
 			limit = o.Value
-			c.noteConverted(o, "dsn.max_body")
+			c.reportConverted(o, "dsn.max_body")
 		}
 		dsn = dsn.With("return", "full").With("max_body", convertSize(limit))
 	}
@@ -46,7 +46,7 @@ func (c *conversion) convertRemovedHeaders() {
 		if !set || isTrue(o.Value) {
 			names = append(names, h[1])
 		}
-		c.noteConverted(o, "it selects the headers that the rule \"dropped headers\" removes")
+		c.reportConverted(o, "it selects the headers that the rule \"dropped headers\" removes")
 	}
 	c.result.RemoveHeaders(names...)
 }

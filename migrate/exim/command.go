@@ -15,21 +15,21 @@ const commandKey = "listeners[].submission.sendmail"
 func (c *conversion) commandSettings() migrate.Mapping {
 	flag := func(name string, otherwise bool) bool {
 		o, set := findOption(c.file.Main, name)
-		c.noteConverted(o, "converted to "+commandKey)
+		c.reportConverted(o, "converted to "+commandKey)
 		return set && isTrue(o.Value) || !set && otherwise
 	}
 	senders, _ := findOption(c.file.Main, "untrusted_set_sender")
 	if senders.Value != "" && senders.Value != "*" {
-		c.note(senders, migrate.Changed, "the patterns are not converted, so untrusted accounts cannot choose their sender; add those that must to "+commandKey+".trusted_users")
+		c.report(senders, migrate.Changed, "the patterns are not converted, so untrusted accounts cannot choose their sender; add those that must to "+commandKey+".trusted_users")
 	}
-	c.noteConverted(senders, "converted to "+commandKey)
+	c.reportConverted(senders, "converted to "+commandKey)
 	senderHeader := ""
 	if check, retain := flag("local_from_check", true), flag("local_sender_retain", false); check {
 		senderHeader = "replace"
 	} else if !retain {
 		senderHeader = "remove"
 	}
-	c.result.NoteGeneral(c.Path, "sendmail command (default)", "it always removes Bcc, repairs a malformed From, and ends a full name at its first comma; for mail that it saves while no node is running, -t adds its arguments to the recipients, and a generated From has the address given with -f")
+	c.result.ReportGeneral(c.Path, "sendmail command (default)", "it always removes Bcc, repairs a malformed From, and ends a full name at its first comma; for mail that it saves while no node is running, -t adds its arguments to the recipients, and a generated From has the address given with -f")
 	return migrate.Mapping{}.With("remove_arguments", flag("extract_addresses_remove_arguments", true)).With("trusted_users", c.trustedUsers()).
 		With("full_name", true).With("own_sender", senders.Value != "*").With("sender_header", senderHeader)
 }
@@ -49,12 +49,12 @@ func (c *conversion) trustedUsers() []string {
 		if accountName.MatchString(name) {
 			names = append(names, name)
 		} else if name != "" {
-			c.note(users, migrate.Changed, "only account names are converted"+remedy)
+			c.report(users, migrate.Changed, "only account names are converted"+remedy)
 		}
 	}
-	c.noteConverted(users, "converted to "+commandKey)
+	c.reportConverted(users, "converted to "+commandKey)
 	if groups, _ := findOption(c.file.Main, "trusted_groups"); strings.TrimSpace(groups.Value) != "" {
-		c.note(groups, migrate.Changed, "groups are not converted"+remedy)
+		c.report(groups, migrate.Changed, "groups are not converted"+remedy)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

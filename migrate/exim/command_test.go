@@ -34,12 +34,12 @@ func TestOptionsForLocalPrograms(t *testing.T) {
 		{"trusted_users = 33", "trusted_users: [root]", true},
 		{"trusted_groups = www-data", "trusted_users: [root]", true},
 	} {
-		r, err := Convert(Source{Path: writeConfiguration(t, c.text), Hostname: "relay.corp.example", Programs: "/run/sendmail"})
+		r, err := Convert(Source{Path: writeConfiguration(t, c.text), Hostname: "relay.corp.example", SendmailSocket: "/run/sendmail"})
 		if err != nil {
 			t.Fatal(err)
 		}
 		only := migrate.Result{Listeners: r.Listeners}
-		got := strings.Join(strings.Fields(strings.NewReplacer("{", "", "}", "", ",", "").Replace(only.Print("", ""))), " ") + " policy:"
+		got := strings.Join(strings.Fields(strings.NewReplacer("{", "", "}", "", ",", "").Replace(only.Format("", ""))), " ") + " policy:"
 		decision := slices.ContainsFunc(r.Report, func(l migrate.ReportEntry) bool {
 			return l.Outcome.IsDecision() && strings.Contains(l.Option, "trusted_")
 		})

@@ -122,7 +122,7 @@ func (s scope) compileVariable(name string) (migrate.Expression, error) {
 	if e, ok := s.knownVars[name]; ok {
 		return e, nil
 	}
-	if text := s.data[name]; text != nil {
+	if text := s.lookupData[name]; text != nil {
 		return text(), nil
 	}
 	if err := s.failedVars[name]; err != nil {
@@ -144,9 +144,9 @@ func (s scope) compileVariable(name string) (migrate.Expression, error) {
 	case "received_ip_address", "interface_address":
 		return s.receivedAddress()
 	case "original_local_part", "original_domain":
-		s.caveat(migrate.Rerouted, "$"+name+" refers to the current recipient, also after a redirection")
+		s.addCaveat(migrate.Rerouted, "$"+name+" refers to the current recipient, also after a redirection")
 	case "sender_host_authenticated":
-		s.caveat(migrate.Changed, `$sender_host_authenticated is "login" for every authenticator`)
+		s.addCaveat(migrate.Changed, `$sender_host_authenticated is "login" for every authenticator`)
 		return migrate.Conditional(migrate.Relation(migrate.Member("client.login"), "!=", migrate.Text("")), migrate.Text("login"), migrate.Text("")), nil
 	case "home":
 		return s.result.HomeDir(), nil
@@ -214,10 +214,10 @@ func (s scope) compileOperator(n expansionNode) (migrate.Expression, error) {
 		}
 		return e.Call("replaceMatches", migrate.Text("@[^@]*$"), migrate.Text("")), nil
 	case "expand":
-		if text, known := e.Constant(); known {
+		if text, isConstant := e.Constant(); isConstant {
 			return s.compileString(text)
 		}
-		s.caveat(migrate.Rerouted, "the result of ${expand:…} is not expanded again, so it must not contain $ or backslashes")
+		s.addCaveat(migrate.Rerouted, "the result of ${expand:…} is not expanded again, so it must not contain $ or backslashes")
 		return e, nil
 	case "quote", "quote_local_part", "utf8clean", "address":
 		return e, nil
@@ -270,7 +270,7 @@ func (s scope) branchScopes(c *ifCondition, groups func(int) migrate.Expression)
 	if groups != nil {
 		matched.groups = groups
 	}
-	if c.Not {
+	if c.Negated {
 		return s, matched
 	}
 	return matched, s
@@ -370,7 +370,7 @@ func (s scope) compileSubstitution(n expansionNode) (migrate.Expression, error) 
 	if plain {
 		return subject.Call("replace", migrate.Text(pattern), replacementExpr), nil
 	}
-	if _, known := replacementExpr.Constant(); !known {
+	if _, isConstant := replacementExpr.Constant(); !isConstant {
 		return subject, fmt.Errorf("${sg…} cannot be converted because its replacement is not constant")
 	}
 	return subject.Call("replaceMatches", migrate.Text(pattern), replacementExpr), nil
@@ -380,8 +380,8 @@ func (s scope) compileSubstitution(n expansionNode) (migrate.Expression, error) 
 func (s scope) compileExtract(n expansionNode) (migrate.Expression, error) {
 	if number, ok := constantText(n.Arguments[0]); ok && len(n.Arguments) >= 3 {
 		i, err := strconv.Atoi(number)
-		separator, known := constantText(n.Arguments[1])
-		if err != nil || i < 1 || !known || len(separator) != 1 {
+		separator, isConstant := constantText(n.Arguments[1])
+		if err != nil || i < 1 || !isConstant || len(separator) != 1 {
 			return migrate.Expression{}, fmt.Errorf("${extract{%s}…} cannot be converted", number)
 		}
 		e, err := s.compile(n.Arguments[2])
@@ -413,15 +413,15 @@ func (s scope) compileExtract(n expansionNode) (migrate.Expression, error) {
 	if !isEnv || strings.ContainsAny(name, " (") {
 		return s.compileExtractKey(n, key, from)
 	}
-	table := s.result.Lookup(name, migrate.Mapping{}.With("pairs", "${env."+name+"}"))
+	table := s.result.AddLookup(name, migrate.Mapping{}.With("pairs", "${env."+name+"}"))
 	return s.compileLookupBranches(n, 2, table.Call("get", key), hasExactKey(table, key))
 }
 
 // compileExtractKey converts ${extract{key}{text}}, where text holds space-separated key=value or key="a
 // value" pairs.
 func (s scope) compileExtractKey(n expansionNode, key, from migrate.Expression) (migrate.Expression, error) {
-	name, known := key.Constant()
-	if !known {
+	name, isConstant := key.Constant()
+	if !isConstant {
 		return key, errors.New("${extract…} cannot be converted because its key is not constant")
 	}
 	pattern := `(?is)^(?:[^\s="]+\s*=\s*(?:"[^"]*"|[^\s"]*)\s+|\s)*?` + regexp.QuoteMeta(strings.TrimSpace(name)) + `\s*=\s*(?:"([^"]*)"|(\S*)).*$|^.*$`
@@ -436,7 +436,7 @@ func (s scope) compileExtractKey(n expansionNode, key, from migrate.Expression) 
 
 // compileLookupBranches converts the {yes}{no} arguments of a lookup, given its result and the condition is
 // that it found a match.
-func (s scope) compileLookupBranches(n expansionNode, from int, result, is migrate.Expression) (migrate.Expression, error) {
+func (s scope) compileLookupBranches(n expansionNode, from int, result, condition migrate.Expression) (migrate.Expression, error) {
 	yes := s
 	yes.value = result
 	then, otherwise, err := s.compileBranches(n, from, yes)
@@ -446,5 +446,5 @@ func (s scope) compileLookupBranches(n expansionNode, from int, result, is migra
 	case then.Text == result.Text:
 		return withDefault(result, otherwise), nil
 	}
-	return migrate.Conditional(is, then, otherwise), nil
+	return migrate.Conditional(condition, then, otherwise), nil
 }

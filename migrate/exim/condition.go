@@ -67,17 +67,17 @@ func (s scope) compileBool(t expansionText) (migrate.Expression, error) {
 // compileCondition converts the condition of ${if …}. For a match condition, groups returns the expressions
 // for $1, $2 and so on.
 func (s scope) compileCondition(c *ifCondition) (e migrate.Expression, groups func(int) migrate.Expression, err error) {
-	if len(c.Inner) > 0 {
+	if len(c.Operands) > 0 {
 		e = migrate.Always()
 		if c.Name == "or" {
 			e = migrate.Never()
 		}
-		for _, inner := range c.Inner {
+		for _, inner := range c.Operands {
 			one, captures, err := s.compileCondition(inner)
 			if err != nil {
 				return e, nil, err
 			}
-			if captures != nil && c.Name == "and" && !inner.Not {
+			if captures != nil && c.Name == "and" && !inner.Negated {
 				groups, s.groups = captures, captures
 			}
 			if c.Name == "or" {
@@ -91,7 +91,7 @@ func (s scope) compileCondition(c *ifCondition) (e migrate.Expression, groups fu
 	} else {
 		e, err = s.compileSimpleCondition(c)
 	}
-	if err == nil && c.Not {
+	if err == nil && c.Negated {
 		e = migrate.Not(e)
 	}
 	return e, groups, err
@@ -147,7 +147,7 @@ func (s scope) compileSimpleCondition(c *ifCondition) (migrate.Expression, error
 	if c.Name == "exists" {
 		return s.compileExists(c.Arguments[0])
 	}
-	if bound, known := constantText(c.Arguments[len(c.Arguments)-1]); known && c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
+	if bound, isConstant := constantText(c.Arguments[len(c.Arguments)-1]); isConstant && c.Name == "<" && bound == "0" && isVariable(c.Arguments[0], "local_user_uid") {
 		return migrate.Never(), nil // user IDs are never negative
 	}
 	if c.Name == "bool" || c.Name == "bool_lax" {
@@ -197,7 +197,7 @@ func isVariable(t expansionText, name string) bool {
 // compileExists returns a condition that the file at path exists. A name that depends on the message is looked up
 // in the directory that precedes its first variable.
 func (s scope) compileExists(path expansionText) (migrate.Expression, error) {
-	if text, known := constantText(path); known {
+	if text, isConstant := constantText(path); isConstant {
 		return s.fileExists(strings.TrimSpace(text)), nil
 	}
 	start := strings.TrimSpace(path[0].Text)
@@ -229,14 +229,14 @@ func (s scope) fileExists(path string) migrate.Expression {
 
 // equalCondition returns the condition a == b, decided immediately where both sides are literals.
 func equalCondition(a, b migrate.Expression) migrate.Expression {
-	if _, known := b.Constant(); !known {
+	if _, isConstant := b.Constant(); !isConstant {
 		a, b = b, a
 	}
-	text, known := b.Constant()
-	if !known {
+	text, isConstant := b.Constant()
+	if !isConstant {
 		return migrate.Relation(a, "==", b)
 	}
-	return migrate.TestString(a, func(is string) bool { return is == text }, func(a migrate.Expression) migrate.Expression {
+	return migrate.TestString(a, func(condition string) bool { return condition == text }, func(a migrate.Expression) migrate.Expression {
 		return migrate.Relation(a, "==", b)
 	})
 }
@@ -277,7 +277,7 @@ func (s scope) compileArithmetic(t expansionText) (migrate.Expression, error) {
 		if err != nil {
 			return e, err
 		}
-		if literal, known := e.Constant(); !known {
+		if literal, isConstant := e.Constant(); !isConstant {
 			text.WriteString(toNumber(e).Text)
 		} else if text.WriteString(literal); !arithmeticPattern.MatchString(literal) {
 			return e, errors.New("${eval:…} can be converted only if it has decimal numbers and the operators + - * / %")

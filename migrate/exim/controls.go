@@ -21,15 +21,15 @@ func (b *stepBuilder) applyControl(o configOption) {
 			b.extra = append(b.extra, migrate.Step{Name: b.step.Name + " freeze", If: b.cond, Action: "hold", Effects: hold, Continues: true})
 		}
 	case "fakereject", "fakedefer":
-		b.note(o, migrate.MorePermissive, "the client receives a success reply instead of the fake error")
+		b.report(o, migrate.MorePermissive, "the client receives a success reply instead of the fake error")
 	case "dmarc_disable_verify", "dkim_disable_verify", "enforce_sync", "no_delay_flush", "no_callout_flush", "no_multiline_responses":
-		b.noteConverted(o, migrate.NotNeededPrefix+"it does not affect which mail is accepted or how it is routed")
+		b.reportConverted(o, migrate.NotNeededPrefix+"it does not affect which mail is accepted or how it is routed")
 	case "queue", "queue_only", "caseful_local_part":
-		b.note(o, migrate.Rerouted, unknownEffect)
+		b.report(o, migrate.Rerouted, unknownEffect)
 	case "cutthrough_delivery", "debug", "dscp", "no_enforce_sync", "no_pipelining", "no_mbox_unspool":
-		b.note(o, migrate.Omitted, notConverted)
+		b.report(o, migrate.Omitted, notConverted)
 	default:
-		b.note(o, migrate.Changed, unknownEffect)
+		b.report(o, migrate.Changed, unknownEffect)
 	}
 }
 
@@ -37,7 +37,7 @@ func (b *stepBuilder) applyControl(o configOption) {
 func (b *stepBuilder) applySubmission(o configOption) {
 	logins, ofLogins := findOption(b.Options, "authenticated")
 	if ofLogins && !logins.Not && len(b.result.Logins) == 0 {
-		b.noteConverted(o, migrate.NotNeededPrefix+"no client can authenticate")
+		b.reportConverted(o, migrate.NotNeededPrefix+"no client can authenticate")
 		return
 	}
 	retain, set := b.option("local_sender_retain")
@@ -45,24 +45,24 @@ func (b *stepBuilder) applySubmission(o configOption) {
 	if b.submission == nil {
 		b.removesSender = removes
 	} else if removes != b.removesSender {
-		b.caveat(migrate.Changed, "the first statement with this control decides whether submissions keep their Sender header")
+		b.addCaveat(migrate.Changed, "the first statement with this control decides whether submissions keep their Sender header")
 	}
 	if check, set := b.option("local_from_check"); ofLogins && !strings.Contains(o.Value, "sender_retain") && (!set || isTrue(check)) {
-		b.caveat(migrate.Changed, "no Sender header with the user's name is added")
+		b.addCaveat(migrate.Changed, "no Sender header with the user's name is added")
 	}
 	s := migrate.Mapping{}.With("from", b.netMatching(b.cond))
 	if b.submission == nil || b.submission.Get("from") != nil && len(s) == 0 && !ofLogins {
 		b.submission = s
 	}
 	if from := b.submission.Get("from"); from != s.Get("from") {
-		b.caveat(migrate.Changed, "only mail from the clients in listeners[].submission.from is treated as a submission")
+		b.addCaveat(migrate.Changed, "only mail from the clients in listeners[].submission.from is treated as a submission")
 	} else if from == nil && !b.cond.IsAlways() {
-		b.caveat(migrate.Changed, "mail from all clients is treated as a submission; set listeners[].submission.from to restrict that")
+		b.addCaveat(migrate.Changed, "mail from all clients is treated as a submission; set listeners[].submission.from to restrict that")
 	}
 	if strings.Contains(o.Value, "=") {
-		b.caveat(migrate.Changed, "the domain and name options are not converted")
+		b.addCaveat(migrate.Changed, "the domain and name options are not converted")
 	}
-	b.noteConverted(o, "listeners[].submission")
+	b.reportConverted(o, "listeners[].submission")
 }
 
 // inNet matches a condition that the client is in a network set.
@@ -86,5 +86,5 @@ func (c *conversion) netMatching(condition migrate.Expression) string {
 		}
 		union = append(union, members...)
 	}
-	return strings.TrimPrefix(c.result.Net("submitters", union).Text, "nets.")
+	return strings.TrimPrefix(c.result.AddNet("submitters", union).Text, "nets.")
 }

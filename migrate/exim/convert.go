@@ -19,8 +19,8 @@ type Source struct {
 	// OmitUnsupported omits restrictions and routers that cannot be converted, instead of deferring the mail that
 	// they apply to.
 	OmitUnsupported bool
-	// Programs is the socket for the sendmail command, or empty if the node has none.
-	Programs string
+	// SendmailSocket is the socket for the sendmail command, or empty if the node has none.
+	SendmailSocket string
 	// Program is the path of Exim, or empty to use the built-in parser.
 	Program string
 	// Certificate and Key name the files that replace the certificate which Exim generates if it has none.
@@ -51,18 +51,18 @@ type conversion struct {
 	skippedDrivers map[configLine]bool
 	// fileChecks records, for each path that a condition tests, whether it existed at import time.
 	fileChecks map[string]bool
-	// data holds $domain_data and $local_part_data, if the current router obtains them from a lookup.
-	data map[string]func() migrate.Expression
+	// lookupData holds $domain_data and $local_part_data, if the current router obtains them from a lookup.
+	lookupData map[string]func() migrate.Expression
 	// owners maps each option line to the name of its driver or the verb of its ACL statement.
 	owners map[configLine]string
 	// depth is the nesting depth of the ACL or named list being converted.
 	depth int
 	// caveats holds the differences in the option being converted. They are reported with its outcome.
 	caveats []caveat
-	// unused holds the transports that no converted router delivers through. hasPlaceholder is set once a router
+	// skippedTransports holds the transports that no converted router delivers through. hasPlaceholder is set once a router
 	// cannot be converted, whose replacement may need any transport.
-	unused         map[string]bool
-	hasPlaceholder bool
+	skippedTransports map[string]bool
+	hasPlaceholder    bool
 	// The first pass collects namesToResolve, and the second has their canonical names.
 	namesToResolve []string
 	canonical      migrate.CanonicalNames
@@ -129,7 +129,7 @@ func (c *conversion) unusedTransports() map[string]bool {
 
 // convertFile converts a parsed configuration, except for the unused transports.
 func convertFile(s Source, f *configFile, unused map[string]bool, canonical migrate.CanonicalNames) *conversion {
-	c := &conversion{Source: s, file: f, unused: unused, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[configLine]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[configLine]bool{}}
+	c := &conversion{Source: s, file: f, skippedTransports: unused, result: &migrate.Result{}, knownVars: map[string]migrate.Expression{}, failedVars: map[string]error{}, reported: map[configLine]bool{}, fileChecks: map[string]bool{}, skippedDrivers: map[configLine]bool{}}
 	c.canonical = canonical
 	c.owners = lineOwners(f)
 	if c.result.Parser = s.Program + " -bP"; f.Fallback != "" {
@@ -172,43 +172,43 @@ func lineOwners(f *configFile) map[configLine]string {
 	return all
 }
 
-// note adds the outcome for an option to the report.
-func (c *conversion) note(o configOption, outcome migrate.Outcome, reason string) {
-	c.noteLine(o, migrate.ReportEntry{Outcome: outcome, Reason: reason})
+// report adds the outcome for an option to the report.
+func (c *conversion) report(o configOption, outcome migrate.Outcome, reason string) {
+	c.reportEntry(o, migrate.ReportEntry{Outcome: outcome, Reason: reason})
 }
 
-// noteLine adds l to the report, with the position and text of o.
-func (c *conversion) noteLine(o configOption, l migrate.ReportEntry) {
+// reportEntry adds l to the report, with the position and text of o.
+func (c *conversion) reportEntry(o configOption, l migrate.ReportEntry) {
 	if o.File == "" {
-		o.configLine = configLine{Text: o.Name, File: c.Path, No: 1}
+		o.configLine = configLine{Text: o.Name, File: c.Path, Number: 1}
 	}
 	c.reported[o.configLine] = true
-	l.File, l.Line, l.Option, l.Parent = o.File, o.No, o.Text, c.owners[o.configLine]
-	c.result.Note(l)
-	c.noteCaveats(o)
+	l.File, l.Line, l.Option, l.Parent = o.File, o.Number, o.Text, c.owners[o.configLine]
+	c.result.AddEntry(l)
+	c.reportCaveats(o)
 }
 
-// caveat records a difference in the option being converted.
-func (c *conversion) caveat(outcome migrate.Outcome, reason string) {
+// addCaveat records a difference in the option being converted.
+func (c *conversion) addCaveat(outcome migrate.Outcome, reason string) {
 	c.caveats = append(c.caveats, caveat{outcome, reason})
 }
 
-// noteCaveats reports the recorded differences for an option.
-func (c *conversion) noteCaveats(o configOption) {
+// reportCaveats reports the recorded differences for an option.
+func (c *conversion) reportCaveats(o configOption) {
 	all := c.caveats
 	c.caveats = nil
 	for _, d := range all {
-		c.note(o, d.outcome, d.reason)
+		c.report(o, d.outcome, d.reason)
 	}
 }
 
-// noteConverted reports an option as converted, with any caveats, unless it is unset or already reported.
-func (c *conversion) noteConverted(o configOption, reason string) {
+// reportConverted reports an option as converted, with any caveats, unless it is unset or already reported.
+func (c *conversion) reportConverted(o configOption, reason string) {
 	if o.File == "" {
 		return
 	}
-	if c.noteCaveats(o); !c.reported[o.configLine] {
-		c.note(o, migrate.Converted, reason)
+	if c.reportCaveats(o); !c.reported[o.configLine] {
+		c.report(o, migrate.Converted, reason)
 	}
 }
 
@@ -252,7 +252,7 @@ func (c *conversion) qualifyDomain() string {
 	for _, name := range []string{"qualify_recipient", "qualify_domain"} {
 		if value, ok := c.option(name); ok {
 			if e, err := c.defaultScope().compileString(value); err == nil {
-				if text, known := e.Constant(); known {
+				if text, isConstant := e.Constant(); isConstant {
 					return text
 				}
 			}
@@ -268,9 +268,9 @@ func (c *conversion) convertGeneral() {
 	if o, ok := findOption(c.file.Main, "primary_hostname"); ok {
 		if e, err := c.defaultScope().compileString(o.Value); err == nil && isStatic(e) {
 			name = e.Template()
-			c.noteConverted(o, "hostname")
+			c.reportConverted(o, "hostname")
 		} else {
-			c.note(o, migrate.Changed, "the host name is not converted, because it is not constant")
+			c.report(o, migrate.Changed, "the host name is not converted, because it is not constant")
 		}
 	}
 	r := migrate.Mapping{}.With("hostname", name)
@@ -278,13 +278,13 @@ func (c *conversion) convertGeneral() {
 	r = r.With("postmaster", "postmaster@"+c.convertQualifyDomain(name))
 	if cert, ok := findOption(c.file.Main, "tls_certificate"); ok {
 		tls := migrate.Mapping{}.With("cert", c.staticPath(cert))
-		c.noteConverted(cert, "tls.cert")
+		c.reportConverted(cert, "tls.cert")
 		key, exists := findOption(c.file.Main, "tls_privatekey")
 		if !exists {
 			key = cert
 		}
 		tls = tls.With("key", c.staticPath(key))
-		c.noteConverted(key, "tls.key")
+		c.reportConverted(key, "tls.key")
 		for _, optionName := range []string{"tls_verify_hosts", "tls_try_verify_hosts"} {
 			ca, has := findOption(c.file.Main, "tls_verify_certificates")
 			if o, ok := findOption(c.file.Main, optionName); ok && has && o.Value != "" {
@@ -292,17 +292,17 @@ func (c *conversion) convertGeneral() {
 					break
 				}
 				if tls = tls.With("clients", ca.Value); optionName == "tls_verify_hosts" {
-					c.note(o, migrate.MorePermissive, "clients are asked for a certificate, but not required to have one; test client.certificate in policy.rcpt")
+					c.report(o, migrate.MorePermissive, "clients are asked for a certificate, but not required to have one; test client.certificate in policy.rcpt")
 				}
-				c.noteConverted(o, "tls.clients")
-				c.noteConverted(ca, "tls.clients")
+				c.reportConverted(o, "tls.clients")
+				c.reportConverted(ca, "tls.clients")
 				break
 			}
 		}
 		r = r.With("tls", tls)
 	} else if offered, set := c.option("tls_advertise_hosts"); c.Certificate != "" && (!set || offered != "") {
 		r = r.With("tls", migrate.Mapping{}.With("cert", c.Certificate).With("key", c.Key))
-		c.note(configOption{Name: "tls_certificate"}, migrate.Converted, "the node's certificate replaces the one that Exim generates")
+		c.report(configOption{Name: "tls_certificate"}, migrate.Converted, "the node's certificate replaces the one that Exim generates")
 	}
 	r = r.With("retry_limits", migrate.Mapping{}.With("per_message", "false")) // Exim counts from a host's first failure
 	if freeze := c.freezeSettings(); len(freeze) > 0 {
@@ -317,17 +317,17 @@ func (c *conversion) convertQualifyDomain(hostname string) string {
 	if o, ok := findOption(c.file.Main, "qualify_domain"); ok {
 		e, err := c.defaultScope().compileString(o.Value)
 		if err != nil {
-			c.note(o, migrate.Rerouted, "the value cannot be converted, so addresses without a domain get the host name")
+			c.report(o, migrate.Rerouted, "the value cannot be converted, so addresses without a domain get the host name")
 		} else {
 			domain = e.Template()
 		}
-		c.noteConverted(o, "used in the postmaster address and to qualify addresses that have no domain")
+		c.reportConverted(o, "used in the postmaster address and to qualify addresses that have no domain")
 	}
 	if o, ok := findOption(c.file.Main, "qualify_recipient"); ok {
 		if o.Value != domain {
-			c.note(o, migrate.Rerouted, "it qualifies only the targets of aliases; submitted recipients without a domain get "+domain+", because listeners[].submission.domain applies to both senders and recipients")
+			c.report(o, migrate.Rerouted, "it qualifies only the targets of aliases; submitted recipients without a domain get "+domain+", because listeners[].submission.domain applies to both senders and recipients")
 		}
-		c.noteConverted(o, "used to qualify addresses that have no domain")
+		c.reportConverted(o, "used to qualify addresses that have no domain")
 	}
 	return domain
 }
@@ -357,15 +357,15 @@ func (c *conversion) convertLimits() (limits migrate.Mapping) {
 			if l[1] == "message" {
 				outcome = migrate.Stricter
 			}
-			c.note(o, outcome, "only a constant limit other than 0 is converted; the default of limits."+l[1]+" applies")
+			c.report(o, outcome, "only a constant limit other than 0 is converted; the default of limits."+l[1]+" applies")
 			continue
 		}
 		if n, err := strconv.Atoi(value); err == nil && l[1] == "recipients" && n < 100 {
 			value = "100"
-			c.caveat(migrate.MorePermissive, "limits.recipients is set to its minimum of 100")
+			c.addCaveat(migrate.MorePermissive, "limits.recipients is set to its minimum of 100")
 		}
 		limits = limits.With(l[1], convertSize(value))
-		c.noteConverted(o, "limits."+l[1])
+		c.reportConverted(o, "limits."+l[1])
 	}
 	return limits
 }
@@ -378,11 +378,11 @@ func (c *conversion) staticPath(o configOption) string {
 	}
 	paths := bracedPath.FindAllStringSubmatch(o.Value, -1)
 	if len(paths) == 0 {
-		c.note(o, migrate.Stricter, "the file name depends on the client and cannot be converted; set the file in the tls section")
+		c.report(o, migrate.Stricter, "the file name depends on the client and cannot be converted; set the file in the tls section")
 		return "/" + o.Name
 	}
 	path := paths[len(paths)-1][1]
-	c.note(o, migrate.Changed, "the file "+path+" is used for all clients; list certificates for other server names under certificates")
+	c.report(o, migrate.Changed, "the file "+path+" is used for all clients; list certificates for other server names under certificates")
 	return path
 }
 
@@ -395,7 +395,7 @@ func (c *conversion) freezeSettings() migrate.Mapping {
 	for _, name := range []string{"ignore_bounce_errors_after", "timeout_frozen_after", "auto_thaw"} {
 		if o, ok := findOption(c.file.Main, name); ok && strings.Trim(o.Value, "0smhdw") != "" {
 			freeze = freeze.With(name, o.Value)
-			c.noteConverted(o, "freeze."+name)
+			c.reportConverted(o, "freeze."+name)
 		}
 	}
 	return freeze

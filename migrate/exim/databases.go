@@ -67,7 +67,7 @@ func (s scope) addQueryLookup(lookupType string, t expansionText) (q dbLookup, e
 	if err != nil {
 		return q, err
 	}
-	q.table, q.key = s.result.Lookup(lookupType, row), key
+	q.table, q.key = s.result.AddLookup(lookupType, row), key
 	return q, nil
 }
 
@@ -87,7 +87,7 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 		if err != nil {
 			return "", key, err
 		}
-		if _, known := parts[i].Constant(); !known && !slices.Contains(values, parts[i].Text) {
+		if _, isConstant := parts[i].Constant(); !isConstant && !slices.Contains(values, parts[i].Text) {
 			values, byText[parts[i].Text] = append(values, parts[i].Text), parts[i]
 		}
 	}
@@ -121,7 +121,7 @@ func (s scope) parameterizeQuery(t expansionText, flattened bool) (text string, 
 }
 
 // sqlSettings returns the lookup settings for an SQL query, and whether it selects several columns.
-func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, wide bool, err error) {
+func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, multiColumn bool, err error) {
 	d := migrate.Database{Driver: strings.Replace(lookupType, "pgsql", "postgres", 1)}
 	option := lookupType + "_servers"
 	if lookupType == "sqlite" {
@@ -151,13 +151,13 @@ func (s scope) sqlSettings(lookupType, query string) (row migrate.Mapping, wide 
 		return nil, false, errors.New("only SELECT queries can be converted")
 	}
 	if row, err = d.Query(query); err == nil {
-		s.noteConverted(o, "the generated lookups query only the first of these databases")
+		s.reportConverted(o, "the generated lookups query only the first of these databases")
 	}
 	return row, strings.ContainsAny(columns[1], ",*"), err
 }
 
 // ldapSettings returns the lookup settings for an LDAP query, and whether it requests several attributes.
-func (s scope) ldapSettings(query string) (row migrate.Mapping, wide bool, err error) {
+func (s scope) ldapSettings(query string) (row migrate.Mapping, multiColumn bool, err error) {
 	m := ldapQuery.FindStringSubmatch(query)
 	if m == nil || strings.ContainsAny(m[1]+m[3], migrate.PlaceholderKey+migrate.PlaceholderLocal+migrate.PlaceholderDomain) {
 		return nil, false, errors.New("the LDAP query must be a URL with attributes, a scope and a filter, and its server and credentials must be constant")
@@ -172,14 +172,14 @@ func (s scope) ldapSettings(query string) (row migrate.Mapping, wide bool, err e
 	hosts := []string{m[3]}
 	if o, ok := findOption(s.file.Main, "ldap_default_servers"); ok && m[3] == "" {
 		hosts = splitList(o.Value, ':')
-		s.noteConverted(o, "the generated lookups query these servers")
+		s.reportConverted(o, "the generated lookups query these servers")
 	}
 	for _, host := range hosts {
 		search.Servers = append(search.Servers, m[2]+"://"+cmp.Or(host, "localhost"))
 	}
 	if o, ok := findOption(s.file.Main, "ldap_start_tls"); ok && isTrue(o.Value) {
 		search.StartTLS = m[2] == "ldap"
-		s.noteConverted(o, "lookups[].ldap.starttls")
+		s.reportConverted(o, "lookups[].ldap.starttls")
 	}
 	for _, setting := range ldapSetting.FindAllStringSubmatch(m[1], -1) {
 		switch strings.ToLower(setting[1]) {

@@ -36,7 +36,7 @@ var (
 
 // readDebian reads the files from which update-exim4.conf builds the configuration, if path is the answers
 // file or the template. It reports whether it handled path.
-func (r *configReader) readDebian(path string) (is bool, err error) {
+func (r *configReader) readDebian(path string) (isDebian bool, err error) {
 	dir := filepath.Dir(path)
 	if name := filepath.Base(path); name != answersFile && name != templateFile {
 		return false, nil

@@ -18,10 +18,10 @@ func (c *conversion) convertDKIM(d driverConfig) {
 	}
 	s := c.defaultScope()
 	row := migrate.Mapping{}.With("name", "dkim")
-	of, err := s.compileString(domain.Value)
+	domainExpr, err := s.compileString(domain.Value)
 	if err == nil {
-		row = row.With("domain", of.Text)
-		s.names = map[string]migrate.Expression{"dkim_domain": of}
+		row = row.With("domain", domainExpr.Text)
+		s.names = map[string]migrate.Expression{"dkim_domain": domainExpr}
 		var by migrate.Expression
 		if by, err = s.compileString(selector.Value); err == nil {
 			row = row.With("selector", by.Text)
@@ -29,37 +29,37 @@ func (c *conversion) convertDKIM(d driverConfig) {
 		}
 	}
 	if err != nil {
-		c.note(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
+		c.report(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
 	path, optional, err := s.compileKeyFile(key.Value)
 	if err != nil {
-		c.note(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
+		c.report(key, migrate.Changed, err.Error()+"; mail is sent unsigned until you configure the dkim section")
 		return
 	}
 	// Exim signs for every client, which a rule does only if it tests the client.
 	signs := migrate.Member("client.listener").Call("matches", migrate.Text(".*"))
-	for _, e := range []migrate.Expression{of, s.names["dkim_selector"], path} { // Exim does not sign if one is empty
-		if _, known := e.Constant(); !known && !optional || e.Text == of.Text && !known {
+	for _, e := range []migrate.Expression{domainExpr, s.names["dkim_selector"], path} { // Exim does not sign if one is empty
+		if _, isConstant := e.Constant(); !isConstant && !optional || e.Text == domainExpr.Text && !isConstant {
 			signs = migrate.And(signs, migrate.Relation(e, "!=", migrate.Text("")))
 		}
 	}
 	strict, value := c.constantOption(d, "dkim_strict")
 	if value != "" {
 		optional = optional || value != "1" && !strings.EqualFold(value, "true")
-		c.noteConverted(strict, "dkim[].optional")
+		c.reportConverted(strict, "dkim[].optional")
 	}
-	row = append(append(row[:1:1].Condition(signs), row[1:]...).With("key", path.Text).With("optional", optional), c.signatureSettings(d)...)
+	row = append(append(row[:1:1].WithCondition(signs), row[1:]...).With("key", path.Text).With("optional", optional), c.signatureSettings(d)...)
 	if slices.ContainsFunc(c.file.Drivers["transports"], func(other driverConfig) bool {
 		kind, _ := findOption(other.Options, "driver")
 		_, signed := findOption(other.Options, "dkim_domain")
-		return kind.Value == "smtp" && !signed && !c.unused[other.Name]
+		return kind.Value == "smtp" && !signed && !c.skippedTransports[other.Name]
 	}) {
-		c.caveat(migrate.Changed, "mail is also signed if it leaves through another transport, including mail from untrusted clients; limit dkim[].if to your own clients")
+		c.addCaveat(migrate.Changed, "mail is also signed if it leaves through another transport, including mail from untrusted clients; limit dkim[].if to your own clients")
 	}
 	c.result.Sections = c.result.Sections.With("dkim", []migrate.Mapping{row})
 	for _, o := range []configOption{key, selector, domain} {
-		c.noteConverted(o, "dkim")
+		c.reportConverted(o, "dkim")
 	}
 }
 
@@ -67,7 +67,7 @@ func (c *conversion) convertDKIM(d driverConfig) {
 func (c *conversion) signatureSettings(d driverConfig) (row migrate.Mapping) {
 	if o, value := c.constantOption(d, "dkim_canon"); value == "simple" || value == "relaxed" {
 		row = row.With("canon", value+"/"+value)
-		c.noteConverted(o, "dkim[].canon")
+		c.reportConverted(o, "dkim[].canon")
 	}
 	o, _ := findOption(d.Options, "dkim_sign_headers")
 	t, err := parseExpansion(o.Value)
@@ -78,7 +78,7 @@ func (c *conversion) signatureSettings(d driverConfig) (row migrate.Mapping) {
 	value, _ := constantText(c.defaultScope().inlineEnvironment(t))
 	if names := splitList(value, ':'); !strings.ContainsAny(value, "=+") && slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, "from") }) {
 		row = row.With("headers", names)
-		c.noteConverted(o, "dkim[].headers")
+		c.reportConverted(o, "dkim[].headers")
 	} else {
 		c.caveats = before
 	}

@@ -18,14 +18,14 @@ func (s scope) compileEnvironment(n expansionNode) (migrate.Expression, error) {
 	yes := s
 	yes.value = migrate.Member("env." + name)
 	then, otherwise, err := s.compileBranches(n, 1, yes)
-	if text, known := otherwise.Constant(); err != nil || known && text == "" && then.Text == yes.value.Text {
+	if text, isConstant := otherwise.Constant(); err != nil || isConstant && text == "" && then.Text == yes.value.Text {
 		return then, err
 	}
 	if _, set := os.LookupEnv(name); set {
-		s.caveat(migrate.Partial, "the environment variable "+name+" is set at import time, so its default is not converted; set it on every node")
+		s.addCaveat(migrate.Partial, "the environment variable "+name+" is set at import time, so its default is not converted; set it on every node")
 		return then, nil
 	}
-	s.caveat(migrate.Partial, "the environment variable "+name+" is not set at import time, so its default is always used; to use the variable, set it and import again")
+	s.addCaveat(migrate.Partial, "the environment variable "+name+" is not set at import time, so its default is always used; to use the variable, set it and import again")
 	return otherwise, nil
 }
 
@@ -49,7 +49,7 @@ func (s scope) inlineEnvironment(t expansionText) (list expansionText) {
 // inlineVariable returns the literal that replaces the ${env…} item n in a list, or else n.
 func (s scope) inlineVariable(n expansionNode, separator byte) expansionNode {
 	e, err := s.compileNode(n)
-	if text, known := e.Constant(); err == nil && known {
+	if text, isConstant := e.Constant(); err == nil && isConstant {
 		return literalText(text)[0]
 	}
 	if err != nil || !envVariable.MatchString(e.Text) {
@@ -57,9 +57,9 @@ func (s scope) inlineVariable(n expansionNode, separator byte) expansionNode {
 	}
 	name := strings.TrimPrefix(e.Text, "env.")
 	if text := os.Getenv(name); strings.ContainsAny(text, string(separator)+"<!+*^;") || strings.HasPrefix(text, "/") || strings.HasPrefix(text, "@") {
-		s.caveat(migrate.Partial, "the environment variable "+name+" has several items or a pattern, so its value at import time is copied; later changes to it have no effect")
+		s.addCaveat(migrate.Partial, "the environment variable "+name+" has several items or a pattern, so its value at import time is copied; later changes to it have no effect")
 		return literalText(text)[0]
 	}
-	s.caveat(migrate.Partial, "the environment variable "+name+" is read as a single item; if it can hold a list or a pattern, set it and import again")
+	s.addCaveat(migrate.Partial, "the environment variable "+name+" is read as a single item; if it can hold a list or a pattern, set it and import again")
 	return n
 }

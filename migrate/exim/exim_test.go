@@ -29,7 +29,7 @@ func TestConvertMatchesGoldenFiles(t *testing.T) {
 	if err := result.Report.Print(&report); err != nil {
 		t.Fatal(err)
 	}
-	for file, text := range map[string]string{"hosting.yaml": result.Print("exim4.conf", "node: n1\n"), "hosting.report": report.String()} {
+	for file, text := range map[string]string{"hosting.yaml": result.Format("exim4.conf", "node: n1\n"), "hosting.report": report.String()} {
 		text = strings.ReplaceAll(text, path, "/etc/exim4/exim4.conf")
 		want := filepath.Join("testdata", file)
 		if *update {
@@ -133,7 +133,7 @@ func TestAppendfileBecomesMbox(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if text := r.Print("", ""); !strings.Contains(text, `mbox: {path: '"/var/mail/" + rcpt.local.lowerAscii()'}`) {
+	if text := r.Format("", ""); !strings.Contains(text, `mbox: {path: '"/var/mail/" + rcpt.local.lowerAscii()'}`) {
 		t.Errorf("the generated configuration has no mbox transport for /var/mail:\n%s", text)
 	}
 }

@@ -47,22 +47,22 @@ func (t expansionText) CanFail() bool {
 // ifCondition is the condition of ${if …}. Inner holds the operands of "and" and "or".
 type ifCondition struct {
 	Name      string
-	Not       bool
+	Negated   bool
 	Arguments []expansionText
-	Inner     []*ifCondition
+	Operands  []*ifCondition
 }
 
 // expansionParser holds the input and the current offset.
 type expansionParser struct {
-	in string
-	at int
+	input  string
+	offset int
 }
 
 // parseExpansion parses an Exim expansion string.
 func parseExpansion(s string) (expansionText, error) {
-	p := &expansionParser{in: s}
+	p := &expansionParser{input: s}
 	t, err := p.parseText(false)
-	if err == nil && p.at < len(p.in) {
+	if err == nil && p.offset < len(p.input) {
 		err = fmt.Errorf("unmatched closing brace")
 	}
 	return t, err
@@ -78,8 +78,8 @@ func (p *expansionParser) parseText(inBraces bool) (expansionText, error) {
 			b.Reset()
 		}
 	}
-	for p.at < len(p.in) {
-		c := p.in[p.at]
+	for p.offset < len(p.input) {
+		c := p.input[p.offset]
 		switch {
 		case c == '}' && inBraces:
 			flush()
@@ -95,7 +95,7 @@ func (p *expansionParser) parseText(inBraces bool) (expansionText, error) {
 			t = append(t, n)
 		default:
 			b.WriteByte(c)
-			p.at++
+			p.offset++
 		}
 	}
 	flush()
@@ -107,19 +107,19 @@ func (p *expansionParser) parseText(inBraces bool) (expansionText, error) {
 
 // parseEscape parses a backslash escape and writes its value to b. Text between \N and \N is copied verbatim.
 func (p *expansionParser) parseEscape(b *strings.Builder) {
-	p.at++
-	if p.at == len(p.in) {
+	p.offset++
+	if p.offset == len(p.input) {
 		b.WriteByte('\\')
 		return
 	}
-	switch c := p.in[p.at]; c {
+	switch c := p.input[p.offset]; c {
 	case 'N':
-		p.at++
-		raw, _, found := strings.Cut(p.in[p.at:], `\N`)
+		p.offset++
+		raw, _, found := strings.Cut(p.input[p.offset:], `\N`)
 		b.WriteString(raw)
-		p.at += len(raw)
+		p.offset += len(raw)
 		if found {
-			p.at += 2
+			p.offset += 2
 		}
 		return
 	case 'n':
@@ -129,14 +129,14 @@ func (p *expansionParser) parseEscape(b *strings.Builder) {
 	case 't':
 		b.WriteByte('\t')
 	default:
-		if value, _, tail, err := strconv.UnquoteChar(p.in[p.at-1:], 0); err == nil && (c == 'x' || c >= '0' && c <= '3') {
+		if value, _, tail, err := strconv.UnquoteChar(p.input[p.offset-1:], 0); err == nil && (c == 'x' || c >= '0' && c <= '3') {
 			b.WriteByte(byte(value))
-			p.at = len(p.in) - len(tail)
+			p.offset = len(p.input) - len(tail)
 			return
 		}
 		b.WriteByte(c)
 	}
-	p.at++
+	p.offset++
 }
 
 // isNameByte reports whether c can appear in a name.
@@ -146,24 +146,24 @@ func isNameByte(c byte) bool {
 
 // scanWord consumes and returns a name.
 func (p *expansionParser) scanWord() string {
-	from := p.at
-	for p.at < len(p.in) && isNameByte(p.in[p.at]) {
-		p.at++
+	from := p.offset
+	for p.offset < len(p.input) && isNameByte(p.input[p.offset]) {
+		p.offset++
 	}
-	return p.in[from:p.at]
+	return p.input[from:p.offset]
 }
 
 // skipSpace advances past white space.
 func (p *expansionParser) skipSpace() {
-	for p.at < len(p.in) && strings.IndexByte(" \t\n", p.in[p.at]) >= 0 {
-		p.at++
+	for p.offset < len(p.input) && strings.IndexByte(" \t\n", p.input[p.offset]) >= 0 {
+		p.offset++
 	}
 }
 
 // consume advances past c if it is the next character, and reports whether it was.
 func (p *expansionParser) consume(c byte) bool {
-	if p.at < len(p.in) && p.in[p.at] == c {
-		p.at++
+	if p.offset < len(p.input) && p.input[p.offset] == c {
+		p.offset++
 		return true
 	}
 	return false
@@ -172,9 +172,9 @@ func (p *expansionParser) consume(c byte) bool {
 // scanHeaderName consumes the rest of $h_name: or $header_name:, which may contain hyphens, and returns it
 // appended to name.
 func (p *expansionParser) scanHeaderName(name string) string {
-	for p.at < len(p.in) && strings.IndexByte(": \t\n}", p.in[p.at]) < 0 {
-		name += string(p.in[p.at])
-		p.at++
+	for p.offset < len(p.input) && strings.IndexByte(": \t\n}", p.input[p.offset]) < 0 {
+		name += string(p.input[p.offset])
+		p.offset++
 	}
 	p.consume(':')
 	return name
@@ -188,11 +188,11 @@ func isHeaderVariable(name string) bool {
 
 // parseDollar parses $name, ${name}, ${operator:text} or ${item…}.
 func (p *expansionParser) parseDollar() (expansionNode, error) {
-	p.at++
+	p.offset++
 	if !p.consume('{') {
 		name := p.scanWord()
 		if name != "" && name[0] >= '0' && name[0] <= '9' {
-			p.at -= len(name) - 1
+			p.offset -= len(name) - 1
 			name = name[:1]
 		}
 		if isHeaderVariable(name) {
@@ -237,12 +237,12 @@ func (p *expansionParser) parseItem(name string) (expansionNode, error) {
 			p.consume('}')
 			n.Arguments = append(n.Arguments, t)
 		default:
-			from := p.at
-			for p.at < len(p.in) && strings.IndexByte("{} \t\n", p.in[p.at]) < 0 {
-				p.at++
+			from := p.offset
+			for p.offset < len(p.input) && strings.IndexByte("{} \t\n", p.input[p.offset]) < 0 {
+				p.offset++
 			}
-			switch word := p.in[from:p.at]; {
-			case p.at == from:
+			switch word := p.input[from:p.offset]; {
+			case p.offset == from:
 				return n, fmt.Errorf("${%s is missing its closing brace", name)
 			case word == "fail":
 				n.fails = true
@@ -270,14 +270,14 @@ func (p *expansionParser) parseCondition() (*ifCondition, error) {
 	p.skipSpace()
 	c := &ifCondition{}
 	for p.consume('!') {
-		c.Not = !c.Not
+		c.Negated = !c.Negated
 		p.skipSpace()
 	}
-	from := p.at
-	for p.at < len(p.in) && strings.IndexByte("{}: \t\n", p.in[p.at]) < 0 {
-		p.at++
+	from := p.offset
+	for p.offset < len(p.input) && strings.IndexByte("{}: \t\n", p.input[p.offset]) < 0 {
+		p.offset++
 	}
-	c.Name = p.in[from:p.at]
+	c.Name = p.input[from:p.offset]
 	if c.Name == "def" && p.consume(':') {
 		name := p.scanWord()
 		if isHeaderVariable(name) {
@@ -300,7 +300,7 @@ func (p *expansionParser) parseCondition() (*ifCondition, error) {
 			if !p.consume('}') {
 				return nil, fmt.Errorf("a condition inside %s is missing its closing brace", c.Name)
 			}
-			c.Inner = append(c.Inner, inner)
+			c.Operands = append(c.Operands, inner)
 		}
 		p.consume('}')
 		return c, nil

@@ -51,7 +51,7 @@ func (c *conversion) checkNextHops(router, transport driverConfig, row migrate.M
 	}
 	for _, name := range hostListOptions {
 		o, _ := findOption(transport.Options, name)
-		items, known := c.hostNames(o.Value, 0)
+		items, isComplete := c.hostNames(o.Value, 0)
 		byList := len(items) > 0 && items[0] != "*"
 		byHost := strings.HasSuffix(name, "_auth") && o.Value != "" && c.credentialsUseHost
 		if !byList && !byHost {
@@ -60,11 +60,11 @@ func (c *conversion) checkNextHops(router, transport driverConfig, row migrate.M
 		plain := slices.DeleteFunc(slices.Clone(items), func(item string) bool { return strings.Contains(item, "*") })
 		c.namesToResolve = slices.Concat(c.namesToResolve, smarthosts, inTables, migrate.HostNamesIn(strings.Join(plain, " ")))
 		for _, host := range slices.Concat(smarthosts, inTables) {
-			selected := !known || c.listMatchesHost(items, host)
+			selected := !isComplete || c.listMatchesHost(items, host)
 			unresolved := c.Resolve != nil && c.canonical[host] == ""
 			switch {
 			case !selected && unresolved:
-				c.note(o, migrate.Changed, "the canonical name of "+host+" could not be looked up; if this list matches it, import again when DNS works")
+				c.report(o, migrate.Changed, "the canonical name of "+host+" could not be looked up; if this list matches it, import again when DNS works")
 			case selected && byHost && (unresolved || slices.Contains(smarthosts, host)):
 				c.checkPasswordTables(host)
 			}
@@ -87,6 +87,6 @@ func (c *conversion) checkPasswordTables(host string) {
 		}
 	}
 	if lacking != "" {
-		c.result.NoteMissingPassword(lacking, host, c.canonical)
+		c.result.ReportMissingPassword(lacking, host, c.canonical)
 	}
 }

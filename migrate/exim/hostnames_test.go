@@ -71,7 +71,7 @@ func TestLostLoginsAndTLSAreDecisions(t *testing.T) {
 
 // Every node routes alike, and greets with its own name.
 func TestOnlyTheGreetingDependsOnTheNode(t *testing.T) {
-	before, routers, _ := strings.Cut(convertAliased(t, nil).Print("", ""), "\nrouters:")
+	before, routers, _ := strings.Cut(convertAliased(t, nil).Format("", ""), "\nrouters:")
 	if !strings.Contains(before, "helo: hostname") || strings.Contains(routers, "hostname") || !strings.Contains(routers, `== "old.corp.example"`) {
 		t.Errorf("want the variable hostname only in helo:\n%s\nrouters:%s", before, routers)
 	}

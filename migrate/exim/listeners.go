@@ -30,7 +30,7 @@ func (c *conversion) optionItems(name, otherwise string) (texts []string) {
 	}
 	list, _ := splitItems(t)
 	for _, m := range list {
-		if text, known := constantText(m); known {
+		if text, isConstant := constantText(m); isConstant {
 			texts = append(texts, text)
 		}
 	}
@@ -61,7 +61,7 @@ func (c *conversion) endpoints() (all []endpoint) {
 	original := slices.Clone(all)
 	all = slices.DeleteFunc(all, func(e endpoint) bool { return e.host != "" && slices.Contains(original, endpoint{port: e.port}) })
 	for i := range all {
-		all[i].name = names.New("port" + all[i].port)
+		all[i].name = names.Reserve("port" + all[i].port)
 	}
 	return all
 }
@@ -93,12 +93,12 @@ func (c *conversion) receivedAddress() (migrate.Expression, error) {
 func (c *conversion) convertListeners() {
 	if o, ok := findOption(c.file.Main, "received_header_text"); ok && !regexp.MustCompile(`sender_(host|rcvhost|helo|fullhost)`).MatchString(o.Value) {
 		if c.submission == nil {
-			c.caveat(migrate.Changed, "mail from all clients is treated as a submission, which adds missing headers")
+			c.addCaveat(migrate.Changed, "mail from all clients is treated as a submission, which adds missing headers")
 		} else if c.submission.Get("from") != nil {
-			c.caveat(migrate.Changed, "only the clients in listeners[].submission.from are hidden")
+			c.addCaveat(migrate.Changed, "only the clients in listeners[].submission.from are hidden")
 		}
 		c.submission = c.submission.With("hide_client", true)
-		c.noteConverted(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
+		c.reportConverted(o, "converted to submission.hide_client, which omits the submitting client from the Received header")
 	}
 	if c.submission != nil {
 		if domain := c.submissionDomain(); domain != c.result.Sections.Get("hostname") {
@@ -107,7 +107,7 @@ func (c *conversion) convertListeners() {
 		if c.removesSender {
 			c.addSenderRemoval()
 		}
-		c.result.NoteGeneral(c.Path, "submissions (default)", "if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
+		c.result.ReportGeneral(c.Path, "submissions (default)", "if listeners[].submission applies to the client, envelope addresses without a domain get @"+c.submissionDomain()+
 			"; Exim rejects those, except from sender_unqualified_hosts and recipient_unqualified_hosts. Header addresses are qualified too, and a malformed From is repaired unless a rule rejects it")
 	}
 	submission := c.submission
@@ -119,7 +119,7 @@ func (c *conversion) convertListeners() {
 	offered, set := findOption(c.file.Main, "tls_advertise_hosts")
 	hasCertificate, wanted := c.result.Sections.Get("tls") != nil, !set || offered.Value != ""
 	if wanted && !hasCertificate {
-		c.note(offered, migrate.Changed, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
+		c.report(offered, migrate.Changed, "tls_certificate is not set, and unlike recent Exim versions quorumta does not generate a certificate; the listeners offer no TLS until you set one in the tls section")
 	}
 	for _, e := range c.endpoints() {
 		row := migrate.Mapping{}.With("name", e.name).With("address", e.host+":"+e.port)
@@ -132,8 +132,8 @@ func (c *conversion) convertListeners() {
 			}
 		}
 		if o, set := findOption(c.file.Main, "smtputf8_advertise_hosts"); set && o.Value == "" {
-			row = row.With("extensions", migrate.Mapping{}.With("SMTPUTF8", strings.TrimPrefix(c.result.Net("nobody", []string{}).Text, "nets.")))
-			c.noteConverted(o, "listeners[].extensions")
+			row = row.With("extensions", migrate.Mapping{}.With("SMTPUTF8", strings.TrimPrefix(c.result.AddNet("nobody", []string{}).Text, "nets.")))
+			c.reportConverted(o, "listeners[].extensions")
 		}
 		row = c.result.WithBareLF(row, "Exim", c.Path)
 		c.result.Listeners = append(c.result.Listeners, c.withLogins(row).With("submission", submission))
@@ -146,10 +146,10 @@ func (c *conversion) addSenderRemoval() {
 	submitted := migrate.Always()
 	if net, ok := c.submission.Get("from").(string); ok {
 		submitted = migrate.Relation(migrate.Member("client.ip"), "in", migrate.Member("nets."+net))
-	} else if c.Programs != "" {
+	} else if c.SendmailSocket != "" {
 		submitted = migrate.Not(migrate.FromLocalListener())
 	}
-	rule := migrate.Mapping{}.With("name", "sender of submissions").Condition(submitted).With("headers_remove", []string{"Sender"})
+	rule := migrate.Mapping{}.With("name", "sender of submissions").WithCondition(submitted).With("headers_remove", []string{"Sender"})
 	c.result.Content = slices.Insert(c.result.Content, 0, rule)
 }
 
@@ -162,12 +162,12 @@ func (c *conversion) submissionDomain() string {
 // addLocalListener adds the listener for the sendmail command, and exempts its mail from the rules and filters
 // generated from SMTP ACLs.
 func (c *conversion) addLocalListener() {
-	if c.Programs == "" {
+	if c.SendmailSocket == "" {
 		return
 	}
-	c.result.ListenForPrograms(c.Programs, c.submissionDomain())
+	c.result.AddLocalListener(c.SendmailSocket, c.submissionDomain())
 	c.result.SetLocalSubmission(migrate.Key{Name: "sendmail", Value: c.commandSettings()})
-	c.result.AcceptPrograms()
+	c.result.ExemptLocalListener()
 	c.result.Filters = migrate.ExceptLocalListener(c.result.Filters)
 	if len(c.result.Content) > 0 {
 		c.result.Content = append(migrate.StepsToRules([]migrate.Step{{Name: "programs", Action: "accept"}}, migrate.FromLocalListener(), true), c.result.Content...)

@@ -88,27 +88,27 @@ func splitItems(t expansionText) (list []expansionText, separator byte) {
 
 // matchList returns a condition that subject is in the list t. The first matching item decides. If the last
 // item is negated, anything that matches no item is in the list.
-func (s scope) matchList(of listType, subject migrate.Expression, t expansionText) (migrate.Expression, error) {
-	return s.matchListAs(of, subject, t, "")
+func (s scope) matchList(itemType listType, subject migrate.Expression, t expansionText) (migrate.Expression, error) {
+	return s.matchListAs(itemType, subject, t, "")
 }
 
 // matchListAs is like matchList, but stores the constant items under name, if it is not empty.
-func (s scope) matchListAs(of listType, subject migrate.Expression, t expansionText, name string) (migrate.Expression, error) {
+func (s scope) matchListAs(itemType listType, subject migrate.Expression, t expansionText, name string) (migrate.Expression, error) {
 	t = s.inlineEnvironment(t)
 	if slices.ContainsFunc(t, func(n expansionNode) bool { return n.Kind == nodeIf }) {
 		if e, err := s.compile(t); err == nil { // Exim expands a list before it splits it
-			if text, known := e.Constant(); known {
+			if text, isConstant := e.Constant(); isConstant {
 				t = literalText(text)
 			}
 		}
 	}
 	list, separator := splitItems(t)
 	null := migrate.Never()
-	if _, rest := cutSeparator(t); of == addressList && len(rest) > 0 && emptyItem(separator).MatchString(rest[0].Text) {
+	if _, rest := cutSeparator(t); itemType == addressList && len(rest) > 0 && emptyItem(separator).MatchString(rest[0].Text) {
 		null = migrate.Relation(subject, "==", migrate.Text("")) // an empty item matches the null sender
 	}
-	is, err := s.matchItems(of, subject, s.inlineFiles(of, list), separator, name)
-	return migrate.Or(null, is), err
+	condition, err := s.matchItems(itemType, subject, s.inlineFiles(itemType, list), separator, name)
+	return migrate.Or(null, condition), err
 }
 
 // emptyItem returns a pattern that matches a list with an empty item.
@@ -124,19 +124,19 @@ func literalText(text string) expansionText {
 
 // inlineFiles replaces each file in a list with its items, if it has patterns, exclusions or other items that
 // nets and lists do not support.
-func (s scope) inlineFiles(of listType, list []expansionText) (all []expansionText) {
+func (s scope) inlineFiles(itemType listType, list []expansionText) (all []expansionText) {
 	for _, m := range list {
 		text, _ := constantText(m)
 		path, negated := strings.CutPrefix(text, "!")
 		if path = strings.TrimSpace(path); strings.HasPrefix(path, "/") {
-			if items, plain := readListFile(of, path); !plain {
+			if items, plain := readListFile(itemType, path); !plain {
 				for _, item := range items {
-					if bare, not := strings.CutPrefix(item, "!"); negated {
-						item = map[bool]string{true: bare, false: "!" + bare}[not]
+					if bare, itemNegated := strings.CutPrefix(item, "!"); negated {
+						item = map[bool]string{true: bare, false: "!" + bare}[itemNegated]
 					}
 					all = append(all, literalText(item))
 				}
-				s.result.Note(migrate.ReportEntry{File: path, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
+				s.result.AddEntry(migrate.ReportEntry{File: path, Option: "list", Outcome: migrate.Partial, Reason: "the file has patterns or exclusions, so its items are copied into the conditions that use it; later changes to it have no effect"})
 				continue
 			}
 		}
@@ -146,12 +146,12 @@ func (s scope) inlineFiles(of listType, list []expansionText) (all []expansionTe
 }
 
 // matchItems returns a condition that subject is in a list with the given items.
-func (s scope) matchItems(of listType, subject migrate.Expression, list []expansionText, separator byte, name string) (migrate.Expression, error) {
-	is := migrate.Never()
+func (s scope) matchItems(itemType listType, subject migrate.Expression, list []expansionText, separator byte, name string) (migrate.Expression, error) {
+	condition := migrate.Never()
 	var constants []string
 	flush := func() {
 		if len(constants) > 0 {
-			is = migrate.Or(s.matchConstants(of, subject, constants, name), is)
+			condition = migrate.Or(s.matchConstants(itemType, subject, constants, name), condition)
 		}
 		constants = nil
 	}
@@ -166,7 +166,7 @@ func (s scope) matchItems(of listType, subject migrate.Expression, list []expans
 				}
 			}
 		}
-		if fixed, ok := s.staticItem(of, m, separator, name != ""); ok && !negated {
+		if fixed, ok := s.staticItem(itemType, m, separator, name != ""); ok && !negated {
 			if fixed == "" {
 				continue // the item expands to nothing
 			}
@@ -174,24 +174,24 @@ func (s scope) matchItems(of listType, subject migrate.Expression, list []expans
 			continue
 		}
 		flush()
-		matches, err := s.matchItem(of, subject, m)
+		matches, err := s.matchItem(itemType, subject, m)
 		if err != nil {
 			return matches, err
 		}
 		switch {
 		case !negated:
-			is = migrate.Or(matches, is)
+			condition = migrate.Or(matches, condition)
 		case i == len(list)-1:
-			is = migrate.Not(matches)
+			condition = migrate.Not(matches)
 		default:
-			is = migrate.And(migrate.Not(matches), is)
+			condition = migrate.And(migrate.Not(matches), condition)
 		}
-		if text, _ := constantText(m); of == hostList && needsName.MatchString(text) { // without a name, Exim abandons the list
-			is = migrate.And(migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), is)
+		if text, _ := constantText(m); itemType == hostList && needsName.MatchString(text) { // without a name, Exim abandons the list
+			condition = migrate.And(migrate.Relation(migrate.Member("client.name"), "!=", migrate.Text("")), condition)
 		}
 	}
 	flush()
-	return is, nil
+	return condition, nil
 }
 
 // needsName matches the items of a host list that are compared with the client's host name.
@@ -199,7 +199,7 @@ var needsName = lazyregexp.New(`^(\*.|\^|(partial\S*|lsearch\S*|n?wildlsearch|db
 
 // staticItem returns the text of a list item that can be stored in lists or nets: a plain literal, or a
 // template that depends only on environment variables.
-func (s scope) staticItem(of listType, m expansionText, separator byte, named bool) (string, bool) {
+func (s scope) staticItem(itemType listType, m expansionText, separator byte, named bool) (string, bool) {
 	e, err := s.compile(m)
 	if err != nil {
 		return "", false
@@ -212,8 +212,8 @@ func (s scope) staticItem(of listType, m expansionText, separator byte, named bo
 		if text == "" {
 			return "", true
 		}
-		special := strings.HasPrefix(text, "/") || strings.ContainsAny(text, "+^@;") && of != addressList || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
-		if strings.Contains(text, "*") && (of != domainList || !plainItems[domainList].MatchString(text)) || of == hostList && !isNet(text) || of == addressList && !oneAddress.MatchString(text) {
+		special := strings.HasPrefix(text, "/") || strings.ContainsAny(text, "+^@;") && itemType != addressList || text == "*" || strings.HasPrefix(text, "+") || strings.HasPrefix(text, "^") || strings.Contains(text, ";") || text == "@" || strings.HasPrefix(text, "@[") || strings.HasPrefix(text, "@@")
+		if strings.Contains(text, "*") && (itemType != domainList || !plainItems[domainList].MatchString(text)) || itemType == hostList && !isNet(text) || itemType == addressList && !oneAddress.MatchString(text) {
 			return "", false
 		}
 		return maskNet(text), !special
@@ -252,34 +252,34 @@ func maskNet(text string) string {
 
 // matchConstants returns a condition that subject is one of the static items in list, adding an entry to nets
 // or lists if needed.
-func (s scope) matchConstants(of listType, subject migrate.Expression, list []string, name string) migrate.Expression {
+func (s scope) matchConstants(itemType listType, subject migrate.Expression, list []string, name string) migrate.Expression {
 	var value any = list
 	if joined := strings.Join(list, " "); strings.Contains(joined, "${") {
 		value = joined
 	}
-	if of == hostList {
+	if itemType == hostList {
 		if name == "" {
 			name = "hosts"
 		}
-		return migrate.Relation(typedValue(subject), "in", s.result.Net(name, value))
+		return migrate.Relation(typedValue(subject), "in", s.result.AddNet(name, value))
 	}
 	if name == "" && len(list) == 1 && !strings.ContainsAny(list[0], "*$") {
 		return migrate.Relation(subject, "==", migrate.Text(list[0]))
 	}
 	if name == "" {
-		name = map[listType]string{domainList: "domains", localPartListType: "local_parts", addressList: "addresses"}[of]
+		name = map[listType]string{domainList: "domains", localPartListType: "local_parts", addressList: "addresses"}[itemType]
 	}
-	return migrate.Relation(subject, "in", s.result.List(name, value))
+	return migrate.Relation(subject, "in", s.result.AddList(name, value))
 }
 
 // matchItem returns a condition that subject matches the single list item m.
-func (s scope) matchItem(of listType, subject migrate.Expression, m expansionText) (migrate.Expression, error) {
+func (s scope) matchItem(itemType listType, subject migrate.Expression, m expansionText) (migrate.Expression, error) {
 	if lookupType := queryPrefix.FindStringSubmatch(m[0].Text); lookupType != nil {
 		q, err := s.addQueryLookup(lookupType[1], append(expansionText{{Kind: nodeLiteral, Text: m[0].Text[len(lookupType[0]):]}}, m[1:]...))
 		if err != nil {
 			return q.key, err
 		}
-		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression { return q.table.Call("get", q.key, otherwise) })
+		s.recordLookupData(itemType, subject, func(otherwise migrate.Expression) migrate.Expression { return q.table.Call("get", q.key, otherwise) })
 		return hasExactKey(q.table, q.key), nil
 	}
 	e, err := s.compile(m)
@@ -287,7 +287,7 @@ func (s scope) matchItem(of listType, subject migrate.Expression, m expansionTex
 		return e, err
 	}
 	text, ok := e.Constant()
-	if !ok && of != hostList && m[len(m)-1].Name == "lookup" { // the lookup returns a list
+	if !ok && itemType != hostList && m[len(m)-1].Name == "lookup" { // the lookup returns a list
 		all := e.Call("lowerAscii").Call("replaceMatches", migrate.Text(`[\s,:]+`), migrate.Text(" ")).Call("split", migrate.Text(" "))
 		return migrate.And(migrate.Relation(subject, "!=", migrate.Text("")), migrate.Relation(subject, "in", all)), nil
 	}
@@ -297,11 +297,11 @@ func (s scope) matchItem(of listType, subject migrate.Expression, m expansionTex
 	if !ok {
 		return migrate.Relation(subject, "==", e), nil
 	}
-	return s.matchText(of, subject, text)
+	return s.matchText(itemType, subject, text)
 }
 
 // matchText returns a condition that subject matches a constant list item.
-func (s scope) matchText(of listType, subject migrate.Expression, text string) (migrate.Expression, error) {
+func (s scope) matchText(itemType listType, subject migrate.Expression, text string) (migrate.Expression, error) {
 	kind, path, isTable := strings.Cut(text, ";")
 	if strings.HasPrefix(text, "/") { // a file of list items
 		kind, path, isTable = "file", text, true
@@ -311,40 +311,40 @@ func (s scope) matchText(of listType, subject migrate.Expression, text string) (
 		return migrate.Relation(subject, "!=", migrate.Text("")), nil
 	case text == "*":
 		return migrate.Always(), nil
-	case text == "" && of == addressList:
+	case text == "" && itemType == addressList:
 		return migrate.Relation(subject, "==", migrate.Text("")), nil
 	case text == "":
 		return migrate.Never(), nil
-	case of == hostList && isNet(text):
-		return migrate.Relation(typedValue(subject), "in", s.result.Net("hosts", []string{maskNet(text)})), nil
+	case itemType == hostList && isNet(text):
+		return migrate.Relation(typedValue(subject), "in", s.result.AddNet("hosts", []string{maskNet(text)})), nil
 	case strings.HasPrefix(text, "+"):
-		return s.matchNamedList(of, subject, text[1:])
+		return s.matchNamedList(itemType, subject, text[1:])
 	case strings.HasPrefix(text, "^"):
 		pattern, err := goPattern("(?i)" + text)
 		return patternSubject(subject).Call("matches", migrate.Text(pattern)), err
 	case isTable && (!strings.Contains(kind, "@") || strings.HasSuffix(kind, "*@")):
-		return s.inTable(of, subject, strings.TrimSpace(kind), strings.TrimSpace(path))
+		return s.inTable(itemType, subject, strings.TrimSpace(kind), strings.TrimSpace(path))
 	case strings.HasPrefix(text, "@mx_") || strings.HasPrefix(text, "@@"):
 		return subject, fmt.Errorf("the list item %s cannot be converted", text)
-	case text == "@" && of == domainList:
+	case text == "@" && itemType == domainList:
 		return migrate.Relation(subject, "==", s.hostnameOption("primary_hostname")), nil
-	case of == addressList && strings.HasSuffix(subject.Text, ".address"):
+	case itemType == addressList && strings.HasSuffix(subject.Text, ".address"):
 		return s.matchAddress(strings.TrimSuffix(subject.Text, ".address"), text)
-	case of == hostList && (text == "@" || text == "@[]" || text == "localhost"):
+	case itemType == hostList && (text == "@" || text == "@[]" || text == "localhost"):
 		if text != "localhost" {
-			s.caveat(migrate.Partial, text+" matches only the loopback addresses; add the machine's other addresses to nets")
+			s.addCaveat(migrate.Partial, text+" matches only the loopback addresses; add the machine's other addresses to nets")
 		}
-		return migrate.Relation(typedValue(subject), "in", s.result.Net("machine", []string{"127.0.0.1", "::1"})), nil
-	case of == domainList || of == localPartListType:
+		return migrate.Relation(typedValue(subject), "in", s.result.AddNet("machine", []string{"127.0.0.1", "::1"})), nil
+	case itemType == domainList || itemType == localPartListType:
 		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
 			return lowercaseExpr(subject).Call("endsWith", lowercaseExpr(migrate.Text(below))), nil
 		}
 		return migrate.Relation(subject, "==", migrate.Text(text)), nil
-	case of == hostList:
+	case itemType == hostList:
 		if below, wildcard := strings.CutPrefix(text, "*"); wildcard {
 			return migrate.Member("client.name").Call("endsWith", lowercaseExpr(migrate.Text(below))), nil
 		}
-		s.caveat(migrate.Stricter, text+" matches only clients with that verified reverse DNS name, whereas Exim looks up its addresses")
+		s.addCaveat(migrate.Stricter, text+" matches only clients with that verified reverse DNS name, whereas Exim looks up its addresses")
 		return migrate.Relation(migrate.Member("client.name"), "==", migrate.Text(text)), nil
 	}
 	return subject, fmt.Errorf("the list item %s cannot be converted", text)
@@ -357,21 +357,21 @@ func (s scope) matchAddress(variable, pattern string) (migrate.Expression, error
 	if !whole {
 		local, domain = "*", pattern
 	}
-	is := migrate.Relation(migrate.Member(variable+".local"), "==", migrate.Text(local))
+	condition := migrate.Relation(migrate.Member(variable+".local"), "==", migrate.Text(local))
 	if suffix, wildcard := strings.CutPrefix(local, "*"); wildcard && suffix != "" {
-		is = lowercaseExpr(migrate.Member(variable+".local")).Call("endsWith", lowercaseExpr(migrate.Text(suffix)))
+		condition = lowercaseExpr(migrate.Member(variable+".local")).Call("endsWith", lowercaseExpr(migrate.Text(suffix)))
 	} else if wildcard {
-		is = migrate.Always()
+		condition = migrate.Always()
 	}
 	domain, negated := strings.CutPrefix(domain, "!")
 	at, err := s.matchText(domainList, migrate.Member(variable+".domain"), domain)
 	if negated {
 		at = migrate.Not(at)
 	}
-	if is.IsAlways() && (negated || !plainItems[domainList].MatchString(domain)) { // the null sender has no domain to match
-		is = migrate.Relation(migrate.Member(variable+".address"), "!=", migrate.Text(""))
+	if condition.IsAlways() && (negated || !plainItems[domainList].MatchString(domain)) { // the null sender has no domain to match
+		condition = migrate.Relation(migrate.Member(variable+".address"), "!=", migrate.Text(""))
 	}
-	return migrate.And(is, at), err
+	return migrate.And(condition, at), err
 }
 
 // patternSubject returns the string that a regular expression is matched against: the client's host name for
@@ -384,19 +384,19 @@ func patternSubject(subject migrate.Expression) migrate.Expression {
 }
 
 // inTable returns a condition that subject is a key in the file at path, for the lookup type how.
-func (s scope) inTable(of listType, subject migrate.Expression, lookupType, path string) (migrate.Expression, error) {
-	if of == hostList && (lookupType == "net-lsearch" || lookupType == "file") || lookupType == "net-iplsearch" {
+func (s scope) inTable(itemType listType, subject migrate.Expression, lookupType, path string) (migrate.Expression, error) {
+	if itemType == hostList && (lookupType == "net-lsearch" || lookupType == "file") || lookupType == "net-iplsearch" {
 		if err := s.checkKeys(lookupType, path); err != nil {
 			return subject, err
 		}
-		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.Net("hosts", migrate.Mapping{}.With("file", path))), nil
+		return migrate.Relation(migrate.Member("client.ip"), "in", s.result.AddNet("hosts", migrate.Mapping{}.With("file", path))), nil
 	}
 	if strings.HasPrefix(lookupType, "dsearch") {
 		return s.inDirectory(path, subject), nil
 	}
 	subject = patternSubject(subject)
 	if lookupType != "file" {
-		s.recordLookupData(of, subject, func(otherwise migrate.Expression) migrate.Expression {
+		s.recordLookupData(itemType, subject, func(otherwise migrate.Expression) migrate.Expression {
 			table, method, err := s.addFileLookup(lookupType, path, subject)
 			if err != nil { // the same error is returned below
 				return otherwise
@@ -404,12 +404,12 @@ func (s scope) inTable(of listType, subject migrate.Expression, lookupType, path
 			return table.Call(method, subject, otherwise)
 		})
 	}
-	if of == addressList && lookupType == "file" {
+	if itemType == addressList && lookupType == "file" {
 		name := strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt")
-		return migrate.Relation(typedValue(subject), "in", s.result.Lookup(name, migrate.Mapping{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
+		return migrate.Relation(typedValue(subject), "in", s.result.AddLookup(name, migrate.Mapping{}.With("file", path).With("find", []string{"address", "@domain", "domain", ".parents"}))), nil
 	}
 	if lookupType == "file" {
-		return migrate.Relation(subject, "in", s.result.List(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Mapping{}.With("file", path))), nil
+		return migrate.Relation(subject, "in", s.result.AddList(strings.TrimSuffix(path[strings.LastIndexByte(path, '/')+1:], ".txt"), migrate.Mapping{}.With("file", path))), nil
 	}
 	table, method, err := s.addFileLookup(lookupType, path, subject)
 	if err != nil {
@@ -423,13 +423,13 @@ func (s scope) inTable(of listType, subject migrate.Expression, lookupType, path
 
 // recordLookupData records a lookup of the recipient's domain or local part, so that its result is available
 // as $domain_data or $local_part_data.
-func (s scope) recordLookupData(of listType, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
+func (s scope) recordLookupData(itemType listType, subject migrate.Expression, text func(otherwise migrate.Expression) migrate.Expression) {
 	name := map[string]string{"rcpt.domain": "domain_data", "rcpt.local": "local_part_data"}[subject.Text]
-	if name == "" || of > localPartListType || s.data == nil {
+	if name == "" || itemType > localPartListType || s.lookupData == nil {
 		return
 	}
-	later := s.data[name] // lists are converted last item first
-	s.data[name] = func() migrate.Expression {
+	later := s.lookupData[name] // lists are converted last item first
+	s.lookupData[name] = func() migrate.Expression {
 		if later == nil {
 			return text(subject)
 		}
@@ -438,9 +438,9 @@ func (s scope) recordLookupData(of listType, subject migrate.Expression, text fu
 }
 
 // matchNamedList returns a condition that subject is in the named list, as referenced by "+name".
-func (s scope) matchNamedList(of listType, subject migrate.Expression, name string) (migrate.Expression, error) {
+func (s scope) matchNamedList(itemType listType, subject migrate.Expression, name string) (migrate.Expression, error) {
 	for _, l := range s.file.Lists {
-		if l.Name != name || !strings.HasPrefix(l.Text, listKeywords[of]) {
+		if l.Name != name || !strings.HasPrefix(l.Text, listKeywords[itemType]) {
 			continue
 		}
 		t, err := parseExpansion(l.Value)
@@ -448,18 +448,18 @@ func (s scope) matchNamedList(of listType, subject migrate.Expression, name stri
 			return migrate.Expression{}, err
 		}
 		if s.depth++; s.depth > maxDepth {
-			err = fmt.Errorf("%s %s refers to itself", listKeywords[of], name)
+			err = fmt.Errorf("%s %s refers to itself", listKeywords[itemType], name)
 		}
 		defer func() { s.depth-- }()
-		is := migrate.Never()
+		condition := migrate.Never()
 		if err == nil {
-			is, err = s.matchListAs(of, subject, t, name)
+			condition, err = s.matchListAs(itemType, subject, t, name)
 		}
 		if err != nil {
-			s.note(l, migrate.Omitted, err.Error())
+			s.report(l, migrate.Omitted, err.Error())
 		}
-		s.noteConverted(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
-		return is, err
+		s.reportConverted(l, "converted to an entry in nets or lists, or inlined in the conditions that use it")
+		return condition, err
 	}
-	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", listKeywords[of], name)
+	return migrate.Expression{}, fmt.Errorf("%s %s is not defined", listKeywords[itemType], name)
 }

@@ -14,19 +14,19 @@ func (c *conversion) convertAuthenticators() {
 	for _, d := range c.file.Drivers["authenticators"] {
 		kind, _ := findOption(d.Options, "driver")
 		c.reportAdvertising(d)
-		c.noteConverted(configOption{configLine: d.configLine}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
+		c.reportConverted(configOption{configLine: d.configLine}, "converted to logins (inbound) or transports[].smtp.auth (outbound)")
 		for _, name := range []string{"driver", "public_name", "server_prompts", "server_set_id", "server_advertise_condition", "server_mail_auth_condition", "client_name", "client_secret"} {
 			if o, ok := findOption(d.Options, name); ok {
-				c.noteConverted(o, "PLAIN and LOGIN are offered to clients; outbound authentication uses the credentials from client_send")
+				c.reportConverted(o, "PLAIN and LOGIN are offered to clients; outbound authentication uses the credentials from client_send")
 			}
 		}
 		if kind.Value == "dovecot" {
 			if o, ok := findOption(d.Options, "public_name"); ok && !strings.EqualFold(o.Value, "PLAIN") && !strings.EqualFold(o.Value, "LOGIN") {
-				c.note(o, migrate.Stricter, "the SASL mechanism "+o.Value+" is not offered; clients must use PLAIN or LOGIN")
+				c.report(o, migrate.Stricter, "the SASL mechanism "+o.Value+" is not offered; clients must use PLAIN or LOGIN")
 			}
 			if o, ok := findOption(d.Options, "server_socket"); ok {
 				c.addLoginBackend(migrate.Mapping{}.With("dovecot", o.Value), "dovecot")
-				c.noteConverted(o, "logins[].dovecot")
+				c.reportConverted(o, "logins[].dovecot")
 			}
 			continue
 		}
@@ -40,16 +40,16 @@ func (c *conversion) convertAuthenticators() {
 			user, password = "auth1", "auth2"
 		}
 		if kind.Value != "plaintext" {
-			c.note(o, migrate.Stricter, "the SASL mechanism "+mechanism.Value+" is not converted; clients must use PLAIN or LOGIN")
+			c.report(o, migrate.Stricter, "the SASL mechanism "+mechanism.Value+" is not converted; clients must use PLAIN or LOGIN")
 			continue
 		}
 		row, name := c.convertServerCondition(o.Value, user, password)
 		if row == nil {
-			c.note(o, migrate.Stricter, "the password check cannot be converted; SMTP AUTH is unavailable until you add a backend to logins")
+			c.report(o, migrate.Stricter, "the password check cannot be converted; SMTP AUTH is unavailable until you add a backend to logins")
 			continue
 		}
 		c.addLoginBackend(row, name)
-		c.noteConverted(o, "logins")
+		c.reportConverted(o, "logins")
 	}
 }
 
@@ -67,9 +67,9 @@ func (c *conversion) reportAdvertising(d driverConfig) {
 	}
 	condition, _ := findOption(d.Options, "server_advertise_condition")
 	if otherVariable.MatchString(requiresTLS.ReplaceAllString(condition.Value, "")) {
-		c.note(condition, migrate.MorePermissive, "the condition is not converted; SMTP AUTH is offered to all clients that use TLS, and to no others")
+		c.report(condition, migrate.MorePermissive, "the condition is not converted; SMTP AUTH is offered to all clients that use TLS, and to no others")
 	} else if !requiresTLS.MatchString(hosts+condition.Value) && c.plaintextLoginNetworks() == nil {
-		c.note(configOption{configLine: d.configLine}, migrate.Stricter, "Exim also offers this authenticator without TLS; clients need TLS to log in, unless listeners[].plaintext_logins names their network")
+		c.report(configOption{configLine: d.configLine}, migrate.Stricter, "Exim also offers this authenticator without TLS; clients need TLS to log in, unless listeners[].plaintext_logins names their network")
 	}
 }
 
@@ -116,9 +116,9 @@ func (c *conversion) withLogins(row migrate.Mapping) migrate.Mapping {
 	case backends == nil || networks == nil || row.Get("tls") == "implicit":
 		return row
 	case slices.Contains(networks, "*"):
-		return c.result.WithPlaintextLogins(row, c.result.Everyone(), c.Path)
+		return c.result.WithPlaintextLogins(row, c.result.AllNetworks(), c.Path)
 	}
-	return c.result.WithPlaintextLogins(row, c.result.Net("auth_hosts", networks), c.Path)
+	return c.result.WithPlaintextLogins(row, c.result.AddNet("auth_hosts", networks), c.Path)
 }
 
 // listenerLogins returns the names of the authentication backends for a listener. It gets none unless it can accept
@@ -129,10 +129,10 @@ func (c *conversion) listenerLogins(acceptsPasswords bool) (names []string) {
 	case len(c.result.Logins) == 0 || set && o.Value == "":
 		return nil
 	case !acceptsPasswords:
-		c.note(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
+		c.report(o, migrate.Stricter, "SMTP AUTH requires TLS, so users cannot authenticate on a listener that has no certificate")
 		return nil
 	case set && !strings.Contains(o.Value, "*") || strings.Contains(o.Value, "!*") || strings.HasPrefix(o.Value, "!"):
-		c.note(o, migrate.MorePermissive, "SMTP AUTH is offered to clients on all networks, over TLS")
+		c.report(o, migrate.MorePermissive, "SMTP AUTH is offered to clients on all networks, over TLS")
 	}
 	for _, l := range c.result.Logins {
 		names = append(names, l.Get("name").(string))
@@ -147,7 +147,7 @@ func (c *conversion) addLoginBackend(row migrate.Mapping, name string) {
 			return
 		}
 	}
-	c.result.Logins = append(c.result.Logins, append(migrate.Mapping{}.With("name", c.result.Name(name)), row...))
+	c.result.Logins = append(c.result.Logins, append(migrate.Mapping{}.With("name", c.result.ReserveName(name)), row...))
 }
 
 // saslauthd matches a server_condition that only queries saslauthd.
@@ -186,14 +186,14 @@ func (c *conversion) convertServerCondition(value, user, password string) (migra
 // convertPasswordCheck converts a condition that compares the password with a stored one to the settings and
 // name of an authentication backend, or returns nil.
 func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
-	if c.Not {
+	if c.Negated {
 		return nil, ""
 	}
 	plain := false
 	switch c.Name {
 	case "and": // one operand compares, and the others may only test for non-empty values
-		for _, inner := range c.Inner {
-			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Inner) == 1) && !slices.ContainsFunc(c.Inner, func(other *ifCondition) bool {
+		for _, inner := range c.Operands {
+			if row, name := s.convertPasswordCheck(inner); row != nil && (inner.Name == "crypteq" || len(c.Operands) == 1) && !slices.ContainsFunc(c.Operands, func(other *ifCondition) bool {
 				return other != inner && !isNotEmpty(other)
 			}) {
 				return row, name
@@ -214,7 +214,7 @@ func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
 		if err != nil || err2 != nil || one.Text != "password" || strings.Contains(other.Text, "password") {
 			continue
 		}
-		if _, known := other.Constant(); known {
+		if _, isConstant := other.Constant(); isConstant {
 			return nil, ""
 		}
 		row := migrate.Mapping{}.With("password", other.Text)
@@ -228,7 +228,7 @@ func (s scope) convertPasswordCheck(c *ifCondition) (migrate.Mapping, string) {
 
 // isNotEmpty reports whether c only tests that a string is not empty.
 func isNotEmpty(c *ifCondition) bool {
-	return c.Name == "def" && !c.Not || c.Name == "eq" && c.Not && (len(c.Arguments[0]) == 0 || len(c.Arguments[1]) == 0)
+	return c.Name == "def" && !c.Negated || c.Name == "eq" && c.Negated && (len(c.Arguments[0]) == 0 || len(c.Arguments[1]) == 0)
 }
 
 // convertCredentialList converts an inlist condition on an environment variable of the form "name:password
@@ -244,6 +244,6 @@ func (s scope) convertCredentialList(c *ifCondition) (migrate.Mapping, string) {
 	if !envVariable.MatchString(list.Text) || separator != ' ' {
 		return nil, ""
 	}
-	table := s.result.Lookup(strings.TrimPrefix(list.Text, "env."), migrate.Mapping{}.With("pairs", list.Template()))
+	table := s.result.AddLookup(strings.TrimPrefix(list.Text, "env."), migrate.Mapping{}.With("pairs", list.Template()))
 	return migrate.Mapping{}.With("password", table.Call("get", migrate.Member("login")).Text).With("plain", true), "staff"
 }

@@ -52,7 +52,7 @@ func (c *conversion) addFileLookup(lookupType, path string, key migrate.Expressi
 		return table, "", err
 	}
 	name := strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
-	return c.result.Lookup(name, row), method, nil
+	return c.result.AddLookup(name, row), method, nil
 }
 
 // compileLookup converts ${lookup{key}type{file}{yes}{no}} and the query-style lookups.
@@ -121,7 +121,7 @@ func (s scope) inDirectory(path string, name migrate.Expression) migrate.Express
 	if path = strings.TrimSpace(path); !migrate.FileMayExist(path) {
 		return s.fileExists(path)
 	}
-	return hasExactKey(s.result.Lookup(filepath.Base(path), migrate.Mapping{}.With("folder", path)), name)
+	return hasExactKey(s.result.AddLookup(filepath.Base(path), migrate.Mapping{}.With("folder", path)), name)
 }
 
 // compilePerDomainLookup converts a lookup in a file that is named after the recipient's domain, such as
@@ -139,7 +139,7 @@ func (s scope) compilePerDomainLookup(n expansionNode) (migrate.Expression, erro
 	if strings.Count(template, "${") != 1 || !strings.Contains(template, "${domain}") || !strings.HasPrefix(template, "/") || !strings.HasPrefix(n.LookupType, "lsearch") || key.Text != "rcpt.local" && key.Text != "rcpt.address" {
 		return migrate.Expression{}, fmt.Errorf("${lookup…} cannot be converted because its file name is not constant")
 	}
-	table := s.result.Lookup(filepath.Base(filepath.Dir(template)), migrate.Mapping{}.With("file", template))
+	table := s.result.AddLookup(filepath.Base(filepath.Dir(template)), migrate.Mapping{}.With("file", template))
 	if strings.Contains(n.LookupType, "*") {
 		return s.compileLookupBranches(n, 2, table.Call("find", migrate.Member("rcpt")), migrate.Relation(migrate.Member("rcpt"), "in", table))
 	}
@@ -209,10 +209,10 @@ func (s scope) recognizeFileMatch(subject, pattern expansionText) (result migrat
 	if len(subject) != 1 || subject[0].Name != "readfile" || len(pattern) < 3 {
 		return result, "", false
 	}
-	path, known := constantText(subject[0].Arguments[0])
+	path, isConstant := constantText(subject[0].Arguments[0])
 	begins := lineBegins.FindStringSubmatch(pattern[0].Text)
 	ends := lineEnds.FindStringSubmatch(pattern[len(pattern)-1].Text)
-	if !known || begins == nil || ends == nil {
+	if !isConstant || begins == nil || ends == nil {
 		return result, "", false
 	}
 	key, err := s.compile(pattern[1 : len(pattern)-1])
@@ -225,5 +225,5 @@ func (s scope) recognizeFileMatch(subject, pattern expansionText) (result migrat
 		row = row.With("tag", begins[1])
 		name = strings.TrimSuffix(begins[1], ":")
 	}
-	return s.result.Lookup(name, row).Call("get", key), ends[1], true
+	return s.result.AddLookup(name, row).Call("get", key), ends[1], true
 }

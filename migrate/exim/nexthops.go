@@ -61,7 +61,7 @@ func parseClientSend(value string) ([]expansionText, error) {
 
 // testsTLS reports whether a condition refers to the cipher of the outbound connection.
 func testsTLS(c *ifCondition) bool {
-	return slices.ContainsFunc(c.Inner, testsTLS) || slices.ContainsFunc(c.Arguments, func(t expansionText) bool {
+	return slices.ContainsFunc(c.Operands, testsTLS) || slices.ContainsFunc(c.Arguments, func(t expansionText) bool {
 		return isVariable(t, "tls_out_cipher") || isVariable(t, "tls_cipher")
 	})
 }
@@ -70,7 +70,7 @@ func testsTLS(c *ifCondition) bool {
 // carets in its literals.
 func removeCaretEscaping(n expansionNode) expansionNode {
 	if n.Name == "sg" && len(n.Arguments) == 3 && len(n.Arguments[0]) == 1 {
-		if separator, known := constantText(n.Arguments[2]); known && separator == "^^" {
+		if separator, isConstant := constantText(n.Arguments[2]); isConstant && separator == "^^" {
 			return removeCaretEscaping(n.Arguments[0][0])
 		}
 	}
@@ -99,17 +99,17 @@ func (c *conversion) convertRelayAuth(d driverConfig) migrate.Mapping {
 	login, user, secured, err := c.clientCredentials()
 	cond := migrate.Never()
 	for _, o := range options {
-		is := migrate.Never()
+		condition := migrate.Never()
 		if err == nil {
-			is, err = c.allHostsInList(o.Value, user)
+			condition, err = c.allHostsInList(o.Value, user)
 		}
-		cond = migrate.Or(cond, is)
+		cond = migrate.Or(cond, condition)
 	}
 	for _, o := range options {
 		if err != nil {
-			c.note(o, migrate.Stricter, err.Error()+"; outbound mail is sent without authentication until you set transports[].smtp.auth")
+			c.report(o, migrate.Stricter, err.Error()+"; outbound mail is sent without authentication until you set transports[].smtp.auth")
 		}
-		c.noteConverted(o, "transports[].smtp.auth")
+		c.reportConverted(o, "transports[].smtp.auth")
 	}
 	if err != nil || cond.IsNever() {
 		return nil
@@ -126,15 +126,15 @@ func (c *conversion) convertRelayAuth(d driverConfig) migrate.Mapping {
 	}
 	// Without hosts_require_auth, Exim sends mail unauthenticated if it cannot authenticate.
 	optional := options[0].Name == "hosts_try_auth"
-	if _, known := user.Constant(); !optional && !known && !strings.Contains(user.Text, nextHopHosts) && login.Get("password") != nil {
+	if _, isConstant := user.Constant(); !optional && !isConstant && !strings.Contains(user.Text, nextHopHosts) && login.Get("password") != nil {
 		// If the tables have no credentials, use a user without a password, which defers the mail.
 		noUser := migrate.Relation(user, "==", migrate.Text(""))
 		login = append(migrate.Mapping{}.With("user", migrate.Conditional(noUser, migrate.Text("unknown"), user).Template()), login[1:]...)
 	}
 	if optional {
-		c.note(options[0], migrate.Partial, "converted to transports[].smtp.auth; "+withoutLogin[minSecurity]+"; mail is deferred if the credentials are rejected")
+		c.report(options[0], migrate.Partial, "converted to transports[].smtp.auth; "+withoutLogin[minSecurity]+"; mail is deferred if the credentials are rejected")
 	}
-	auth := append(migrate.Mapping{}.Condition(cond), login...).With("over", minSecurity).With("optional", optional).With("per_host", true)
+	auth := append(migrate.Mapping{}.WithCondition(cond), login...).With("over", minSecurity).With("optional", optional).With("per_host", true)
 	if !strings.Contains(cond.Text+user.Text, "site.hosts") {
 		return auth.ForRouterHosts(nil)
 	}
@@ -150,8 +150,8 @@ var withoutLogin = map[string]string{
 
 // verifiesAnyHost reports whether the tls_verify_hosts option o can match any host.
 func (c *conversion) verifiesAnyHost(o configOption) bool {
-	names, known := c.hostNames(o.Value, 0)
-	return !known || len(names) > 0
+	names, isComplete := c.hostNames(o.Value, 0)
+	return !isComplete || len(names) > 0
 }
 
 // authenticates reports whether transport d logs in to any host.
@@ -171,7 +171,7 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 			continue
 		}
 		if login != nil {
-			c.noteConverted(o, "the credentials of the earlier authenticator are used for all mechanisms")
+			c.reportConverted(o, "the credentials of the earlier authenticator are used for all mechanisms")
 			continue
 		}
 		var fields []expansionText
@@ -200,8 +200,8 @@ func (c *conversion) clientCredentials() (login migrate.Mapping, user migrate.Ex
 		if !strings.Contains(o.Value, "{^^}") { // the expansion does not double the carets itself
 			c.checkValues(o.Value, func(value string) bool { return strings.Contains(value, "^^") }, "Exim sends ^^ in credentials as ^, but now both carets are sent; remove one")
 		}
-		c.noteConverted(condition, "transports[].smtp.auth")
-		c.noteConverted(o, "transports[].smtp.auth")
+		c.reportConverted(condition, "transports[].smtp.auth")
+		c.reportConverted(o, "transports[].smtp.auth")
 	}
 	return login, user, secured, err
 }
@@ -234,23 +234,23 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 	}
 	if e, err := c.defaultScope().compileString(value); err == nil && strings.HasPrefix(value, "${if") { // all hosts or none
 		all := migrate.TestString(e, isEveryHost, func(migrate.Expression) migrate.Expression { return migrate.Never() })
-		if texts := e.Texts(); testsEnvironment.MatchString(all.Text) && len(texts) > 0 && strings.Trim(strings.Join(texts, ""), "*") == "" {
+		if texts := e.PossibleLiterals(); testsEnvironment.MatchString(all.Text) && len(texts) > 0 && strings.Trim(strings.Join(texts, ""), "*") == "" {
 			return all, nil
 		}
 	}
-	names, known := c.hostNames(value, 0)
+	names, isComplete := c.hostNames(value, 0)
 	switch {
-	case !known && strings.Contains(user.Text, nextHopHosts): // a table determines which hosts have credentials
+	case !isComplete && strings.Contains(user.Text, nextHopHosts): // a table determines which hosts have credentials
 		return migrate.Always(), nil
-	case !known:
+	case !isComplete:
 		return migrate.Never(), errors.New("the host list cannot be converted because it contains items other than host names")
 	}
-	h, is := migrate.Member("h"), migrate.Never()
+	h, condition := migrate.Member("h"), migrate.Never()
 	if len(names) > 0 && strings.HasPrefix(names[len(names)-1], "!") {
-		is = migrate.Always()
+		condition = migrate.Always()
 	}
 	for _, name := range slices.Backward(names) {
-		name, not := strings.CutPrefix(name, "!")
+		name, negated := strings.CutPrefix(name, "!")
 		matches := migrate.Relation(h, "==", migrate.Text(name))
 		if end, wildcard := strings.CutPrefix(name, "*"); wildcard {
 			matches = h.Call("endsWith", migrate.Text(end))
@@ -260,13 +260,13 @@ func (c *conversion) allHostsInList(value string, user migrate.Expression) (migr
 				matches = migrate.Or(matches, migrate.Relation(h, "==", migrate.Text(host)))
 			}
 		}
-		if not {
-			is = migrate.And(migrate.Not(matches), is)
+		if negated {
+			condition = migrate.And(migrate.Not(matches), condition)
 		} else {
-			is = migrate.Or(matches, is)
+			condition = migrate.Or(matches, condition)
 		}
 	}
-	return migrate.Member(nextHopHosts).Call("all", h, is), nil
+	return migrate.Member(nextHopHosts).Call("all", h, condition), nil
 }
 
 // isEveryHost reports whether a host list of an smtp transport matches whichever host it connects to.
@@ -276,7 +276,7 @@ func isEveryHost(value string) bool {
 
 // hostNames returns the items of a host list, keeping any "!" and "*". known is false if the list has items
 // other than names, such as networks or lookups.
-func (c *conversion) hostNames(value string, depth int) (names []string, known bool) {
+func (c *conversion) hostNames(value string, depth int) (names []string, isComplete bool) {
 	if isEveryHost(value) {
 		return []string{"*"}, true
 	}
@@ -288,8 +288,8 @@ func (c *conversion) hostNames(value string, depth int) (names []string, known b
 	for _, m := range list {
 		text, ok := constantText(m)
 		if i := slices.IndexFunc(c.file.Lists, func(l configOption) bool { return "+"+l.Name == text }); ok && i >= 0 {
-			inner, known := c.hostNames(c.file.Lists[i].Value, depth+1)
-			if !known || slices.ContainsFunc(inner, func(name string) bool { return name[0] == '!' }) {
+			inner, isComplete := c.hostNames(c.file.Lists[i].Value, depth+1)
+			if !isComplete || slices.ContainsFunc(inner, func(name string) bool { return name[0] == '!' }) {
 				return nil, false
 			}
 			names = append(names, inner...)
@@ -313,16 +313,16 @@ func (c *conversion) optionMatchesHosts(d driverConfig, option string, hosts []s
 	if !ok {
 		return false
 	}
-	names, known := c.hostNames(o.Value, 0)
-	if known && (len(names) == 0 || len(names) == 1 && names[0] == "*") {
-		c.noteConverted(o, "routers[].tls")
+	names, isComplete := c.hostNames(o.Value, 0)
+	if isComplete && (len(names) == 0 || len(names) == 1 && names[0] == "*") {
+		c.reportConverted(o, "routers[].tls")
 		return len(names) == 1
 	}
-	if !known || len(hosts) == 0 {
-		c.note(o, migrate.MorePermissive, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
+	if !isComplete || len(hosts) == 0 {
+		c.report(o, migrate.MorePermissive, "this option is not applied to hosts that come from DNS or a table; add a separate router with a tls setting for that mail")
 		return false
 	}
-	c.noteConverted(o, "routers[].tls")
+	c.reportConverted(o, "routers[].tls")
 	return slices.ContainsFunc(hosts, func(host string) bool { return c.listMatchesHost(names, host) })
 }
 
@@ -339,12 +339,12 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d driverConfig) migrate.Ma
 		hosts = nil
 	}
 	if sni, _ := findOption(d.Options, "tls_sni"); sni.Value == "$host" || slices.Equal(hosts, []string{strings.ToLower(sni.Value)}) {
-		c.noteConverted(sni, migrate.NotNeededPrefix+"the name of the host is always sent")
+		c.reportConverted(sni, migrate.NotNeededPrefix+"the name of the host is always sent")
 	}
 	required, verified, avoided := c.optionMatchesHosts(d, "hosts_require_tls", hosts), c.optionMatchesHosts(d, "tls_verify_hosts", hosts), c.optionMatchesHosts(d, "hosts_avoid_tls", hosts)
 	needsLogin, _ := findOption(d.Options, "hosts_require_auth")
 	if o, _ := findOption(d.Options, "tls_verify_hosts"); !verified && authenticates(d) && c.verifiesAnyHost(o) {
-		c.note(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has a private CA or a self-signed certificate, add that to transports[].smtp.tls.ca")
+		c.report(o, migrate.Stricter, "hosts outside this list may also need a valid certificate to receive the credentials; if one has a private CA or a self-signed certificate, add that to transports[].smtp.tls.ca")
 	}
 	switch {
 	case verified && (required || needsLogin.Value != ""):
@@ -355,7 +355,7 @@ func (c *conversion) withTLSMode(row migrate.Mapping, d driverConfig) migrate.Ma
 		return row.With("tls", "off")
 	case verified:
 		o, _ := findOption(d.Options, "tls_verify_hosts")
-		c.note(o, migrate.Partial, "if a host's certificate is invalid, mail is still sent over TLS, whereas Exim falls back to plaintext")
+		c.report(o, migrate.Partial, "if a host's certificate is invalid, mail is still sent over TLS, whereas Exim falls back to plaintext")
 	}
 	return row
 }

@@ -88,7 +88,7 @@ func TestFrequentOptionsNeedNoDecision(t *testing.T) {
 			" client_condition = " + hasPassword + "}": `env.IMPORT_PASSWORD != ""`,
 	} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": text})
-		if got := r.Print("", ""); !strings.Contains(got, want) {
+		if got := r.Format("", ""); !strings.Contains(got, want) {
 			t.Errorf("%q gives\n%s\nwant %s", text, got, want)
 		}
 		for _, l := range r.Report {
@@ -107,7 +107,7 @@ func TestDefaultEntryAppliesToIPAddresses(t *testing.T) {
 		login + "${lookup{$host}partial-lsearch{/table}}":                           "find(site.hosts)",
 		inStatement + "condition = ${lookup{$sender_host_address}lsearch*{/table}}": `[string(client.ip), "*"]`,
 	} {
-		if got := convertFiles(t, "", map[string]string{"exim.conf": text}).Print("", ""); !strings.Contains(got, want) {
+		if got := convertFiles(t, "", map[string]string{"exim.conf": text}).Format("", ""); !strings.Contains(got, want) {
 			t.Errorf("%q gives\n%s\nwant %s", text, got, want)
 		}
 	}

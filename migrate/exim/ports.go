@@ -25,18 +25,18 @@ func (c *conversion) withTransportPort(row migrate.Mapping, transport string) mi
 		o.Value = netutil.MailServicePort(o.Value)
 	}
 	if !ok || o.Value == "25" {
-		c.noteConverted(o, migrate.NotNeededPrefix+"it is the default")
+		c.reportConverted(o, migrate.NotNeededPrefix+"it is the default")
 		return slices.Clip(row)
 	}
 	row = slices.Clone(row)
 	for i, k := range row {
-		if hosts, is := k.Value.([]string); is && k.Name == "hosts" && digitsPattern.MatchString(o.Value) {
+		if hosts, isList := k.Value.([]string); isList && k.Name == "hosts" && digitsPattern.MatchString(o.Value) {
 			row[i].Value = withPort(hosts, o.Value)
-			c.noteConverted(o, "routers[].hosts")
+			c.reportConverted(o, "routers[].hosts")
 			return row
 		}
 	}
-	c.note(o, migrate.Rerouted, "port 25 is used instead; add the port to the hosts of the router "+row.Get("name").(string))
+	c.report(o, migrate.Rerouted, "port 25 is used instead; add the port to the hosts of the router "+row.Get("name").(string))
 	return row
 }
 
@@ -80,10 +80,10 @@ func (c *conversion) attachTransport(d driverConfig, row migrate.Mapping, transp
 			return nil, err
 		}
 		row = withoutKey(withoutKey(row, "mx"), "hosts").With("hosts", hops)
-		c.noteConverted(own, "routers[].hosts")
-		c.noteConverted(override, "routers[].hosts")
+		c.reportConverted(own, "routers[].hosts")
+		c.reportConverted(override, "routers[].hosts")
 	case hasHosts && driver.Value == "smtp":
-		c.noteConverted(own, migrate.NotNeededPrefix+"the router's hosts take precedence")
+		c.reportConverted(own, migrate.NotNeededPrefix+"the router's hosts take precedence")
 	case driver.Value != "smtp":
 		return []migrate.Mapping{withoutKey(withoutKey(slices.Clip(row), "mx"), "hosts").With("accept", transport)}, nil
 	case kind.Value == "accept":

@@ -116,7 +116,7 @@ func runEximListing(program, dir string, lines []string, kind string) (listing [
 // in parsed, because the listing collapses white space and may conceal values.
 func locateLines(listing []string, parsed []configLine, path string) (lines []configLine) {
 	compact := func(text string) string { return strings.Join(strings.Fields(text), "") }
-	at := configLine{File: path, No: 1}
+	at := configLine{File: path, Number: 1}
 	for _, text := range listing {
 		want, isConcealed := strings.CutSuffix(text, hiddenValue)
 		want = compact(want)

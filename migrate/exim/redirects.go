@@ -35,7 +35,7 @@ func (c *conversion) convertRedirect(d driverConfig) (migrate.Mapping, error) {
 		}
 		r = r.With("data", e.Text)
 	}
-	c.noteConverted(o, "routers[].redirect")
+	c.reportConverted(o, "routers[].redirect")
 	domain, err := c.redirectDomain(d)
 	if err != nil {
 		return nil, err
@@ -48,9 +48,9 @@ func (c *conversion) convertRedirect(d driverConfig) (migrate.Mapping, error) {
 		}
 		if c.hasTransport(t.Value) {
 			r = r.With(name, t.Value)
-			c.noteConverted(t, "routers[].redirect."+name)
+			c.reportConverted(t, "routers[].redirect."+name)
 		} else {
-			c.note(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
+			c.report(t, migrate.Stricter, "the transport "+t.Value+" cannot be converted; mail for aliases that need it is deferred")
 		}
 	}
 	if allowed, _ := findOption(d.Options, "allow_fail"); allowed.Value != "true" {
@@ -61,7 +61,7 @@ func (c *conversion) convertRedirect(d driverConfig) (migrate.Mapping, error) {
 	}
 	for _, name := range []string{"allow_fail", "allow_defer", "check_ancestor", "directory_transport"} {
 		o, _ := findOption(d.Options, name)
-		c.noteConverted(o, migrate.NotNeededPrefix+"aliases always support this")
+		c.reportConverted(o, migrate.NotNeededPrefix+"aliases always support this")
 	}
 	return r, nil
 }
@@ -71,14 +71,14 @@ func (c *conversion) convertRedirect(d driverConfig) (migrate.Mapping, error) {
 func (c *conversion) reportAliasItem(data configOption, item string, outcome migrate.Outcome, reason string) {
 	c.checkValues(data.Value, func(value string) bool { return strings.Contains(value, item) }, reason)
 	if strings.Contains(data.Value, item) {
-		c.note(data, outcome, reason)
+		c.report(data, outcome, reason)
 	}
 }
 
 // redirectDomain returns the domain with which a redirect router qualifies addresses, or "" for the recipient's.
 func (c *conversion) redirectDomain(d driverConfig) (string, error) {
 	if keep, _ := findOption(d.Options, "qualify_preserve_domain"); keep.Value == "true" {
-		c.noteConverted(keep, "addresses without a domain are qualified with the recipient's domain")
+		c.reportConverted(keep, "addresses without a domain are qualified with the recipient's domain")
 		return "", nil
 	}
 	o, ok := findOption(d.Options, "qualify_domain")
@@ -89,7 +89,7 @@ func (c *conversion) redirectDomain(d driverConfig) (string, error) {
 	if err != nil || !isStatic(e) && e.Text != "rcpt.domain" {
 		return "", errors.New("qualify_domain cannot be converted because it is not constant")
 	}
-	c.noteConverted(o, "routers[].redirect.qualify_domain")
+	c.reportConverted(o, "routers[].redirect.qualify_domain")
 	return strings.TrimPrefix(e.Template(), "${rcpt.domain}"), nil
 }
 

@@ -22,7 +22,7 @@ func (c *conversion) reportFileChecks() {
 			for n > 1 && len(strings.Join(paths[:n], ", ")) > maxListed {
 				n--
 			}
-			c.result.Note(migrate.ReportEntry{File: paths[0], Option: "exists", Outcome: migrate.Partial, Reason: reason + strings.Join(paths[:n], ", ")})
+			c.result.AddEntry(migrate.ReportEntry{File: paths[0], Option: "exists", Outcome: migrate.Partial, Reason: reason + strings.Join(paths[:n], ", ")})
 			paths = paths[n:]
 		}
 	}

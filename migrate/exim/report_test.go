@@ -112,7 +112,7 @@ lists:
 begin rewrite
 *@a.example "${if !match{$domain}{b}{$1@c.example}fail}" F
 `})
-	text := r.Print("", "")
+	text := r.Format("", "")
 	for _, want := range []string{`lookups.lists.get(rcpt.local + "/settings", "?") != "?"`, `? address.local + "@c.example"`} {
 		if !strings.Contains(text, want) {
 			t.Errorf("%s is missing in\n%s", want, text)
@@ -124,7 +124,7 @@ func TestSMTPSBecomesImplicitTLS(t *testing.T) {
 	for protocol, want := range map[string]bool{"smtps": true, "smtp": false} {
 		text := "begin transports\nt:\n driver = smtp\n port = 2465\n protocol = " + protocol +
 			"\nbegin routers\nr:\n transport = t\n driver = manualroute\n route_list = * a.example\n"
-		got := convertFiles(t, "", map[string]string{"exim.conf": text}).Print("exim.conf", "node: n1\n")
+		got := convertFiles(t, "", map[string]string{"exim.conf": text}).Format("exim.conf", "node: n1\n")
 		if strings.Contains(got, "implicit: true") != want || !strings.Contains(got, "a.example:2465") {
 			t.Errorf("protocol = %s gives\n%s", protocol, got)
 		}
@@ -147,7 +147,7 @@ func TestEnvironmentVariables(t *testing.T) {
 		acl + "domains = ${env{IMPORT_NAME}}": "rcpt.domain == env.IMPORT_NAME",
 	} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": text})
-		if got := r.Print("", ""); !strings.Contains(got, want) {
+		if got := r.Format("", ""); !strings.Contains(got, want) {
 			t.Errorf("%q gives\n%s\nwant %s", text, got, want)
 		}
 		if !slices.ContainsFunc(r.Report, func(l migrate.ReportEntry) bool {
@@ -174,14 +174,14 @@ func TestRoutesToSmarthosts(t *testing.T) {
 	const text = "begin transports\nt:\n driver = smtp\n port = 25\n hosts_require_tls = $host_address\nbegin routers\nr:\n transport = t\n driver = manualroute\n route_list = "
 	for route, want := range map[string]string{"* a.example": "tls: require", "a.example": ":defer: 451"} {
 		r := convertFiles(t, "", map[string]string{"exim.conf": text + route})
-		if got := r.Print("", ""); !strings.Contains(got, want) || r.Report.Count(migrate.Rerouted)+r.Report.Count(migrate.MorePermissive) > 0 {
+		if got := r.Format("", ""); !strings.Contains(got, want) || r.Report.Count(migrate.Rerouted)+r.Report.Count(migrate.MorePermissive) > 0 {
 			t.Errorf("route_list = %s gives\n%s\n%v\nwant %s", route, got, r.Report, want)
 		}
 	}
 }
 
 func TestWildcardDoesNotMatchNullSender(t *testing.T) {
-	got := convertFiles(t, "", map[string]string{"exim.conf": "acl_smtp_rcpt = r\nbegin acl\nr:\n deny senders = *\n"}).Print("", "")
+	got := convertFiles(t, "", map[string]string{"exim.conf": "acl_smtp_rcpt = r\nbegin acl\nr:\n deny senders = *\n"}).Format("", "")
 	if !strings.Contains(got, `sender.address != ""`) {
 		t.Errorf("senders = * gives\n%s", got)
 	}
@@ -205,7 +205,7 @@ func TestClientSendEscapes(t *testing.T) {
 		if want == "" && (auth != nil || r.Report.Count(migrate.Stricter) == 0) || want != "" && (auth.Get("user") != "ann" || auth.Get("password") != want) {
 			t.Errorf("client_send = %s gives %v, want the password %q: %v", value, auth, want, r.Report)
 		}
-		if warned := strings.Contains(r.Print("", ""), "password of the old one.\nrouters:"); warned != (want != "") {
+		if warned := strings.Contains(r.Format("", ""), "password of the old one.\nrouters:"); warned != (want != "") {
 			t.Errorf("client_send = %s: the routers have a comment about passwords: %t", value, warned)
 		}
 	}
@@ -246,7 +246,7 @@ func TestRecipientCountAndHeaderSyntax(t *testing.T) {
 	r := convertFiles(t, "", map[string]string{"exim.conf": "acl_smtp_rcpt = r\nacl_smtp_data = d\nbegin acl\nr:\n deny condition = ${if <{$recipients_count}{${eval:$rcpt_count/2}}}\n" +
 		"d:\n deny !verify = header_syntax\n accept\n"})
 	for _, want := range []string{"message.recipients < message.rcpt_commands/2", "!message.valid_addresses"} {
-		if got := r.Print("", ""); !strings.Contains(got, want) {
+		if got := r.Format("", ""); !strings.Contains(got, want) {
 			t.Errorf("%s is missing in\n%s", want, got)
 		}
 	}

@@ -25,10 +25,10 @@ func (c *conversion) convertRewrites() {
 	for _, l := range c.file.Rows["rewrite"] {
 		row, err := c.convertRewrite(l)
 		if err != nil {
-			c.note(configOption{configLine: l}, migrate.Rerouted, err.Error()+"; addresses are not rewritten")
+			c.report(configOption{configLine: l}, migrate.Rerouted, err.Error()+"; addresses are not rewritten")
 			continue
 		}
-		c.noteConverted(configOption{configLine: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
+		c.reportConverted(configOption{configLine: l}, "the rewrite "+fmt.Sprintf("%q replaces the address with %v", row.Get("name"), row.Get("to")))
 		c.result.Rewrites = append(c.result.Rewrites, row)
 	}
 }
@@ -52,7 +52,7 @@ func (c *conversion) convertRewrite(l configLine) (migrate.Mapping, error) {
 	if err != nil {
 		return nil, err
 	}
-	row := migrate.Mapping{}.With("name", fmt.Sprintf("rewrite %d", l.No)).Condition(cond)
+	row := migrate.Mapping{}.With("name", fmt.Sprintf("rewrite %d", l.Number)).WithCondition(cond)
 	if m[2] != "*" { // {fail} in braces is a plain string, but was surely meant as a forced failure
 		row = row.With("to", strings.ReplaceAll(to.Text, `"fail"`, `""`))
 	}
@@ -120,22 +120,22 @@ func (c *conversion) convertRetries() {
 	for _, l := range c.file.Rows["retry"] {
 		m := retryRule.FindStringSubmatch(l.Text)
 		if m == nil {
-			c.note(configOption{configLine: l}, migrate.Omitted, "this retry rule cannot be converted; the remaining retry rules apply")
+			c.report(configOption{configLine: l}, migrate.Omitted, "this retry rule cannot be converted; the remaining retry rules apply")
 			continue
 		}
-		row := migrate.Mapping{}.With("name", fmt.Sprintf("retry %d", l.No))
+		row := migrate.Mapping{}.With("name", fmt.Sprintf("retry %d", l.Number))
 		t, err := parseExpansion(strings.TrimPrefix(m[1], "*@"))
 		if err == nil && strings.Contains(strings.TrimPrefix(m[1], "*@"), "@") {
 			err = errors.New("a retry rule for a specific address cannot be converted; the remaining retry rules apply")
 		}
 		if err == nil {
-			var is migrate.Expression
-			if is, err = c.defaultScope().matchList(domainList, migrate.Member("rcpt.domain"), t); err == nil {
-				row = row.Condition(is)
+			var condition migrate.Expression
+			if condition, err = c.defaultScope().matchList(domainList, migrate.Member("rcpt.domain"), t); err == nil {
+				row = row.WithCondition(condition)
 			}
 		}
 		if err != nil {
-			c.note(configOption{configLine: l}, migrate.Omitted, err.Error())
+			c.report(configOption{configLine: l}, migrate.Omitted, err.Error())
 			continue
 		}
 		if m[2] != "*" {
@@ -146,7 +146,7 @@ func (c *conversion) convertRetries() {
 			steps = append(steps, strings.Join(strings.Fields(strings.ReplaceAll(step, ",", " ")), " "))
 		}
 		rows = append(rows, row.With("steps", steps))
-		c.noteConverted(configOption{configLine: l}, "retry")
+		c.reportConverted(configOption{configLine: l}, "retry")
 	}
 	c.result.Sections = c.result.Sections.With("retry", rows)
 }
@@ -166,9 +166,9 @@ func (c *conversion) hasErrorsTo() bool {
 func (c *conversion) convertTransportRewrites(d driverConfig) {
 	if o, ok := findOption(d.Options, "headers_rewrite"); ok {
 		for i, rule := range splitList(o.Value, ':') {
-			row, err := c.convertRewrite(configLine{Text: rule, No: o.No})
+			row, err := c.convertRewrite(configLine{Text: rule, Number: o.Number})
 			if err != nil {
-				c.note(o, migrate.Changed, err.Error()+"; these addresses are not rewritten")
+				c.report(o, migrate.Changed, err.Error()+"; these addresses are not rewritten")
 				continue
 			}
 			row[0].Value = fmt.Sprintf("%s header %d", d.Name, i+1)
@@ -177,7 +177,7 @@ func (c *conversion) convertTransportRewrites(d driverConfig) {
 			}
 			c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
 		}
-		c.noteConverted(o, "converted to header rewrites for mail sent through the transport "+d.Name)
+		c.reportConverted(o, "converted to header rewrites for mail sent through the transport "+d.Name)
 	}
 	o, ok := findOption(d.Options, "return_path")
 	s := scope{conversion: c, names: map[string]migrate.Expression{
@@ -190,6 +190,6 @@ func (c *conversion) convertTransportRewrites(d driverConfig) {
 	if to, err := s.compileString(o.Value); ok && err == nil && !strings.Contains(to.Text, "rcpt.") && !selectsNullSender(o.Value) {
 		row := migrate.Mapping{}.With("name", d.Name+" sender").With("to", to.Text).With("in", []string{"envelope_from"})
 		c.result.Rewrites = append(c.result.Rewrites, row.With("transports", []string{d.Name}))
-		c.noteConverted(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
+		c.reportConverted(o, "converted to a sender rewrite for mail sent through the transport "+d.Name)
 	}
 }

@@ -17,19 +17,19 @@ var affixOptions = []string{"local_part_prefix", "local_part_suffix", "local_par
 // convertRouters converts the routers in order.
 func (c *conversion) convertRouters() {
 	for _, d := range c.file.Drivers["routers"] {
-		c.data = map[string]func() migrate.Expression{}
+		c.lookupData = map[string]func() migrate.Expression{}
 		rows, err := c.convertRouter(d)
 		if err != nil {
 			c.skippedDrivers[d.configLine], c.caveats = true, nil
 			rows = c.placeholderRouter(d, err)
 		}
 		if slices.ContainsFunc(rows, func(r migrate.Mapping) bool { return strings.Contains(fmt.Sprint(r.Get("if")), "header[") }) {
-			c.note(configOption{configLine: d.configLine}, migrate.MorePermissive, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
+			c.report(configOption{configLine: d.configLine}, migrate.MorePermissive, "the router tests a header, which is not available at RCPT time; unknown recipients that it might match are accepted and bounced later")
 		}
-		c.noteConverted(configOption{configLine: d.configLine}, "the router "+d.Name)
+		c.reportConverted(configOption{configLine: d.configLine}, "the router "+d.Name)
 		c.result.Routers = append(c.result.Routers, rows...)
 	}
-	c.data = nil
+	c.lookupData = nil
 }
 
 // placeholderRouter reports a router that cannot be converted, and returns one that defers its mail, since
@@ -38,7 +38,7 @@ func (c *conversion) placeholderRouter(d driverConfig, reason error) []migrate.M
 	at := configOption{configLine: d.configLine}
 	c.hasPlaceholder = true
 	if _, own := findOption(d.Options, "file"); own || c.OmitUnsupported {
-		c.note(at, migrate.Rerouted, reason.Error()+"; the router is omitted, so its mail falls through to later routers")
+		c.report(at, migrate.Rerouted, reason.Error()+"; the router is omitted, so its mail falls through to later routers")
 		return nil
 	}
 	cond := migrate.Always()
@@ -47,8 +47,8 @@ func (c *conversion) placeholderRouter(d driverConfig, reason error) []migrate.M
 			cond = migrate.And(cond, e)
 		}
 	}
-	c.note(at, migrate.Stricter, reason.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
-	return []migrate.Mapping{c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).Condition(cond)).With("redirect", migrate.Mapping{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
+	c.report(at, migrate.Stricter, reason.Error()+"; mail that this router might match is deferred (451) until you rewrite the router")
+	return []migrate.Mapping{c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).WithCondition(cond)).With("redirect", migrate.Mapping{}.With("data", migrate.Text(":defer: 451 4.3.5 "+d.Name+" has not been migrated yet").Text))}
 }
 
 // convertRouter converts one router. It returns several rows if the router has several route_list rules or
@@ -63,7 +63,7 @@ func (c *conversion) convertRouter(d driverConfig) ([]migrate.Mapping, error) {
 		c.skippedDrivers[d.configLine] = true
 		return nil, nil
 	}
-	base := slices.Clip(c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).Condition(cond)))
+	base := slices.Clip(c.withAffixes(d, migrate.Mapping{}.With("name", d.Name).WithCondition(cond)))
 	unseen, _ := findOption(d.Options, "unseen")
 	var rows []migrate.Mapping
 	switch kind.Value {
@@ -74,7 +74,7 @@ func (c *conversion) convertRouter(d driverConfig) ([]migrate.Mapping, error) {
 		}
 	case "ipliteral":
 		literal := migrate.Member("rcpt.domain").Call("startsWith", migrate.Text("["))
-		rows = []migrate.Mapping{migrate.Mapping{}.With("name", d.Name).Condition(migrate.And(literal, cond)).With("mx", migrate.Mapping{})}
+		rows = []migrate.Mapping{migrate.Mapping{}.With("name", d.Name).WithCondition(migrate.And(literal, cond)).With("mx", migrate.Mapping{})}
 	case "manualroute":
 		if rows, err = c.convertManualRoute(d, base, cond); err != nil {
 			return nil, err
@@ -88,7 +88,7 @@ func (c *conversion) convertRouter(d driverConfig) ([]migrate.Mapping, error) {
 			return nil, err
 		}
 		if data, ok := r.Get("data").(string); ok && unseen.Value == "true" {
-			c.noteConverted(unseen, "routers[].copy")
+			c.reportConverted(unseen, "routers[].copy")
 			return []migrate.Mapping{base.With("copy", data)}, nil
 		}
 		rows = []migrate.Mapping{base.With("redirect", r)}
@@ -104,9 +104,9 @@ func (c *conversion) convertRouter(d driverConfig) ([]migrate.Mapping, error) {
 		for i := range rows {
 			rows[i] = rows[i].With("unseen", true)
 		}
-		c.noteConverted(unseen, "routers[].unseen")
+		c.reportConverted(unseen, "routers[].unseen")
 	}
-	c.noteConverted(kind, "determines the type of the router "+d.Name)
+	c.reportConverted(kind, "determines the type of the router "+d.Name)
 	var all []migrate.Mapping
 	for _, row := range rows {
 		more, err := c.applyGenericOptions(d, row)
@@ -138,7 +138,7 @@ func (c *conversion) withAffixes(d driverConfig, row migrate.Mapping) migrate.Ma
 				value = splitList(o.Value, ':')
 			}
 			row = row.With(strings.TrimPrefix(name, "local_part_"), value)
-			c.noteConverted(o, "routers[]."+strings.TrimPrefix(name, "local_part_"))
+			c.reportConverted(o, "routers[]."+strings.TrimPrefix(name, "local_part_"))
 		}
 	}
 	return row
@@ -163,13 +163,13 @@ func (c *conversion) convertPrecondition(d driverConfig, o configOption) (e migr
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
-		c.note(o, migrate.Partial, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
-		return hasExactKey(c.result.Lookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
+		c.report(o, migrate.Partial, "converted to routers[].if; accounts are looked up in /etc/passwd on each node")
+		return hasExactKey(c.result.AddLookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")), migrate.Member("rcpt.local")), true, nil
 	case "verify_only", "expn_only", "address_test_only":
 		if o.Value == "false" {
 			return migrate.Always(), true, nil
 		}
-		c.note(o, migrate.Stricter, "the router is omitted because it does not deliver mail; the other routers verify recipients")
+		c.report(o, migrate.Stricter, "the router is omitted because it does not deliver mail; the other routers verify recipients")
 		return migrate.Never(), true, nil
 	default:
 		return e, false, nil
@@ -188,7 +188,7 @@ func (c *conversion) convertPreconditions(d driverConfig) (migrate.Expression, e
 		case err != nil:
 			return e, fmt.Errorf("%s: %w", o.Name, err)
 		}
-		c.noteConverted(o, "routers[].if")
+		c.reportConverted(o, "routers[].if")
 		cond = migrate.And(cond, e)
 	}
 	return cond, nil
@@ -200,7 +200,7 @@ func (c *conversion) applyGenericOptions(d driverConfig, row migrate.Mapping) ([
 	s := c.defaultScope()
 	if o, ok := findOption(d.Options, "more"); ok && o.Value == "false" {
 		row = append(row, migrate.Key{Name: "more", Value: "false"})
-		c.noteConverted(o, "routers[].more")
+		c.reportConverted(o, "routers[].more")
 	}
 	for _, name := range []string{"errors_to", "address_data"} {
 		if o, ok := findOption(d.Options, name); ok {
@@ -210,20 +210,20 @@ func (c *conversion) applyGenericOptions(d driverConfig, row migrate.Mapping) ([
 			}
 			if e, err := s.compileString(o.Value); err == nil {
 				row = row.With(name, e.Text)
-				c.noteConverted(o, "routers[]."+name)
+				c.reportConverted(o, "routers[]."+name)
 			}
 		}
 	}
 	switch o, _ := findOption(d.Options, "self"); {
 	case o.Value == "send" || o.Value == "freeze":
-		c.note(o, migrate.Partial, "mail is sent to other services on this machine, but never to the node's own listeners; see routers[].self")
+		c.report(o, migrate.Partial, "mail is sent to other services on this machine, but never to the node's own listeners; see routers[].self")
 	case slices.Contains([]string{"fail", "defer", "pass"}, o.Value) && (row.Get("hosts") != nil || row.Get("mx") != nil):
 		row = row.With("self", o.Value)
-		c.noteConverted(o, "routers[].self")
+		c.reportConverted(o, "routers[].self")
 	}
 	if o, ok := findOption(d.Options, "host_find_failed"); ok && slices.Contains([]string{"fail", "defer", "pass", "decline"}, o.Value) {
 		row = row.With("host_find_failed", o.Value)
-		c.noteConverted(o, "routers[].host_find_failed")
+		c.reportConverted(o, "routers[].host_find_failed")
 	}
 	if o, ok := findOption(d.Options, "ignore_target_hosts"); ok && row.Get("redirect") == nil {
 		row = row.With("ignore_target_hosts", c.ignoredHosts(o))
@@ -239,18 +239,18 @@ func (c *conversion) applyGenericOptions(d driverConfig, row migrate.Mapping) ([
 	if err != nil {
 		return nil, fmt.Errorf("transport option: %w", err)
 	}
-	names := e.Texts()
+	names := e.PossibleLiterals()
 	if len(names) == 0 {
 		return nil, fmt.Errorf("the transport %s cannot be converted because its name is not constant", o.Value)
 	}
-	c.noteConverted(o, "routers[].transport")
+	c.reportConverted(o, "routers[].transport")
 	var rows []migrate.Mapping
 	for i, name := range names {
-		is := migrate.TestString(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
-		if is.IsNever() || slices.Contains(names[:i], name) {
+		condition := migrate.TestString(e, func(text string) bool { return text == name }, func(migrate.Expression) migrate.Expression { return migrate.Never() })
+		if condition.IsNever() || slices.Contains(names[:i], name) {
 			continue
 		}
-		more, err := c.attachTransport(d, narrowRouter(row, is, i), name)
+		more, err := c.attachTransport(d, narrowRouter(row, condition, i), name)
 		if err != nil {
 			return nil, err
 		}
@@ -275,23 +275,23 @@ func (c *conversion) ignoredHosts(o configOption) []string {
 	t, _ := parseExpansion(o.Value) // convertPrecondition has parsed it
 	list, _ := splitItems(t)
 	for _, m := range list {
-		if text, known := constantText(m); known && isNet(text) {
+		if text, isConstant := constantText(m); isConstant && isNet(text) {
 			nets = append(nets, maskNet(text))
 		} else {
-			c.caveat(migrate.Rerouted, "only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
+			c.addCaveat(migrate.Rerouted, "only literal IP addresses and networks are copied to routers[].ignore_target_hosts")
 		}
 	}
-	c.noteConverted(o, "routers[].ignore_target_hosts")
+	c.reportConverted(o, "routers[].ignore_target_hosts")
 	if nets == nil {
 		return nil
 	}
-	return []string{strings.TrimPrefix(c.result.Net("ignored", nets).Text, "nets.")}
+	return []string{strings.TrimPrefix(c.result.AddNet("ignored", nets).Text, "nets.")}
 }
 
 // narrowRouter returns row with the additional condition is. If i is not 0, the name gets the suffix i+1. A
 // condition that is always true leaves row unchanged.
-func narrowRouter(row migrate.Mapping, is migrate.Expression, i int) migrate.Mapping {
-	if is.IsAlways() {
+func narrowRouter(row migrate.Mapping, condition migrate.Expression, i int) migrate.Mapping {
+	if condition.IsAlways() {
 		return row
 	}
 	one := migrate.Mapping{}
@@ -306,7 +306,7 @@ func narrowRouter(row migrate.Mapping, is migrate.Expression, i int) migrate.Map
 			if text, ok := row.Get("if").(string); ok {
 				before = migrate.Condition(text)
 			}
-			one = one.Condition(migrate.And(before, is))
+			one = one.WithCondition(migrate.And(before, condition))
 		case "if": // merged into the condition that follows the name
 		default:
 			one = append(one, k)
@@ -324,7 +324,7 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 			return nil, err
 		}
 		hops := []string{convertHostExpression(undoubleColons(e)).Template()}
-		if text, known := e.Constant(); known {
+		if text, isConstant := e.Constant(); isConstant {
 			if text == "" {
 				return nil, nil // the router always declines
 			}
@@ -333,7 +333,7 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 			}
 		}
 		c.checkValues(o.Value, func(value string) bool { return !plainRoute.MatchString(value) }, "only host names, IPv4 addresses and ports are converted in a table of routes; rewrite the entry")
-		c.noteConverted(o, "routers[].hosts")
+		c.reportConverted(o, "routers[].hosts")
 		return []migrate.Mapping{base.With("hosts", hops)}, nil
 	}
 	o, ok := findOption(d.Options, "route_list")
@@ -352,7 +352,7 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 		if err != nil {
 			return nil, err
 		}
-		is, err := c.defaultScope().matchList(domainList, migrate.Member("rcpt.domain"), t)
+		condition, err := c.defaultScope().matchList(domainList, migrate.Member("rcpt.domain"), t)
 		if err != nil {
 			return nil, err
 		}
@@ -364,7 +364,7 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 		if i > 0 {
 			row = migrate.Mapping{}.With("name", fmt.Sprintf("%s%d", d.Name, i+1))
 		}
-		row = row.Condition(migrate.And(cond, is))
+		row = row.WithCondition(migrate.And(cond, condition))
 		for _, k := range base {
 			if k.Name != "name" && k.Name != "if" {
 				row = append(row, k)
@@ -372,7 +372,7 @@ func (c *conversion) convertManualRoute(d driverConfig, base migrate.Mapping, co
 		}
 		rows = append(rows, row.With("hosts", hops))
 	}
-	c.noteConverted(o, "routers[].hosts")
+	c.reportConverted(o, "routers[].hosts")
 	return rows, nil
 }
 
@@ -391,7 +391,7 @@ func (c *conversion) convertRoute(text string) ([]string, error) {
 		switch option {
 		case "byname", "bydns", "no_randomize": // these need no setting
 		case "randomize", "ipv4_only", "ipv4_prefer":
-			c.caveat(migrate.Partial, "the option "+option+" is not converted")
+			c.addCaveat(migrate.Partial, "the option "+option+" is not converted")
 		default:
 			return nil, errors.New("the route cannot be converted because it names a transport")
 		}
@@ -444,10 +444,10 @@ func (c *conversion) convertHostList(list string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		switch text, known := e.Constant(); {
-		case known && text == "+":
-			c.caveat(migrate.Partial, "the hosts are tried in order")
-		case known:
+		switch text, isConstant := e.Constant(); {
+		case isConstant && text == "+":
+			c.addCaveat(migrate.Partial, "the hosts are tried in order")
+		case isConstant:
 			hops = append(hops, byMX.ReplaceAllString(text, "$1/mx"))
 		case strings.Contains(e.Text, "env."):
 			hops = append(hops, e.Template())

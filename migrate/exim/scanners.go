@@ -35,7 +35,7 @@ func (c *conversion) addScanner(option, name, kind, otherwise string) (string, e
 			return name, nil
 		}
 	}
-	c.noteConverted(o, "filters")
+	c.reportConverted(o, "filters")
 	row := migrate.Mapping{}.With("name", name).With(kind, at)
 	if c.scannerIsOptional(map[string]string{"av_scanner": "malware", "spamd_address": "spam"}[option]) {
 		row = row.With("on_error", "skip")

@@ -136,7 +136,7 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 	}
 	similar := map[migrate.Probe][]int{}
 	for i, p := range probes {
-		if a := answers[i]; a.Unknown == "" && a.Reply == "" && a.Routes == nil {
+		if a := answers[i]; a.UnknownReason == "" && a.Reply == "" && a.Routes == nil {
 			similar[r.seenByRouters(p)] = append(similar[r.seenByRouters(p)], i)
 		}
 	}
@@ -175,7 +175,7 @@ func (r *probeRun) writeConfig(ctx context.Context, dir string) error {
 	if err := errors.Join(os.Chmod(dir, 0o711), os.Mkdir(spool, 0o700), os.WriteFile(r.config, []byte(b.String()), 0o600)); err != nil {
 		return err
 	}
-	account, err := user.Lookup(strings.TrimSpace(r.exim(ctx, "", "-n", "-bP", "exim_user")))
+	account, err := user.Lookup(strings.TrimSpace(r.runExim(ctx, "", "-n", "-bP", "exim_user")))
 	if err != nil || os.Geteuid() != 0 {
 		return nil // Exim runs as the caller
 	}
@@ -203,8 +203,8 @@ func (s *Server) withoutMXLookups() map[configLine]string {
 	return replaced
 }
 
-// exim runs Exim with the given input and arguments, and returns its output, followed by its log messages.
-func (r *probeRun) exim(ctx context.Context, input string, args ...string) string {
+// runExim runs Exim with the given input and arguments, and returns its output, followed by its log messages.
+func (r *probeRun) runExim(ctx context.Context, input string, args ...string) string {
 	cmd := exec.CommandContext(ctx, r.program, append([]string{"-C", r.config}, args...)...)
 	var out, log strings.Builder
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &out, &log
@@ -247,7 +247,7 @@ func (r *probeRun) simulate(ctx context.Context, probes []migrate.Probe, indexes
 	for _, i := range indexes {
 		script += fmt.Sprintf("MAIL FROM:<%s>\r\nRCPT TO:<%s>\r\nRSET\r\n", probes[i].Sender, probes[i].Recipient)
 	}
-	out := strings.TrimSpace(r.exim(ctx, script+"QUIT\r\n", append(clientArguments(client), "-bh", client.Client.String())...))
+	out := strings.TrimSpace(r.runExim(ctx, script+"QUIT\r\n", append(clientArguments(client), "-bh", client.Client.String())...))
 	replies := replyLine.FindAllString(out, -1)
 	for n, i := range indexes {
 		own := append(slices.Clone(replies[:min(2, len(replies))]), replies[min(2+3*n, len(replies)):min(4+3*n, len(replies))]...)
@@ -257,7 +257,7 @@ func (r *probeRun) simulate(ctx context.Context, probes []migrate.Probe, indexes
 		case len(own) < 4 && n > 0:
 			return n
 		case len(own) < 4:
-			answers[i].Unknown = "exim -bh did not answer: " + out[strings.LastIndexByte(out, '\n')+1:]
+			answers[i].UnknownReason = "exim -bh did not answer: " + out[strings.LastIndexByte(out, '\n')+1:]
 			return 1
 		case strings.Contains(out, "F=<"+probes[i].Sender+"> RCPT <"+probes[i].Recipient+">: discarded"):
 			answers[i].Routes = []migrate.ProbeRoute{{Hop: migrate.HopDiscarded}}
@@ -306,10 +306,10 @@ func (r *probeRun) route(ctx context.Context, shared migrate.Probe, probes []mig
 	for _, i := range indexes {
 		script.WriteString(probes[i].Recipient + "\n")
 	}
-	results := strings.Split("\n"+r.exim(ctx, script.String(), args...), "\n> ")[1:]
+	results := strings.Split("\n"+r.runExim(ctx, script.String(), args...), "\n> ")[1:]
 	for n, i := range indexes {
 		if len(results) != len(indexes)+1 { // a last prompt follows the results
-			answers[i].Unknown = "exim -bt did not answer"
+			answers[i].UnknownReason = "exim -bt did not answer"
 			continue
 		}
 		answers[i] = r.parseRoutes(results[n])
@@ -324,7 +324,7 @@ func (r *probeRun) rewrite(ctx context.Context, address, place string) string {
 	}
 	if r.rewritten[address] == nil {
 		r.rewritten[address] = map[string]string{}
-		for _, m := range rewriteResult.FindAllStringSubmatch(r.exim(ctx, "", "-brw", "<"+address+">"), -1) {
+		for _, m := range rewriteResult.FindAllStringSubmatch(r.runExim(ctx, "", "-brw", "<"+address+">"), -1) {
 			r.rewritten[address][m[1]] = m[2]
 		}
 	}
@@ -337,12 +337,12 @@ func (r *probeRun) addRewrites(ctx context.Context, p migrate.Probe, a *migrate.
 		a.Sender = r.rewrite(ctx, p.Sender, "env-from")
 	}
 	if from, to := r.rewrite(ctx, p.Author(), "from"), r.rewrite(ctx, p.Recipient, "to"); from != "" && to != "" && !r.anyOption("transports", headerChange) {
-		a.Form = &migrate.OutboundMessage{Header: []string{"From: " + from, "To: " + to}}
+		a.Outbound = &migrate.OutboundMessage{Header: []string{"From: " + from, "To: " + to}}
 	}
 }
 
-// Unobserved implements migrate.ProbeServer.
-func (s *Server) Unobserved() []string {
+// UnobservableChanges implements migrate.ProbeServer.
+func (s *Server) UnobservableChanges() []string {
 	return []string{"headers other than From and To", "the changes that transports make to headers and senders"}
 }
 
@@ -372,7 +372,7 @@ func (s *Server) parseRoutes(out string) (a migrate.ProbeResult) {
 		} else if m := routerLine.FindStringSubmatch(line); m != nil {
 			hop := s.hop(address, m[1], m[2], hostLine.FindStringSubmatch(lines[i+1]))
 			if hop == "" {
-				return migrate.ProbeResult{Unknown: "exim -bt does not show the next hop of the transport " + m[2]}
+				return migrate.ProbeResult{UnknownReason: "exim -bt does not show the next hop of the transport " + m[2]}
 			}
 			a.Routes = append(a.Routes, migrate.ProbeRoute{Address: address, Hop: hop})
 		} else if line != "" && line[0] != ' ' {
@@ -380,7 +380,7 @@ func (s *Server) parseRoutes(out string) (a migrate.ProbeResult) {
 		}
 	}
 	if a.Routes == nil {
-		a.Unknown = "exim -bt printed no route"
+		a.UnknownReason = "exim -bt printed no route"
 	}
 	return a
 }

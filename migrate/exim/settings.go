@@ -18,9 +18,9 @@ import (
 
 // configLine is a logical line after macro expansion, with its location.
 type configLine struct {
-	Text string
-	File string
-	No   int
+	Text   string
+	File   string
+	Number int
 }
 
 // configOption is a setting, an ACL condition or an ACL modifier.
@@ -252,7 +252,7 @@ func (r *configReader) applyDirective(word, argument string, l configLine, depth
 		return err
 	}
 	if n < 0 {
-		return fmt.Errorf("%s:%d: .%s without a matching .ifdef", l.File, l.No, word)
+		return fmt.Errorf("%s:%d: .%s without a matching .ifdef", l.File, l.Number, word)
 	}
 	switch word {
 	case "endif":
@@ -269,7 +269,7 @@ func (r *configReader) applyDirective(word, argument string, l configLine, depth
 // addToSection parses a line according to the current section and stores it.
 func (f *configFile) addToSection(l configLine) error {
 	syntaxError := func() error {
-		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.No, l.Text, f.section)
+		return fmt.Errorf("%s:%d: cannot parse %q in the %s section", l.File, l.Number, l.Text, f.section)
 	}
 	switch f.section {
 	case "":

@@ -20,7 +20,7 @@ type tableEntry struct {
 var entryLine = lazyregexp.New(`^("[^"]*"|[^\s:#][^\s:]*)\s*:?\s*(.*?)\s*$`)
 
 // readEntries returns the entries of a lookup file, or an error if it is a binary database. A missing file has
-// none; Result.Lookup reports it.
+// none; Result.AddLookup reports it.
 func readEntries(path string) (entries []tableEntry, err error) {
 	text, _ := textfile.Read(path)
 	if bytes.IndexByte(text, 0) >= 0 {
@@ -37,9 +37,9 @@ func readEntries(path string) (entries []tableEntry, err error) {
 	return entries, nil
 }
 
-// noteEntry reports an entry of a lookup file. It omits the value, which may be a password.
-func (c *conversion) noteEntry(path string, e tableEntry, outcome migrate.Outcome, reason string) {
-	c.result.Note(migrate.ReportEntry{File: path, Line: e.line, Option: e.key, Outcome: outcome, Reason: reason})
+// reportTableEntry reports an entry of a lookup file. It omits the value, which may be a password.
+func (c *conversion) reportTableEntry(path string, e tableEntry, outcome migrate.Outcome, reason string) {
+	c.result.AddEntry(migrate.ReportEntry{File: path, Line: e.line, Option: e.key, Outcome: outcome, Reason: reason})
 }
 
 var (
@@ -58,11 +58,11 @@ func (c *conversion) checkKeys(lookupType, path string) error {
 		switch {
 		case wildcard && !wildcardKey.MatchString(e.key), strings.HasPrefix(lookupType, "partial") && !partialKey.MatchString(e.key),
 			maskNet(e.key) != e.key, lookupType == "net-lsearch" && strings.Contains(e.key, "/"), strings.Contains(lookupType, "*@") && e.key != "" && e.key[0] == '@':
-			c.noteEntry(path, e, migrate.Rerouted, "this form of key is not converted, so the entry may match different mail; rewrite it")
+			c.reportTableEntry(path, e, migrate.Rerouted, "this form of key is not converted, so the entry may match different mail; rewrite it")
 		case wildcard:
 			for _, suffix := range suffixes {
 				if strings.HasSuffix(e.key, suffix) {
-					c.noteEntry(path, e, migrate.Rerouted, "Exim uses the earlier entry *"+suffix+", but now the most specific entry applies")
+					c.reportTableEntry(path, e, migrate.Rerouted, "Exim uses the earlier entry *"+suffix+", but now the most specific entry applies")
 					break
 				}
 			}
@@ -80,7 +80,7 @@ func (c *conversion) checkValues(expansion string, unsupported func(value string
 		entries, _ := readEntries(m[1]) // compiling the lookup has rejected a binary file
 		for _, e := range entries {
 			if unsupported(e.value) {
-				c.noteEntry(m[1], e, migrate.Rerouted, reason)
+				c.reportTableEntry(m[1], e, migrate.Rerouted, reason)
 			}
 		}
 	}
@@ -99,12 +99,12 @@ var plainItems = map[listType]*lazyregexp.Regexp{
 var commentPattern = lazyregexp.New(`(^|\s)#.*`)
 
 // readListFile returns the items of a list file, and whether all of them are plain.
-func readListFile(of listType, path string) (items []string, plain bool) {
-	text, _ := textfile.Read(path) // Result.List reports a missing file
+func readListFile(itemType listType, path string) (items []string, plain bool) {
+	text, _ := textfile.Read(path) // Result.AddList reports a missing file
 	plain = true
 	for line := range strings.Lines(string(text)) {
 		if item := strings.TrimSpace(commentPattern.ReplaceAllString(line, "")); item != "" {
-			items, plain = append(items, item), plain && plainItems[of].MatchString(item) && maskNet(item) == item
+			items, plain = append(items, item), plain && plainItems[itemType].MatchString(item) && maskNet(item) == item
 		}
 	}
 	return items, plain

@@ -18,35 +18,35 @@ func (c *conversion) convertTransports() {
 		row := migrate.Mapping{}.With("name", d.Name)
 		protocol, _ := findOption(d.Options, "protocol")
 		switch {
-		case c.unused[d.Name]:
-			c.noteConverted(configOption{configLine: d.configLine}, migrate.NotNeededPrefix+"no converted router delivers through this transport")
+		case c.skippedTransports[d.Name]:
+			c.reportConverted(configOption{configLine: d.configLine}, migrate.NotNeededPrefix+"no converted router delivers through this transport")
 			row = nil
 		case kind.Value == "smtp" && protocol.Value == "lmtp":
 			row = row.With("lmtp", migrate.Mapping{})
-			c.noteConverted(protocol, "transports[].lmtp")
+			c.reportConverted(protocol, "transports[].lmtp")
 		case kind.Value == "smtp":
 			row = row.With("smtp", c.convertSMTPTransport(d))
 			if protocol.Value == "smtp" || protocol.Value == "smtps" {
-				c.noteConverted(protocol, "transports[].smtp.tls.implicit")
+				c.reportConverted(protocol, "transports[].smtp.tls.implicit")
 			}
 		case kind.Value == "lmtp" && slices.ContainsFunc(d.Options, func(o configOption) bool { return o.Name == "socket" && !strings.Contains(o.Value, "$") }):
 			o, _ := findOption(d.Options, "socket")
 			row = row.With("lmtp", migrate.Mapping{}.With("socket", o.Value))
-			c.noteConverted(o, "transports[].lmtp.socket")
+			c.reportConverted(o, "transports[].lmtp.socket")
 		case kind.Value == "appendfile":
 			row = c.convertAppendfile(d, row)
 		case kind.Value == "pipe":
 			row = c.convertPipe(d, row)
 		default:
-			c.note(configOption{configLine: d.configLine}, migrate.Omitted, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
+			c.report(configOption{configLine: d.configLine}, migrate.Omitted, "the transport driver "+kind.Value+" cannot be converted; define a replacement in transports")
 			row = nil
 		}
 		if row == nil {
 			c.skippedDrivers[d.configLine] = true
 			continue
 		}
-		c.noteConverted(kind, "determines the type of the transport "+d.Name)
-		c.noteConverted(configOption{configLine: d.configLine}, "the transport "+d.Name)
+		c.reportConverted(kind, "determines the type of the transport "+d.Name)
+		c.reportConverted(configOption{configLine: d.configLine}, "the transport "+d.Name)
 		c.result.Transports = append(c.result.Transports, row)
 	}
 }
@@ -67,33 +67,33 @@ var commandWord = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'[^']*'|\S+`)
 // convertPipe adds the settings of a pipe transport to row, or returns nil if it cannot be converted. Without
 // a command, the transport runs those that aliases specify.
 func (c *conversion) convertPipe(d driverConfig, row migrate.Mapping) migrate.Mapping {
-	user, ofAccounts := c.deliveryUser(d)
+	user, perAccount := c.deliveryUser(d)
 	command, runs := findOption(d.Options, "command")
 	p := migrate.Mapping{}
-	if strings.Contains(user.Value, "$") && !ofAccounts {
-		c.note(user, migrate.Omitted, "the transport is omitted because a command must run as a fixed user or as the recipient's account")
+	if strings.Contains(user.Value, "$") && !perAccount {
+		c.report(user, migrate.Omitted, "the transport is omitted because a command must run as a fixed user or as the recipient's account")
 		return nil
 	}
 	if runs {
 		words, err := c.compileCommand(d, command.Value)
-		if err == nil && user.Value == "" && !ofAccounts {
+		if err == nil && user.Value == "" && !perAccount {
 			err = errors.New("no user is set for the command")
 		}
 		if err != nil {
-			c.note(command, migrate.Omitted, err.Error()+"; define a replacement in transports")
+			c.report(command, migrate.Omitted, err.Error()+"; define a replacement in transports")
 			return nil
 		}
 		if p = p.With("command", words); migrate.SetIDProgram(words[:1]) != "" {
-			c.note(command, migrate.Stricter, words[0]+migrate.LosesPrivilegesReason)
+			c.report(command, migrate.Stricter, words[0]+migrate.LosesPrivilegesReason)
 		}
-		c.noteConverted(command, "transports[].pipe.command")
+		c.reportConverted(command, "transports[].pipe.command")
 		// Exim starts with a "From " line unless message_prefix overrides it.
 		prefix, set := findOption(d.Options, "message_prefix")
 		p = p.With("from_line", !set || strings.HasPrefix(prefix.Value, "From "))
 	}
 	p = p.With("temporary", c.temporaryStatuses(d))
-	c.noteConverted(user, "transports[].pipe.user")
-	if ofAccounts {
+	c.reportConverted(user, "transports[].pipe.user")
+	if perAccount {
 		return row.With("pipe", p.With("account", migrate.RecipientAccount().Text))
 	}
 	return row.With("pipe", p.With("user", cmp.Or(user.Value, "nobody")))
@@ -106,7 +106,7 @@ func (c *conversion) temporaryStatuses(d driverConfig) []string {
 	if len(statuses) == 0 || slices.ContainsFunc(statuses, func(text string) bool { return !digitsPattern.MatchString(text) }) {
 		return nil
 	}
-	c.noteConverted(o, "transports[].pipe.temporary")
+	c.reportConverted(o, "transports[].pipe.temporary")
 	return statuses
 }
 
@@ -138,9 +138,9 @@ func (c *conversion) localDeliveryScope() scope {
 	return scope{conversion: c, names: map[string]migrate.Expression{"local_part": local, "local_part_data": local}}
 }
 
-// deliveryUser returns the user option of a transport, or else of a router that uses it. ofAccounts is set if
+// deliveryUser returns the user option of a transport, or else of a router that uses it. perAccount is set if
 // delivery runs as the recipient's account.
-func (c *conversion) deliveryUser(d driverConfig) (user configOption, ofAccounts bool) {
+func (c *conversion) deliveryUser(d driverConfig) (user configOption, perAccount bool) {
 	isAccount := func(value string) bool {
 		return slices.Contains([]string{"local_part", "local_part_data", "local_user_uid"}, strings.Trim(value, "${}"))
 	}
@@ -178,20 +178,20 @@ func (c *conversion) convertAppendfile(d driverConfig, row migrate.Mapping) migr
 	if ok { // otherwise aliases supply the path
 		e, err := c.localDeliveryScope().compileString(location.Value)
 		if err != nil {
-			c.note(location, migrate.Omitted, err.Error())
+			c.report(location, migrate.Omitted, err.Error())
 			return nil
 		}
 		if strings.Contains(location.Value, "home") {
-			c.note(location, migrate.Stricter, "the mailbox is in the user's home directory"+migrate.HiddenHomesReason)
+			c.report(location, migrate.Stricter, "the mailbox is in the user's home directory"+migrate.HiddenHomesReason)
 		}
-		c.noteConverted(location, "transports[]."+kind+".path")
+		c.reportConverted(location, "transports[]."+kind+".path")
 		m = m.With("path", e.Text)
 	}
 	if o, _ := c.deliveryUser(d); strings.Contains(o.Value, "$") {
-		c.note(o, migrate.Partial, "each mailbox is written as its owner, which requires the node to run as root")
+		c.report(o, migrate.Partial, "each mailbox is written as its owner, which requires the node to run as root")
 	} else if o.Value != "" {
 		m = m.With("user", o.Value)
-		c.noteConverted(o, "transports[]."+kind+".user")
+		c.reportConverted(o, "transports[]."+kind+".user")
 	}
 	return row.With(kind, m)
 }
@@ -203,13 +203,13 @@ func (c *conversion) convertSMTPTransport(d driverConfig) migrate.Mapping {
 	tls := migrate.Mapping{}
 	if ca, ok := findOption(d.Options, "tls_verify_certificates"); ok && strings.HasPrefix(ca.Value, "/") && !strings.Contains(ca.Value, "$") {
 		tls = tls.With("ca", ca.Value)
-		c.noteConverted(ca, "transports[].smtp.tls.ca")
+		c.reportConverted(ca, "transports[].smtp.tls.ca")
 	}
 	if cert, path := c.constantOption(d, "tls_certificate"); strings.HasPrefix(path, "/") {
 		if key, keyPath := c.constantOption(d, "tls_privatekey"); key.Value == "" || strings.HasPrefix(keyPath, "/") {
 			tls = tls.With("cert", path).With("key", cmp.Or(keyPath, path))
-			c.noteConverted(cert, "transports[].smtp.tls.cert")
-			c.noteConverted(key, "transports[].smtp.tls.key")
+			c.reportConverted(cert, "transports[].smtp.tls.cert")
+			c.reportConverted(key, "transports[].smtp.tls.key")
 		}
 	}
 	if protocol, _ := findOption(d.Options, "protocol"); protocol.Value == "smtps" {
@@ -223,7 +223,7 @@ func (c *conversion) convertSMTPTransport(d driverConfig) migrate.Mapping {
 		if option, ok := findOption(d.Options, o[0]); ok {
 			if e, err := ownName.compileString(option.Value); err == nil {
 				s = s.With(o[1], e.Text)
-				c.noteConverted(option, "transports[].smtp."+o[1])
+				c.reportConverted(option, "transports[].smtp."+o[1])
 			}
 		}
 	}
@@ -240,7 +240,7 @@ func (c *conversion) constantOption(d driverConfig, name string) (configOption, 
 	o, _ := findOption(d.Options, name)
 	before := c.caveats
 	if e, err := c.defaultScope().compileString(o.Value); err == nil {
-		if text, known := e.Constant(); known {
+		if text, isConstant := e.Constant(); isConstant {
 			return o, text
 		}
 	}
@@ -260,15 +260,15 @@ func (c *conversion) headerSettings(drivers ...driverConfig) migrate.Mapping {
 					matches, _ := path.Match(strings.ToLower(pattern), strings.ToLower(name))
 					return matches
 				}) {
-					c.note(o, migrate.Changed, name+" is not removed if a policy rule has added it; remove it from that rule, or limit the rule to the recipients that may see it")
+					c.report(o, migrate.Changed, name+" is not removed if a policy rule has added it; remove it from that rule, or limit the rule to the recipients that may see it")
 				}
 			}
-			c.noteConverted(o, "routers[].headers_remove")
+			c.reportConverted(o, "routers[].headers_remove")
 		}
 		o, ok := findOption(d.Options, "headers_add")
 		if fields, err := c.compileFields(o.Value); ok && err == nil {
 			added = append(added, fields...)
-			c.noteConverted(o, "routers[].headers_add")
+			c.reportConverted(o, "routers[].headers_add")
 		}
 	}
 	return migrate.Mapping{}.With("headers_remove", removed).With("headers_add", added)

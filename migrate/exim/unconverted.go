@@ -81,10 +81,10 @@ func (c *conversion) reportOption(o configOption, kinds []optionKind) {
 		return
 	}
 	if i := slices.IndexFunc(kinds, func(k optionKind) bool { return k.pattern.MatchString(o.Name + "=" + o.Value) }); i >= 0 {
-		c.note(o, kinds[i].outcome, kinds[i].reason)
+		c.report(o, kinds[i].outcome, kinds[i].reason)
 		return
 	}
-	c.note(o, migrate.Rerouted, unknownEffect)
+	c.report(o, migrate.Rerouted, unknownEffect)
 }
 
 // reportUnconverted adds a report line for each option, list, statement and section that has none yet, and for
@@ -95,22 +95,22 @@ func (c *conversion) reportUnconverted() {
 		c.reportOption(o, mainKinds)
 	}
 	for _, l := range c.file.Lists {
-		c.noteConverted(l, migrate.NotNeededPrefix+"no converted setting refers to this list")
+		c.reportConverted(l, migrate.NotNeededPrefix+"no converted setting refers to this list")
 	}
 	for _, a := range c.file.ACLs {
 		for _, s := range a.Statements {
 			if !c.reported[s.configLine] {
-				c.note(configOption{configLine: s.configLine}, migrate.Omitted, "the ACL "+a.Name+" is not converted")
+				c.report(configOption{configLine: s.configLine}, migrate.Omitted, "the ACL "+a.Name+" is not converted")
 			}
 		}
 	}
 	c.reportFileChecks()
 	for _, t := range c.file.Drivers["transports"] {
-		if !c.unused[t.Name] && !slices.ContainsFunc(c.file.Drivers["routers"], func(r driverConfig) bool {
+		if !c.skippedTransports[t.Name] && !slices.ContainsFunc(c.file.Drivers["routers"], func(r driverConfig) bool {
 			return slices.ContainsFunc(r.Options, func(o configOption) bool { return strings.Contains(o.Value, t.Name) })
 		}) {
 			for _, o := range t.Options {
-				c.noteConverted(o, migrate.NotNeededPrefix+"no router names this transport")
+				c.reportConverted(o, migrate.NotNeededPrefix+"no router names this transport")
 			}
 		}
 	}
@@ -126,7 +126,7 @@ func (c *conversion) reportUnconverted() {
 	for _, section := range slices.Sorted(maps.Keys(c.file.Rows)) {
 		for _, l := range c.file.Rows[section] {
 			if !c.reported[l] {
-				c.note(configOption{configLine: l}, migrate.Rerouted, "the section "+section+" is not converted")
+				c.report(configOption{configLine: l}, migrate.Rerouted, "the section "+section+" is not converted")
 			}
 		}
 	}
@@ -136,8 +136,8 @@ func (c *conversion) reportUnconverted() {
 
 // reportDefaults reports the defaults of Exim that the generated configuration does not share.
 func (c *conversion) reportDefaults() {
-	note := func(option, reason string) { c.result.NoteGeneral(c.Path, option+" (default)", reason) }
-	c.result.NoteCommonDifferences(c.Path)
+	note := func(option, reason string) { c.result.ReportGeneral(c.Path, option+" (default)", reason) }
+	c.result.ReportCommonDifferences(c.Path)
 	note("bounces", "they have no X-Failed-Recipients header; programs find the addresses in their delivery-status part")
 	note("postmaster", "mail for the postmaster is always accepted, whatever the rules say; postmaster@HOSTNAME goes to the address in the postmaster key")
 	if slices.ContainsFunc(c.result.Routers, func(r migrate.Mapping) bool { return r.Get("redirect") != nil }) {

@@ -17,7 +17,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if word == "check_policy_service" && len(splitList(argument)) > 0 {
 		address := splitList(argument)[0]
 		if len(splitList(argument)) > 1 {
-			c.result.Note(migrate.ReportEntry{File: c.Main, Option: word + " { " + argument + " }", Outcome: migrate.Stricter, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
+			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: word + " { " + argument + " }", Outcome: migrate.Stricter, Reason: "the options are not converted; mail is deferred if the service fails, unless you set on_error in the rule"})
 		}
 		address = strings.TrimPrefix(address, "inet:")
 		if path, ok := strings.CutPrefix(address, "unix:"); ok {
@@ -27,12 +27,12 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 					if strings.Contains(strings.Join(s.words, " "), "spf") {
 						return c.replaceSPFService(s), nil
 					}
-					c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Stricter,
+					c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Stricter,
 						Reason: "policy.rcpt queries this policy service at " + address + ", but Postfix is what starts it; run it as a separate service on that socket"})
 				}
 			}
 		}
-		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OK: true, Effects: notFinal()}}, nil
+		return []migrate.Step{{Name: "policy service", Verdict: migrate.Function("policy_service", migrate.Text(address)), OKEndsList: true, Effects: notFinal()}}, nil
 	}
 	if depth > maxTableNesting {
 		return nil, fmt.Errorf("cannot convert %s: access tables and restriction classes are nested too deeply", argument)
@@ -41,8 +41,8 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	if err != nil {
 		return nil, err
 	}
-	c.result.NoteGeneral(c.Main, "REJECT and DEFER in access tables", "the reply codes are 550 and 451, not 554 and 450; an entry can name a code instead, as in \"554 5.7.1 Access denied\"")
-	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OK: true, Effects: notFinal()}
+	c.result.ReportGeneral(c.Main, "REJECT and DEFER in access tables", "the reply codes are 550 and 451, not 554 and 450; an entry can name a code instead, as in \"554 5.7.1 Access denied\"")
+	step := migrate.Step{Name: strings.TrimSuffix(strings.TrimPrefix(word, "check_"), "_access"), OKEndsList: true, Effects: notFinal()}
 	switch step.Name {
 	case "client":
 		step.Verdict = c.clientVerdict(t, argument)
@@ -57,7 +57,7 @@ func (c *conversion) convertAccessCheck(p *parameters, word, argument string, de
 	default:
 		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
-	return c.expandTableRestrictions(p, step, append(step.Verdict.Texts(), c.tableResults(argument)...), depth)
+	return c.expandTableRestrictions(p, step, append(step.Verdict.PossibleLiterals(), c.tableResults(argument)...), depth)
 }
 
 // clientVerdict returns the result of the access table t, whose specification is spec, for the client's name or
@@ -75,14 +75,14 @@ func (c *conversion) clientVerdict(t table, spec string) migrate.Expression {
 		return t(c.accessKey(name), t(c.accessKey("client.ip"), emptyString()))
 	}
 	combined := c.accessKey(name)
-	combined.whole = migrate.List(combined.whole, migrate.Member("client.ip"))
+	combined.typedValue = migrate.List(combined.typedValue, migrate.Member("client.ip"))
 	return t(combined, emptyString())
 }
 
 // replaceSPFService returns a built-in SPF check to replace a policy service such as policyd-spf that Postfix
 // spawns.
 func (c *conversion) replaceSPFService(s service) []migrate.Step {
-	c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Changed,
+	c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: migrate.Changed,
 		Reason: "replaced by the rule \"SPF\", which rejects mail with an SPF result of fail; the policy service's own settings are not read, and no Received-SPF header is added"})
 	remote := migrate.Not(migrate.Member("client.ip").Call("isLoopback"))
 	return rejectSteps("SPF", migrate.And(remote, migrate.Relation(migrate.Member("spf.result"), "==", migrate.Text("fail"))), "550 5.7.23 SPF does not allow ${client.ip} to send mail for ${sender.domain}")
@@ -116,7 +116,7 @@ func (c *conversion) convertSenderLoginCheck(p *parameters, word string) ([]migr
 	default:
 		return nil, fmt.Errorf("%s cannot be converted", word)
 	}
-	c.note(p, "smtpd_sender_login_maps", migrate.Converted, "the rule owner")
+	c.report(p, "smtpd_sender_login_maps", migrate.Converted, "the rule owner")
 	cond = migrate.And(nonEmpty("sender.address"), migrate.And(cond, migrate.Not(owns)))
 	return rejectSteps("owner", cond, "553 5.7.1 You are not authorized to send as ${sender}"), nil
 }
@@ -127,16 +127,16 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 	var more []migrate.Step
 	for _, text := range texts {
 		word, _ := splitEntry(text)
-		c.filtered = c.filtered || strings.EqualFold(word, "FILTER")
+		c.usesContentFilter = c.usesContentFilter || strings.EqualFold(word, "FILTER")
 		if d, differs := inexactActions[strings.ToUpper(word)]; differs {
-			c.result.Note(migrate.ReportEntry{File: c.Main, Option: strings.ToUpper(word) + " in access tables", Outcome: d.outcome, Reason: d.reason})
+			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: strings.ToUpper(word) + " in access tables", Outcome: d.outcome, Reason: d.reason})
 		}
-		c.verifies = c.verifies || strings.Contains(text, "reject_unverified_")
+		c.usesVerification = c.usesVerification || strings.Contains(text, "reject_unverified_")
 		if word == "" || isNativeVerdict(text) {
 			continue
 		}
 		cond := migrate.Relation(step.Verdict, "==", migrate.Text(text))
-		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.Texts()) > 0 {
+		if _, constants := step.Verdict.Constant(); constants || len(step.Verdict.PossibleLiterals()) > 0 {
 			cond = migrate.EqualFold(step.Verdict, text)
 		}
 		if cond.IsNever() {
@@ -153,7 +153,7 @@ func (c *conversion) expandTableRestrictions(p *parameters, step migrate.Step, t
 			s.If = migrate.And(cond, s.If)
 			more = append(more, s)
 		}
-		if len(step.Verdict.Texts()) > 0 {
+		if len(step.Verdict.PossibleLiterals()) > 0 {
 			step.Verdict = step.Verdict.Replace(text, "")
 			continue
 		}
@@ -192,7 +192,7 @@ var inexactActions = map[string]struct {
 // hasKey reports whether a file-based table contains the given key.
 func (c *conversion) hasKey(spec, name string) bool {
 	kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
-	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.readTable(c.resolve(path)), func(l logicalLine) bool {
+	return kind != "cidr" && !strings.HasPrefix(path, "{") && slices.ContainsFunc(c.readTable(c.resolveQueuePath(path)), func(l logicalLine) bool {
 		key, _ := splitEntry(l.text)
 		return strings.EqualFold(key, name)
 	})
@@ -207,7 +207,7 @@ func (c *conversion) tableResults(spec string) []string {
 	}
 	var list []string
 	seen := map[string]bool{}
-	for _, l := range c.readTable(c.resolve(strings.TrimSuffix(path, ".db"))) {
+	for _, l := range c.readTable(c.resolveQueuePath(strings.TrimSuffix(path, ".db"))) {
 		key, text := splitEntry(l.text)
 		if key == "if" {
 			continue

@@ -21,24 +21,24 @@ func (c *conversion) addAliasRouters(cond migrate.Expression) {
 		r := migrate.Mapping{}
 		switch kind {
 		case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
-			path = c.resolve(path)
+			path = c.resolveQueuePath(path)
 			r = r.With("files", []string{path})
 		default:
 			t, err := c.convertTable(spec)
 			if err != nil {
-				c.note(c.main, "alias_maps", migrate.Rerouted, err.Error()+"; the aliases in that table are not expanded")
+				c.report(c.main, "alias_maps", migrate.Rerouted, err.Error()+"; the aliases in that table are not expanded")
 				continue
 			}
 			r = r.With("data", t(exactKey("rcpt.local"), emptyString()).Text)
 			if isEnabled(c.main, "owner_request_special") && (c.mayMatch(spec, "owner-list") || strings.Contains(strings.ToLower(spec), "owner-") || drivers[kind] != "" || kind == "ldap") {
-				c.note(c.main, "alias_maps", migrate.Changed, spec+" may have an entry owner-NAME for an alias; "+ownerNotSender)
+				c.report(c.main, "alias_maps", migrate.Changed, spec+" may have an entry owner-NAME for an alias; "+ownerNotSender)
 			}
 		}
 		r = c.withAliasTransports(r.With("qualify_domain", c.main.value("myorigin")), path)
 		c.addRouter("aliases", cond, c.withSuffixes(migrate.Mapping{}.With("redirect", r), "\x00"))
 	}
-	c.noteConverted("alias_maps", "the router aliases")
-	c.noteConverted("owner_request_special", "owner- aliases are reported separately")
+	c.reportConverted("alias_maps", "the router aliases")
+	c.reportConverted("owner_request_special", "owner- aliases are reported separately")
 }
 
 // withAliasTransports adds pipe and file transports to the redirect r if the alias file at path delivers to
@@ -48,7 +48,7 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 	for _, l := range c.readTable(path) {
 		name, items, _ := strings.Cut(l.text, ":")
 		if strings.HasPrefix(strings.ToLower(name), "owner-") && isEnabled(c.main, "owner_request_special") {
-			c.result.Note(migrate.ReportEntry{File: path, Line: l.line, Option: name, Outcome: migrate.Changed, Reason: ownerNotSender})
+			c.result.AddEntry(migrate.ReportEntry{File: path, Line: l.line, Option: name, Outcome: migrate.Changed, Reason: ownerNotSender})
 		}
 		for item := range strings.SplitSeq(items, ",") {
 			item = strings.Trim(strings.TrimSpace(item), `"`)
@@ -59,7 +59,7 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 		}
 	}
 	if command || file || dir {
-		c.result.Note(migrate.ReportEntry{File: path, Option: "aliases for commands or files", Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
+		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "aliases for commands or files", Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
 	}
 	if command {
 		c.addTransport(migrate.Mapping{}.With("name", "commands").With("pipe", migrate.Mapping{}.With("user", "nobody")))
@@ -74,7 +74,7 @@ func (c *conversion) withAliasTransports(r migrate.Mapping, path string) migrate
 		r = r.With("file_transport", "files")
 	}
 	if file && dir {
-		c.note(c.main, "alias_maps", migrate.Stricter, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
+		c.report(c.main, "alias_maps", migrate.Stricter, "the aliases deliver to both Maildirs and files; aliases whose path ends in / need a separate redirect router with a maildir transport")
 	}
 	return r
 }
@@ -88,7 +88,7 @@ func (c *conversion) aliasesNeedForwarding() bool {
 	}
 	return slices.ContainsFunc(splitList(c.main.value("alias_maps")), func(spec string) bool {
 		kind, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
-		return !slices.Contains(indexedTableTypes, kind) || slices.ContainsFunc(c.readTable(c.resolve(path)), func(l logicalLine) bool {
+		return !slices.Contains(indexedTableTypes, kind) || slices.ContainsFunc(c.readTable(c.resolveQueuePath(path)), func(l logicalLine) bool {
 			return strings.Contains(l.text, "@") || strings.Contains(l.text, ":include:")
 		})
 	})
@@ -122,7 +122,7 @@ func (c *conversion) separateForwarding(local, remote int) {
 	if slices.ContainsFunc(first, func(r migrate.Mapping) bool { return r.Get("name") == "forward" }) {
 		leaves = migrate.Or(leaves, migrate.Condition(forwardedToOtherUser))
 	}
-	forwarded := append(migrate.Mapping{}.With("name", "forwarded").Condition(leaves), redirectSettings(migrate.Member("rcpt.address"))...)
+	forwarded := append(migrate.Mapping{}.With("name", "forwarded").WithCondition(leaves), redirectSettings(migrate.Member("rcpt.address"))...)
 	if c.prependsDeliveredTo("forward") {
 		forwarded = forwarded.With("headers_add", []string{migrate.Concat(migrate.Text("Delivered-To: "), firstAlias(slices.Concat(first, nested)).Call("lowerAscii")).Text})
 	}

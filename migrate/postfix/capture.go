@@ -37,20 +37,20 @@ func captureOutbound(ctx context.Context, c instanceConfig, probes []migrate.Pro
 	if err != nil {
 		return err
 	}
-	sink := &captureSink{forms: map[int]*migrate.OutboundMessage{}}
+	sink := &captureSink{messages: map[int]*migrate.OutboundMessage{}}
 	defer sink.sessions.Wait() // they end with the instance
 	defer x.stop()
-	listener, err := new(net.ListenConfig).Listen(ctx, "unix", x.queue(captureSocket))
+	listener, err := new(net.ListenConfig).Listen(ctx, "unix", x.queuePath(captureSocket))
 	if err != nil {
 		return err
 	}
 	defer listener.Close()
-	if err := os.Chmod(x.queue(captureSocket), 0o666); err != nil { // its directory restricts access
+	if err := os.Chmod(x.queuePath(captureSocket), 0o666); err != nil { // its directory restricts access
 		return err
 	}
 	sink.sessions.Go(func() { sink.serve(listener) })
 	for i, p := range probes {
-		if answers[i].Form != nil {
+		if answers[i].Outbound != nil {
 			if _, _, err := x.offer(ctx, p, i); err != nil {
 				return err
 			}
@@ -62,7 +62,7 @@ func captureOutbound(ctx context.Context, c instanceConfig, probes []migrate.Pro
 	sink.mu.Lock()
 	defer sink.mu.Unlock()
 	for i := range answers {
-		answers[i].Form = sink.forms[i]
+		answers[i].Outbound = sink.messages[i]
 	}
 	return err
 }
@@ -71,8 +71,8 @@ func captureOutbound(ctx context.Context, c instanceConfig, probes []migrate.Pro
 type captureSink struct {
 	sessions sync.WaitGroup
 	mu       sync.Mutex
-	// forms holds the messages by probe number.
-	forms map[int]*migrate.OutboundMessage
+	// messages holds the messages by probe number.
+	messages map[int]*migrate.OutboundMessage
 }
 
 // serve accepts connections until the listener is closed.
@@ -100,7 +100,7 @@ func (s *captureSink) receive(conn *textproto.Conn) {
 		case strings.HasPrefix(line, "LHLO"):
 			reply = "250-probe\r\n250-PIPELINING\r\n250 SMTPUTF8"
 		case strings.HasPrefix(line, "MAIL"):
-			form = &migrate.OutboundMessage{Sender: address, Whole: true}
+			form = &migrate.OutboundMessage{Sender: address, Complete: true}
 		case strings.HasPrefix(line, "RCPT"):
 			form.Recipients = append(form.Recipients, address)
 		case line == "DATA":
@@ -122,9 +122,9 @@ func (s *captureSink) record(form *migrate.OutboundMessage, text string) {
 	form.Header = migrate.UnfoldHeaderFields(header)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if earlier := s.forms[number]; earlier != nil {
+	if earlier := s.messages[number]; earlier != nil {
 		earlier.Recipients = append(earlier.Recipients, form.Recipients...)
 	} else {
-		s.forms[number] = form
+		s.messages[number] = form
 	}
 }

@@ -22,7 +22,7 @@ func (c *conversion) reportCompletedHeaders(rows []headerCheck) {
 	}
 	for _, h := range rows {
 		if h.action == "REJECT" {
-			c.result.NoteGeneral(c.Main, "sendmail command", "if a content rule rejects its message, it exits with status 69, whereas Postfix sends a bounce")
+			c.result.ReportGeneral(c.Main, "sendmail command", "if a content rule rejects its message, it exits with status 69, whereas Postfix sends a bounce")
 		}
 		if slices.Contains([]string{"WARN", "INFO", "DUNNO", "OK"}, h.action) || h.removesGeneratedHeader() {
 			continue
@@ -31,12 +31,12 @@ func (c *conversion) reportCompletedHeaders(rows []headerCheck) {
 			continue
 		}
 		switch {
-		case h.edits():
-			c.noteCheck(h, migrate.Changed, reason)
+		case h.editsHeader():
+			c.reportCheck(h, migrate.Changed, reason)
 		case h.endsMessage() || h.action == "HOLD":
-			c.noteCheck(h, migrate.Stricter, reason)
+			c.reportCheck(h, migrate.Stricter, reason)
 		case h.action == "REDIRECT" || h.action == "BCC":
-			c.noteCheck(h, migrate.Rerouted, reason)
+			c.reportCheck(h, migrate.Rerouted, reason)
 		}
 	}
 }
@@ -73,7 +73,7 @@ var addressHeader = lazyregexp.New(`(?i)^((resent-)?(from|sender|reply-to|to|b?c
 func (c *conversion) reportRewrittenPrepends(rows []headerCheck) {
 	for _, h := range rows {
 		if h.action == "PREPEND" && addressHeader.MatchString(h.text) && c.serviceParameters("smtp").value("smtp_generic_maps") != "" {
-			c.noteCheck(h, migrate.Changed, "converted, but smtp_generic_maps also rewrites the new header, which Postfix leaves unchanged; to prevent that, remove it from rewrites[].in")
+			c.reportCheck(h, migrate.Changed, "converted, but smtp_generic_maps also rewrites the new header, which Postfix leaves unchanged; to prevent that, remove it from rewrites[].in")
 		}
 	}
 }
@@ -88,18 +88,18 @@ var milterHeaders = []string{"authentication-results:", "x-spam", "x-virus-", "x
 // than Postfix does.
 func (c *conversion) reportLateEdits(rows []headerCheck) {
 	for _, h := range rows {
-		if !h.edits() {
+		if !h.editsHeader() {
 			continue
 		}
 		switch {
 		case h.removesGeneratedHeader():
-			c.noteCheck(h, migrate.Changed, "the header is removed, but no new one is added, as Postfix does for local clients")
+			c.reportCheck(h, migrate.Changed, "the header is removed, but no new one is added, as Postfix does for local clients")
 		case strings.Contains(strings.ToLower(h.expr), "content-") && !h.skipsMIME():
-			c.noteCheck(h, migrate.Changed, "only the main header is changed, not the headers of MIME parts")
+			c.reportCheck(h, migrate.Changed, "only the main header is changed, not the headers of MIME parts")
 		case len(c.result.Filters) > 0 && h.action != "PREPEND" && h.header != "" && slices.ContainsFunc(milterHeaders, h.mayMatch):
-			c.noteCheck(h, migrate.Changed, "the entry also applies to the headers that milters add, which Postfix exempts")
+			c.reportCheck(h, migrate.Changed, "the entry also applies to the headers that milters add, which Postfix exempts")
 		case len(c.result.Filters) > 0 && h.action != "PREPEND" && !unsignedHeader.MatchString(h.header):
-			c.noteCheck(h, migrate.Changed, "the header is changed"+afterMilters)
+			c.reportCheck(h, migrate.Changed, "the header is changed"+afterMilters)
 		}
 	}
 }

@@ -15,7 +15,7 @@ func (c *conversion) splitClients(texts []string, parameter string) (nets, names
 	for _, text := range texts {
 		switch net, err := netip.ParsePrefix(withPrefixLength(text)); {
 		case isNetwork(text) && (err != nil || net != net.Masked()):
-			c.result.Note(migrate.ReportEntry{File: c.Main, Line: c.main.set[parameter].line, Option: parameter + ": " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
+			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Line: c.main.settings[parameter].line, Option: parameter + ": " + text, Outcome: migrate.Stricter, Reason: "this is not a valid network, so it is omitted"})
 		case isNetwork(text):
 			nets = append(nets, text)
 		case text == "localhost":
@@ -33,16 +33,16 @@ func (c *conversion) splitClients(texts []string, parameter string) (nets, names
 		nets = append(nets, "::1") // a client that connects to localhost tries this address first
 	}
 	seen := migrate.NameAllocator{}
-	return slices.DeleteFunc(nets, func(text string) bool { return seen.New(text) != text }), names
+	return slices.DeleteFunc(nets, func(text string) bool { return seen.Reserve(text) != text }), names
 }
 
 // addNetworkSets adds network sets for literal networks and for files, and returns references to them.
 func (c *conversion) addNetworkSets(preferred string, nets, files []string) (sets []migrate.Expression) {
 	if len(nets) > 0 {
-		sets = append(sets, c.result.Net(preferred, nets))
+		sets = append(sets, c.result.AddNet(preferred, nets))
 	}
 	for _, file := range files {
-		sets = append(sets, c.result.Net(preferred, migrate.Mapping{}.With("file", file)))
+		sets = append(sets, c.result.AddNet(preferred, migrate.Mapping{}.With("file", file)))
 	}
 	return sets
 }
@@ -61,7 +61,7 @@ func (c *conversion) clientInList(l listRun, parameter, preferred string) migrat
 		}
 	}
 	if len(names) > 0 {
-		is = migrate.Or(is, migrate.Relation(migrate.Member("client.name"), "in", c.result.List(preferred+"_names", names)))
+		is = migrate.Or(is, migrate.Relation(migrate.Member("client.name"), "in", c.result.AddList(preferred+"_names", names)))
 	}
 	return is
 }
@@ -80,7 +80,7 @@ func (c *conversion) trustedNetName(p *parameters) string {
 func (c *conversion) combineClients(p *parameters, parameter, preferred string) string {
 	all, err := c.parseLists(p.value(parameter))
 	if err != nil {
-		c.note(p, parameter, migrate.Stricter, err.Error())
+		c.report(p, parameter, migrate.Stricter, err.Error())
 	}
 	var parts []string
 	for _, l := range all {
@@ -94,10 +94,10 @@ func (c *conversion) combineClients(p *parameters, parameter, preferred string) 
 			}
 		}
 		prefix := ""
-		if l.not {
+		if l.negated {
 			prefix = "!"
 		} else if len(others) > 0 {
-			c.note(p, parameter, migrate.Stricter, "listeners[].bare_lf and listeners[].submission select clients only by network, so bare line feeds and "+
+			c.report(p, parameter, migrate.Stricter, "listeners[].bare_lf and listeners[].submission select clients only by network, so bare line feeds and "+
 				"addresses without a domain are rejected from other clients in "+strings.Join(others, ", ")+"; add their networks to the sets that these keys name")
 		}
 		for _, set := range sets {
@@ -110,7 +110,7 @@ func (c *conversion) combineClients(p *parameters, parameter, preferred string) 
 	case len(parts) == 1:
 		return parts[0]
 	}
-	return strings.TrimPrefix(c.result.Net("all_"+preferred, migrate.Mapping{}.With("include", parts)).Text, "nets.")
+	return strings.TrimPrefix(c.result.AddNet("all_"+preferred, migrate.Mapping{}.With("include", parts)).Text, "nets.")
 }
 
 // addTableNetworks adds network sets for the keys of a table in the named parameter. complete is false if the table
@@ -121,16 +121,16 @@ func (c *conversion) addTableNetworks(spec, parameter, preferred string) (sets [
 	var keys []string
 	switch {
 	case kind == "static":
-		return []migrate.Expression{c.result.Everyone()}, true
+		return []migrate.Expression{c.result.AllNetworks()}, true
 	case isInline && (kind == "cidr" || kind == "inline"):
 		for _, entry := range splitList(inner) {
 			key, _ := splitEntry(strings.Replace(entry, "=", " ", 1))
 			keys = append(keys, normalizeNetwork(key))
 		}
 	case kind == "cidr":
-		return c.addNetworkSets(preferred, nil, []string{c.resolve(name)}), true
+		return c.addNetworkSets(preferred, nil, []string{c.resolveQueuePath(name)}), true
 	case slices.Contains(indexedTableTypes, kind):
-		path := c.resolve(strings.TrimSuffix(name, ".db"))
+		path := c.resolveQueuePath(strings.TrimSuffix(name, ".db"))
 		usable := true // a file of nets allows only networks, followed by words
 		for _, l := range c.readTable(path) {
 			key, result := splitEntry(l.text)
@@ -140,7 +140,7 @@ func (c *conversion) addTableNetworks(spec, parameter, preferred string) (sets [
 		if usable {
 			return c.addNetworkSets(preferred, nil, []string{path}), true
 		}
-		c.result.Note(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Partial, Reason: "its addresses are copied to nets for listeners[].bare_lf and listeners[].submission, so later changes to the file do not affect these keys"})
+		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Partial, Reason: "its addresses are copied to nets for listeners[].bare_lf and listeners[].submission, so later changes to the file do not affect these keys"})
 	default:
 		return nil, false
 	}

@@ -18,31 +18,31 @@ func (c *conversion) cleanupParameters(listener *parameters) *parameters {
 func (c *conversion) convertContentChecks() {
 	c.convertHeaderChecks()
 	c.result.RemoveHeaders(splitList(c.main.value("message_drop_headers"))...)
-	c.noteConverted("message_drop_headers", "these headers are removed from all mail")
+	c.reportConverted("message_drop_headers", "these headers are removed from all mail")
 	if rows := c.loadHeaderChecks(c.main, "smtp_header_checks"); len(rows) > 0 {
 		rows = exceptMIME(rows)
 		c.addHeaderEdits(rows, migrate.Mapping{}.With("transports", c.transportsSharing("smtp_header_checks")))
 		c.reportRewrittenPrepends(rows)
-		for _, row := range slices.DeleteFunc(rows, headerCheck.edits) {
-			c.noteCheck(row, migrate.Converted, migrate.NotNeededPrefix+"in this table, the action does not change the mail")
+		for _, row := range slices.DeleteFunc(rows, headerCheck.editsHeader) {
+			c.reportCheck(row, migrate.Converted, migrate.NotNeededPrefix+"in this table, the action does not change the mail")
 		}
 	}
 	for _, p := range c.allParameters() {
 		for _, name := range []string{"smtpd_data_restrictions", "smtpd_end_of_data_restrictions"} {
 			for _, word := range splitList(p.value(name)) {
 				if word = strings.ToLower(word); word != "reject_unauth_pipelining" && !strings.HasPrefix(word, "permit") && !strings.HasPrefix(word, "inet:") && !strings.HasPrefix(word, "unix:") {
-					c.note(p, name, migrate.MorePermissive, word+" cannot be converted"+migrate.OmittedAndAcceptedSuffix)
+					c.report(p, name, migrate.MorePermissive, word+" cannot be converted"+migrate.OmittedAndAcceptedSuffix)
 				}
 			}
-			c.note(p, name, migrate.Converted, "clients that send commands out of turn are always rejected")
+			c.report(p, name, migrate.Converted, "clients that send commands out of turn are always rejected")
 		}
 		if outcome := migrate.Rerouted; hasOverride(p, "no_address_mappings") {
-			if c.filtered { // the mail is mapped once either way
+			if c.usesContentFilter { // the mail is mapped once either way
 				outcome = migrate.Partial
 			}
-			c.note(p, "receive_override_options", outcome, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
+			c.report(p, "receive_override_options", outcome, "aliases and rewrites apply to mail from all listeners, but aliases are not expanded for mail that is sent to a content filter")
 		}
-		c.note(p, "receive_override_options", migrate.Converted, "the listed checks and milters are disabled for this listener")
+		c.report(p, "receive_override_options", migrate.Converted, "the listed checks and milters are disabled for this listener")
 	}
 }
 
@@ -53,7 +53,7 @@ func (c *conversion) convertHeaderChecks() {
 		for _, g := range c.groupByChecks(name) {
 			mime := name == "mime_header_checks"
 			if mime && g.signature == g.p.value("header_checks") { // the default
-				c.note(g.p, name, migrate.Converted, "the value is the same as that of header_checks")
+				c.report(g.p, name, migrate.Converted, "the value is the same as that of header_checks")
 				continue
 			}
 			scopeCond := migrate.Always()
@@ -65,7 +65,7 @@ func (c *conversion) convertHeaderChecks() {
 				if g.p.value("mime_header_checks") != g.signature {
 					rows = exceptMIME(rows)
 				}
-				c.addHeaderEdits(rows, migrate.Mapping{}.Condition(migrate.And(migrate.Not(migrate.Member("message.report")), scopeCond)))
+				c.addHeaderEdits(rows, migrate.Mapping{}.WithCondition(migrate.And(migrate.Not(migrate.Member("message.report")), scopeCond)))
 				c.reportLateEdits(rows)
 				c.reportCompletedHeaders(rows)
 				c.reportNestedChecks(g.p, rows)
@@ -81,10 +81,10 @@ func (c *conversion) convertHeaderChecks() {
 				func(h headerCheck) bool { return h.action == "HOLD" },
 			} {
 				for i, row := range rows {
-					if actions(row) && !row.edits() {
-						c.addContentRule(names.New("header"), scopeCond, fields, row, rows[:i], mime)
+					if actions(row) && !row.editsHeader() {
+						c.addContentRule(names.Reserve("header"), scopeCond, fields, row, rows[:i], mime)
 					} else if actions(row) && mime {
-						c.noteCheck(row, migrate.Changed, "the headers of MIME parts are not changed")
+						c.reportCheck(row, migrate.Changed, "the headers of MIME parts are not changed")
 					}
 				}
 			}
@@ -97,27 +97,27 @@ func (c *conversion) reportNestedChecks(p *parameters, rows []headerCheck) {
 	const name = "nested_header_checks"
 	switch {
 	case p.value(name) == "":
-		c.note(p, name, migrate.Converted, "the headers of attached messages are not checked")
+		c.report(p, name, migrate.Converted, "the headers of attached messages are not checked")
 	case p.value(name) != p.value("header_checks"): // reportUnconverted lists it
-	case slices.ContainsFunc(rows, headerCheck.edits):
-		c.note(p, name, migrate.Partial, "header_checks tests the headers of attached messages, but leaves them unchanged")
+	case slices.ContainsFunc(rows, headerCheck.editsHeader):
+		c.report(p, name, migrate.Partial, "header_checks tests the headers of attached messages, but leaves them unchanged")
 	default:
-		c.note(p, name, migrate.Converted, "the rules also test message.attached_fields")
+		c.report(p, name, migrate.Converted, "the rules also test message.attached_fields")
 	}
 }
 
 // groupByChecks groups the listeners by their value of a parameter such as header_checks.
 func (c *conversion) groupByChecks(name string) (all []*listenerGroup) {
 	for _, s := range c.services {
-		listener, p := s.options.set["#listener"].text, c.cleanupParameters(s.options)
-		if s.text == "pickup" && c.Programs != "" {
+		listener, p := s.options.settings["#listener"].text, c.cleanupParameters(s.options)
+		if s.text == "pickup" && c.SendmailSocket != "" {
 			listener = migrate.LocalListener
 		}
 		if listener == "" {
 			continue
 		}
 		if hasOverride(s.options, "no_header_body_checks") {
-			c.note(p, name, migrate.Converted, "the table does not apply to listeners with no_header_body_checks")
+			c.report(p, name, migrate.Converted, "the table does not apply to listeners with no_header_body_checks")
 			continue
 		}
 		i := slices.IndexFunc(all, func(g *listenerGroup) bool { return g.signature == p.value(name) })
@@ -141,13 +141,13 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 	outcome, reason := migrate.Converted, "policy.content"
 	switch {
 	case row.action == "DUNNO" || row.action == "OK":
-		c.noteCheck(row, migrate.Converted, "later entries do not apply to a header that matches this one")
+		c.reportCheck(row, migrate.Converted, "later entries do not apply to a header that matches this one")
 		return
 	case row.action == "WARN" || row.action == "INFO":
-		c.noteCheck(row, migrate.Omitted, "a matching header is not logged; the mail is not affected")
+		c.reportCheck(row, migrate.Omitted, "a matching header is not logged; the mail is not affected")
 		return
 	case len(earlier) > maxShields:
-		c.noteCheck(row, migrate.MorePermissive, "too many earlier entries take precedence over this one"+migrate.OmittedAndAcceptedSuffix)
+		c.reportCheck(row, migrate.MorePermissive, "too many earlier entries take precedence over this one"+migrate.OmittedAndAcceptedSuffix)
 		return
 	case row.testsFileNames():
 		field := migrate.Concat(migrate.Text(`Content-Disposition: attachment; filename="`), migrate.Member("p.name"), migrate.Text(`"`))
@@ -155,12 +155,12 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 		attached := migrate.And(migrate.And(nonEmpty("p.name"), nonEmpty("p.type")), migrate.Or(row.matches(field, earlier), row.matches(other, earlier)))
 		is = migrate.Or(is, migrate.Member("parts").Call("exists", migrate.Member("p"), attached))
 	case mime:
-		c.noteCheck(row, migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAcceptedSuffix)
+		c.reportCheck(row, migrate.MorePermissive, "only MIME header checks that match attachment file names can be converted"+migrate.OmittedAndAcceptedSuffix)
 		return
 	case strings.HasPrefix(row.header, "content-") && !row.skipsMIME():
 		outcome, reason = migrate.MorePermissive, "the rule tests only the main header, not the headers of MIME parts"
 	}
-	rule := migrate.Mapping{}.With("name", name).From(row.at).Condition(migrate.And(scopeCond, is))
+	rule := migrate.Mapping{}.With("name", name).WithSource(row.source).WithCondition(migrate.And(scopeCond, is))
 	switch {
 	case row.endsMessage() || row.action == "HOLD":
 		action, reply := strings.ToLower(row.action), ""
@@ -175,11 +175,11 @@ func (c *conversion) addContentRule(name string, scopeCond, fields migrate.Expre
 			outcome, reason = migrate.Rerouted, "Postfix sends such mail only to this address, but here "+others+" can still add or change recipients; exclude the address in the conditions of those routers"
 		}
 	default:
-		c.noteCheck(row, migrate.Rerouted, "this action cannot be converted; mail with a matching header is routed normally")
+		c.reportCheck(row, migrate.Rerouted, "this action cannot be converted; mail with a matching header is routed normally")
 		return
 	}
 	c.result.Content = append(c.result.Content, rule)
-	c.noteCheck(row, outcome, reason)
+	c.reportCheck(row, outcome, reason)
 }
 
 // overriddenByRedirect lists the parameters in use whose effect a REDIRECT action cancels in Postfix.

@@ -20,8 +20,8 @@ type Source struct {
 	// OmitUnsupported omits restrictions and routing tables that cannot be converted, instead of deferring the mail
 	// that they apply to.
 	OmitUnsupported bool
-	// Programs is the socket for the sendmail command, or empty if the node has none.
-	Programs string
+	// SendmailSocket is the socket for the sendmail command, or empty if the node has none.
+	SendmailSocket string
 	// CheckNextHop, unless nil, returns an error if routers cannot parse a next hop.
 	CheckNextHop func(text string) error
 }
@@ -44,12 +44,12 @@ type conversion struct {
 	rewritesRecipients bool
 	// aliasRouters is the number of routers for local aliases and .forward files.
 	aliasRouters int
-	// filtered is set once a rule can send mail to a content filter.
-	filtered bool
+	// usesContentFilter is set once a rule can send mail to a content filter.
+	usesContentFilter bool
 	// deliversVirtual is set if Postfix gives some mail to virtual(8).
 	deliversVirtual bool
-	// verifies is set once a rule uses address verification, and needsHop once a pipe command uses $nexthop.
-	verifies, needsHop bool
+	// usesVerification is set once a rule uses address verification, and needsHop once a pipe command uses $nexthop.
+	usesVerification, needsHop bool
 }
 
 // newConversion reads the configuration files.
@@ -72,12 +72,12 @@ func Convert(s Source) (*migrate.Result, error) {
 	c.convertGeneral()
 	c.convertListeners()
 	c.convertPolicy()
-	c.result.ListenForPrograms(s.Programs, c.main.value("myorigin"))
+	c.result.AddLocalListener(s.SendmailSocket, c.main.value("myorigin"))
 	c.result.SetLocalSubmission(migrate.Key{Name: "sendmail", Value: migrate.Mapping{}.With("full_name", true)})
 	c.convertMilters()
 	c.convertContentChecks()
 	c.convertRateLimits()
-	c.result.AcceptPrograms(c.contentFilterSteps(c.serviceParameters("pickup"))...)
+	c.result.ExemptLocalListener(c.contentFilterSteps(c.serviceParameters("pickup"))...)
 	c.convertRewrites()
 	c.convertRouting()
 	c.convertTransportLimits()
@@ -90,9 +90,9 @@ func Convert(s Source) (*migrate.Result, error) {
 	return c.result, nil
 }
 
-// note adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
+// report adds the outcome for a parameter to the report. A parameter that is not set explicitly is reported only
 // if the outcome is not Taken.
-func (c *conversion) note(p *parameters, name string, outcome migrate.Outcome, reason string) {
+func (c *conversion) report(p *parameters, name string, outcome migrate.Outcome, reason string) {
 	s, ok := p.find(name)
 	if !ok {
 		if outcome == migrate.Converted {
@@ -101,23 +101,23 @@ func (c *conversion) note(p *parameters, name string, outcome migrate.Outcome, r
 		s = setting{name: name, text: strings.TrimSpace(p.value(name) + " (default)"), file: c.Main}
 	}
 	c.reported[s] = true
-	c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " = " + s.text, Outcome: outcome, Reason: reason})
+	c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " = " + s.text, Outcome: outcome, Reason: reason})
 }
 
-// noteDefault reports a parameter whose value is not converted. If that value is the default, the difference is a
+// reportDefault reports a parameter whose value is not converted. If that value is the default, the difference is a
 // general one; otherwise it has the given outcome.
-func (c *conversion) noteDefault(p *parameters, name string, outcome migrate.Outcome, reason string) {
+func (c *conversion) reportDefault(p *parameters, name string, outcome migrate.Outcome, reason string) {
 	if _, set := p.find(name); set && p.value(name) != p.expand(parameterDefaults[name], 0) {
-		c.note(p, name, outcome, reason)
+		c.report(p, name, outcome, reason)
 		return
 	}
-	c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"it is the default of Postfix")
-	c.result.NoteGeneral(c.Main, name+" (default)", reason)
+	c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+"it is the default of Postfix")
+	c.result.ReportGeneral(c.Main, name+" (default)", reason)
 }
 
-// noteConverted reports a main.cf parameter as fully converted.
-func (c *conversion) noteConverted(name, reason string) {
-	c.note(c.main, name, migrate.Converted, reason)
+// reportConverted reports a main.cf parameter as fully converted.
+func (c *conversion) reportConverted(name, reason string) {
+	c.report(c.main, name, migrate.Converted, reason)
 }
 
 // isEnabled reports whether a boolean parameter is "yes".
@@ -129,12 +129,12 @@ func (c *conversion) readOrigin() {
 	if !strings.HasPrefix(path, "/") {
 		return
 	}
-	s := c.main.set["myorigin"]
+	s := c.main.settings["myorigin"]
 	if lines := c.readTable(path); len(lines) > 0 {
-		c.noteConverted("myorigin", "the domain in this file, "+lines[0].text+", is used")
+		c.reportConverted("myorigin", "the domain in this file, "+lines[0].text+", is used")
 		s.text = lines[0].text
 	} else {
-		c.note(c.main, "myorigin", migrate.Rerouted, "the file is missing or empty, so addresses without a domain get myhostname")
+		c.report(c.main, "myorigin", migrate.Rerouted, "the file is missing or empty, so addresses without a domain get myhostname")
 		s.text = c.main.value("myhostname")
 	}
 	c.main.replace(s)
@@ -147,34 +147,34 @@ func (c *conversion) convertGeneral() {
 	origin := m.value("myorigin")
 	if slices.Contains(splitList(m.value("mydestination")), m.value("myhostname")) { // mail for postmaster@myhostname stays local
 		if !slices.Contains(splitList(m.value("mydestination")), origin) {
-			c.note(m, "myorigin", migrate.Rerouted, "mail for postmaster without a domain goes to the local postmaster instead of postmaster@"+origin+"; to send it there, set the postmaster key")
+			c.report(m, "myorigin", migrate.Rerouted, "mail for postmaster without a domain goes to the local postmaster instead of postmaster@"+origin+"; to send it there, set the postmaster key")
 		}
 		origin = m.value("myhostname")
 	}
 	r := migrate.Mapping{}.With("hostname", m.value("myhostname")).With("postmaster", "postmaster@"+origin)
-	c.noteConverted("myhostname", "hostname")
-	c.noteConverted("mydomain", "its value is substituted wherever other parameters refer to it")
-	c.noteConverted("myorigin", "appended to addresses that have no domain")
+	c.reportConverted("myhostname", "hostname")
+	c.reportConverted("mydomain", "its value is substituted wherever other parameters refer to it")
+	c.reportConverted("myorigin", "appended to addresses that have no domain")
 	if cert := m.value("smtpd_tls_cert_file"); cert != "" && cert != "none" {
 		key := m.value("smtpd_tls_key_file")
-		tls := migrate.Mapping{}.With("cert", c.resolve(cert)).With("key", c.resolve(key))
+		tls := migrate.Mapping{}.With("cert", c.resolveQueuePath(cert)).With("key", c.resolveQueuePath(key))
 		if ca := m.value("smtpd_tls_CAfile"); ca != "" && (isEnabled(m, "smtpd_tls_ask_ccert") || isEnabled(m, "smtpd_tls_req_ccert")) {
-			tls = tls.With("clients", c.resolve(ca))
+			tls = tls.With("clients", c.resolveQueuePath(ca))
 		}
 		r = r.With("tls", tls)
-		c.noteConverted("smtpd_tls_cert_file", "tls.cert")
-		c.noteConverted("smtpd_tls_key_file", "tls.key")
-		c.noteConverted("smtpd_tls_CAfile", "converted to tls.clients if client certificates are requested")
-		c.noteConverted("smtpd_tls_ask_ccert", "tls.clients")
+		c.reportConverted("smtpd_tls_cert_file", "tls.cert")
+		c.reportConverted("smtpd_tls_key_file", "tls.key")
+		c.reportConverted("smtpd_tls_CAfile", "converted to tls.clients if client certificates are requested")
+		c.reportConverted("smtpd_tls_ask_ccert", "tls.clients")
 	} else if chain := splitList(m.value("smtpd_tls_chain_files")); len(chain) > 0 {
 		cert := chain[0]
 		if len(chain) > 1 && !slices.ContainsFunc(c.readTable(cert), func(l logicalLine) bool { return strings.Contains(l.text, "BEGIN CERTIFICATE") }) {
 			cert = chain[1]
 		}
 		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", chain[0]))
-		c.noteConverted("smtpd_tls_chain_files", "tls")
+		c.reportConverted("smtpd_tls_chain_files", "tls")
 		if len(chain) > 2 || len(chain) == 2 && cert == chain[0] {
-			c.note(m, "smtpd_tls_chain_files", migrate.Changed, "only the first key and its certificate file are used; see certificates")
+			c.report(m, "smtpd_tls_chain_files", migrate.Changed, "only the first key and its certificate file are used; see certificates")
 		}
 	}
 	limits := migrate.Mapping{}
@@ -183,7 +183,7 @@ func (c *conversion) convertGeneral() {
 	} else if m.isValid("message_size_limit") {
 		limits = limits.With("message", size)
 	}
-	c.noteConverted("message_size_limit", "limits.message")
+	c.reportConverted("message_size_limit", "limits.message")
 	for _, l := range [][2]string{{"smtpd_recipient_limit", "recipients"}, {"smtpd_client_connection_count_limit", "per_client"}, {"hopcount_limit", "received"}} {
 		value := m.value(l[0])
 		n, err := strconv.Atoi(value)
@@ -191,11 +191,11 @@ func (c *conversion) convertGeneral() {
 			continue
 		}
 		if l[1] == "recipients" && n < minRecipients {
-			c.note(m, l[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
+			c.report(m, l[0], migrate.MorePermissive, "limits.recipients is raised to its minimum of "+strconv.Itoa(minRecipients)+" (RFC 5321, section 4.5.3.1.8)")
 			n = minRecipients
 		}
 		limits = limits.With(l[1], strconv.Itoa(n))
-		c.noteConverted(l[0], "limits."+l[1])
+		c.reportConverted(l[0], "limits."+l[1])
 	}
 	c.result.Sections = r.With("limits", limits)
 }

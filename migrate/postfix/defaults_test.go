@@ -60,11 +60,11 @@ func TestImportDoesNotNeedPostconf(t *testing.T) {
 		}
 		var results []string
 		for _, program := range []string{postconf, ""} {
-			r, err := Convert(Source{Main: path, Postconf: program, Programs: "/run/sendmail"})
+			r, err := Convert(Source{Main: path, Postconf: program, SendmailSocket: "/run/sendmail"})
 			if err != nil {
 				t.Fatal(err)
 			}
-			results = append(results, r.Print("", ""))
+			results = append(results, r.Format("", ""))
 		}
 		if !strings.Contains(results[1], "full_name: true") {
 			t.Errorf("the sendmail command would omit the account's name from a generated From header:\n%s", results[1])

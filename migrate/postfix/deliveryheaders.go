@@ -41,7 +41,7 @@ func (c *conversion) originalRecipient() migrate.Expression {
 // prependsDeliveredTo reports whether local(8) adds Delivered-To for a kind of delivery: command, file or forward.
 func (c *conversion) prependsDeliveredTo(kind string) bool {
 	const name = "prepend_delivered_header"
-	c.noteConverted(name, "routers[].headers_add and the key delivered_to of transports")
+	c.reportConverted(name, "routers[].headers_add and the key delivered_to of transports")
 	return slices.Contains(splitList(strings.ToLower(c.main.value(name))), kind)
 }
 
@@ -65,7 +65,7 @@ func (c *conversion) addDeliveryHeaders() {
 			settings = settings.With("delivered_to", firstAlias(c.result.Routers).Text)
 		}
 		if t[1].Value = settings; c.rewritesRecipients {
-			c.result.Note(migrate.ReportEntry{File: c.Main, Line: 1, Option: "X-Original-To", Outcome: migrate.Changed,
+			c.result.AddEntry(migrate.ReportEntry{File: c.Main, Line: 1, Option: "X-Original-To", Outcome: migrate.Changed,
 				Reason: "in local mailboxes, this header has the recipient after canonical mapping and masquerading, not before; check any filters that read it"})
 		}
 	}
@@ -88,6 +88,6 @@ func (c *conversion) commandEnvironment(mailbox bool) (variables migrate.Mapping
 	for _, v := range list {
 		variables = variables.With(v[0], migrate.Member(v[1]).Call("replaceMatches", migrate.Text("[^0-9A-Za-z!@%_=+:,./-]"), migrate.Text("_")).Template())
 	}
-	c.result.NoteGeneral(c.Main, "variables of delivery commands", "CLIENT_PROTOCOL, SASL_METHOD and SASL_SENDER are not set, nor is EXTENSION for commands in aliases")
+	c.result.ReportGeneral(c.Main, "variables of delivery commands", "CLIENT_PROTOCOL, SASL_METHOD and SASL_SENDER are not set, nor is EXTENSION for commands in aliases")
 	return variables
 }

@@ -107,7 +107,7 @@ func TestFrequentSettingsAreConverted(t *testing.T) {
 		{main: flat + "regexp:{ {/^Mime-Version:/ IGNORE} }", want: "Mime-Version", not: "mime-version"},
 	} {
 		r := convertText(t, "", trusted+c.main, c.master)
-		if text := r.Print("", ""); !regexp.MustCompile(c.want).MatchString(text) || c.not != "" && strings.Contains(text, c.not) || decisions(r) != "" {
+		if text := r.Format("", ""); !regexp.MustCompile(c.want).MatchString(text) || c.not != "" && strings.Contains(text, c.not) || decisions(r) != "" {
 			t.Errorf("%s%s: want %q, without %q and without decisions, got:\n%s%s", c.main, c.master, c.want, c.not, text, decisions(r))
 		}
 	}

@@ -18,7 +18,7 @@ type headerCheck struct {
 	// header is the lowercase start of the names of the headers that the pattern can match, or "" for any.
 	header string
 	action string
-	at     migrate.ReportEntry
+	source migrate.ReportEntry
 }
 
 // leadingName matches a pattern that starts with part of a header name, and captures that part.
@@ -27,7 +27,7 @@ var leadingName = lazyregexp.New(`^(?:\(\?i\))?\^(?:\\s\*)?\(?([\w-]+:?)(?:[^?*{
 // nameMatchedBy returns the value of headerCheck.header for a pattern.
 func nameMatchedBy(p pattern) string {
 	m := leadingName.FindStringSubmatch(p.expr)
-	if m == nil || p.not {
+	if m == nil || p.negated {
 		return ""
 	}
 	depth := -strings.Count(strings.TrimPrefix(m[0], "(?i)"), "(") // a group around the name may have alternatives too
@@ -51,15 +51,15 @@ func (h headerCheck) mayMatch(prefix string) bool {
 	return strings.HasPrefix(h.header, prefix) || strings.HasPrefix(prefix, h.header)
 }
 
-// edits reports whether the entry's action changes the header.
-func (h headerCheck) edits() bool { return editActions[h.action] != "" }
+// editsHeader reports whether the entry's action changes the header.
+func (h headerCheck) editsHeader() bool { return editActions[h.action] != "" }
 
 // endsMessage reports whether no header is delivered after the entry has matched.
 func (h headerCheck) endsMessage() bool { return h.action == "REJECT" || h.action == "DISCARD" }
 
 // testsFileNames reports whether the entry seems to be about the names of attachments.
 func (h headerCheck) testsFileNames() bool {
-	return strings.Contains(strings.ToLower(h.expr), "name") && !h.not && !h.skipsMIME()
+	return strings.Contains(strings.ToLower(h.expr), "name") && !h.negated && !h.skipsMIME()
 }
 
 // patterns returns the entry's own pattern, followed by those that enclose it.
@@ -77,7 +77,7 @@ func (h headerCheck) matcher() func(field string) bool {
 	}
 	return func(field string) bool {
 		for i, p := range patterns {
-			if compiled[i].MatchString(field) == p.not {
+			if compiled[i].MatchString(field) == p.negated {
 				return false
 			}
 		}
@@ -91,7 +91,7 @@ var mimeHeaders = []string{"mime-version:", "content-type:", "content-transfer-e
 
 // notMIME returns the condition that a header is not in mimeHeaders.
 func notMIME() pattern {
-	return pattern{expr: "(?i)^(" + strings.Join(mimeHeaders, "|") + ")", not: true}
+	return pattern{expr: "(?i)^(" + strings.Join(mimeHeaders, "|") + ")", negated: true}
 }
 
 // exceptMIME returns the entries, restricted to the headers that are not in mimeHeaders.
@@ -119,16 +119,16 @@ func (c *conversion) loadHeaderChecks(p *parameters, name string) []headerCheck 
 		kind, path, _ := strings.Cut(spec, ":")
 		switch inline := strings.HasPrefix(strings.TrimSpace(path), "{"); {
 		case kind != "regexp" && kind != "pcre":
-			c.note(p, name, migrate.MorePermissive, spec+" is not a regexp or pcre table"+migrate.OmittedAndAcceptedSuffix)
+			c.report(p, name, migrate.MorePermissive, spec+" is not a regexp or pcre table"+migrate.OmittedAndAcceptedSuffix)
 		case inline:
 			list = append(list, c.parseHeaderChecks(kind, s.file, c.patternLines(path, s.line))...)
-		case !migrate.FileMayExist(c.resolve(path)):
-			c.note(p, name, migrate.MorePermissive, path+" does not exist"+migrate.OmittedAndAcceptedSuffix)
+		case !migrate.FileMayExist(c.resolveQueuePath(path)):
+			c.report(p, name, migrate.MorePermissive, path+" does not exist"+migrate.OmittedAndAcceptedSuffix)
 		default:
-			list = append(list, c.parseHeaderChecks(kind, c.resolve(path), c.patternLines(path, 0))...)
+			list = append(list, c.parseHeaderChecks(kind, c.resolveQueuePath(path), c.patternLines(path, 0))...)
 		}
 	}
-	c.note(p, name, migrate.Converted, "the table entries are copied into rules, so later changes to the table have no effect")
+	c.report(p, name, migrate.Converted, "the table entries are copied into rules, so later changes to the table have no effect")
 	return list
 }
 
@@ -149,16 +149,16 @@ func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (l
 			continue
 		}
 		p, err := parsePattern(kind, row.text)
-		one := headerCheck{at: migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
+		one := headerCheck{source: migrate.ReportEntry{File: file, Line: row.line, Option: row.text, Outcome: migrate.MorePermissive}, enclosing: slices.Clone(enclosing), header: nameMatchedBy(p)}
 		one.action, p.text = splitEntry(p.text)
 		one.action, one.pattern = strings.ToUpper(one.action), p
 		switch {
 		case err == nil && !slices.Contains(enclosing, pattern{}) && (p.flags == "" || p.flags == "m"):
 			list = append(list, one)
-		case one.edits():
-			c.noteCheck(one, migrate.Changed, unconvertiblePattern+", so the header is not changed")
+		case one.editsHeader():
+			c.reportCheck(one, migrate.Changed, unconvertiblePattern+", so the header is not changed")
 		default:
-			c.noteCheck(one, migrate.MorePermissive, unconvertiblePattern+migrate.OmittedAndAcceptedSuffix)
+			c.reportCheck(one, migrate.MorePermissive, unconvertiblePattern+migrate.OmittedAndAcceptedSuffix)
 		}
 	}
 	return list
@@ -167,10 +167,10 @@ func (c *conversion) parseHeaderChecks(kind, file string, rows []logicalLine) (l
 // unconvertiblePattern starts the explanation for an entry that is omitted.
 const unconvertiblePattern = "this entry, or one that it depends on, has a pattern that cannot be converted"
 
-// noteCheck reports an entry of a header_checks table.
-func (c *conversion) noteCheck(h headerCheck, outcome migrate.Outcome, reason string) {
-	h.at.Outcome, h.at.Reason = outcome, reason
-	c.result.Note(h.at)
+// reportCheck reports an entry of a header_checks table.
+func (c *conversion) reportCheck(h headerCheck, outcome migrate.Outcome, reason string) {
+	h.source.Outcome, h.source.Reason = outcome, reason
+	c.result.AddEntry(h.source)
 }
 
 // matches returns a condition that the header field matches the entry's patterns, and none of the earlier entries.
@@ -178,7 +178,7 @@ func (h headerCheck) matches(field migrate.Expression, earlier []headerCheck) mi
 	is := migrate.Always()
 	for _, p := range h.patterns() {
 		one := field.Call("matches", migrate.Text(p.expr))
-		if p.not {
+		if p.negated {
 			one = migrate.Not(one)
 		}
 		is = migrate.And(is, one)
@@ -199,7 +199,7 @@ func (h headerCheck) editPatterns() (list []string) {
 		if p.flags == "m" {
 			expr = "(?m)" + expr
 		}
-		if expr = "/" + expr + "/"; p.not {
+		if expr = "/" + expr + "/"; p.negated {
 			expr = "!" + expr
 		}
 		list = append(list, expr)
@@ -219,7 +219,7 @@ func (h headerCheck) editText() (text string, valid bool) {
 	text, valid = h.text, true
 	for _, m := range groupReference.FindAllStringSubmatch(strings.ReplaceAll(text, "$$", ""), -1) {
 		n, _ := strconv.Atoi(m[1] + m[2] + m[3])
-		valid = valid && !h.not && n >= 1 && n <= groups
+		valid = valid && !h.negated && n >= 1 && n <= groups
 	}
 	text = groupReference.ReplaceAllString(text, "$$$1$2$3")
 	return text, valid && headerStart.MatchString(text) && !strings.Contains(text, "${")
@@ -229,23 +229,23 @@ func (h headerCheck) editText() (text string, valid bool) {
 // entry with another action is kept if it prevents a later one from matching.
 func (c *conversion) addHeaderEdits(rows []headerCheck, keys migrate.Mapping) {
 	for i, h := range rows {
-		shields := slices.ContainsFunc(rows[i+1:], func(later headerCheck) bool { return later.edits() && later.mayMatch(h.header) })
-		if !h.edits() && (!shields || h.endsMessage()) {
+		shields := slices.ContainsFunc(rows[i+1:], func(later headerCheck) bool { return later.editsHeader() && later.mayMatch(h.header) })
+		if !h.editsHeader() && (!shields || h.endsMessage()) {
 			continue
 		}
 		name := "header " + strconv.Itoa(len(c.result.Edits)+1)
 		row := append(migrate.Mapping{}.With("name", name), keys...).With("match", h.editPatterns())
-		if text, valid := h.editText(); !h.edits() {
+		if text, valid := h.editText(); !h.editsHeader() {
 			row = row.With("do", "keep")
 		} else if valid {
 			row = row.With("do", editActions[h.action]).With("text", text)
-			c.noteCheck(h, migrate.Converted, "converted to the entry "+strconv.Quote(name)+" of header_edits")
+			c.reportCheck(h, migrate.Converted, "converted to the entry "+strconv.Quote(name)+" of header_edits")
 		} else {
-			c.noteCheck(h, migrate.Changed, "the text is not a header, or refers to a group that the pattern lacks, so the header is not changed")
+			c.reportCheck(h, migrate.Changed, "the text is not a header, or refers to a group that the pattern lacks, so the header is not changed")
 			continue
 		}
-		if c.result.Edits = append(c.result.Edits, row); h.edits() && c.expectsPostfixHeader(h) {
-			c.noteCheck(h, migrate.Changed, "the pattern expects the Received header of Postfix; adapt the entry "+strconv.Quote(name)+" of header_edits")
+		if c.result.Edits = append(c.result.Edits, row); h.editsHeader() && c.expectsPostfixHeader(h) {
+			c.reportCheck(h, migrate.Changed, "the pattern expects the Received header of Postfix; adapt the entry "+strconv.Quote(name)+" of header_edits")
 		}
 	}
 }

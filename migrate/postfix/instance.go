@@ -28,8 +28,8 @@ type instanceConfig struct {
 	// Value returns the expanded value of a main.cf parameter.
 	Value    func(name string) string
 	Services []instanceService
-	// Discarding lists the aliases for /dev/null, which the instance cannot tell from aliases for other files.
-	Discarding []string
+	// DevNullAliases lists the aliases for /dev/null, which the instance cannot tell from aliases for other files.
+	DevNullAliases []string
 	// capturing makes the instance apply header_checks, and give all mail to a captureSink.
 	capturing bool
 }
@@ -141,8 +141,8 @@ func (c instanceConfig) adapt(text string) string {
 	return configDirectory.ReplaceAllLiteralString(text, c.Dir)
 }
 
-// forced returns the settings that override the configuration.
-func (c instanceConfig) forced() string {
+// forcedSettings returns the settings that override the configuration.
+func (c instanceConfig) forcedSettings() string {
 	if !c.capturing {
 		return forcedSettingsFormat
 	}
@@ -151,7 +151,7 @@ func (c instanceConfig) forced() string {
 
 // mainCF returns the instance's main.cf.
 func (c instanceConfig) mainCF(dir string) string {
-	text := c.adapt(c.Main) + "\n" + strings.ReplaceAll(c.forced(), "%[1]s", dir)
+	text := c.adapt(c.Main) + "\n" + strings.ReplaceAll(c.forcedSettings(), "%[1]s", dir)
 	text += c.adapt(rewriteClientsParameter+" = "+c.Value(rewriteClientsParameter)) + "\n"
 	if c.Value("mailbox_transport") == "" {
 		text += "mailbox_transport_maps = " + c.Value("mailbox_transport_maps") + " pipemap:{unix:passwd.byname, static:" + probeAccountsFile + "}\n"
@@ -180,7 +180,7 @@ func (c instanceConfig) masterCF() string {
 			continue
 		}
 		for _, option := range s.Options {
-			if name, _, _ := strings.Cut(option, " "); !strings.Contains("\n"+c.forced(), "\n"+name+" =") && !unwantedSetting.MatchString(option) {
+			if name, _, _ := strings.Cut(option, " "); !strings.Contains("\n"+c.forcedSettings(), "\n"+name+" =") && !unwantedSetting.MatchString(option) {
 				b.WriteString(" -o { " + c.adapt(option) + " }")
 			}
 		}
@@ -199,7 +199,7 @@ func startInstance(c instanceConfig) (x *probeInstance, err error) {
 		return nil, err
 	}
 	if err = x.createFiles(); err == nil {
-		x.log, err = listenForLog(x.queue("public/postlog"))
+		x.log, err = listenForLog(x.queuePath("public/postlog"))
 	}
 	if err == nil {
 		x.master = exec.Command(filepath.Join(c.Value("daemon_directory"), "master"), "-c", x.dir)
@@ -226,9 +226,9 @@ func (in *probeInstance) createFiles() error {
 	}
 	uid, _ := strconv.Atoi(owner.Uid)
 	gid, _ := strconv.Atoi(owner.Gid)
-	err = errors.Join(os.Chown(in.dir, 0, gid), os.Chmod(in.dir, 0o750), os.Mkdir(in.queue(""), 0o755), os.Chmod(in.queue(""), 0o755), os.Mkdir(in.queue("pid"), 0o755))
+	err = errors.Join(os.Chown(in.dir, 0, gid), os.Chmod(in.dir, 0o750), os.Mkdir(in.queuePath(""), 0o755), os.Chmod(in.queuePath(""), 0o755), os.Mkdir(in.queuePath("pid"), 0o755))
 	for name := range strings.FieldsSeq("../data active bounce corrupt defer deferred flush hold incoming private public saved trace") {
-		err = errors.Join(err, os.Mkdir(in.queue(name), 0o700), os.Chown(in.queue(name), uid, gid))
+		err = errors.Join(err, os.Mkdir(in.queuePath(name), 0o700), os.Chown(in.queuePath(name), uid, gid))
 	}
 	past := time.Now().Add(-time.Hour) // Postfix waits for a file that has just changed
 	for name, text := range map[string]string{"main.cf": in.mainCF(in.dir), "master.cf": in.masterCF()} {
@@ -238,8 +238,8 @@ func (in *probeInstance) createFiles() error {
 	return err
 }
 
-// queue returns the path of a file in the instance's queue directory.
-func (in *probeInstance) queue(name string) string { return filepath.Join(in.dir, "queue", name) }
+// queuePath returns the path of a file in the instance's queue directory.
+func (in *probeInstance) queuePath(name string) string { return filepath.Join(in.dir, "queue", name) }
 
 // stop ends the instance's processes and removes its directory.
 func (in *probeInstance) stop() {
@@ -264,16 +264,16 @@ func (in *probeInstance) await(ctx context.Context, done func() bool) error {
 		select {
 		case <-tick.C:
 		case <-in.exited:
-			return in.failure(errors.New("the Postfix instance exited unexpectedly; check syslog for the reason"))
+			return in.withLoggedError(errors.New("the Postfix instance exited unexpectedly; check syslog for the reason"))
 		case <-ctx.Done():
-			return in.failure(ctx.Err())
+			return in.withLoggedError(ctx.Err())
 		}
 	}
 	return nil
 }
 
-// failure adds the first fatal error in the log to err.
-func (in *probeInstance) failure(err error) error {
+// withLoggedError adds the first fatal error in the log to err.
+func (in *probeInstance) withLoggedError(err error) error {
 	for _, line := range in.log.lines() {
 		if _, reason, ok := strings.Cut(line, "fatal: "); ok {
 			err = errors.New(reason)
@@ -286,9 +286,9 @@ func (in *probeInstance) failure(err error) error {
 // dial connects to the smtpd service with the given index.
 func (in *probeInstance) dial(ctx context.Context, service int) (conn net.Conn, err error) {
 	var dialer net.Dialer
-	failed := in.await(ctx, func() bool { // master may still be starting
-		conn, err = dialer.DialContext(ctx, "unix", in.queue("public/smtpd"+strconv.Itoa(service)))
+	dialErr := in.await(ctx, func() bool { // master may still be starting
+		conn, err = dialer.DialContext(ctx, "unix", in.queuePath("public/smtpd"+strconv.Itoa(service)))
 		return err == nil
 	})
-	return conn, failed
+	return conn, dialErr
 }

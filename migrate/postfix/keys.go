@@ -9,9 +9,9 @@ import (
 
 // lookupKey describes what to look up in a table, and which partial keys to try.
 type lookupKey struct {
-	// whole is the typed value, such as rcpt, from which a lookup derives partial keys. text is its string
+	// typedValue is the typed value, such as rcpt, from which a lookup derives partial keys. text is its string
 	// form.
-	whole, text migrate.Expression
+	typedValue, text migrate.Expression
 	// exact disables partial keys.
 	exact bool
 	// forms lists the key forms to try in an indexed table, in the syntax of lookups[].find.
@@ -46,7 +46,7 @@ func (k lookupKey) searchRounds() []lookupKey {
 
 // exactKey returns a key that looks up the value of a policy variable, without partial keys.
 func exactKey(variable string) lookupKey {
-	return lookupKey{whole: migrate.Member(variable), text: migrate.Member(variable), exact: true}
+	return lookupKey{typedValue: migrate.Member(variable), text: migrate.Member(variable), exact: true}
 }
 
 // withExtensionForm adds the address without its +extension to forms, if recipient_delimiter includes "+".
@@ -59,8 +59,8 @@ func (c *conversion) withExtensionForm(forms ...string) []string {
 
 // parentDomainForm returns the key form by which a Postfix feature matches subdomains, according to
 // parent_domain_matches_subdomains.
-func (c *conversion) parentDomainForm(user string) string {
-	if slices.Contains(splitList(c.main.value("parent_domain_matches_subdomains")), user) {
+func (c *conversion) parentDomainForm(feature string) string {
+	if slices.Contains(splitList(c.main.value("parent_domain_matches_subdomains")), feature) {
 		return "parents"
 	}
 	return ".parents"
@@ -69,14 +69,14 @@ func (c *conversion) parentDomainForm(user string) string {
 // addressKey returns the key for an address in canonical(5), virtual(5) and most other tables.
 func (c *conversion) addressKey(variable string) lookupKey {
 	return lookupKey{
-		whole: migrate.Member(variable), text: migrate.Member(variable + ".address"),
+		typedValue: migrate.Member(variable), text: migrate.Member(variable + ".address"),
 		forms: c.withExtensionForm("address", "@domain"), domain: variable + ".domain",
 	}
 }
 
 // accessKey returns the key for a policy variable in an access(5) table.
 func (c *conversion) accessKey(variable string) lookupKey {
-	k := lookupKey{whole: migrate.Member(variable), text: migrate.Member(variable), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@")}
+	k := lookupKey{typedValue: migrate.Member(variable), text: migrate.Member(variable), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("smtpd_access_maps"), "local@")}
 	switch variable {
 	case "sender", "rcpt":
 		k.text = migrate.Member(variable + ".address")
@@ -88,7 +88,7 @@ func (c *conversion) accessKey(variable string) lookupKey {
 
 // transportKey returns the key for the recipient in a transport(5) table.
 func (c *conversion) transportKey() lookupKey {
-	return lookupKey{whole: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("transport_maps"), "*")}
+	return lookupKey{typedValue: migrate.Member("rcpt"), text: migrate.Member("rcpt.address"), forms: c.withExtensionForm("address", "domain", c.parentDomainForm("transport_maps"), "*")}
 }
 
 // isLocal returns a condition that domain is $myorigin or is in $mydestination. Bare names in a table match
@@ -101,10 +101,10 @@ func (c *conversion) isLocal(domain string) migrate.Expression {
 	}
 	l := all[0]
 	switch {
-	case len(all) > 1 || l.not || len(l.files)+len(l.tables) > 0:
+	case len(all) > 1 || l.negated || len(l.files)+len(l.tables) > 0:
 		return migrate.Or(origin, c.domainInParameter(c.main, "mydestination", domain))
 	case !slices.ContainsFunc(l.texts, func(text string) bool { return strings.EqualFold(text, c.main.value("myorigin")) }):
 		l.texts = append(l.texts, c.main.value("myorigin"))
 	}
-	return migrate.Relation(migrate.Member(domain), "in", c.result.List("mydestination", l.texts))
+	return migrate.Relation(migrate.Member(domain), "in", c.result.AddList("mydestination", l.texts))
 }

@@ -40,7 +40,7 @@ func TestClientListsAndLimitsAreConverted(t *testing.T) {
 		{main: "virtual_mailbox_domains = a.example\nvirtual_transport = smtp:[b.example]\nsmtp_tls_policy_maps = inline:{[b.example]=verify}", want: `\[b.example\], tls: verify`},
 	} {
 		r := convertText(t, "", trusted+strings.ReplaceAll(c.main, "DIR", dir), c.master)
-		if text := r.Print("", ""); !regexp.MustCompile(c.want).MatchString(text) || (c.not != "" && strings.Contains(text, c.not)) || decisions(r) != "" {
+		if text := r.Format("", ""); !regexp.MustCompile(c.want).MatchString(text) || (c.not != "" && strings.Contains(text, c.not)) || decisions(r) != "" {
 			t.Errorf("%s\n%s: want %q, without %q and without decisions, got:\n%s%s", c.main, c.master, c.want, c.not, text, decisions(r))
 		}
 	}

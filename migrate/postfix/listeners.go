@@ -16,7 +16,7 @@ func (c *conversion) convertListeners() {
 	for i, s := range c.services {
 		screened := s.kind == "inet" && s.text == "postscreen"
 		if screened { // postscreen hands its clients to the smtpd service of type pass
-			c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " postscreen", Outcome: migrate.Converted, Reason: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
+			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " postscreen", Outcome: migrate.Converted, Reason: "the postscreen access and DNSBL checks are converted to rules in policy.rcpt"})
 			s.options = c.postscreenParameters(s)
 			c.services[i].options = s.options
 		}
@@ -25,43 +25,43 @@ func (c *conversion) convertListeners() {
 		}
 		addresses := c.listenAddresses(s)
 		if len(addresses) == 0 {
-			c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Stricter, Reason: "the listener is omitted because it has no valid address and port; add it to listeners"})
+			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Stricter, Reason: "the listener is omitted because it has no valid address and port; add it to listeners"})
 			continue
 		}
-		name := names.New(listenerName(s.name))
+		name := names.Reserve(listenerName(s.name))
 		c.services[i].text, c.services[i].kind = "smtpd", "inet"
-		c.services[i].options.set["#listener"] = setting{name: "#listener", text: name}
+		c.services[i].options.settings["#listener"] = setting{name: "#listener", text: name}
 		for n, address := range addresses {
 			row := migrate.Mapping{}
 			if n == 0 {
 				row = row.With("name", name)
 			} else {
-				row = row.With("name", names.New(name))
-				c.services[i].options.set["#listener"] = setting{name: "#listener", text: c.services[i].options.set["#listener"].text + " " + row.Get("name").(string)}
+				row = row.With("name", names.Reserve(name))
+				c.services[i].options.settings["#listener"] = setting{name: "#listener", text: c.services[i].options.settings["#listener"].text + " " + row.Get("name").(string)}
 			}
 			row = row.With("address", address)
 			c.result.Listeners = append(c.result.Listeners, c.configureListener(row, s.options))
 		}
-		c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Converted, Reason: "the listener " + name})
+		c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " smtpd", Outcome: migrate.Converted, Reason: "the listener " + name})
 	}
-	c.noteConverted("inet_interfaces", "listeners[].address")
+	c.reportConverted("inet_interfaces", "listeners[].address")
 	if c.gainsIPv6() { // a temporary reply makes the client try its next address
-		remote := migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("ipv6", []string{"2000::/3", "fc00::/7", "fe80::/10"}))
-		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "IPv4 only").Condition(remote).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
+		remote := migrate.Relation(migrate.Member("client.ip"), "in", c.result.AddNet("ipv6", []string{"2000::/3", "fc00::/7", "fe80::/10"}))
+		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "IPv4 only").WithCondition(remote).With("do", "defer").With("reply", "421 4.3.2 Connect over IPv4"))
 	}
 }
 
 // postscreenParameters returns the parameters of the smtpd service that receives clients from postscreen.
 func (c *conversion) postscreenParameters(screen service) *parameters {
-	p := &parameters{set: map[string]setting{}, parent: screen.options, hostname: screen.options.hostname, configDir: screen.options.configDir}
+	p := &parameters{settings: map[string]setting{}, parent: screen.options, hostname: screen.options.hostname, configDir: screen.options.configDir}
 	for _, s := range c.services {
 		if s.kind == "pass" && s.text == "smtpd" {
 			for _, name := range s.options.order {
-				p.assign(s.options.set[name])
+				p.assign(s.options.settings[name])
 			}
 		}
 	}
-	p.set["#screen"] = setting{name: "#screen", text: "yes"}
+	p.settings["#screen"] = setting{name: "#screen", text: "yes"}
 	return p
 }
 
@@ -104,7 +104,7 @@ func (c *conversion) listenAddresses(s service) []string {
 			on = "[" + on + "]"
 		}
 		if !listenHost.MatchString(on) {
-			c.note(s.options, "inet_interfaces", migrate.Stricter, on+" is not a host name or IP address, so nothing listens there; see listeners[].address")
+			c.report(s.options, "inet_interfaces", migrate.Stricter, on+" is not a host name or IP address, so nothing listens there; see listeners[].address")
 		} else if !slices.Contains(list, on+":"+port) {
 			list = append(list, on+":"+port)
 		}
@@ -148,24 +148,24 @@ func (c *conversion) configureListener(row migrate.Mapping, p *parameters) migra
 	}
 	requiresTLS := tls == "require" || tls == "implicit"
 	if tls != "" && c.result.Sections.Get("tls") == nil {
-		c.note(p, "smtpd_tls_security_level", migrate.Stricter, "no certificate is configured (smtpd_tls_cert_file), so this listener does not offer TLS")
+		c.report(p, "smtpd_tls_security_level", migrate.Stricter, "no certificate is configured (smtpd_tls_cert_file), so this listener does not offer TLS")
 		tls = ""
 	}
 	for _, name := range []string{"smtpd_tls_security_level", "smtpd_tls_wrappermode", "smtpd_use_tls", "smtpd_enforce_tls"} {
-		c.note(p, name, migrate.Converted, "listeners[].tls")
+		c.report(p, name, migrate.Converted, "listeners[].tls")
 	}
 	row = row.With("tls", tls)
 	if isEnabled(p, "smtpd_sasl_auth_enable") {
 		row = c.withLogins(row, p, requiresTLS)
 	}
-	c.note(p, "smtpd_sasl_auth_enable", migrate.Converted, "listeners[].logins")
+	c.report(p, "smtpd_sasl_auth_enable", migrate.Converted, "listeners[].logins")
 	row = c.withExtensions(row, p)
 	if s, set := p.find("smtpd_banner"); set {
 		if banner := strings.TrimSpace(strings.TrimPrefix(p.value("smtpd_banner"), p.value("myhostname"))); strings.Contains(s.text, "$mail_name") || banner == "" || banner == "ESMTP" {
-			c.note(p, "smtpd_banner", migrate.Converted, "the greeting contains only the host name")
+			c.report(p, "smtpd_banner", migrate.Converted, "the greeting contains only the host name")
 		} else {
 			row = row.With("banner", strings.TrimPrefix(banner, "ESMTP "))
-			c.note(p, "smtpd_banner", migrate.Converted, "listeners[].banner")
+			c.report(p, "smtpd_banner", migrate.Converted, "listeners[].banner")
 		}
 	}
 	return c.withSubmission(c.withClientSettings(row, p), p)
@@ -185,13 +185,13 @@ func (c *conversion) withLogins(row migrate.Mapping, p *parameters, requiresTLS 
 		slices.ContainsFunc(splitList(p.value("smtpd_sasl_security_options")), func(option string) bool { return option != "noanonymous" })
 	switch {
 	case withoutTLS && !restricted:
-		c.note(p, "smtpd_tls_auth_only", migrate.Converted, "listeners[].plaintext_logins")
-		return c.result.WithPlaintextLogins(row.With("logins", []string{login}), c.result.Everyone(), c.Main)
+		c.report(p, "smtpd_tls_auth_only", migrate.Converted, "listeners[].plaintext_logins")
+		return c.result.WithPlaintextLogins(row.With("logins", []string{login}), c.result.AllNetworks(), c.Main)
 	case row.Get("tls") == nil:
-		c.note(p, enable, migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
+		c.report(p, enable, migrate.Stricter, "SMTP AUTH requires TLS; users cannot authenticate on this listener until you configure a certificate and set listeners[].tls")
 		return row
 	case withoutTLS:
-		c.note(p, enable, migrate.Stricter, "Postfix allows some logins without TLS, but its restrictions are not converted; clients need TLS unless listeners[].plaintext_logins names their network")
+		c.report(p, enable, migrate.Stricter, "Postfix allows some logins without TLS, but its restrictions are not converted; clients need TLS unless listeners[].plaintext_logins names their network")
 	}
 	return row.With("logins", []string{login})
 }
@@ -207,12 +207,12 @@ func (c *conversion) withExtensions(row migrate.Mapping, p *parameters) migrate.
 		}
 		others = slices.DeleteFunc(others, func(word string) bool { return word == name || word == "SILENT-DISCARD" })
 	}
-	c.note(p, "smtputf8_enable", migrate.Converted, "listeners[].extensions")
-	c.note(p, discard, migrate.Converted, "listeners[].extensions")
+	c.report(p, "smtputf8_enable", migrate.Converted, "listeners[].extensions")
+	c.report(p, discard, migrate.Converted, "listeners[].extensions")
 	if slices.Contains(others, "STARTTLS") || slices.Contains(others, "AUTH") {
-		c.note(p, discard, migrate.Changed, limited)
+		c.report(p, discard, migrate.Changed, limited)
 	} else if len(others) > 0 {
-		c.note(p, discard, migrate.Partial, limited)
+		c.report(p, discard, migrate.Partial, limited)
 	}
 	return row.With("extensions", extensions)
 }
@@ -222,22 +222,22 @@ func (c *conversion) withClientSettings(row migrate.Mapping, p *parameters) migr
 	for _, name := range []string{"smtpd_upstream_proxy_protocol", "postscreen_upstream_proxy_protocol"} {
 		if screened := p.value("#screen") != ""; p.value(name) == "haproxy" && screened == strings.HasPrefix(name, "postscreen") {
 			row = row.With("proxy", c.netName("balancers", "127.0.0.0/8", "::1", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "fc00::/7"))
-			c.note(p, name, migrate.MorePermissive, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")
+			c.report(p, name, migrate.MorePermissive, "listeners[].proxy needs the addresses of the load balancers, which Postfix does not; nets.balancers has all private networks, so replace them with those addresses")
 		}
 	}
 	if p.value("smtpd_peername_lookup") == "no" {
 		row = append(row, migrate.Key{Name: "reverse_dns", Value: false})
 	}
-	c.note(p, "smtpd_peername_lookup", migrate.Converted, "listeners[].reverse_dns")
+	c.report(p, "smtpd_peername_lookup", migrate.Converted, "listeners[].reverse_dns")
 	const forbid = "smtpd_forbid_bare_newline"
 	_, hasExclusions := p.find(forbid + "_exclusions")
 	hasExclusions = hasExclusions && p.value(forbid+"_exclusions") != p.value("mynetworks")
 	if hasExclusions && p.value(forbid) != "reject" {
-		c.note(p, forbid+"_exclusions", migrate.Stricter, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
+		c.report(p, forbid+"_exclusions", migrate.Stricter, "listeners[].bare_lf allows bare line feeds from the clients in mynetworks instead")
 	}
-	c.note(p, forbid+"_exclusions", migrate.Converted, "listeners[].bare_lf")
-	if c.note(p, forbid, migrate.Converted, "listeners[].bare_lf"); p.value(forbid) != "reject" {
-		c.result.NoteGeneral(c.Main, forbid, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
+	c.report(p, forbid+"_exclusions", migrate.Converted, "listeners[].bare_lf")
+	if c.report(p, forbid, migrate.Converted, "listeners[].bare_lf"); p.value(forbid) != "reject" {
+		c.result.ReportGeneral(c.Main, forbid, "a bare LF is accepted only from clients in mynetworks; to accept it from others, change listeners[].bare_lf")
 	}
 	if hasExclusions && p.value(forbid) == "reject" {
 		return row.With("bare_lf", c.combineClients(p, forbid+"_exclusions", "bare_lf"))
@@ -259,13 +259,13 @@ func (c *conversion) addLoginBackend(p *parameters) string {
 		}
 	case "cyrus":
 		row = row.With("name", "saslauthd").With("saslauthd", "/run/saslauthd/mux")
-		c.note(p, "smtpd_sasl_type", migrate.Stricter, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read, so if it selects sasldb or another method, users cannot authenticate until you change logins")
+		c.report(p, "smtpd_sasl_type", migrate.Stricter, "converted to a logins backend that uses saslauthd; the Cyrus SASL file "+path+".conf is not read, so if it selects sasldb or another method, users cannot authenticate until you change logins")
 	default:
-		c.note(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
+		c.report(p, "smtpd_sasl_type", migrate.Stricter, "this SASL type is not supported; users cannot authenticate until you add a backend to logins")
 		return ""
 	}
-	c.note(p, "smtpd_sasl_type", migrate.Converted, "logins")
-	c.note(p, "smtpd_sasl_path", migrate.Converted, "logins")
+	c.report(p, "smtpd_sasl_type", migrate.Converted, "logins")
+	c.report(p, "smtpd_sasl_path", migrate.Converted, "logins")
 	// Cyrus SASL appends smtpd_sasl_local_domain to a name, which only the default comparison allows for.
 	row = row.With("exact_names", row.Get("dovecot") != nil || p.value("smtpd_sasl_local_domain") == "")
 	names := migrate.NameAllocator{}
@@ -275,7 +275,7 @@ func (c *conversion) addLoginBackend(p *parameters) string {
 		}
 		names[existing.Get("name").(string)] = 1
 	}
-	row[0].Value = names.New(row.Get("name").(string))
+	row[0].Value = names.Reserve(row.Get("name").(string))
 	c.result.Logins = append(c.result.Logins, row)
 	return row.Get("name").(string)
 }

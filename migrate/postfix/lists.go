@@ -9,10 +9,10 @@ import (
 
 // listRun is a run of consecutive items in a domain or network list that are all negated or all positive.
 type listRun struct {
-	// not is set if the items are exceptions to the later ones.
-	not   bool
-	texts []string
-	files []string
+	// negated is set if the items are exceptions to the later ones.
+	negated bool
+	texts   []string
+	files   []string
 	// tables lists the lookup tables whose keys are members.
 	tables []string
 }
@@ -21,9 +21,9 @@ type listRun struct {
 func (c *conversion) parseLists(value string) ([]listRun, error) {
 	var all []listRun
 	for _, word := range c.inlineListFiles(splitList(value), 0) {
-		bare, not := strings.CutPrefix(word, "!")
-		if len(all) == 0 || all[len(all)-1].not != not {
-			all = append(all, listRun{not: not})
+		bare, negated := strings.CutPrefix(word, "!")
+		if len(all) == 0 || all[len(all)-1].negated != negated {
+			all = append(all, listRun{negated: negated})
 		}
 		l := &all[len(all)-1]
 		kind, name, isTable := strings.Cut(bare, ":")
@@ -33,7 +33,7 @@ func (c *conversion) parseLists(value string) ([]listRun, error) {
 		case strings.HasPrefix(bare, "[") || isNetwork(bare):
 			l.texts = append(l.texts, normalizeNetwork(bare))
 		case isTable && kind == "cidr" && !strings.HasPrefix(name, "{"):
-			l.files = append(l.files, c.resolve(name))
+			l.files = append(l.files, c.resolveQueuePath(name))
 		case isTable:
 			if _, err := c.convertTable(bare); err != nil {
 				return nil, err
@@ -65,7 +65,7 @@ func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
 			all = append(all, item)
 			continue
 		}
-		c.result.Note(migrate.ReportEntry{File: item, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
+		c.result.AddEntry(migrate.ReportEntry{File: item, Option: "list", Outcome: migrate.Partial, Reason: "its items are copied into the configuration, so later changes to the file have no effect"})
 		all = append(all, c.inlineListFiles(inner, depth+1)...)
 	}
 	return all
@@ -75,7 +75,7 @@ func (c *conversion) inlineListFiles(items []string, depth int) (all []string) {
 func firstMatch(all []listRun, has func(listRun) migrate.Expression) migrate.Expression {
 	is := migrate.Never()
 	for _, l := range slices.Backward(all) {
-		if l.not {
+		if l.negated {
 			is = migrate.And(migrate.Not(has(l)), is)
 		} else {
 			is = migrate.Or(has(l), is)
@@ -86,73 +86,73 @@ func firstMatch(all []listRun, has func(listRun) migrate.Expression) migrate.Exp
 
 // inMyNetworks returns a condition that the client is in mynetworks.
 func (c *conversion) inMyNetworks(p *parameters) migrate.Expression {
-	if _, set := p.find("mynetworks"); !set && c.main.parsed != nil {
-		c.note(p, "mynetworks", migrate.MorePermissive, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
+	if _, set := p.find("mynetworks"); !set && c.main.postconf != nil {
+		c.report(p, "mynetworks", migrate.MorePermissive, "Postfix derives these networks from the interfaces of this machine; check that nets.mynetworks is right for the nodes")
 	} else if !set {
-		c.note(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
+		c.report(p, "mynetworks", migrate.Stricter, "mynetworks is not set, so Postfix derives it from the network interfaces; nets.mynetworks contains only the loopback addresses, so add your networks there")
 	}
 	all, err := c.parseLists(p.value("mynetworks"))
 	if err != nil {
-		c.note(p, "mynetworks", migrate.Stricter, err.Error()+"; permit_mynetworks matches no clients until you define nets.mynetworks")
+		c.report(p, "mynetworks", migrate.Stricter, err.Error()+"; permit_mynetworks matches no clients until you define nets.mynetworks")
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, "mynetworks", migrate.Converted, "the list is empty, so no client may relay based on its IP address")
+		c.report(p, "mynetworks", migrate.Converted, "the list is empty, so no client may relay based on its IP address")
 	}
 	is := firstMatch(all, func(l listRun) migrate.Expression { return c.clientInList(l, "mynetworks", "mynetworks") })
-	c.note(p, "mynetworks", migrate.Converted, "a client is trusted if "+is.Text)
+	c.report(p, "mynetworks", migrate.Converted, "a client is trusted if "+is.Text)
 	return is
 }
 
 // netName adds a network set, or reuses an identical one, and returns its name.
 func (c *conversion) netName(preferred string, nets ...string) string {
-	return strings.TrimPrefix(c.result.Net(preferred, append([]string{}, nets...)).Text, "nets.")
+	return strings.TrimPrefix(c.result.AddNet(preferred, append([]string{}, nets...)).Text, "nets.")
 }
 
 // domainInParameter returns a condition that the domain subject is listed in the named parameter.
 func (c *conversion) domainInParameter(p *parameters, name, subject string) migrate.Expression {
 	all, err := c.parseLists(p.value(name))
 	if err != nil {
-		c.note(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
+		c.report(p, name, migrate.Stricter, err.Error()+"; mail for these domains is rejected until you add them to lists")
 		return migrate.Never()
 	}
 	if len(all) == 0 {
-		c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"no domains are listed")
+		c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+"no domains are listed")
 	}
-	c.note(p, name, migrate.Converted, "mail for these domains is accepted from any client")
-	above := ""
+	c.report(p, name, migrate.Converted, "mail for these domains is accepted from any client")
+	parentForm := ""
 	if name == "relay_domains" { // the other lists do not match subdomains
-		above = c.parentDomainForm(name)
+		parentForm = c.parentDomainForm(name)
 	}
-	return firstMatch(all, func(l listRun) migrate.Expression { return c.domainInList(l, name, subject, above) })
+	return firstMatch(all, func(l listRun) migrate.Expression { return c.domainInList(l, name, subject, parentForm) })
 }
 
 // domainInList returns a condition that the domain subject is in l. above is the key form for parent domains,
 // or "" for exact matches only.
-func (c *conversion) domainInList(l listRun, name, subject, above string) migrate.Expression {
+func (c *conversion) domainInList(l listRun, name, subject, parentForm string) migrate.Expression {
 	of := migrate.Member(subject)
 	is := migrate.Never()
 	texts := slices.DeleteFunc(slices.Clone(l.texts), func(text string) bool { // these match nothing in Postfix
-		return strings.HasPrefix(text, "*") || strings.HasPrefix(text, ".") && above != ".parents"
+		return strings.HasPrefix(text, "*") || strings.HasPrefix(text, ".") && parentForm != ".parents"
 	})
-	if above == "parents" {
+	if parentForm == "parents" {
 		for _, text := range texts {
 			texts = append(texts, "*."+text)
 		}
 	}
 	if len(texts) > 0 {
-		is = migrate.Relation(of, "in", c.result.List(name, texts))
+		is = migrate.Relation(of, "in", c.result.AddList(name, texts))
 	}
 	k := exactKey(subject)
-	if above != "" {
-		k.exact, k.forms = false, []string{"domain", above}
+	if parentForm != "" {
+		k.exact, k.forms = false, []string{"domain", parentForm}
 	}
 	for _, file := range l.files {
-		if above == "parents" {
-			is = migrate.Or(is, migrate.Relation(of, "in", c.result.Lookup(name, migrate.Mapping{}.With("file", file).With("find", k.forms))))
+		if parentForm == "parents" {
+			is = migrate.Or(is, migrate.Relation(of, "in", c.result.AddLookup(name, migrate.Mapping{}.With("file", file).With("find", k.forms))))
 			continue
 		}
-		is = migrate.Or(is, migrate.Relation(of, "in", c.result.List(name, migrate.Mapping{}.With("file", file))))
+		is = migrate.Or(is, migrate.Relation(of, "in", c.result.AddList(name, migrate.Mapping{}.With("file", file))))
 	}
 	for _, spec := range l.tables {
 		if t, err := c.convertTable(spec); err == nil {

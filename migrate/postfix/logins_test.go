@@ -28,7 +28,7 @@ func TestPlaintextLoginsFollowPostfix(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := result.Print("", ""); strings.Contains(got, "plaintext_logins: ") != want || !strings.Contains(got, "reverse_dns: false") {
+		if got := result.Format("", ""); strings.Contains(got, "plaintext_logins: ") != want || !strings.Contains(got, "reverse_dns: false") {
 			t.Errorf("%q gives\n%s", setting, got)
 		}
 	}

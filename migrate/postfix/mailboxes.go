@@ -10,15 +10,15 @@ import (
 // addForwardRouters adds the routers for the .forward files of local accounts.
 func (c *conversion) addForwardRouters(isLocal migrate.Expression) {
 	if c.main.raw("forward_path") == "" {
-		c.noteConverted("forward_path", ".forward files are not read")
+		c.reportConverted("forward_path", ".forward files are not read")
 		return
 	}
-	rows, outcome, reason := c.result.Forwards("forward", isLocal, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
+	rows, outcome, reason := c.result.ForwardRouters("forward", isLocal, c.main.value("myorigin"), func(a migrate.Account) string { return a.Home + "/.forward" })
 	for _, row := range rows {
 		c.result.Routers = append(c.result.Routers, c.withSuffixes(row, "\x00"))
 	}
 	if len(rows) > 0 {
-		c.result.Note(migrate.ReportEntry{File: c.Main, Option: "~/.forward", Outcome: outcome, Reason: reason})
+		c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: "~/.forward", Outcome: outcome, Reason: reason})
 	}
 }
 
@@ -27,16 +27,16 @@ func (c *conversion) addForwardRouters(isLocal migrate.Expression) {
 func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
 	m := c.main
 	account := migrate.Member("rcpt.local.lowerAscii()")
-	known := migrate.And(isLocal, isFound(c.result.Lookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account)))
+	known := migrate.And(isLocal, isFound(c.result.AddLookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account)))
 	if m.raw("mailbox_command") != "" {
 		c.addTransport(migrate.Mapping{}.With("name", "accounts").With("pipe", mailboxCommand(m.raw("mailbox_command"))))
 		c.addRouter("accounts", known, c.withSuffixes(migrate.Mapping{}.With("accept", "accounts"), "\x00"))
-		c.noteConverted("mailbox_command", "the transport accounts")
+		c.reportConverted("mailbox_command", "the transport accounts")
 		if program := migrate.SetIDProgram(strings.Fields(m.raw("mailbox_command"))); program != "" {
-			c.note(m, "mailbox_command", migrate.Stricter, program+migrate.LosesPrivilegesReason)
+			c.report(m, "mailbox_command", migrate.Stricter, program+migrate.LosesPrivilegesReason)
 		}
 		for _, name := range []string{"home_mailbox", "mail_spool_directory"} {
-			c.noteConverted(name, migrate.NotNeededPrefix+"mailbox_command takes precedence")
+			c.reportConverted(name, migrate.NotNeededPrefix+"mailbox_command takes precedence")
 		}
 		return
 	}
@@ -45,7 +45,7 @@ func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
 	if own := m.value("home_mailbox"); own != "" {
 		location, name = own, "home_mailbox"
 		path = migrate.Concat(c.result.HomeDir(), migrate.Text("/"+strings.TrimSuffix(own, "/")))
-		c.note(m, name, migrate.Stricter, "the transport \"accounts\" writes to each user's home directory"+migrate.HiddenHomesReason)
+		c.report(m, name, migrate.Stricter, "the transport \"accounts\" writes to each user's home directory"+migrate.HiddenHomesReason)
 	}
 	kind := "mbox"
 	if strings.HasSuffix(location, "/") {
@@ -53,7 +53,7 @@ func (c *conversion) addAccountDelivery(isLocal migrate.Expression) {
 	}
 	c.addTransport(migrate.Mapping{}.With("name", "accounts").With(kind, migrate.Mapping{}.With("path", path.Text)))
 	c.addRouter("accounts", known, c.withSuffixes(migrate.Mapping{}.With("accept", "accounts"), "\x00"))
-	c.noteConverted(name, "the transport accounts")
+	c.reportConverted(name, "the transport accounts")
 }
 
 // mailboxCommand returns the settings of a pipe transport that runs command in a shell as the recipient's
@@ -75,7 +75,7 @@ func (c *conversion) addVirtualMailboxes() {
 	owner := slices.IndexFunc(accounts, func(a migrate.Account) bool { return "static:"+a.UID == m.value("virtual_uid_maps") })
 	c.deliversVirtual = c.transportKind(transport) == "virtual" || !c.tableSelects("virtual").IsNever() && !c.usesDatabase("transport_maps")
 	if c.transportKind(transport) == "virtual" && owner < 0 {
-		c.note(m, "virtual_uid_maps", migrate.Stricter, "virtual mailboxes are converted only for static:UID with an account that exists on this machine; create the account and import again")
+		c.report(m, "virtual_uid_maps", migrate.Stricter, "virtual mailboxes are converted only for static:UID with an account that exists on this machine; create the account and import again")
 	}
 	if c.transportKind(transport) != "virtual" || owner < 0 || m.value("virtual_mailbox_base") == "" {
 		c.routeOrDefer("mailboxes", "virtual_transport", isLocal)
@@ -93,7 +93,7 @@ func (c *conversion) addVirtualMailboxes() {
 	c.addRouter("mailboxes", migrate.And(isLocal, isFound(location)), migrate.Mapping{}.With("accept", "mboxes"))
 	c.addUnknownUserRouter("virtual mailbox", isLocal)
 	for _, name := range []string{"virtual_transport", "virtual_mailbox_base", "virtual_uid_maps", "virtual_gid_maps"} {
-		c.noteConverted(name, "the transport maildirs")
+		c.reportConverted(name, "the transport maildirs")
 	}
 }
 
@@ -104,7 +104,7 @@ func (c *conversion) routeOrDefer(router, name string, cond migrate.Expression) 
 		return
 	}
 	transport, _, _ := strings.Cut(c.main.value(name), ":")
-	c.note(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
+	c.report(c.main, name, migrate.Stricter, "the transport "+transport+" cannot be converted; its mail is deferred (451) until you set a destination in the router "+router)
 	c.addRouter(router, cond, redirectSettings(migrate.Text(":defer: 451 4.3.5 "+transport+" has not been migrated yet")))
 }
 
@@ -114,5 +114,5 @@ func (c *conversion) socketPath(transport, path string) string {
 	if slices.ContainsFunc(c.services, func(s service) bool { return s.kind == "unix" && s.name == transport && s.chroot }) {
 		path = strings.TrimPrefix(path, "/")
 	}
-	return c.resolve(path)
+	return c.resolveQueuePath(path)
 }

@@ -11,9 +11,9 @@ import (
 
 // milterUse is a milter and the listeners whose mail it filters.
 type milterUse struct {
-	row      migrate.Mapping
-	on       []string
-	programs bool // it filters locally submitted mail
+	row              migrate.Mapping
+	listeners        []string
+	filtersLocalMail bool // it filters locally submitted mail
 }
 
 // maxFilterTimeout is the largest allowed value of filters[].timeout.
@@ -45,9 +45,9 @@ func (c *conversion) convertMilters() {
 					break
 				}
 				m := add(spec, s)
-				m.on = append(m.on, strings.Fields(s.options.set["#listener"].text)...)
+				m.listeners = append(m.listeners, strings.Fields(s.options.settings["#listener"].text)...)
 			}
-			c.noteMilters(s.options, "smtpd_milters", "filters", unparsable)
+			c.reportMilters(s.options, "smtpd_milters", "filters", unparsable)
 			unparsable = nil
 		}
 		if s.text == "cleanup" {
@@ -59,43 +59,43 @@ func (c *conversion) convertMilters() {
 			break
 		}
 		m := add(spec, programs)
-		m.programs, m.on = true, append(m.on, migrate.LocalListener)
+		m.filtersLocalMail, m.listeners = true, append(m.listeners, migrate.LocalListener)
 	}
-	c.noteMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unparsable)
+	c.reportMilters(c.main, "non_smtpd_milters", "converted to filters for mail submitted through the local socket (the sendmail command)", unparsable)
 	names := migrate.NameAllocator{}
 	for _, m := range all {
-		c.result.Filters = append(c.result.Filters, append(migrate.Mapping{{Name: "name", Value: names.New(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
+		c.result.Filters = append(c.result.Filters, append(migrate.Mapping{{Name: "name", Value: names.Reserve(milterName(m.row.Get("milter").(string)))}}, m.conditionalRow(c.result.Listeners)...))
 	}
 	if len(all) == 0 {
 		return
 	}
 	switch action := c.main.value("milter_default_action"); action {
 	case "accept", "tempfail":
-		c.noteConverted("milter_default_action", "filters[].on_error")
+		c.reportConverted("milter_default_action", "filters[].on_error")
 	default:
-		c.note(c.main, "milter_default_action", migrate.Stricter, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
+		c.report(c.main, "milter_default_action", migrate.Stricter, "this action is not supported by filters[].on_error; mail is deferred if a milter fails")
 	}
-	c.noteConverted("milter_content_timeout", "filters[].timeout")
+	c.reportConverted("milter_content_timeout", "filters[].timeout")
 	if c.main.value("smtpd_milter_maps") != "" {
-		c.note(c.main, "smtpd_milter_maps", migrate.Changed, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
+		c.report(c.main, "smtpd_milter_maps", migrate.Changed, "per-client milter selection is not converted, so milters see mail from all clients; use filters[].if to exclude clients")
 	}
 }
 
-// noteMilters reports a milter parameter as converted, or lists the milters whose addresses could not be
+// reportMilters reports a milter parameter as converted, or lists the milters whose addresses could not be
 // parsed.
-func (c *conversion) noteMilters(p *parameters, name, reason string, unparsable []string) {
+func (c *conversion) reportMilters(p *parameters, name, reason string, unparsable []string) {
 	outcome := migrate.Converted
 	if len(unparsable) > 0 {
 		outcome, reason = migrate.MorePermissive, "these milters are omitted because their addresses are not of the form inet:HOST:PORT or unix:PATH: "+strings.Join(unparsable, ", ")
 	}
-	c.note(p, name, outcome, reason)
+	c.report(p, name, outcome, reason)
 }
 
 // conditionalRow returns the filter's settings, with a condition if the milter applies to only some listeners.
 func (m *milterUse) conditionalRow(listeners []migrate.Mapping) migrate.Mapping {
 	var on, off []string
 	for _, l := range listeners {
-		if name := l.Get("name").(string); slices.Contains(m.on, name) {
+		if name := l.Get("name").(string); slices.Contains(m.listeners, name) {
 			on = append(on, name)
 		} else {
 			off = append(off, name)
@@ -104,10 +104,10 @@ func (m *milterUse) conditionalRow(listeners []migrate.Mapping) migrate.Mapping 
 	if len(off) == 0 {
 		return m.row
 	}
-	if m.programs {
-		return m.row.Condition(migrate.Not(onListeners(off)))
+	if m.filtersLocalMail {
+		return m.row.WithCondition(migrate.Not(onListeners(off)))
 	}
-	return m.row.Condition(onListeners(on))
+	return m.row.WithCondition(onListeners(on))
 }
 
 // parseMilter converts inet:host:port, unix:path or { inet:host:port, default_action=accept } to filter
@@ -156,16 +156,16 @@ func (c *conversion) parseMilter(spec string, s service) (row migrate.Mapping, o
 }
 
 // milterName derives a filter name from a well-known port or socket path, and defaults to "milter".
-func milterName(at string) string {
+func milterName(address string) string {
 	known := map[string]string{"8891": "opendkim", "8893": "opendmarc", "11332": "rspamd", "7357": "clamav"}
-	if name := known[at[strings.LastIndexByte(at, ':')+1:]]; name != "" {
+	if name := known[address[strings.LastIndexByte(address, ':')+1:]]; name != "" {
 		return name
 	}
-	if !strings.HasPrefix(at, "/") {
+	if !strings.HasPrefix(address, "/") {
 		return "milter"
 	}
 	for _, name := range []string{"opendkim", "opendmarc", "rspamd", "clamav", "spamass"} {
-		if strings.Contains(at, name) {
+		if strings.Contains(address, name) {
 			return name
 		}
 	}

@@ -66,9 +66,9 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 	if value := p.value(tlsPolicyMaps); value != "" {
 		t, err := c.convertTables(value)
 		if err != nil {
-			c.note(p, tlsPolicyMaps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
+			c.report(p, tlsPolicyMaps, migrate.MorePermissive, err.Error()+"; only smtp_tls_security_level applies")
 		} else {
-			result := t(lookupKey{whole: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
+			result := t(lookupKey{typedValue: hop, text: hop, forms: []string{"domain", ".parents"}}, emptyString())
 			for _, level := range c.policyLevels(value) {
 				if sameRouterSettings(level, securityLevel(p)) {
 					continue
@@ -80,7 +80,7 @@ func (c *conversion) addSMTPRouters(name string, cond migrate.Expression, settin
 					c.addTransportRouter(transport, name+"_"+strings.ReplaceAll(level, "-", "_"), migrate.And(cond, is), withSecurityLevel(row, level))
 				}
 			}
-			c.note(p, tlsPolicyMaps, migrate.Converted, "routers[].tls")
+			c.report(p, tlsPolicyMaps, migrate.Converted, "routers[].tls")
 		}
 	}
 	c.addTransportRouter(transport, name, cond, row)
@@ -153,7 +153,7 @@ func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, 
 	}
 	level := securityLevel(p)
 	if shared && isEnabled(p, "smtp_tls_wrappermode") != isEnabled(c.serviceParameters("smtp"), "smtp_tls_wrappermode") {
-		c.note(p, "smtp_tls_wrappermode", migrate.Changed, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
+		c.report(p, "smtp_tls_wrappermode", migrate.Changed, "the service "+transport+" shares the transport smtp, whose tls.implicit setting applies instead; port 465 always uses implicit TLS")
 	}
 	if tls := tlsModes[level]; tls != "try" {
 		r = r.With("tls", tls)
@@ -162,11 +162,11 @@ func (c *conversion) withTransportSettings(r migrate.Mapping, transport string, 
 		r = r.With("dane", "require")
 	}
 	if level == "fingerprint" {
-		c.note(p, "smtp_tls_security_level", migrate.Changed, "converted to routers[].tls, but certificates are verified by name, not by fingerprint")
+		c.report(p, "smtp_tls_security_level", migrate.Changed, "converted to routers[].tls, but certificates are verified by name, not by fingerprint")
 	}
-	c.note(p, "smtp_tls_security_level", migrate.Converted, "routers[].tls")
-	c.note(p, "smtp_use_tls", migrate.Converted, "routers[].tls")
-	c.note(p, "smtp_enforce_tls", migrate.Converted, "routers[].tls")
+	c.report(p, "smtp_tls_security_level", migrate.Converted, "routers[].tls")
+	c.report(p, "smtp_use_tls", migrate.Converted, "routers[].tls")
+	c.report(p, "smtp_enforce_tls", migrate.Converted, "routers[].tls")
 	if c.needsHop || isEnabled(c.main, "smtp_sasl_auth_enable") && c.hasSeveralNextHops() {
 		r = r.With("address_data", hop.Text)
 	}
@@ -261,7 +261,7 @@ func (c *conversion) addOutboundRouters() {
 	if is := c.domainInParameter(m, "relay_domains", "rcpt.domain"); !is.IsNever() && (differs || m.value("sender_dependent_default_transport_maps") != "") {
 		c.addRoutersForTransport("relay", "relay_transport", is)
 	}
-	c.noteConverted("relay_transport", migrate.NotNeededPrefix+"mail for relay_domains is routed like all other mail")
+	c.reportConverted("relay_transport", migrate.NotNeededPrefix+"mail for relay_domains is routed like all other mail")
 	if to, ok := c.routingLookup("sender_dependent_default_transport_maps", c.addressKey("sender")); ok {
 		c.scanTransportTables("sender_dependent_default_transport_maps")
 		to = c.withDefaultNextHop("sender_dependent_default_transport_maps", to)
@@ -282,7 +282,7 @@ func (c *conversion) withDefaultNextHop(name string, to migrate.Expression) migr
 		}
 	}
 	if len(bare) > 0 && c.main.value("sender_dependent_relayhost_maps") != "" {
-		c.note(c.main, name, migrate.Rerouted, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
+		c.report(c.main, name, migrate.Rerouted, "entries without a next hop do not consult sender_dependent_relayhost_maps; add the next hop to them")
 	}
 	if len(bare) == 0 || c.main.value("relayhost") == "" {
 		return to
@@ -304,11 +304,11 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 		return
 	}
 	if next != "" {
-		c.noteConverted(name, "the router "+transportName("outside"))
+		c.reportConverted(name, "the router "+transportName("outside"))
 		c.addSMTPRouters(transportName("outside"), cond, migrate.Mapping{}.With("hosts", c.convertHosts(splitList(next))), transport, migrate.Text(next))
 		return
 	}
-	c.noteConverted(name, "mail is sent through the transport "+transport)
+	c.reportConverted(name, "mail is sent through the transport "+transport)
 	if to, ok := c.routingLookup("sender_dependent_relayhost_maps", c.addressKey("sender")); ok {
 		c.addTableRouters(transportName("by_sender"), "sender_dependent_relayhost_maps", transport, cond, to)
 	}
@@ -316,9 +316,9 @@ func (c *conversion) addRoutersForTransport(prefix, name string, cond migrate.Ex
 	for _, hop := range splitList(m.value("smtp_fallback_relay")) {
 		fallback = append(fallback, convertHost(hop))
 	}
-	c.noteConverted("smtp_fallback_relay", "routers[].fallback")
+	c.reportConverted("smtp_fallback_relay", "routers[].fallback")
 	if hops := splitList(m.value("relayhost")); len(hops) > 0 {
-		c.noteConverted("relayhost", "the router relayhost")
+		c.reportConverted("relayhost", "the router relayhost")
 		c.reportPoliciesOfFallbacks(c.serviceParameters(transport), c.convertHosts(hops[1:]))
 		c.addSMTPRouters(transportName("relayhost"), cond, migrate.Mapping{}.With("hosts", c.convertHosts(hops)).With("fallback", fallback), transport, migrate.Text(hops[0]))
 		return
@@ -336,24 +336,24 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	if isEnabled(m, "smtp_sasl_auth_enable") {
 		s = s.With("auth", c.convertRelayAuth(m))
 	}
-	c.note(m, "smtp_sasl_auth_enable", migrate.Converted, "transports[].smtp.auth")
+	c.report(m, "smtp_sasl_auth_enable", migrate.Converted, "transports[].smtp.auth")
 	if family := onlyFamily(m); family != "" {
 		s = s.With("ip", family)
-		c.note(m, "inet_protocols", migrate.Converted, "transports[].smtp.ip")
+		c.report(m, "inet_protocols", migrate.Converted, "transports[].smtp.ip")
 	} else if preferred, ok := strings.CutPrefix(strings.ToLower(m.value("smtp_address_preference")), "ipv"); ok && (preferred == "4" || preferred == "6") {
 		s = s.With("ip", "prefer"+preferred)
-		c.note(m, "smtp_address_preference", migrate.Converted, "transports[].smtp.ip")
+		c.report(m, "smtp_address_preference", migrate.Converted, "transports[].smtp.ip")
 	}
 	tls := migrate.Mapping{}
 	for _, file := range [][2]string{{"smtp_tls_cert_file", "cert"}, {"smtp_tls_key_file", "key"}, {"smtp_tls_CAfile", "ca"}} {
 		// At other levels, Postfix ignores the CAs, but a node would use them to enforce MTA-STS.
 		if path := m.value(file[0]); path != "" && (file[1] != "ca" || verifiesServers(m)) {
-			tls = tls.With(file[1], c.resolve(path))
-			c.note(m, file[0], migrate.Converted, "transports[].smtp.tls."+file[1])
+			tls = tls.With(file[1], c.resolveQueuePath(path))
+			c.report(m, file[0], migrate.Converted, "transports[].smtp.tls."+file[1])
 		}
 	}
 	if ca, _ := tls.Get("ca").(string); ca != "" && m.value("smtp_tls_CApath") != "" && !systemCAs.MatchString(ca) {
-		c.note(m, "smtp_tls_CApath", migrate.Stricter, "only the CAs in smtp_tls_CAfile are trusted; add the others to that file")
+		c.report(m, "smtp_tls_CApath", migrate.Stricter, "only the CAs in smtp_tls_CAfile are trusted; add the others to that file")
 	}
 	if tls.Get("cert") != nil && tls.Get("key") == nil {
 		tls = tls.With("key", tls.Get("cert"))
@@ -361,19 +361,19 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 	if isEnabled(m, "smtp_tls_wrappermode") {
 		tls = tls.With("implicit", true)
 	}
-	c.note(m, "smtp_tls_wrappermode", migrate.Converted, "transports[].smtp.tls.implicit")
+	c.report(m, "smtp_tls_wrappermode", migrate.Converted, "transports[].smtp.tls.implicit")
 	if len(tls) > 0 {
 		s = s.With("tls", tls)
 	}
 	if _, set := m.find("smtp_helo_name"); set && m.value("smtp_helo_name") != m.value("myhostname") {
 		s = s.With("helo", migrate.Text(m.value("smtp_helo_name")).Text)
 	}
-	c.note(m, "smtp_helo_name", migrate.Converted, "transports[].smtp.helo")
+	c.report(m, "smtp_helo_name", migrate.Converted, "transports[].smtp.helo")
 	if address := m.value("smtp_bind_address"); address != "" {
 		if address != "0.0.0.0" { // 0.0.0.0 lets the operating system choose
 			s = s.With("source", migrate.Text(address).Text)
 		}
-		c.note(m, "smtp_bind_address", migrate.Converted, "transports[].smtp.source")
+		c.report(m, "smtp_bind_address", migrate.Converted, "transports[].smtp.source")
 	}
 	if len(s) > 0 || name != "smtp" {
 		c.addTransport(migrate.Mapping{}.With("name", name).With("smtp", s))
@@ -386,16 +386,16 @@ func (c *conversion) addSMTPTransport(name string, m *parameters) {
 func (c *conversion) convertRelayAuth(m *parameters) migrate.Mapping {
 	t, err := c.convertTables(m.value("smtp_sasl_password_maps"))
 	if err != nil {
-		c.note(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
+		c.report(m, "smtp_sasl_password_maps", migrate.Stricter, err.Error()+"; next hops that require authentication will reject mail until you set transports[].smtp.auth")
 		return nil
 	}
-	c.note(m, "smtp_sasl_password_maps", migrate.Converted, "transports[].smtp.auth")
+	c.report(m, "smtp_sasl_password_maps", migrate.Converted, "transports[].smtp.auth")
 	hops := c.connectedNextHop(m)
 	all := migrate.Relation(migrate.Member("site.hosts"), "+", migrate.List(hops))
-	byHop := t(lookupKey{whole: all, text: hops, exact: true}, emptyString())
+	byHop := t(lookupKey{typedValue: all, text: hops, exact: true}, emptyString())
 	followsHop := strings.Contains(byHop.Text, "rcpt.data")
 	if isEnabled(m, "smtp_sender_dependent_authentication") {
-		c.note(m, "smtp_sender_dependent_authentication", migrate.Converted, "transports[].smtp.auth")
+		c.report(m, "smtp_sender_dependent_authentication", migrate.Converted, "transports[].smtp.auth")
 		auth := c.authEntry(m, t(c.addressKey("sender"), byHop))
 		switch {
 		case auth == nil:
@@ -436,15 +436,15 @@ func (c *conversion) authEntry(m *parameters, login migrate.Expression) migrate.
 		auth = auth.With("over", "clear").With("optional", true)
 	default:
 		auth = auth.With("over", "tls")
-		c.note(m, "smtp_sasl_auth_enable", migrate.Stricter, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
+		c.report(m, "smtp_sasl_auth_enable", migrate.Stricter, "converted to transports[].smtp.auth; mail is deferred if the table has credentials for a host that does not offer both TLS and AUTH")
 	}
-	c.note(m, "smtp_sasl_security_options", migrate.Converted, "transports[].smtp.auth.over")
+	c.report(m, "smtp_sasl_security_options", migrate.Converted, "transports[].smtp.auth.over")
 	if !slices.Contains(splitList(strings.ToLower(m.value("smtp_sasl_tls_security_options"))), "noplaintext") {
-		c.note(m, "smtp_sasl_tls_security_options", migrate.Converted, "PLAIN and LOGIN are allowed over TLS")
+		c.report(m, "smtp_sasl_tls_security_options", migrate.Converted, "PLAIN and LOGIN are allowed over TLS")
 	}
 	if list := splitList(strings.ToUpper(m.value("smtp_sasl_mechanism_filter"))); !slices.ContainsFunc(list, func(name string) bool { return name != "PLAIN" && name != "LOGIN" }) {
 		auth = auth.With("mechanisms", slices.Compact(list))
-		c.note(m, "smtp_sasl_mechanism_filter", migrate.Converted, "transports[].smtp.auth.mechanisms")
+		c.report(m, "smtp_sasl_mechanism_filter", migrate.Converted, "transports[].smtp.auth.mechanisms")
 	}
 	return auth.With("per_host", true)
 }
@@ -467,7 +467,7 @@ func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
 	for _, other := range others {
 		name, _, bracketed := strings.Cut(strings.TrimPrefix(other, "["), "]")
 		if !bracketed {
-			c.note(m, "smtp_sasl_password_maps", migrate.Rerouted, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
+			c.report(m, "smtp_sasl_password_maps", migrate.Rerouted, "the MX hosts of "+other+" receive the credentials of the preceding next hop, unless that hop is in brackets or the table lists the MX hosts by name")
 			continue
 		}
 		hop = migrate.Conditional(migrate.Relation(connected, "==", migrate.Text(strings.ToLower(name))), migrate.Text(other), hop)
@@ -479,7 +479,7 @@ func (c *conversion) connectedNextHop(m *parameters) migrate.Expression {
 // that the filter names.
 func (c *conversion) addFilterRouters() {
 	const name = "access_filter" // a router with this name replaces the built-in one
-	if !c.filtered {
+	if !c.usesContentFilter {
 		return
 	}
 	if c.main.value("virtual_alias_maps")+c.main.value("always_bcc")+c.main.value("sender_bcc_maps")+c.main.value("recipient_bcc_maps") != "" {
@@ -487,7 +487,7 @@ func (c *conversion) addFilterRouters() {
 		if hasOverride(c.main, "no_address_mappings") { // Postfix does the same
 			outcome = migrate.Partial
 		}
-		c.result.Note(migrate.ReportEntry{File: c.Main, Option: "content filter", Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
+		c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: "content filter", Outcome: outcome, Reason: "virtual aliases and BCC copies are applied once, when the filter hands the mail back, and never before it"})
 	}
 	to := migrate.Member("vars." + name)
 	hosts := []string{to.Template()}

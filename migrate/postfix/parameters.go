@@ -20,7 +20,7 @@ type setting struct {
 
 // parameters holds the settings of main.cf, or the -o overrides of a master.cf service.
 type parameters struct {
-	set map[string]setting
+	settings map[string]setting
 	// order lists the names in file order, for the report.
 	order []string
 	// parent supplies the parameters that are not set here.
@@ -28,8 +28,8 @@ type parameters struct {
 	hostname string
 	// configDir is the directory that contains main.cf.
 	configDir string
-	// parsed is set for main.cf if postconf has parsed it.
-	parsed *postconfOutput
+	// postconf is set for main.cf if postconf has parsed it.
+	postconf *postconfOutput
 }
 
 // logicalLine is a line joined with its continuation lines.
@@ -68,7 +68,7 @@ func readMain(path, hostname string) (*parameters, error) {
 	if err != nil {
 		return nil, err
 	}
-	p := &parameters{set: map[string]setting{}, hostname: hostname, configDir: filepath.Dir(path)}
+	p := &parameters{settings: map[string]setting{}, hostname: hostname, configDir: filepath.Dir(path)}
 	for _, l := range logicalLines(string(text)) {
 		name, value, ok := strings.Cut(l.text, "=")
 		if name = strings.TrimSpace(name); !ok || name == "" || strings.ContainsAny(name, " \t") {
@@ -81,16 +81,16 @@ func readMain(path, hostname string) (*parameters, error) {
 
 // assign sets a parameter, replacing any earlier assignment.
 func (p *parameters) assign(s setting) {
-	if _, exists := p.set[s.name]; !exists {
+	if _, exists := p.settings[s.name]; !exists {
 		p.order = append(p.order, s.name)
 	}
-	p.set[s.name] = s
+	p.settings[s.name] = s
 }
 
 // find returns the assignment of a parameter, and false if the parameter has its default value.
 func (p *parameters) find(name string) (setting, bool) {
 	for ; p != nil; p = p.parent {
-		if s, ok := p.set[name]; ok {
+		if s, ok := p.settings[name]; ok {
 			return s, true
 		}
 	}
@@ -100,8 +100,8 @@ func (p *parameters) find(name string) (setting, bool) {
 // value returns a parameter's value with all references expanded. Keywords are in lowercase.
 func (p *parameters) value(name string) string {
 	text, known := "", false
-	if _, set := p.set[name]; set && p.parsed != nil {
-		text, known = p.parsed.expanded[name]
+	if _, set := p.settings[name]; set && p.postconf != nil {
+		text, known = p.postconf.expanded[name]
 	}
 	if !known {
 		text = p.expand(p.raw(name), 0)
@@ -126,7 +126,7 @@ func (p *parameters) raw(name string) string {
 		return s.text
 	}
 	// The default of alias_maps includes an NIS table, which Postfix ignores on machines without NIS.
-	if parsed := p.root().parsed; parsed != nil && name != "alias_maps" {
+	if parsed := p.root().postconf; parsed != nil && name != "alias_maps" {
 		if text, known := parsed.raw[name]; known {
 			return text
 		}
@@ -342,7 +342,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 		if len(fields) < 8 {
 			return nil, fmt.Errorf("%s:%d: a service definition needs at least 8 fields, found %d", path, l.line, len(fields))
 		}
-		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0", 0}
+		s := service{setting{fields[0], fields[7], path, l.line}, fields[1], &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}, fields[8:], fields[4] == "y" || fields[4] == "-" && main.value("compatibility_level") == "0", 0}
 		s.processes, _ = strconv.Atoi(fields[6]) // "-" selects default_process_limit
 		for i := 8; i < len(fields); i++ {
 			option, ok := strings.CutPrefix(fields[i], "-o")
@@ -363,7 +363,7 @@ func readMaster(path string, main *parameters) ([]service, error) {
 // defaultServices returns the services assumed without a master.cf: smtpd on port 25, and pickup.
 func defaultServices(main *parameters, path string) []service {
 	options := func() *parameters {
-		return &parameters{set: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}
+		return &parameters{settings: map[string]setting{}, parent: main, hostname: main.hostname, configDir: main.configDir}
 	}
 	return []service{{setting{"smtp", "smtpd", path, 1}, "inet", options(), nil, false, 0}, {setting{"pickup", "pickup", path, 1}, "unix", options(), nil, false, 0}}
 }

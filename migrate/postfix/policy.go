@@ -42,7 +42,7 @@ func (c *conversion) convertPolicy() {
 	c.requireHelo()
 	var groups []*listenerGroup
 	for _, s := range c.services {
-		listener := s.options.set["#listener"].text
+		listener := s.options.settings["#listener"].text
 		if listener == "" {
 			continue
 		}
@@ -69,7 +69,7 @@ func (c *conversion) convertPolicy() {
 			scopeCond, suffix = onListeners(g.listeners), " ("+strings.Join(g.listeners, ", ")+")"
 		}
 		c.addGroupRules(g.p, scopeCond, suffix)
-		c.noteSharedSettings(g)
+		c.reportSharedSettings(g)
 	}
 }
 
@@ -77,27 +77,27 @@ func (c *conversion) convertPolicy() {
 func (c *conversion) requireHelo() {
 	var listeners []string
 	for _, s := range c.services {
-		if names := strings.Fields(s.options.set["#listener"].text); len(names) > 0 && isEnabled(s.options, "smtpd_helo_required") {
+		if names := strings.Fields(s.options.settings["#listener"].text); len(names) > 0 && isEnabled(s.options, "smtpd_helo_required") {
 			listeners = append(listeners, names...)
-			c.note(s.options, "smtpd_helo_required", migrate.Converted, "the rule no HELO")
+			c.report(s.options, "smtpd_helo_required", migrate.Converted, "the rule no HELO")
 		}
 	}
 	if len(listeners) > 0 {
 		missing := migrate.And(onListeners(listeners), migrate.Not(nonEmpty("client.helo")))
-		c.result.Rcpt = append(c.result.Rcpt, migrate.Mapping{}.With("name", "no HELO").Condition(missing).With("do", "reject").With("reply", "503 5.5.1 Send HELO or EHLO first"))
+		c.result.Rcpt = append(c.result.Rcpt, migrate.Mapping{}.With("name", "no HELO").WithCondition(missing).With("do", "reject").With("reply", "503 5.5.1 Send HELO or EHLO first"))
 	}
 }
 
-// noteSharedSettings reports the settings that were converted for the first service of a group as converted for
+// reportSharedSettings reports the settings that were converted for the first service of a group as converted for
 // the others too.
-func (c *conversion) noteSharedSettings(g *listenerGroup) {
+func (c *conversion) reportSharedSettings(g *listenerGroup) {
 	for _, name := range slices.Concat(restrictionLists, policyParameters, splitList(g.p.value("smtpd_restriction_classes"))) {
 		if first, set := g.p.find(name); !c.reported[first] && (set || !slices.Contains(restrictionLists, name)) {
 			continue
 		}
 		for _, p := range g.others {
-			if s, own := p.set[name]; own && s.file != "" && !c.reported[s] {
-				c.note(p, name, migrate.Converted, "the value is the same as for the listener "+g.listeners[0]+", whose rules and report entries apply")
+			if s, own := p.settings[name]; own && s.file != "" && !c.reported[s] {
+				c.report(p, name, migrate.Converted, "the value is the same as for the listener "+g.listeners[0]+", whose rules and report entries apply")
 			}
 		}
 	}
@@ -139,14 +139,14 @@ func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, 
 		value := strings.TrimSpace(p.value(name))
 		if name == "smtpd_relay_restrictions" && !c.preventsRelaying(p) {
 			value = "permit_mynetworks permit_sasl_authenticated defer_unauth_destination"
-			c.note(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
+			c.report(p, name, migrate.Stricter, "no restriction prevents open relaying, which Postfix itself refuses to run with; the default Postfix relay restrictions are used instead")
 		}
 		if value == "" {
-			c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"the list is empty")
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+"the list is empty")
 			continue
 		}
 		list := c.convertRestrictions(p, name, value, 0)
-		c.note(p, name, migrate.Converted, "policy.rcpt")
+		c.report(p, name, migrate.Converted, "policy.rcpt")
 		if value == last && len(steps) > 1 { // repeating the same list cannot change the result
 			steps = steps[:len(steps)-1]
 		}
@@ -168,7 +168,7 @@ func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, 
 	if isEnabled(p, "smtpd_reject_unlisted_sender") {
 		sender, _ := c.convertRestriction(p, "reject_unlisted_sender", "", 0)
 		final = append(sender, final...)
-		c.note(p, "smtpd_reject_unlisted_sender", migrate.Converted, "the rule unlisted sender")
+		c.report(p, "smtpd_reject_unlisted_sender", migrate.Converted, "the rule unlisted sender")
 	}
 	steps[len(steps)-1] = append(final, migrate.Step{Name: "rest", Action: "accept"})
 	names := migrate.NameAllocator{}
@@ -177,7 +177,7 @@ func (c *conversion) addGroupRules(p *parameters, scopeCond migrate.Expression, 
 	}
 	for i, list := range steps {
 		for _, row := range migrate.StepsToRules(list, scopeCond, i == len(steps)-1) {
-			row[0].Value = names.New(row[0].Value.(string) + suffix)
+			row[0].Value = names.Reserve(row[0].Value.(string) + suffix)
 			c.result.Rcpt = append(c.result.Rcpt, row)
 		}
 	}
@@ -201,7 +201,7 @@ func (c *conversion) unlistedRecipientSteps(p *parameters) []migrate.Step {
 		}
 		is := c.inAddressClass(p, class[0], "rcpt.domain")
 		if class[0] == "mydestination" && !is.IsNever() {
-			c.result.NoteGeneral(c.Main, "aliases for unknown users", "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
+			c.result.ReportGeneral(c.Main, "aliases for unknown users", "a local recipient whose aliases lead only to a user that does not exist is rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
 		if reply := c.buildReply(p, "unknown_"+class[1]+"_reject_code", ".1.1", "User unknown"); !strings.HasPrefix(reply, "550") {
 			steps = append(steps, rejectSteps("unknown "+class[1], migrate.And(migrate.And(is, migrate.Not(migrate.Or(c.isMapped(p, "rcpt"), c.routedToError()))), migrate.Not(migrate.Member("rcpt.known"))), reply)...)
@@ -248,14 +248,14 @@ func (c *conversion) notInTables(p *parameters, class [3]string, variable string
 	is := c.inAddressClass(p, class[0], variable+".domain")
 	if is.IsNever() || p.value(class[1]) == "" {
 		if !is.IsNever() && class[0] == "mydestination" && c.routersKnowAccounts(p) {
-			c.note(p, class[1], migrate.Stricter, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
+			c.report(p, class[1], migrate.Stricter, "recipients without an account or alias are rejected at RCPT time (550), whereas Postfix accepts the mail and bounces it")
 		}
-		c.note(p, class[1], migrate.Converted, migrate.NotNeededPrefix+"this parameter does not reject any recipients")
+		c.report(p, class[1], migrate.Converted, migrate.NotNeededPrefix+"this parameter does not reject any recipients")
 		return migrate.Never()
 	}
 	if class[0] == "mydestination" {
 		if c.routersKnowAccounts(p) {
-			c.note(p, class[1], migrate.Converted, "the routers determine which recipients exist")
+			c.report(p, class[1], migrate.Converted, "the routers determine which recipients exist")
 			return migrate.Never()
 		}
 		always := migrate.List(migrate.Text("postmaster"), migrate.Text("mailer-daemon")) // smtpd(8) does not look these up
@@ -263,10 +263,10 @@ func (c *conversion) notInTables(p *parameters, class [3]string, variable string
 	}
 	known, err := c.inAnyTable(p.value(class[1]), variable)
 	if err != nil {
-		c.note(p, class[1], migrate.MorePermissive, err.Error()+"; recipients are not checked against this table")
+		c.report(p, class[1], migrate.MorePermissive, err.Error()+"; recipients are not checked against this table")
 		return migrate.Never()
 	}
-	c.note(p, class[1], migrate.Converted, "the rule unknown "+class[2])
+	c.report(p, class[1], migrate.Converted, "the rule unknown "+class[2])
 	return migrate.And(is, migrate.Not(migrate.Or(known, c.isMapped(p, variable))))
 }
 

@@ -47,10 +47,10 @@ func (s Source) load() (main *parameters, services []service, parser string, err
 	}
 	parser = migrate.BuiltInParser + ", because postconf is not installed"
 	if s.Postconf != "" {
-		if main.parsed, err = s.runPostconf(); err != nil {
+		if main.postconf, err = s.runPostconf(); err != nil {
 			parser = migrate.BuiltInParser + ", because postconf failed: " + err.Error()
 		} else {
-			parser = "postconf of Postfix " + main.parsed.raw["mail_version"] + ", which also supplied this machine's defaults"
+			parser = "postconf of Postfix " + main.postconf.raw["mail_version"] + ", which also supplied this machine's defaults"
 		}
 	}
 	services = defaultServices(main, s.Main)
@@ -59,10 +59,10 @@ func (s Source) load() (main *parameters, services []service, parser string, err
 			return nil, nil, "", err
 		}
 	}
-	if main.parsed != nil {
-		main.adopt(main.parsed.raw, "")
+	if main.postconf != nil {
+		main.adopt(main.postconf.raw, "")
 		for _, x := range services {
-			x.options.adopt(main.parsed.overrides, x.name+"/"+x.kind+"/")
+			x.options.adopt(main.postconf.overrides, x.name+"/"+x.kind+"/")
 		}
 	}
 	return main, services, parser, nil
@@ -70,10 +70,10 @@ func (s Source) load() (main *parameters, services []service, parser string, err
 
 // adopt replaces the text of each setting with the one in values, whose keys start with prefix.
 func (p *parameters) adopt(values map[string]string, prefix string) {
-	for name, s := range p.set {
+	for name, s := range p.settings {
 		if text, ok := values[prefix+name]; ok {
 			s.text = text
-			p.set[name] = s
+			p.settings[name] = s
 		}
 	}
 }

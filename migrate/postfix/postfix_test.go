@@ -53,7 +53,7 @@ func TestConvertMatchesGoldenFiles(t *testing.T) {
 					t.Errorf("%s differs from the golden file (run with -update to rewrite it); got:\n%s", file, text)
 				}
 			}
-			compare("quorumta.yaml", result.Print("main.cf", "node: n1\n"))
+			compare("quorumta.yaml", result.Format("main.cf", "node: n1\n"))
 			compare("report", report.String())
 		})
 	}
@@ -107,7 +107,7 @@ func TestPostconf(t *testing.T) {
 }
 
 func TestParameterReferencesAreExpanded(t *testing.T) {
-	p := &parameters{set: map[string]setting{"a": {text: "x"}, "b": {text: "${a}y"}, "empty": {}}}
+	p := &parameters{settings: map[string]setting{"a": {text: "x"}, "b": {text: "${a}y"}, "empty": {}}}
 	for text, want := range map[string]string{
 		"$a-$b":                   "x-xy",
 		"$(a)$$":                  "x$",
@@ -170,7 +170,7 @@ func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := r.Print("", "")
+	text := r.Format("", "")
 	for _, want := range []string{`path: '"/var/mail/" + rcpt.local.lowerAscii()'`, "original_to: ", "accept: accounts"} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the generated configuration does not contain %s:\n%s", want, text)
@@ -182,7 +182,7 @@ func TestLocalAccountsKeepTheirMailboxes(t *testing.T) {
 // is an error.
 func TestSQLTablesUseBindParameters(t *testing.T) {
 	dir := t.TempDir()
-	c := &conversion{main: &parameters{set: map[string]setting{"queue_directory": {text: dir}}}}
+	c := &conversion{main: &parameters{settings: map[string]setting{"queue_directory": {text: dir}}}}
 	for text, want := range map[string]string{
 		"user = u\npassword = p\nhosts = db.example\ndbname = mail\nquery = SELECT a FROM b WHERE l='%u' AND d='%d'": `sql: {driver: mysql, dsn: u:p@tcp(db.example)/mail, query: "SELECT a FROM b WHERE l=? AND d=?", args: [local, domain]}`,
 		"user = u\ndbname = mail\ntable = t\nselect_field = a\nwhere_field = k":                                      `sql: {driver: mysql, dsn: u:@unix(/run/mysqld/mysqld.sock)/mail, query: "SELECT a FROM t WHERE k = ?", args: [key]}`,
@@ -205,7 +205,7 @@ func TestSQLTablesUseBindParameters(t *testing.T) {
 			t.Fatal(err)
 		}
 		table(exactKey("rcpt.address"), emptyString())
-		if text := c.result.Print("", ""); !strings.Contains(text, want) {
+		if text := c.result.Format("", ""); !strings.Contains(text, want) {
 			t.Errorf("the generated configuration does not contain %s:\n%s", want, text)
 		}
 	}

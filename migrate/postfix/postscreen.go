@@ -27,7 +27,7 @@ func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
 		}
 		t, err := c.convertTable(spec)
 		if err != nil {
-			c.note(p, "postscreen_access_list", migrate.MorePermissive, err.Error())
+			c.report(p, "postscreen_access_list", migrate.MorePermissive, err.Error())
 			continue
 		}
 		result := t(c.accessKey("client.ip"), emptyString())
@@ -37,13 +37,13 @@ func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
 		}
 		own = migrate.Or(own, word("permit"))
 	}
-	c.note(p, "postscreen_access_list", migrate.Converted, "permitted clients skip the greeting delay and the DNSBL checks")
+	c.report(p, "postscreen_access_list", migrate.Converted, "permitted clients skip the greeting delay and the DNSBL checks")
 	for _, name := range []string{"postscreen_denylist_action", "postscreen_blacklist_action"} {
-		c.note(p, name, migrate.Converted, "the rule screen")
+		c.report(p, name, migrate.Converted, "the rule screen")
 	}
 	if greet := p.value("postscreen_greet_action"); greet == "enforce" || greet == "drop" {
-		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "greeting").Condition(migrate.Not(own)).With("delay", "6s"))
-		c.note(p, "postscreen_greet_action", migrate.Converted, "converted to a greeting delay in policy.connect; clients that talk before the greeting are rejected")
+		c.result.Connect = append(c.result.Connect, migrate.Mapping{}.With("name", "greeting").WithCondition(migrate.Not(own)).With("delay", "6s"))
+		c.report(p, "postscreen_greet_action", migrate.Converted, "converted to a greeting delay in policy.connect; clients that talk before the greeting are rejected")
 	}
 	return append(steps, c.dnsblScoreSteps(p, own)...)
 }
@@ -52,14 +52,14 @@ func (c *conversion) screeningSteps(p *parameters) []migrate.Step {
 func (c *conversion) contentFilterSteps(p *parameters) []migrate.Step {
 	filter := p.value("content_filter")
 	if filter == "" {
-		c.note(p, "content_filter", migrate.Converted, "this mail bypasses the content filter")
+		c.report(p, "content_filter", migrate.Converted, "this mail bypasses the content filter")
 		return nil
 	}
 	if !strings.Contains(filter, ":") {
 		filter += ":"
 	}
-	c.filtered = true
-	c.note(p, "content_filter", migrate.Converted, "the router access_filter")
+	c.usesContentFilter = true
+	c.report(p, "content_filter", migrate.Converted, "the router access_filter")
 	return []migrate.Step{{Name: "content filter for programs", Verdict: migrate.Text("FILTER " + filter)}}
 }
 
@@ -67,9 +67,9 @@ func (c *conversion) contentFilterSteps(p *parameters) []migrate.Step {
 func (c *conversion) dnsblScoreSteps(p *parameters, own migrate.Expression) []migrate.Step {
 	action := p.value("postscreen_dnsbl_action")
 	sites := splitList(p.value("postscreen_dnsbl_sites"))
-	c.note(p, "postscreen_dnsbl_action", migrate.Converted, "the rule screened")
-	c.note(p, "postscreen_dnsbl_threshold", migrate.Converted, "the rule screened")
-	c.note(p, "postscreen_dnsbl_sites", migrate.Converted, "the rule screened")
+	c.report(p, "postscreen_dnsbl_action", migrate.Converted, "the rule screened")
+	c.report(p, "postscreen_dnsbl_threshold", migrate.Converted, "the rule screened")
+	c.report(p, "postscreen_dnsbl_sites", migrate.Converted, "the rule screened")
 	if len(sites) == 0 || action != "enforce" && action != "drop" {
 		return nil
 	}

@@ -55,12 +55,12 @@ func queryRoutes(ctx context.Context, c instanceConfig, probes []migrate.Probe) 
 	}
 	lines := x.log.lines()
 	if len(lines) == 0 { // every message would look discarded
-		return nil, x.failure(errors.New("the Postfix instance wrote nothing to its log"))
+		return nil, x.withLoggedError(errors.New("the Postfix instance wrote nothing to its log"))
 	}
 	messages := x.parseLog(lines)
 	for i, id := range ids {
 		if id != "" {
-			answers[i] = x.follow(messages, id)
+			answers[i] = x.collectResult(messages, id)
 		}
 	}
 	return answers, nil
@@ -73,7 +73,7 @@ var ownFailure = lazyregexp.New(`^451 4\.3\.[05] .*(Server configuration|Tempora
 func (in *probeInstance) offer(ctx context.Context, p migrate.Probe, number int) (a migrate.ProbeResult, id string, err error) {
 	service := slices.IndexFunc(in.Services, func(s instanceService) bool { return s.Command == "smtpd" && s.Name == p.Listener })
 	if service < 0 {
-		return migrate.ProbeResult{Unknown: "Postfix has no listener at " + p.Listener}, "", nil
+		return migrate.ProbeResult{UnknownReason: "Postfix has no listener at " + p.Listener}, "", nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
@@ -99,18 +99,18 @@ func (in *probeInstance) offer(ctx context.Context, p migrate.Probe, number int)
 		}
 		code, message, err := text.ReadResponse(0)
 		if err != nil {
-			return a, "", in.failure(errors.Join(ctx.Err(), err))
+			return a, "", in.withLoggedError(errors.Join(ctx.Err(), err))
 		}
 		reply := strconv.Itoa(code) + " " + message
 		switch {
 		case ownFailure.MatchString(reply):
-			return migrate.ProbeResult{Unknown: "Postfix could not read a table or evaluate a restriction"}, "", nil
+			return migrate.ProbeResult{UnknownReason: "Postfix could not read a table or evaluate a restriction"}, "", nil
 		case code >= 400:
 			return migrate.ProbeResult{Reply: reply}, "", nil
 		}
 		_, id, _ = strings.Cut(message, "queued as ")
 	}
-	return migrate.ProbeResult{Unknown: "Postfix did not report a queue ID"}, id, nil
+	return migrate.ProbeResult{UnknownReason: "Postfix did not report a queue ID"}, id, nil
 }
 
 // isIdle reports whether all mail has been processed: the queues are empty, and nothing was logged while they
@@ -118,7 +118,7 @@ func (in *probeInstance) offer(ctx context.Context, p migrate.Probe, number int)
 func (in *probeInstance) isIdle() bool {
 	before := len(in.log.lines())
 	for _, name := range []string{"incoming", "active", "incoming"} {
-		if files, err := os.ReadDir(in.queue(name)); err != nil || len(files) > 0 {
+		if files, err := os.ReadDir(in.queuePath(name)); err != nil || len(files) > 0 {
 			return false
 		}
 	}
@@ -131,8 +131,8 @@ type loggedMessage struct {
 	routes []migrate.ProbeRoute
 	// forwarded lists the queue IDs of the copies that local(8) has made.
 	forwarded []string
-	// special is set if a recipient is not sent by an SMTP service with the settings of main.cf.
-	special bool
+	// hasCustomTransport is set if a recipient is not sent by an SMTP service with the settings of main.cf.
+	hasCustomTransport bool
 }
 
 var (
@@ -152,7 +152,7 @@ func (in *probeInstance) parseLog(lines []string) map[string]loggedMessage {
 			all[r[1]] = m
 		} else if r := deliveryRecord.FindStringSubmatch(line); r != nil {
 			m := all[r[2]]
-			m.special = m.special || !in.isPlainSMTP(r[1])
+			m.hasCustomTransport = m.hasCustomTransport || !in.isPlainSMTP(r[1])
 			if id, ok := strings.CutPrefix(r[5], "forwarded as "); ok {
 				m.forwarded = append(m.forwarded, id)
 			} else {
@@ -164,21 +164,21 @@ func (in *probeInstance) parseLog(lines []string) map[string]loggedMessage {
 	return all
 }
 
-// follow returns the answer for an accepted message, including the routes of its forwarded copies.
-func (in *probeInstance) follow(messages map[string]loggedMessage, id string) migrate.ProbeResult {
+// collectResult returns the answer for an accepted message, including the routes of its forwarded copies.
+func (in *probeInstance) collectResult(messages map[string]loggedMessage, id string) migrate.ProbeResult {
 	m, queued := messages[id]
 	if !queued {
-		if _, err := os.Stat(in.queue("hold/" + id)); err == nil {
+		if _, err := os.Stat(in.queuePath("hold/" + id)); err == nil {
 			return migrate.ProbeResult{Routes: []migrate.ProbeRoute{{Hop: migrate.HopHeld}}}
 		}
 		return migrate.ProbeResult{Routes: []migrate.ProbeRoute{{Hop: migrate.HopDiscarded}}}
 	}
 	a := migrate.ProbeResult{Sender: m.sender, Routes: m.routes}
-	if !m.special {
-		a.Form = &migrate.OutboundMessage{}
+	if !m.hasCustomTransport {
+		a.Outbound = &migrate.OutboundMessage{}
 	}
 	for _, copied := range slices.Compact(m.forwarded) {
-		a.Routes = append(a.Routes, in.follow(messages, copied).Routes...)
+		a.Routes = append(a.Routes, in.collectResult(messages, copied).Routes...)
 	}
 	return a
 }
@@ -192,7 +192,7 @@ func (in *probeInstance) hop(transport, recipient, status, reason string) string
 	}
 	user := recipient[:max(strings.IndexAny(recipient, "+@"), 0)]
 	switch {
-	case strings.HasSuffix(reason, "file is restricted") && slices.Contains(in.Discarding, strings.ToLower(user)):
+	case strings.HasSuffix(reason, "file is restricted") && slices.Contains(in.DevNullAliases, strings.ToLower(user)):
 		return migrate.HopDiscarded
 	case strings.HasSuffix(reason, " is restricted"): // an alias delivers to a command or file
 		return migrate.HopLocal

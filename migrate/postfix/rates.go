@@ -18,10 +18,10 @@ var rateParameters = [][2]string{
 
 // convertRateLimits adds an entry of rates for each group of listeners with the same limits and exceptions.
 func (c *conversion) convertRateLimits() {
-	c.noteConverted("anvil_rate_time_unit", "used as the period of the limits in rates")
+	c.reportConverted("anvil_rate_time_unit", "used as the period of the limits in rates")
 	var groups []*listenerGroup
 	for _, s := range c.services {
-		listeners := strings.Fields(s.options.set["#listener"].text)
+		listeners := strings.Fields(s.options.settings["#listener"].text)
 		if len(listeners) == 0 {
 			continue
 		}
@@ -53,7 +53,7 @@ func (c *conversion) convertRateLimits() {
 		if len(groups) > 1 {
 			cond = migrate.And(onListeners(g.listeners), cond)
 		}
-		row := migrate.Mapping{}.With("name", names.New("clients")).Condition(cond).With("per", "string(client.ip)")
+		row := migrate.Mapping{}.With("name", names.Reserve("clients")).WithCondition(cond).With("per", "string(client.ip)")
 		c.result.Rates = append(c.result.Rates, append(row, limits...))
 	}
 }
@@ -67,9 +67,9 @@ func (c *conversion) rateLimits(p *parameters) (row migrate.Mapping) {
 	period = cmp.Or(map[string]string{"60s": "1m"}[period], period)
 	for _, r := range rateParameters {
 		s, set := p.find(r[0])
-		c.note(p, r[0], migrate.Converted, "rates")
+		c.report(p, r[0], migrate.Converted, "rates")
 		if set && p.value(r[0]) != "0" {
-			row = row.With(r[1], p.value(r[0])+"/"+period).From(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " = " + s.text})
+			row = row.With(r[1], p.value(r[0])+"/"+period).WithSource(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " = " + s.text})
 		}
 	}
 	return row
@@ -82,13 +82,13 @@ func exemptsMyNetworks(p *parameters) bool {
 
 // isExemptFromRates returns a condition that the rate limits of a service do not apply to the client.
 func (c *conversion) isExemptFromRates(p *parameters) migrate.Expression {
-	c.note(p, rateExceptions, migrate.Converted, "rates[].if")
+	c.report(p, rateExceptions, migrate.Converted, "rates[].if")
 	if exemptsMyNetworks(p) {
 		return c.inMyNetworks(p)
 	}
 	all, err := c.parseLists(p.value(rateExceptions))
 	if err != nil {
-		c.note(p, rateExceptions, migrate.Stricter, err.Error()+"; the rate limits apply to all clients")
+		c.report(p, rateExceptions, migrate.Stricter, err.Error()+"; the rate limits apply to all clients")
 	}
 	return firstMatch(all, func(l listRun) migrate.Expression {
 		if slices.ContainsFunc(l.tables, func(spec string) bool { return strings.HasPrefix(spec, "static:") }) {

@@ -40,6 +40,6 @@ func (c *conversion) expectsPostfixHeader(h headerCheck) bool {
 // miss the one of a node. submission.hide_client then makes sure that the client stays hidden.
 func (c *conversion) hidesClients(listener *parameters) bool {
 	return slices.ContainsFunc(append(c.loadHeaderChecks(c.cleanupParameters(listener), "header_checks"), c.loadHeaderChecks(c.main, "smtp_header_checks")...), func(row headerCheck) bool {
-		return row.edits() && row.action != "PREPEND" && strings.HasPrefix(row.header, "received") && c.expectsPostfixHeader(row)
+		return row.editsHeader() && row.action != "PREPEND" && strings.HasPrefix(row.header, "received") && c.expectsPostfixHeader(row)
 	})
 }

@@ -36,8 +36,8 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			continue
 		}
 		if slices.Contains(splitList(p.value("smtpd_restriction_classes")), word) && depth < maxDepth {
-			c.note(p, "smtpd_restriction_classes", migrate.Converted, "each class is expanded wherever it is used")
-			c.note(p, word, migrate.Converted, "the restrictions of this class are expanded into rules wherever the class is used")
+			c.report(p, "smtpd_restriction_classes", migrate.Converted, "each class is expanded wherever it is used")
+			c.report(p, word, migrate.Converted, "the restrictions of this class are expanded into rules wherever the class is used")
 			steps = append(steps, c.convertRestrictions(p, list, p.value(word), depth+1)...)
 			continue
 		}
@@ -46,7 +46,7 @@ func (c *conversion) convertRestrictions(p *parameters, list, value string, dept
 			more = c.handleUnconvertible(p, list, strings.TrimSpace(word+" "+argument), err)
 		}
 		for j := range more {
-			more[j].From = c.restrictionLine(p, list, strings.TrimSpace(word+" "+argument))
+			more[j].Source = c.restrictionLine(p, list, strings.TrimSpace(word+" "+argument))
 			if dry {
 				more[j].Effects = more[j].Effects.With("dry_run", true)
 			}
@@ -77,7 +77,7 @@ func implicitSubject(list string) string {
 // relaying.
 func (c *conversion) handleUnconvertible(p *parameters, list, word string, reason error) []migrate.Step {
 	line := c.restrictionLine(p, list, word)
-	defer func() { c.result.Note(line) }()
+	defer func() { c.result.AddEntry(line) }()
 	switch {
 	case strings.HasPrefix(word, "permit_"):
 		line.Reason = reason.Error() + "; it is omitted, so later rules decide on the mail that it permitted"
@@ -127,7 +127,7 @@ func actionForReply(reply string) string {
 // same class.
 func (c *conversion) buildReply(p *parameters, name, enhanced, text string) string {
 	code := p.value(name)
-	c.note(p, name, migrate.Converted, "used as the reply code of the corresponding rules in policy.rcpt")
+	c.report(p, name, migrate.Converted, "used as the reply code of the corresponding rules in policy.rcpt")
 	if len(code) != 3 || code[0] != '4' && code[0] != '5' {
 		code = "450"
 	}
@@ -145,7 +145,7 @@ func (c *conversion) convertRestriction(p *parameters, word, argument string, de
 	case "permit_mynetworks":
 		return accept("mynetworks", c.inMyNetworks(p))
 	case "permit_inet_interfaces":
-		return accept("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.1", "::1"})))
+		return accept("machine", migrate.Relation(migrate.Member("client.ip"), "in", c.result.AddNet("machine", []string{"127.0.0.1", "::1"})))
 	case "permit_sasl_authenticated":
 		if len(c.result.Logins) == 0 {
 			return nil, nil // no client can authenticate
@@ -224,17 +224,17 @@ func (c *conversion) convertValidityCheck(p *parameters, word string) ([]migrate
 	case "reject_unknown_reverse_client_hostname":
 		line := c.restrictionLine(p, "smtpd_client_restrictions", word)
 		line.Reason = "a client is also rejected if its reverse DNS name does not resolve back to its IP address"
-		c.result.Note(line)
+		c.result.AddEntry(line)
 		fallthrough
 	case "reject_unknown_client_hostname", "reject_unknown_client":
 		return rejectSteps("client without a name", migrate.Not(nonEmpty("client.name")), c.buildReply(p, "unknown_client_reject_code", ".7.25", "${client.ip} has no verified reverse DNS name")), nil
 	case "reject_plaintext_session":
 		return rejectSteps("no TLS", migrate.Not(migrate.Member("client.tls")), c.buildReply(p, "plaintext_reject_code", ".7.1", "TLS is required")), nil
 	case "reject_unverified_recipient":
-		c.verifies = true
+		c.usesVerification = true
 		return rejectSteps("not verified", migrate.Not(migrate.Member("rcpt.verified")), c.buildReply(p, "unverified_recipient_reject_code", ".1.1", "The recipient address could not be verified at the next hop")), nil
 	case "reject_unverified_sender":
-		c.verifies = true
+		c.usesVerification = true
 		return rejectSteps("sender not verified", migrate.Not(migrate.Member("sender.verified")), c.buildReply(p, "unverified_sender_reject_code", ".1.8", "The sender address could not be verified")), nil
 	}
 	return nil, fmt.Errorf("%s cannot be converted", word)

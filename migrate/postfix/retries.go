@@ -22,7 +22,7 @@ func (c *conversion) timeValue(name string) string {
 // convertRetries converts the backoff times and queue lifetimes.
 func (c *conversion) convertRetries() {
 	for _, name := range []string{"minimal_backoff_time", "maximal_backoff_time", "maximal_queue_lifetime", "bounce_queue_lifetime"} {
-		c.noteConverted(name, "retry")
+		c.reportConverted(name, "retry")
 	}
 	first, longest, lifetime := c.timeValue("minimal_backoff_time"), c.timeValue("maximal_backoff_time"), c.timeValue("maximal_queue_lifetime")
 	rows := []migrate.Mapping{}
@@ -39,14 +39,14 @@ func (c *conversion) convertBounces() {
 	if warn := c.timeValue("delay_warning_time"); strings.Trim(warn, "0smhdw") != "" {
 		warnings = append(warnings, warn)
 	}
-	c.noteConverted("delay_warning_time", "dsn.warn_after")
+	c.reportConverted("delay_warning_time", "dsn.warn_after")
 	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}.With("return", "full")
 	if len(warnings) > 0 { // Postfix also warns the senders of bulk mail
 		dsn = dsn.With("warn_if", migrate.Always().Text)
 	}
 	if c.isSet("bounce_size_limit") && m.isValid("bounce_size_limit") && m.value("bounce_size_limit") != "0" {
 		dsn = dsn.With("max_body", m.value("bounce_size_limit"))
-		c.noteConverted("bounce_size_limit", "dsn.max_body")
+		c.reportConverted("bounce_size_limit", "dsn.max_body")
 	}
 	classes := splitList(strings.ToLower(m.value("notify_classes")))
 	if !slices.Contains(classes, "2bounce") && !slices.Contains(classes, "bounce") {
@@ -55,9 +55,9 @@ func (c *conversion) convertBounces() {
 	if slices.ContainsFunc(classes, func(class string) bool {
 		return !slices.Contains([]string{"2bounce", "resource", "software", "data"}, class)
 	}) {
-		c.note(m, "notify_classes", migrate.Rerouted, "the postmaster gets only undeliverable bounces, and no other notices; see dsn.copy_to and the alerts")
+		c.report(m, "notify_classes", migrate.Rerouted, "the postmaster gets only undeliverable bounces, and no other notices; see dsn.copy_to and the alerts")
 	}
-	c.noteConverted("notify_classes", "converted to dsn.double_bounce; failures of the server itself raise alerts")
+	c.reportConverted("notify_classes", "converted to dsn.double_bounce; failures of the server itself raise alerts")
 	c.result.Sections = c.result.Sections.With("dsn", dsn.With("return_edited", true))
 }
 

@@ -33,7 +33,7 @@ func (c *conversion) addRewrite(name string, cond migrate.Expression, classes st
 	c.rewritesRecipients = c.rewritesRecipients || slices.Contains(envelope, "envelope_to")
 	add := func(name string, cond migrate.Expression, in []string) {
 		if len(in) > 0 {
-			c.result.Rewrites = append(c.result.Rewrites, append(migrate.Mapping{}.With("name", name).Condition(cond), settings...).With("in", in))
+			c.result.Rewrites = append(c.result.Rewrites, append(migrate.Mapping{}.With("name", name).WithCondition(cond), settings...).With("in", in))
 		}
 	}
 	if len(headers) == 0 {
@@ -41,7 +41,7 @@ func (c *conversion) addRewrite(name string, cond migrate.Expression, classes st
 		return
 	}
 	if len(c.result.Filters) > 0 {
-		c.result.Note(migrate.ReportEntry{File: c.Main, Option: "header rewriting with milters", Outcome: migrate.Changed, Reason: "addresses in headers are rewritten" + afterMilters})
+		c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: "header rewriting with milters", Outcome: migrate.Changed, Reason: "addresses in headers are rewritten" + afterMilters})
 	}
 	if clients := c.rewritesHeaders(); clients.IsAlways() {
 		add(name, cond, append(envelope, headers...))
@@ -66,7 +66,7 @@ func (c *conversion) mayMatch(value, key string) bool {
 			continue
 		}
 		for _, l := range c.patternLines(path, 0) {
-			if p, err := parsePattern(kind, l.text); l.text != "endif" && !strings.HasPrefix(l.text, "if ") && (err != nil || regexp.MustCompile(p.expr).MatchString(key) != p.not) {
+			if p, err := parsePattern(kind, l.text); l.text != "endif" && !strings.HasPrefix(l.text, "if ") && (err != nil || regexp.MustCompile(p.expr).MatchString(key) != p.negated) {
 				return true
 			}
 		}
@@ -84,12 +84,12 @@ func (c *conversion) convertRewrites() {
 		{"canonical_maps", "canonical_classes"},
 	} {
 		if m.value(r[1]) == "" {
-			c.noteConverted(r[0], migrate.NotNeededPrefix+r[1]+" is empty")
+			c.reportConverted(r[0], migrate.NotNeededPrefix+r[1]+" is empty")
 		} else if to := c.rewriteExpression(r[0]); to != "" {
 			c.addRewrite(strings.TrimSuffix(r[0], "_maps"), migrate.Always(), r[1], migrate.Mapping{}.With("to", to).With("repeat", true))
-			c.noteConverted(r[1], "rewrites[].in")
+			c.reportConverted(r[1], "rewrites[].in")
 			if strings.Contains(m.value(r[1]), "envelope_sender") && (c.mayMatch(m.value(r[0]), "") || c.mayMatch(m.value(r[0]), `""`)) {
-				c.note(m, r[0], migrate.Changed, "converted to rewrites, which never change the null sender")
+				c.report(m, r[0], migrate.Changed, "converted to rewrites, which never change the null sender")
 			}
 		}
 	}
@@ -107,9 +107,9 @@ func (c *conversion) transportsSharing(name string) []string {
 		if custom := s.text == "smtp" && builtInTransports[s.name] == "" && c.mayUseTransport(s.name); custom && s.options.value(name) == c.main.value(name) {
 			transports = append(transports, s.name)
 		} else if custom && s.options.value(name) == "" {
-			c.note(s.options, name, migrate.Converted, "the table in main.cf does not apply to the transport "+s.name)
-		} else if _, own := s.options.set[name]; own && builtInTransports[s.name] == "smtp" && s.options.value(name) != c.main.value(name) {
-			c.note(s.options, name, migrate.Changed, "the service "+s.name+" shares the transport smtp, to which the value in main.cf applies")
+			c.report(s.options, name, migrate.Converted, "the table in main.cf does not apply to the transport "+s.name)
+		} else if _, own := s.options.settings[name]; own && builtInTransports[s.name] == "smtp" && s.options.value(name) != c.main.value(name) {
+			c.report(s.options, name, migrate.Changed, "the service "+s.name+" shares the transport smtp, to which the value in main.cf applies")
 		}
 	}
 	return transports
@@ -124,10 +124,10 @@ func (c *conversion) rewriteExpression(name string) string {
 	}
 	t, err := c.convertTables(value)
 	if err != nil {
-		c.note(c.main, name, migrate.Rerouted, err.Error()+"; addresses are not rewritten")
+		c.report(c.main, name, migrate.Rerouted, err.Error()+"; addresses are not rewritten")
 		return ""
 	}
-	c.noteConverted(name, "rewrites")
+	c.reportConverted(name, "rewrites")
 	to := t(c.addressKey("address"), emptyString())
 	if name != "smtp_generic_maps" {
 		to = c.propagateExtension(name, "canonical", "address", to)
@@ -138,7 +138,7 @@ func (c *conversion) rewriteExpression(name string) string {
 // qualifyResult returns to, a result of the named parameter's tables, with $myorigin appended to a bare name.
 func (c *conversion) qualifyResult(name string, to migrate.Expression) migrate.Expression {
 	if !slices.ContainsFunc(splitList(c.main.value(name)), func(spec string) bool {
-		texts := append(c.tableResults(spec), to.Texts()...)
+		texts := append(c.tableResults(spec), to.PossibleLiterals()...)
 		return len(texts) == 0 || slices.ContainsFunc(texts, func(text string) bool { return text != "" && !strings.Contains(text, "@") })
 	}) {
 		return to
@@ -151,10 +151,10 @@ func (c *conversion) convertMasquerade() {
 	m := c.main
 	except := migrate.Never()
 	if names := splitList(m.value("masquerade_exceptions")); len(names) > 0 {
-		except = migrate.Relation(migrate.Member("address.local"), "in", c.result.List("masquerade_exceptions", names))
-		c.noteConverted("masquerade_exceptions", "rewrites")
+		except = migrate.Relation(migrate.Member("address.local"), "in", c.result.AddList("masquerade_exceptions", names))
+		c.reportConverted("masquerade_exceptions", "rewrites")
 		if strings.ContainsAny(m.value("masquerade_exceptions"), ":/!") {
-			c.note(m, "masquerade_exceptions", migrate.Rerouted, "only plain user names are converted; other exceptions are masqueraded")
+			c.report(m, "masquerade_exceptions", migrate.Rerouted, "only plain user names are converted; other exceptions are masqueraded")
 		}
 	}
 	below := func(domain string) migrate.Expression {
@@ -172,8 +172,8 @@ func (c *conversion) convertMasquerade() {
 			except = migrate.Or(except, migrate.Relation(migrate.Member("address.domain"), "==", migrate.Text(domain)))
 		}
 		to := migrate.Concat(migrate.Member("address.local"), migrate.Text("@"+domain))
-		c.addRewrite(names.New("masquerade"), cond, "masquerade_classes", migrate.Mapping{}.With("to", to.Text))
+		c.addRewrite(names.Reserve("masquerade"), cond, "masquerade_classes", migrate.Mapping{}.With("to", to.Text))
 	}
-	c.noteConverted("masquerade_domains", "rewrites")
-	c.noteConverted("masquerade_classes", "rewrites[].in")
+	c.reportConverted("masquerade_domains", "rewrites")
+	c.reportConverted("masquerade_classes", "rewrites[].in")
 }

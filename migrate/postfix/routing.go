@@ -53,7 +53,7 @@ func (c *conversion) addCopyRouter() {
 			to += "@" + c.main.value("myorigin")
 		}
 		all = append(all, migrate.Text(to))
-		c.noteConverted("always_bcc", "the router bcc")
+		c.reportConverted("always_bcc", "the router bcc")
 	}
 	for _, bcc := range [][2]string{{"sender_bcc_maps", "sender"}, {"recipient_bcc_maps", "rcpt"}} {
 		if to, ok := c.routingLookup(bcc[0], c.addressKey(bcc[1])); ok {
@@ -84,14 +84,14 @@ func (c *conversion) routingLookup(name string, k lookupKey) (migrate.Expression
 	}
 	t, err := c.convertTables(value)
 	if err == nil {
-		c.noteConverted(name, "the router "+cmp.Or(routerNames[name], name))
+		c.reportConverted(name, "the router "+cmp.Or(routerNames[name], name))
 		return t(k, emptyString()), true
 	}
 	if c.OmitUnsupported {
-		c.note(c.main, name, migrate.Rerouted, err.Error()+"; mail is routed as if this table did not exist")
+		c.report(c.main, name, migrate.Rerouted, err.Error()+"; mail is routed as if this table did not exist")
 		return emptyString(), false
 	}
-	c.note(c.main, name, migrate.Stricter, err.Error()+"; all mail is deferred (451) until you edit the router "+name)
+	c.report(c.main, name, migrate.Stricter, err.Error()+"; all mail is deferred (451) until you edit the router "+name)
 	c.addRouter(name, migrate.Always(), redirectSettings(migrate.Text(":defer: 451 4.3.5 "+name+" has not been migrated yet")))
 	return emptyString(), false
 }
@@ -102,7 +102,7 @@ func (c *conversion) addRouter(name string, cond migrate.Expression, settings mi
 	for _, r := range c.result.Routers {
 		names[r.Get("name").(string)] = 1
 	}
-	c.result.Routers = append(c.result.Routers, append(migrate.Mapping{}.With("name", names.New(name)).Condition(cond), settings...))
+	c.result.Routers = append(c.result.Routers, append(migrate.Mapping{}.With("name", names.Reserve(name)).WithCondition(cond), settings...))
 }
 
 // redirectSettings returns the settings of a redirect router whose targets are the value of data.
@@ -166,9 +166,9 @@ func (c *conversion) propagateExtension(parameter, feature, variable string, to 
 	if err != nil || !strings.Contains(c.main.value("recipient_delimiter"), "+") || !slices.Contains(features, feature) {
 		return to
 	}
-	c.noteConverted(name, "virtual aliases and canonical tables keep the +extension")
+	c.reportConverted(name, "virtual aliases and canonical tables keep the +extension")
 	if slices.ContainsFunc(features, func(f string) bool { return f != "virtual" && f != "canonical" }) {
-		c.note(c.main, name, migrate.Rerouted, "only virtual aliases and canonical tables keep the +extension")
+		c.report(c.main, name, migrate.Rerouted, "only virtual aliases and canonical tables keep the +extension")
 	}
 	local, k := migrate.Member(variable+".local"), c.addressKey(variable)
 	k.noCatchAll = true
@@ -212,16 +212,16 @@ func (c *conversion) addLocalRouters() {
 	isLocal := c.isDeliveredLocally()
 	if isLocal.IsNever() {
 		for _, name := range []string{"alias_maps", "local_recipient_maps", "luser_relay", "local_transport", "mailbox_transport", "mailbox_command", "home_mailbox"} {
-			c.noteConverted(name, migrate.NotNeededPrefix+"mydestination is empty")
+			c.reportConverted(name, migrate.NotNeededPrefix+"mydestination is empty")
 		}
 		return
 	}
 	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind != "local" && !c.tableSelects("local").IsNever() {
-		c.note(m, "transport_maps", migrate.Rerouted, "entries that select the local transport get local_transport instead")
+		c.report(m, "transport_maps", migrate.Rerouted, "entries that select the local transport get local_transport instead")
 	}
 	if text, ok := strings.CutPrefix(m.value("local_transport"), "error:"); ok {
 		c.addRouter("local", isLocal, redirectSettings(migrate.Text(":fail: 550 5.1.1 "+text)))
-		c.noteConverted("local_transport", "the router local")
+		c.reportConverted("local_transport", "the router local")
 		return
 	}
 	if kind, _, _ := strings.Cut(m.value("local_transport"), ":"); kind == "local" {
@@ -229,7 +229,7 @@ func (c *conversion) addLocalRouters() {
 		c.addAliasRouters(isLocal)
 		c.addForwardRouters(isLocal)
 		c.aliasRouters = len(c.result.Routers) - before
-		c.noteConverted("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
+		c.reportConverted("local_transport", "mail for mydestination is expanded through aliases and then delivered to local mailboxes")
 	} else {
 		c.routeOrDefer("local", "local_transport", isLocal)
 		return
@@ -245,7 +245,7 @@ func (c *conversion) addLocalRouters() {
 	}
 	if to, set := m.find("luser_relay"); set && to.text != "" {
 		c.addRouter("others", isLocal, redirectSettings(convertLuserRelay(to.text, m.value("myorigin"))))
-		c.noteConverted("luser_relay", "the router others")
+		c.reportConverted("luser_relay", "the router others")
 		return
 	}
 	c.addUnknownUserRouter("local recipient", isLocal)
@@ -292,7 +292,7 @@ func (c *conversion) routeToTransport(router, name string, cond migrate.Expressi
 		}
 	case kind == "smtp" && nextHop != "":
 		c.addSMTPRouters(router, cond, migrate.Mapping{}.With("hosts", c.convertHosts(splitList(nextHop))), transport, migrate.Text(nextHop))
-		c.noteConverted(name, "the router "+router)
+		c.reportConverted(name, "the router "+router)
 		return true
 	case kind == "discard":
 		c.addTransport(migrate.Mapping{}.With("name", "nowhere").With("discard", migrate.Mapping{}))
@@ -305,7 +305,7 @@ func (c *conversion) routeToTransport(router, name string, cond migrate.Expressi
 		return false
 	}
 	c.addRouter(router, cond, settings)
-	c.noteConverted(name, "the router "+router)
+	c.reportConverted(name, "the router "+router)
 	return true
 }
 
@@ -320,7 +320,7 @@ func (c *conversion) lmtpTransport(path string) string {
 	for _, t := range c.result.Transports {
 		names[t.Get("name").(string)] = 1
 	}
-	name := names.New("mailboxes")
-	c.addTransport(migrate.Mapping{}.With("name", name).With("lmtp", migrate.Mapping{}.With("socket", path).With("verify", c.verifies)))
+	name := names.Reserve("mailboxes")
+	c.addTransport(migrate.Mapping{}.With("name", name).With("lmtp", migrate.Mapping{}.With("socket", path).With("verify", c.usesVerification)))
 	return name
 }

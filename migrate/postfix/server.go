@@ -30,7 +30,7 @@ func Open(path string) (migrate.ProbeServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.main.parsed == nil {
+	if c.main.postconf == nil {
 		return nil, errors.New("cannot query Postfix: " + strings.TrimPrefix(c.result.Parser, migrate.BuiltInParser+", because "))
 	}
 	text, err := textfile.Read(path)
@@ -41,7 +41,7 @@ func Open(path string) (migrate.ProbeServer, error) {
 	for _, m := range tableFile.FindAllStringSubmatch(c.main.value("alias_maps"), -1) {
 		for _, l := range c.readTable(m[1]) {
 			if name, target := splitEntry(strings.Replace(l.text, ":", " ", 1)); target == "/dev/null" {
-				s.config.Discarding = append(s.config.Discarding, strings.ToLower(name))
+				s.config.DevNullAliases = append(s.config.DevNullAliases, strings.ToLower(name))
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func Open(path string) (migrate.ProbeServer, error) {
 		delete(standard, x.name)
 		one := instanceService{Name: x.name, Command: x.text}
 		for _, name := range x.options.order {
-			one.Options = append(one.Options, name+" = "+x.options.set[name].text)
+			one.Options = append(one.Options, name+" = "+x.options.settings[name].text)
 		}
 		s.config.Services = append(s.config.Services, one)
 	}
@@ -131,7 +131,7 @@ func (s *server) scanTable(all *migrate.ProbeSubjects, path string, aliases bool
 	}
 }
 
-// Unobserved implements migrate.ProbeServer.
-func (s *server) Unobserved() []string {
+// UnobservableChanges implements migrate.ProbeServer.
+func (s *server) UnobservableChanges() []string {
 	return []string{"the headers of mail that is delivered locally or forwarded by a local alias"}
 }

@@ -80,7 +80,7 @@ func (c *conversion) convertTransportLimits() {
 		for _, name := range c.routersOf[transport] {
 			routers = append(routers, migrate.Text(name))
 		}
-		row := migrate.Mapping{}.With("name", transport).Condition(migrate.Relation(migrate.Member("router"), "in", migrate.List(routers...)))
+		row := migrate.Mapping{}.With("name", transport).WithCondition(migrate.Relation(migrate.Member("router"), "in", migrate.List(routers...)))
 		row = withLimit(row, "connections", l.connections)
 		row = withLimit(row, "recipients_per_message", l.recipients)
 		switch {
@@ -110,15 +110,15 @@ func (c *conversion) reportTransportLimits(transport string) {
 		switch name, value := c.limitSetting(transport, suffix); {
 		case name == "":
 		case value == 0:
-			c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"it sets no limit")
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+"it sets no limit")
 		case perRecipient && (suffix == concurrencyLimit || suffix == destinationDelay):
-			c.note(p, name, migrate.Omitted, "with a recipient limit of 1, Postfix applies this limit to each recipient, which sites cannot do")
+			c.report(p, name, migrate.Omitted, "with a recipient limit of 1, Postfix applies this limit to each recipient, which sites cannot do")
 		case suffix == transportDelay:
-			c.note(p, name, migrate.Partial, "converted to sites, which limits each destination, not the transport as a whole")
+			c.report(p, name, migrate.Partial, "converted to sites, which limits each destination, not the transport as a whole")
 		case suffix == destinationDelay && value > 3600:
-			c.note(p, name, migrate.Partial, "converted to the lowest rate that sites allows, one message per hour")
+			c.report(p, name, migrate.Partial, "converted to the lowest rate that sites allows, one message per hour")
 		default:
-			c.note(p, name, migrate.Converted, "sites, whose limits replace those of the provider profiles")
+			c.report(p, name, migrate.Converted, "sites, whose limits replace those of the provider profiles")
 		}
 	}
 }

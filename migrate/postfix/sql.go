@@ -20,11 +20,11 @@ var unsupportedPlaceholder = lazyregexp.New(`%[^sud]`)
 
 // databaseTable converts the SQL or LDAP table whose configuration file is at path.
 func (c *conversion) databaseTable(kind, path string) (table, error) {
-	file, err := readMain(c.resolve(path), "")
+	file, err := readMain(c.resolveQueuePath(path), "")
 	if err != nil { // do not wrap: the error might quote a password
 		return nil, fmt.Errorf("cannot read or parse the table configuration %s:%s", kind, path)
 	}
-	get := func(name string) string { return file.set[name].text }
+	get := func(name string) string { return file.settings[name].text }
 	row, err := databaseSettings(kind, get)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

@@ -32,14 +32,14 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 	allHeaders := rewritesAllHeaders(p) || isEnabled(c.cleanupParameters(p), "always_add_missing_headers")
 	all := allHeaders || hide && c.cleanupParameters(p) != c.cleanupParameters(c.main) // a dedicated cleanup service indicates a submission port
 	if allHeaders && !rewritesAllHeaders(p) {
-		c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed, "converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
+		c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Changed, "converted to listeners[].submission, which also appends myorigin to header addresses without a domain "+
 			"in mail from remote clients, so that they look like yours; to change the headers of only some clients, set submission.headers_from")
 	}
-	c.note(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "listeners[].submission")
+	c.report(c.cleanupParameters(p), "always_add_missing_headers", migrate.Converted, "listeners[].submission")
 	if domain := p.value("remote_header_rewrite_domain"); domain != "" && !strings.EqualFold(domain, p.value("myorigin")) {
-		c.note(p, "remote_header_rewrite_domain", migrate.Changed, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
+		c.report(p, "remote_header_rewrite_domain", migrate.Changed, "converted to listeners[].submission, which qualifies addresses with myorigin instead")
 	}
-	c.note(p, "remote_header_rewrite_domain", migrate.Converted, "listeners[].submission")
+	c.report(p, "remote_header_rewrite_domain", migrate.Converted, "listeners[].submission")
 	senders, recipients := appliesToTrusted(p, "reject_non_fqdn_sender"), appliesToTrusted(p, "reject_non_fqdn_recipient")
 	switch {
 	case senders != recipients && !all && !hide:
@@ -47,19 +47,19 @@ func (c *conversion) withSubmission(row migrate.Mapping, p *parameters) migrate.
 		if recipients {
 			restriction, command = "reject_non_fqdn_recipient", "MAIL FROM:<root>"
 		}
-		c.note(p, rewriteClients, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
+		c.report(p, rewriteClients, migrate.Stricter, command+" and other addresses without a domain are rejected (501) even from mynetworks, although Postfix qualifies them, and missing headers are not added; "+
 			"listeners[].submission would do both, but is omitted because it also qualifies the addresses that "+restriction+" rejects")
 		return c.withoutSubmission(row)
 	case senders && recipients && !all && !hide:
-		c.note(p, rewriteClients, migrate.Changed, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
+		c.report(p, rewriteClients, migrate.Changed, "a listener whose restrictions reject unqualified addresses from all clients has no submission setting, so it qualifies no address and adds no missing headers")
 		return c.withoutSubmission(row)
 	case senders || recipients:
-		c.note(p, rewriteClients, migrate.MorePermissive, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
+		c.report(p, rewriteClients, migrate.MorePermissive, "listeners[].submission qualifies addresses that have no domain before reject_non_fqdn_sender and reject_non_fqdn_recipient see them")
 	}
-	c.note(p, rewriteClients, migrate.Converted, "listeners[].submission")
+	c.report(p, rewriteClients, migrate.Converted, "listeners[].submission")
 	if !all {
 		s = s.With("from", c.trustedNetName(p))
-		c.result.NoteGeneral(c.Main, "unqualified addresses", "envelope addresses without a domain are qualified for the clients in mynetworks, and rejected from others; see listeners[].submission.from")
+		c.result.ReportGeneral(c.Main, "unqualified addresses", "envelope addresses without a domain are qualified for the clients in mynetworks, and rejected from others; see listeners[].submission.from")
 	}
 	if !allHeaders {
 		s = s.With("headers_from", c.completedClients(p, all))
@@ -91,7 +91,7 @@ func (c *conversion) completedClients(p *parameters, all bool) string {
 	list := splitList(strings.ToLower(p.value(rewriteClients)))
 	for _, word := range list {
 		if word != "permit_inet_interfaces" && word != "permit_mynetworks" && (word != "permit_sasl_authenticated" || isEnabled(p, "smtpd_sasl_auth_enable")) {
-			c.note(p, rewriteClients, migrate.Changed, "missing headers are added by network only, not for the other clients that this parameter selects; see listeners[].submission.headers_from")
+			c.report(p, rewriteClients, migrate.Changed, "missing headers are added by network only, not for the other clients that this parameter selects; see listeners[].submission.headers_from")
 		}
 	}
 	switch {
@@ -110,7 +110,7 @@ func (c *conversion) completedClients(p *parameters, all bool) string {
 func (c *conversion) rewritesHeaders() migrate.Expression {
 	var groups []*listenerGroup
 	for _, s := range c.services {
-		if listeners := strings.Fields(s.options.set["#listener"].text); len(listeners) > 0 {
+		if listeners := strings.Fields(s.options.settings["#listener"].text); len(listeners) > 0 {
 			clients := c.rewrittenClients(s.options).Text
 			i := slices.IndexFunc(groups, func(g *listenerGroup) bool { return g.signature == clients })
 			if i < 0 {
@@ -130,10 +130,10 @@ func (c *conversion) rewritesHeaders() migrate.Expression {
 	if is.IsAlways() {
 		return is
 	}
-	if c.Programs != "" {
+	if c.SendmailSocket != "" {
 		is = migrate.Or(is, migrate.FromLocalListener())
 	}
-	return migrate.Or(is, migrate.Not(migrate.Relation(migrate.Member("client.ip"), "in", c.result.Everyone())))
+	return migrate.Or(is, migrate.Not(migrate.Relation(migrate.Member("client.ip"), "in", c.result.AllNetworks())))
 }
 
 // rewrittenClients returns a condition for the clients of a service whose headers are rewritten.
@@ -145,7 +145,7 @@ func (c *conversion) rewrittenClients(p *parameters) migrate.Expression {
 	for _, word := range splitList(p.value(rewriteClients)) {
 		switch strings.ToLower(word) {
 		case "permit_inet_interfaces":
-			is = migrate.Or(is, migrate.Relation(migrate.Member("client.ip"), "in", c.result.Net("machine", []string{"127.0.0.1", "::1"})))
+			is = migrate.Or(is, migrate.Relation(migrate.Member("client.ip"), "in", c.result.AddNet("machine", []string{"127.0.0.1", "::1"})))
 		case "permit_mynetworks":
 			is = migrate.Or(is, c.inMyNetworks(p))
 		case "permit_sasl_authenticated":
@@ -157,7 +157,7 @@ func (c *conversion) rewrittenClients(p *parameters) migrate.Expression {
 			if t, err := c.convertTable(word); err == nil {
 				is = migrate.Or(is, isFound(t(c.accessKey("client.ip"), emptyString())))
 			} else {
-				c.note(p, rewriteClients, migrate.Changed, word+" is not converted, so the headers of those clients are not rewritten")
+				c.report(p, rewriteClients, migrate.Changed, word+" is not converted, so the headers of those clients are not rewritten")
 			}
 		}
 	}

@@ -63,7 +63,7 @@ func (c *conversion) convertTable(spec string) (table, error) {
 	case "proxy":
 		return c.convertTable(name)
 	case "hash", "btree", "lmdb", "cdb", "dbm", "sdbm", "texthash":
-		c.noteStaleTable(kind, c.resolve(name))
+		c.reportStaleTable(kind, c.resolveQueuePath(name))
 		return c.fileTable(name, nil), nil
 	case "regexp", "pcre":
 		if isInline {
@@ -101,16 +101,16 @@ func (c *conversion) convertTable(spec string) (table, error) {
 
 // fileTable returns a table backed by a file. It reads the source file instead of the compiled .db file.
 func (c *conversion) fileTable(path string, settings migrate.Mapping) table {
-	path = c.resolve(strings.TrimSuffix(path, ".db"))
+	path = c.resolveQueuePath(strings.TrimSuffix(path, ".db"))
 	return c.lookupTable(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), append(migrate.Mapping{}.With("file", path), settings...))
 }
 
-// noteStaleTable reports a table whose source was edited after it was last compiled.
-func (c *conversion) noteStaleTable(kind, path string) {
+// reportStaleTable reports a table whose source was edited after it was last compiled.
+func (c *conversion) reportStaleTable(kind, path string) {
 	suffix := map[string]string{"hash": ".db", "btree": ".db", "lmdb": ".lmdb", "cdb": ".cdb"}[kind]
 	source, err := os.Stat(path)
 	if compiled, bad := os.Stat(path + suffix); err == nil && bad == nil && source.ModTime().After(compiled.ModTime().Add(time.Minute)) {
-		c.result.Note(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
+		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "the file is newer than " + path + suffix + ", so it may have changes that Postfix does not use yet"})
 	}
 }
 
@@ -131,9 +131,9 @@ func (c *conversion) lookupTable(name string, settings migrate.Mapping) table {
 			row = slices.Clone(settings).With("find", forms)
 		}
 		if text, ok := otherwise.Constant(); ok && text == "" {
-			return c.result.Lookup(name, row).Call(method, k.whole)
+			return c.result.AddLookup(name, row).Call(method, k.typedValue)
 		}
-		return c.result.Lookup(name, row).Call(method, k.whole, otherwise)
+		return c.result.AddLookup(name, row).Call(method, k.typedValue, otherwise)
 	}
 	return func(k lookupKey, otherwise migrate.Expression) migrate.Expression {
 		if k.partial && settings.Get("form") != nil { // pattern tables are searched for the full key only
@@ -185,8 +185,8 @@ func joinFound(results []migrate.Expression) migrate.Expression {
 	return migrate.List(results...).Call("filter", x, isFound(x)).Call("join", migrate.Text(","))
 }
 
-// resolve returns the path of a file as Postfix finds it: its processes run in queue_directory.
-func (c *conversion) resolve(name string) string {
+// resolveQueuePath returns the path of a file as Postfix finds it: its processes run in queue_directory.
+func (c *conversion) resolveQueuePath(name string) string {
 	return resolvePath(c.main.value("queue_directory"), name)
 }
 
@@ -244,27 +244,27 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 		return is
 	}
 	isUser := func(name string) migrate.Expression {
-		user := migrate.Member(k.whole.Text + ".local")
+		user := migrate.Member(k.typedValue.Text + ".local")
 		if strings.Contains(c.main.value("recipient_delimiter"), "+") {
 			return migrate.Or(equal(user, name), user.Call("lowerAscii").Call("startsWith", migrate.Text(name+"+")))
 		}
 		return equal(user, name)
 	}
 	local, domain, hasAt := strings.Cut(name, "@")
-	of, isAddress := k.text, k.text.Text == k.whole.Text+".address"
+	of, isAddress := k.text, k.text.Text == k.typedValue.Text+".address"
 	if isAddress {
-		of = migrate.Member(k.whole.Text + ".domain")
+		of = migrate.Member(k.typedValue.Text + ".domain")
 	}
 	switch {
-	case k.exact && k.whole.Text != k.text.Text: // k is a list of hosts
-		return migrate.Relation(migrate.Text(name), "in", k.whole)
+	case k.exact && k.typedValue.Text != k.text.Text: // k is a list of hosts
+		return migrate.Relation(migrate.Text(name), "in", k.typedValue)
 	case k.exact && hasAt && strings.HasSuffix(k.text.Text, ".domain"): // a domain would equal "@domain"
 		return migrate.Never()
 	case k.exact:
 		return equal(k.text, name)
 	case name == "*":
 		return form("*", migrate.Always())
-	case k.whole.Text == "client.ip":
+	case k.typedValue.Text == "client.ip":
 		return migrate.Or(equal(k.text, name), k.text.Call("startsWith", migrate.Text(name+".")))
 	case name == "<>" && isAddress:
 		return form("address", equal(k.text, ""))
@@ -287,9 +287,9 @@ func (c *conversion) keyMatches(k lookupKey, name string) migrate.Expression {
 
 // pattern is an entry of a regexp or pcre table.
 type pattern struct {
-	expr string // in Go syntax
-	not  bool
-	text string
+	expr    string // in Go syntax
+	negated bool
+	text    string
 	// flags holds the flags other than i.
 	flags string
 }
@@ -300,7 +300,7 @@ var patternResult = lazyregexp.New(`^([a-zA-Z]*)\s+(.*)$`)
 // splitPattern splits a line of the form [!]/pattern/flags result, which may have another delimiter. It leaves the
 // pattern and its flags as they are.
 func splitPattern(line string) (p pattern, ok bool) {
-	entry, not := strings.CutPrefix(strings.TrimSpace(line), "!")
+	entry, negated := strings.CutPrefix(strings.TrimSpace(line), "!")
 	if entry == "" || isNameChar(entry[0]) {
 		return p, false
 	}
@@ -312,7 +312,7 @@ func splitPattern(line string) (p pattern, ok bool) {
 			if m == nil {
 				break
 			}
-			return pattern{expr: entry[1:i], not: not, flags: m[1], text: m[2]}, true
+			return pattern{expr: entry[1:i], negated: negated, flags: m[1], text: m[2]}, true
 		}
 	}
 	return p, false
@@ -346,7 +346,7 @@ var extendedSyntax = lazyregexp.New(`(\\.|\[\^?\]?(?:\[:\w+:\]|\\.|[^\]\\])*\])|
 func (c *conversion) patternLines(name string, line int) (rows []logicalLine) {
 	inner, _, inline := cutBraces(strings.TrimSpace(name))
 	if !inline {
-		return c.readTable(c.resolve(name))
+		return c.readTable(c.resolveQueuePath(name))
 	}
 	for _, row := range splitList(inner) {
 		rows = append(rows, logicalLine{row, line})
@@ -372,7 +372,7 @@ func inlinePatternTable(kind string, list []string) (table, error) {
 		for i := len(rows) - 1; i >= 0 && !k.partial; i-- {
 			row := rows[i]
 			is := k.text.Call("matches", migrate.Text(row.expr))
-			if row.not {
+			if row.negated {
 				is = migrate.Not(is)
 			}
 			text := migrate.Text(row.text)
@@ -395,7 +395,7 @@ func inlineCIDRTable(list []string) (table, error) {
 	return func(k lookupKey, otherwise migrate.Expression) migrate.Expression {
 		for i := len(list) - 1; i >= 0; i-- {
 			net, text := splitEntry(list[i])
-			otherwise = migrate.Conditional(migrate.Function("cidr", migrate.Text(withPrefixLength(net))).Call("containsIP", k.whole), migrate.Text(text), otherwise)
+			otherwise = migrate.Conditional(migrate.Function("cidr", migrate.Text(withPrefixLength(net))).Call("containsIP", k.typedValue), migrate.Text(text), otherwise)
 		}
 		return otherwise
 	}, nil
@@ -431,7 +431,7 @@ func (c *conversion) pipeTable(specs []string) (table, error) {
 		for _, t := range list[:len(list)-1] {
 			result := t(k, emptyString())
 			exists = migrate.And(exists, migrate.Relation(result, "!=", emptyString()))
-			k = lookupKey{whole: result, text: result, exact: true}
+			k = lookupKey{typedValue: result, text: result, exact: true}
 		}
 		return migrate.Conditional(exists, list[len(list)-1](k, otherwise), otherwise)
 	}, nil

@@ -38,7 +38,7 @@ func (c *conversion) policyLevels(value string) (list []string) {
 				line.Outcome, line.Reason = migrate.Changed, "only the level is converted; certificates are verified by name, and attributes such as match are ignored"
 			}
 			if line.Reason != "" {
-				c.result.Note(line)
+				c.result.AddEntry(line)
 			}
 			if tlsModes[level] != "" && !slices.Contains(list, level) {
 				list = append(list, level)
@@ -57,14 +57,14 @@ func hasUnknownResults(spec string) bool {
 // reportSecureLevel reports the level secure in the settings of a service that finds some hosts by MX records.
 func (c *conversion) reportSecureLevel(p *parameters) {
 	if securityLevel(p) == "secure" {
-		c.note(p, "smtp_tls_security_level", migrate.Changed, byMXName)
+		c.report(p, "smtp_tls_security_level", migrate.Changed, byMXName)
 	}
 	for _, spec := range splitList(p.value(tlsPolicyMaps)) {
 		if slices.ContainsFunc(c.allResults(spec), func(text string) bool {
 			level, _ := splitEntry(text)
 			return strings.EqualFold(level, "secure")
 		}) {
-			c.note(p, tlsPolicyMaps, migrate.Changed, byMXName)
+			c.report(p, tlsPolicyMaps, migrate.Changed, byMXName)
 		}
 	}
 }
@@ -113,6 +113,6 @@ func isFoundByMX(host string) bool { return strings.HasSuffix(host, "/mx") }
 // the policy tables.
 func (c *conversion) reportPoliciesOfFallbacks(p *parameters, hosts []string) {
 	if len(hosts) > 0 && p.value(tlsPolicyMaps) != "" {
-		c.note(p, tlsPolicyMaps, migrate.Changed, strings.Join(hosts, ", ")+" get the TLS policy of the first next hop, which may be weaker than their own; see routers[].upstreams")
+		c.report(p, tlsPolicyMaps, migrate.Changed, strings.Join(hosts, ", ")+" get the TLS policy of the first next hop, which may be weaker than their own; see routers[].upstreams")
 	}
 }

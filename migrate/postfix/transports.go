@@ -33,7 +33,7 @@ func (c *conversion) convertTransports() {
 			continue
 		}
 		note := func(outcome migrate.Outcome, reason string) {
-			c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: outcome, Reason: reason})
+			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.text, Outcome: outcome, Reason: reason})
 		}
 		switch s.text {
 		case "smtp":
@@ -86,7 +86,7 @@ func userExists(transport migrate.Mapping) bool {
 // transport.
 func (c *conversion) usesTransport(name string) bool {
 	for _, p := range c.allParameters() {
-		for parameter := range p.set {
+		for parameter := range p.settings {
 			if c.parameterUsesTransport(p, parameter, name) {
 				return true
 			}
@@ -150,7 +150,7 @@ func (c *conversion) convertPipeMacro(transport, name string) string {
 // hasNextHop reports whether a parameter or table specifies, or could specify, a next hop for transport.
 func (c *conversion) hasNextHop(transport string) bool {
 	var texts []string
-	for name := range c.main.set {
+	for name := range c.main.settings {
 		if strings.HasSuffix(name, "_transport") {
 			texts = append(texts, c.main.value(name))
 		}
@@ -198,10 +198,10 @@ func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
 		case name == "flags":
 			p, lowercase = p.With("from_line", strings.Contains(value, "F")), strings.Contains(value, "u")
 			if other := strings.Trim(unneededFlags.Replace(value), " "); other != "" && c.usesTransport(s.name) {
-				c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "the flags " + other + " are not converted"})
+				c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "the flags " + other + " are not converted"})
 			}
 		case ok && c.usesTransport(s.name):
-			c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "not converted"})
+			c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + word, Outcome: migrate.Changed, Reason: "not converted"})
 		}
 	}
 	if len(command) == 0 || p.Get("user") == nil {
@@ -211,7 +211,7 @@ func (c *conversion) convertPipe(s service) (migrate.Mapping, bool) {
 		command[0] = "/usr/bin/" + command[0]
 	}
 	if program := migrate.SetIDProgram(command[:1]); program != "" && c.usesTransport(s.name) {
-		c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " argv", Outcome: migrate.Stricter, Reason: program + migrate.LosesPrivilegesReason})
+		c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " argv", Outcome: migrate.Stricter, Reason: program + migrate.LosesPrivilegesReason})
 	}
 	return migrate.Mapping{}.With("name", s.name).With("pipe", append(migrate.Mapping{{Name: "command", Value: command}}, p...)), true
 }
@@ -233,7 +233,7 @@ func (c *conversion) tableSelects(kind string) migrate.Expression {
 // allResults is like tableResults, but also covers inline and static tables.
 func (c *conversion) allResults(spec string) []string {
 	if t, err := c.convertTable(spec); err == nil && (strings.Contains(spec, ":{") || strings.HasPrefix(spec, "static:")) && !strings.Contains(spec, "map:") {
-		return slices.DeleteFunc(t(exactKey("rcpt.address"), emptyString()).Texts(), func(text string) bool { return text == "" })
+		return slices.DeleteFunc(t(exactKey("rcpt.address"), emptyString()).PossibleLiterals(), func(text string) bool { return text == "" })
 	}
 	return c.tableResults(spec)
 }
@@ -248,7 +248,7 @@ func (c *conversion) scanTransportTables(name string) {
 			if kind == "lmtp" {
 				lmtp := migrate.Mapping{}
 				if socket, isUnix := strings.CutPrefix(next, "unix:"); isUnix {
-					lmtp = lmtp.With("socket", c.socketPath(transport, socket)).With("verify", c.verifies)
+					lmtp = lmtp.With("socket", c.socketPath(transport, socket)).With("verify", c.usesVerification)
 				}
 				c.addTransport(migrate.Mapping{}.With("name", transport).With("lmtp", lmtp))
 			}
@@ -263,7 +263,7 @@ func (c *conversion) scanTransportTables(name string) {
 				line.Outcome, line.Reason = migrate.Stricter, next+" is not a valid next hop; mail that matches this entry is deferred until you correct it"
 			}
 			if line.Reason != "" {
-				c.result.Note(line)
+				c.result.AddEntry(line)
 			}
 		}
 	}
@@ -278,9 +278,9 @@ func (c *conversion) isValidNextHop(hosts string) bool {
 // resultLine returns a report line for the first entry with the given result in a table of the named parameter.
 func (c *conversion) resultLine(name, spec, result string) migrate.ReportEntry {
 	_, path, _ := strings.Cut(strings.TrimPrefix(spec, "proxy:"), ":")
-	for _, l := range c.readTable(c.resolve(path)) {
+	for _, l := range c.readTable(c.resolveQueuePath(path)) {
 		if strings.HasSuffix(l.text, result) {
-			return migrate.ReportEntry{File: c.resolve(path), Line: l.line, Option: l.text}
+			return migrate.ReportEntry{File: c.resolveQueuePath(path), Line: l.line, Option: l.text}
 		}
 	}
 	return c.restrictionLine(c.main, name, result)

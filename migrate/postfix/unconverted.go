@@ -74,12 +74,12 @@ func (c *conversion) reportUnconverted() {
 				c.reportParameters(p, s.text, referenced)
 			}
 			if i := slices.IndexFunc(s.words, deliveryFlags.MatchString); i >= 0 && s.text != "pipe" {
-				c.result.Note(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.words[i], Outcome: migrate.Changed, Reason: "not converted; these headers are not added"})
+				c.result.AddEntry(migrate.ReportEntry{File: s.file, Line: s.line, Option: s.name + " " + s.words[i], Outcome: migrate.Changed, Reason: "not converted; these headers are not added"})
 			}
 			continue
 		}
 		if !slices.ContainsFunc(c.result.Report, func(l migrate.ReportEntry) bool { return l.File == s.file && l.Option == line.Option }) {
-			c.result.Note(line)
+			c.result.AddEntry(line)
 		}
 	}
 }
@@ -100,34 +100,34 @@ func (c *conversion) reportParameters(p *parameters, program string, referenced 
 		value := p.value(name)
 		reason, known := notNeeded[name]
 		differs, conditional := conditionalParameters[name]
-		unused := c.whyUnused(program, name)
+		unused := c.unusedReason(program, name)
 		switch {
 		case !p.isValid(name):
-			c.note(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
-		case c.reported[p.set[name]]: // already in the report
+			c.report(p, name, migrate.Stricter, "this is not a valid value, so its intent is unknown; correct it and import again")
+		case c.reported[p.settings[name]]: // already in the report
 		case known:
-			c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+reason)
-		case c.noteHarmless(p, name): // the call has reported it
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+reason)
+		case c.reportHarmless(p, name): // the call has reported it
 		case unused != "" && !(referenced[name] && p.isCustom(name)):
-			c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+unused)
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+unused)
 		case conditional && slices.Contains(differs.values, strings.ToLower(value)):
-			c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+differs.reason)
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+differs.reason)
 		case conditional:
-			c.note(p, name, differs.outcome, "not converted: "+differs.reason)
+			c.report(p, name, differs.outcome, "not converted: "+differs.reason)
 		case referenced[name] && p.isCustom(name), name == "virtual_maps" && p.parent == nil && !c.isSet("virtual_alias_maps"):
-			c.note(p, name, migrate.Converted, "its value is substituted wherever other parameters refer to it")
+			c.report(p, name, migrate.Converted, "its value is substituted wherever other parameters refer to it")
 		case value == "" && p.inherited(name) == "":
-			c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"the value is empty")
-		case p.parent != nil && value == p.inherited(name) && c.reported[c.main.set[name]]:
-			c.note(p, name, migrate.Converted, "the value is the same as in main.cf")
+			c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+"the value is empty")
+		case p.parent != nil && value == p.inherited(name) && c.reported[c.main.settings[name]]:
+			c.report(p, name, migrate.Converted, "the value is the same as in main.cf")
 		case restrictingParameter.MatchString(name) && value != "" && value != "no":
-			c.note(p, name, migrate.MorePermissive, notConverted(name)+migrate.OmittedAndAcceptedSuffix)
+			c.report(p, name, migrate.MorePermissive, notConverted(name)+migrate.OmittedAndAcceptedSuffix)
 		case routingParameter.MatchString(name) && value != "no":
-			c.note(p, name, migrate.Rerouted, notConverted(name))
+			c.report(p, name, migrate.Rerouted, notConverted(name))
 		case operationalParameter.MatchString(name) || p.isUnused(name) || value == p.postfixDefault(name) && (p.parent == nil || value == p.inherited(name)):
-			c.note(p, name, migrate.Omitted, notConverted(name))
+			c.report(p, name, migrate.Omitted, notConverted(name))
 		default:
-			c.note(p, name, migrate.Changed, notConverted(name)+"; check whether it affects your mail")
+			c.report(p, name, migrate.Changed, notConverted(name)+"; check whether it affects your mail")
 		}
 	}
 }
@@ -142,7 +142,7 @@ func (p *parameters) inherited(name string) string {
 
 // postfixDefault returns the default of a parameter according to postconf, or else to the built-in table.
 func (p *parameters) postfixDefault(name string) string {
-	if parsed := p.root().parsed; parsed != nil {
+	if parsed := p.root().postconf; parsed != nil {
 		return p.expand(parsed.defaults[name], 0)
 	}
 	return p.expand(parameterDefaults[name], 0)
@@ -150,7 +150,7 @@ func (p *parameters) postfixDefault(name string) string {
 
 // isUnused reports whether postconf knows that Postfix does not read a parameter.
 func (p *parameters) isUnused(name string) bool {
-	parsed := p.root().parsed
+	parsed := p.root().postconf
 	if parsed == nil {
 		return false
 	}
@@ -160,7 +160,7 @@ func (p *parameters) isUnused(name string) bool {
 
 // isCustom reports whether the administrator, and not Postfix, has defined a parameter.
 func (p *parameters) isCustom(name string) bool {
-	if parsed := p.root().parsed; parsed != nil {
+	if parsed := p.root().postconf; parsed != nil {
 		_, custom := parsed.custom[name]
 		return custom
 	}
@@ -174,7 +174,7 @@ var referencePattern = lazyregexp.New(`\$[{(]?(\w+)`)
 func (c *conversion) referencedParameters() map[string]bool {
 	names := map[string]bool{}
 	for _, p := range c.allParameters() {
-		for _, s := range p.set {
+		for _, s := range p.settings {
 			for _, m := range referencePattern.FindAllStringSubmatch(s.text, -1) {
 				names[m[1]] = true
 			}
@@ -190,18 +190,18 @@ func (c *conversion) reportDefaults() {
 		c.reportMissingMaster()
 	}
 	if strings.Trim(m.value("recipient_delimiter"), "+") != "" {
-		c.note(m, "recipient_delimiter", migrate.Rerouted, "aliases and local accounts honor this delimiter, but other tables recognize only +")
+		c.report(m, "recipient_delimiter", migrate.Rerouted, "aliases and local accounts honor this delimiter, but other tables recognize only +")
 	}
-	c.noteConverted("recipient_delimiter", "table lookups also try the address without its +extension")
+	c.reportConverted("recipient_delimiter", "table lookups also try the address without its +extension")
 	if onlyFamily(m) == "6" {
-		c.note(m, "inet_protocols", migrate.MorePermissive, "mail is sent only over IPv6, but listeners also accept IPv4 clients")
+		c.report(m, "inet_protocols", migrate.MorePermissive, "mail is sent only over IPv6, but listeners also accept IPv4 clients")
 	}
-	c.result.NoteGeneral(c.Main, "duplicate recipients", "a recipient who also results from an alias or gets a BCC copy receives the message once, not twice")
-	c.result.NoteGeneral(c.Main, "postmaster@"+m.value("myhostname"), "this address is accepted from every client and bypasses rules, rewrites and content_filter; its mail goes to the address in the postmaster key")
-	c.result.NoteGeneral(c.Main, "user@[ADDRESS]", "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains and local clients; here they are like any other, except for loopback clients")
-	c.result.NoteCommonDifferences(c.Main)
+	c.result.ReportGeneral(c.Main, "duplicate recipients", "a recipient who also results from an alias or gets a BCC copy receives the message once, not twice")
+	c.result.ReportGeneral(c.Main, "postmaster@"+m.value("myhostname"), "this address is accepted from every client and bypasses rules, rewrites and content_filter; its mail goes to the address in the postmaster key")
+	c.result.ReportGeneral(c.Main, "user@[ADDRESS]", "Postfix treats the IP addresses in inet_interfaces and proxy_interfaces as local domains and local clients; here they are like any other, except for loopback clients")
+	c.result.ReportCommonDifferences(c.Main)
 	if isEnabled(m, "append_dot_mydomain") {
-		c.note(m, "append_dot_mydomain", migrate.Rerouted, "mydomain is not appended to domains without a dot, as in root@web1; if your clients use such addresses, add a rule to rewrites")
+		c.report(m, "append_dot_mydomain", migrate.Rerouted, "mydomain is not appended to domains without a dot, as in root@web1; if your clients use such addresses, add a rule to rewrites")
 	}
 	_, hasConnectionLimit := m.find("smtpd_client_connection_count_limit")
 	for _, d := range []struct {
@@ -219,7 +219,7 @@ func (c *conversion) reportDefaults() {
 		{"smtpd_client_event_limit_exceptions", hasConnectionLimit && m.value("smtpd_client_connection_count_limit") != "0", migrate.Partial, "limits.per_client also applies to the clients in mynetworks"},
 	} {
 		if d.differs {
-			c.noteDefault(m, d.name, d.outcome, d.reason)
+			c.reportDefault(m, d.name, d.outcome, d.reason)
 		}
 	}
 }
@@ -235,7 +235,7 @@ func (c *conversion) reportMissingMaster() {
 	}) {
 		line.Outcome, line.Reason = migrate.Changed, path+" has other listeners or overrides, but was not given; import again with both files"
 	}
-	c.result.Note(line)
+	c.result.AddEntry(line)
 }
 
 // reportPrivateSockets reports each socket of the new configuration that is in a directory which only Postfix may
@@ -243,8 +243,8 @@ func (c *conversion) reportMissingMaster() {
 func (c *conversion) reportPrivateSockets() {
 	queue := strings.TrimSuffix(c.main.value("queue_directory"), "/")
 	private := regexp.MustCompile(regexp.QuoteMeta(queue) + `/(private|public)/[\w./-]+`)
-	for _, path := range private.FindAllString(c.result.Print("", ""), -1) {
-		c.result.Note(migrate.ReportEntry{File: c.Main, Option: "socket " + path, Outcome: migrate.Stricter,
+	for _, path := range private.FindAllString(c.result.Format("", ""), -1) {
+		c.result.AddEntry(migrate.ReportEntry{File: c.Main, Option: "socket " + path, Outcome: migrate.Stricter,
 			Reason: "only Postfix may enter this directory, so mail or logins that need the socket fail; make its program also listen elsewhere, such as in /run, for the group quorumta, and use that path"})
 	}
 }

@@ -30,8 +30,8 @@ func convertText(t *testing.T, postconf, main, master string) *migrate.Result {
 
 func TestKeywordsIgnoreCase(t *testing.T) {
 	for _, line := range []string{"smtp_tls_security_level = Encrypt", "always_add_missing_headers = Yes", "smtpd_client_restrictions = Permit_Mynetworks, REJECT", "inet_protocols = IPv4"} {
-		got, want := convertText(t, "", line, "").Print("", ""), convertText(t, "", strings.ToLower(line), "").Print("", "")
-		if got != want || got == convertText(t, "", "", "").Print("", "") {
+		got, want := convertText(t, "", line, "").Format("", ""), convertText(t, "", strings.ToLower(line), "").Format("", "")
+		if got != want || got == convertText(t, "", "", "").Format("", "") {
 			t.Errorf("%s yields\n%s\nwant the effect of its lowercase form:\n%s", line, got, want)
 		}
 	}
@@ -86,7 +86,7 @@ func TestPostconfIsPreferred(t *testing.T) {
 	const main = "relayhost = [$mail_version.example]"
 	r := convertText(t, testenv.RequireProgram(t, "postfix", "postconf"), main, "")
 	version, _, _ := strings.Cut(strings.TrimPrefix(r.Parser, "postconf of Postfix "), ",")
-	if text := r.Print("", ""); !strings.Contains(text, "["+version+".example]") {
+	if text := r.Format("", ""); !strings.Contains(text, "["+version+".example]") {
 		t.Errorf("the parser is %q, and the next hop lacks its version:\n%s", r.Parser, text)
 	}
 	if r := convertText(t, "/bin/false", main, ""); !strings.HasPrefix(r.Parser, migrate.BuiltInParser+", because postconf failed") {
@@ -131,7 +131,7 @@ func TestVerdictCountsWhatChangesMail(t *testing.T) {
 		"virtual_mailbox_domains = a.example\nvirtual_transport = lmtp:unix:private/lmtp": false,
 	} {
 		report := convertText(t, "", "mynetworks = 127.0.0.0/8\n"+setting, "").FullReport(migrate.CheckResult{Passed: true})
-		if strings.HasPrefix(report[0].Reason, "ready") != ready || !report[len(report)-1].General {
+		if strings.HasPrefix(report[0].Reason, "ready") != ready || !report[len(report)-1].IsGeneral {
 			t.Errorf("%s: the verdict is %q; want ready: %t, and the general differences last in %v", setting, report[0].Reason, ready, report)
 		}
 	}

@@ -38,8 +38,8 @@ var features = []struct {
 }
 
 // anyService reports whether a test is true for main.cf or for a service.
-func (c *conversion) anyService(is func(*parameters) bool) bool {
-	return slices.ContainsFunc(c.allParameters(), is)
+func (c *conversion) anyService(matches func(*parameters) bool) bool {
+	return slices.ContainsFunc(c.allParameters(), matches)
 }
 
 // anyEnabled reports whether main.cf or a service enables a boolean parameter.
@@ -50,9 +50,9 @@ func (c *conversion) anyEnabled(name string) bool {
 // otherSide maps a program to the prefix of the parameters that it does not read.
 var otherSide = map[string]string{"smtpd": "smtp_", "smtp": "smtpd_"}
 
-// whyUnused returns the reason why a setting that no converter has used has no effect in Postfix either, or "".
+// unusedReason returns the reason why a setting that no converter has used has no effect in Postfix either, or "".
 // program is the command of the service that overrides it, or "" for main.cf.
-func (c *conversion) whyUnused(program, name string) string {
+func (c *conversion) unusedReason(program, name string) string {
 	if prefix := otherSide[program]; prefix != "" && strings.HasPrefix(name, prefix) {
 		return program + "(8) does not read it"
 	}
@@ -67,17 +67,17 @@ func (c *conversion) whyUnused(program, name string) string {
 	return ""
 }
 
-// noteHarmless reports a setting whose value asks for what a node does anyway. It returns false for other settings.
-func (c *conversion) noteHarmless(p *parameters, name string) bool {
+// reportHarmless reports a setting whose value asks for what a node does anyway. It returns false for other settings.
+func (c *conversion) reportHarmless(p *parameters, name string) bool {
 	value := p.value(name)
 	switch {
 	case protocolParameter.MatchString(name) && allowsTLS12(value):
-		c.note(p, name, migrate.Converted, "TLS 1.2 and 1.3 are used")
+		c.report(p, name, migrate.Converted, "TLS 1.2 and 1.3 are used")
 	case gradeParameter.MatchString(name) && slices.Contains([]string{"high", "medium"}, strings.ToLower(value)),
 		exclusionParameter.MatchString(name) && !slices.ContainsFunc(splitList(value), func(cipher string) bool { return !weakCipher.MatchString(cipher) }):
-		c.note(p, name, migrate.Converted, "only strong ciphers are used")
+		c.report(p, name, migrate.Converted, "only strong ciphers are used")
 	case name == "header_size_limit" && numberPattern.MatchString(value) && compareValues(value, ">=", parameterDefaults[name]):
-		c.note(p, name, migrate.Converted, migrate.NotNeededPrefix+"long headers are never truncated")
+		c.report(p, name, migrate.Converted, migrate.NotNeededPrefix+"long headers are never truncated")
 	default:
 		return false
 	}

@@ -78,14 +78,14 @@ func (p *parameters) isValid(name string) bool {
 func (c *conversion) repairValues() {
 	m := c.main
 	for _, name := range m.order {
-		s := m.set[name]
+		s := m.settings[name]
 		if before, _, found := strings.Cut(s.text, " #"); found && !strings.Contains(before, "{") && !strings.HasSuffix(name, "_command") && name != "smtpd_banner" {
-			c.note(m, name, migrate.Rerouted, "Postfix reads the text after # as part of the value; the import ignores it, so check the result")
+			c.report(m, name, migrate.Rerouted, "Postfix reads the text after # as part of the value; the import ignores it, so check the result")
 			s.text = strings.TrimSpace(before)
 			m.replace(s)
 		}
 		if strings.HasPrefix(name, "my") && name != "mynetworks_style" && !m.isValid(name) {
-			c.note(m, name, migrate.Rerouted, "this is not a valid host name, so the default is used")
+			c.report(m, name, migrate.Rerouted, "this is not a valid host name, so the default is used")
 			s.text = map[string]string{"myhostname": c.Hostname, "mydomain": "localdomain", "myorigin": "$myhostname"}[name]
 			m.replace(s)
 			c.reported[s] = true
@@ -95,8 +95,8 @@ func (c *conversion) repairValues() {
 
 // replace changes a main.cf setting. From then on, the built-in parser expands all values.
 func (p *parameters) replace(s setting) {
-	p.set[s.name] = s
-	if p.parsed != nil {
-		p.parsed.expanded = nil
+	p.settings[s.name] = s
+	if p.postconf != nil {
+		p.postconf.expanded = nil
 	}
 }

@@ -18,7 +18,7 @@ func TestWrapperModeBecomesImplicitTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := result.Print("main.cf", "node: n1\n"); strings.Contains(got, "implicit: true") != want {
+		if got := result.Format("main.cf", "node: n1\n"); strings.Contains(got, "implicit: true") != want {
 			t.Errorf("smtp_tls_wrappermode = %s gives\n%s", value, got)
 		}
 	}

@@ -18,21 +18,21 @@ type class struct {
 // partial IPv4 addresses.
 var classWord = lazyregexp.New(`^\w([\w.-]*\w)?$`)
 
-// class reads the class that the named macro and its _FILE variant add to, starting with words.
-func (c *conversion) class(macro, name string, words ...string) class {
+// readClass reads the class that the named macro and its _FILE variant add to, starting with words.
+func (c *conversion) readClass(macro, name string, words ...string) class {
 	set := class{name: name, words: words}
-	for _, call := range c.all(macro) {
-		c.note(call, migrate.Converted, "used in the conditions of rules, routers or rewrites")
+	for _, call := range c.callsOf(macro) {
+		c.report(call, migrate.Converted, "used in the conditions of rules, routers or rewrites")
 		for _, word := range strings.Fields(c.expandHost(strings.Join(call.Args, " "))) {
 			switch {
 			case classWord.MatchString(word):
 				set.words = append(set.words, strings.ToLower(word))
 			case word != "$={VirtHost}" || macro != "RELAY_DOMAIN": // convertPolicy adds the virtual domains
-				c.note(call, migrate.Rerouted, "the entry "+word+" is not converted, because it is not a plain name")
+				c.report(call, migrate.Rerouted, "the entry "+word+" is not converted, because it is not a plain name")
 			}
 		}
 	}
-	for _, call := range c.all(macro + "_FILE") {
+	for _, call := range c.callsOf(macro + "_FILE") {
 		c.addClassFile(&set, call, call.Arg(0))
 	}
 	return set
@@ -46,15 +46,15 @@ func (c *conversion) addClassFile(set *class, call *macroCall, spec string) {
 	m := classFile.FindStringSubmatch(spec)
 	switch {
 	case m == nil:
-		c.note(call, migrate.Rerouted, "the class is not converted, because "+spec+" is not a plain file")
+		c.report(call, migrate.Rerouted, "the class is not converted, because "+spec+" is not a plain file")
 	case !migrate.FileMayExist(m[1]):
-		c.note(call, migrate.Partial, "the file "+m[1]+" does not exist, so it is not used")
+		c.report(call, migrate.Partial, "the file "+m[1]+" does not exist, so it is not used")
 	default:
-		c.note(call, migrate.Converted, "the file "+m[1]+" is used in the conditions of rules, routers or rewrites")
+		c.report(call, migrate.Converted, "the file "+m[1]+" is used in the conditions of rules, routers or rewrites")
 		set.files = append(set.files, m[1])
 		for _, e := range c.readEntries(m[1]) {
 			if !classWord.MatchString(e.key) {
-				c.noteEntry(e, migrate.Rerouted, "the entry is not a plain name, so it may match differently")
+				c.reportTableEntry(e, migrate.Rerouted, "the entry is not a plain name, so it may match differently")
 			}
 		}
 	}
@@ -63,27 +63,27 @@ func (c *conversion) addClassFile(set *class, call *macroCall, spec string) {
 // isEmpty reports whether the class has no members.
 func (set class) isEmpty() bool { return len(set.words)+len(set.files) == 0 }
 
-// contains returns a condition that the value of the policy variable is a member of set.
-func (c *conversion) contains(set class, variable string) migrate.Expression {
+// inClass returns a condition that the value of the policy variable is a member of set.
+func (c *conversion) inClass(set class, variable string) migrate.Expression {
 	is := migrate.Never()
 	if len(set.words) > 0 {
-		is = migrate.Relation(migrate.Member(variable), "in", c.result.List(set.name, set.words))
+		is = migrate.Relation(migrate.Member(variable), "in", c.result.AddList(set.name, set.words))
 	}
 	for _, file := range set.files {
-		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.List(baseName(file), migrate.Mapping{}.With("file", file))))
+		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.AddList(baseName(file), migrate.Mapping{}.With("file", file))))
 	}
 	return is
 }
 
-// covers is like contains, but also matches subdomains of the members, and IP addresses that start with one.
-func (c *conversion) covers(set class, variable string) migrate.Expression {
+// inClassOrBelow is like contains, but also matches subdomains of the members, and IP addresses that start with one.
+func (c *conversion) inClassOrBelow(set class, variable string) migrate.Expression {
 	is := migrate.Never()
 	if len(set.words) > 0 {
 		pairs := migrate.Mapping{}.With("pairs", strings.Join(set.words, "=yes ")+"=yes").With("find", []string{"domain", "parents"})
-		is = migrate.Relation(migrate.Member(variable), "in", c.result.Lookup(set.name, pairs))
+		is = migrate.Relation(migrate.Member(variable), "in", c.result.AddLookup(set.name, pairs))
 	}
 	for _, file := range set.files {
-		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.FileLookup(file, migrate.Key{Name: "find", Value: []string{"domain", "parents"}})))
+		is = migrate.Or(is, migrate.Relation(migrate.Member(variable), "in", c.result.AddFileLookup(file, migrate.Key{Name: "find", Value: []string{"domain", "parents"}})))
 	}
 	return is
 }

@@ -18,8 +18,8 @@ type Source struct {
 	Hostname string
 	// Resolve looks up the canonical names of next hops. If it is nil, none is treated as an alias.
 	Resolve func(hosts []string) migrate.CanonicalNames
-	// Programs is the socket for the sendmail command, or empty if the node has none.
-	Programs string
+	// SendmailSocket is the socket for the sendmail command, or empty if the node has none.
+	SendmailSocket string
 	// M4 is the path of m4, or empty to use the built-in parser.
 	M4 string
 }
@@ -75,9 +75,9 @@ func convert(s Source) (*conversion, error) {
 	c.convertRewrites()
 	c.convertRouting()
 	c.convertSMTPTransport()
-	c.result.ListenForPrograms(s.Programs, "")
-	unknown := migrate.And(c.contains(c.local, "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))) // the command exits with 67
-	c.result.AcceptPrograms(migrate.Step{Name: "unknown users", If: unknown, Action: "reject", Reply: "550 5.1.1 User unknown"})
+	c.result.AddLocalListener(s.SendmailSocket, "")
+	unknown := migrate.And(c.inClass(c.local, "rcpt.domain"), migrate.Not(migrate.Member("rcpt.known"))) // the command exits with 67
+	c.result.ExemptLocalListener(migrate.Step{Name: "unknown users", If: unknown, Action: "reject", Reply: "550 5.1.1 User unknown"})
 	c.result.RemoveHeaders("Return-Path")
 	c.reportSubmissionProgram()
 	c.reportUnconverted()
@@ -113,26 +113,26 @@ func (c *conversion) addImpliedCalls() {
 	c.Calls = all
 }
 
-// note adds the outcome for a call to the report. It does nothing if call is nil.
-func (c *conversion) note(call *macroCall, outcome migrate.Outcome, reason string) {
+// report adds the outcome for a call to the report. It does nothing if call is nil.
+func (c *conversion) report(call *macroCall, outcome migrate.Outcome, reason string) {
 	if call != nil {
 		c.reported[call] = true
-		c.result.Note(migrate.ReportEntry{File: call.File, Line: call.Line, Option: call.Text, Outcome: outcome, Reason: reason})
+		c.result.AddEntry(migrate.ReportEntry{File: call.File, Line: call.Line, Option: call.Text, Outcome: outcome, Reason: reason})
 	}
 }
 
-// noteDefault reports a difference between Sendmail's defaults and the generated configuration.
-func (c *conversion) noteDefault(setting string, outcome migrate.Outcome, reason string) {
-	c.result.Note(migrate.ReportEntry{File: c.Path, Option: setting + " (default)", Outcome: outcome, Reason: reason})
+// reportDefault reports a difference between Sendmail's defaults and the generated configuration.
+func (c *conversion) reportDefault(setting string, outcome migrate.Outcome, reason string) {
+	c.result.AddEntry(migrate.ReportEntry{File: c.Path, Option: setting + " (default)", Outcome: outcome, Reason: reason})
 }
 
-// noteGeneral reports a difference that every import from Sendmail has.
-func (c *conversion) noteGeneral(setting, reason string) {
-	c.result.NoteGeneral(c.Path, setting+" (default)", reason)
+// reportGeneral reports a difference that every import from Sendmail has.
+func (c *conversion) reportGeneral(setting, reason string) {
+	c.result.ReportGeneral(c.Path, setting+" (default)", reason)
 }
 
-// all returns the calls of the named macro. If first is given, it must be their first argument.
-func (c *conversion) all(name string, first ...string) (calls []*macroCall) {
+// callsOf returns the calls of the named macro. If first is given, it must be their first argument.
+func (c *conversion) callsOf(name string, first ...string) (calls []*macroCall) {
 	for i := range c.Calls {
 		if call := &c.Calls[i]; call.Name == name && (first == nil || slices.Contains(first, call.Arg(0))) {
 			calls = append(calls, call)
@@ -141,32 +141,32 @@ func (c *conversion) all(name string, first ...string) (calls []*macroCall) {
 	return calls
 }
 
-// last returns the last call of the named macro with the given first argument, or nil. It reports the earlier
+// lastCall returns the last call of the named macro with the given first argument, or nil. It reports the earlier
 // ones as overridden.
-func (c *conversion) last(name, first string) (last *macroCall) {
-	for _, call := range c.all(name, first) {
-		c.note(last, migrate.Converted, migrate.NotNeededPrefix+"a later line overrides it")
+func (c *conversion) lastCall(name, first string) (last *macroCall) {
+	for _, call := range c.callsOf(name, first) {
+		c.report(last, migrate.Converted, migrate.NotNeededPrefix+"a later line overrides it")
 		last = call
 	}
 	return last
 }
 
-// define returns the value of a variable and the call that sets it. A call that sets it to nothing is reported.
-func (c *conversion) define(name string) (string, *macroCall) {
-	call := c.last("define", name)
+// definition returns the value of a variable and the call that sets it. A call that sets it to nothing is reported.
+func (c *conversion) definition(name string) (string, *macroCall) {
+	call := c.lastCall("define", name)
 	if call == nil {
 		return "", nil
 	}
 	if call.Arg(1) == "" {
-		c.note(call, migrate.Converted, migrate.NotNeededPrefix+"the setting is empty")
+		c.report(call, migrate.Converted, migrate.NotNeededPrefix+"the setting is empty")
 	}
 	return call.Arg(1), call
 }
 
-// feature reports whether a feature without arguments is enabled, and claims its call.
-func (c *conversion) feature(name, reason string) bool {
-	call := c.last("FEATURE", name)
-	c.note(call, migrate.Converted, reason)
+// claimFeature reports whether a feature without arguments is enabled, and claims its call.
+func (c *conversion) claimFeature(name, reason string) bool {
+	call := c.lastCall("FEATURE", name)
+	c.report(call, migrate.Converted, reason)
 	return call != nil
 }
 
@@ -185,34 +185,34 @@ var (
 
 // convertGeneral converts the node-wide settings: host name, TLS, limits, retries and delay warnings.
 func (c *conversion) convertGeneral() {
-	if name, call := c.define("confDOMAIN_NAME"); hostName.MatchString(c.expandHost(name)) {
+	if name, call := c.definition("confDOMAIN_NAME"); hostName.MatchString(c.expandHost(name)) {
 		c.host = strings.ToLower(c.expandHost(name))
-		c.note(call, migrate.Converted, "hostname")
+		c.report(call, migrate.Converted, "hostname")
 	}
 	r := migrate.Mapping{}.With("hostname", c.host).With("postmaster", "postmaster@"+c.host)
-	if cert, call := c.define("confSERVER_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
-		key, keyCall := c.define("confSERVER_KEY")
+	if cert, call := c.definition("confSERVER_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
+		key, keyCall := c.definition("confSERVER_KEY")
 		r = r.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
-		c.note(call, migrate.Converted, "tls.cert")
-		c.note(keyCall, migrate.Converted, "tls.key")
+		c.report(call, migrate.Converted, "tls.cert")
+		c.report(keyCall, migrate.Converted, "tls.key")
 	}
 	var limits migrate.Mapping
 	for _, l := range []struct {
 		variable, key string
 		minimum       int
 	}{{"confMAX_MESSAGE_SIZE", "message", 1}, {"confMAX_RCPTS_PER_MESSAGE", "recipients", 100}, {"confMAX_HOP", "received", 1}} {
-		value, call := c.define(l.variable)
+		value, call := c.definition(l.variable)
 		if n, err := strconv.Atoi(value); err == nil && n >= l.minimum {
 			limits = limits.With(l.key, strconv.Itoa(n))
-			c.note(call, migrate.Converted, "limits."+l.key)
+			c.report(call, migrate.Converted, "limits."+l.key)
 		} else if err == nil && n > 0 {
 			limits = limits.With(l.key, strconv.Itoa(l.minimum))
-			c.note(call, migrate.MorePermissive, "limits."+l.key+" is set to its minimum of "+strconv.Itoa(l.minimum))
+			c.report(call, migrate.MorePermissive, "limits."+l.key+" is set to its minimum of "+strconv.Itoa(l.minimum))
 		}
 	}
-	if size, call := c.define("confMAX_MESSAGE_SIZE"); size == "" || size == "0" {
+	if size, call := c.definition("confMAX_MESSAGE_SIZE"); size == "" || size == "0" {
 		limits = limits.With("message", "1TB")
-		c.note(call, migrate.Converted, "limits.message")
+		c.report(call, migrate.Converted, "limits.message")
 	}
 	r = r.With("limits", limits)
 	lifetime := c.timeout("confTO_QUEUERETURN", "5d", "retry")
@@ -223,24 +223,24 @@ func (c *conversion) convertGeneral() {
 // convertBounces returns the dsn section.
 func (c *conversion) convertBounces() migrate.Mapping {
 	warnings := []string{c.timeout("confTO_QUEUEWARN", "4h", "dsn.warn_after")}
-	if value, call := c.define("confTO_QUEUEWARN"); strings.TrimRight(value, "smhdw") == "0" {
+	if value, call := c.definition("confTO_QUEUEWARN"); strings.TrimRight(value, "smhdw") == "0" {
 		warnings = []string{}
-		c.note(call, migrate.Converted, "dsn.warn_after")
+		c.report(call, migrate.Converted, "dsn.warn_after")
 	}
 	dsn := migrate.Mapping{{Name: "warn_after", Value: warnings}}
-	if flags, _ := c.define("confPRIVACY_FLAGS"); !strings.Contains(flags, "nobodyreturn") {
+	if flags, _ := c.definition("confPRIVACY_FLAGS"); !strings.Contains(flags, "nobodyreturn") {
 		dsn = dsn.With("return", "full")
 	}
-	if call := c.last("define", "confDOUBLE_BOUNCE_ADDRESS"); call != nil && call.Arg(1) == "" && !strings.HasPrefix(call.Text, "undefine") {
+	if call := c.lastCall("define", "confDOUBLE_BOUNCE_ADDRESS"); call != nil && call.Arg(1) == "" && !strings.HasPrefix(call.Text, "undefine") {
 		dsn = dsn.With("double_bounce", "discard")
-		c.note(call, migrate.Converted, "dsn.double_bounce")
+		c.report(call, migrate.Converted, "dsn.double_bounce")
 	}
 	return dsn
 }
 
 // timeout returns the duration that a variable is set to, or otherwise. key is the setting that it converts to.
 func (c *conversion) timeout(variable, otherwise, key string) string {
-	value, call := c.define(variable)
+	value, call := c.definition(variable)
 	if count, ok := strings.CutSuffix(value, "w"); ok {
 		if weeks, err := strconv.Atoi(count); err == nil {
 			value = strconv.Itoa(7*weeks) + "d"
@@ -249,18 +249,18 @@ func (c *conversion) timeout(variable, otherwise, key string) string {
 	if !durationPattern.MatchString(value) {
 		return otherwise
 	}
-	c.note(call, migrate.Converted, key)
+	c.report(call, migrate.Converted, key)
 	return value
 }
 
 // convertDomains reads the classes of local and virtual domains.
 func (c *conversion) convertDomains() {
-	c.local = c.class("LOCAL_DOMAIN", "local", c.host, "localhost")
-	file, call := c.define("confCW_FILE")
-	if feature := c.last("FEATURE", "use_cw_file"); feature != nil {
+	c.local = c.readClass("LOCAL_DOMAIN", "local", c.host, "localhost")
+	file, call := c.definition("confCW_FILE")
+	if feature := c.lastCall("FEATURE", "use_cw_file"); feature != nil {
 		c.addClassFile(&c.local, feature, cmp.Or(file, c.settingsFile("local-host-names")))
 	}
-	c.note(call, migrate.Converted, "it names the file for FEATURE(`use_cw_file')")
-	c.noteGeneral("class w", "Sendmail also treats the names and addresses of the machine's network interfaces as local; add those that receive mail to lists.local")
-	c.virtual = c.class("VIRTUSER_DOMAIN", "virtual")
+	c.report(call, migrate.Converted, "it names the file for FEATURE(`use_cw_file')")
+	c.reportGeneral("class w", "Sendmail also treats the names and addresses of the machine's network interfaces as local; add those that receive mail to lists.local")
+	c.virtual = c.readClass("VIRTUSER_DOMAIN", "virtual")
 }

@@ -35,9 +35,9 @@ type m4Interpreter struct {
 	calls   []macroCall
 	// comments is set while # starts a comment, which is until Sendmail's macros are loaded. discard is set
 	// after divert(-1).
-	comments, discard           bool
-	expansions, expanded, depth int
-	err                         error
+	comments, discard                bool
+	expansions, expandedBytes, depth int
+	err                              error
 }
 
 // newM4Interpreter returns an interpreter with the defaults of Sendmail's macros that arguments refer to.
@@ -51,11 +51,11 @@ func interpretM4(path, text string) ([]macroCall, error) {
 	p.inputs, p.comments = []m4Input{{text + "\n", path, 1, true}}, includesMacros.MatchString(text)
 	var line strings.Builder
 	var start m4Input
-	for at := p.top(); at != nil; at = p.top() {
+	for at := p.currentInput(); at != nil; at = p.currentInput() {
 		if line.Len() == 0 {
 			start = *at
 		}
-		token, _ := p.next()
+		token, _ := p.nextToken()
 		for part := range strings.Lines(token) {
 			if !p.discard {
 				line.WriteString(part)
@@ -83,8 +83,8 @@ func (p *m4Interpreter) expandArguments() []macroCall {
 			}
 			value := &m4Interpreter{defined: p.defined, inputs: []m4Input{{text: c.Args[i]}}}
 			var b strings.Builder
-			for value.top() != nil {
-				token, _ := value.next()
+			for value.currentInput() != nil {
+				token, _ := value.nextToken()
 				b.WriteString(token)
 			}
 			if value.err == nil && len(value.calls) == 0 {
@@ -95,8 +95,8 @@ func (p *m4Interpreter) expandArguments() []macroCall {
 	return p.calls
 }
 
-// top returns the input that is read next, or nil at the end or after an error.
-func (p *m4Interpreter) top() *m4Input {
+// currentInput returns the input that is read next, or nil at the end or after an error.
+func (p *m4Interpreter) currentInput() *m4Input {
 	for len(p.inputs) > 0 && p.err == nil {
 		if in := &p.inputs[len(p.inputs)-1]; in.text != "" {
 			return in
@@ -108,16 +108,16 @@ func (p *m4Interpreter) top() *m4Input {
 
 // peek returns the next byte, or 0 at the end.
 func (p *m4Interpreter) peek() byte {
-	if in := p.top(); in != nil {
+	if in := p.currentInput(); in != nil {
 		return in.text[0]
 	}
 	return 0
 }
 
 // take consumes and returns the bytes for which more returns true.
-func (p *m4Interpreter) take(more func(c byte) bool) string {
+func (p *m4Interpreter) take(accepts func(c byte) bool) string {
 	var b strings.Builder
-	for in := p.top(); in != nil && more(in.text[0]); in = p.top() {
+	for in := p.currentInput(); in != nil && accepts(in.text[0]); in = p.currentInput() {
 		if b.WriteByte(in.text[0]); in.text[0] == '\n' && in.isFile {
 			in.line++
 		}
@@ -137,8 +137,8 @@ func isNameByte(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-// next consumes a token and returns its output. punctuation is set for a single unquoted byte.
-func (p *m4Interpreter) next() (text string, punctuation bool) {
+// nextToken consumes a token and returns its output. punctuation is set for a single unquoted byte.
+func (p *m4Interpreter) nextToken() (text string, punctuation bool) {
 	switch c := p.peek(); {
 	case c == '`':
 		depth := 0
@@ -157,7 +157,7 @@ func (p *m4Interpreter) next() (text string, punctuation bool) {
 	case c == '#' && p.comments:
 		return p.take(func(c byte) bool { return c != '\n' }), false
 	case isNameByte(c) && c > '9':
-		at := *p.top()
+		at := *p.currentInput()
 		return p.call(p.take(isNameByte), at), false
 	}
 	return p.takeByte(), true
@@ -176,11 +176,11 @@ func (p *m4Interpreter) arguments() (args []string) {
 		p.take(func(c byte) bool { return c == ' ' || c == '\t' || c == '\n' })
 		var b strings.Builder
 		for open := 0; ; {
-			if p.top() == nil {
+			if p.currentInput() == nil {
 				p.err = errors.Join(p.err, errors.New("an argument list is not closed"))
 				return append(args, "")
 			}
-			token, punctuation := p.next()
+			token, punctuation := p.nextToken()
 			if punctuation && open == 0 && (token == "," || token == ")") {
 				separator = token
 				break
@@ -236,7 +236,7 @@ func (p *m4Interpreter) push(at m4Input, text string) {
 // pushInput makes in the next input, unless a limit is exceeded.
 func (p *m4Interpreter) pushInput(in m4Input) {
 	p.expansions++
-	if p.expanded += len(in.text); p.expansions > maxExpansions || p.expanded > maxExpandedBytes {
+	if p.expandedBytes += len(in.text); p.expansions > maxExpansions || p.expandedBytes > maxExpandedBytes {
 		p.err = errors.New("a macro or an included file is recursive")
 	}
 	p.inputs = append(p.inputs, in)

@@ -33,7 +33,7 @@ func parseKeyValues(args []string) (pairs [][2]string) {
 
 // parseDaemon returns the listener that a DAEMON_OPTIONS call defines, and whether its address is valid.
 func (c *conversion) parseDaemon(call *macroCall) (l listener, ok bool) {
-	c.note(call, migrate.Converted, "listeners")
+	c.report(call, migrate.Converted, "listeners")
 	for _, f := range parseKeyValues(call.Args) {
 		switch key := f[0]; {
 		case strings.EqualFold(key, "P"):
@@ -43,12 +43,12 @@ func (c *conversion) parseDaemon(call *macroCall) (l listener, ok bool) {
 		case strings.EqualFold(key, "M"):
 			l.flags = f[1]
 		case !strings.Contains("NnFfLl", key): // the name, address family and backlog
-			c.note(call, migrate.MorePermissive, "the option "+key+"="+f[1]+" is not converted")
+			c.report(call, migrate.MorePermissive, "the option "+key+"="+f[1]+" is not converted")
 		}
 	}
 	for _, flag := range l.flags {
 		if !strings.ContainsRune("asSAEO", flag) {
-			c.note(call, migrate.MorePermissive, "the modifier "+string(flag)+" is not converted")
+			c.report(call, migrate.MorePermissive, "the modifier "+string(flag)+" is not converted")
 		}
 	}
 	l.port = cmp.Or(netutil.MailServicePort(l.port), l.port, "25")
@@ -56,8 +56,8 @@ func (c *conversion) parseDaemon(call *macroCall) (l listener, ok bool) {
 		l.host = "127.0.0.1"
 	}
 	addr, err := netip.ParseAddr(cmp.Or(l.host, "::"))
-	if _, bad := strconv.ParseUint(l.port, 10, 16); err != nil || bad != nil {
-		c.note(call, migrate.Stricter, "the listener is omitted because its address or port is not numeric; add it to listeners")
+	if _, parseErr := strconv.ParseUint(l.port, 10, 16); err != nil || parseErr != nil {
+		c.report(call, migrate.Stricter, "the listener is omitted because its address or port is not numeric; add it to listeners")
 		return l, false
 	}
 	if addr.IsUnspecified() {
@@ -68,7 +68,7 @@ func (c *conversion) parseDaemon(call *macroCall) (l listener, ok bool) {
 
 // convertListeners adds a listener for each DAEMON_OPTIONS call and for Sendmail's default ports.
 func (c *conversion) convertListeners() {
-	calls := c.all("DAEMON_OPTIONS")
+	calls := c.callsOf("DAEMON_OPTIONS")
 	var all []listener
 	if len(calls) == 0 {
 		all = append(all, listener{port: "25"})
@@ -78,7 +78,7 @@ func (c *conversion) convertListeners() {
 			all = append(all, l)
 		}
 	}
-	if !c.feature("no_default_msa", "no listener is added on port 587") {
+	if !c.claimFeature("no_default_msa", "no listener is added on port 587") {
 		all = append(all, listener{port: "587"})
 	}
 	// A listener on all addresses serves both IP versions, and rules out others on its port.
@@ -87,14 +87,14 @@ func (c *conversion) convertListeners() {
 	for _, l := range all {
 		i := slices.IndexFunc(c.listeners, func(o listener) bool { return o.port == l.port && (o.host == "" || o.host == l.host) })
 		if i < 0 {
-			l.name = names.New("port" + l.port)
+			l.name = names.Reserve("port" + l.port)
 			c.addListener(l)
 		} else if o := c.listeners[i]; strings.Trim(o.flags, "EO") != strings.Trim(l.flags, "EO") {
-			c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the daemons on this port have different modifiers, but share the listener "+o.name)
+			c.reportDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the daemons on this port have different modifiers, but share the listener "+o.name)
 		}
 	}
-	if c.all("FEATURE", "accept_unqualified_senders") == nil {
-		c.noteGeneral("unqualified addresses", "only clients on this machine may use envelope addresses without a domain; widen listeners[].submission.from for others")
+	if c.callsOf("FEATURE", "accept_unqualified_senders") == nil {
+		c.reportGeneral("unqualified addresses", "only clients on this machine may use envelope addresses without a domain; widen listeners[].submission.from for others")
 	}
 }
 
@@ -106,14 +106,14 @@ func (c *conversion) addListener(l listener) {
 	case hasCertificate && strings.Contains(l.flags, "s"):
 		row = row.With("tls", "implicit")
 	case strings.Contains(l.flags, "s"):
-		c.noteDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the listener does not use TLS, because there is no certificate; set tls and listeners[].tls")
+		c.reportDefault("DAEMON_OPTIONS for port "+l.port, migrate.MorePermissive, "the listener does not use TLS, because there is no certificate; set tls and listeners[].tls")
 	case hasCertificate && !strings.Contains(l.flags, "S"):
 		row = row.With("tls", "offer")
 	}
 	row = c.result.WithBareLF(row, "Sendmail", c.Path)
-	submission := migrate.Mapping{}.With("from", strings.TrimPrefix(c.machine().Text, "nets.")).With("headers_from", strings.TrimPrefix(c.result.Everyone().Text, "nets."))
+	submission := migrate.Mapping{}.With("from", strings.TrimPrefix(c.localMachineNet().Text, "nets.")).With("headers_from", strings.TrimPrefix(c.result.AllNetworks().Text, "nets."))
 	submission = submission.With("unqualified_for", c.mailboxDomains())
-	if c.feature("accept_unqualified_senders", "listeners[].submission applies to all clients") {
+	if c.claimFeature("accept_unqualified_senders", "listeners[].submission applies to all clients") {
 		submission = migrate.Mapping{}
 	}
 	c.result.Listeners = append(c.result.Listeners, row.With("submission", submission))
@@ -121,7 +121,7 @@ func (c *conversion) addListener(l listener) {
 
 // mailboxDomains returns the domains whose mail goes to the local mailer, which leaves header addresses unqualified.
 func (c *conversion) mailboxDomains() []string {
-	if c.all("FEATURE", "always_add_domain") != nil || c.all("define", "MAIL_HUB", "LOCAL_RELAY", "confLOCAL_MAILER") != nil {
+	if c.callsOf("FEATURE", "always_add_domain") != nil || c.callsOf("define", "MAIL_HUB", "LOCAL_RELAY", "confLOCAL_MAILER") != nil {
 		return nil
 	}
 	domains := slices.Clone(c.local.words)
@@ -136,9 +136,9 @@ func (c *conversion) mailboxDomains() []string {
 	return slices.Compact(domains)
 }
 
-// machine returns the network set of the addresses that Sendmail treats as the local machine.
-func (c *conversion) machine() migrate.Expression {
-	return c.result.Net("machine", []string{"127.0.0.1", "::1"})
+// localMachineNet returns the network set of the addresses that Sendmail treats as the local machine.
+func (c *conversion) localMachineNet() migrate.Expression {
+	return c.result.AddNet("machine", []string{"127.0.0.1", "::1"})
 }
 
 // convertMilters adds a filter for each milter that Sendmail calls, in the same order.
@@ -150,11 +150,11 @@ func (c *conversion) convertMilters() {
 			order = append(order, call.Arg(0))
 		case call.Name == "define" && call.Arg(0) == "confINPUT_MAIL_FILTERS":
 			order = strings.FieldsFunc(call.Arg(1), func(r rune) bool { return strings.ContainsRune(",; \t\n", r) })
-			c.note(call, migrate.Converted, "it selects and orders the filters")
+			c.report(call, migrate.Converted, "it selects and orders the filters")
 		}
 	}
 	for _, name := range order {
-		if call := cmp.Or(c.last("INPUT_MAIL_FILTER", name), c.last("MAIL_FILTER", name)); call != nil && !c.reported[call] {
+		if call := cmp.Or(c.lastCall("INPUT_MAIL_FILTER", name), c.lastCall("MAIL_FILTER", name)); call != nil && !c.reported[call] {
 			c.addMilter(call)
 		}
 	}
@@ -162,7 +162,7 @@ func (c *conversion) convertMilters() {
 
 // addMilter adds the filter that a MAIL_FILTER or INPUT_MAIL_FILTER call defines.
 func (c *conversion) addMilter(call *macroCall) {
-	c.note(call, migrate.Converted, "filters")
+	c.report(call, migrate.Converted, "filters")
 	address, onError := "", "skip"
 	for _, f := range parseKeyValues(call.Args[1:]) {
 		kind, at, _ := strings.Cut(f[1], ":")
@@ -178,15 +178,15 @@ func (c *conversion) addMilter(call *macroCall) {
 		case f[0] == "S" || f[0] == "F" && f[1] == "": // an unknown socket type sets no address, and an empty F= is the default
 		case f[0] == "F":
 			if onError = ""; f[1] != "T" {
-				c.note(call, migrate.Partial, "mail is deferred while the milter is down")
+				c.report(call, migrate.Partial, "mail is deferred while the milter is down")
 			}
 		default:
-			c.note(call, migrate.Partial, "the option "+f[0]+"="+f[1]+" is not converted; see filters[].timeout")
+			c.report(call, migrate.Partial, "the option "+f[0]+"="+f[1]+" is not converted; see filters[].timeout")
 		}
 	}
 	if address == "" {
-		c.note(call, migrate.MorePermissive, "the milter is omitted because its socket address cannot be parsed")
+		c.report(call, migrate.MorePermissive, "the milter is omitted because its socket address cannot be parsed")
 		return
 	}
-	c.result.Filters = append(c.result.Filters, migrate.Mapping{}.With("name", c.result.Name(call.Arg(0))).With("milter", address).With("on_error", onError))
+	c.result.Filters = append(c.result.Filters, migrate.Mapping{}.With("name", c.result.ReserveName(call.Arg(0))).With("milter", address).With("on_error", onError))
 }

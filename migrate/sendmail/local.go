@@ -14,7 +14,7 @@ var commandOrFile = lazyregexp.New(`(^|[\s,])"?[|/]`)
 
 // convertAliases adds the routers for the alias files. qualify is the domain for bare user names.
 func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
-	names, call := c.define("ALIAS_FILE")
+	names, call := c.definition("ALIAS_FILE")
 	if call == nil {
 		if names = c.settingsFile("aliases"); !migrate.FileMayExist(names) {
 			names = "/etc/aliases"
@@ -24,21 +24,21 @@ func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
 	exact := false
 	for _, file := range strings.FieldsFunc(names, func(r rune) bool { return r == ',' || r == ' ' }) {
 		if file = strings.TrimPrefix(strings.TrimPrefix(file, "hash:"), "btree:"); !strings.HasPrefix(file, "/") || !migrate.FileMayExist(file) {
-			c.note(call, migrate.Rerouted, "the aliases in "+file+" are not used, because it is not an existing file")
+			c.report(call, migrate.Rerouted, "the aliases in "+file+" are not used, because it is not an existing file")
 			continue
 		}
-		c.note(call, migrate.Converted, "the router aliases")
+		c.report(call, migrate.Converted, "the router aliases")
 		files = append(files, file)
 		for _, e := range c.readEntries(file) {
 			name, items, _ := strings.Cut(e.key+" "+e.value, ":")
 			exact = exact || strings.Contains(name, "+")
 			switch {
 			case commandOrFile.MatchString(strings.ReplaceAll(items, "/dev/null", "")) || commandOrFile.MatchString(e.key):
-				c.noteEntry(e, migrate.Stricter, "mail for this alias is deferred (451) until you set pipe_transport or file_transport in the router aliases")
+				c.reportTableEntry(e, migrate.Stricter, "mail for this alias is deferred (451) until you set pipe_transport or file_transport in the router aliases")
 			case strings.HasPrefix(strings.ToLower(name), "owner-"):
-				c.noteEntry(e, migrate.Changed, "the owner does not become the envelope sender of the list's mail; add a router with errors_to")
+				c.reportTableEntry(e, migrate.Changed, "the owner does not become the envelope sender of the list's mail; add a router with errors_to")
 			case strings.ContainsAny(name, "*@") && items != "":
-				c.noteEntry(e, migrate.Rerouted, "this form of key is not converted, so the alias has no effect")
+				c.reportTableEntry(e, migrate.Rerouted, "this form of key is not converted, so the alias has no effect")
 			}
 		}
 	}
@@ -56,20 +56,20 @@ func (c *conversion) convertAliases(local migrate.Expression, qualify string) {
 // hosts that Sendmail passes such mail to.
 func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify string) (hubs []migrate.Mapping) {
 	account := migrate.Member("rcpt.local.lowerAscii()")
-	known := migrate.Relation(c.result.Lookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account), "!=", migrate.Text(""))
-	isLocalUser := c.contains(c.class("LOCAL_USER", "local_users"), "rcpt.local")
+	known := migrate.Relation(c.result.AddLookup("accounts", migrate.Mapping{}.With("file", "/etc/passwd")).Call("get", account), "!=", migrate.Text(""))
+	isLocalUser := c.inClass(c.readClass("LOCAL_USER", "local_users"), "rcpt.local")
 	for _, hub := range []struct {
 		variable, router string
 		cond             migrate.Expression
 	}{{"LUSER_RELAY", "luser_relay", migrate.Not(known)}, {"MAIL_HUB", "hub", migrate.Always()}, {"LOCAL_RELAY", "local_relay", migrate.Always()}} {
-		value, call := c.define(hub.variable)
+		value, call := c.definition(hub.variable)
 		if value == "" {
 			continue
 		}
 		cond, keys := migrate.And(local, migrate.And(migrate.Not(isLocalUser), hub.cond)), c.convertHosts(call, hub.router)
 		m := nextHop.FindStringSubmatch(c.expandHost(value))
 		if m == nil || !hostName.MatchString(m[2]) {
-			c.note(call, migrate.Rerouted, "the recipient keeps its domain, whereas Sendmail replaces that with "+value)
+			c.report(call, migrate.Rerouted, "the recipient keeps its domain, whereas Sendmail replaces that with "+value)
 			c.addRouter(hub.router, cond, withDetail(keys))
 			continue
 		}
@@ -78,27 +78,27 @@ func (c *conversion) convertLocalDelivery(local migrate.Expression, qualify stri
 		c.addRouter("to_"+hub.router, cond, withDetail(redirectTo(to).With("redirect_router", hub.router)))
 		hubs = append(hubs, append(migrate.Mapping{}.With("name", hub.router), keys...))
 	}
-	if path, call := c.define("confFORWARD_PATH"); call == nil || path != "" {
-		rows, outcome, reason := c.result.Forwards("forward", local, qualify, func(a migrate.Account) string { return a.Home + "/.forward" })
+	if path, call := c.definition("confFORWARD_PATH"); call == nil || path != "" {
+		rows, outcome, reason := c.result.ForwardRouters("forward", local, qualify, func(a migrate.Account) string { return a.Home + "/.forward" })
 		for _, row := range rows {
 			c.result.Routers = append(c.result.Routers, withDetail(row))
 		}
-		c.noteDefault("~/.forward", outcome, reason)
+		c.reportDefault("~/.forward", outcome, reason)
 		if usesOtherForwardFiles(path) {
-			c.note(call, migrate.Rerouted, "only ~/.forward is read; move the addresses in other forward files to the aliases")
+			c.report(call, migrate.Rerouted, "only ~/.forward is read; move the addresses in other forward files to the aliases")
 		} else {
-			c.note(call, migrate.Partial, "only ~/.forward is read")
+			c.report(call, migrate.Partial, "only ~/.forward is read")
 		}
 	}
-	if mailer, call := c.define("confLOCAL_MAILER"); mailer != "" && mailer != "local" { // it has its own users
-		c.note(call, migrate.Stricter, "this mailer is not converted; local mail is deferred (451) until you set a transport in the router mailboxes")
+	if mailer, call := c.definition("confLOCAL_MAILER"); mailer != "" && mailer != "local" { // it has its own users
+		c.report(call, migrate.Stricter, "this mailer is not converted; local mail is deferred (451) until you set a transport in the router mailboxes")
 		c.addRouter("mailboxes", local, redirectTo(migrate.Text(":defer: 451 4.3.5 Local delivery has not been migrated yet")))
 		return hubs
 	}
 	c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "accounts").With("mbox", migrate.Mapping{}.With("path", migrate.Concat(migrate.Text("/var/mail/"), account).Text)))
 	c.addRouter("accounts", migrate.And(local, known), withDetail(migrate.Mapping{}.With("accept", "accounts")))
 	c.addRouter("no_mailbox", local, redirectTo(migrate.Text(":fail: 550 5.1.1 User unknown")))
-	c.noteGeneral("MAILER(`local')", "mail for the accounts in /etc/passwd is appended to /var/mail/NAME; procmail and other delivery agents are not run")
+	c.reportGeneral("MAILER(`local')", "mail for the accounts in /etc/passwd is appended to /var/mail/NAME; procmail and other delivery agents are not run")
 	return hubs
 }
 

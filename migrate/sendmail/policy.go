@@ -23,7 +23,7 @@ func (c *conversion) findAccess(name, tag string, order []string, key string) mi
 	if c.access.path == "" {
 		return migrate.Text("")
 	}
-	return c.result.Lookup(name, migrate.Mapping{}.With("file", c.access.path).With("tag", tag).With("find", order)).Call("find", migrate.Member(key))
+	return c.result.AddLookup(name, migrate.Mapping{}.With("file", c.access.path).With("tag", tag).With("find", order)).Call("find", migrate.Member(key))
 }
 
 // isKeyword returns a condition that the result of a lookup is one of the keywords.
@@ -41,12 +41,12 @@ func (c *conversion) addRule(name string, cond migrate.Expression, keys migrate.
 		names[row.Get("name").(string)] = 1
 	}
 	if !cond.IsNever() {
-		c.result.Rcpt = append(c.result.Rcpt, append(migrate.Mapping{}.With("name", names.New(name)).Condition(cond), keys...))
+		c.result.Rcpt = append(c.result.Rcpt, append(migrate.Mapping{}.With("name", names.Reserve(name)).WithCondition(cond), keys...))
 	}
 }
 
-// reject appends a rule that rejects mail.
-func (c *conversion) reject(name string, cond migrate.Expression, reply string) {
+// addRejectRule appends a rule that rejects mail.
+func (c *conversion) addRejectRule(name string, cond migrate.Expression, reply string) {
 	c.addRule(name, cond, migrate.Mapping{}.With("do", "reject").With("reply", reply))
 }
 
@@ -68,28 +68,28 @@ func (c *conversion) convertPolicy() {
 	anonymous := migrate.Relation(migrate.Member("client.login"), "==", migrate.Text(""))
 	for _, l := range c.listeners {
 		if strings.Contains(l.flags, "a") {
-			c.reject("login on "+l.name, migrate.And(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(l.name)), anonymous), "530 5.7.0 Authentication required")
+			c.addRejectRule("login on "+l.name, migrate.And(migrate.Relation(migrate.Member("client.listener"), "==", migrate.Text(l.name)), anonymous), "530 5.7.0 Authentication required")
 			outcome := migrate.Partial // clients on this machine need no login on the other ports
 			if l.isPublic() {
 				outcome = migrate.Stricter
 			}
-			c.noteDefault("AUTH on port "+l.port, outcome, "the listener requires a login, but Cyrus SASL is not converted; it accepts no mail until you set logins and listeners[].logins")
+			c.reportDefault("AUTH on port "+l.port, outcome, "the listener requires a login, but Cyrus SASL is not converted; it accepts no mail until you set logins and listeners[].logins")
 		}
 	}
 	untrusted := migrate.Always()
-	for _, call := range c.all("TRUST_AUTH_MECH") {
+	for _, call := range c.callsOf("TRUST_AUTH_MECH") {
 		untrusted = anonymous
-		c.note(call, migrate.Stricter, "authenticated clients may relay, but Cyrus SASL is not converted; nobody can log in until you set logins and listeners[].logins")
+		c.report(call, migrate.Stricter, "authenticated clients may relay, but Cyrus SASL is not converted; nobody can log in until you set logins and listeners[].logins")
 	}
-	delayed := c.last("FEATURE", "delay_checks")
+	delayed := c.lastCall("FEATURE", "delay_checks")
 	mode := ""
 	if delayed == nil {
-		c.checkClient(migrate.Always())
-		c.checkSender(migrate.Always())
-		c.checkRecipient(untrusted)
+		c.addClientRules(migrate.Always())
+		c.addSenderRules(migrate.Always())
+		c.addRecipientRules(untrusted)
 	} else {
-		c.note(delayed, migrate.Converted, "the rules check the recipient, then the sender, then the client")
-		c.checkRecipient(untrusted)
+		c.report(delayed, migrate.Converted, "the rules check the recipient, then the sender, then the client")
+		c.addRecipientRules(untrusted)
 		mode = strings.ToLower(cmp.Or(delayed.Arg(1), " ")[:1])
 		checked := untrusted
 		if mode == "f" {
@@ -97,40 +97,40 @@ func (c *conversion) convertPolicy() {
 		} else if mode == "h" {
 			checked = migrate.And(checked, isKeyword(c.findRecipient("spam", "Spam:", []string{"address", "plain", "domain", "parents", "local@"}), "HATER"))
 		}
-		c.checkClient(migrate.And(checked, migrate.Not(c.checkSender(checked))))
+		c.addClientRules(migrate.And(checked, migrate.Not(c.addSenderRules(checked))))
 	}
 	c.checkAccessEntries(mode == "f" || mode == "h")
 }
 
 // convertHeaderChecks adds the content rules for confMAX_HEADERS_LENGTH and confNO_RCPT_ACTION.
 func (c *conversion) convertHeaderChecks() {
-	value, call := c.define("confMAX_HEADERS_LENGTH")
+	value, call := c.definition("confMAX_HEADERS_LENGTH")
 	if n, err := strconv.Atoi(value); err == nil && n > 0 {
 		tooLong := migrate.Relation(migrate.Member("fields").Call("join", migrate.Text("")).Call("size"), ">", migrate.Member(strconv.Itoa(n)))
-		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "header size").Condition(tooLong).With("do", "reject").With("reply", "552 5.6.0 The header is too large"))
-		c.note(call, migrate.Converted, "the rule header size")
+		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "header size").WithCondition(tooLong).With("do", "reject").With("reply", "552 5.6.0 The header is too large"))
+		c.report(call, migrate.Converted, "the rule header size")
 	}
-	if action, call := c.define("confNO_RCPT_ACTION"); strings.EqualFold(action, "add-to-undisclosed") {
+	if action, call := c.definition("confNO_RCPT_ACTION"); strings.EqualFold(action, "add-to-undisclosed") {
 		missing := migrate.Always()
 		for _, name := range []string{"to", "cc", "bcc", "apparently-to"} {
 			missing = migrate.And(missing, migrate.Relation(migrate.Member(`header["`+name+`"]`), "==", migrate.Text("")))
 		}
 		field := migrate.Text("To: undisclosed-recipients:;").Text
-		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "undisclosed recipients").Condition(missing).With("headers_add", []string{field}))
-		c.note(call, migrate.Converted, "the rule undisclosed recipients")
+		c.result.Content = append(c.result.Content, migrate.Mapping{}.With("name", "undisclosed recipients").WithCondition(missing).With("headers_add", []string{field}))
+		c.report(call, migrate.Converted, "the rule undisclosed recipients")
 	}
 }
 
 // findRecipient searches the access database for the recipient. order applies to local recipients.
 func (c *conversion) findRecipient(name, tag string, order []string) migrate.Expression {
-	return migrate.Conditional(c.contains(c.local, "rcpt.domain"), c.findAccess("local_"+name, tag, order, "rcpt"), c.findAccess(name, tag, byOtherAddress, "rcpt"))
+	return migrate.Conditional(c.inClass(c.local, "rcpt.domain"), c.findAccess("local_"+name, tag, order, "rcpt"), c.findAccess(name, tag, byOtherAddress, "rcpt"))
 }
 
-// checkClient appends the rules of check_relay: the access database, then the DNS blocklists.
-func (c *conversion) checkClient(cond migrate.Expression) {
+// addClientRules appends the rules of check_relay: the access database, then the DNS blocklists.
+func (c *conversion) addClientRules(cond migrate.Expression) {
 	result := c.findAccess("clients", "Connect:", byDomain, "[client.name, client.ip]")
 	c.applyAccess("client", cond, result)
-	for _, call := range c.all("FEATURE", "dnsbl", "enhdnsbl") {
+	for _, call := range c.callsOf("FEATURE", "dnsbl", "enhdnsbl") {
 		zone, onError := strings.TrimSuffix(call.Arg(1), "."), "skip"
 		if !hostName.MatchString(zone) {
 			continue
@@ -142,7 +142,7 @@ func (c *conversion) checkClient(cond migrate.Expression) {
 				if reply = strings.TrimSuffix(strings.TrimSpace(reply), "."); hostName.MatchString(reply) {
 					listed = migrate.Or(listed, migrate.Relation(migrate.Function("dnsbl", migrate.Text(zone+"="+reply), migrate.Member("client.ip")), "!=", migrate.Text("")))
 				} else {
-					c.note(call, migrate.MorePermissive, "the pattern "+reply+" is not converted"+migrate.OmittedAndAcceptedSuffix)
+					c.report(call, migrate.MorePermissive, "the pattern "+reply+" is not converted"+migrate.OmittedAndAcceptedSuffix)
 				}
 			}
 		}
@@ -158,57 +158,57 @@ func (c *conversion) checkClient(cond migrate.Expression) {
 		case strings.HasPrefix(message, "4"):
 			action = migrate.Mapping{}.With("do", "defer").With("reply", "451 4.7.1 ${client.ip} is listed at "+zone)
 		case message != "":
-			c.note(call, migrate.Partial, "the rule "+zone+" uses a standard reply text")
+			c.report(call, migrate.Partial, "the rule "+zone+" uses a standard reply text")
 		}
 		c.addRule(zone, migrate.And(migrate.And(cond, migrate.Not(isKeyword(result, "OK", "RELAY"))), listed), action.With("on_error", onError))
-		c.note(call, migrate.Converted, "the rule "+zone)
+		c.report(call, migrate.Converted, "the rule "+zone)
 	}
 }
 
-// checkSender appends the rules of check_mail, and returns a condition that the access database permits the
+// addSenderRules appends the rules of check_mail, and returns a condition that the access database permits the
 // sender.
-func (c *conversion) checkSender(cond migrate.Expression) (permitted migrate.Expression) {
+func (c *conversion) addSenderRules(cond migrate.Expression) (permitted migrate.Expression) {
 	notNull := migrate.Relation(migrate.Member("sender.address"), "!=", migrate.Text(""))
 	domain := migrate.Member("sender.domain")
 	localhost := migrate.Relation(domain, "==", migrate.Text("localhost"))
-	c.reject("localhost", migrate.And(cond, migrate.And(localhost, migrate.Not(c.isLocalClient()))), "553 5.5.4 The sender address needs a real domain name")
+	c.addRejectRule("localhost", migrate.And(cond, migrate.And(localhost, migrate.Not(c.isLocalClient()))), "553 5.5.4 The sender address needs a real domain name")
 	result := c.findAccess("senders", "From:", byAddress, "sender")
 	c.applyAccess("sender", migrate.And(cond, notNull), result)
 	permitted = migrate.And(notNull, isKeyword(result, "OK", "RELAY"))
-	if !c.feature("accept_unresolvable_domains", "sender domains are not checked in DNS") {
+	if !c.claimFeature("accept_unresolvable_domains", "sender domains are not checked in DNS") {
 		known := migrate.Or(migrate.Relation(domain, "in", migrate.List(migrate.Text(c.host), migrate.Text("localhost"))), migrate.Or(permitted, migrate.Function("dns.takes_mail", domain)))
-		c.reject("sender's domain", migrate.And(cond, migrate.Not(known)), "553 5.1.8 ${sender.domain} does not exist")
+		c.addRejectRule("sender's domain", migrate.And(cond, migrate.Not(known)), "553 5.1.8 ${sender.domain} does not exist")
 	}
 	return permitted
 }
 
 // isLocalClient returns a condition that the client is this machine or has a local domain as its name.
 func (c *conversion) isLocalClient() migrate.Expression {
-	return migrate.Or(migrate.Relation(migrate.Member("client.ip"), "in", c.machine()), c.contains(c.local, "client.name"))
+	return migrate.Or(migrate.Relation(migrate.Member("client.ip"), "in", c.localMachineNet()), c.inClass(c.local, "client.name"))
 }
 
-// checkRecipient appends the rules of check_rcpt. untrusted matches the clients that have not logged in.
-func (c *conversion) checkRecipient(untrusted migrate.Expression) {
-	if c.feature("blocklist_recipients", "recipients are looked up in the access table") {
+// addRecipientRules appends the rules of check_rcpt. untrusted matches the clients that have not logged in.
+func (c *conversion) addRecipientRules(untrusted migrate.Expression) {
+	if c.claimFeature("blocklist_recipients", "recipients are looked up in the access table") {
 		c.applyAccess("recipient", migrate.Always(), c.findRecipient("recipients", "To:", byAddress))
 	}
-	relay := c.class("RELAY_DOMAIN", "relay")
-	file, call := c.define("confCR_FILE")
+	relay := c.readClass("RELAY_DOMAIN", "relay")
+	file, call := c.definition("confCR_FILE")
 	if !strings.HasSuffix(c.Path, ".cf") {
 		c.addClassFile(&relay, call, cmp.Or(file, c.settingsFile("relay-domains")))
 	}
 	relay.words, relay.files = append(relay.words, c.virtual.words...), append(relay.files, c.virtual.files...)
-	if _, domain, ok := strings.Cut(c.host, "."); ok && c.feature("relay_entire_domain", "the host's domain is a relay domain") {
+	if _, domain, ok := strings.Cut(c.host, "."); ok && c.claimFeature("relay_entire_domain", "the host's domain is a relay domain") {
 		relay.words = append(relay.words, domain)
 	}
-	allowed := migrate.Or(migrate.Or(c.contains(c.local, "rcpt.domain"), c.covers(relay, "rcpt.domain")), isKeyword(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"))
+	allowed := migrate.Or(migrate.Or(c.inClass(c.local, "rcpt.domain"), c.inClassOrBelow(relay, "rcpt.domain")), isKeyword(c.findAccess("destinations", "To:", byDomain, "rcpt.domain"), "RELAY"))
 	for _, e := range []migrate.Expression{
-		c.covers(relay, "client.ip"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.ip"), "RELAY"), c.isLocalClient(),
-		c.covers(relay, "client.name"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.name"), "RELAY"),
+		c.inClassOrBelow(relay, "client.ip"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.ip"), "RELAY"), c.isLocalClient(),
+		c.inClassOrBelow(relay, "client.name"), isKeyword(c.findAccess("clients", "Connect:", byDomain, "client.name"), "RELAY"),
 	} {
 		allowed = migrate.Or(allowed, e)
 	}
-	c.reject("relay", migrate.And(untrusted, migrate.Not(allowed)), mail.RelayingDenied().String())
+	c.addRejectRule("relay", migrate.And(untrusted, migrate.Not(allowed)), mail.RelayingDenied().String())
 }
 
 var (
@@ -231,14 +231,14 @@ func (c *conversion) checkAccessEntries(usesSpam bool) {
 		switch {
 		case strings.HasPrefix(strings.ToLower(e.key), "authinfo:"): // see convertAuthInfo
 		case throttleKey.MatchString(e.key):
-			c.noteEntry(e, migrate.Omitted, "not converted; see rates and the delay of policy.connect rules")
+			c.reportTableEntry(e, migrate.Omitted, "not converted; see rates and the delay of policy.connect rules")
 		case tlsKey.MatchString(e.key):
-			c.noteEntry(e, migrate.Changed, "not converted, so this mail may be sent in plaintext or to an unverified host; add a router with a tls setting for it")
+			c.reportTableEntry(e, migrate.Changed, "not converted, so this mail may be sent in plaintext or to an unverified host; add a router with a tls setting for it")
 		case m == nil:
-			c.noteEntry(e, migrate.MorePermissive, "this tag or form of key is not converted, so the entry has no effect")
+			c.reportTableEntry(e, migrate.MorePermissive, "this tag or form of key is not converted, so the entry has no effect")
 		case strings.EqualFold(m[1], "Spam") && (!usesSpam || strings.EqualFold(e.value, "FRIEND") || strings.EqualFold(e.value, "HATER")): // converted, or unused by Sendmail too
 		case !accessValue.MatchString(e.value):
-			c.noteEntry(e, migrate.MorePermissive, "this value is not converted, so mail that the entry matches may be deferred or accepted; use OK, RELAY, REJECT, DISCARD or a reply such as 550 text")
+			c.reportTableEntry(e, migrate.MorePermissive, "this value is not converted, so mail that the entry matches may be deferred or accepted; use OK, RELAY, REJECT, DISCARD or a reply such as 550 text")
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 // addRouter appends a router, unless it never applies.
 func (c *conversion) addRouter(name string, cond migrate.Expression, keys migrate.Mapping) {
 	if !cond.IsNever() {
-		c.result.Routers = append(c.result.Routers, append(migrate.Mapping{}.With("name", name).Condition(cond), keys...))
+		c.result.Routers = append(c.result.Routers, append(migrate.Mapping{}.With("name", name).WithCondition(cond), keys...))
 	}
 }
 
@@ -38,9 +38,9 @@ var (
 
 // convertRouting generates the routers in the order of Sendmail's rule set 0, and the final policy rules.
 func (c *conversion) convertRouting() {
-	local := c.contains(c.local, "rcpt.domain")
+	local := c.inClass(c.local, "rcpt.domain")
 	verified := local // Sendmail does not verify other recipients
-	if c.feature("redirect", "the router moved") {
+	if c.claimFeature("redirect", "the router moved") {
 		moved := migrate.Member("rcpt.domain").Call("endsWith", migrate.Text(".redirect"))
 		reply := migrate.Member("rcpt.address").Call("replaceMatches", migrate.Text(`(?i)\.redirect$`), migrate.Text(""))
 		c.addRouter("moved", moved, redirectTo(migrate.Concat(migrate.Text(":fail: 551 5.1.1 The user has moved to "), reply)))
@@ -48,15 +48,15 @@ func (c *conversion) convertRouting() {
 	qualify := c.host
 	if t := c.openTable("virtusertable", "virtusertable", migrate.Rerouted, "the router virtual"); t.path != "" {
 		c.checkEntries(t.entries, virtualKey, virtualValue, migrate.Rerouted)
-		cond := migrate.Or(local, c.contains(c.virtual, "rcpt.domain"))
+		cond := migrate.Or(local, c.inClass(c.virtual, "rcpt.domain"))
 		verified = cond
 		// Sendmail does not look up a bare user name in this table, so it must not be qualified with a domain that is.
 		if slices.ContainsFunc(t.entries, func(e entry) bool { return strings.HasSuffix(strings.ToLower(e.key), "@"+c.host) }) {
 			qualify = "localhost"
 		}
-		name := strings.TrimPrefix(c.result.FileLookup(t.path).Text, "lookups.")
+		name := strings.TrimPrefix(c.result.AddFileLookup(t.path).Text, "lookups.")
 		c.addRouter("virtual", cond, migrate.Mapping{}.With("redirect", migrate.Mapping{}.With("lookups", []string{name}).With("qualify_domain", qualify)))
-		ours := migrate.Or(c.contains(c.local, "sender.domain"), c.contains(c.virtual, "sender.domain"))
+		ours := migrate.Or(c.inClass(c.local, "sender.domain"), c.inClass(c.virtual, "sender.domain"))
 		c.rejectErrorSenders("virtusertable", t, ours, []string{"address", "plain", "@domain"}, "sender")
 	}
 	c.convertAliases(local, qualify)
@@ -69,13 +69,13 @@ func (c *conversion) convertRouting() {
 			c.tableHosts = append(c.tableHosts, migrate.HostNamesIn(bracketed)...)
 		}
 		order := []string{"domain", ".parents", "*"}
-		next := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member("rcpt.domain"))
-		remote := migrate.And(migrate.Relation(migrate.Member("sender.domain"), "!=", migrate.Text("")), migrate.Not(c.contains(c.local, "sender.domain")))
+		next := c.result.AddFileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member("rcpt.domain"))
+		remote := migrate.And(migrate.Relation(migrate.Member("sender.domain"), "!=", migrate.Text("")), migrate.Not(c.inClass(c.local, "sender.domain")))
 		c.rejectErrorSenders("mailertable", t, remote, order, "sender.domain")
 		c.addRouter("mailertable", migrate.Always(), migrate.Mapping{}.With("hosts", []string{next.Template()}))
 		verified = migrate.Or(verified, next.Call("startsWith", migrate.Text("error:")))
 	}
-	if smart, call := c.define("SMART_HOST"); smart != "" {
+	if smart, call := c.definition("SMART_HOST"); smart != "" {
 		c.addRouter("smarthost", migrate.Always(), c.convertHosts(call, "smarthost"))
 	} else {
 		c.addRouter("internet", migrate.Always(), migrate.Mapping{{Name: "mx", Value: migrate.Mapping{}}})
@@ -84,8 +84,8 @@ func (c *conversion) convertRouting() {
 	c.reportMailerPorts(t.entries)
 	c.addRule("unknown", verified, migrate.Mapping{}.With("verdict", "rcpt.refusal"))
 	c.addRule("rest", migrate.Always(), migrate.Mapping{}.With("do", "accept"))
-	c.noteGeneral("canonification", "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (%, ! and a quoted @) in local parts are not interpreted")
-	c.noteGeneral("user@[ADDRESS]", "Sendmail sends mail for an address literal with its esmtp mailer, also to a smarthost; here it is routed like mail for any other remote domain")
+	c.reportGeneral("canonification", "domains in addresses are not replaced by their canonical DNS names, nor localhost by the host name, and routing characters (%, ! and a quoted @) in local parts are not interpreted")
+	c.reportGeneral("user@[ADDRESS]", "Sendmail sends mail for an address literal with its esmtp mailer, also to a smarthost; here it is routed like mail for any other remote domain")
 }
 
 // Patterns for the table values that name the error mailer, and for those among them that are temporary.
@@ -103,7 +103,7 @@ func (c *conversion) rejectErrorSenders(name string, t table, cond migrate.Expre
 		{errorValue, "reject", "550 5.1.8 Mail from ${sender.address} is not accepted"},
 	} {
 		if value := regexp.MustCompile(kind.pattern); slices.ContainsFunc(t.entries, func(e entry) bool { return value.MatchString(e.value) }) {
-			found := c.result.FileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member(key))
+			found := c.result.AddFileLookup(t.path, migrate.Key{Name: "find", Value: order}).Call("find", migrate.Member(key))
 			c.addRule("sender in "+name, migrate.And(cond, found.Call("matches", migrate.Text(kind.pattern))), migrate.Mapping{}.With("do", kind.do).With("reply", kind.reply))
 		}
 	}
@@ -122,14 +122,14 @@ var (
 func (c *conversion) convertHosts(call *macroCall, router string) migrate.Mapping {
 	m := nextHop.FindStringSubmatch(c.expandHost(call.Arg(1)))
 	if m == nil {
-		c.note(call, migrate.Stricter, "this form of next hop is not converted; its mail is deferred (451) until you set hosts in the router "+router)
+		c.report(call, migrate.Stricter, "this form of next hop is not converted; its mail is deferred (451) until you set hosts in the router "+router)
 		return redirectTo(migrate.Text(":defer: 451 4.3.5 " + router + " has not been migrated yet"))
 	}
 	port := ""
-	arguments, argumentsCall := c.define(strings.ToUpper(cmp.Or(m[1], "relay")) + "_MAILER_ARGS")
+	arguments, argumentsCall := c.definition(strings.ToUpper(cmp.Or(m[1], "relay")) + "_MAILER_ARGS")
 	if a := mailerArguments.FindStringSubmatch(arguments); a != nil {
 		port = strings.TrimSuffix(":"+a[1], ":")
-		c.note(argumentsCall, migrate.Converted, "sets the port of the router "+router)
+		c.report(argumentsCall, migrate.Converted, "sets the port of the router "+router)
 	}
 	var hosts []string
 	for host := range strings.SplitSeq(m[2], ":") {
@@ -140,24 +140,24 @@ func (c *conversion) convertHosts(call *macroCall, router string) migrate.Mappin
 			hosts = append(hosts, strings.TrimSuffix(host, ".")+port+"/mx")
 		}
 	}
-	c.note(call, migrate.Converted, "the router "+router)
+	c.report(call, migrate.Converted, "the router "+router)
 	return migrate.Mapping{}.With("hosts", hosts)
 }
 
 // reportMailerPorts reports each SMTP mailer that has its own port and is used by a router that ignores it.
 func (c *conversion) reportMailerPorts(mailertable []entry) {
-	smart, _ := c.define("SMART_HOST")
+	smart, _ := c.definition("SMART_HOST")
 	for _, mailer := range []string{"smtp", "esmtp", "smtp8", "relay"} {
-		arguments, call := c.define(strings.ToUpper(mailer) + "_MAILER_ARGS")
+		arguments, call := c.definition(strings.ToUpper(mailer) + "_MAILER_ARGS")
 		m := mailerArguments.FindStringSubmatch(arguments)
 		if m == nil {
 			continue
 		}
 		switch {
 		case m[1] != "" && m[1] != "25" && (smart == "" && mailer == "esmtp" || slices.ContainsFunc(mailertable, func(e entry) bool { return strings.HasPrefix(e.value, mailer+":") })):
-			c.note(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
+			c.report(call, migrate.Rerouted, "the routers mailertable and internet use port 25 instead; add the port to their hosts")
 		case !c.reported[call]:
-			c.note(call, migrate.Converted, migrate.NotNeededPrefix+"no mail uses this mailer with another port")
+			c.report(call, migrate.Converted, migrate.NotNeededPrefix+"no mail uses this mailer with another port")
 		}
 	}
 }
@@ -168,15 +168,15 @@ var authInfoValue = lazyregexp.New(`^("[UIPM]:[^"]*"\s*)+$`)
 // convertSMTPTransport adds the transport smtp, if it has credentials, a client certificate or its own HELO name.
 func (c *conversion) convertSMTPTransport() {
 	smtp := migrate.Mapping{}.With("auth", c.convertAuthInfo())
-	if name, call := c.define("confHELO_NAME"); hostName.MatchString(c.expandHost(name)) {
+	if name, call := c.definition("confHELO_NAME"); hostName.MatchString(c.expandHost(name)) {
 		smtp = smtp.With("helo", migrate.Text(c.expandHost(name)).Text)
-		c.note(call, migrate.Converted, "transports[].smtp.helo")
+		c.report(call, migrate.Converted, "transports[].smtp.helo")
 	}
-	if cert, call := c.define("confCLIENT_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
-		key, keyCall := c.define("confCLIENT_KEY")
+	if cert, call := c.definition("confCLIENT_CERT"); strings.HasPrefix(cert, "/") && !strings.Contains(cert, ",") {
+		key, keyCall := c.definition("confCLIENT_KEY")
 		smtp = smtp.With("tls", migrate.Mapping{}.With("cert", cert).With("key", cmp.Or(key, cert)))
-		c.note(call, migrate.Converted, "transports[].smtp.tls.cert")
-		c.note(keyCall, migrate.Converted, "transports[].smtp.tls.key")
+		c.report(call, migrate.Converted, "transports[].smtp.tls.cert")
+		c.report(keyCall, migrate.Converted, "transports[].smtp.tls.key")
 	}
 	if len(smtp) > 0 {
 		c.result.Transports = append(c.result.Transports, migrate.Mapping{}.With("name", "smtp").With("smtp", smtp))
@@ -187,7 +187,7 @@ func (c *conversion) convertSMTPTransport() {
 // nil if there are none.
 func (c *conversion) convertAuthInfo() migrate.Mapping {
 	t, order := c.access, byDomain
-	if c.last("FEATURE", "authinfo") != nil {
+	if c.lastCall("FEATURE", "authinfo") != nil {
 		t, order = c.openTable("authinfo", "authinfo", migrate.Stricter, "transports[].smtp.auth"), []string{"domain"}
 	}
 	entries := slices.DeleteFunc(slices.Clone(t.entries), func(e entry) bool { return !strings.HasPrefix(strings.ToLower(e.key), "authinfo:") })
@@ -195,14 +195,14 @@ func (c *conversion) convertAuthInfo() migrate.Mapping {
 		return nil
 	}
 	c.checkEntries(entries, lazyregexp.New(`^\w+:([\w.-]*[A-Za-z])?$`), authInfoValue, migrate.Stricter)
-	logins := c.result.Lookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order))
+	logins := c.result.AddLookup("authinfo", migrate.Mapping{}.With("file", t.path).With("tag", "AuthInfo:").With("find", order))
 	host := c.resolveNextHops(t.path, entries).NextHopKeys()
 	auth := authEntry(logins.Call("find", host))
 	if slices.ContainsFunc(entries, func(e entry) bool { return strings.EqualFold(e.key, "AuthInfo:") }) { // the default entry
-		fallback := c.result.Lookup("default_login", migrate.Mapping{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
+		fallback := c.result.AddLookup("default_login", migrate.Mapping{}.With("file", t.path)).Call("get", migrate.Text("AuthInfo"))
 		auth = authEntry(logins.Call("find", host, fallback)).ForRouterHosts(auth)
 	}
-	c.noteDefault("AuthInfo", migrate.Stricter, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
+	c.reportDefault("AuthInfo", migrate.Stricter, "mail is deferred if a host with credentials does not offer both TLS and AUTH, and M: is ignored; see transports[].smtp.auth")
 	return auth
 }
 
@@ -219,7 +219,7 @@ func (c *conversion) resolveNextHops(path string, entries []entry) migrate.Canon
 			return domain == "" || strings.HasSuffix("."+host, "."+domain) || strings.HasSuffix("."+names[host], "."+domain)
 		}
 		if len(entries) > 0 && !slices.ContainsFunc(entries, covers) {
-			c.result.NoteMissingPassword(path, host, names)
+			c.result.ReportMissingPassword(path, host, names)
 		}
 	}
 	return names

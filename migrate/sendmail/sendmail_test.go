@@ -96,7 +96,7 @@ func TestFrequentSettingsNeedNoDecision(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := r.Print("", ""); !strings.Contains(got, want) {
+		if got := r.Format("", ""); !strings.Contains(got, want) {
 			t.Errorf("%s gives\n%s\nwant %s", text, got, want)
 		}
 		for _, l := range r.Report {
@@ -201,7 +201,7 @@ func TestProgramsCannotSendToUnknownUsers(t *testing.T) {
 	if err := os.WriteFile(path, []byte("MAILER(smtp)\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r, err := Convert(Source{Path: path, Hostname: "relay.corp.example", Programs: "/run/sendmail"})
+	r, err := Convert(Source{Path: path, Hostname: "relay.corp.example", SendmailSocket: "/run/sendmail"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -134,7 +134,7 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 			if _, ok := verified[p.Recipient]; !ok {
 				verified[p.Recipient] = s.verify(ctx, cf, p.Recipient)
 			}
-			a.Unknown, a.Reply = verified[p.Recipient].Unknown, verified[p.Recipient].Reply
+			a.UnknownReason, a.Reply = verified[p.Recipient].UnknownReason, verified[p.Recipient].Reply
 			if a.Routes == nil {
 				a.Routes = verified[p.Recipient].Routes
 			}
@@ -144,8 +144,8 @@ func (s *Server) Query(ctx context.Context, probes []migrate.Probe) ([]migrate.P
 	return answers, ctx.Err()
 }
 
-// Unobserved implements migrate.ProbeServer.
-func (s *Server) Unobserved() []string {
+// UnobservableChanges implements migrate.ProbeServer.
+func (s *Server) UnobservableChanges() []string {
 	return []string{"headers other than From", "the senders of mail that is delivered locally"}
 }
 
@@ -207,14 +207,14 @@ var (
 // passed the checks.
 func (s *Server) parseChecks(text string, p migrate.Probe) (a migrate.ProbeResult, decided bool) {
 	if m := lookupFailurePattern.FindStringSubmatch(text); m != nil {
-		return migrate.ProbeResult{Unknown: "Sendmail reports: " + m[1]}, true
+		return migrate.ProbeResult{UnknownReason: "Sendmail reports: " + m[1]}, true
 	}
 	if strings.Contains(s.flags(p), "a") {
 		return migrate.ProbeResult{Reply: "530 5.7.0 Authentication required"}, true
 	}
 	tried := tryResult.FindAllStringSubmatch(text, -1)
-	if a.Form = (&migrate.OutboundMessage{Header: []string{"From: " + tried[1][1]}}); p.Sender != "" {
-		a.Form.Sender = tried[0][1]
+	if a.Outbound = (&migrate.OutboundMessage{Header: []string{"From: " + tried[1][1]}}); p.Sender != "" {
+		a.Outbound.Sender = tried[0][1]
 	}
 	for _, m := range checkResult.FindAllStringSubmatch(text, -1) {
 		switch reply := strings.Trim(m[3], `" `); {
@@ -238,7 +238,7 @@ func (s *Server) verify(ctx context.Context, cf, recipient string) (a migrate.Pr
 	// An explicit sender keeps the caller's account from being removed from lists.
 	out, _ := exec.CommandContext(ctx, s.program, "-C", cf, "-f", "<>", "-bv", "--", recipient).CombinedOutput() // it fails for an unknown user
 	if m := lookupFailurePattern.FindSubmatch(out); m != nil {
-		return migrate.ProbeResult{Unknown: "Sendmail reports: " + string(m[1])}
+		return migrate.ProbeResult{UnknownReason: "Sendmail reports: " + string(m[1])}
 	}
 	for _, m := range verifyResult.FindAllStringSubmatch(string(out), -1) {
 		if m[2] == "" && m[1] == recipient {
@@ -247,7 +247,7 @@ func (s *Server) verify(ctx context.Context, cf, recipient string) (a migrate.Pr
 		a.Routes = append(a.Routes, s.route(m[2], m[3], m[4]))
 	}
 	if a.Routes == nil {
-		a.Unknown = "sendmail -bv printed no result"
+		a.UnknownReason = "sendmail -bv printed no result"
 	}
 	return a
 }

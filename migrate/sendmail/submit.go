@@ -27,21 +27,21 @@ func (c *conversion) reportSubmissionProgram() {
 		}
 		config, err := readConfig(path, "")
 		if err != nil {
-			c.result.Note(migrate.ReportEntry{File: path, Option: "submission program", Outcome: migrate.Rerouted, Reason: err.Error() + "; mail from the sendmail command may be routed differently"})
+			c.result.AddEntry(migrate.ReportEntry{File: path, Option: "submission program", Outcome: migrate.Rerouted, Reason: err.Error() + "; mail from the sendmail command may be routed differently"})
 			continue
 		}
 		if config.CF != "" {
 			if m := daemonHost.FindStringSubmatch(config.CF); m != nil && !ownDaemon.MatchString(m[1]+" ") {
-				c.result.Note(migrate.ReportEntry{File: path, Option: m[0], Outcome: migrate.Rerouted, Reason: bypassed})
+				c.result.AddEntry(migrate.ReportEntry{File: path, Option: m[0], Outcome: migrate.Rerouted, Reason: bypassed})
 			}
 			continue
 		}
 		for i := range config.Calls {
 			switch call := &config.Calls[i]; {
 			case call.Name == "FEATURE" && call.Arg(0) == "msp" && !ownDaemon.MatchString(call.Arg(1)+" "+call.Arg(2)):
-				c.note(call, migrate.Rerouted, bypassed)
+				c.report(call, migrate.Rerouted, bypassed)
 			case submissionSetting.MatchString(call.Name + " " + call.Arg(0)):
-				c.note(call, migrate.Changed, "not converted; mail from the sendmail command is rewritten and routed only as "+filepath.Base(c.Path)+" specifies")
+				c.report(call, migrate.Changed, "not converted; mail from the sendmail command is rewritten and routed only as "+filepath.Base(c.Path)+" specifies")
 			}
 		}
 	}

@@ -29,25 +29,25 @@ var mapSpecification = lazyregexp.New(`^(?:hash|btree|dbm|cdb)(?:\s+(?:-o|-T<TMP
 // openTable reads the table of a feature. name is its default file name, and outcome the consequence of not
 // converting it.
 func (c *conversion) openTable(feature, name string, outcome migrate.Outcome, reason string) table {
-	call := c.last("FEATURE", feature)
+	call := c.lastCall("FEATURE", feature)
 	if call == nil {
 		return table{}
 	}
 	spec := cmp.Or(call.Arg(1), "hash "+c.settingsFile(name))
 	m := mapSpecification.FindStringSubmatch(spec)
 	if m == nil {
-		c.note(call, outcome, "the table is not converted, because it is not a plain file; define it in lookups")
+		c.report(call, outcome, "the table is not converted, because it is not a plain file; define it in lookups")
 		return table{}
 	}
 	path := strings.TrimSuffix(m[1], ".db")
 	if slices.Contains(strings.Fields(spec), "-o") && !migrate.FileMayExist(path) && !migrate.FileMayExist(path+".db") {
-		c.note(call, migrate.Partial, "the optional table "+path+" does not exist, so it is not used")
+		c.report(call, migrate.Partial, "the optional table "+path+" does not exist, so it is not used")
 		return table{}
 	}
-	c.note(call, migrate.Converted, reason)
+	c.report(call, migrate.Converted, reason)
 	for i := 2; i < len(call.Args); i++ {
 		if call.Arg(i) != "" && call.Arg(i) != "skip" { // SKIP entries are reported individually
-			c.note(call, outcome, "the argument "+call.Arg(i)+" is not converted")
+			c.report(call, outcome, "the argument "+call.Arg(i)+" is not converted")
 		}
 	}
 	return table{path, c.readEntries(path)}
@@ -56,8 +56,8 @@ func (c *conversion) openTable(feature, name string, outcome migrate.Outcome, re
 // settingsFile returns the default path of a file. If the file is not there but next to the configuration, as
 // in a copy of /etc/mail, it returns that path.
 func (c *conversion) settingsFile(name string) string {
-	dir, call := c.define("MAIL_SETTINGS_DIR")
-	c.note(call, migrate.Converted, "it is the default directory of the tables")
+	dir, call := c.definition("MAIL_SETTINGS_DIR")
+	c.report(call, migrate.Converted, "it is the default directory of the tables")
 	path, sibling := filepath.Join(cmp.Or(dir, "/etc/mail"), name), filepath.Join(filepath.Dir(c.Path), name)
 	if !migrate.FileMayExist(path) && migrate.FileMayExist(sibling) {
 		return sibling
@@ -68,11 +68,11 @@ func (c *conversion) settingsFile(name string) string {
 // baseName returns the name of a file without its directory and extension.
 func baseName(path string) string { return strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)) }
 
-// readEntries returns the lines of a table. Result.Lookup reports a file that is missing.
+// readEntries returns the lines of a table. Result.AddLookup reports a file that is missing.
 func (c *conversion) readEntries(path string) (entries []entry) {
 	text, err := textfile.Read(path)
 	if err != nil && migrate.FileMayExist(path) {
-		c.result.Note(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "its entries were not checked: " + err.Error()})
+		c.result.AddEntry(migrate.ReportEntry{File: path, Option: "table", Outcome: migrate.Rerouted, Reason: "its entries were not checked: " + err.Error()})
 	}
 	c.files = append(c.files, path)
 	for i, line := range strings.Split(string(text), "\n") {
@@ -83,12 +83,12 @@ func (c *conversion) readEntries(path string) (entries []entry) {
 	return entries
 }
 
-// noteEntry reports a line of a table. It omits the value of credentials.
-func (c *conversion) noteEntry(e entry, outcome migrate.Outcome, reason string) {
+// reportTableEntry reports a line of a table. It omits the value of credentials.
+func (c *conversion) reportTableEntry(e entry, outcome migrate.Outcome, reason string) {
 	if strings.HasPrefix(strings.ToLower(e.key), "authinfo") {
 		e.value = ""
 	}
-	c.result.Note(migrate.ReportEntry{File: e.file, Line: e.line, Option: strings.TrimSpace(e.key + " " + e.value), Outcome: outcome, Reason: reason})
+	c.result.AddEntry(migrate.ReportEntry{File: e.file, Line: e.line, Option: strings.TrimSpace(e.key + " " + e.value), Outcome: outcome, Reason: reason})
 }
 
 // checkEntries reports the entries whose key or value does not match the patterns.
@@ -96,9 +96,9 @@ func (c *conversion) checkEntries(entries []entry, key, value *lazyregexp.Regexp
 	for _, e := range entries {
 		switch {
 		case !key.MatchString(e.key):
-			c.noteEntry(e, outcome, "this form of key is not converted, so the entry may match different mail; rewrite it")
+			c.reportTableEntry(e, outcome, "this form of key is not converted, so the entry may match different mail; rewrite it")
 		case !value.MatchString(e.value):
-			c.noteEntry(e, outcome, "this form of value is not converted, so mail that the entry matches may be deferred or treated differently; rewrite it")
+			c.reportTableEntry(e, outcome, "this form of value is not converted, so mail that the entry matches may be deferred or treated differently; rewrite it")
 		}
 	}
 }

@@ -78,26 +78,26 @@ var sendmailVariable = lazyregexp.New(`^(conf\w+|_\w+_|\w+_(MAILER_\w+|RELAY|MAP
 
 // reportUnconverted adds a report line for each call that has none yet.
 func (c *conversion) reportUnconverted() {
-	isCF := len(c.all(ruleSetsCall)) > 0
-	for _, call := range c.all("define") {
+	isCF := len(c.callsOf(ruleSetsCall)) > 0
+	for _, call := range c.callsOf("define") {
 		if name := call.Arg(0); !c.reported[call] && strings.HasPrefix(name, "conf") {
-			c.last("define", name) // only the last definition has an effect
+			c.lastCall("define", name) // only the last definition has an effect
 		}
 	}
 	for i := range c.Calls {
 		if call := &c.Calls[i]; !c.reported[call] {
 			outcome, reason := c.classify(call, isCF)
-			c.note(call, outcome, reason)
+			c.report(call, outcome, reason)
 		}
 	}
-	c.result.NoteCommonDifferences(c.Path)
-	c.noteGeneral("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
-	c.noteGeneral("header addresses", "those without a domain are qualified on arrival, unless the client is another machine and all recipients are in listeners[].submission.unqualified_for; Sendmail decides for each delivery. No X-Authentication-Warning header is added, and a missing From is also added to mail from the null sender")
-	if len(c.all("MAILER", "smtp")) == 0 && !isCF {
-		c.noteDefault("MAILER(`smtp')", migrate.Rerouted, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
+	c.result.ReportCommonDifferences(c.Path)
+	c.reportGeneral("postmaster", "mail for the postmaster is always accepted, whatever the rules say")
+	c.reportGeneral("header addresses", "those without a domain are qualified on arrival, unless the client is another machine and all recipients are in listeners[].submission.unqualified_for; Sendmail decides for each delivery. No X-Authentication-Warning header is added, and a missing From is also added to mail from the null sender")
+	if len(c.callsOf("MAILER", "smtp")) == 0 && !isCF {
+		c.reportDefault("MAILER(`smtp')", migrate.Rerouted, "Sendmail has no SMTP mailer, but the routers deliver to remote hosts")
 	}
-	if call := c.all("FEATURE", "msp"); call != nil {
-		c.note(call[0], migrate.Rerouted, "this file configures Sendmail's submission program; import sendmail.mc instead")
+	if call := c.callsOf("FEATURE", "msp"); call != nil {
+		c.report(call[0], migrate.Rerouted, "this file configures Sendmail's submission program; import sendmail.mc instead")
 	}
 }
 
@@ -159,7 +159,7 @@ func (c *conversion) classify(call *macroCall, isCF bool) (migrate.Outcome, stri
 
 // canBeMX reports whether Sendmail can find itself in the MX records of a recipient's domain.
 func (c *conversion) canBeMX() bool {
-	smart, _ := c.define("SMART_HOST")
+	smart, _ := c.definition("SMART_HOST")
 	return smart == "" && slices.ContainsFunc(c.listeners, listener.isPublic)
 }
 

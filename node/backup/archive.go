@@ -76,7 +76,7 @@ func (a *Service) addPin() error {
 // Write writes a backup to w at up to rate bytes per second (0 means unlimited). It fails with
 // group.ErrNotLeader if a shard has no leader.
 // A node's encoded settings, unless they are nil, go at the start of the backup's attachment.
-func (a *Service) Write(ctx context.Context, w io.Writer, settings []byte, rate int64, progress func(api.BackupProgress)) error {
+func (a *Service) Write(ctx context.Context, w io.Writer, settings []byte, bytesPerSecond int64, progress func(api.BackupProgress)) error {
 	keys := a.node.Map().NeededKeys()
 	items, attachment, err := a.readStored(ctx)
 	if err == nil && a.FloatingAddresses != nil {
@@ -89,7 +89,7 @@ func (a *Service) Write(ctx context.Context, w io.Writer, settings []byte, rate 
 		attachment = settingsAttachment{settings, attachment}
 	}
 	out := backup.NewWriter(ctx, w, backup.Options{
-		Cluster: a.node.ClusterID(), Made: time.Now().UTC(), Rate: rate, Kept: items, Attachment: attachment,
+		Cluster: a.node.ClusterID(), CreatedAt: time.Now().UTC(), BytesPerSecond: bytesPerSecond, Metadata: items, Attachment: attachment,
 		Keys: backup.ListKeys(keys), Ring: a.node.Keys().Ring(), FormerKeys: backup.ListKeys(a.node.Map().FormerKeys()),
 	})
 	shards := a.node.Shards()
@@ -100,7 +100,7 @@ func (a *Service) Write(ctx context.Context, w io.Writer, settings []byte, rate 
 		}
 		size, err := source.Size()
 		if err == nil {
-			progress(api.BackupProgress{Shard: shard, Nth: i + 1, Of: len(shards), Bytes: size, Node: source.node})
+			progress(api.BackupProgress{Shard: shard, Position: i + 1, ShardCount: len(shards), Bytes: size, Node: source.node})
 			_, err = out.Add(source)
 		}
 		source.release()

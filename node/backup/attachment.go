@@ -26,6 +26,6 @@ func (a settingsAttachment) WriteTo(w io.Writer) (int64, error) {
 	if err != nil || a.files == nil {
 		return int64(n), err
 	}
-	more, err := a.files.WriteTo(w)
-	return int64(n) + more, err
+	filesBytes, err := a.files.WriteTo(w)
+	return int64(n) + filesBytes, err
 }

@@ -31,9 +31,9 @@ import (
 
 // File is an open backup file. It is not safe for concurrent use.
 type File struct {
-	Head   backup.Header
+	Header backup.Header
 	Shards []*snapshot.Index
-	// Keys decrypts content for Text. It is nil unless the caller sets it.
+	// Keys decrypts content for WriteContent. It is nil unless the caller sets it.
 	Keys *encryption.Ring
 
 	file    *os.File
@@ -41,7 +41,7 @@ type File struct {
 	digests content.Digests
 }
 
-// Open opens a backup file. It and the methods return backup.ErrBad if the file is damaged.
+// Open opens a backup file. It and the methods return backup.ErrDamaged if the file is damaged.
 func Open(path string) (*File, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -50,7 +50,7 @@ func Open(path string) (*File, error) {
 	b := &File{file: f}
 	info, err := f.Stat()
 	if err == nil {
-		b.Head, b.Shards, err = backup.Open(f, info.Size())
+		b.Header, b.Shards, err = backup.Open(f, info.Size())
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", path, err), f.Close())
@@ -59,9 +59,9 @@ func Open(path string) (*File, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	createdAt := func() time.Time { return b.Head.Made }
+	createdAt := func() time.Time { return b.Header.CreatedAt }
 	b.querier = query.New(query.Options{
-		Members: noMembers{}, Leaders: localLeader{b}, Replicas: backupReplicas{b}, Now: createdAt, Filter: compile.Filter(func() *policy.Env { return env }, createdAt),
+		Members: noMembers{}, Leaders: localLeader{b}, Replicas: backupReplicas{b}, Now: createdAt, CompileFilter: compile.MessageFilter(func() *policy.Env { return env }, createdAt),
 		Spawn: func(f func(context.Context)) bool { go f(context.Background()); return true },
 	})
 	return b, nil
@@ -82,7 +82,7 @@ func (b *File) List(ctx context.Context, q api.ListRequest) (*api.ListResponse, 
 	}
 	out := &api.ListResponse{Messages: []api.Message{}, Cursor: page.Cursor}
 	for _, m := range page.Messages {
-		out.Messages = append(out.Messages, admin.ToAPIMessage(m, b.Head.Made))
+		out.Messages = append(out.Messages, admin.ToAPIMessage(m, b.Header.CreatedAt))
 	}
 	return out, nil
 }
@@ -93,11 +93,11 @@ func (b *File) Count(ctx context.Context, q api.CountRequest) (*api.QueueTotals,
 	if err != nil {
 		return nil, err
 	}
-	c, err := b.querier.CountSelected(ctx, selected, q.By)
+	c, err := b.querier.CountSelected(ctx, selected, q.GroupBy)
 	if err != nil {
 		return nil, err
 	}
-	return admin.ToAPITotals(&c, q.By, q.Limit), nil
+	return admin.ToAPITotals(&c, q.GroupBy, q.Limit), nil
 }
 
 // Show returns a message and its history, or leader.ErrNotFound.
@@ -106,10 +106,10 @@ func (b *File) Show(ctx context.Context, q api.ShowRequest) (*api.ShowResponse, 
 	if err != nil {
 		return nil, err
 	}
-	out := &api.ShowResponse{History: []api.Event{}, Recipients: admin.RecipientStates(history, m, b.Head.Made)}
+	out := &api.ShowResponse{History: []api.Event{}, Recipients: admin.RecipientStates(history, m, b.Header.CreatedAt)}
 	if m != nil {
-		open := admin.ToAPIMessage(m, b.Head.Made)
-		out.Message = &open
+		queued := admin.ToAPIMessage(m, b.Header.CreatedAt)
+		out.Message = &queued
 	}
 	to := admin.HistoryRecipients(history)
 	for _, r := range history {
@@ -130,8 +130,8 @@ func (b *File) findMessage(ctx context.Context, id mail.MessageID) (*state.Messa
 	return m, history, err
 }
 
-// Text writes the content of a queued message, with its header edits applied.
-func (b *File) Text(ctx context.Context, id mail.MessageID, to io.Writer) error {
+// WriteContent writes the content of a queued message, with its header edits applied.
+func (b *File) WriteContent(ctx context.Context, id mail.MessageID, w io.Writer) error {
 	m, _, err := b.findMessage(ctx, id)
 	if err != nil {
 		return err
@@ -151,14 +151,14 @@ func (b *File) Text(ctx context.Context, id mail.MessageID, to io.Writer) error 
 			return nil, err
 		}
 		if text, err = crypter.Decrypt(key, id, n, text); err != nil || !found {
-			return nil, fmt.Errorf("part %d of the content of message %s is missing or damaged: %w", n, id, backup.ErrBad)
+			return nil, fmt.Errorf("part %d of the content of message %s is missing or damaged: %w", n, id, backup.ErrDamaged)
 		}
 		return text, nil
 	}
-	in := b.digests.Reader(max(a.Parts, 1), a.Digest, part, func([]content.Sum) ([]byte, error) {
-		return nil, fmt.Errorf("the content of message %s does not match its checksum: %w", id, backup.ErrBad)
+	in := b.digests.NewReader(max(a.Parts, 1), a.Digest, part, func([]content.Sum) ([]byte, error) {
+		return nil, fmt.Errorf("the content of message %s does not match its checksum: %w", id, backup.ErrDamaged)
 	})
-	_, err = io.Copy(to, header.ApplyEdits(in, a.Header))
+	_, err = io.Copy(w, header.ApplyEdits(in, a.Header))
 	return errors.Join(err, in.Close())
 }
 
@@ -204,7 +204,7 @@ func (r backupReplicas) View(shard uint16, f func(state.Reader)) (err error) {
 		case nil: // no panic
 		case error:
 			if errors.Is(p, snapshot.ErrInvalidStream) {
-				err = fmt.Errorf("cannot read shard %d (%w): %w", shard, p, backup.ErrBad)
+				err = fmt.Errorf("cannot read shard %d (%w): %w", shard, p, backup.ErrDamaged)
 				return
 			}
 			err = fmt.Errorf("cannot read shard %d; the backup may need a newer version of quorumta: %w", shard, p)
@@ -216,24 +216,24 @@ func (r backupReplicas) View(shard uint16, f func(state.Reader)) (err error) {
 	return nil
 }
 
-// Glance is the same as View.
-func (r backupReplicas) Glance(shard uint16, f func(state.Reader)) error { return r.View(shard, f) }
+// ViewCached is the same as View.
+func (r backupReplicas) ViewCached(shard uint16, f func(state.Reader)) error { return r.View(shard, f) }
 
 // Follow returns nil, since a backup has no new events.
 func (backupReplicas) Follow(uint16) *feed.Follower[state.Record] { return nil }
 
 // Summary describes a whole backup.
 type Summary struct {
-	File    string         `json:"file"`
-	Cluster string         `json:"cluster"`
-	Made    api.Time       `json:"made"`
-	Bytes   int64          `json:"bytes"`
-	Shards  []ShardSummary `json:"shards"`
-	// Open counts the queued messages, and Ended the completed ones with a retained history.
-	Open  *api.QueueTotals `json:"open"`
-	Ended uint64           `json:"ended"`
-	// Kept counts the cluster items by name.
-	Kept map[string]int `json:"kept,omitempty"`
+	File      string         `json:"file"`
+	Cluster   string         `json:"cluster"`
+	CreatedAt api.Time       `json:"made"`
+	Bytes     int64          `json:"bytes"`
+	Shards    []ShardSummary `json:"shards"`
+	// Queued counts the queued messages, and Completed the completed ones with a retained history.
+	Queued    *api.QueueTotals `json:"open"`
+	Completed uint64           `json:"ended"`
+	// ItemCounts counts the cluster items by name.
+	ItemCounts map[string]int `json:"kept,omitempty"`
 	// Keys lists the encryption keys that a restore needs.
 	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
 	// Unencrypted counts the messages whose content is readable although Keys is not empty.
@@ -242,12 +242,12 @@ type Summary struct {
 
 // ShardSummary describes one shard in a backup.
 type ShardSummary struct {
-	ID       uint16 `json:"id"`
-	Applied  uint64 `json:"applied"`
-	Bytes    int64  `json:"bytes"`
-	SHA256   string `json:"sha256"`
-	Messages uint64 `json:"messages"`
-	Ended    uint64 `json:"ended"`
+	ID        uint16 `json:"id"`
+	Applied   uint64 `json:"applied"`
+	Bytes     int64  `json:"bytes"`
+	SHA256    string `json:"sha256"`
+	Messages  uint64 `json:"messages"`
+	Completed uint64 `json:"ended"`
 }
 
 // Summary verifies the whole backup and describes its contents.
@@ -261,11 +261,11 @@ func (b *File) Summary(ctx context.Context) (*Summary, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &Summary{File: b.file.Name(), Cluster: b.Head.Cluster, Made: api.Time{Time: b.Head.Made}, Bytes: info.Size(), Shards: []ShardSummary{}, Keys: b.Head.Keys.IDs()}
-	if out.Open, err = b.Count(ctx, api.CountRequest{}); err != nil {
+	out := &Summary{File: b.file.Name(), Cluster: b.Header.Cluster, CreatedAt: api.Time{Time: b.Header.CreatedAt}, Bytes: info.Size(), Shards: []ShardSummary{}, Keys: b.Header.Keys.IDs()}
+	if out.Queued, err = b.Count(ctx, api.CountRequest{}); err != nil {
 		return nil, err
 	}
-	if out.Kept, err = setup.CountItems(b.Head.Kept); err != nil {
+	if out.ItemCounts, err = setup.CountItems(b.Header.Metadata); err != nil {
 		return nil, err
 	}
 	for _, s := range sections {
@@ -276,12 +276,12 @@ func (b *File) Summary(ctx context.Context) (*Summary, error) {
 				unencrypted, _ := state.CountUnencrypted(r)
 				out.Unencrypted += unencrypted
 			}
-			state.EachCompletedID(r, func(mail.MessageID) bool { shard.Ended++; return ctx.Err() == nil })
+			state.EachCompletedID(r, func(mail.MessageID) bool { shard.Completed++; return ctx.Err() == nil })
 		})
 		if err = errors.Join(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		out.Ended += shard.Ended
+		out.Completed += shard.Completed
 		out.Shards = append(out.Shards, shard)
 	}
 	return out, nil

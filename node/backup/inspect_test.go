@@ -30,7 +30,7 @@ type section struct {
 
 func (s *section) WriteTo(w io.Writer) (int64, error) {
 	out := snapshot.NewWriter(w, snapshot.Header{Cluster: "c1", Shard: s.shard, Applied: 9, Term: 1})
-	s.rows.Scan(nil, nil, func(k, v []byte) bool { return out.Pair(k, v) == nil })
+	s.rows.Scan(nil, nil, func(k, v []byte) bool { return out.WritePair(k, v) == nil })
 	return out.Close()
 }
 
@@ -60,7 +60,7 @@ func (s *section) accept(t *testing.T, before time.Duration, to, text string, en
 func write(t *testing.T, sections ...*section) string {
 	t.Helper()
 	var b bytes.Buffer
-	w := backup.NewWriter(t.Context(), &b, backup.Options{Cluster: "c1", Made: made, Kept: `[{"item":{"name":"configuration"},"content":"c2VjcmV0"}]`})
+	w := backup.NewWriter(t.Context(), &b, backup.Options{Cluster: "c1", CreatedAt: made, Metadata: `[{"item":{"name":"configuration"},"content":"c2VjcmV0"}]`})
 	for _, s := range sections {
 		if _, err := w.Add(s); err != nil {
 			t.Fatal(err)
@@ -89,7 +89,7 @@ func TestBackupCanBeInspected(t *testing.T) {
 	defer b.Close()
 	ctx := t.Context()
 	all, err := b.Summary(ctx)
-	if err != nil || all.Open.Total != 2 || all.Ended != 1 || len(all.Shards) != 2 || all.Kept["configuration"] != 1 {
+	if err != nil || all.Queued.Total != 2 || all.Completed != 1 || len(all.Shards) != 2 || all.ItemCounts["configuration"] != 1 {
 		t.Errorf("Summary() = %+v, %v; want 2 queued, 1 completed, 2 shards, 1 configuration", all, err)
 	}
 	for selection, want := range map[api.Selection]mail.MessageID{
@@ -103,11 +103,11 @@ func TestBackupCanBeInspected(t *testing.T) {
 		t.Errorf("Show() of a completed message = %+v, %v; want only its history", show, err)
 	}
 	var text strings.Builder
-	if err := b.Text(ctx, newer, &text); err != nil || text.String() != "Subject: x\r\n\r\nyou\r\n" {
+	if err := b.WriteContent(ctx, newer, &text); err != nil || text.String() != "Subject: x\r\n\r\nyou\r\n" {
 		t.Errorf("Text() = %q, %v; want the stored content", text.String(), err)
 	}
 	for _, id := range []mail.MessageID{gone, mail.NewMessageID(made, 9, [5]byte{}), mail.NewMessageID(made, 1, [5]byte{})} {
-		if err := b.Text(ctx, id, io.Discard); !errors.Is(err, leader.ErrNotFound) {
+		if err := b.WriteContent(ctx, id, io.Discard); !errors.Is(err, leader.ErrNotFound) {
 			t.Errorf("Text(%s) = %v, want ErrNotFound", id, err)
 		}
 	}
@@ -146,11 +146,11 @@ func TestDamagedBackupIsReported(t *testing.T) {
 		if at < 4 || at > 5 { // skip the version field, which yields a different error
 			bad := bytes.Clone(good)
 			bad[at] ^= 0x10
-			if _, _, whole := check(bad); !errors.Is(whole, backup.ErrBad) {
+			if _, _, whole := check(bad); !errors.Is(whole, backup.ErrDamaged) {
 				t.Errorf("Summary() with byte %d corrupted = %v, want ErrBad", at, whole)
 			}
 		}
-		if opened, _, _ := check(good[:at]); !errors.Is(opened, backup.ErrBad) {
+		if opened, _, _ := check(good[:at]); !errors.Is(opened, backup.ErrDamaged) {
 			t.Errorf("Open() of a file truncated at %d = %v, want ErrBad", at, opened)
 		}
 	}

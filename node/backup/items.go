@@ -19,10 +19,10 @@ type itemSource interface {
 // encodeItems returns the cluster's stored items in the backup's format. If an item is replaced while they are
 // being read, as when an OAuth token is renewed, it starts again with the next map.
 func encodeItems(ctx context.Context, node itemSource) (string, error) {
-	for try := 1; ; try++ {
+	for attempt := 1; ; attempt++ {
 		changed := node.MapChanged()
 		text, err := setup.EncodeItems(node.Map(), func(x control.Item) ([]byte, error) { return node.StoredContent(ctx, x) })
-		if !errors.Is(err, control.ErrVersionConflict) || try == maxOpenAttempts {
+		if !errors.Is(err, control.ErrVersionConflict) || attempt == maxOpenAttempts {
 			return text, err
 		}
 		select {

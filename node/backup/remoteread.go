@@ -47,11 +47,11 @@ type exports struct {
 
 // export is one snapshot, streamed through a pipe.
 type export struct {
-	mu     sync.Mutex // guards the rest
-	pipe   *io.PipeReader
-	offset int64  // offset after last
-	last   []byte // the most recent response
-	expire *time.Timer
+	mu        sync.Mutex // guards the rest
+	pipe      *io.PipeReader
+	offset    int64  // offset after last
+	lastChunk []byte // the most recent response
+	idleTimer *time.Timer
 }
 
 type openRequest struct {
@@ -98,7 +98,7 @@ func (e *exports) add(view backup.Source, size int64, done func()) (openResponse
 		_ = w.CloseWithError(err) // never fails
 	}()
 	id := rand.Text()
-	e.open[id] = &export{pipe: r, expire: time.AfterFunc(idleTimeout, func() { e.release(id) })}
+	e.open[id] = &export{pipe: r, idleTimer: time.AfterFunc(idleTimeout, func() { e.release(id) })}
 	return openResponse{id, size}, nil
 }
 
@@ -109,7 +109,7 @@ func (e *exports) release(id string) {
 	delete(e.open, id)
 	e.mu.Unlock()
 	if l != nil {
-		l.expire.Stop()
+		l.idleTimer.Stop()
 		_ = l.pipe.CloseWithError(errors.New("the node that requested the backup has disconnected")) // never fails
 	}
 }
@@ -148,11 +148,11 @@ func (a *Service) handleRead(_ context.Context, body rpc.Raw) (rpc.Raw, error) {
 func (l *export) readAt(offset int64) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.expire.Reset(idleTimeout)
+	l.idleTimer.Reset(idleTimeout)
 	switch offset {
-	case l.offset - int64(len(l.last)):
-		if len(l.last) > 0 {
-			return l.last, nil // the response was lost
+	case l.offset - int64(len(l.lastChunk)):
+		if len(l.lastChunk) > 0 {
+			return l.lastChunk, nil // the response was lost
 		}
 	case l.offset: // the next chunk is read below
 	default:
@@ -163,17 +163,17 @@ func (l *export) readAt(offset int64) ([]byte, error) {
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, err
 	}
-	l.last = part[:n]
+	l.lastChunk = part[:n]
 	l.offset += int64(n)
-	return l.last, nil
+	return l.lastChunk, nil
 }
 
 // remoteSnapshot is a backup.Source that reads a shard from another node.
 type remoteSnapshot struct {
-	a      *Service
-	ctx    context.Context // of the backup
-	node   string
-	handle openResponse
+	service *Service
+	ctx     context.Context // of the backup
+	node    string
+	handle  openResponse
 }
 
 // openRemoteSource pins a shard's snapshot on a remote leader.
@@ -184,7 +184,7 @@ func (a *Service) openRemoteSource(ctx context.Context, shard uint16, leader str
 	if err != nil {
 		return nil, err
 	}
-	b := remoteSnapshot{a: a, ctx: ctx, node: leader, handle: handle}
+	b := remoteSnapshot{service: a, ctx: ctx, node: leader, handle: handle}
 	if len(b.handle.ID) != exportIDBytes {
 		return nil, fmt.Errorf("%s returned an invalid snapshot ID for the backup", leader)
 	}
@@ -223,7 +223,7 @@ func (s remoteSnapshot) readChunk(offset int64) (part []byte, err error) {
 	request := binary.BigEndian.AppendUint64([]byte(s.handle.ID), uint64(offset))
 	for range maxReadAttempts {
 		ctx, cancel := context.WithTimeout(s.ctx, callTimeout)
-		part, err = methodRead.Call(ctx, s.a.node.Call, s.node, request)
+		part, err = methodRead.Call(ctx, s.service.node.Call, s.node, request)
 		cancel()
 		if err == nil || s.ctx.Err() != nil {
 			break

@@ -43,8 +43,8 @@ type txtRecord struct{ name, text string }
 
 // dnsProvider changes the DNS.
 type dnsProvider interface {
-	// locate returns the name at which the CA will find a record that is meant for name.
-	locate(ctx context.Context, name string) (string, error)
+	// resolveName returns the name at which the CA will find a record that is meant for name.
+	resolveName(ctx context.Context, name string) (string, error)
 	add(ctx context.Context, r txtRecord) error
 	remove(ctx context.Context, r txtRecord) error
 }
@@ -60,7 +60,7 @@ type dnsPublisher struct {
 // Publish adds the records of the challenges and waits until the CA can see them. The caller must call cleanup,
 // which removes them, even after an error.
 func (p dnsPublisher) Publish(ctx context.Context, challenges []dnsChallenge) (cleanup func(), err error) {
-	var to dnsProvider = commandProvider{line: p.Settings.Command, start: p.Start, log: p.Log}
+	var to dnsProvider = commandProvider{argv: p.Settings.Command, start: p.Start, log: p.Log}
 	if p.Settings.Server != "" {
 		key, err := ReadTSIGKey(p.Settings.KeyFile)
 		if err != nil {
@@ -75,7 +75,7 @@ func (p dnsPublisher) Publish(ctx context.Context, challenges []dnsChallenge) (c
 		if p.Settings.Alias != "" {
 			r.name = dns.CanonicalName(p.Settings.Alias)
 		}
-		if r.name, err = to.locate(ctx, r.name); err == nil {
+		if r.name, err = to.resolveName(ctx, r.name); err == nil {
 			added = append(added, r) // a failed attempt may have taken effect
 			err = to.add(ctx, r)
 		}
@@ -90,11 +90,11 @@ func (p dnsPublisher) Publish(ctx context.Context, challenges []dnsChallenge) (c
 }
 
 // remove removes records, even if ctx has ended.
-func (p dnsPublisher) remove(ctx context.Context, from dnsProvider, records []txtRecord) {
+func (p dnsPublisher) remove(ctx context.Context, provider dnsProvider, records []txtRecord) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
 	for _, r := range records {
-		if err := from.remove(ctx, r); err != nil {
+		if err := provider.remove(ctx, r); err != nil {
 			p.Log.Warn("failed to remove the TXT record of an ACME challenge; it is harmless and can be deleted by hand", "record", r.name, "error", err)
 		}
 	}

@@ -17,8 +17,8 @@ import (
 // Certificate is a key pair that is reloaded when its files change, so renewal needs no restart.
 type Certificate struct {
 	log *slog.Logger
-	// Instead, if not nil, may substitute another pair for the one in the files.
-	Instead func(*tls.Certificate) *tls.Certificate
+	// Substitute, if not nil, may substitute another pair for the one in the files.
+	Substitute func(*tls.Certificate) *tls.Certificate
 	// issued supplies the pair of a certificate that has no files.
 	issued func() *tls.Certificate
 
@@ -26,7 +26,7 @@ type Certificate struct {
 	certFile, keyFile string
 	pair              *tls.Certificate
 	stamp             [2]fileutil.Stamp
-	checked           time.Time
+	checkedAt         time.Time
 }
 
 // recheckInterval is the minimum interval between checks of the files.
@@ -47,16 +47,16 @@ func (c *Certificate) Get() *tls.Certificate {
 	if c.issued != nil {
 		return c.issued()
 	}
-	if c.Instead != nil {
-		return c.Instead(c.loadIfChanged())
+	if c.Substitute != nil {
+		return c.Substitute(c.loadIfChanged())
 	}
 	return c.loadIfChanged()
 }
 
-// Fresh is like Get, but checks the files immediately.
-func (c *Certificate) Fresh() *tls.Certificate {
+// Refresh is like Get, but checks the files immediately.
+func (c *Certificate) Refresh() *tls.Certificate {
 	c.mu.Lock()
-	c.checked = time.Time{}
+	c.checkedAt = time.Time{}
 	c.mu.Unlock()
 	return c.Get()
 }
@@ -76,7 +76,7 @@ func (c *Certificate) switchFiles(certFile, keyFile string) error {
 		c.log.Info("certificate reloaded", "file", certFile, "expires", next.pair.Leaf.NotAfter)
 	}
 	c.certFile, c.keyFile = certFile, keyFile
-	c.pair, c.stamp, c.checked = next.pair, next.stamp, next.checked
+	c.pair, c.stamp, c.checkedAt = next.pair, next.stamp, next.checkedAt
 	return nil
 }
 
@@ -98,10 +98,10 @@ func (c *Certificate) loadIfChanged() *tls.Certificate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if now.Sub(c.checked) < recheckInterval {
+	if now.Sub(c.checkedAt) < recheckInterval {
 		return c.pair
 	}
-	c.checked = now
+	c.checkedAt = now
 	stamp, err := c.stamps()
 	if err == nil && stamp != c.stamp {
 		err = c.loadLocked(stamp)
@@ -127,11 +127,11 @@ func (c *Certificate) stamps() (stamp [2]fileutil.Stamp, err error) {
 
 // loadLocked loads the pair and records its stamps.
 func (c *Certificate) loadLocked(stamp [2]fileutil.Stamp) error {
-	pair, err := textfile.KeyPair(c.certFile, c.keyFile)
+	pair, err := textfile.LoadKeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return fmt.Errorf("cannot load the certificate: %w", err)
 	}
-	c.pair, c.stamp, c.checked = &pair, stamp, time.Now()
+	c.pair, c.stamp, c.checkedAt = &pair, stamp, time.Now()
 	return nil
 }
 
@@ -148,10 +148,10 @@ func (c *Certificate) serverConfig() *tls.Config {
 	}
 }
 
-// Mutual returns the TLS configuration for both sides of a cluster connection. Each side must present a
+// MutualTLSConfig returns the TLS configuration for both sides of a cluster connection. Each side must present a
 // certificate from the CA in caFile.
-func (c *Certificate) Mutual(caFile string) (*tls.Config, error) {
-	pool, err := textfile.Roots(caFile)
+func (c *Certificate) MutualTLSConfig(caFile string) (*tls.Config, error) {
+	pool, err := textfile.LoadRoots(caFile)
 	if err != nil {
 		return nil, fmt.Errorf("cannot load the cluster CA: %w", err)
 	}

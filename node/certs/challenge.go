@@ -40,31 +40,31 @@ type challenge struct {
 	Certificate []byte `json:"certificate,omitempty"`
 	Key         []byte `json:"key,omitempty"`
 
-	until time.Time
+	expiresAt time.Time
 }
 
 // challengeResponder serves the pending challenges. It is safe for concurrent use.
 type challengeResponder struct {
-	mu  sync.Mutex // guards all
-	all []challenge
+	mu         sync.Mutex // guards all
+	challenges []challenge
 }
 
 // add serves a challenge for challengeTTL.
 func (rs *challengeResponder) add(c challenge, now time.Time) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	c.until = now.Add(challengeTTL)
-	rs.all = append(slices.DeleteFunc(rs.all, func(x challenge) bool { return now.After(x.until) }), c)
-	rs.all = rs.all[max(0, len(rs.all)-maxChallenges):]
+	c.expiresAt = now.Add(challengeTTL)
+	rs.challenges = append(slices.DeleteFunc(rs.challenges, func(x challenge) bool { return now.After(x.expiresAt) }), c)
+	rs.challenges = rs.challenges[max(0, len(rs.challenges)-maxChallenges):]
 }
 
 // find returns the newest challenge that matches f.
 func (rs *challengeResponder) find(f func(*challenge) bool) (c challenge, ok bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	for i := len(rs.all) - 1; i >= 0; i-- {
-		if f(&rs.all[i]) {
-			return rs.all[i], true
+	for i := len(rs.challenges) - 1; i >= 0; i-- {
+		if f(&rs.challenges[i]) {
+			return rs.challenges[i], true
 		}
 	}
 	return c, false
@@ -93,16 +93,16 @@ func (rs *challengeResponder) certificate(hello *tls.ClientHelloInfo) (*tls.Cert
 
 // serve serves the challenge ports until ctx ends. A port that cannot be opened is only logged, since mail
 // does not depend on it.
-func (rs *challengeResponder) serve(ctx context.Context, at value.Challenges, log *slog.Logger) {
+func (rs *challengeResponder) serve(ctx context.Context, listeners value.ChallengeListeners, log *slog.Logger) {
 	server := &http.Server{
 		Handler: rs, ReadTimeout: connectionTimeout, WriteTimeout: connectionTimeout, IdleTimeout: connectionTimeout, MaxHeaderBytes: 8 << 10,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 	var serving sync.WaitGroup
-	if l := listenForChallenges(at.HTTP, log); l != nil {
+	if l := listenForChallenges(listeners.HTTP, log); l != nil {
 		serving.Go(func() { _ = server.Serve(l) }) // ends with Close
 	}
-	l := listenForChallenges(at.TLS, log)
+	l := listenForChallenges(listeners.TLS, log)
 	if l != nil {
 		tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: []string{acme.ALPNProto}, GetCertificate: rs.certificate}
 		serving.Go(func() { serveHandshakes(tls.NewListener(l, tlsConfig)) })

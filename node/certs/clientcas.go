@@ -16,18 +16,18 @@ type clientCAs struct {
 	file string
 	log  *slog.Logger
 
-	mu      sync.Mutex // guards all below
-	pool    *x509.CertPool
-	stamp   fileutil.Stamp
-	checked time.Time
+	mu        sync.Mutex // guards all below
+	pool      *x509.CertPool
+	stamp     fileutil.Stamp
+	checkedAt time.Time
 }
 
 // newClientCAs loads the CAs in file.
 func newClientCAs(file string, log *slog.Logger) (*clientCAs, error) {
-	s := &clientCAs{file: file, log: log, checked: time.Now()}
+	s := &clientCAs{file: file, log: log, checkedAt: time.Now()}
 	s.stamp, _ = fileutil.ReadStamp(file) // Roots reports the error
 	var err error
-	s.pool, err = textfile.Roots(file)
+	s.pool, err = textfile.LoadRoots(file)
 	return s, err
 }
 
@@ -36,10 +36,10 @@ func (c *clientCAs) current() *x509.CertPool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if now.Sub(c.checked) < recheckInterval {
+	if now.Sub(c.checkedAt) < recheckInterval {
 		return c.pool
 	}
-	c.checked = now
+	c.checkedAt = now
 	stamp, err := fileutil.ReadStamp(c.file)
 	if err == nil && stamp == c.stamp {
 		return c.pool

@@ -23,13 +23,13 @@ const (
 // commandProvider changes records by running a program with three more arguments: "present" or "cleanup", the record's
 // name and its text.
 type commandProvider struct {
-	line  []string
+	argv  []string
 	start func(*exec.Cmd) error
 	log   *slog.Logger
 }
 
-// locate implements provider. Following aliases is up to the program.
-func (commandProvider) locate(_ context.Context, name string) (string, error) { return name, nil }
+// resolveName implements provider. Following aliases is up to the program.
+func (commandProvider) resolveName(_ context.Context, name string) (string, error) { return name, nil }
 
 // add implements provider.
 func (c commandProvider) add(ctx context.Context, r txtRecord) error { return c.run(ctx, "present", r) }
@@ -45,11 +45,11 @@ func (c commandProvider) run(ctx context.Context, action string, r txtRecord) er
 	defer cancel()
 	var output truncatingBuffer
 	cmd := &exec.Cmd{
-		Path: c.line[0], Args: slices.Concat(c.line, []string{action, r.name, r.text}),
+		Path: c.argv[0], Args: slices.Concat(c.argv, []string{action, r.name, r.text}),
 		Env: os.Environ(), Dir: "/", Stderr: &output, WaitDelay: time.Second,
 	}
 	if err := c.start(cmd); err != nil {
-		return fmt.Errorf("cannot run %s: %w", c.line[0], err)
+		return fmt.Errorf("cannot run %s: %w", c.argv[0], err)
 	}
 	stop := context.AfterFunc(ctx, func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) })
 	err := cmd.Wait()
@@ -59,8 +59,8 @@ func (c commandProvider) run(ctx context.Context, action string, r txtRecord) er
 	if err == nil || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
 	}
-	c.log.Warn("the command for ACME challenges failed", "command", c.line[0], "action", action, "output", strings.TrimSpace(string(output)))
-	return fmt.Errorf("%s %s: %w; the node's log has its output", c.line[0], action, err)
+	c.log.Warn("the command for ACME challenges failed", "command", c.argv[0], "action", action, "output", strings.TrimSpace(string(output)))
+	return fmt.Errorf("%s %s: %w; the node's log has its output", c.argv[0], action, err)
 }
 
 // truncatingBuffer keeps the first maxLoggedBytes that are written to it.

@@ -37,7 +37,7 @@ func TestDNSChallenges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := &value.ACME{Directory: ca.Directory, CA: ca.Roots}
+	wanted := &value.ACME{Directory: ca.DirectoryURL, CA: ca.RootsFile}
 	client, err := newClient(wanted, key)
 	if err == nil {
 		err = registerAccount(t.Context(), client, wanted)
@@ -65,7 +65,7 @@ func TestDNSChallenges(t *testing.T) {
 		{value.ACMEDNS{Command: []string{"/bin/false"}}, []string{"c.corp.example"}, "/bin/false present: exit status 1"},
 		{value.ACMEDNS{Command: []string{"/bin/true"}}, []string{"d.corp.example"}, "cannot complete the ACME dns-01 challenge for d.corp.example"},
 	} {
-		o := order{client: client, kind: dns01, dns: dnsPublisher{Settings: &x.settings, Start: (*exec.Cmd).Start, Log: slog.New(slog.DiscardHandler)}}
+		o := order{client: client, challengeType: dns01, dns: dnsPublisher{Settings: &x.settings, Start: (*exec.Cmd).Start, Log: slog.New(slog.DiscardHandler)}}
 		text, err := o.obtainCertificate(t.Context(), x.names)
 		if x.problem != "" {
 			if err == nil || !strings.Contains(err.Error(), x.problem) {

@@ -71,11 +71,11 @@ func parseTSIGKey(text string) (k TSIGKey, err error) {
 	if _, err := base64.StdEncoding.DecodeString(k.secret); err != nil || k.secret == "" {
 		return TSIGKey{}, errors.New("the secret of the TSIG key is not valid base64")
 	}
-	return k, tlsutil.RefuseIfFIPSOnly(k.Unapproved())
+	return k, tlsutil.RefuseIfFIPSOnly(k.FIPSViolation())
 }
 
-// Unapproved returns what FIPS 140-3 does not approve about the key, or "".
-func (k TSIGKey) Unapproved() string {
+// FIPSViolation returns what FIPS 140-3 does not approve about the key, or "".
+func (k TSIGKey) FIPSViolation() string {
 	if k.algorithm == dns.HmacSHA1 {
 		return "HMAC-SHA-1"
 	}

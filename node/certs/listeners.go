@@ -17,8 +17,8 @@ import (
 // Listeners holds all certificates that listeners may present.
 type Listeners struct {
 	all []*Certificate
-	// issued manages the ACME certificates. It may be nil.
-	issued *ACMEManager
+	// acme manages the ACME certificates. It may be nil.
+	acme *ACMEManager
 	// named maps configured names to certificates. "" is the one in the tls section.
 	named map[string]*Certificate
 	// clients holds the CAs for client certificates. If it is nil, none are requested.
@@ -28,9 +28,9 @@ type Listeners struct {
 }
 
 // LoadListeners loads the listener certificates of f. issued supplies the ACME certificates and may be nil.
-func LoadListeners(f *config.File, issued *ACMEManager, log *slog.Logger) (c Listeners, err error) {
+func LoadListeners(f *config.File, acmeManager *ACMEManager, log *slog.Logger) (c Listeners, err error) {
 	c.named = map[string]*Certificate{}
-	c.rsa = &rsaFallback{dir: f.Data, log: log}
+	c.rsa = &rsaFallback{dir: f.DataDir, log: log}
 	list := f.Certificates
 	if f.TLS.Cert != "" {
 		list = append([]config.Certificate{{Cert: f.TLS.Cert, Key: f.TLS.Key}}, list...)
@@ -43,18 +43,18 @@ func LoadListeners(f *config.File, issued *ACMEManager, log *slog.Logger) (c Lis
 		c.named[x.Name] = read
 		c.all = append(c.all, read)
 	}
-	c.issued = issued
-	c = c.WithIssued(f.ACME)
+	c.acme = acmeManager
+	c = c.WithACME(f.ACME)
 	if f.TLS.Clients != "" {
 		c.clients, err = newClientCAs(f.TLS.Clients, log)
 	}
 	return c, err
 }
 
-// Follow makes each loaded certificate that list names read the files that list has for it. A push moves these files
-// between the node's directory and the stored versions. Follow reports whether ls now matches list; adding, removing or
+// SwitchFiles makes each loaded certificate that list names read the files that list has for it. A push moves these files
+// between the node's directory and the stored versions. SwitchFiles reports whether ls now matches list; adding, removing or
 // reordering certificates needs a restart.
-func (ls Listeners) Follow(list []config.Certificate) (matches bool) {
+func (ls Listeners) SwitchFiles(list []config.Certificate) (matches bool) {
 	var followed []*Certificate
 	if first := ls.named[""]; first != nil {
 		followed = append(followed, first)
@@ -74,46 +74,46 @@ func (ls Listeners) Follow(list []config.Certificate) (matches bool) {
 	return matches && slices.Equal(followed, ls.all)
 }
 
-// WithIssued returns a copy of ls that also has the ACME certificates in section, which may be nil.
-func (ls Listeners) WithIssued(section *value.ACME) Listeners {
-	if section == nil || ls.issued == nil {
+// WithACME returns a copy of ls that also has the ACME certificates in section, which may be nil.
+func (ls Listeners) WithACME(section *value.ACME) Listeners {
+	if section == nil || ls.acme == nil {
 		return ls
 	}
 	ls.named = maps.Clone(ls.named)
 	for _, x := range section.Certificates {
-		ls.named[x.Name] = &Certificate{issued: func() *tls.Certificate { return ls.issued.Get(x.Name) }}
+		ls.named[x.Name] = &Certificate{issued: func() *tls.Certificate { return ls.acme.Get(x.Name) }}
 	}
 	return ls
 }
 
-// Listener returns the TLS configuration of l, or nil if it has no certificate. A client certificate may be
+// ListenerConfig returns the TLS configuration of l, or nil if it has no certificate. A client certificate may be
 // requested, but never causes a rejection.
-func (ls Listeners) Listener(l *value.Listener) *tls.Config {
-	presented := ls.Server(l.Certificate)
+func (ls Listeners) ListenerConfig(l *value.Listener) *tls.Config {
+	presented := ls.ServerConfig(l.Certificate)
 	if presented == nil {
 		return nil
 	}
-	floor := config.ListenerTLSMinimum(l)
-	presented.MinVersion, presented.CipherSuites = cmp.Or(floor.Version(), presented.MinVersion), floor.Suites()
+	minimum := config.ListenerTLSMinimum(l)
+	presented.MinVersion, presented.CipherSuites = cmp.Or(minimum.MinVersionID(), presented.MinVersion), minimum.CipherSuiteIDs()
 	if ls.clients != nil {
 		presented.ClientAuth, presented.ClientCAs = tls.RequestClientCert, ls.clients.current()
 	}
 	return presented
 }
 
-// Clients returns the current CAs for client certificates, or nil if none are configured.
-func (ls Listeners) Clients() *x509.CertPool {
+// ClientCAs returns the current CAs for client certificates, or nil if none are configured.
+func (ls Listeners) ClientCAs() *x509.CertPool {
 	if ls.clients == nil {
 		return nil
 	}
 	return ls.clients.current()
 }
 
-// Server returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
+// ServerConfig returns a TLS configuration that presents the named certificate, or nil if there is none. If a client
 // requests a name (SNI) that this certificate lacks, it gets the first one that has it. Mail servers request
 // the MX host name, if any, and most verify nothing. A client that cannot use a certificate's key type gets
 // another certificate, so an RSA one can back up an ECDSA one.
-func (ls Listeners) Server(name string) *tls.Config {
+func (ls Listeners) ServerConfig(name string) *tls.Config {
 	own := ls.named[name]
 	if own == nil {
 		return nil
@@ -141,8 +141,8 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 	for _, other := range ls.all {
 		candidates = append(candidates, other.Get())
 	}
-	if ls.issued != nil && hello.ServerName != "" {
-		candidates = append(candidates, ls.issued.For(hello.ServerName))
+	if ls.acme != nil && hello.ServerName != "" {
+		candidates = append(candidates, ls.acme.ForHost(hello.ServerName))
 	}
 	candidates = slices.DeleteFunc(candidates, func(p *tls.Certificate) bool { return !usable(p) })
 	for _, name := range append([]string{hello.ServerName}, own.Leaf.DNSNames...) {
@@ -166,17 +166,17 @@ func (ls Listeners) choose(own *tls.Certificate, hello *tls.ClientHelloInfo) *tl
 
 // List returns the expiry time of each certificate, by file or configured name.
 func (ls Listeners) List() (all []api.Certificate) {
-	for _, one := range ls.all {
-		leaf := one.Get().Leaf
-		path, _ := one.files()
+	for _, cert := range ls.all {
+		leaf := cert.Get().Leaf
+		path, _ := cert.files()
 		name := filepath.Base(path)
 		if slices.ContainsFunc(all, func(c api.Certificate) bool { return c.Name == name }) {
 			name = path // certificates with the same name would share one alert
 		}
 		all = append(all, api.Certificate{Name: name, Issued: api.Time{Time: leaf.NotBefore}, Expires: api.Time{Time: leaf.NotAfter}})
 	}
-	if ls.issued != nil {
-		all = append(all, ls.issued.List()...)
+	if ls.acme != nil {
+		all = append(all, ls.acme.List()...)
 	}
 	return all
 }

@@ -70,11 +70,11 @@ func TestCertificateIsSelectedBySNI(t *testing.T) {
 		{"partners", "unknown.example", "partners.example"},
 		{"partners", "mx.example", "mx.example"},
 	} {
-		if got := presentedName(t, all.Server(test.listener), test.serverName); got != test.presented {
+		if got := presentedName(t, all.ServerConfig(test.listener), test.serverName); got != test.presented {
 			t.Errorf("listener %q with SNI %q presented %s, want %s", test.listener, test.serverName, got, test.presented)
 		}
 	}
-	if all.Server("unknown") != nil {
+	if all.ServerConfig("unknown") != nil {
 		t.Error("Server() for an unknown certificate is not nil")
 	}
 }
@@ -91,18 +91,18 @@ func TestObsoleteTLSWorksOnlyWhereEnabled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	usual, devices := &value.Listener{}, &value.Listener{TLS: &value.ListenerTLS{Min: "1.0", Ciphers: []string{"TLS_RSA_WITH_AES_128_CBC_SHA"}}}
+	usual, devices := &value.Listener{}, &value.Listener{TLS: &value.ListenerTLS{MinVersion: "1.0", Ciphers: []string{"TLS_RSA_WITH_AES_128_CBC_SHA"}}}
 	for _, version := range []uint16{tls.VersionTLS10, tls.VersionTLS12} {
 		for _, l := range []*value.Listener{usual, devices} {
 			client, server := net.Pipe()
 			done := make(chan error, 1)
-			go func() { done <- tls.Server(server, all.Listener(l)).Handshake(); _ = server.Close() }()
+			go func() { done <- tls.Server(server, all.ListenerConfig(l)).Handshake(); _ = server.Close() }()
 			err := tls.Client(client, &tls.Config{
 				ServerName: "mx.example", InsecureSkipVerify: true, MinVersion: version, MaxVersion: version, CipherSuites: []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA},
 			}).Handshake()
 			_ = client.Close()
 			if <-done; (err == nil) != (l == devices) {
-				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener", version, config.ListenerTLSMinimum(l).Min, err)
+				t.Errorf("handshake with version %x and minimum %q = %v, want success only on the legacy listener", version, config.ListenerTLSMinimum(l).MinVersion, err)
 			}
 		}
 	}
@@ -135,7 +135,7 @@ func TestRemovedClientCAIsNoLongerTrusted(t *testing.T) {
 		t.Fatal(err)
 	}
 	vouches := func(path string) bool {
-		s.checked = time.Time{}
+		s.checkedAt = time.Time{}
 		text, _ := os.ReadFile(path)
 		block, _ := pem.Decode(text)
 		cert, err := x509.ParseCertificate(block.Bytes)
@@ -213,7 +213,7 @@ func TestCertificateMatchesClientKeyTypes(t *testing.T) {
 		for _, name := range []string{"", "mx.example", "unknown.example"} {
 			near, far := net.Pipe()
 			var server sync.WaitGroup
-			server.Go(func() { _ = tls.Server(far, listeners.Server("")).Handshake() })
+			server.Go(func() { _ = tls.Server(far, listeners.ServerConfig("")).Handshake() })
 			client := tls.Client(near, &tls.Config{ServerName: name, InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}})
 			if err := client.Handshake(); err != nil {
 				t.Errorf("%v client asking for %q: %v", want, name, err)
@@ -238,7 +238,7 @@ func TestCertificatesFollowTheirFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := all.Server("mail")
+	server := all.ServerConfig("mail")
 	mismatched := entry("mail", "mismatched.example")
 	mismatched.Key = f.TLS.Key
 	for _, step := range []struct {
@@ -252,7 +252,7 @@ func TestCertificatesFollowTheirFiles(t *testing.T) {
 		{[]config.Certificate{entry("added", "added.example"), entry("mail", "renewed.example")}, false, "renewed.example"},
 		{nil, false, "renewed.example"},
 	} {
-		matches := all.Follow(step.list)
+		matches := all.SwitchFiles(step.list)
 		pair, err := server.GetCertificate(&tls.ClientHelloInfo{})
 		if err != nil {
 			t.Fatal(err)

@@ -53,10 +53,10 @@ const (
 // ACMEOptions configures a ACMEManager. All fields are required, except that only acme.dns.command needs Start.
 type ACMEOptions struct {
 	Node *cluster.Node
-	// Data is the data directory.
-	Data string
+	// DataDir is the data directory.
+	DataDir string
 	// Listen holds this node's challenge ports.
-	Listen value.Challenges
+	Listen value.ChallengeListeners
 	Log    *slog.Logger
 	// Orders counts orders, by result.
 	Orders metric.Int64Counter
@@ -79,8 +79,8 @@ type ACMEManager struct {
 	unfinished map[string]*unfinishedOrder
 
 	mu         sync.Mutex // guards the rest
-	wanted     *value.ACME
-	held       map[string]*certState // by name
+	settings   *value.ACME
+	states     map[string]*certState // by name
 	restricted bool                  // this node is a witness that gets no certificates
 	notReady   error                 // why the cluster cannot store certificates yet
 }
@@ -88,70 +88,70 @@ type ACMEManager struct {
 // unfinishedOrder is an order that the CA is still working on.
 type unfinishedOrder struct {
 	order
-	// wanted holds the settings with which it was placed, and number is the item that it is to replace.
-	wanted *value.ACME
-	number uint64
+	// settings holds the settings with which it was placed, and number is the item that it is to replace.
+	settings   *value.ACME
+	itemNumber uint64
 }
 
 // certState holds a certificate, or its temporary substitute, and the state of its orders.
 type certState struct {
 	pair *tls.Certificate
-	// substitute is set while pair is self-signed.
-	substitute bool
-	// number is the item that it came from, names the names that it was ordered for, and directory its CA, or ""
+	// isSelfSigned is set while pair is self-signed.
+	isSelfSigned bool
+	// itemNumber is the item that it came from, names the names that it was ordered for, and directory its CA, or ""
 	// if an older version stored it.
-	number           uint64
+	itemNumber       uint64
 	names, directory string
-	advice           renewalInfo
+	renewalInfo      renewalInfo
 	// copyKey is the key with which the copy on disk is encrypted, or 0.
 	copyKey encryption.KeyID
-	// failed is the last order error on this node, tries the number of failures, and next the earliest retry.
+	// lastErr is the last order error on this node, tries the number of failures, and next the earliest retry.
 	// The CA at blockedBy forbids retries before blockedUntil, even after a configuration change.
-	failed             error
-	tries              int
-	next, blockedUntil time.Time
-	blockedBy          string
-	// renewed is when this node last obtained a certificate, and advised when it did so with advice from the CA.
-	renewed, advised time.Time
+	lastErr               error
+	failures              int
+	retryAt, blockedUntil time.Time
+	blockedBy             string
+	// renewedAt is when this node last obtained a certificate, and advised when it did so with advice from the CA.
+	renewedAt, advisedRenewalAt time.Time
 }
 
 // cancelBackoff allows the next order at once, unless the CA at directory has requested a delay.
 func (h *certState) cancelBackoff(directory string) {
-	h.next = time.Time{}
+	h.retryAt = time.Time{}
 	if h.blockedBy == directory {
-		h.next = h.blockedUntil
+		h.retryAt = h.blockedUntil
 	}
 }
 
 // NewACMEManager returns a ACMEManager for the certificates in wanted, which may be nil.
-func NewACMEManager(o ACMEOptions, wanted *value.ACME) (*ACMEManager, error) {
-	k := &ACMEManager{o: o, wake: make(chan struct{}, 1), held: map[string]*certState{}, unfinished: map[string]*unfinishedOrder{}}
+func NewACMEManager(o ACMEOptions, settings *value.ACME) (*ACMEManager, error) {
+	k := &ACMEManager{o: o, wake: make(chan struct{}, 1), states: map[string]*certState{}, unfinished: map[string]*unfinishedOrder{}}
 	methodChallenge.Handle(o.Node, func(_ context.Context, c challenge) (struct{}, error) {
 		k.responder.add(c, time.Now())
 		return struct{}{}, nil
 	})
-	return k, k.Want(wanted)
+	return k, k.Configure(settings)
 }
 
-// Want replaces the set of certificates to maintain.
-func (k *ACMEManager) Want(wanted *value.ACME) error {
+// Configure replaces the set of certificates to maintain.
+func (k *ACMEManager) Configure(settings *value.ACME) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if wanted != nil {
-		for _, x := range wanted.Certificates {
-			if h := k.held[x.Name]; h != nil {
-				h.advice.next = time.Time{}
-				h.cancelBackoff(wanted.Directory)
+	if settings != nil {
+		for _, x := range settings.Certificates {
+			if h := k.states[x.Name]; h != nil {
+				h.renewalInfo.nextQueryAt = time.Time{}
+				h.cancelBackoff(settings.Directory)
 				continue
 			}
 			h, err := k.initialState(x)
 			if err != nil {
 				return err
 			}
-			k.held[x.Name] = h
+			k.states[x.Name] = h
 		}
 	}
-	k.wanted = wanted
+	k.settings = settings
 	select {
 	case k.wake <- struct{}{}:
 	default:
@@ -160,7 +160,7 @@ func (k *ACMEManager) Want(wanted *value.ACME) error {
 }
 
 // initialState returns the copy on disk, or else a self-signed certificate.
-func (k *ACMEManager) initialState(x value.Issued) (*certState, error) {
+func (k *ACMEManager) initialState(x value.ACMECertificate) (*certState, error) {
 	text, err := pki.ReadSecretFile(k.o.Node.Keys(), k.localPath(x.Name))
 	if err == nil {
 		var pair tls.Certificate
@@ -172,12 +172,12 @@ func (k *ACMEManager) initialState(x value.Issued) (*certState, error) {
 		k.o.Log.Warn("failed to read the local copy of an ACME certificate; using the cluster's copy instead", "name", x.Name, "error", err)
 	}
 	pair, err := temporaryCertificate(x.Names, time.Now())
-	return &certState{pair: pair, substitute: true}, err
+	return &certState{pair: pair, isSelfSigned: true}, err
 }
 
 // localPath returns the path of the local copy of a certificate and its key.
 func (k *ACMEManager) localPath(name string) string {
-	return filepath.Join(k.o.Data, "acme", fmt.Sprintf("%x.pem", name))
+	return filepath.Join(k.o.DataDir, "acme", fmt.Sprintf("%x.pem", name))
 }
 
 // temporaryCertificate returns a temporary self-signed certificate. Most mail servers accept one.
@@ -193,7 +193,7 @@ func temporaryCertificate(names []string, now time.Time) (*tls.Certificate, erro
 func (k *ACMEManager) Get(name string) *tls.Certificate {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if h := k.held[name]; h != nil {
+	if h := k.states[name]; h != nil {
 		return h.pair
 	}
 	return nil
@@ -204,8 +204,8 @@ func (k *ACMEManager) Get(name string) *tls.Certificate {
 func (k *ACMEManager) ClientCertificate(name string) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	h := k.held[name]
-	if h == nil || h.substitute {
+	h := k.states[name]
+	if h == nil || h.isSelfSigned {
 		return nil, fmt.Errorf("the ACME certificate %s has not been issued yet; run quorumta cluster status to see why", name)
 	}
 	if err := tlsutil.CheckValidity(h.pair.Leaf, time.Now()); err != nil {
@@ -214,15 +214,15 @@ func (k *ACMEManager) ClientCertificate(name string) (*tls.Certificate, error) {
 	return h.pair, nil
 }
 
-// For returns the first certificate that is valid for host, or nil.
-func (k *ACMEManager) For(host string) *tls.Certificate {
+// ForHost returns the first certificate that is valid for host, or nil.
+func (k *ACMEManager) ForHost(host string) *tls.Certificate {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.wanted == nil {
+	if k.settings == nil {
 		return nil
 	}
-	for _, x := range k.wanted.Certificates {
-		if h := k.held[x.Name]; h != nil && h.pair.Leaf.VerifyHostname(host) == nil {
+	for _, x := range k.settings.Certificates {
+		if h := k.states[x.Name]; h != nil && h.pair.Leaf.VerifyHostname(host) == nil {
 			return h.pair
 		}
 	}
@@ -233,17 +233,17 @@ func (k *ACMEManager) For(host string) *tls.Certificate {
 func (k *ACMEManager) List() (all []api.Certificate) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.wanted == nil || k.restricted {
+	if k.settings == nil || k.restricted {
 		return nil
 	}
-	for _, x := range k.wanted.Certificates {
-		h := k.held[x.Name]
+	for _, x := range k.settings.Certificates {
+		h := k.states[x.Name]
 		if h == nil {
 			continue
 		}
 		c := api.Certificate{Name: x.Name, Issued: api.Time{Time: h.pair.Leaf.NotBefore}, Expires: api.Time{Time: h.pair.Leaf.NotAfter}}
-		if h.failed != nil {
-			c.Error = h.failed.Error()
+		if h.lastErr != nil {
+			c.Error = h.lastErr.Error()
 		} else if k.notReady != nil {
 			c.Error = k.notReady.Error()
 		}
@@ -262,14 +262,14 @@ func (k *ACMEManager) Run(ctx context.Context) error {
 	for {
 		changed := k.o.Node.MapChanged()
 		k.mu.Lock()
-		wanted := k.wanted
+		settings := k.settings
 		k.mu.Unlock()
-		k.abandonOrders(wanted)
+		k.abandonOrders(settings)
 		fetchFailed := false
 		if k.o.Node.Restricted() {
 			k.deleteLocalCopies()
-		} else if wanted != nil {
-			fetchFailed = k.reconcile(ctx, wanted)
+		} else if settings != nil {
+			fetchFailed = k.reconcile(ctx, settings)
 		}
 		pause := acmeCheckInterval
 		if fetchFailed {
@@ -289,9 +289,9 @@ func (k *ACMEManager) Run(ctx context.Context) error {
 
 // abandonOrders gives up the unfinished orders whose settings differ from wanted, or whose certificate another node
 // has obtained.
-func (k *ACMEManager) abandonOrders(wanted *value.ACME) {
+func (k *ACMEManager) abandonOrders(settings *value.ACME) {
 	for name, o := range k.unfinished {
-		if !reflect.DeepEqual(o.wanted, wanted) || o.number != k.state(name).number {
+		if !reflect.DeepEqual(o.settings, settings) || o.itemNumber != k.state(name).itemNumber {
 			o.abandon()
 			delete(k.unfinished, name)
 		}
@@ -311,11 +311,11 @@ func (k *ACMEManager) deleteLocalCopies() {
 // reconcile fetches the certificates that other nodes ordered, and orders those that are due. It does nothing
 // while the cluster cannot store them; the map changes once it can. It reports whether a fetch has failed, as
 // happens on a new node that has not reached the other members yet.
-func (k *ACMEManager) reconcile(ctx context.Context, wanted *value.ACME) (fetchFailed bool) {
+func (k *ACMEManager) reconcile(ctx context.Context, settings *value.ACME) (fetchFailed bool) {
 	if !k.mayOrder(k.o.Node.Map()) {
 		return false
 	}
-	for _, x := range wanted.Certificates {
+	for _, x := range settings.Certificates {
 		if err := k.fetchFromCluster(ctx, x.Name); err != nil {
 			if !errors.Is(err, control.ErrVersionConflict) { // the next map lists a newer certificate
 				k.o.Log.Warn("failed to fetch an ACME certificate that another node ordered", "name", x.Name, "error", err)
@@ -324,7 +324,7 @@ func (k *ACMEManager) reconcile(ctx context.Context, wanted *value.ACME) (fetchF
 			continue
 		}
 		if k.isOrderer() {
-			k.maintain(ctx, wanted, x)
+			k.maintain(ctx, settings, x)
 		}
 	}
 	return fetchFailed
@@ -341,10 +341,10 @@ func (k *ACMEManager) mayOrder(m control.Map) bool {
 
 // fetchFromCluster installs the cluster's certificate and saves a local copy, if it differs from this node's.
 func (k *ACMEManager) fetchFromCluster(ctx context.Context, name string) error {
-	x := k.o.Node.Map().Newest(certificateItem + name)
-	active, noKey := k.o.Node.Keys().Active()
+	x := k.o.Node.Map().NewestItem(certificateItem + name)
+	active, keyErr := k.o.Node.Keys().Active()
 	k.mu.Lock()
-	known := k.held[name].number == x.Number && (k.held[name].copyKey == active.ID() || x.Number == 0 || noKey != nil)
+	known := k.states[name].itemNumber == x.Number && (k.states[name].copyKey == active.ID() || x.Number == 0 || keyErr != nil)
 	k.mu.Unlock()
 	if known {
 		return nil
@@ -358,24 +358,24 @@ func (k *ACMEManager) fetchFromCluster(ctx context.Context, name string) error {
 		return err
 	}
 	k.mu.Lock()
-	h := k.held[name]
-	h.pair, h.number, h.names, h.failed, h.tries, h.next = &pair, x.Number, x.Label, nil, 0, time.Time{}
+	h := k.states[name]
+	h.pair, h.itemNumber, h.names, h.lastErr, h.failures, h.retryAt = &pair, x.Number, x.Label, nil, 0, time.Time{}
 	h.copyKey = active.ID()
-	h.substitute, h.directory, h.advice = false, directoryOf(text), renewalInfo{}
+	h.isSelfSigned, h.directory, h.renewalInfo = false, directoryOf(text), renewalInfo{}
 	k.mu.Unlock()
 	k.o.Log.Info("ACME certificate installed", "name", name, "expires", pair.Leaf.NotAfter)
 	return pki.WriteSecretFile(k.o.Node.Keys(), k.localPath(name), text)
 }
 
-// order runs one order, and schedules a retry if it fails.
-func (k *ACMEManager) order(ctx context.Context, wanted *value.ACME, x value.Issued) {
+// runOrder runs one order, and schedules a retry if it fails.
+func (k *ACMEManager) runOrder(ctx context.Context, settings *value.ACME, x value.ACMECertificate) {
 	before, limit := k.state(x.Name), orderTimeout
-	if wanted.DNS != nil {
-		limit += dnsPublishTimeout + time.Duration(wanted.DNS.Wait)
+	if settings.DNS != nil {
+		limit += dnsPublishTimeout + time.Duration(settings.DNS.Wait)
 	}
-	bounded, cancel := context.WithTimeout(ctx, limit)
+	orderCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err := k.tryOrder(bounded, wanted, x, &before)
+	err := k.tryOrder(orderCtx, settings, x, &before)
 	if ctx.Err() != nil {
 		return
 	}
@@ -387,26 +387,26 @@ func (k *ACMEManager) order(ctx context.Context, wanted *value.ACME, x value.Iss
 	if err == nil {
 		k.mu.Lock()
 		defer k.mu.Unlock()
-		h := k.held[x.Name]
-		if h.renewed = time.Now(); !h.advice.renewAt.IsZero() && !k.o.Node.Now().Before(h.advice.renewAt) {
-			h.advised = h.renewed
+		h := k.states[x.Name]
+		if h.renewedAt = time.Now(); !h.renewalInfo.renewAt.IsZero() && !k.o.Node.Now().Before(h.renewalInfo.renewAt) {
+			h.advisedRenewalAt = h.renewedAt
 		}
 		return // fetchFromCluster installs it
 	}
-	k.scheduleRetry(wanted, x.Name, err, time.Now())
+	k.scheduleRetry(settings, x.Name, err, time.Now())
 }
 
 // scheduleRetry records that an order for the named certificate, placed with the settings in wanted, has failed.
-func (k *ACMEManager) scheduleRetry(wanted *value.ACME, name string, err error, now time.Time) {
+func (k *ACMEManager) scheduleRetry(settings *value.ACME, name string, err error, now time.Time) {
 	k.mu.Lock()
-	h := k.held[name]
-	pause := retryDelay(h.tries, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
+	h := k.states[name]
+	pause := retryDelay(h.failures, h.pair.Leaf.NotAfter.Sub(now), requestedDelay(err, now))
 	err = withRetryTime(err, now)
-	h.failed, h.tries, h.next = err, h.tries+1, now.Add(pause)
-	h.blockedUntil, h.blockedBy = now.Add(requestedDelay(err, now)), wanted.Directory
-	if k.wanted != wanted && k.wanted != nil { // reloaded during the order
-		h.cancelBackoff(k.wanted.Directory)
-		pause = max(h.next.Sub(now), 0)
+	h.lastErr, h.failures, h.retryAt = err, h.failures+1, now.Add(pause)
+	h.blockedUntil, h.blockedBy = now.Add(requestedDelay(err, now)), settings.Directory
+	if k.settings != settings && k.settings != nil { // reloaded during the order
+		h.cancelBackoff(k.settings.Directory)
+		pause = max(h.retryAt.Sub(now), 0)
 	}
 	k.mu.Unlock()
 	k.o.Log.Error("ACME certificate order failed; keeping the current certificate and retrying later", "name", name, "after", pause.String(), "error", err)
@@ -414,46 +414,46 @@ func (k *ACMEManager) scheduleRetry(wanted *value.ACME, name string, err error, 
 
 // retryDelay returns the backoff after tries failures. It is shortened for a certificate that expires in left,
 // but never below the CA's requested delay, later.
-func retryDelay(tries int, left, later time.Duration) time.Duration {
-	pause := min(minBackoff<<min(tries, 10), maxBackoff)
-	if left > 0 {
-		pause = max(min(pause, left/8), minBackoff)
+func retryDelay(failures int, remainingValidity, requestedDelay time.Duration) time.Duration {
+	pause := min(minBackoff<<min(failures, 10), maxBackoff)
+	if remainingValidity > 0 {
+		pause = max(min(pause, remainingValidity/8), minBackoff)
 	}
-	return max(pause, later)
+	return max(pause, requestedDelay)
 }
 
 // tryOrder obtains a certificate to replace h and stores it in the cluster. Without acme.dns, it alternates between
 // the available challenge types on retries.
-func (k *ACMEManager) tryOrder(ctx context.Context, wanted *value.ACME, x value.Issued, h *certState) error {
+func (k *ACMEManager) tryOrder(ctx context.Context, settings *value.ACME, x value.ACMECertificate, h *certState) error {
 	key, err := k.accountKey(ctx)
 	if err != nil {
 		return err
 	}
-	client, err := newClient(wanted, key)
+	client, err := newClient(settings, key)
 	if err != nil {
 		return err
 	}
-	if err := registerAccount(ctx, client, wanted); err != nil {
+	if err := registerAccount(ctx, client, settings); err != nil {
 		return err
 	}
 	kinds := []string{http01}
 	switch {
-	case wanted.DNS != nil:
+	case settings.DNS != nil:
 		kinds = []string{dns01}
 	case k.o.Listen.HTTP == "":
 		kinds = []string{alpn01}
 	case k.o.Listen.TLS != "":
 		kinds = append(kinds, alpn01)
 	}
-	o := order{client: client, kind: kinds[h.tries%len(kinds)], publish: k.publishChallenges}
-	o.dns = dnsPublisher{Settings: wanted.DNS, Log: k.o.Log}
+	o := order{client: client, challengeType: kinds[h.failures%len(kinds)], publish: k.publishChallenges}
+	o.dns = dnsPublisher{Settings: settings.DNS, Log: k.o.Log}
 	if k.o.Commands != nil {
 		o.dns.Start = k.o.Commands.Start
 	}
-	if h.directory == wanted.Directory && !h.advice.renewAt.IsZero() {
+	if h.directory == settings.Directory && !h.renewalInfo.renewAt.IsZero() {
 		o.replaces = certificateID(h.pair.Leaf)
 	}
-	if !h.substitute && !x.RotateKey { // TLSA records may name the key
+	if !h.isSelfSigned && !x.RotateKey { // TLSA records may name the key
 		o.key, _ = h.pair.PrivateKey.(crypto.Signer)
 	}
 	if earlier := k.unfinished[x.Name]; earlier != nil {
@@ -463,19 +463,19 @@ func (k *ACMEManager) tryOrder(ctx context.Context, wanted *value.ACME, x value.
 	}
 	text, err := o.obtainCertificate(ctx, x.Names)
 	if o.url != "" {
-		k.unfinished[x.Name] = &unfinishedOrder{order: o, wanted: wanted, number: h.number}
+		k.unfinished[x.Name] = &unfinishedOrder{order: o, settings: settings, itemNumber: h.itemNumber}
 	}
 	if err != nil {
 		return err
 	}
 	name := certificateItem + x.Name
 	item := control.Item{Name: name, Label: namesLabel(x), By: k.o.Node.Name()}
-	return k.o.Node.Keep(ctx, item, withDirectory(text, wanted.Directory), k.o.Node.Map().Newest(name).Number, 1)
+	return k.o.Node.Keep(ctx, item, withDirectory(text, settings.Directory), k.o.Node.Map().NewestItem(name).Number, 1)
 }
 
 // accountKey returns the cluster's ACME account key, generating and storing it on first use.
 func (k *ACMEManager) accountKey(ctx context.Context) (*ecdsa.PrivateKey, error) {
-	x := k.o.Node.Map().Newest(accountItem)
+	x := k.o.Node.Map().NewestItem(accountItem)
 	if x.Number == 0 {
 		key, err := pki.NewKey()
 		if err != nil {

@@ -21,36 +21,36 @@ import (
 // TestOrderWaitsForFormatVersion checks that no certificate is ordered until the cluster can store it, that
 // the reason is shown, and that the wait causes no backoff.
 func TestOrderWaitsForFormatVersion(t *testing.T) {
-	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
+	x := value.ACMECertificate{Name: "public", Names: []string{"mx.corp.example"}}
 	pair, err := temporaryCertificate(x.Names, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &ACMEManager{wanted: &value.ACME{Certificates: []value.Issued{x}}, held: map[string]*certState{x.Name: {pair: pair}}}
+	k := &ACMEManager{settings: &value.ACME{Certificates: []value.ACMECertificate{x}}, states: map[string]*certState{x.Name: {pair: pair}}}
 	for level, allowed := range []bool{6: false, 7: true} {
-		if got := k.mayOrder(control.Map{Level: level}); got != allowed {
+		if got := k.mayOrder(control.Map{FormatVersion: level}); got != allowed {
 			t.Errorf("mayOrder() at format version %d = %v, want %v", level, got, allowed)
 		}
 		if reported := k.List()[0].Error; (reported == "") != allowed || level == 6 && !strings.Contains(reported, "upgrade finish") {
 			t.Errorf("error at format version %d = %q, want one only before the upgrade is finished", level, reported)
 		}
 	}
-	if !k.orderDue(x, "", time.Now()) {
+	if !k.isOrderDue(x, "", time.Now()) {
 		t.Error("orderDue() = false for the first order, want true")
 	}
 }
 
 // A clock that is ahead may cause one early renewal, but not one after another.
 func TestWrongClockDoesNotRepeatOrders(t *testing.T) {
-	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
+	x := value.ACMECertificate{Name: "public", Names: []string{"mx.corp.example"}}
 	pair, err := temporaryCertificate(x.Names, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &certState{pair: pair, number: 1, names: namesLabel(x)}
-	k, ahead := &ACMEManager{held: map[string]*certState{x.Name: h}}, time.Now().AddDate(1, 0, 0)
+	h := &certState{pair: pair, itemNumber: 1, names: namesLabel(x)}
+	k, ahead := &ACMEManager{states: map[string]*certState{x.Name: h}}, time.Now().AddDate(1, 0, 0)
 	for renewed, want := range map[time.Time]bool{{}: true, time.Now(): false, time.Now().AddDate(0, 0, -60): true} {
-		if h.renewed = renewed; k.orderDue(x, "", ahead) != want {
+		if h.renewedAt = renewed; k.isOrderDue(x, "", ahead) != want {
 			t.Errorf("orderDue() = %t after a renewal at %v, want %t", !want, renewed, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestWrongClockDoesNotRepeatOrders(t *testing.T) {
 // A reload cancels the backoff whether it comes during the failing order or after it, but never a delay that the same
 // CA has requested.
 func TestReloadCancelsBackoff(t *testing.T) {
-	x := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}
+	x := value.ACMECertificate{Name: "public", Names: []string{"mx.corp.example"}}
 	pair, err := temporaryCertificate(x.Names, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -74,21 +74,21 @@ func TestReloadCancelsBackoff(t *testing.T) {
 		{retryLaterError{time.Hour}, "second", true},
 	} {
 		for _, during := range []bool{false, true} {
-			old := &value.ACME{Directory: "first", Certificates: []value.Issued{x}}
-			k := &ACMEManager{o: ACMEOptions{Log: slog.New(slog.DiscardHandler)}, wanted: old, held: map[string]*certState{x.Name: {pair: pair}}}
+			old := &value.ACME{Directory: "first", Certificates: []value.ACMECertificate{x}}
+			k := &ACMEManager{o: ACMEOptions{Log: slog.New(slog.DiscardHandler)}, settings: old, states: map[string]*certState{x.Name: {pair: pair}}}
 			if !during {
 				k.scheduleRetry(old, x.Name, c.failure, time.Now())
-				if k.orderDue(x, old.Directory, time.Now()) {
+				if k.isOrderDue(x, old.Directory, time.Now()) {
 					t.Errorf("%v: orderDue() = true before the reload, want a backoff", c.failure)
 				}
 			}
-			if err := k.Want(&value.ACME{Directory: c.directory, Certificates: old.Certificates}); err != nil {
+			if err := k.Configure(&value.ACME{Directory: c.directory, Certificates: old.Certificates}); err != nil {
 				t.Fatal(err)
 			}
 			if during {
 				k.scheduleRetry(old, x.Name, c.failure, time.Now())
 			}
-			if got := k.orderDue(x, c.directory, time.Now()); got != c.due {
+			if got := k.isOrderDue(x, c.directory, time.Now()); got != c.due {
 				t.Errorf("%v, %s CA, reload during the order %t: orderDue() = %t, want %t", c.failure, c.directory, during, got, c.due)
 			}
 		}
@@ -99,15 +99,15 @@ func TestReloadCancelsBackoff(t *testing.T) {
 func TestFailedFetchIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		discard := slog.New(slog.DiscardHandler)
-		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Level: control.CertifiedLevel, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard})
+		node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: control.CertificatesVersion, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: discard})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = node.Close() })
 		q := queue.New(node, queue.Options{Log: discard, SpoolDir: t.TempDir()})
 		var log strings.Builder
-		k, err := NewACMEManager(ACMEOptions{Node: node, Data: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))},
-			&value.ACME{Directory: "https://127.0.0.1:1", Certificates: []value.Issued{{Name: "public", Names: []string{"mx.corp.example"}}}})
+		k, err := NewACMEManager(ACMEOptions{Node: node, DataDir: t.TempDir(), Log: slog.New(slog.NewTextHandler(&log, nil))},
+			&value.ACME{Directory: "https://127.0.0.1:1", Certificates: []value.ACMECertificate{{Name: "public", Names: []string{"mx.corp.example"}}}})
 		if err != nil {
 			t.Fatal(err)
 		}

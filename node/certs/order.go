@@ -43,8 +43,8 @@ const (
 // order is one ACME order.
 type order struct {
 	client *acme.Client
-	// kind is the challenge type to use.
-	kind string
+	// challengeType is the challenge type to use.
+	challengeType string
 	// publish makes all nodes serve the challenges.
 	publish func(context.Context, []challenge) error
 	// dns publishes the challenges instead if kind is dns01.
@@ -76,7 +76,7 @@ func (p *orderProgress) abandon() {
 func newTransport(a *value.ACME) (*http.Transport, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if a.CA != "" {
-		roots, err := textfile.Roots(a.CA)
+		roots, err := textfile.LoadRoots(a.CA)
 		if err != nil {
 			return nil, err
 		}
@@ -178,7 +178,7 @@ func (o *order) obtainChain(ctx context.Context, names []string) ([][]byte, erro
 	}
 	ready.URI = o.url // only the response to a new order must have a Location header (RFC 8555, section 7.4)
 	chain, _, err := o.client.CreateCertFromOrder(withPolling(ctx), ready, request, true)
-	if refused, ok := errors.AsType[*acme.Error](err); ok && slices.Contains(keyProblems, refused.ProblemType) {
+	if acmeErr, ok := errors.AsType[*acme.Error](err); ok && slices.Contains(keyProblems, acmeErr.ProblemType) {
 		err = fmt.Errorf("%w; if the CA does not accept the current key, set acme.certificates[].rotate_key and update any TLSA records", err)
 	}
 	if err != nil {
@@ -238,9 +238,9 @@ func (o *order) authorize(ctx context.Context, urls []string) error {
 		if z.Status == acme.StatusValid {
 			continue
 		}
-		i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == o.kind })
+		i := slices.IndexFunc(z.Challenges, func(c *acme.Challenge) bool { return c.Type == o.challengeType })
 		if i < 0 {
-			return fmt.Errorf("the ACME server offers no %s challenge for %s", o.kind, z.Identifier.Value)
+			return fmt.Errorf("the ACME server offers no %s challenge for %s", o.challengeType, z.Identifier.Value)
 		}
 		all = append(all, pendingAuthorization{url, z.Identifier.Value, z.Challenges[i]})
 	}
@@ -250,7 +250,7 @@ func (o *order) authorize(ctx context.Context, urls []string) error {
 			cleanup()
 			return err
 		}
-		if o.kind == dns01 {
+		if o.challengeType == dns01 {
 			o.removeRecords = cleanup
 		}
 	}
@@ -263,7 +263,7 @@ func (o *order) authorize(ctx context.Context, urls []string) error {
 			_, err = o.client.WaitAuthorization(withPolling(ctx), p.url)
 		}
 		if err != nil {
-			return fmt.Errorf("cannot complete the ACME %s challenge for %s: %w", o.kind, p.name, err)
+			return fmt.Errorf("cannot complete the ACME %s challenge for %s: %w", o.challengeType, p.name, err)
 		}
 	}
 	return nil
@@ -275,7 +275,7 @@ func (o *order) publishAll(ctx context.Context, all []pendingAuthorization) (cle
 	var served []challenge
 	for _, p := range all {
 		var c challenge
-		if o.kind == dns01 {
+		if o.challengeType == dns01 {
 			c.Response, err = o.client.DNS01ChallengeRecord(p.challenge.Token)
 			records = append(records, dnsChallenge{Host: p.name, Text: c.Response})
 		} else {
@@ -297,7 +297,7 @@ func (o *order) publishAll(ctx context.Context, all []pendingAuthorization) (cle
 
 // challengeFor returns the challenge response for a name and token.
 func (o *order) challengeFor(name, token string) (c challenge, err error) {
-	if o.kind == http01 {
+	if o.challengeType == http01 {
 		c.Path = o.client.HTTP01ChallengePath(token)
 		c.Response, err = o.client.HTTP01ChallengeResponse(token)
 		return c, err

@@ -24,7 +24,7 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 	var serving sync.WaitGroup
 	at := func(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 	serving.Go(func() {
-		a.serve(ctx, value.Challenges{HTTP: at(ca.HTTP), TLS: at(ca.TLS)}, slog.New(slog.DiscardHandler))
+		a.serve(ctx, value.ChallengeListeners{HTTP: at(ca.HTTPPort), TLS: at(ca.TLSPort)}, slog.New(slog.DiscardHandler))
 	})
 	defer serving.Wait()
 	defer cancel()
@@ -32,7 +32,7 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wants := &value.ACME{Directory: ca.Directory, CA: ca.Roots, Contact: "postmaster@corp.example"}
+	wants := &value.ACME{Directory: ca.DirectoryURL, CA: ca.RootsFile, Contact: "postmaster@corp.example"}
 	client, err := newClient(wants, key)
 	if err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 		return nil
 	}
 	for _, kind := range []string{http01, alpn01} {
-		o := order{client: client, kind: kind, publish: show}
+		o := order{client: client, challengeType: kind, publish: show}
 		names := []string{kind + "-1.corp.example", kind + "-2.corp.example"}
 		text, err := o.obtainCertificate(ctx, names)
 		if err != nil {
@@ -61,8 +61,8 @@ func TestCertificateIsIssuedForBothChallengeTypes(t *testing.T) {
 			t.Errorf("%s: error %v and a chain of %d, want a full chain for both names", kind, err, len(pair.Certificate))
 		}
 	}
-	ca.Lead(t, "elsewhere.corp.example", "127.0.0.9")
-	if _, err := (&order{client: client, kind: http01, publish: show}).obtainCertificate(ctx, []string{"elsewhere.corp.example"}); err == nil {
+	ca.SetAddress(t, "elsewhere.corp.example", "127.0.0.9")
+	if _, err := (&order{client: client, challengeType: http01, publish: show}).obtainCertificate(ctx, []string{"elsewhere.corp.example"}); err == nil {
 		t.Error("a certificate was issued for a name that resolves elsewhere")
 	}
 }
@@ -74,8 +74,8 @@ func TestChallengesExpire(t *testing.T) {
 	for i := range maxChallenges + 5 {
 		a.add(challenge{Path: "/" + strconv.Itoa(i)}, now)
 	}
-	if len(a.all) != maxChallenges {
-		t.Errorf("%d challenges are stored, want maxChallenges", len(a.all))
+	if len(a.challenges) != maxChallenges {
+		t.Errorf("%d challenges are stored, want maxChallenges", len(a.challenges))
 	}
 	for path, want := range map[string]bool{"/old": false, "/0": false, "/1000": true} {
 		if _, ok := a.find(func(c *challenge) bool { return c.Path == path }); ok != want {

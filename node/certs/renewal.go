@@ -48,8 +48,8 @@ type renewalInfo struct {
 	explanation string
 	// renewAt is a random time in window.
 	renewAt time.Time
-	// next is when to query the CA again.
-	next time.Time
+	// nextQueryAt is when to query the CA again.
+	nextQueryAt time.Time
 }
 
 // certificateID returns the identifier of a certificate (section 4.1), or "" if it has none.
@@ -68,7 +68,7 @@ func certificateID(leaf *x509.Certificate) string {
 // refresh returns the CA's current advice about leaf. After an error, it returns a with a new time for the next
 // query.
 func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Certificate, now time.Time) (renewalInfo, error) {
-	a.next = now.Add(renewalInfoRetryDelay)
+	a.nextQueryAt = now.Add(renewalInfoRetryDelay)
 	transport, err := newTransport(ca)
 	if err != nil {
 		return a, err
@@ -83,15 +83,15 @@ func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Cer
 	}
 	id := certificateID(leaf)
 	if directory.RenewalInfo == "" || id == "" {
-		return renewalInfo{next: now.Add(maxRenewalInfoInterval)}, nil
+		return renewalInfo{nextQueryAt: now.Add(maxRenewalInfoInterval)}, nil
 	}
 	var info struct {
 		Window      renewalWindow `json:"suggestedWindow"`
 		Explanation string        `json:"explanationURL"`
 	}
-	after, err := getJSON(ctx, client, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+id, &info)
-	if after > 0 {
-		a.next = now.Add(min(max(after, acmeCheckInterval), maxRenewalInfoInterval))
+	delay, err := getJSON(ctx, client, strings.TrimSuffix(directory.RenewalInfo, "/")+"/"+id, &info)
+	if delay > 0 {
+		a.nextQueryAt = now.Add(min(max(delay, acmeCheckInterval), maxRenewalInfoInterval))
 	}
 	w := info.Window
 	switch {
@@ -99,8 +99,8 @@ func (a renewalInfo) refresh(ctx context.Context, ca *value.ACME, leaf *x509.Cer
 		return a, err
 	case w.Start.IsZero() || !w.End.After(w.Start):
 		return a, errors.New("the ACME server suggested an empty renewal window")
-	case after == 0:
-		a.next = now.Add(renewalInfoInterval)
+	case delay == 0:
+		a.nextQueryAt = now.Add(renewalInfoInterval)
 	}
 	if !w.Start.Equal(a.window.Start) || !w.End.Equal(a.window.End) {
 		a.window, a.explanation, a.renewAt = w, info.Explanation, w.Start.Add(rand.N(w.End.Sub(w.Start)))
@@ -115,11 +115,11 @@ func getJSON[T any](ctx context.Context, client *http.Client, url string, v *T) 
 		return 0, err
 	}
 	defer resp.Body.Close()
-	after := retryAfter(resp.Header, time.Now())
+	delay := retryAfter(resp.Header, time.Now())
 	if resp.StatusCode != http.StatusOK {
-		return after, fmt.Errorf("the ACME server responded with %s", resp.Status)
+		return delay, fmt.Errorf("the ACME server responded with %s", resp.Status)
 	}
-	return after, json.NewDecoder(io.LimitReader(resp.Body, maxDocumentBytes)).Decode(v)
+	return delay, json.NewDecoder(io.LimitReader(resp.Body, maxDocumentBytes)).Decode(v)
 }
 
 // sendRequest makes a request to the CA. body is a JWS or "".

@@ -54,7 +54,7 @@ func TestRenewalInformation(t *testing.T) {
 		got, err := a.refresh(t.Context(), &value.ACME{Directory: s.URL + "/directory"}, exampleLeaf, now)
 		s.Close()
 		inWindow := !got.renewAt.Before(got.window.Start) && got.renewAt.Before(got.window.End)
-		if (err != nil) != step.fails || got.renewAt.Equal(a.renewAt) == step.moves || !inWindow || got.next.Sub(now) != step.next {
+		if (err != nil) != step.fails || got.renewAt.Equal(a.renewAt) == step.moves || !inWindow || got.nextQueryAt.Sub(now) != step.next {
 			t.Errorf("%s: refresh() = %+v, %v; before, it was %+v", step.name, got, err, a)
 		}
 		a = got
@@ -62,7 +62,7 @@ func TestRenewalInformation(t *testing.T) {
 }
 
 func TestOrderIsDue(t *testing.T) {
-	x, now := value.Issued{Name: "public", Names: []string{"mx.corp.example"}}, time.Now()
+	x, now := value.ACMECertificate{Name: "public", Names: []string{"mx.corp.example"}}, time.Now()
 	for name, c := range map[string]struct {
 		left time.Duration // of 90 days
 		h    certState
@@ -70,17 +70,17 @@ func TestOrderIsDue(t *testing.T) {
 	}{
 		"new":                            {89 * day, certState{directory: "ca"}, false},
 		"a third is left":                {29 * day, certState{directory: "ca"}, true},
-		"another CA":                     {89 * day, certState{directory: "staging", renewed: now}, true},
+		"another CA":                     {89 * day, certState{directory: "staging", renewedAt: now}, true},
 		"stored by an older version":     {89 * day, certState{}, false},
-		"the CA asks for it":             {89 * day, certState{advice: renewalInfo{renewAt: now}, renewed: now}, true},
-		"the CA asks again at once":      {89 * day, certState{advice: renewalInfo{renewAt: now}, renewed: now, advised: now}, false},
-		"the CA suggests a later time":   {29 * day, certState{advice: renewalInfo{renewAt: now.Add(day)}}, false},
-		"the CA's time is after expiry":  {17 * day, certState{advice: renewalInfo{renewAt: now.Add(20 * day)}}, true},
-		"the CA asks during our backoff": {89 * day, certState{advice: renewalInfo{renewAt: now}, next: now.Add(time.Hour)}, false},
+		"the CA asks for it":             {89 * day, certState{renewalInfo: renewalInfo{renewAt: now}, renewedAt: now}, true},
+		"the CA asks again at once":      {89 * day, certState{renewalInfo: renewalInfo{renewAt: now}, renewedAt: now, advisedRenewalAt: now}, false},
+		"the CA suggests a later time":   {29 * day, certState{renewalInfo: renewalInfo{renewAt: now.Add(day)}}, false},
+		"the CA's time is after expiry":  {17 * day, certState{renewalInfo: renewalInfo{renewAt: now.Add(20 * day)}}, true},
+		"the CA asks during our backoff": {89 * day, certState{renewalInfo: renewalInfo{renewAt: now}, retryAt: now.Add(time.Hour)}, false},
 	} {
-		c.h.number, c.h.names = 1, namesLabel(x)
+		c.h.itemNumber, c.h.names = 1, namesLabel(x)
 		c.h.pair = &tls.Certificate{Leaf: &x509.Certificate{NotBefore: now.Add(c.left - 90*day), NotAfter: now.Add(c.left)}}
-		if k := (&ACMEManager{held: map[string]*certState{x.Name: &c.h}}); k.orderDue(x, "ca", now) != c.want {
+		if k := (&ACMEManager{states: map[string]*certState{x.Name: &c.h}}); k.isOrderDue(x, "ca", now) != c.want {
 			t.Errorf("%s: orderDue() = %t", name, !c.want)
 		}
 	}
@@ -99,7 +99,7 @@ func TestOnlyAValidCertificateIsPresentedToServers(t *testing.T) {
 	until := func(d time.Duration) *tls.Certificate {
 		return &tls.Certificate{Leaf: &x509.Certificate{NotAfter: time.Now().Add(d)}}
 	}
-	k := &ACMEManager{held: map[string]*certState{"valid": {pair: until(day)}, "expired": {pair: until(-day)}, "pending": {pair: until(day), substitute: true}}}
+	k := &ACMEManager{states: map[string]*certState{"valid": {pair: until(day)}, "expired": {pair: until(-day)}, "pending": {pair: until(day), isSelfSigned: true}}}
 	for _, name := range []string{"valid", "expired", "pending", "unknown"} {
 		if _, err := k.ClientCertificate(name); (err == nil) != (name == "valid") {
 			t.Errorf("ClientCertificate(%s) = %v", name, err)

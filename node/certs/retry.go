@@ -43,26 +43,26 @@ func (e retryLaterError) Error() string {
 // retryAfter returns the delay in a Retry-After header, or 0.
 func retryAfter(h http.Header, now time.Time) time.Duration {
 	text := strings.TrimSpace(h.Get("Retry-After"))
-	after := time.Duration(0)
+	delay := time.Duration(0)
 	if seconds, err := strconv.ParseInt(text, 10, 32); err == nil {
-		after = time.Duration(seconds) * time.Second
+		delay = time.Duration(seconds) * time.Second
 	} else if at, err := http.ParseTime(text); err == nil {
-		after = at.Sub(now)
+		delay = at.Sub(now)
 	}
-	return min(max(after, 0), maxRetryAfter)
+	return min(max(delay, 0), maxRetryAfter)
 }
 
 // retryBackoff implements acme.Client.RetryBackoff. It returns the delay after the nth consecutive failure, or 0 to
 // give up.
 func retryBackoff(n int, _ *http.Request, r *http.Response) time.Duration {
-	after := retryAfter(r.Header, time.Now())
+	delay := retryAfter(r.Header, time.Now())
 	switch {
 	case r.StatusCode == http.StatusBadRequest && n <= maxNonceRetries: // the client retries a 400 only for a bad nonce
 		return noncePause
-	case after > maxInlineWait || n > maxFailures || r.StatusCode == http.StatusTooManyRequests && after == 0:
+	case delay > maxInlineWait || n > maxFailures || r.StatusCode == http.StatusTooManyRequests && delay == 0:
 		return 0
-	case after > 0:
-		return after
+	case delay > 0:
+		return delay
 	}
 	return time.Second << min(n-1, 3)
 }
@@ -85,8 +85,8 @@ func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	if err != nil || resp.StatusCode >= http.StatusMultipleChoices || r.Context().Value(pollingKey{}) == nil {
 		return resp, err
 	}
-	after := retryAfter(resp.Header, time.Now())
-	if after <= maxPollWait {
+	delay := retryAfter(resp.Header, time.Now())
+	if delay <= maxPollWait {
 		return resp, nil
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxDocumentBytes))
@@ -99,7 +99,7 @@ func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 	}
 	_ = json.Unmarshal(body, &object) // a certificate chain is not JSON
 	if object.Status == acme.StatusPending || object.Status == acme.StatusProcessing {
-		return nil, retryLaterError{after}
+		return nil, retryLaterError{delay}
 	}
 	resp.Body = io.NopCloser(bytes.NewReader(body))
 	return resp, nil
@@ -108,8 +108,8 @@ func (t boundedWaitTransport) RoundTrip(r *http.Request) (*http.Response, error)
 // isUnfinished reports whether an order that has ended with err may still succeed, because the CA is only slow, busy
 // or unreachable.
 func isUnfinished(err error) bool {
-	if refused, ok := errors.AsType[*acme.Error](err); ok {
-		return refused.StatusCode >= http.StatusInternalServerError || refused.StatusCode == http.StatusTooManyRequests
+	if acmeErr, ok := errors.AsType[*acme.Error](err); ok {
+		return acmeErr.StatusCode >= http.StatusInternalServerError || acmeErr.StatusCode == http.StatusTooManyRequests
 	}
 	_, noResponse := errors.AsType[*url.Error](err) // it also wraps a retryLaterError
 	return noResponse || errors.Is(err, context.DeadlineExceeded)
@@ -118,20 +118,20 @@ func isUnfinished(err error) bool {
 // requestedDelay returns the delay that the CA requested in a failed order's error, or 0.
 func requestedDelay(err error, now time.Time) time.Duration {
 	var pending retryLaterError
-	var refused *acme.Error
+	var acmeErr *acme.Error
 	switch {
 	case errors.As(err, &pending):
 		return pending.after
-	case errors.As(err, &refused):
-		return retryAfter(refused.Header, now)
+	case errors.As(err, &acmeErr):
+		return retryAfter(acmeErr.Header, now)
 	}
 	return 0
 }
 
 // withRetryTime adds the CA's requested delay to err.
 func withRetryTime(err error, now time.Time) error {
-	if after := requestedDelay(err, now); after > 0 && !errors.As(err, new(retryLaterError)) {
-		return fmt.Errorf("%w; %w", err, retryLaterError{after})
+	if delay := requestedDelay(err, now); delay > 0 && !errors.As(err, new(retryLaterError)) {
+		return fmt.Errorf("%w; %w", err, retryLaterError{delay})
 	}
 	return err
 }

@@ -78,7 +78,7 @@ func TestOrderHonorsRetryAfter(t *testing.T) {
 		client := busyCA(t, x.at, x.status, "3600", x.body)
 		err := registerAccount(ctx, client, &value.ACME{})
 		if err == nil {
-			o := order{client: client, kind: http01, publish: func(context.Context, []challenge) error { return nil }}
+			o := order{client: client, challengeType: http01, publish: func(context.Context, []challenge) error { return nil }}
 			_, err = o.obtainCertificate(ctx, []string{"mx.corp.example"})
 		}
 		if err == nil || ctx.Err() != nil || !strings.Contains(withRetryTime(err, time.Now()).Error(), x.want) {

@@ -29,19 +29,19 @@ type rsaFallback struct {
 
 	mu sync.Mutex // guards all below
 	// pair returns the counterpart of model, or nil if it cannot be created.
-	model *x509.Certificate
-	pair  func() *tls.Certificate
+	original *x509.Certificate
+	pair     func() *tls.Certificate
 }
 
 // get returns the counterpart of model, or nil. An administrator's own certificate has none.
-func (f *rsaFallback) get(model *x509.Certificate) *tls.Certificate {
-	if model.PublicKeyAlgorithm == x509.RSA || !pki.IsGenerated(model) {
+func (f *rsaFallback) get(original *x509.Certificate) *tls.Certificate {
+	if original.PublicKeyAlgorithm == x509.RSA || !pki.IsGenerated(original) {
 		return nil
 	}
 	f.mu.Lock()
-	if !model.Equal(f.model) {
-		f.model = model
-		f.pair = sync.OnceValue(func() *tls.Certificate { return f.loadOrCreate(model) })
+	if !original.Equal(f.original) {
+		f.original = original
+		f.pair = sync.OnceValue(func() *tls.Certificate { return f.loadOrCreate(original) })
 	}
 	pair := f.pair
 	f.mu.Unlock()
@@ -49,13 +49,13 @@ func (f *rsaFallback) get(model *x509.Certificate) *tls.Certificate {
 }
 
 // loadOrCreate returns the stored pair if it is the counterpart of model, and otherwise replaces it.
-func (f *rsaFallback) loadOrCreate(model *x509.Certificate) *tls.Certificate {
+func (f *rsaFallback) loadOrCreate(original *x509.Certificate) *tls.Certificate {
 	certPath, keyPath := filepath.Join(f.dir, rsaCertFile), filepath.Join(f.dir, rsaKeyFile)
-	if stored, err := textfile.KeyPair(certPath, keyPath); err == nil && isCounterpart(stored.Leaf, model) {
+	if stored, err := textfile.LoadKeyPair(certPath, keyPath); err == nil && isCounterpart(stored.Leaf, original) {
 		return &stored
 	}
 	var pair tls.Certificate
-	cert, key, err := pki.NewRSAMailCertificate(model)
+	cert, key, err := pki.NewRSAMailCertificate(original)
 	if err == nil {
 		pair, err = tls.X509KeyPair(cert, key)
 	}

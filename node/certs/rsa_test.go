@@ -25,7 +25,7 @@ func handshakeWith(t *testing.T, f *config.File, suite uint16) *x509.Certificate
 	}
 	near, far := net.Pipe()
 	var server sync.WaitGroup
-	server.Go(func() { _ = tls.Server(far, listeners.Server("")).Handshake() })
+	server.Go(func() { _ = tls.Server(far, listeners.ServerConfig("")).Handshake() })
 	defer server.Wait()
 	defer func() { _ = near.Close() }()
 	client := tls.Client(near, &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}})
@@ -37,7 +37,7 @@ func handshakeWith(t *testing.T, f *config.File, suite uint16) *x509.Certificate
 
 func TestGeneratedCertificateHasRSACounterpart(t *testing.T) {
 	const withECDSA, withRSA = tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
-	f := &config.File{Data: t.TempDir()}
+	f := &config.File{DataDir: t.TempDir()}
 	f.TLS.Cert, f.TLS.Key = selfSigned(t, t.TempDir(), "own", "mx.example")
 	if handshakeWith(t, f, withRSA) != nil {
 		t.Error("a generated certificate was presented in place of the administrator's")
@@ -50,7 +50,7 @@ func TestGeneratedCertificateHasRSACounterpart(t *testing.T) {
 		if got := handshakeWith(t, f, withECDSA); got == nil || got.PublicKeyAlgorithm != x509.ECDSA {
 			t.Errorf("%s: a client that supports ECDSA did not get that certificate", name)
 		}
-		if _, err := os.Stat(filepath.Join(f.Data, rsaKeyFile)); err == nil && name == "mx.example" {
+		if _, err := os.Stat(filepath.Join(f.DataDir, rsaKeyFile)); err == nil && name == "mx.example" {
 			t.Error("an RSA key was generated before a client needed it")
 		}
 		got := handshakeWith(t, f, withRSA)

@@ -31,7 +31,7 @@ func directoryOf(text []byte) string {
 }
 
 // namesLabel returns the sorted names of a certificate, as its item label.
-func namesLabel(x value.Issued) string {
+func namesLabel(x value.ACMECertificate) string {
 	return strings.Join(slices.Sorted(slices.Values(x.Names)), " ")
 }
 
@@ -39,7 +39,7 @@ func namesLabel(x value.Issued) string {
 func (k *ACMEManager) state(name string) certState {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return *k.held[name]
+	return *k.states[name]
 }
 
 // isOrderer reports whether this node places the orders. That is the leader of the control group or, in place of
@@ -60,16 +60,16 @@ func (k *ACMEManager) isOrderer() bool {
 }
 
 // maintain orders a certificate if that is due.
-func (k *ACMEManager) maintain(ctx context.Context, wanted *value.ACME, x value.Issued) {
+func (k *ACMEManager) maintain(ctx context.Context, settings *value.ACME, x value.ACMECertificate) {
 	h := k.state(x.Name)
-	if h.number != 0 && h.directory == wanted.Directory && !time.Now().Before(h.advice.next) {
-		k.refreshAdvice(ctx, wanted, x.Name, &h)
+	if h.itemNumber != 0 && h.directory == settings.Directory && !time.Now().Before(h.renewalInfo.nextQueryAt) {
+		k.refreshRenewalInfo(ctx, settings, x.Name, &h)
 	}
 	switch {
-	case k.orderDue(x, wanted.Directory, k.o.Node.Now()):
-		k.order(ctx, wanted, x)
-	case h.number != 0 && h.directory == "":
-		if err := k.recordDirectory(ctx, x.Name, wanted.Directory); err != nil {
+	case k.isOrderDue(x, settings.Directory, k.o.Node.Now()):
+		k.runOrder(ctx, settings, x)
+	case h.itemNumber != 0 && h.directory == "":
+		if err := k.recordDirectory(ctx, x.Name, settings.Directory); err != nil {
 			k.o.Log.Warn("failed to record the CA of an ACME certificate; retrying later", "name", x.Name, "error", err)
 		}
 	}
@@ -78,7 +78,7 @@ func (k *ACMEManager) maintain(ctx context.Context, wanted *value.ACME, x value.
 // recordDirectory attributes a certificate that an older version has stored to the configured CA, so that a later
 // change of the CA is noticed.
 func (k *ACMEManager) recordDirectory(ctx context.Context, name, directory string) error {
-	x := k.o.Node.Map().Newest(certificateItem + name)
+	x := k.o.Node.Map().NewestItem(certificateItem + name)
 	text, err := k.o.Node.Content(ctx, x)
 	if err != nil || directoryOf(text) != "" {
 		return err
@@ -86,45 +86,45 @@ func (k *ACMEManager) recordDirectory(ctx context.Context, name, directory strin
 	return k.o.Node.Keep(ctx, control.Item{Name: x.Name, Label: x.Label, By: k.o.Node.Name()}, withDirectory(text, directory), x.Number, 1)
 }
 
-// refreshAdvice asks the CA when to renew the named certificate, whose state is h.
-func (k *ACMEManager) refreshAdvice(ctx context.Context, wanted *value.ACME, name string, h *certState) {
-	a, err := h.advice.refresh(ctx, wanted, h.pair.Leaf, time.Now())
+// refreshRenewalInfo asks the CA when to renew the named certificate, whose state is h.
+func (k *ACMEManager) refreshRenewalInfo(ctx context.Context, settings *value.ACME, name string, h *certState) {
+	a, err := h.renewalInfo.refresh(ctx, settings, h.pair.Leaf, time.Now())
 	switch {
 	case ctx.Err() != nil:
 		return
 	case err != nil:
 		k.o.Log.Warn("failed to fetch the renewal information of an ACME certificate; keeping the current schedule", "name", name, "error", err)
-	case !a.renewAt.IsZero() && !a.renewAt.Equal(h.advice.renewAt):
+	case !a.renewAt.IsZero() && !a.renewAt.Equal(h.renewalInfo.renewAt):
 		k.o.Log.Info("the ACME server suggests a renewal time", "name", name, "at", a.renewAt, "explanation", a.explanation)
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.held[name].advice = a
+	k.states[name].renewalInfo = a
 }
 
-// orderDue reports whether a certificate is missing, has other names, comes from another CA, or is due for
+// isOrderDue reports whether a certificate is missing, has other names, comes from another CA, or is due for
 // renewal: at the time that the CA suggests, or else when a third of its lifetime is left. It is false during a
 // backoff. now is the cluster's time.
-func (k *ACMEManager) orderDue(x value.Issued, directory string, now time.Time) bool {
+func (k *ACMEManager) isOrderDue(x value.ACMECertificate, directory string, now time.Time) bool {
 	h := k.state(x.Name)
-	if time.Now().Before(h.next) {
+	if time.Now().Before(h.retryAt) {
 		return false
 	}
-	if h.number == 0 || h.names != namesLabel(x) || h.directory != "" && h.directory != directory {
+	if h.itemNumber == 0 || h.names != namesLabel(x) || h.directory != "" && h.directory != directory {
 		return true
 	}
 	leaf := h.pair.Leaf
 	lifetime := leaf.NotAfter.Sub(leaf.NotBefore)
 	margin := lifetime / 3
-	if at := h.advice.renewAt; !at.IsZero() {
-		if !now.Before(at) && time.Since(h.advised) >= min(minEarlyRenewalInterval, lifetime/3) {
+	if at := h.renewalInfo.renewAt; !at.IsZero() {
+		if !now.Before(at) && time.Since(h.advisedRenewalAt) >= min(minEarlyRenewalInterval, lifetime/3) {
 			return true
 		}
 		margin = lifetime / 5 // whatever the CA suggests, renew before the alert, which ExpiryWarningPeriod schedules
 	}
 	// To a clock that is ahead, every new certificate looks expired. Ordering again at once would exhaust the
 	// CA's rate limit for days.
-	return leaf.NotAfter.Sub(now) < margin && time.Since(h.renewed) >= lifetime/3
+	return leaf.NotAfter.Sub(now) < margin && time.Since(h.renewedAt) >= lifetime/3
 }
 
 // ExpiryWarningPeriod returns how long before its expiry a certificate with the given validity raises an alert. It is

@@ -98,7 +98,7 @@ func TestSlowCAIssuesWithOneOrder(t *testing.T) {
 			}
 			ca := &slowCA{root: testenv.NewCA(t), delay: delay}
 			client := &acme.Client{Key: key, KID: "/account", DirectoryURL: "/directory", HTTPClient: &http.Client{Transport: boundedWaitTransport{ca}}}
-			o := order{client: client, kind: http01, publish: func(context.Context, []challenge) error { return nil }}
+			o := order{client: client, challengeType: http01, publish: func(context.Context, []challenge) error { return nil }}
 			for range attempts {
 				ctx, cancel := context.WithTimeout(t.Context(), orderTimeout)
 				_, err = o.obtainCertificate(ctx, []string{"mx.corp.example"})

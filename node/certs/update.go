@@ -27,9 +27,9 @@ type dnsUpdater struct {
 	key    TSIGKey
 }
 
-// locate implements provider. It follows CNAME records, because a server silently ignores a record that is added
+// resolveName implements provider. It follows CNAME records, because a server silently ignores a record that is added
 // next to one (RFC 2136, section 3.4.2.2). A wildcard CNAME is no such obstacle.
-func (u dnsUpdater) locate(ctx context.Context, name string) (string, error) {
+func (u dnsUpdater) resolveName(ctx context.Context, name string) (string, error) {
 	lookUpAlias := func(name string) (string, error) {
 		reply, err := u.query(ctx, name, dns.TypeCNAME)
 		if err != nil {
@@ -89,7 +89,7 @@ func (u dnsUpdater) findZone(ctx context.Context, name string) (string, error) {
 		}
 		return records[i].Header().Name, nil
 	}
-	return "", u.notAuthoritative(name)
+	return "", u.notAuthoritativeError(name)
 }
 
 // add implements provider.
@@ -134,7 +134,7 @@ func (u dnsUpdater) query(ctx context.Context, name string, kind uint16) (*dns.M
 		reply, _, err = (&dns.Client{Net: "tcp", Timeout: dnsQueryTimeout}).ExchangeContext(ctx, question(), u.server)
 	}
 	if err == nil && !answered(reply) {
-		err = fmt.Errorf("%w (%s)", u.notAuthoritative(name), dns.RcodeToString[reply.Rcode])
+		err = fmt.Errorf("%w (%s)", u.notAuthoritativeError(name), dns.RcodeToString[reply.Rcode])
 	}
 	return reply, err
 }
@@ -156,7 +156,7 @@ func (u dnsUpdater) exchange(ctx context.Context, m *dns.Msg) (*dns.Msg, error) 
 	return reply, nil
 }
 
-// notAuthoritative returns the error for a name outside the server's zones.
-func (u dnsUpdater) notAuthoritative(name string) error {
+// notAuthoritativeError returns the error for a name outside the server's zones.
+func (u dnsUpdater) notAuthoritativeError(name string) error {
 	return fmt.Errorf("name server %s has no zone for %s; set acme.dns.server to the zone's primary server, or use acme.dns.alias", u.server, name)
 }

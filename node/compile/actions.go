@@ -55,7 +55,7 @@ func checkAction(rule, text string, checkFilter func(string) error) error {
 	if err != nil {
 		return fmt.Errorf("policy rule %s cannot use this entry: %w", rule, err)
 	}
-	return checkFilter(action.Next)
+	return checkFilter(action.NextHop)
 }
 
 // quotedTexts are the string literals of the expressions that use a table.

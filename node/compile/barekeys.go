@@ -56,13 +56,13 @@ func namedListeners(f *config.File) []string {
 			if !strings.Contains(expr, "listener") { // an analysis is slow
 				continue
 			}
-			used := z.Analyze(expr)
-			if !used.Uses("client.listener") {
+			analysis := z.Analyze(expr)
+			if !analysis.Uses("client.listener") {
 				continue
 			}
-			names = append(names, used.Literals...)
+			names = append(names, analysis.Literals...)
 			for name, list := range f.Lists {
-				if used.Uses("lists." + name) {
+				if analysis.Uses("lists." + name) {
 					names = append(names, list.List[:min(len(list.List), maxListedListeners)]...)
 				}
 			}
@@ -80,19 +80,19 @@ func (o *ownDomains) forRouter(f *config.File, r *config.Router, condition *poli
 	testsRecipient := dependsOn(f, r.If, "rcpt")
 	derivedVars := o.derivedVars()
 	name := r.Name
-	return func(ctx context.Context, facts *policy.Input) (bool, error) {
-		if o.isLocal(name, facts) {
+	return func(ctx context.Context, input *policy.Input) (bool, error) {
+		if o.isLocal(name, input) {
 			return true, nil
 		}
 		var conditionErr error
 		if testsRecipient {
 			var selected bool
-			selected, conditionErr = selectsRecipient(ctx, condition, facts, derivedVars)
+			selected, conditionErr = selectsRecipient(ctx, condition, input, derivedVars)
 			if selected {
 				return true, nil
 			}
 		}
-		inbound, err := o.isInbound(ctx, facts)
+		inbound, err := o.isInbound(ctx, input)
 		if inbound {
 			return true, nil
 		}

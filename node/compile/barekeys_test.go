@@ -50,7 +50,7 @@ func routeFromOwnClient(t *testing.T, f *config.File, rcpt mail.Address) route.D
 	if err != nil {
 		t.Fatal(err)
 	}
-	return table.Route(t.Context(), route.Request{Facts: &policy.Input{ClientIP: netip.MustParseAddr("10.0.0.1"), Rcpt: rcpt}})
+	return table.Route(t.Context(), route.Request{Input: &policy.Input{ClientIP: netip.MustParseAddr("10.0.0.1"), Rcpt: rcpt}})
 }
 
 type otherNode struct{}
@@ -90,7 +90,7 @@ func TestBareAliasKeyTakesOnlyOurDomains(t *testing.T) {
 			d := routeFromOwnClient(t, f, mail.Address{Local: "info", Domain: c.domain})
 			got := map[route.Kind]string{route.Deliver: "relayed", route.Defer: "deferred"}[d.Kind]
 			if d.Kind == route.Expand {
-				got = d.Into[0].Address.Local
+				got = d.Children[0].Address.Local
 			}
 			if got != c.want {
 				t.Errorf("%+v with %s: got %q (%v)", c, source, got, d.Reply)

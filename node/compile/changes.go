@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// checkInterval is the minimum interval at which Changing checks the table files.
+// checkInterval is the minimum interval at which MayHaveChangedSince checks the table files.
 const checkInterval = 100 * time.Millisecond
 
 // tableChanges tracks changes to table files. It is safe for concurrent use.
@@ -15,20 +15,20 @@ type tableChanges struct {
 
 	mu        sync.Mutex // guards the rest
 	checkedAt time.Time
-	// seen is when a table was last found to be older than its file.
-	seen time.Time
+	// outdatedAt is when a table was last found to be older than its file.
+	outdatedAt time.Time
 }
 
 // markChanged records that a table was found to be outdated at now.
 func (c *tableChanges) markChanged(now time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.seen = now
+	c.outdatedAt = now
 }
 
-// Changing reports whether lookups made since the given time may have missed a change to a table file.
+// MayHaveChangedSince reports whether lookups made since the given time may have missed a change to a table file.
 // Rejected files do not count, since the old table stays in effect.
-func (d *Directories) Changing(since time.Time) bool {
+func (d *TableCache) MayHaveChangedSince(since time.Time) bool {
 	now, c := time.Now(), &d.changes
 	c.mu.Lock()
 	due := now.Sub(c.checkedAt) >= checkInterval
@@ -38,7 +38,7 @@ func (d *Directories) Changing(since time.Time) bool {
 	c.mu.Unlock()
 	if list := d.watched.Load(); due && list != nil {
 		for _, w := range *list {
-			if _, refused := c.rejected.Load(w.name); !refused && !w.table.Fresh() {
+			if _, refused := c.rejected.Load(w.name); !refused && !w.table.IsCurrent() {
 				c.markChanged(now)
 				break
 			}
@@ -46,5 +46,5 @@ func (d *Directories) Changing(since time.Time) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.seen.After(since.Add(-pollInterval)) // the watcher may have reloaded it since
+	return c.outdatedAt.After(since.Add(-pollInterval)) // the watcher may have reloaded it since
 }

@@ -12,7 +12,7 @@ import (
 func TestChangingDetectsStaleTables(t *testing.T) {
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
-	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))
+	d, err := NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,7 +23,7 @@ func TestChangingDetectsStaleTables(t *testing.T) {
 	o.Activate()
 	changing := func() bool {
 		d.changes = tableChanges{}
-		return d.Changing(time.Now())
+		return d.MayHaveChangedSince(time.Now())
 	}
 	if changing() {
 		t.Error("Changing() = true without a change")
@@ -34,7 +34,7 @@ func TestChangingDetectsStaleTables(t *testing.T) {
 	}
 	d.changes = tableChanges{}
 	d.changes.rejected.Store("lookups.virtual", true)
-	if d.Changing(time.Now()) {
+	if d.MayHaveChangedSince(time.Now()) {
 		t.Error("Changing() = true for a rejected file")
 	}
 }

@@ -12,11 +12,11 @@ import (
 // and filters. Configuration errors are strict.ConfigErrors.
 func Check(f *config.File) error {
 	var all strict.ConfigErrors
-	_, retries := Retry(f)
-	_, reports := CompileDSN(f, slog.Default())
-	_, transports := Transports(f)
-	_, filters := Filters(f, slog.Default())
-	for _, err := range []error{retries, reports, transports, filters, CheckFIPS(f)} {
+	_, retryErr := Retry(f)
+	_, dsnErr := DSN(f, slog.Default())
+	_, transportErr := Transports(f)
+	_, filterErr := Filters(f, slog.Default())
+	for _, err := range []error{retryErr, dsnErr, transportErr, filterErr, CheckFIPS(f)} {
 		var errs strict.ConfigErrors
 		if err != nil && !errors.As(err, &errs) {
 			return err

@@ -12,7 +12,7 @@ import (
 func TestNetworksIncludeOnlyPlainNetworks(t *testing.T) {
 	const own = `own: {include: ["!guests", office]}`
 	f := load(t, t.TempDir(), "nets: {office: [10.0.0.0/8], guests: [10.1.0.0/16], "+own+"}\n")
-	if !f.Env().In(netip.MustParseAddr("10.2.0.1"), "own") || f.Env().In(netip.MustParseAddr("10.1.0.1"), "own") {
+	if !f.Env().InNetwork(netip.MustParseAddr("10.2.0.1"), "own") || f.Env().InNetwork(netip.MustParseAddr("10.1.0.1"), "own") {
 		t.Error("nets.own is not the office without its guests")
 	}
 	text, err := os.ReadFile(f.Path())

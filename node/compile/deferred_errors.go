@@ -73,7 +73,7 @@ func checkSecretFile(path string) error {
 // checkRemoteLookup validates the LDAP base or SQL DSN of a lookup, which would otherwise fail only on first
 // use.
 func checkRemoteLookup(l *config.Lookup) error {
-	if l.Local() {
+	if l.IsLocal() {
 		return nil
 	}
 	if l.LDAP != nil {

@@ -19,13 +19,13 @@ import (
 type Setting struct {
 	// Key is the documented key without list markers, such as "routers.hosts" or "nets.NAME".
 	Key string
-	// Place includes the names of list entries, as in "routers[bank].hosts" or "nets.trusted".
-	Place string
+	// Location includes the names of list entries, as in "routers[bank].hosts" or "nets.trusted".
+	Location string
 }
 
-// Within reports whether s is the setting at place, or part of it.
-func (s Setting) Within(place string) bool {
-	rest, ok := strings.CutPrefix(s.Place, place)
+// IsWithin reports whether s is the setting at place, or part of it.
+func (s Setting) IsWithin(place string) bool {
+	rest, ok := strings.CutPrefix(s.Location, place)
 	return ok && (rest == "" || strings.IndexByte(".[ ", rest[0]) >= 0)
 }
 
@@ -35,19 +35,19 @@ func (s Setting) Section() string {
 	return section
 }
 
-// Places returns the distinct places of the settings, without those that merely enclose another.
-func Places(settings []Setting) (places []string) {
+// SettingLocations returns the distinct places of the settings, without those that merely enclose another.
+func SettingLocations(settings []Setting) (places []string) {
 	skip := map[string]bool{}
 	for _, s := range settings {
-		for i := range len(s.Place) {
-			if s.Place[i] == '.' {
-				skip[s.Place[:i]] = true
+		for i := range len(s.Location) {
+			if s.Location[i] == '.' {
+				skip[s.Location[:i]] = true
 			}
 		}
 	}
 	for _, s := range settings {
-		if !skip[s.Place] {
-			places, skip[s.Place] = append(places, s.Place), true
+		if !skip[s.Location] {
+			places, skip[s.Location] = append(places, s.Location), true
 		}
 	}
 	return places
@@ -56,7 +56,7 @@ func Places(settings []Setting) (places []string) {
 // settingValue is one scalar, section or list in the text of a configuration.
 type settingValue struct {
 	Setting
-	// id is unique within the text: Place with the indexes of unnamed list entries.
+	// id is unique within the text: Location with the indexes of unnamed list entries.
 	id string
 	// text is the original value of a scalar. names holds the names of a list's entries.
 	text  string
@@ -94,8 +94,8 @@ func (v *settingValues) walk(n *yaml.Node, s Setting, id string) {
 			add(settingValue{Setting: s, id: id + "{}", node: n})
 		}
 		for i := 0; i+1 < len(n.Content); i += 2 {
-			name := v.keys.Standard(s.Key, n.Content[i].Value)
-			v.walk(n.Content[i+1], Setting{keyBelow(v.keys, s.Key, name), strings.TrimPrefix(s.Place+"."+name, ".")}, id+"."+name)
+			name := v.keys.StandardName(s.Key, n.Content[i].Value)
+			v.walk(n.Content[i+1], Setting{keyBelow(v.keys, s.Key, name), strings.TrimPrefix(s.Location+"."+name, ".")}, id+"."+name)
 		}
 	case yaml.SequenceNode:
 		var names []string
@@ -105,14 +105,14 @@ func (v *settingValues) walk(n *yaml.Node, s Setting, id string) {
 			if name := entryName(x); name != "" && !named[name] {
 				named[name] = true
 				names, index = append(names, name), "["+name+"]"
-				entry.Place += index
+				entry.Location += index
 			}
 			v.walk(x, entry, id+index)
 		}
 		if len(n.Content) == 0 { // an empty list replaces the default
 			add(settingValue{Setting: s, id: id + "[]", node: n})
 		} else if len(names) > 0 {
-			add(settingValue{Setting: Setting{s.Key, s.Place + " (order)"}, id: id + " order", names: names, node: n})
+			add(settingValue{Setting: Setting{s.Key, s.Location + " (order)"}, id: id + " order", names: names, node: n})
 		}
 	default:
 		add(settingValue{Setting: s, id: id, text: n.Value, node: n})
@@ -153,26 +153,26 @@ func (v *settingValue) differsFrom(other *settingValue) bool {
 	return !slices.Equal(common(v.names, other.names), common(other.names, v.names))
 }
 
-// Changes compares the texts of two configurations. changed lists the settings that were added, changed or
+// ChangedSettings compares the texts of two configurations. changed lists the settings that were added, changed or
 // removed. affected lists the settings that refer to a changed network, list or lookup table.
-func Changes(before, after []byte) (changed, affected []Setting, err error) {
+func ChangedSettings(before, after []byte) (changed, affected []Setting, err error) {
 	old, err := flatten(before)
 	if err != nil {
 		return nil, nil, err
 	}
-	fresh, err := flatten(after)
+	updated, err := flatten(after)
 	if err != nil {
 		return nil, nil, err
 	}
 	seen := map[Setting]bool{}
-	for _, pair := range [][2]*settingValues{{fresh, old}, {old, fresh}} {
+	for _, pair := range [][2]*settingValues{{updated, old}, {old, updated}} {
 		for i := range pair[0].list {
 			if x := &pair[0].list[i]; !seen[x.Setting] && x.differsFrom(pair[1].find(x.id)) {
 				changed, seen[x.Setting] = append(changed, x.Setting), true
 			}
 		}
 	}
-	return changed, fresh.affectedBy(changed, seen), nil
+	return changed, updated.affectedBy(changed, seen), nil
 }
 
 // affectedBy returns the settings that refer to a changed network, list or lookup table. It omits those in seen, and adds
@@ -180,12 +180,12 @@ func Changes(before, after []byte) (changed, affected []Setting, err error) {
 func (v *settingValues) affectedBy(changed []Setting, seen map[Setting]bool) (affected []Setting) {
 	candidates := sync.OnceValue(func() []settingValue {
 		return slices.DeleteFunc(slices.Clone(v.list), func(x settingValue) bool {
-			return seen[x.Setting] || strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Place)
+			return seen[x.Setting] || strings.HasSuffix(x.Key, ".name") || tablePlace.MatchString(x.Location)
 		})
 	})
 	tables := map[string]bool{}
 	for _, s := range changed {
-		m := tablePlace.FindStringSubmatch(s.Place)
+		m := tablePlace.FindStringSubmatch(s.Location)
 		if m == nil || tables[m[0]] {
 			continue
 		}
@@ -208,7 +208,7 @@ var tablePlace = lazyregexp.New(`^(nets|lists|lookups)[.\[]([^.\]]+)`)
 // redactedAndChanged replaces hidden in a diff if only the concealed part of a value has changed.
 const redactedAndChanged = "(hidden, changed)"
 
-// Diff returns a unified diff of two configurations for an administrator. Secrets are hidden as by Conceal,
+// Diff returns a unified diff of two configurations for an administrator. Secrets are hidden as by Redact,
 // but every change is visible: the patterns in a changed expression are shown unless it names a secret, and
 // any other change to a hidden value is marked.
 func Diff(beforeName, afterName string, before, after []byte) (string, error) {
@@ -216,11 +216,11 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	fresh, err := flatten(after)
+	updated, err := flatten(after)
 	if err != nil {
 		return "", err
 	}
-	for _, pair := range [][2]*settingValues{{old, fresh}, {fresh, old}} {
+	for _, pair := range [][2]*settingValues{{old, updated}, {updated, old}} {
 		v := pair[0]
 		if v.root != nil {
 			redactNode(v.keys, v.root, "")
@@ -234,7 +234,7 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 			if mode := v.keys.modes[x.Key]; isExpression(mode) && !config.HasPassword(x.text) {
 				setScalar(x.node, displayChangedExpression(mode, x, previous))
 			}
-			if v == fresh && previous != nil && previous.node.Value == x.node.Value {
+			if v == updated && previous != nil && previous.node.Value == x.node.Value {
 				setScalar(x.node, strings.ReplaceAll(x.node.Value, redactedText, redactedAndChanged))
 			}
 		}
@@ -243,16 +243,16 @@ func Diff(beforeName, afterName string, before, after []byte) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	freshText, err := encodeRoot(fresh.root)
-	return udiff.Unified(beforeName, afterName, string(oldText), string(freshText)), err
+	newText, err := encodeRoot(updated.root)
+	return udiff.Unified(beforeName, afterName, string(oldText), string(newText)), err
 }
 
 // patternCall matches the text before the argument of a function that takes a pattern.
 var patternCall = lazyregexp.New(`\.(matches|startsWith|endsWith|contains)\(\s*[rR]?$`)
 
 // displayChangedExpression returns the expression x for a diff, in the display mode mode. previous is its old version, or nil.
-func displayChangedExpression(mode schema.Display, x, previous *settingValue) string {
-	return redactLiterals(mode, x.Place, hideDefaults(x.text), func(before, content string) string {
+func displayChangedExpression(mode schema.DisplayMode, x, previous *settingValue) string {
+	return redactLiterals(mode, x.Location, hideDefaults(x.text), func(before, content string) string {
 		switch {
 		case patternCall.MatchString(before):
 			return content
@@ -263,12 +263,12 @@ func displayChangedExpression(mode schema.Display, x, previous *settingValue) st
 	})
 }
 
-// placeholder matches what Conceal and Diff put in the place of a value or a part of it. Prose such as "the
+// placeholder matches what Redact and Diff put in the place of a value or a part of it. Prose such as "the
 // sender (hidden) is unknown" does not match.
 var placeholder = lazyregexp.New(`(^|["'/?]|:-|^\S+ )\(hidden(, changed)?\)($|["'@?}])`)
 
-// Redacted returns the places of the values that contain a placeholder from Conceal or Diff.
-func Redacted(text []byte) ([]string, error) {
+// RedactedLocations returns the places of the values that contain a placeholder from Redact or Diff.
+func RedactedLocations(text []byte) ([]string, error) {
 	v, err := flatten(text)
 	var found []Setting
 	for _, x := range v.list {
@@ -276,13 +276,13 @@ func Redacted(text []byte) ([]string, error) {
 			found = append(found, x.Setting)
 		}
 	}
-	return Places(found), err
+	return SettingLocations(found), err
 }
 
-// RejectRedacted returns an error if a configuration contains the placeholders that Conceal puts in the place of
+// RejectRedacted returns an error if a configuration contains the placeholders that Redact puts in the place of
 // secrets.
 func RejectRedacted(text []byte) error {
-	places, err := Redacted(text)
+	places, err := RedactedLocations(text)
 	if len(places) == 0 {
 		return err
 	}

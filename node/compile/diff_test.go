@@ -39,17 +39,17 @@ func TestDiffShowsEveryChange(t *testing.T) {
 	}
 }
 
-// Redacted finds every value that Conceal has changed.
+// Redacted finds every value that Redact has changed.
 func TestRedactedFindsConcealedValues(t *testing.T) {
-	displayed, err := Conceal([]byte(diffBase))
+	displayed, err := Redact([]byte(diffBase))
 	if err != nil {
 		t.Fatal(err)
 	}
-	changed, _, _ := Changes([]byte(diffBase), displayed)
-	if got, err := Redacted(displayed); err != nil || len(got) < 7 || !slices.Equal(got, Places(changed)) {
-		t.Errorf("Redacted() = %v, %v; want %v", got, err, Places(changed))
+	changed, _, _ := ChangedSettings([]byte(diffBase), displayed)
+	if got, err := RedactedLocations(displayed); err != nil || len(got) < 7 || !slices.Equal(got, SettingLocations(changed)) {
+		t.Errorf("Redacted() = %v, %v; want %v", got, err, SettingLocations(changed))
 	}
-	if got, err := Redacted([]byte(diffBase)); len(got) > 0 || err != nil {
+	if got, err := RedactedLocations([]byte(diffBase)); len(got) > 0 || err != nil {
 		t.Errorf("Redacted() of the original = %v, %v; want nothing", got, err)
 	}
 }
@@ -61,8 +61,8 @@ func TestChangesNamesSettings(t *testing.T) {
 		{"routers: [{name: a, tls: try}]", "routers: [{name: b, mx: {}}, {tls: try, name: a}]", "routers[b].name routers[b].mx", ""},
 		{"view: {listen: a}", "web: {listen: a}", "", ""},
 	} {
-		changed, affected, err := Changes([]byte(x[0]), []byte(x[1]))
-		if got := [2]string{strings.Join(Places(changed), " "), strings.Join(Places(affected), " ")}; err != nil || got != [2]string(x[2:]) {
+		changed, affected, err := ChangedSettings([]byte(x[0]), []byte(x[1]))
+		if got := [2]string{strings.Join(SettingLocations(changed), " "), strings.Join(SettingLocations(affected), " ")}; err != nil || got != [2]string(x[2:]) {
 			t.Errorf("Changes() to %s = %q, %v; want %q", x[1], got, err, x[2:])
 		}
 	}

@@ -26,7 +26,7 @@ func TestDoubleBounceIsOmittedOnlyForAnAnnouncedDeadLetter(t *testing.T) {
 		m.Recipients[0].Address = mail.Address{Local: "noreply", Domain: "corp.example"}
 		m.Accepted.Cause = "original"
 		change(f, m)
-		b, err := CompileDSN(f, nil)
+		b, err := DSN(f, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,12 +13,12 @@ import (
 	"quorumta/mail"
 )
 
-// CompileDSN compiles the DSN settings of f. Template errors are strict.ConfigErrors.
-func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
+// DSN compiles the DSN settings of f. Template errors are strict.ConfigErrors.
+func DSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 	d := f.DSN
 	b := &dsn.Builder{
-		Hostname: f.Hostname, Postmaster: mail.Address(f.Postmaster), MaxBody: int64(d.MaxBody), Return: mail.ReturnHeaders,
-		Copy: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster" || d.DoubleBounce == "alert", Log: log,
+		Hostname: f.Hostname, Postmaster: mail.Address(f.Postmaster), MaxBodyBytes: int64(d.MaxBody), Return: mail.ReturnHeaders,
+		BounceCopyTo: mail.Address(d.CopyTo), DoubleBounces: d.DoubleBounce == "postmaster" || d.DoubleBounce == "alert", Log: log,
 	}
 	getsWarnings := func(c config.AlertChannel) bool { return c.Severity != "critical" }
 	b.OmitOwnDoubleBounces = d.DoubleBounce == "alert" && f.Keep.Undelivered > 0 && slices.ContainsFunc(f.Alerts.Channels, getsWarnings)
@@ -34,7 +34,7 @@ func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		return nil, f.ErrorAt("dsn.templates", err.Error())
 	}
 	if d.ReturnEdited {
-		b.Editor = &dsn.Editor{Facts: recipient.PolicyVariables}
+		b.Editor = &dsn.Editor{PolicyInput: recipient.PolicyVariables}
 		if b.Editor.Edits, err = HeaderEdits(f); err != nil {
 			return nil, err
 		}
@@ -48,7 +48,7 @@ func CompileDSN(f *config.File, log *slog.Logger) (*dsn.Builder, error) {
 		}
 	}
 	for _, l := range d.Language {
-		rule := dsn.Rule{Name: l.Name, Use: l.Use}
+		rule := dsn.Rule{Name: l.Name, Language: l.Use}
 		if rule.If, err = f.Env().ReportCondition(l.If); err != nil {
 			return nil, fmt.Errorf("dsn.language rule %s: %w", l.Name, err)
 		}

@@ -18,13 +18,13 @@ import (
 func smtpTransport(f *config.File, s *config.SMTPTransport) (site.Transport, error) {
 	out := &egress.Settings{
 		Family: egress.Family(s.IP), Pools: addressPools(f),
-		TLS:     egress.TLS{Cert: s.TLS.Cert, Key: s.TLS.Key, CA: s.TLS.CA, Min: s.TLS.Version(), Ciphers: s.TLS.Suites(), Implicit: s.TLS.Implicit},
-		Proxy:   egress.Proxy{Version: s.Proxy.Version, Server: parseServer(s.Proxy.Server)},
-		Connect: time.Duration(s.Timeouts.Connect),
-		Limits:  egress.Limits{Messages: s.Messages, Recipients: s.Recipients, OneDomain: s.MultiDomain != nil && !*s.MultiDomain},
-		Convert: egress.Conversion{EightBit: egress.EightBitPolicy(s.EightBit), LongLines: egress.LongLinesPolicy(s.LongLines)},
-		Silent:  s.Keepalive != nil && !*s.Keepalive,
-		Node:    f.Node, Local: new(egress.Interfaces).Has,
+		TLS:              egress.TLS{Cert: s.TLS.Cert, Key: s.TLS.Key, CA: s.TLS.CA, MinVersion: s.TLS.MinVersionID(), Ciphers: s.TLS.CipherSuiteIDs(), Implicit: s.TLS.Implicit},
+		Proxy:            egress.Proxy{Version: s.Proxy.Version, Server: parseServer(s.Proxy.Server)},
+		ConnectTimeout:   time.Duration(s.Timeouts.Connect),
+		Limits:           egress.Limits{Messages: s.MaxMessages, Recipients: s.MaxRecipients, OneDomain: s.MultiDomain != nil && !*s.MultiDomain},
+		Convert:          egress.Conversion{EightBit: egress.EightBitPolicy(s.EightBit), LongLines: egress.LongLinesPolicy(s.LongLines)},
+		DisableKeepAlive: s.Keepalive != nil && !*s.Keepalive,
+		Node:             f.Node, IsLocalAddr: new(egress.Interfaces).Has,
 	}
 	for _, x := range s.Socks {
 		out.Socks = append(out.Socks, egress.Socks{Server: parseServer(x.Address), Weight: x.Weight, User: x.User, PasswordFile: x.PasswordFile})
@@ -45,10 +45,10 @@ func compileEgressExpressions(f *config.File, s *config.SMTPTransport, out *egre
 			return fmt.Errorf("auth: %w", err)
 		}
 		l := egress.Login{
-			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, Over: egress.ConnectionSecurity(x.MinSecurity), Optional: x.Optional, PerHost: x.PerHost,
-			ByHost: f.SelectsByHost(&x), Fixed: !config.HasExpression(x.Password),
+			Hosts: x.Hosts, If: c, User: x.User, PasswordFile: x.PasswordFile, TokenFile: x.TokenFile, Mechanisms: x.Mechanisms, RequiredSecurity: egress.ConnectionSecurity(x.MinSecurity), Optional: x.Optional, PerHost: x.PerHost,
+			ByHost: f.SelectsByHost(&x), FixedSecret: !config.HasExpression(x.Password),
 		}
-		if l.Texts, err = loginTemplates(f, &x); err != nil {
+		if l.Templates, err = loginTemplates(f, &x); err != nil {
 			return err
 		}
 		out.Logins = append(out.Logins, l)

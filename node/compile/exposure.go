@@ -47,7 +47,7 @@ func hasUntrustedHosts(r *config.Router) bool {
 // SecurityWarnings returns security warnings: routers that can be directed to internal addresses, and world-readable
 // secrets.
 func SecurityWarnings(f *config.File) []string {
-	return append(internalRouteWarnings(f), Secrets(f)...)
+	return append(internalRouteWarnings(f), ReadableSecretWarnings(f)...)
 }
 
 // internalRouteWarnings returns a warning for each router that untrusted DNS records can direct to internal

@@ -16,9 +16,9 @@ import (
 	"quorumta/policy/table"
 )
 
-// Needs returns f.Needs with the files that tables name: the :include: files of aliases, and the signing keys
+// FileRefs returns f.Needs with the files that tables name: the :include: files of aliases, and the signing keys
 // whose paths are looked up in a local table. A table that cannot be read adds nothing.
-func Needs(f *config.File) []config.FileRef {
+func FileRefs(f *config.File) []config.FileRef {
 	var all []config.FileRef
 	included := map[string]bool{}
 	aliasTables := map[string]bool{}
@@ -29,8 +29,8 @@ func Needs(f *config.File) []config.FileRef {
 			}
 		}
 	}
-	for _, n := range f.Needs() {
-		if named, ok := namedInTable(f, n); ok {
+	for _, n := range f.FileRefs() {
+		if named, ok := filesNamedInTable(f, n); ok {
 			all = append(all, named...)
 			continue
 		}
@@ -50,8 +50,8 @@ func findLookup(f *config.File, name string) *config.Lookup {
 	return nil
 }
 
-// namedInTable returns the files that a computed path stands for, if a table lists them all.
-func namedInTable(f *config.File, n config.FileRef) (all []config.FileRef, ok bool) {
+// filesNamedInTable returns the files that a computed path stands for, if a table lists them all.
+func filesNamedInTable(f *config.File, n config.FileRef) (all []config.FileRef, ok bool) {
 	l := findLookup(f, n.Table)
 	if l == nil || strings.Contains(n.Pattern, `\`) {
 		return nil, false
@@ -60,11 +60,11 @@ func namedInTable(f *config.File, n config.FileRef) (all []config.FileRef, ok bo
 	slices.Sort(values)
 	for _, text := range slices.Compact(values) {
 		file := n
-		file.Kind, file.Pattern, file.Table, file.Via = schema.File, "", "", l.File
+		file.Kind, file.Pattern, file.Table, file.ReferencedFrom = schema.File, "", "", l.File
 		name := strings.Replace(n.Pattern, "*", text, 1)
-		file.Written, file.Path = filepath.Join(n.Written, name), filepath.Join(n.Path, name)
-		if filepath.IsAbs(name) && n.Written == "." {
-			file.Written, file.Path = name, filepath.Clean(name)
+		file.ConfiguredPath, file.Path = filepath.Join(n.ConfiguredPath, name), filepath.Join(n.Path, name)
+		if filepath.IsAbs(name) && n.ConfiguredPath == "." {
+			file.ConfiguredPath, file.Path = name, filepath.Clean(name)
 		}
 		all = append(all, file)
 	}
@@ -92,7 +92,7 @@ func tableValues(f *config.File, l *config.Lookup) (values []string, ok bool) {
 	}
 	file, ok := t.(*table.File)
 	if ok {
-		file.Texts(func(_ int, text string) bool {
+		file.VisitValues(func(_ int, text string) bool {
 			values = append(values, text)
 			return true
 		})
@@ -108,7 +108,7 @@ func appendIncluded(store *memo.Store, all []config.FileRef, from config.FileRef
 		return all
 	}
 	var items []aliases.Item
-	if from.Via != "" {
+	if from.ReferencedFrom != "" {
 		items, _, _ = aliases.ParseFile(string(text))
 	} else {
 		entries, err := (&aliases.Files{Now: time.Now, Memo: store}).Table(from.Path)
@@ -123,7 +123,7 @@ func appendIncluded(store *memo.Store, all []config.FileRef, from config.FileRef
 	for _, item := range items {
 		if item.Kind == aliases.Include && !seen[item.Text] {
 			seen[item.Text] = true
-			n := config.FileRef{Key: from.Key, Written: item.Text, Path: filepath.Clean(item.Text), Kind: schema.File, Via: from.Path}
+			n := config.FileRef{Key: from.Key, ConfiguredPath: item.Text, Path: filepath.Clean(item.Text), Kind: schema.File, ReferencedFrom: from.Path}
 			all = appendIncluded(store, append(all, n), n, seen)
 		}
 	}

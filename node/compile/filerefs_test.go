@@ -26,9 +26,9 @@ func TestNeedsIncludeFilesThatTablesName(t *testing.T) {
 		t.Fatal(err)
 	}
 	var got []string
-	for _, n := range Needs(f) {
-		if !n.Local {
-			got = append(got, strings.ReplaceAll(n.Path+"<"+n.Via, dir+"/", ""))
+	for _, n := range FileRefs(f) {
+		if !n.NodeSpecific {
+			got = append(got, strings.ReplaceAll(n.Path+"<"+n.ReferencedFrom, dir+"/", ""))
 		}
 	}
 	if want := []string{"keys<", "aliases<", "all<aliases", "more<all", "/etc/b.key<keys", "dkim/a.key<keys"}; !slices.Equal(got, want) {

@@ -24,31 +24,31 @@ const defaultSpamdSize = 500_000
 func Filters(f *config.File, log *slog.Logger) (filter.Chain, error) {
 	var chain filter.Chain
 	for i := range f.Filters {
-		row := &f.Filters[i]
+		settings := &f.Filters[i]
 		path := fmt.Sprintf("filters[%d]", i)
-		n := filter.Configured{Name: row.Name, FailOpen: row.OnError == "skip", MaxSize: int64(row.Size)}
-		if row.If != "" {
-			c, err := f.Env().Condition(row.If, config.FilterVariableGroups()...)
+		n := filter.Configured{Name: settings.Name, FailOpen: settings.OnError == "skip", MaxSize: int64(settings.MaxSize)}
+		if settings.If != "" {
+			c, err := f.Env().Condition(settings.If, config.FilterVariableGroups()...)
 			if err != nil {
 				return nil, f.ErrorAt(path+".if", err.Error())
 			}
-			_, err = f.Env().Condition(row.If, config.ClientVariableGroups()...)
-			n.If, n.ByRcpt = c, err != nil
+			_, err = f.Env().Condition(settings.If, config.ClientVariableGroups()...)
+			n.If, n.PerRecipient = c, err != nil
 		}
-		o := filter.ServersOptions{Name: row.Name, Addresses: row.Servers(), Timeout: time.Duration(row.Timeout), Log: log}
+		o := filter.ServersOptions{Name: settings.Name, Addresses: settings.Servers(), Timeout: time.Duration(settings.Timeout), Log: log}
 		switch {
-		case row.Rspamd != nil:
+		case settings.Rspamd != nil:
 			if err := urlsToAddresses(&o); err != nil {
 				return nil, f.ErrorAt(path+".rspamd", err.Error())
 			}
 			n.Filter = scanner.NewRspamd(o)
-		case row.Spamd != nil:
+		case settings.Spamd != nil:
 			n.Filter, n.MaxSize = scanner.NewSpamd(o), cmp.Or(n.MaxSize, defaultSpamdSize)
-		case row.Clamd != nil:
+		case settings.Clamd != nil:
 			n.Filter = scanner.NewClamd(o)
 			n.IgnoresClient = true
 		default:
-			n.Filter, n.Modifies = milter.New(o, filepath.Join(f.Data, "spool")), true
+			n.Filter, n.Modifies = milter.New(o, filepath.Join(f.DataDir, "spool")), true
 		}
 		chain = append(chain, n)
 	}

@@ -21,7 +21,7 @@ func TestFiltersAreBuiltFromConfiguration(t *testing.T) {
 		t.Fatalf("Filters() = %d filters, %v; want 4", len(chain), err)
 	}
 	for i, is := range []bool{is[*scanner.Rspamd](chain[0].Filter), is[*scanner.Spamd](chain[1].Filter), is[*scanner.Clamd](chain[2].Filter), is[*milter.Filter](chain[3].Filter)} {
-		if n := chain[i]; !is || n.Name != f.Filters[i].Name || n.FailOpen != (i == 0) || n.Modifies != (i == 3) || n.ByRcpt != (i == 1) || n.MaxSize != []int64{0, defaultSpamdSize, 1_000_000, 0}[i] {
+		if n := chain[i]; !is || n.Name != f.Filters[i].Name || n.FailOpen != (i == 0) || n.Modifies != (i == 3) || n.PerRecipient != (i == 1) || n.MaxSize != []int64{0, defaultSpamdSize, 1_000_000, 0}[i] {
 			t.Errorf("filter %d = %+v, want its configured type and settings", i, n)
 		}
 	}

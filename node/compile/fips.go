@@ -18,8 +18,8 @@ import (
 	"quorumta/security/login"
 )
 
-// unapproved is a setting that needs an algorithm that FIPS 140-3 does not approve.
-type unapproved struct{ path, algorithm, advice string }
+// fipsViolation is a setting that needs an algorithm that FIPS 140-3 does not approve.
+type fipsViolation struct{ path, algorithm, advice string }
 
 // approvedSuites lists the TLS 1.2 cipher suites that Go negotiates in FIPS mode.
 var approvedSuites = []uint16{
@@ -32,7 +32,7 @@ func FIPSWarnings(f *config.File) (out []string) {
 	if !fips140.Enabled() {
 		return nil
 	}
-	for _, x := range unapprovedSettings(f) {
+	for _, x := range fipsViolations(f) {
 		out = append(out, f.ErrorAt(x.path, "this setting needs "+x.algorithm+", which FIPS 140-3 mode does not approve; "+x.advice).Error())
 	}
 	return append(out, unapprovedWebPasswords(f)...)
@@ -50,8 +50,8 @@ func unapprovedWebPasswords(f *config.File) (out []string) {
 		stored, err := login.ParseHash(text, false)
 		if refused, ok := errors.AsType[*tlsutil.FIPSError](err); ok {
 			users[refused.Algorithm]++
-		} else if stored.Unapproved() != "" {
-			users[stored.Unapproved()]++
+		} else if stored.FIPSViolation() != "" {
+			users[stored.FIPSViolation()]++
 		}
 	}
 	for _, algorithm := range slices.Sorted(maps.Keys(users)) {
@@ -67,7 +67,7 @@ func CheckFIPS(f *config.File) error {
 		return nil
 	}
 	var all strict.ConfigErrors
-	for _, x := range unapprovedSettings(f) {
+	for _, x := range fipsViolations(f) {
 		err := f.ErrorAt(x.path, tlsutil.RefuseIfFIPSOnly(x.algorithm).Error()+", which this setting needs; "+x.advice)
 		found, ok := errors.AsType[strict.ConfigErrors](err)
 		if !ok {
@@ -81,12 +81,12 @@ func CheckFIPS(f *config.File) error {
 	return all
 }
 
-// unapprovedSettings lists the settings of f that need unapproved algorithms. hashFindings covers password
+// fipsViolations lists the settings of f that need unapproved algorithms. hashFindings covers password
 // hashes, and other checks report unreadable files.
-func unapprovedSettings(f *config.File) (all []unapproved) {
+func fipsViolations(f *config.File) (all []fipsViolation) {
 	add := func(path, algorithm, advice string) {
 		if algorithm != "" {
-			all = append(all, unapproved{path, algorithm, advice})
+			all = append(all, fipsViolation{path, algorithm, advice})
 		}
 	}
 	if f.BATV != nil {
@@ -102,23 +102,23 @@ func unapprovedSettings(f *config.File) (all []unapproved) {
 	}
 	if a := f.ACME; a != nil && a.DNS != nil && a.DNS.KeyFile != "" {
 		if key, err := certs.ReadTSIGKey(a.DNS.KeyFile); err == nil {
-			add("acme.dns.key_file", key.Unapproved(), "create a key for hmac-sha256")
+			add("acme.dns.key_file", key.FIPSViolation(), "create a key for hmac-sha256")
 		}
 	}
 	const unused = "it is never negotiated, so remove it"
 	for i := range f.Listeners {
 		path, settings := fmt.Sprintf("listeners[%d].tls", i), config.ListenerTLSMinimum(&f.Listeners[i])
-		if settings.Min == "1.0" || settings.Min == "1.1" {
-			add(path+".min", "TLS "+settings.Min, unused)
+		if settings.MinVersion == "1.0" || settings.MinVersion == "1.1" {
+			add(path+".min", "TLS "+settings.MinVersion, unused)
 		}
-		add(path+".ciphers", unapprovedSuites(settings.Suites()), unused)
+		add(path+".ciphers", unapprovedSuites(settings.CipherSuiteIDs()), unused)
 	}
 	for i, t := range f.Transports {
 		if t.SMTP == nil {
 			continue
 		}
 		path := fmt.Sprintf("transports[%d].smtp", i)
-		add(path+".tls.ciphers", unapprovedSuites(t.SMTP.TLS.Suites()), unused)
+		add(path+".tls.ciphers", unapprovedSuites(t.SMTP.TLS.CipherSuiteIDs()), unused)
 		for j, login := range t.SMTP.Auth {
 			if slices.ContainsFunc(login.Mechanisms, func(name string) bool { return strings.HasPrefix(name, "SCRAM-SHA-1") }) {
 				add(fmt.Sprintf("%s.auth[%d].mechanisms", path, j), "SHA-1", "use SCRAM-SHA-256, or PLAIN over TLS")

@@ -33,14 +33,14 @@ func PasswordTable(expression string) string {
 // An empty file is more likely to have been truncated.
 func awaitsUsers(f *config.File, l *config.Lookup) bool {
 	info, err := os.Stat(l.File)
-	return l.Name != "" && err == nil && info.Size() > 0 && slices.ContainsFunc(f.Logins, func(row value.Login) bool { return PasswordTable(row.Password) == l.Name })
+	return l.Name != "" && err == nil && info.Size() > 0 && slices.ContainsFunc(f.Logins, func(settings value.Login) bool { return PasswordTable(settings.Password) == l.Name })
 }
 
 // hashFindings returns warnings about entries in password tables that are not usable hashes. Locked accounts are not
 // reported.
 func (v *tableReview) hashFindings() (found []strict.Finding) {
-	for _, row := range v.file.Logins {
-		file, ok := v.Lookup(PasswordTable(row.Password)).(*table.File)
+	for _, settings := range v.file.Logins {
+		file, ok := v.Lookup(PasswordTable(settings.Password)).(*table.File)
 		if !ok {
 			continue
 		}
@@ -48,8 +48,8 @@ func (v *tableReview) hashFindings() (found []strict.Finding) {
 			backend string
 			plain   bool
 		}
-		find := func(t table.Table) []lint.TableProblem { return findUnusableHashes(t, row) }
-		for path, problems := range table.Derive(file, key{row.Name, row.Plain}, find) {
+		find := func(t table.Table) []lint.TableProblem { return findUnusableHashes(t, settings) }
+		for path, problems := range table.Derive(file, key{settings.Name, settings.Plain}, find) {
 			for _, p := range problems {
 				found = append(found, lineFinding(path, p.Line, p.Entry, p.Message, false))
 			}
@@ -59,9 +59,9 @@ func (v *tableReview) hashFindings() (found []strict.Finding) {
 }
 
 // findUnusableHashes returns the entries that a backend cannot use. Their positions have only a line.
-func findUnusableHashes(t table.Table, row value.Login) (found []lint.TableProblem) {
+func findUnusableHashes(t table.Table, settings value.Login) (found []lint.TableProblem) {
 	for e := range table.Values(t) {
-		if problem := hashProblem(e.Text, row); problem != "" {
+		if problem := hashProblem(e.Text, settings); problem != "" {
 			found = append(found, lint.TableProblem{TablePosition: lint.TablePosition{Line: e.Line}, Message: problem, Entry: e.Key})
 		}
 	}
@@ -69,14 +69,14 @@ func findUnusableHashes(t table.Table, row value.Login) (found []lint.TableProbl
 }
 
 // hashProblem explains why a backend cannot use a stored password, or returns "".
-func hashProblem(text string, row value.Login) string {
-	switch stored, err := login.ParseHash(text, row.Plain); {
+func hashProblem(text string, settings value.Login) string {
+	switch stored, err := login.ParseHash(text, settings.Plain); {
 	case errors.Is(err, login.ErrPlaintextPassword):
-		return "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + row.Name
+		return "the password is in plaintext; replace it with a hash (openssl passwd -6), or set plain: true on authentication backend " + settings.Name
 	case errors.Is(err, login.ErrUnknownHash), errors.Is(err, login.ErrHashTooCostly), errors.As(err, new(*tlsutil.FIPSError)):
-		return err.Error() + "; this user cannot log in through authentication backend " + row.Name
-	case err == nil && fips140.Enabled() && stored.Unapproved() != "":
-		return "the hash needs " + stored.Unapproved() + ", which FIPS 140-3 mode does not approve; replace it with a SHA-2 hash (openssl passwd -6)"
+		return err.Error() + "; this user cannot log in through authentication backend " + settings.Name
+	case err == nil && fips140.Enabled() && stored.FIPSViolation() != "":
+		return "the hash needs " + stored.FIPSViolation() + ", which FIPS 140-3 mode does not approve; replace it with a SHA-2 hash (openssl passwd -6)"
 	}
 	return ""
 }

@@ -12,15 +12,15 @@ import (
 
 // headerReference matches a header name in an expression, and authorReference a use of "from".
 var (
-	fieldNamed      = lazyregexp.New("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
+	headerReference = lazyregexp.New("\\bheader\\s*(?:\\[\\s*[\"']([^\"']+)[\"']\\s*\\]|\\.`?([\\w-]+))|[\"']([^\"']+)[\"']\\s+in\\s+header\\b")
 	authorReference = lazyregexp.New(`\bfrom\b`)
 )
 
 // ReferencedHeaders returns the header fields that content rules, priorities and routers read. They are stored with
-// each message (smtp.Inspection.Kept).
+// each message (smtp.Inspection.StoredFields).
 func ReferencedHeaders(f *config.File) (names []string) {
 	walkStrings(reflect.ValueOf([]any{f.Policy.Content, f.Priorities, f.Routers}), func(text string) {
-		for _, m := range fieldNamed.FindAllStringSubmatch(text, -1) {
+		for _, m := range headerReference.FindAllStringSubmatch(text, -1) {
 			names = append(names, strings.ToLower(m[1]+m[2]+m[3]))
 		}
 	})
@@ -33,8 +33,8 @@ func ReferencedHeaders(f *config.File) (names []string) {
 	return slices.Compact(names)
 }
 
-// ComputedHosts returns the names of the routers in f whose hosts contain expressions.
-func ComputedHosts(f *config.File) (routers []string) {
+// RoutersWithComputedHosts returns the names of the routers in f whose hosts contain expressions.
+func RoutersWithComputedHosts(f *config.File) (routers []string) {
 	for i := range f.Routers {
 		if r := &f.Routers[i]; containsText(reflect.ValueOf([]any{r.Hosts, r.Fallback, r.Upstreams}), "${") {
 			routers = append(routers, r.Name)
@@ -43,7 +43,7 @@ func ComputedHosts(f *config.File) (routers []string) {
 	return routers
 }
 
-// Discards reports whether any rule or rate in f mentions discarding mail.
-func Discards(f *config.File) bool {
+// MayDiscard reports whether any rule or rate in f mentions discarding mail.
+func MayDiscard(f *config.File) bool {
 	return containsText(reflect.ValueOf([]any{f.Policy, f.Rates}), "discard")
 }

@@ -69,7 +69,7 @@ func TestHoldBelowABroaderEntry(t *testing.T) {
 	} {
 		_, rcpt := accessPolicy(t, c.rules, c.options, c.entries)
 		o, err := decideMail(t, rcpt, insider, "bob@far.example")
-		if got := string(o.Do) + " " + o.Rule; got != c.want || err != nil {
+		if got := string(o.Verdict) + " " + o.Rule; got != c.want || err != nil {
 			t.Errorf("%s with %s: %s, %v; want %s", c.rules, c.entries, got, err, c.want)
 		}
 	}
@@ -95,7 +95,7 @@ func TestGeneratedHoldsKeepPermissions(t *testing.T) {
 			for _, to := range []string{"bob@corp.example", "bob@far.example", "bob%far.example@corp.example"} {
 				got, err := decideMail(t, with, client, to)
 				want, _ := decideMail(t, without, client, to)
-				if err != nil || (got.Do == policy.Hold || got.Do == policy.Accept) != (want.Do == policy.Accept) {
+				if err != nil || (got.Verdict == policy.Hold || got.Verdict == policy.Accept) != (want.Verdict == policy.Accept) {
 					t.Errorf("%q: mail from %v to %s: %+v, %v; without the holds: %+v", all, client, to, got.Decision, err, want.Decision)
 				}
 			}
@@ -123,14 +123,14 @@ func TestHoldInADirectory(t *testing.T) {
 	source := accessSource{"corp.example": {"RELAY"}, "far.example": nil}
 	f.Env().Bind(nil, nil, map[string]policy.Table{"access": remoteTable{lookup.NewTable(lookup.Options{Source: source}), []string{"address", "domain"}}})
 	for to, want := range map[string]policy.Verdict{"bob@corp.example": policy.Hold, "bob@far.example": policy.Reject, "bob@down.example": ""} {
-		if o, err := decideMail(t, rcpt, outsider, to); o.Do != want || (err != nil) != (want == "") {
+		if o, err := decideMail(t, rcpt, outsider, to); o.Verdict != want || (err != nil) != (want == "") {
 			t.Errorf("mail to %s: %+v, %v; want %q", to, o.Decision, err, want)
 		}
 	}
 }
 
 func TestHoldHidesNoOpening(t *testing.T) {
-	if len(Open(accessPolicy(t, byClient, "form: patterns", "/./ HOLD, /./ RELAY"))) == 0 {
+	if len(OpenRelayWarnings(accessPolicy(t, byClient, "form: patterns", "/./ HOLD, /./ RELAY"))) == 0 {
 		t.Error("Open() finds nothing, although a release would relay anyone's mail")
 	}
 }
@@ -152,7 +152,7 @@ func TestWarningsAboutRefusedHolds(t *testing.T) {
 		{byRecipient, "", "bob@corp.example HOLD, corp.example RELAY", ""},
 	} {
 		f, rcpt := accessPolicy(t, c.rules, c.options, c.entries)
-		got := relaycheck.HoldWarnings(f, newClients(f, rcpt))
+		got := relaycheck.HoldWarnings(f, newClientClassifier(f, rcpt))
 		if slices.ContainsFunc(got, func(w string) bool { return strings.Contains(w, c.want) }) != (c.want != "") {
 			t.Errorf("%s with %s: HoldWarnings() = %q, want %q", c.rules, c.entries, got, c.want)
 		}

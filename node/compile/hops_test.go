@@ -55,7 +55,7 @@ func TestHostsComeFromTransportTableOrDatabase(t *testing.T) {
 		{Local: "x", Domain: "old.example"}:   "550 5.1.6 We have moved",
 		{Local: "x", Domain: "other.example"}: "550 5.1.2 no route to this address",
 	} {
-		d := table.Route(t.Context(), route.Request{Facts: &policy.Input{Rcpt: rcpt}})
+		d := table.Route(t.Context(), route.Request{Input: &policy.Input{Rcpt: rcpt}})
 		got := d.Target.Key
 		if d.Kind != route.Deliver {
 			got = d.Reply.String()

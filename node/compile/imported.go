@@ -12,14 +12,14 @@ import (
 // placeholderRouter matches what the importer writes for a router that it cannot convert.
 var placeholderRouter = lazyregexp.New(`:defer: 451 4\.3\.5 .* (has not been migrated|is not taken over|are there) yet`)
 
-// Imported returns warnings about unfinished parts of an imported configuration: placeholder rules and
+// ImportWarnings returns warnings about unfinished parts of an imported configuration: placeholder rules and
 // routers, missing tables, and copied tables whose sources have changed.
-func Imported(f *config.File) (out []string) {
+func ImportWarnings(f *config.File) (out []string) {
 	warn := func(path, format string, args ...any) {
 		out = append(out, f.ErrorAt(path, fmt.Sprintf(format, args...)).Error())
 	}
 	for i := range f.Policy.RCPT {
-		if r := &f.Policy.RCPT[i]; r.Do == "defer" && r.Reply.Text == "Try again later" {
+		if r := &f.Policy.RCPT[i]; r.Action == "defer" && r.Reply.Text == "Try again later" {
 			warn(fmt.Sprintf("policy.rcpt[%d]", i), "rule %s is a placeholder for a restriction that the import could not convert; matching mail is deferred until you rewrite or remove the rule", r.Name)
 		}
 	}

@@ -39,7 +39,7 @@ routers:
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := Imported(f)
+	got := ImportWarnings(f)
 	if len(got) != 4 || !strings.Contains(got[0], "rule odd") || !strings.Contains(got[1], "router users") || !strings.Contains(got[2], "router new") || !strings.Contains(got[3], "lookup people") {
 		t.Errorf("Imported() = %q, want warnings for odd, users, new and people", got)
 	}

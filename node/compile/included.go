@@ -10,7 +10,7 @@ import (
 // includedFindings returns the findings about empty alias files, and about the files that aliases include.
 func (v *tableReview) includedFindings() (out []strict.Finding) {
 	f := v.file
-	files := aliases.Files{Now: time.Now, Memo: f.Memo(), Told: func(path string, errs []aliases.LineProblem) {
+	files := aliases.Files{Now: time.Now, Memo: f.Memo(), OnErrors: func(path string, errs []aliases.LineProblem) {
 		out = append(out, aliasLineFindings(path, errs)...)
 	}}
 	seen := map[string]bool{}

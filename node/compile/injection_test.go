@@ -87,9 +87,9 @@ func (s *injectionTester) try(t *testing.T, rcpt mail.Address, login string) {
 	}, rcpt.Local)
 	for i, p := range places {
 		facts := policy.Input{Rcpt: rcpt, Sender: rcpt, Login: login, Size: int64(i), ClientIP: netip.MustParseAddr("192.0.2.1")}
-		d := s.table.Route(t.Context(), route.Request{Facts: &facts})
+		d := s.table.Route(t.Context(), route.Request{Input: &facts})
 		others := 0
-		for _, c := range d.Into {
+		for _, c := range d.Children {
 			if c.Self {
 				continue
 			}
@@ -105,9 +105,9 @@ func (s *injectionTester) try(t *testing.T, rcpt mail.Address, login string) {
 			}
 		}
 		if others > p.limit {
-			t.Errorf("router %d: <%s> with login %q expands to %d recipients, which is too many: %v", i, rcpt, login, others, d.Into)
+			t.Errorf("router %d: <%s> with login %q expands to %d recipients, which is too many: %v", i, rcpt, login, others, d.Children)
 		}
-		if e := d.Handling.Errors; e != nil && e.Domain != "new.example" {
+		if e := d.Handling.ErrorsTo; e != nil && e.Domain != "new.example" {
 			t.Errorf("<%s>: errors_to = %s, want an address in new.example", rcpt, e)
 		}
 		for _, field := range d.Handling.Add {
@@ -142,12 +142,12 @@ func TestUntrustedInputCannotControlRouters(t *testing.T) {
 		s.try(t, mail.Address{Local: local, Domain: "old.example"}, local)
 	}
 	facts := policy.Input{Rcpt: mail.Address{Local: "stranger@ext.example,x", Domain: "old.example"}}
-	d := s.table.Route(t.Context(), route.Request{Facts: &facts})
-	if len(d.Into) != 1 || d.Into[0].Address.String() != `"stranger@ext.example,x"@new.example` {
+	d := s.table.Route(t.Context(), route.Request{Input: &facts})
+	if len(d.Children) != 1 || d.Children[0].Address.String() != `"stranger@ext.example,x"@new.example` {
 		t.Errorf("Route() = %+v, want one address with a quoted local part", d)
 	}
 	facts = policy.Input{Rcpt: mail.Address{Local: "..", Domain: "old.example"}, Size: 9}
-	if d := s.table.Route(t.Context(), route.Request{Facts: &facts}); d.Kind != route.Fail || d.Reply.Code != 553 {
+	if d := s.table.Route(t.Context(), route.Request{Input: &facts}); d.Kind != route.Fail || d.Reply.Code != 553 {
 		t.Errorf("Route() of a parent directory name = %+v, want a 553 failure", d)
 	}
 }

@@ -28,14 +28,14 @@ import (
 // connections and caches. Check and MaySend are safe for concurrent use; only one goroutine may call Open.
 type Logins struct {
 	*login.Logins
-	client func(context.Context) netip.Addr
-	work   *login.HashLimiter
-	recent *login.SuccessCache
-	open   map[string]backend
-	// Failed, if set, receives the credentials that Check does not accept. Set it before the first Check.
-	Failed func(names []string, a login.Attempt)
-	// Unavailable, if set, receives the errors of Check. Set it before the first Check.
-	Unavailable func(error)
+	clientAddr   func(context.Context) netip.Addr
+	hashLimiter  *login.HashLimiter
+	successCache *login.SuccessCache
+	open         map[string]backend
+	// OnFailed, if set, receives the credentials that Check does not accept. Set it before the first Check.
+	OnFailed func(names []string, a login.Attempt)
+	// OnError, if set, receives the errors of Check. Set it before the first Check.
+	OnError func(error)
 }
 
 // backend is an open authentication backend with the settings that it was built from.
@@ -48,18 +48,18 @@ type backend struct {
 // NewLogins returns Logins without backends. client extracts the client's address from the context of Check.
 func NewLogins(log *slog.Logger, meter metric.Meter, client func(context.Context) netip.Addr) (*Logins, error) {
 	known, err := login.New(log, meter)
-	return &Logins{Logins: known, client: client, work: login.NewHashLimiter(), recent: login.NewSuccessCache(time.Now), open: map[string]backend{}}, err
+	return &Logins{Logins: known, clientAddr: client, hashLimiter: login.NewHashLimiter(), successCache: login.NewSuccessCache(time.Now), open: map[string]backend{}}, err
 }
 
 // Check implements smtp.Logins.
 func (l *Logins) Check(ctx context.Context, names []string, name, password string) (string, error) {
-	client := l.client(ctx)
+	client := l.clientAddr(ctx)
 	account, err := l.Logins.Check(ctx, names, client, name, password)
-	if account == "" && l.Failed != nil {
-		l.Failed(names, login.Attempt{Login: name, Password: password, Client: client})
+	if account == "" && l.OnFailed != nil {
+		l.OnFailed(names, login.Attempt{Login: name, Password: password, Client: client})
 	}
-	if err != nil && l.Unavailable != nil {
-		l.Unavailable(err)
+	if err != nil && l.OnError != nil {
+		l.OnError(err)
 	}
 	return account, err
 }
@@ -76,15 +76,15 @@ type OpenedLogins struct {
 // Open builds the backends of f, reusing unchanged ones. It makes no queries.
 func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	o := &OpenedLogins{parent: l, next: map[string]backend{}}
-	for i, row := range f.Logins {
+	for i, settings := range f.Logins {
 		path := fmt.Sprintf("logins[%d]", i)
-		s := &login.Source{Name: row.Name, Timeout: time.Duration(strict.WithDefaults(row).Timeout), Exact: row.ExactNames}
-		b, err := l.openBackEnd(f, path, row)
+		s := &login.Source{Name: settings.Name, Timeout: time.Duration(strict.WithDefaults(settings).Timeout), Exact: settings.ExactNames}
+		b, err := l.openBackend(f, path, settings)
 		if err == nil {
-			o.next[row.Name], s.Backend = b, b.Backend
-			s.Senders, err = compileSenders(f, path, row, s.Timeout)
+			o.next[settings.Name], s.Backend = b, b.Backend
+			s.Senders, err = compileSenders(f, path, settings, s.Timeout)
 		}
-		if err == nil && row.ExactNames && (row.Password != "" || row.LDAP != nil) {
+		if err == nil && settings.ExactNames && (settings.Password != "" || settings.LDAP != nil) {
 			err = f.ErrorAt(path+".exact_names", `"exact_names" applies only to "dovecot", "saslauthd" and "command"; remove it`)
 		}
 		if err != nil {
@@ -94,10 +94,10 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 		o.sources = append(o.sources, s)
 	}
 	if f.API.Senders != "" {
-		row := value.Login{Name: Applications, Senders: f.API.Senders}
-		s := &login.Source{Name: row.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
+		settings := value.Login{Name: ApplicationLoginPrefix, Senders: f.API.Senders}
+		s := &login.Source{Name: settings.Name, Backend: login.Certificate{}, Timeout: time.Duration(strict.WithDefaults(value.Login{}).Timeout)}
 		var err error
-		if s.Senders, err = compileSenders(f, "api", row, s.Timeout); err != nil {
+		if s.Senders, err = compileSenders(f, "api", settings, s.Timeout); err != nil {
 			o.Discard()
 			return nil, err
 		}
@@ -106,9 +106,9 @@ func (l *Logins) Open(f *config.File) (*OpenedLogins, error) {
 	return o, nil
 }
 
-// Applications is the backend name for API clients, used if api.senders is set. Their keys authenticate them,
+// ApplicationLoginPrefix is the backend name for API clients, used if api.senders is set. Their keys authenticate them,
 // as certificates do for others. No configured backend can have this name.
-const Applications = "api:"
+const ApplicationLoginPrefix = "api:"
 
 // Activate activates the backends. Replaced ones are closed once their queries must have finished.
 func (o *OpenedLogins) Activate() {
@@ -142,74 +142,74 @@ func (o *OpenedLogins) Discard() {
 	}
 }
 
-// openBackEnd returns the open backend with these settings, or a new one.
-func (l *Logins) openBackEnd(f *config.File, path string, row value.Login) (b backend, err error) {
-	if row.Password != "" { // never reused: the expression is bound to this configuration
-		b.Backend, err = l.passwordBackEnd(f, path, row)
+// openBackend returns the open backend with these settings, or a new one.
+func (l *Logins) openBackend(f *config.File, path string, settings value.Login) (b backend, err error) {
+	if settings.Password != "" { // never reused: the expression is bound to this configuration
+		b.Backend, err = l.passwordBackend(f, path, settings)
 		return b, err
 	}
-	row.Senders, row.Timeout = "", 0 // these do not affect the backend
-	b.settings = row
-	if row.LDAP != nil && row.LDAP.PasswordFile != "" {
-		text, err := textfile.Read(row.LDAP.PasswordFile)
+	settings.Senders, settings.Timeout = "", 0 // these do not affect the backend
+	b.settings = settings
+	if settings.LDAP != nil && settings.LDAP.PasswordFile != "" {
+		text, err := textfile.Read(settings.LDAP.PasswordFile)
 		if err != nil {
 			return b, f.ErrorAt(path+".ldap.password_file", err.Error())
 		}
 		b.secret = strings.TrimRight(string(text), "\r\n")
 	}
-	if old, ok := l.open[row.Name]; ok && old.secret == b.secret && reflect.DeepEqual(old.settings, row) {
+	if old, ok := l.open[settings.Name]; ok && old.secret == b.secret && reflect.DeepEqual(old.settings, settings) {
 		return old, nil
 	}
 	switch {
-	case row.Certificate:
+	case settings.Certificate:
 		b.Backend = login.Certificate{}
-	case row.Dovecot != nil:
-		b.Backend = login.NewDovecot(row.Dovecot)
-	case row.LDAP != nil:
-		b.Backend, err = ldapBackEnd(f, path+".ldap", *row.LDAP, b.secret)
-	case row.Saslauthd != "":
-		b.Backend = login.NewSaslauthd(row.Saslauthd)
+	case settings.Dovecot != nil:
+		b.Backend = login.NewDovecot(settings.Dovecot)
+	case settings.LDAP != nil:
+		b.Backend, err = ldapBackend(f, path+".ldap", *settings.LDAP, b.secret)
+	case settings.Saslauthd != "":
+		b.Backend = login.NewSaslauthd(settings.Saslauthd)
 	default:
-		b.Backend, err = commandBackEnd(f, path+".command", row.Command)
+		b.Backend, err = commandBackend(f, path+".command", settings.Command)
 	}
 	return b, err
 }
 
-// passwordBackEnd returns a backend that looks up password hashes with an expression.
-func (l *Logins) passwordBackEnd(f *config.File, path string, row value.Login) (login.Backend, error) {
-	x, err := f.Env().LoginText(row.Password)
+// passwordBackend returns a backend that looks up password hashes with an expression.
+func (l *Logins) passwordBackend(f *config.File, path string, settings value.Login) (login.Backend, error) {
+	x, err := f.Env().LoginText(settings.Password)
 	if err != nil {
 		return nil, f.ErrorAt(path+".password", err.Error())
 	}
 	find := func(ctx context.Context, login string) (string, error) {
-		return x.Eval(&policy.Input{Login: login, Fields: lookupFields(ctx)})
+		return x.Eval(&policy.Input{Login: login, Fields: lookupContextFields(ctx)})
 	}
-	return login.NewPasswords(login.PasswordsOptions{Name: row.Name, Find: find, Plain: row.Plain, Limiter: l.work, Cache: l.recent}), nil
+	return login.NewPasswords(login.PasswordsOptions{Name: settings.Name, Find: find, AllowPlaintext: settings.Plain, Limiter: l.hashLimiter, Cache: l.successCache}), nil
 }
 
-// lookupFields returns facts whose table lookups end with ctx.
-func lookupFields(ctx context.Context) policy.Fields {
+// lookupContextFields returns facts whose table lookups end with ctx.
+func lookupContextFields(ctx context.Context) policy.Fields {
 	deadline, _ := ctx.Deadline()
 	return policy.Fields{Queries: policy.NewQueryCache(ctx, time.Until(deadline), nil)}
 }
 
 // compileSenders compiles the expression that says who may use a sender address. It returns nil if row has
 // none.
-func compileSenders(f *config.File, path string, row value.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
-	if row.Senders == "" {
+func compileSenders(f *config.File, path string, settings value.Login, timeout time.Duration) (func(context.Context, string, mail.Address) (string, error), error) {
+	if settings.Senders == "" {
 		return nil, nil
 	}
-	x, err := f.Env().AddressText(row.Senders)
+	x, err := f.Env().AddressText(settings.Senders)
 	if err != nil {
 		return nil, f.ErrorAt(path+".senders", err.Error())
 	}
 	return func(ctx context.Context, login string, a mail.Address) (string, error) {
-		return x.Eval(&policy.AddressInput{Input: &policy.Input{Login: login, Sender: a, Fields: lookupFields(ctx)}, Address: a})
+		return x.Eval(&policy.AddressInput{Input: &policy.Input{Login: login, Sender: a, Fields: lookupContextFields(ctx)}, Address: a})
 	}, nil
 }
 
-// ldapBackEnd returns a backend that authenticates by LDAP bind.
-func ldapBackEnd(f *config.File, path string, d value.LoginLDAP, secret string) (login.Backend, error) {
+// ldapBackend returns a backend that authenticates by LDAP bind.
+func ldapBackend(f *config.File, path string, d value.LoginLDAP, secret string) (login.Backend, error) {
 	o := config.LoginDNLookup(d)
 	source, err := lookup.OpenLDAP(lookup.LDAPOptions{
 		Servers: d.Servers, StartTLS: d.StartTLS, TLS: &tls.Config{MinVersion: tls.VersionTLS12}, CA: d.CA,
@@ -224,14 +224,14 @@ func ldapBackEnd(f *config.File, path string, d value.LoginLDAP, secret string) 
 	return login.NewLDAP(source, login.LDAPOptions{DN: d.DN, LoginAttribute: d.LoginAttribute, WindowsDomain: d.WindowsDomain}), nil
 }
 
-// commandBackEnd returns a backend that runs a command as the node's user, who must not be root.
-func commandBackEnd(f *config.File, path string, line []string) (login.Backend, error) {
-	account, err := runas.Lookup(f.User)
+// commandBackend returns a backend that runs a command as the node's user, who must not be root.
+func commandBackend(f *config.File, path string, argv []string) (login.Backend, error) {
+	account, err := runas.LookupUser(f.User)
 	if err != nil {
 		return nil, f.ErrorAt("user", err.Error())
 	}
 	if account.UID() == 0 {
 		return nil, f.ErrorAt(path, "the command would run as root; set \"user\" at the top level of the configuration to an unprivileged account")
 	}
-	return login.NewCommand(line, func(cmd *exec.Cmd) error { return account.Start(cmd, false) }), nil
+	return login.NewCommand(argv, func(cmd *exec.Cmd) error { return account.Start(cmd, false) }), nil
 }

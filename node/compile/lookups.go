@@ -28,26 +28,26 @@ import (
 	"quorumta/policy/table"
 )
 
-// Directories holds the open lookup tables and file-based sets. Unchanged ones survive a reload with their
-// connections and caches. Watch, Changing and Probe may run concurrently with the one goroutine that opens tables.
-type Directories struct {
+// TableCache holds the open lookup tables and file-based sets. Unchanged ones survive a reload with their
+// connections and caches. Watch, MayHaveChangedSince and Probe may run concurrently with the one goroutine that opens tables.
+type TableCache struct {
 	// Budget, if set before Open, limits the SQL and LDAP queries.
 	Budget *lookup.Budget
 
 	queries metric.Int64Counter
-	// stale and opens are per-table gauges of a rejected file and of skipped reject entries.
-	stale, opens metric.Int64Gauge
-	open         map[string]directory
-	watched      atomic.Pointer[[]namedTable]
-	changes      tableChanges
+	// stale and skippedRejects are per-table gauges of a rejected file and of skipped reject entries.
+	stale, skippedRejects metric.Int64Gauge
+	open                  map[string]cachedTable
+	watched               atomic.Pointer[[]namedTable]
+	changes               tableChanges
 	// active holds the lookups of the running configuration, by name.
 	active atomic.Pointer[map[string]*Table]
-	// admit and rejected are set by Guard.
+	// admit and rejected are set by SetValidator.
 	admit    func(path string) error
 	rejected func(table string) bool
 }
 
-type directory struct {
+type cachedTable struct {
 	settings config.Lookup
 	// secret is the content of the credentials file in settings.
 	secret string
@@ -57,47 +57,47 @@ type directory struct {
 }
 
 // close closes the table, if it needs closing.
-func (d *directory) close() {
+func (d *cachedTable) close() {
 	if d.closer != nil {
 		_ = d.closer.Close()
 	}
 }
 
-// NewDirectories returns an empty Directories and registers its metrics.
-func NewDirectories(meter metric.Meter) (*Directories, error) {
+// NewTableCache returns an empty TableCache and registers its metrics.
+func NewTableCache(meter metric.Meter) (*TableCache, error) {
 	queries, err := meter.Int64Counter("quorumta_lookup_questions",
 		metric.WithDescription("SQL and LDAP lookups. The result is kept (cache hit), found, none (not found), error or resting (backing off after failures); by lookup, result"))
-	stale, more := meter.Int64Gauge("quorumta_table_stale",
+	stale, staleErr := meter.Int64Gauge("quorumta_table_stale",
 		metric.WithDescription("1 if a table's file has changed but could not be loaded, so the previous version is still in use; by table"))
-	opens, third := meter.Int64Gauge("quorumta_table_refusals_skipped",
+	skippedRejects, skippedErr := meter.Int64Gauge("quorumta_table_refusals_skipped",
 		metric.WithDescription("1 if a table has invalid lines that appear to be reject or exclusion entries; by table"))
-	return &Directories{queries: queries, stale: stale, opens: opens, open: map[string]directory{}}, errors.Join(err, more, third)
+	return &TableCache{queries: queries, stale: stale, skippedRejects: skippedRejects, open: map[string]cachedTable{}}, errors.Join(err, staleErr, skippedErr)
 }
 
-// Guard leaves the decision about changed table files to the node's validation. admit returns an error if a file must
+// SetValidator leaves the decision about changed table files to the node's validation. admit returns an error if a file must
 // not be loaded, and rejected reports this for a table such as "nets.trusted". It must precede Open.
-func (d *Directories) Guard(admit func(path string) error, rejected func(table string) bool) {
+func (d *TableCache) SetValidator(admit func(path string) error, rejected func(table string) bool) {
 	d.admit = admit
 	d.rejected = rejected
 }
 
 // isRejected reports whether the file of a table has a rejected edit.
-func (d *Directories) isRejected(name string) bool { return d.rejected != nil && d.rejected(name) }
+func (d *TableCache) isRejected(name string) bool { return d.rejected != nil && d.rejected(name) }
 
-// ForDryRun returns Directories that reuse the unchanged table files of d, which can be large. What they open must be
+// ForDryRun returns TableCache that reuse the unchanged table files of d, which can be large. What they open must be
 // discarded.
-func (d *Directories) ForDryRun() *Directories {
-	shared := map[string]directory{}
+func (d *TableCache) ForDryRun() *TableCache {
+	shared := map[string]cachedTable{}
 	for name, x := range d.open {
-		if _, isFile := x.table.Here.(*table.File); isFile {
+		if _, isFile := x.table.Local.(*table.File); isFile {
 			shared[name] = x
 		}
 	}
-	return &Directories{queries: noop.Int64Counter{}, open: shared}
+	return &TableCache{queries: noop.Int64Counter{}, open: shared}
 }
 
 // Probe checks the server of the named SQL or LDAP lookup. A local table always passes.
-func (d *Directories) Probe(ctx context.Context, name string) error {
+func (d *TableCache) Probe(ctx context.Context, name string) error {
 	tables := d.active.Load()
 	if tables == nil || (*tables)[name] == nil {
 		return errutil.ErrDependencyNotConfigured
@@ -119,23 +119,23 @@ func (d *Directories) Probe(ctx context.Context, name string) error {
 // closeDelay is how long a replaced table or backend stays open. It exceeds the duration of any query.
 const closeDelay = time.Minute + 5*time.Second
 
-// Opened holds the tables of one configuration until Activate or Discard is called. Only the first of these calls has
+// OpenedTables holds the tables of one configuration until Activate or Discard is called. Only the first of these calls has
 // an effect.
-type Opened struct {
+type OpenedTables struct {
 	// Tables holds the lookups by name.
 	Tables map[string]*Table
 
 	nets  map[string]policy.NetSet
 	lists map[string]policy.NameSet
-	d     *Directories
-	next  map[string]directory
+	cache *TableCache
+	next  map[string]cachedTable
 	done  bool
 }
 
 // Open opens the tables of f, reusing unchanged ones, and binds them to its expressions. Table errors are
 // strict.ConfigErrors.
-func (d *Directories) Open(f *config.File) (*Opened, error) {
-	o := &Opened{Tables: map[string]*Table{}, nets: map[string]policy.NetSet{}, lists: map[string]policy.NameSet{}, d: d, next: map[string]directory{}}
+func (d *TableCache) Open(f *config.File) (*OpenedTables, error) {
+	o := &OpenedTables{Tables: map[string]*Table{}, nets: map[string]policy.NetSet{}, lists: map[string]policy.NameSet{}, cache: d, next: map[string]cachedTable{}}
 	if err := o.openAll(f); err != nil {
 		o.Discard()
 		return nil, err
@@ -151,15 +151,15 @@ func (d *Directories) Open(f *config.File) (*Opened, error) {
 }
 
 // openAll opens every table, and continues after errors so that all are reported together.
-func (o *Opened) openAll(f *config.File) error {
+func (o *OpenedTables) openAll(f *config.File) error {
 	var all strict.ConfigErrors
-	one := func(key, path string, l config.Lookup, single bool) *Table {
-		x, err := o.d.openTable(f.Memo(), key, l, single)
+	openOne := func(key, path string, l config.Lookup, single bool) *Table {
+		x, err := o.cache.openTable(f.Memo(), key, l, single)
 		var errs strict.ConfigErrors
 		switch {
 		case err == nil:
 			o.next[key] = x
-		case l.Local():
+		case l.IsLocal():
 			err = tableErrors(f, path, err)
 		default:
 			err = f.ErrorAt(path, fmt.Sprintf("lookup %s: %v", l.Name, err))
@@ -172,22 +172,22 @@ func (o *Opened) openAll(f *config.File) error {
 		return x.table
 	}
 	for i, l := range f.Lookups {
-		o.Tables[l.Name] = one("lookups."+l.Name, fmt.Sprintf("lookups[%d]", i), l, false)
+		o.Tables[l.Name] = openOne("lookups."+l.Name, fmt.Sprintf("lookups[%d]", i), l, false)
 	}
 	for name, n := range f.Nets {
 		if n.File == "" {
 			continue
 		}
-		if t := one("nets."+name, "nets."+name, config.Lookup{File: n.File, Form: "nets"}, true); t != nil {
-			o.nets[name] = table.Set{File: t.Here.(*table.File)}
+		if t := openOne("nets."+name, "nets."+name, config.Lookup{File: n.File, Form: "nets"}, true); t != nil {
+			o.nets[name] = table.NetSet{File: t.Local.(*table.File)}
 		}
 	}
 	for name, n := range f.Lists {
 		if n.File == "" {
 			continue
 		}
-		if t := one("lists."+name, "lists."+name, config.Lookup{File: n.File}, true); t != nil {
-			o.lists[name] = table.Names{File: t.Here.(*table.File)}
+		if t := openOne("lists."+name, "lists."+name, config.Lookup{File: n.File}, true); t != nil {
+			o.lists[name] = table.NameSet{File: t.Local.(*table.File)}
 		}
 	}
 	if len(all) > 0 {
@@ -197,10 +197,10 @@ func (o *Opened) openAll(f *config.File) error {
 }
 
 // Fingerprint returns a text that identifies the loaded content of the local tables. It reports false if lookups read files.
-func (o *Opened) Fingerprint() (text string, ok bool) {
+func (o *OpenedTables) Fingerprint() (text string, ok bool) {
 	var all strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(o.next)) {
-		if t := o.next[key].table.Here; t != nil {
+		if t := o.next[key].table.Local; t != nil {
 			if text, ok = table.Fingerprint(t); !ok {
 				return "", false
 			}
@@ -211,35 +211,35 @@ func (o *Opened) Fingerprint() (text string, ok bool) {
 }
 
 // Activate activates the tables. Replaced ones are closed once their queries must have finished.
-func (o *Opened) Activate() {
+func (o *OpenedTables) Activate() {
 	if o.done {
 		return
 	}
 	o.done = true
-	for name, old := range o.d.open {
+	for name, old := range o.cache.open {
 		if old.closer != nil && o.next[name].table != old.table { // the timer retains the table
 			time.AfterFunc(closeDelay, old.close)
 		}
 	}
-	o.d.open = o.next
-	o.d.active.Store(&o.Tables)
+	o.cache.open = o.next
+	o.cache.active.Store(&o.Tables)
 	var list []namedTable
 	for name, x := range o.next {
-		if x.table.Here != nil {
-			list = append(list, namedTable{name, x.table.Here})
+		if x.table.Local != nil {
+			list = append(list, namedTable{name, x.table.Local})
 		}
 	}
-	o.d.watched.Store(&list)
+	o.cache.watched.Store(&list)
 }
 
 // Discard closes the newly opened tables when a configuration is not applied.
-func (o *Opened) Discard() {
+func (o *OpenedTables) Discard() {
 	if o.done {
 		return
 	}
 	o.done = true
 	for name, x := range o.next {
-		if o.d.open[name].table != x.table {
+		if o.cache.open[name].table != x.table {
 			x.close()
 		}
 	}
@@ -247,18 +247,18 @@ func (o *Opened) Discard() {
 
 // openTable returns the open table with these settings, or a new one. With single, each line of its file is an
 // entry.
-func (d *Directories) openTable(store *memo.Store, key string, l config.Lookup, single bool) (directory, error) {
-	x := directory{settings: l}
+func (d *TableCache) openTable(store *memo.Store, key string, l config.Lookup, single bool) (cachedTable, error) {
+	x := cachedTable{settings: l}
 	old, open := d.open[key]
-	if l.Local() {
-		if open && reflect.DeepEqual(old.settings, l) && (d.isRejected(key) || table.IsUnchanged(old.table.Here)) {
+	if l.IsLocal() {
+		if open && reflect.DeepEqual(old.settings, l) && (d.isRejected(key) || table.IsUnchanged(old.table.Local)) {
 			return old, nil
 		}
 		t, err := openGuardedTable(store, &l, single, d.admit)
 		if err != nil {
 			return x, err
 		}
-		x.table = &Table{Table: localTable{t}, Items: redirectTable{t}, Here: t}
+		x.table = &Table{Table: localTable{t}, Items: redirectTable{t}, Local: t}
 		x.closer, _ = t.(io.Closer)
 		return x, nil
 	}

@@ -32,7 +32,7 @@ func TestRejectedReloadClosesOnlyNewTables(t *testing.T) {
 		values, _, err := table.Items.Find(t.Context(), key)
 		return err == nil && len(values) == 1 && values[0] == "b"
 	}
-	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))
+	d, err := NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Filter returns a compiler for conditions on queued messages, such as those of "queue list --if".
-func Filter(env func() *policy.Env, now func() time.Time) func(expr string) (query.Condition, error) {
+// MessageFilter returns a compiler for conditions on queued messages, such as those of "queue list --if".
+func MessageFilter(env func() *policy.Env, now func() time.Time) func(expr string) (query.Condition, error) {
 	return func(expr string) (query.Condition, error) {
 		c, err := env().MessageCondition(expr)
 		if err != nil {
@@ -34,7 +34,7 @@ func messageVariables(m *state.Message, now time.Time) *policy.MessageInput {
 	for _, r := range m.Recipients {
 		if r.Phase.IsQueued() {
 			f.Recipients = append(f.Recipients, r.Address)
-			f.Tries = max(f.Tries, r.Tries)
+			f.Attempts = max(f.Attempts, r.Tries)
 		}
 	}
 	return f

@@ -53,8 +53,8 @@ func (v *tableReview) unusableNextHops() (out []strict.Finding) {
 // description of the settings that it depends on.
 func nextHopChecker(f *config.File, r *config.Router) (check func(text string) error, criteria string) {
 	c := compiler{env: f.Env()}
-	compiled := route.Router{Transport: r.Transport, Port: DefaultPort(f, r.Transport), Find: route.HostOptions{Texts: c.compileHosts(f, r)}}
-	criteria = fmt.Sprintf("%q %q %d %#v", r.Name, r.Transport, compiled.Port, compiled.Find.Texts.Transports)
+	compiled := route.Router{Transport: r.Transport, Port: DefaultPort(f, r.Transport), HostOptions: route.HostOptions{Templates: c.compileHosts(f, r)}}
+	criteria = fmt.Sprintf("%q %q %d %#v", r.Name, r.Transport, compiled.Port, compiled.HostOptions.Templates.Transports)
 	return func(text string) error {
 		if err := compiled.CheckNextHop(text); err != nil {
 			return fmt.Errorf("router %s cannot use this next hop, and defers the mail: %w", r.Name, err)

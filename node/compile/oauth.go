@@ -47,7 +47,7 @@ func tokenName(t *config.Transport, login int) string {
 func oauthClient(l *config.RelayLogin) egress.OAuthClient {
 	o := l.OAuth
 	c := egress.OAuthClient{
-		Provider: o.Provider, Tenant: o.Tenant, URL: o.URL, Scope: o.Scope, Grant: o.UsesGrant(), ID: o.ClientID,
+		Provider: o.Provider, Tenant: o.Tenant, URL: o.URL, Scope: o.Scope, Grant: o.GrantType(), ID: o.ClientID,
 		SecretFile: o.ClientSecretFile, RefreshFile: o.RefreshTokenFile, KeyFile: o.KeyFile, CertFile: o.CertFile, KeyID: o.KeyID, CAFile: o.CA,
 	}
 	if c.Grant == egress.GrantJWTBearer {
@@ -56,8 +56,8 @@ func oauthClient(l *config.RelayLogin) egress.OAuthClient {
 	return c
 }
 
-// certificateNotice is how long before expiry the check warns about a client certificate.
-const certificateNotice = 30 * 24 * time.Hour
+// certificateExpiryWarning is how long before expiry the check warns about a client certificate.
+const certificateExpiryWarning = 30 * 24 * time.Hour
 
 // OAuthExpiryWarnings returns warnings about OAuth client certificates that expire soon.
 func OAuthExpiryWarnings(f *config.File, now time.Time) (lines []string) {
@@ -66,7 +66,7 @@ func OAuthExpiryWarnings(f *config.File, now time.Time) (lines []string) {
 		if err != nil {
 			return // LazyLoadErrors reports it
 		}
-		if end := x.CertificateEnd(); end.After(now) && end.Sub(now) < certificateNotice {
+		if end := x.CertificateExpiry(); end.After(now) && end.Sub(now) < certificateExpiryWarning {
 			lines = append(lines, f.ErrorAt(path+".cert_file", "the certificate expires on "+end.Format(time.DateOnly)+"; upload a new one to the OAuth provider").Error())
 		}
 	})

@@ -6,12 +6,12 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Open returns a warning for each listener that is an open relay and does not set open_relay, naming the rule. The
+// OpenRelayWarnings returns a warning for each listener that is an open relay and does not set open_relay, naming the rule. The
 // tables of f must be bound.
-func Open(f *config.File, rcpt []rules.Rule) (found []string) {
-	clients := newClients(f, rcpt)
+func OpenRelayWarnings(f *config.File, rcpt []rules.Rule) (found []string) {
+	clients := newClientClassifier(f, rcpt)
 	for _, l := range f.Listeners {
-		if warning := relaycheck.Warning(f, clients, &l); warning != "" {
+		if warning := relaycheck.OpenRelayWarning(f, clients, &l); warning != "" {
 			found = append(found, warning)
 		}
 	}
@@ -21,12 +21,12 @@ func Open(f *config.File, rcpt []rules.Rule) (found []string) {
 // AcceptsUntrusted reports whether a listener accepts mail for a domain from an untrusted client, and by which
 // rule. It assumes that DNS, routers and callouts all favor the client.
 func AcceptsUntrusted(f *config.File, rcpt []rules.Rule, listener, domain string) (rule string, ok bool) {
-	opening, open := newClients(f, rcpt).FindOpening(rules.RelayProbe{Listener: listener, Domain: domain})
+	opening, open := newClientClassifier(f, rcpt).FindOpening(rules.RelayProbe{Listener: listener, Domain: domain})
 	return opening.Rule, open && opening.Claim == ""
 }
 
-// newClients returns the classifier for f, given its recipient rules.
-func newClients(f *config.File, rcpt []rules.Rule) *rules.Clients {
+// newClientClassifier returns the classifier for f, given its recipient rules.
+func newClientClassifier(f *config.File, rcpt []rules.Rule) *rules.Clients {
 	connect, _ := Stage(f, f.Policy.Connect, config.ConnectVariableGroups()...) // invalid rules keep nobody out
 	return relaycheck.NewClients(f, connect, rcpt, nil)
 }

@@ -60,7 +60,7 @@ func relayPolicy(t *testing.T, rules string, edits ...string) (*config.File, []r
 	if err != nil {
 		t.Fatal(err)
 	}
-	tables, _ := NewDirectories(noop.Meter{})
+	tables, _ := NewTableCache(noop.Meter{})
 	_, openErr := tables.Open(f)
 	rcpt, err := Stage(f, f.Policy.RCPT)
 	if err := errors.Join(openErr, err); err != nil {
@@ -124,7 +124,7 @@ func TestOpenRelaysAreFoundByTheirOutcome(t *testing.T) {
 		{askRouters + acceptRest, nil, true},
 		{askRouters + acceptRest, []string{"name: out,", "name: out, if: rcpt.domain in lists.ours,"}, false},
 	} {
-		if found := Open(relayPolicy(t, test.rules, test.edits...)); (len(found) > 0) != test.open {
+		if found := OpenRelayWarnings(relayPolicy(t, test.rules, test.edits...)); (len(found) > 0) != test.open {
 			t.Errorf("%s with %q: Open() = %q, want an open relay: %v", test.rules, test.edits, found, test.open)
 		}
 	}
@@ -155,7 +155,7 @@ func TestOpeningIsFoundAnywhereInATable(t *testing.T) {
 				t.Fatal(err)
 			}
 			lookup := fmt.Sprintf("lookups: [{name: access, file: %q, %s}]\nrouters:", path, c.options)
-			if found := Open(relayPolicy(t, c.rule, "routers:", lookup)); (len(found) > 0) != (position >= 0) {
+			if found := OpenRelayWarnings(relayPolicy(t, c.rule, "routers:", lookup)); (len(found) > 0) != (position >= 0) {
 				t.Errorf("%q at position %d: Open() = %q", c.entry, position, found)
 			}
 		}
@@ -167,17 +167,17 @@ func TestOlderVersionsFindFewerOpenings(t *testing.T) {
 		rules, entries string
 		since          relaycheck.Version
 	}{
-		{acceptRest, "", relaycheck.FirstEntries},
-		{acceptIf(`sender.local == "scanner" || sender.domain in lists.ours`), "", relaycheck.FirstEntries},
-		{bySender, "a.example OK, b.example OK, c.example RELAY", relaycheck.FirstEntries},
-		{bySender, "a.example OK, b.example OK, c.example OK, d.example RELAY", relaycheck.WholeTables},
-		{acceptIf(`sender.local == "scanner"`), "", relaycheck.WholeTables},
-		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), "", relaycheck.Patterns},
-		{acceptIf(`sender.local == "scanner" && sender.domain in lists.ours`), "", relaycheck.Patterns},
+		{acceptRest, "", relaycheck.VersionFirstEntries},
+		{acceptIf(`sender.local == "scanner" || sender.domain in lists.ours`), "", relaycheck.VersionFirstEntries},
+		{bySender, "a.example OK, b.example OK, c.example RELAY", relaycheck.VersionFirstEntries},
+		{bySender, "a.example OK, b.example OK, c.example OK, d.example RELAY", relaycheck.VersionWholeTables},
+		{acceptIf(`sender.local == "scanner"`), "", relaycheck.VersionWholeTables},
+		{acceptIf(`sender.local.matches("^scanner[0-9]+$")`), "", relaycheck.VersionPatterns},
+		{acceptIf(`sender.local == "scanner" && sender.domain in lists.ours`), "", relaycheck.VersionPatterns},
 	} {
 		f, rcpt := accessPolicy(t, c.rules, "", c.entries)
-		warnings := relaycheck.OlderWarnings(f, newClients(f, rcpt), &f.Listeners[0])
-		for v := relaycheck.FirstEntries; v < relaycheck.Current; v++ {
+		warnings := relaycheck.OlderWarnings(f, newClientClassifier(f, rcpt), &f.Listeners[0])
+		for v := relaycheck.VersionFirstEntries; v < relaycheck.VersionCurrent; v++ {
 			if (warnings[v] != "") != (v >= c.since) {
 				t.Errorf("%s with %s: version %d finds %q, want an opening since version %d", c.rules, c.entries, v, warnings[v], c.since)
 			}
@@ -209,7 +209,7 @@ func TestHoldIsFinalButPermitsNoRelaying(t *testing.T) {
 					f.Queries = policy.NewQueryCache(t.Context(), time.Minute, sources)
 					o, err := rules.Decide(rcpt, f, nil)
 					want := client == insider || to == "bob@corp.example"
-					if err != nil || o.Do == policy.Accept || (o.Do == policy.Hold) != want {
+					if err != nil || o.Verdict == policy.Accept || (o.Verdict == policy.Hold) != want {
 						t.Errorf("%s: mail from %v to %s: %+v, %v; want a hold: %v", hold+later, client, to, o.Decision, err, want)
 					}
 				}
@@ -234,7 +234,7 @@ func TestOwnClients(t *testing.T) {
 		`{name: x, if: sender.local == "erp", application: erp},` + acceptOurs:               false,
 		`{name: x, if: '!(client.ip in nets.trusted)', application: internet},` + acceptOurs: false,
 	} {
-		clients := newClients(relayPolicy(t, rules))
+		clients := newClientClassifier(relayPolicy(t, rules))
 		for addr, want := range map[netip.Addr]bool{insider: want, outsider: false} {
 			f := &policy.Input{ClientIP: addr, Listener: "mx", Sender: mail.Address{Local: "erp", Domain: "corp.example"}, Rcpt: mail.Address{Local: "ann", Domain: "corp.example"}}
 			if got := [3]bool{clients.IsOwn(f), clients.IsOwnMail(f), clients.IsOwnAddress(addr)}; got != [3]bool{want, want, want} {
@@ -267,7 +267,7 @@ func TestEmbeddedDestinations(t *testing.T) {
 			f := &policy.Input{ClientIP: client, Rcpt: mail.Address{Local: local, Domain: "corp.example"}}
 			f.Queries = policy.NewQueryCache(t.Context(), time.Minute, sources)
 			o, err := rules.Decide(rcpt, f, nil)
-			return o.Do == policy.Accept, err
+			return o.Verdict == policy.Accept, err
 		}
 		for locals, want := range map[string][2]bool{
 			"ann SRS0=a+/b=XY=far.example=bob list+bob=far.example ann%corp.example corp.example!ann": {true, true},
@@ -292,8 +292,8 @@ func TestEmbeddedDestinations(t *testing.T) {
 
 func TestExplicitConnectionLimitAppliesToOwnClients(t *testing.T) {
 	for limits, want := range map[string]int{"{}": 1000, "{connections: 300}": 150, "{per_client: 50}": 50} {
-		if f, _ := relayPolicy(t, acceptTrusted, "routers:", "limits: "+limits+"\nrouters:"); f.PerOwnClient() != want {
-			t.Errorf("limits: %s: PerOwnClient() = %d, want %d", limits, f.PerOwnClient(), want)
+		if f, _ := relayPolicy(t, acceptTrusted, "routers:", "limits: "+limits+"\nrouters:"); f.MaxConnectionsPerOwnClient() != want {
+			t.Errorf("limits: %s: PerOwnClient() = %d, want %d", limits, f.MaxConnectionsPerOwnClient(), want)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestTransportsForOtherUsersRequireRoot(t *testing.T) {
 	if _, err := Transports(f); err != nil {
 		t.Errorf("Transports() = %v, want nil regardless of privileges", err)
 	}
-	found := CheckTransportUsers(f, runas.Owner.String)
+	found := CheckTransportUsers(f, runas.User.String)
 	if os.Geteuid() == 0 {
 		if len(found) > 0 {
 			t.Errorf("CheckTransportUsers() as root = %v, want none", found)

@@ -18,8 +18,8 @@ import (
 	"quorumta/security/dkim"
 )
 
-// Keys returns a cache of private signing keys. It logs changed files that cannot be loaded.
-func Keys(log *slog.Logger) *outgoing.Keys {
+// NewSigningKeyCache returns a cache of private signing keys. It logs changed files that cannot be loaded.
+func NewSigningKeyCache(log *slog.Logger) *outgoing.Keys {
 	return dkim.NewKeyFileCache(dkim.ParseKey, time.Now, func(path string, err error) {
 		log.Error("failed to reload signing key; still using the previous key", "file", path, "error", err)
 	})
@@ -28,7 +28,7 @@ func Keys(log *slog.Logger) *outgoing.Keys {
 // Outgoing compiles the rewrites, return paths, DKIM and ARC rules for outbound mail. lookup fetches ARC
 // public keys. Keys with constant names are loaded now, and their errors are strict.ConfigErrors.
 func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outgoing.Rules, error) {
-	returns, err := CompileReturnPaths(f)
+	returns, err := ReturnPaths(f)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outg
 	if err != nil {
 		return nil, err
 	}
-	r := &outgoing.Rules{Rewrites: rewrites, Returns: returns}
+	r := &outgoing.Rules{Rewrites: rewrites, ReturnPaths: returns}
 	if r.Edits, err = HeaderEdits(f); err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outg
 		if err := texts.compileInto(f, "dkim["+strconv.Itoa(i)+"]", &s, keys); err != nil {
 			return nil, err
 		}
-		r.Sign = append(r.Sign, s)
+		r.Signers = append(r.Signers, s)
 	}
 	for i := range f.ARC {
 		a := &f.ARC[i]
@@ -80,7 +80,7 @@ func Outgoing(f *config.File, keys *outgoing.Keys, lookup dkim.TXTLookup) (*outg
 		if err := texts.compileInto(f, "arc["+strconv.Itoa(i)+"]", &s.Signer, keys); err != nil {
 			return nil, err
 		}
-		r.Seal = append(r.Seal, s)
+		r.Sealers = append(r.Sealers, s)
 	}
 	return r, nil
 }
@@ -91,7 +91,7 @@ type signerExpressions struct{ condition, domain, selector, identity, key string
 // compileInto compiles the expressions into s and loads a key with a constant name. path locates the rule in
 // errors.
 func (e signerExpressions) compileInto(f *config.File, path string, s *outgoing.Signer, keys *outgoing.Keys) error {
-	s.Keys, s.Folder = keys, f.BaseDir(path+".key")
+	s.Keys, s.Directory = keys, f.BaseDir(path+".key")
 	groups := outgoing.SignerVariableGroups()
 	var errs [5]error
 	s.If, errs[0] = f.Env().Condition(e.condition, groups...)
@@ -114,8 +114,8 @@ func (e signerExpressions) compileInto(f *config.File, path string, s *outgoing.
 	return nil
 }
 
-// Lookup adapts a resolver for ARC key lookups.
-func Lookup(r *dns.Resolver) dkim.TXTLookup {
+// ARCKeyLookup adapts a resolver for ARC key lookups.
+func ARCKeyLookup(r *dns.Resolver) dkim.TXTLookup {
 	return func(ctx context.Context, name string) ([]string, error) {
 		records, _, err := r.LookupTXT(ctx, name)
 		if errors.Is(err, dns.ErrNotFound) || errors.Is(err, dns.ErrNoData) {
@@ -133,7 +133,7 @@ func publicLookup(f *config.File) dkim.TXTLookup {
 			return nil, err
 		}
 		defer r.Close()
-		return Lookup(r)(ctx, name)
+		return ARCKeyLookup(r)(ctx, name)
 	}
 }
 

@@ -62,11 +62,11 @@ func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 		t.Fatal(err)
 	}
 	const text = "srs: {domain: srs.example, secret: two}\nbatv: {keys: {3: two}, key: 3}\n"
-	r, err := CompileReturnPaths(load(t, dir, text))
+	r, err := ReturnPaths(load(t, dir, text))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.SRS.Secrets) != 2 || string(r.SRS.Secrets[0]) != "new" || r.SRS.MaxAge != 21 || r.SRS.Length != 4 || r.SRS.SHA1 ||
+	if len(r.SRS.Secrets) != 2 || string(r.SRS.Secrets[0]) != "new" || r.SRS.MaxAgeDays != 21 || r.SRS.HashLength != 4 || r.SRS.SHA1 ||
 		string(r.BATV.Keys[3]) != "new" || r.BATV.Key != 3 || r.BATV.Days != 7 || r.Check != nil {
 		t.Errorf("SRS, BATV = %+v, %+v; want the configured secrets and the defaults", r.SRS, r.BATV)
 	}
@@ -80,11 +80,11 @@ func TestSRSAndBATVSecretsAreLoaded(t *testing.T) {
 		if key == "keys" {
 			old += "}"
 		}
-		if _, err := CompileReturnPaths(load(t, dir, strings.Replace(text, old, change, 1))); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ReturnPaths(load(t, dir, strings.Replace(text, old, change, 1))); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("CompileReturnPaths() with %s = %v, want an error with %q", change, err, want)
 		}
 	}
-	if r, err := CompileReturnPaths(load(t, dir, "")); r != nil || err != nil {
+	if r, err := ReturnPaths(load(t, dir, "")); r != nil || err != nil {
 		t.Errorf("CompileReturnPaths() without srs or batv = %v, %v; want nil, nil", r, err)
 	}
 }
@@ -105,7 +105,7 @@ func TestConstantKeyFilesAreValidatedOnLoad(t *testing.T) {
 		`"../good.pem"`: `must not contain a ".." component`,
 	} {
 		f := load(t, dir, `dkim: [{name: x, selector: '"s"', key: '`+key+"'}]\n")
-		_, err := Outgoing(f, Keys(slog.New(slog.DiscardHandler)), nil)
+		_, err := Outgoing(f, NewSigningKeyCache(slog.New(slog.DiscardHandler)), nil)
 		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("Outgoing() with key %s = %v, want error text %q", key, err, want)
 		}

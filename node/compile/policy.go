@@ -14,13 +14,13 @@ import (
 )
 
 // Stage compiles the rules of a policy stage. groups limits the variables that they can use; none means all.
-func Stage(f *config.File, rows []value.Rule, groups ...string) ([]rules.Rule, error) {
-	all := make([]rules.Rule, 0, len(rows))
+func Stage(f *config.File, entries []value.Rule, groups ...string) ([]rules.Rule, error) {
+	all := make([]rules.Rule, 0, len(entries))
 	named := rules.NewRestrictions(f.Env(), groups)
-	for i := range rows {
-		r, err := compileRule(f.Env(), &rows[i], groups)
+	for i := range entries {
+		r, err := compileRule(f.Env(), &entries[i], groups)
 		if err != nil {
-			return nil, fmt.Errorf("policy rule %s: %w", rows[i].Name, err)
+			return nil, fmt.Errorf("policy rule %s: %w", entries[i].Name, err)
 		}
 		r.Restrictions = named
 		all = append(all, r)
@@ -40,19 +40,19 @@ var perRecipientNames = []string{"rcpt", "policy_service", "rates"}
 // compileRule compiles one policy rule.
 func compileRule(env *policy.Env, r *value.Rule, groups []string) (x rules.Rule, err error) {
 	x = rules.Rule{
-		Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip", Provisional: r.Final != nil && !*r.Final,
-		Own: slices.ContainsFunc(perRecipientNames, func(name string) bool { return containsText(reflect.ValueOf(r), name) }),
+		Name: r.Name, Verdict: policy.Verdict(r.Action), Reply: mail.Reply(r.Reply), DryRun: r.DryRun, SkipOnError: r.OnError == "skip", Provisional: r.Final != nil && !*r.Final,
+		PerRecipient: slices.ContainsFunc(perRecipientNames, func(name string) bool { return containsText(reflect.ValueOf(r), name) }),
 	}
 	if x.If, err = env.Condition(r.If, groups...); err != nil {
 		return x, err
 	}
 	if r.Verdict != "" {
-		if x.Verdict, err = env.Text(r.Verdict, groups...); err != nil {
+		if x.VerdictExpr, err = env.Text(r.Verdict, groups...); err != nil {
 			return x, fmt.Errorf("verdict: %w", err)
 		}
 	}
 	if strings.Contains(r.Reply.Text, "${") {
-		if x.Words, err = env.Template(r.Reply.Text, groups...); err != nil {
+		if x.ReplyText, err = env.Template(r.Reply.Text, groups...); err != nil {
 			return x, fmt.Errorf("reply: %w", err)
 		}
 	}
@@ -63,19 +63,19 @@ func compileRule(env *policy.Env, r *value.Rule, groups []string) (x rules.Rule,
 // compileEffects compiles the variables, header changes, redirects, delay and application of a rule.
 func compileEffects(env *policy.Env, r *value.Rule, groups []string) (e rules.Effects, err error) {
 	e.Remove = r.HeadersRemove
-	for _, name := range r.Names() {
+	for _, name := range r.VariableNames() {
 		to, err := env.Template(r.Set[name], groups...)
 		if err != nil {
 			return e, fmt.Errorf("cannot set the variable %s: %w", name, err)
 		}
-		e.Set = append(e.Set, rules.Assignment{Name: name, To: to})
+		e.Set = append(e.Set, rules.Assignment{Name: name, Value: to})
 	}
 	for _, text := range r.HeadersAdd {
 		var field rules.HeaderField
 		if config.IsLiteralHeader(env, text, groups...) {
-			field.Written, err = env.Template(text, groups...)
+			field.Template, err = env.Template(text, groups...)
 		} else {
-			field.Made, err = env.Text(text, groups...)
+			field.Expression, err = env.Text(text, groups...)
 		}
 		if err != nil {
 			return e, fmt.Errorf("headers_add: %w", err)

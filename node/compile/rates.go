@@ -19,7 +19,7 @@ import (
 
 // Rates compiles the inbound rate limits of f.
 func Rates(f *config.File, counters rules.RateCounters, open *rules.ConnectionCounter) (*rules.RateTable, error) {
-	t := &rules.RateTable{Counters: counters, Open: open}
+	t := &rules.RateTable{Counters: counters, OpenConnections: open}
 	for i := range f.Rates {
 		r, err := compileRate(f.Env(), &f.Rates[i])
 		if err != nil {
@@ -33,11 +33,11 @@ func Rates(f *config.File, counters rules.RateCounters, open *rules.ConnectionCo
 // compileRate compiles one rate limit.
 func compileRate(env *policy.Env, r *value.Rate) (x rules.Rate, err error) {
 	groups := config.RateVariableGroups(r)
-	x = rules.Rate{Name: r.Name, Do: policy.Verdict(r.Do), Reply: mail.Reply(r.Reply), Try: r.DryRun, Skip: r.OnError == "skip"}
+	x = rules.Rate{Name: r.Name, Verdict: policy.Verdict(r.Action), Reply: mail.Reply(r.Reply), DryRun: r.DryRun, SkipOnError: r.OnError == "skip"}
 	if x.If, err = env.Condition(r.If, groups...); err != nil {
 		return x, err
 	}
-	if x.Per, err = config.RateKey(env, r); err != nil {
+	if x.Key, err = config.RateKey(env, r); err != nil {
 		return x, fmt.Errorf(`invalid "per" setting: %w`, err)
 	}
 	for _, l := range r.Limits() {
@@ -51,19 +51,19 @@ func compileRate(env *policy.Env, r *value.Rate) (x rules.Rate, err error) {
 				return rules.RateBound{}, err
 			}
 			b, err := l.Parse(rendered)
-			if !text.Constant() { // a constant has been reported by config.File.Warnings
+			if !text.IsConstant() { // a constant has been reported by config.File.Warnings
 				err = cmp.Or(err, l.CheckWhole(rendered))
 			}
 			return rules.RateBound(b), err
 		}
-		if text.Constant() {
+		if text.IsConstant() {
 			bound, err := of(nil)
 			of = func(*policy.Input) (rules.RateBound, error) { return bound, err }
 		}
-		x.Limits = append(x.Limits, rules.RateLimit{What: rules.Quantity(l.Key), Of: of})
+		x.Limits = append(x.Limits, rules.RateLimit{Quantity: rules.Quantity(l.Key), BoundFor: of})
 	}
 	if strings.Contains(r.Reply.Text, "${") {
-		if x.Words, err = env.Template(r.Reply.Text, groups...); err != nil {
+		if x.ReplyText, err = env.Template(r.Reply.Text, groups...); err != nil {
 			return x, fmt.Errorf("reply: %w", err)
 		}
 	}
@@ -112,7 +112,7 @@ func (v *tableReview) invalidValues(name, criteria string, check func(text strin
 	for path, problems := range table.Derive(v.Lookup(name), key{criteria}, find) {
 		for _, p := range problems {
 			p.TablePosition = lint.LookupPosition(index, path, p.Line)
-			out = append(out, v.locate(p))
+			out = append(out, v.toFinding(p))
 		}
 	}
 	return out
@@ -126,7 +126,7 @@ func findInvalidValues(t table.Table, check func(text string) error) (found []li
 			continue
 		}
 		if err := check(a.Text); err != nil {
-			found = append(found, lint.TableProblem{TablePosition: lint.TablePosition{Line: a.Line}, Message: err.Error(), Entry: a.Key + " " + a.Text, Harmful: true})
+			found = append(found, lint.TableProblem{TablePosition: lint.TablePosition{Line: a.Line}, Message: err.Error(), Entry: a.Key + " " + a.Text, IsDefect: true})
 		} else if len(valid) < maxCachedValues {
 			valid[a.Text] = true
 		}

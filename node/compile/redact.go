@@ -21,11 +21,11 @@ const redactedText = "(hidden)"
 type keyTable struct {
 	*schema.Schema
 	// modes maps key paths, without list markers, to display modes. Keys that only group others map to "".
-	modes map[string]schema.Display
+	modes map[string]schema.DisplayMode
 }
 
 func newKeyTable() keyTable {
-	keys, all := config.Schema(), map[string]schema.Display{}
+	keys, all := config.Schema(), map[string]schema.DisplayMode{}
 	for _, k := range keys.Keys() {
 		key := strings.ReplaceAll(k.Path, "[]", "")
 		all[key] = k.Display
@@ -38,9 +38,9 @@ func newKeyTable() keyTable {
 	return keyTable{keys, all}
 }
 
-// Conceal returns a configuration's text for viewers, without comments and with only the values that are known
+// Redact returns a configuration's text for viewers, without comments and with only the values that are known
 // to be harmless.
-func Conceal(text []byte) ([]byte, error) {
+func Redact(text []byte) ([]byte, error) {
 	keys := newKeyTable()
 	root, err := parseRoot(keys, text)
 	if root == nil {
@@ -80,7 +80,7 @@ func keyBelow(keys keyTable, path, name string) string {
 	if path == "policy.connect" || path == "policy.content" { // all stages have the same rule keys
 		path = "policy.rcpt"
 	}
-	child := strings.TrimPrefix(path+"."+keys.Standard(path, name), ".")
+	child := strings.TrimPrefix(path+"."+keys.StandardName(path, name), ".")
 	if _, known := keys.modes[child]; !known {
 		return path + ".NAME"
 	}
@@ -103,7 +103,7 @@ func redactNode(keys keyTable, n *yaml.Node, path string) {
 		}
 	case yaml.SequenceNode:
 		for i, x := range n.Content {
-			if keys.modes[path] == schema.Command && i > 0 && x.Kind == yaml.ScalarNode {
+			if keys.modes[path] == schema.DisplayCommand && i > 0 && x.Kind == yaml.ScalarNode {
 				setScalar(x, hideValue(x.Value))
 				continue
 			}
@@ -123,8 +123,8 @@ func setScalar(n *yaml.Node, text string) {
 	}
 }
 
-// operand matches part of an expression that has no comparison, conditional or unclosed call.
-const operand = `([\w\s."+]|\([^()]*\))*`
+// operandPattern matches part of an expression that has no comparison, conditional or unclosed call.
+const operandPattern = `([\w\s."+]|\([^()]*\))*`
 
 var (
 	// envVariable matches an environment variable reference with its optional default.
@@ -135,8 +135,8 @@ var (
 	stringLiteral = lazyregexp.New(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'`)
 	// resultStart and resultEnd match the text around a literal in a result: the whole expression or a branch of a
 	// conditional, which may be a concatenation or a list.
-	resultStart = lazyregexp.New(`(^|[?:])\s*(\[(\s*""\s*,)*|` + operand + `\+)?\s*$`)
-	resultEnd   = lazyregexp.New(`^\s*((,\s*""\s*)*\]|\+` + operand + `)?\s*($|:|\)\s*($|:))`)
+	resultStart = lazyregexp.New(`(^|[?:])\s*(\[(\s*""\s*,)*|` + operandPattern + `\+)?\s*$`)
+	resultEnd   = lazyregexp.New(`^\s*((,\s*""\s*)*\]|\+` + operandPattern + `)?\s*($|:|\)\s*($|:))`)
 	// plainWords matches words and paths, plainName an address or domain, plainReply an SMTP reply, and
 	// plainNumber a number.
 	plainWords  = lazyregexp.New(`^[\pL ./_@*:,;<>-]*$`)
@@ -146,23 +146,23 @@ var (
 )
 
 // displayValue returns value with the parts hidden that the display mode how does not allow. Whatever it
-// omits leaves a placeholder, so that Redacted recognizes the result.
-func displayValue(mode schema.Display, path, value string) string {
-	if mode != schema.Shown && !isExpression(mode) && mode != schema.URL && mode != schema.Host && mode != schema.Command {
+// omits leaves a placeholder, so that RedactedLocations recognizes the result.
+func displayValue(mode schema.DisplayMode, path, value string) string {
+	if mode != schema.DisplayPlain && !isExpression(mode) && mode != schema.DisplayURL && mode != schema.DisplayHost && mode != schema.DisplayCommand {
 		return hideValue(value)
 	}
 	value = hideDefaults(value)
 	switch mode {
-	case schema.Expression, schema.Result:
+	case schema.DisplayExpression, schema.DisplayResult:
 		value = redactLiterals(mode, path, value, func(_, _ string) string { return redactedText })
-	case schema.URL, schema.Host:
+	case schema.DisplayURL, schema.DisplayHost:
 		m := urlParts.FindStringSubmatch(value)
 		switch {
-		case m == nil && (mode == schema.Host || strings.ContainsAny(value, "@?")):
+		case m == nil && (mode == schema.DisplayHost || strings.ContainsAny(value, "@?")):
 			return hideValue(value)
 		case m == nil:
 			return value
-		case mode == schema.Host && strings.Trim(m[4], "/") != "":
+		case mode == schema.DisplayHost && strings.Trim(m[4], "/") != "":
 			m[4], m[5] = "/"+redactedText, ""
 		}
 		if m[2] != "" {
@@ -172,7 +172,7 @@ func displayValue(mode schema.Display, path, value string) string {
 			m[5] = "?" + redactedText
 		}
 		value = strings.Join(m[1:], "")
-	case schema.Command:
+	case schema.DisplayCommand:
 		if program, _, hasArguments := strings.Cut(value, " "); hasArguments {
 			value = program + " " + redactedText
 		}
@@ -184,14 +184,14 @@ func displayValue(mode schema.Display, path, value string) string {
 }
 
 // isExpression reports whether a display mode is for expressions.
-func isExpression(mode schema.Display) bool {
-	return mode == schema.Expression || mode == schema.Result
+func isExpression(mode schema.DisplayMode) bool {
+	return mode == schema.DisplayExpression || mode == schema.DisplayResult
 }
 
 // redactLiterals replaces the content of each string literal in an expression that may be a secret with the
 // result of replace, which receives the text before the literal and the literal's content. before is "" if the
 // expression or its place names a secret. how is the display mode.
-func redactLiterals(mode schema.Display, place, expression string, replace func(before, content string) string) string {
+func redactLiterals(mode schema.DisplayMode, place, expression string, replace func(before, content string) string) string {
 	secret := config.NamesSecret(place) || config.NamesSecret(expression)
 	var out strings.Builder
 	done := 0
@@ -199,7 +199,7 @@ func redactLiterals(mode schema.Display, place, expression string, replace func(
 		before, content := expression[:at[0]], expression[at[0]+1:at[1]-1]
 		if secret {
 			content = replace("", content)
-		} else if !isHarmless(content) && !(mode == schema.Result && isResult(before, expression[at[1]:])) {
+		} else if !isHarmless(content) && !(mode == schema.DisplayResult && isResult(before, expression[at[1]:])) {
 			content = replace(before, content)
 		}
 		out.WriteString(expression[done:at[0]+1] + content)
@@ -235,7 +235,7 @@ func hideDefaults(value string) string {
 // isHarmless reports whether a string literal is clearly no secret: words, an address, a network, a reply or a
 // number.
 func isHarmless(text string) bool {
-	_, notNet := netip.ParsePrefix(text)
-	_, notIP := netip.ParseAddr(text)
-	return notNet == nil || notIP == nil || plainWords.MatchString(text) || plainName.MatchString(text) || plainReply.MatchString(text) || plainNumber.MatchString(text)
+	_, prefixErr := netip.ParsePrefix(text)
+	_, addrErr := netip.ParseAddr(text)
+	return prefixErr == nil || addrErr == nil || plainWords.MatchString(text) || plainName.MatchString(text) || plainReply.MatchString(text) || plainNumber.MatchString(text)
 }

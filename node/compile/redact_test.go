@@ -29,7 +29,7 @@ policy:
 hostname: "${env.HOST:-hush}.corp.example"
 unknown: {key: hush}
 `
-	displayed, err := Conceal([]byte(text))
+	displayed, err := Redact([]byte(text))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,11 +45,11 @@ unknown: {key: hush}
 			t.Errorf("%s is missing:\n%s", want, got)
 		}
 	}
-	again, err := Conceal(displayed)
+	again, err := Redact(displayed)
 	if err != nil || string(again) != got {
 		t.Errorf("Conceal() of its own output returned error %v, want it unchanged:\n%s", err, again)
 	}
-	if nothing, err := Conceal([]byte("# hush\n")); err != nil || len(nothing) != 0 {
+	if nothing, err := Redact([]byte("# hush\n")); err != nil || len(nothing) != 0 {
 		t.Errorf("Conceal() of only comments = %q, %v; want nothing", nothing, err)
 	}
 }
@@ -59,7 +59,7 @@ unknown: {key: hush}
 func TestConcealAliases(t *testing.T) {
 	for _, names := range [][2]string{{"web", "upstreams"}, {"view", "ways_out"}} {
 		routers := "routers: [{" + names[1] + ": [{hosts: [a.example], password: hush}]}]\n"
-		displayed, err := Conceal([]byte(names[0] + `: {listen: ":8443", openid: {issuer: "https://hush:hush@id.example"}}` + "\n" + routers))
+		displayed, err := Redact([]byte(names[0] + `: {listen: ":8443", openid: {issuer: "https://hush:hush@id.example"}}` + "\n" + routers))
 		want := names[0] + `: {listen: ":8443", openid: {issuer: 'https://(hidden)@id.example'}}` + "\n" + strings.Replace(routers, "hush", redactedText, 1)
 		if err != nil || string(displayed) != want {
 			t.Errorf("got %v\n%s\nwant\n%s", err, displayed, want)
@@ -68,7 +68,7 @@ func TestConcealAliases(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if displayed, err := Conceal(shared.Text); err != nil || string(displayed) != strings.Replace(routers, "hush", redactedText, 1) {
+		if displayed, err := Redact(shared.Text); err != nil || string(displayed) != strings.Replace(routers, "hush", redactedText, 1) {
 			t.Errorf("a pushed configuration is shown as %v\n%s", err, displayed)
 		}
 	}
@@ -86,7 +86,7 @@ func TestPublicResultsAreShown(t *testing.T) {
 		{`rates: [{messages: 'client.login == "" ? "100/1h" : "500/1h"'}]`, `"100/1h" : "500/1h"`},
 		{`transports: [{smtp: {auth: {user: hush, oauth: {tenant: t1, client_id: c1, key_id: k1}}}}]`, "tenant: t1, client_id: c1, key_id: k1"},
 	} {
-		displayed, err := Conceal([]byte(x[0]))
+		displayed, err := Redact([]byte(x[0]))
 		diff, diffErr := Diff("a", "b", []byte("{}"), []byte(x[0]))
 		for _, got := range []string{string(displayed), diff} {
 			if err != nil || diffErr != nil || !strings.Contains(got, x[1]) || strings.Contains(got, "hush") {

@@ -33,9 +33,9 @@ func TestRemovingATableEndsItsAlertAboutSkippedLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d, _ := NewDirectories(noop.Meter{})
+	d, _ := NewTableCache(noop.Meter{})
 	gauge := &gaugeHistory{}
-	d.opens = gauge
+	d.skippedRejects = gauge
 	w := namedTable{"clients", file}
 	seen := map[string]*tableStatus{w.name: {}}
 	d.pollTable(t.Context(), w, seen[w.name], slog.New(slog.DiscardHandler))

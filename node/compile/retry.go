@@ -33,7 +33,7 @@ func Retry(f *config.File) (*retry.Rules, error) {
 		if err != nil {
 			return nil, fmt.Errorf("retry rule %s: %w", r.Name, err)
 		}
-		rule := retry.Rule{Name: r.Name, If: c, Warnings: Warnings(r.WarnAfter)}
+		rule := retry.Rule{Name: r.Name, If: c, Warnings: DelayWarnings(r.WarnAfter)}
 		for j, text := range r.Steps {
 			step, err := retry.ParseStep(text)
 			if err != nil {
@@ -55,13 +55,13 @@ func Retry(f *config.File) (*retry.Rules, error) {
 	}
 	l := f.RetryLimits
 	return retry.New(rules, retry.Options{
-		IntervalMost: time.Duration(l.Interval), Remember: time.Duration(l.Retention),
+		MaxInterval: time.Duration(l.Interval), FailureTTL: time.Duration(l.Retention),
 		AnySender: !l.PerSender, TryAfterCutoff: !l.DelayAfterCutoff, PerMessage: l.PerMessage,
 	})
 }
 
-// Warnings converts the message ages at which delay warnings are sent. It preserves nil, which means unset.
-func Warnings(ages []value.Duration) retry.Warnings {
+// DelayWarnings converts the message ages at which delay warnings are sent. It preserves nil, which means unset.
+func DelayWarnings(ages []value.Duration) retry.Warnings {
 	if ages == nil {
 		return nil
 	}

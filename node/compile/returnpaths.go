@@ -13,9 +13,9 @@ import (
 	"quorumta/security/returnpath"
 )
 
-// CompileReturnPaths compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
+// ReturnPaths compiles the SRS and BATV settings of f, or returns nil if it has none. Unreadable secrets are
 // strict.ConfigErrors.
-func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
+func ReturnPaths(f *config.File) (*returnpath.Rules, error) {
 	if f.SRS == nil && f.BATV == nil {
 		return nil, nil
 	}
@@ -31,8 +31,8 @@ func CompileReturnPaths(f *config.File) (*returnpath.Rules, error) {
 			return nil, f.ErrorAt("srs.secret", err.Error())
 		}
 		r.SRS = &returnpath.SRSRewriter{
-			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", Length: s.Length,
-			MaxAge: inDays(s.MaxAge), Separator: s.Separator[0],
+			Domain: s.Domain, Secrets: secrets, SHA1: s.Hash == "sha1", HashLength: s.Length,
+			MaxAgeDays: inDays(s.MaxAge), Separator: s.Separator[0],
 		}
 	}
 	if f.BATV != nil {

@@ -18,11 +18,11 @@ import (
 
 // ReviewTables returns the findings about the entries of tables, lists, networks and alias files, ordered by position.
 // It parses each file once. opened, which may be nil or discarded, supplies the tables of f that are already loaded.
-func ReviewTables(f *config.File, opened *Opened) []strict.Finding {
+func ReviewTables(f *config.File, opened *OpenedTables) []strict.Finding {
 	v := newTableReview(f, opened)
 	found := slices.Concat(v.aliasFindings(true), v.includedFindings(), v.tableFindings(true), v.hashFindings())
 	for _, p := range lint.CheckTables(f, v.analyzer, v) {
-		found = append(found, v.locate(p))
+		found = append(found, v.toFinding(p))
 	}
 	return onePerLine(found)
 }
@@ -45,7 +45,7 @@ func onePerLine(found []strict.Finding) []strict.Finding {
 		if order := cmp.Or(cmp.Compare(a.File, b.File), a.Line-b.Line); order != 0 {
 			return order
 		}
-		return rank[a.Harmful] - rank[b.Harmful]
+		return rank[a.IsDefect] - rank[b.IsDefect]
 	})
 	found = slices.CompactFunc(found, func(a, b strict.Finding) bool {
 		return a.InTable && a.Line > 0 && a.Line == b.Line && a.File == b.File
@@ -53,22 +53,22 @@ func onePerLine(found []strict.Finding) []strict.Finding {
 	return strict.DistinctFindings(found)
 }
 
-// locate converts a problem to a finding.
-func (v *tableReview) locate(p lint.TableProblem) strict.Finding {
+// toFinding converts a problem to a finding.
+func (v *tableReview) toFinding(p lint.TableProblem) strict.Finding {
 	if !p.Inline {
-		return lineFinding(p.Source, p.Line, p.Entry, p.Message, p.Harmful)
+		return lineFinding(p.Source, p.Line, p.Entry, p.Message, p.IsDefect)
 	}
 	x := v.file.FindingAt(p.Source, fmt.Sprintf("pair %d: %s", p.Line, p.Message), p.Entry)
-	x.Harmful = p.Harmful
+	x.IsDefect = p.IsDefect
 	return x
 }
 
 // lineFinding returns a finding about a line of a table file, or about the whole file if line is 0. entry identifies the
 // line. The key omits the directory, because a node reads the same file from several copies.
-func lineFinding(path string, line int, entry, message string, harmful bool) strict.Finding {
+func lineFinding(path string, line int, entry, message string, isDefect bool) strict.Finding {
 	return strict.Finding{
 		ConfigError: strict.ConfigError{File: path, Line: line, Message: message},
-		Harmful:     harmful, InTable: true, Key: strict.NewFindingKey(filepath.Base(path), entry, strconv.FormatBool(harmful)),
+		IsDefect:    isDefect, InTable: true, Key: strict.NewFindingKey(filepath.Base(path), entry, strconv.FormatBool(isDefect)),
 	}
 }
 
@@ -76,7 +76,7 @@ func lineFinding(path string, line int, entry, message string, harmful bool) str
 type tableReview struct {
 	file     *config.File
 	analyzer *policy.Analyzer
-	// tables is indexed like Directories.open, and aliasFiles by path.
+	// tables is indexed like TableCache.open, and aliasFiles by path.
 	tables     map[string]table.Table
 	aliasFiles map[string]aliasFile
 }
@@ -88,14 +88,14 @@ type aliasFile struct {
 }
 
 // newTableReview returns a tableReview that reuses the table files in opened, which may be nil.
-func newTableReview(f *config.File, opened *Opened) *tableReview {
+func newTableReview(f *config.File, opened *OpenedTables) *tableReview {
 	v := &tableReview{file: f, analyzer: f.Env().NewAnalyzer(), tables: map[string]table.Table{}, aliasFiles: map[string]aliasFile{}}
 	if opened == nil {
 		return v
 	}
 	for key, x := range opened.next {
-		if x.table.Here != nil && x.closer == nil {
-			v.tables[key] = x.table.Here
+		if x.table.Local != nil && x.closer == nil {
+			v.tables[key] = x.table.Local
 		}
 	}
 	return v
@@ -133,12 +133,12 @@ func (v *tableReview) Aliases(path string) *aliases.Table {
 	if known {
 		return x.table
 	}
-	files := aliases.Files{Now: time.Now, Memo: v.file.Memo(), Told: func(path string, errs []aliases.LineProblem) {
+	files := aliases.Files{Now: time.Now, Memo: v.file.Memo(), OnErrors: func(path string, errs []aliases.LineProblem) {
 		x.errors = append(x.errors, aliasLineFindings(path, errs)...)
 	}}
 	t, err := files.Table(path)
 	if err != nil {
-		x.errors = append(x.errors, unreadableAliases(path, err))
+		x.errors = append(x.errors, unreadableAliasesFinding(path, err))
 	}
 	x.table = t
 	v.aliasFiles[path] = x

@@ -48,7 +48,7 @@ func adviceFor(t *testing.T, settings, lines string) []string {
 	var advice []string
 	for _, p := range lint.CheckTables(f, v.analyzer, v) {
 		if !reported[p.Line] {
-			advice = append(advice, v.locate(p).String())
+			advice = append(advice, v.toFinding(p).String())
 		}
 	}
 	for i := range advice {
@@ -213,7 +213,7 @@ func TestOnlyUselessLinesAreDefects(t *testing.T) {
 		{usesAliases, "info: ann\ninfo:  ann", false},
 	} {
 		got := ReviewTables(reviewed(t, c.settings, c.lines), nil)
-		if len(got) != 1 || got[0].Harmful != c.harmful || !got[0].InTable {
+		if len(got) != 1 || got[0].IsDefect != c.harmful || !got[0].InTable {
 			t.Errorf("%s\nwith %q: got %q, want one finding that is a defect: %t", c.settings, c.lines, got, c.harmful)
 		}
 	}

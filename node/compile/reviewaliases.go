@@ -25,7 +25,7 @@ func (v *tableReview) aliasFindings(all bool) (found []strict.Finding) {
 				continue
 			}
 			for _, x := range table.Warnings(!all || r.ErrorsTo != nil) {
-				found = append(found, lineFinding(path, x.Line, x.What, x.What, false))
+				found = append(found, lineFinding(path, x.Line, x.Message, x.Message, false))
 			}
 			if key, line := v.firstForeignAlias(&r, table); all && key != "" {
 				message := fmt.Sprintf("router %s uses %s only if its domain is the host name of a node; other domains need their own redirect router", r.Name, key)
@@ -68,13 +68,13 @@ func aliasLineFindings(path string, problems []aliases.LineProblem) (found []str
 		if x.Line >= 1 && x.Line <= len(lines) {
 			entry = strings.Join(strings.Fields(lines[x.Line-1]), " ")
 		}
-		found = append(found, lineFinding(path, x.Line, entry, x.What, !x.Harmless))
+		found = append(found, lineFinding(path, x.Line, entry, x.Message, !x.Harmless))
 	}
 	return found
 }
 
-// unreadableAliases returns the warning about an alias file that cannot be loaded. The error names the file.
-func unreadableAliases(path string, err error) strict.Finding {
+// unreadableAliasesFinding returns the warning about an alias file that cannot be loaded. The error names the file.
+func unreadableAliasesFinding(path string, err error) strict.Finding {
 	x := lineFinding(path, 0, "unreadable", err.Error(), false)
 	x.File = ""
 	return x

@@ -41,8 +41,8 @@ func (v *tableReview) tableFindings(all bool) (found []strict.Finding) {
 // matters only for pairs.
 func (v *tableReview) lineFindings(t table.Table, l *config.Lookup, index int, all bool) (found []strict.Finding) {
 	add := func(x table.LineError, effect string) {
-		found = append(found, v.locate(lint.TableProblem{
-			TablePosition: lint.LookupPosition(index, x.File, x.Line), Message: x.Message + effect, Entry: x.Entry, Harmful: x.Harmful,
+		found = append(found, v.toFinding(lint.TableProblem{
+			TablePosition: lint.LookupPosition(index, x.File, x.Line), Message: x.Message + effect, Entry: x.Entry, IsDefect: x.Harmful,
 		}))
 	}
 	skipped, ineffective := table.Problems(t)

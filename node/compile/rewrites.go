@@ -14,11 +14,11 @@ import (
 func Rewrites(f *config.File) (rewrite.Rules, error) {
 	var all rewrite.Rules
 	for _, r := range f.Rewrites {
-		rule := rewrite.Rule{Name: r.Name, In: rewrite.ParsePlaces(r.In), Whole: r.Whole, Repeat: r.Repeat, Stop: r.Stop}
+		rule := rewrite.Rule{Name: r.Name, Places: rewrite.ParsePlaces(r.In), IncludesDisplayName: r.Whole, Repeat: r.Repeat, Stop: r.Stop}
 		if len(r.Transports) > 0 { // transport-specific rules do not apply to inbound mail
-			rule.Transports, rule.In = r.Transports, rule.In&^rewrite.SMTP
+			rule.Transports, rule.Places = r.Transports, rule.Places&^rewrite.SMTP
 			if !slices.Contains(r.In, "envelope_to") {
-				rule.In &^= rewrite.EnvelopeTo
+				rule.Places &^= rewrite.EnvelopeTo
 			}
 		}
 		var err error
@@ -38,11 +38,11 @@ func Rewrites(f *config.File) (rewrite.Rules, error) {
 // HeaderEdits compiles header_edits.
 func HeaderEdits(f *config.File) (all rewrite.Edits, err error) {
 	for _, e := range f.HeaderEdits {
-		edit := rewrite.Edit{Name: e.Name, Do: rewrite.Action(e.Do), Text: e.Text}
+		edit := rewrite.Edit{Name: e.Name, Action: rewrite.Action(e.Action), Text: e.Text}
 		if len(e.Transports) > 0 {
 			edit.Transports = e.Transports
 		}
-		edit.If, err = f.Env().Condition(e.If, e.Groups()...)
+		edit.If, err = f.Env().Condition(e.If, e.VariableGroups()...)
 		for i := 0; err == nil && i < len(e.Match); i++ {
 			var p rewrite.Pattern
 			p, err = rewrite.ParsePattern(e.Match[i])
@@ -59,7 +59,7 @@ func HeaderEdits(f *config.File) (all rewrite.Edits, err error) {
 // recipientRewriter returns a function that rewrites recipients during routing, or nil if no rule
 // applies to recipients. Its results may need SMTPUTF8, which the transport handles.
 func recipientRewriter(all rewrite.Rules) func(*policy.Input, mail.Address) (mail.Address, []string, error) {
-	if !all.In(rewrite.EnvelopeTo) {
+	if !all.AppliesTo(rewrite.EnvelopeTo) {
 		return nil
 	}
 	return func(f *policy.Input, a mail.Address) (mail.Address, []string, error) {

@@ -16,9 +16,9 @@ import (
 	"quorumta/security/tlspolicy"
 )
 
-// AliasFiles returns a cache of alias files that can be shared across reloads. It logs errors in them.
-func AliasFiles(log *slog.Logger, store *memo.Store) *aliases.Files {
-	return &aliases.Files{Now: time.Now, Memo: store, Told: func(path string, errs []aliases.LineProblem) {
+// NewAliasFileCache returns a cache of alias files that can be shared across reloads. It logs errors in them.
+func NewAliasFileCache(log *slog.Logger, store *memo.Store) *aliases.Files {
+	return &aliases.Files{Now: time.Now, Memo: store, OnErrors: func(path string, errs []aliases.LineProblem) {
 		for _, failure := range errs {
 			log.Warn("aliases: " + path + ":" + failure.String())
 		}
@@ -30,7 +30,7 @@ func AliasFiles(log *slog.Logger, store *memo.Store) *aliases.Files {
 func Routers(f *config.File, o route.Options, tables map[string]*Table, log *slog.Logger) (*route.Table, error) {
 	o.Hostname = f.Hostname
 	if o.Files == nil {
-		o.Files = AliasFiles(log, f.Memo())
+		o.Files = NewAliasFileCache(log, f.Memo())
 	}
 	rewrites, err := Rewrites(f)
 	if err != nil {
@@ -115,22 +115,22 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 		Affix: route.Affix{
 			Prefixes: r.Prefix, Suffixes: r.Suffix, PrefixOptional: r.PrefixOptional, SuffixOptional: r.SuffixOptional,
 		},
-		Find:      hostOptions(f, r),
-		Say:       route.RecipientSettings{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
-		Flow:      route.Flow{Unseen: r.Unseen, Last: r.More != nil && !*r.More, Pass: r.PassRouter, Redirect: r.RedirectRouter},
-		Transport: r.Transport, Port: DefaultPort(f, r.Transport), TLS: route.TLSMode(r.TLS), Trace: r.Trace,
-		Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEMode(r.UsesDANE()), STS: r.UsesMTASTS()},
+		HostOptions: hostOptions(f, r),
+		Recipient:   route.RecipientSettings{Remove: r.HeadersRemove, Data: c.compileText(r.AddressData)},
+		Flow:        route.Flow{Unseen: r.Unseen, Last: r.More != nil && !*r.More, Pass: r.PassRouter, Redirect: r.RedirectRouter},
+		Transport:   r.Transport, Port: DefaultPort(f, r.Transport), TLS: route.TLSMode(r.TLS), PropagateTrace: r.Trace,
+		TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANEMode(r.DANEMode()), STS: r.UsesMTASTS()},
 	}
-	out.Find.Texts = c.compileHosts(f, r)
+	out.HostOptions.Templates = c.compileHosts(f, r)
 	if r.ErrorsTo != nil {
-		out.Say.Errors = c.compileText(*r.ErrorsTo)
+		out.Recipient.ErrorsTo = c.compileText(*r.ErrorsTo)
 	}
 	if r.Journal != "" {
-		out.Say.Journal, err = c.env.Template(r.Journal, config.RouterVariableGroups()...)
+		out.Recipient.Journal, err = c.env.Template(r.Journal, config.RouterVariableGroups()...)
 		c.err = errors.Join(c.err, err)
 	}
 	for _, field := range r.HeadersAdd {
-		out.Say.Add = append(out.Say.Add, c.compileText(field))
+		out.Recipient.Add = append(out.Recipient.Add, c.compileText(field))
 	}
 	switch x := r.Redirect; {
 	case x != nil:
@@ -148,10 +148,10 @@ func compileRouter(f *config.File, r *config.Router, tables map[string]*Table) (
 func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 	out := route.HostOptions{NotFound: route.Action(r.HostFindFailed), Self: route.Action(r.Self), Fallback: r.Fallback}
 	for i, upstream := range r.Upstreams {
-		one := r.UpstreamRouter(i)
-		out.WaysOut = append(out.WaysOut, route.Upstream{
-			Hosts: one.Hosts, Transport: one.Transport, Port: DefaultPort(f, one.Transport), TLS: route.TLSMode(one.TLS),
-			Demand: tlspolicy.Requirements{DANE: tlspolicy.DANEMode(one.UsesDANE())}, Weight: upstream.Weight,
+		upstreamRouter := r.UpstreamRouter(i)
+		out.Upstreams = append(out.Upstreams, route.Upstream{
+			Hosts: upstreamRouter.Hosts, Transport: upstreamRouter.Transport, Port: DefaultPort(f, upstreamRouter.Transport), TLS: route.TLSMode(upstreamRouter.TLS),
+			TLSRequirements: tlspolicy.Requirements{DANE: tlspolicy.DANEMode(upstreamRouter.DANEMode())}, Weight: upstream.Weight,
 		})
 	}
 	if r.PassOnTimeout {
@@ -160,7 +160,7 @@ func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 	env := f.Env()
 	if nets := r.IgnoreTargetHosts; len(nets) > 0 {
 		out.Ignore = func(a netip.Addr) bool {
-			return slices.ContainsFunc(nets, func(net string) bool { return env.In(a, net) })
+			return slices.ContainsFunc(nets, func(net string) bool { return env.InNetwork(a, net) })
 		}
 	}
 	if r.MX == nil {
@@ -168,7 +168,7 @@ func hostOptions(f *config.File, r *config.Router) route.HostOptions {
 	}
 	domains := func(lists []string) func(string) bool {
 		return func(domain string) bool {
-			return slices.ContainsFunc(lists, func(list string) bool { return env.Lists(domain, list) })
+			return slices.ContainsFunc(lists, func(list string) bool { return env.InList(domain, list) })
 		}
 	}
 	out.MXDomains, out.MXFail, out.FailDefer = domains(r.MX.MXDomains), domains(r.MX.MXFailDomains), domains(r.MX.FailDeferDomains)

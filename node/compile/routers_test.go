@@ -73,7 +73,7 @@ func TestUpstreamsInheritTheirRoutersKeys(t *testing.T) {
 		r := config.Router{Upstreams: []config.Upstream{{Hosts: hosts}}}
 		setSample(reflect.ValueOf(&r).Elem().FieldByIndex(key.Index))
 		compiled, _ := compileRouter(f, &r, nil) // the sample is no valid expression
-		upstream := reflect.ValueOf(compiled.Find.WaysOut[0])
+		upstream := reflect.ValueOf(compiled.HostOptions.Upstreams[0])
 		for _, field := range reflect.VisibleFields(upstream.Type()) {
 			want := reflect.ValueOf(compiled).FieldByName(field.Name)
 			if field.Name != "Hosts" && want.IsValid() && !reflect.DeepEqual(upstream.FieldByIndex(field.Index).Interface(), want.Interface()) {

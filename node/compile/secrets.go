@@ -8,8 +8,8 @@ import (
 	"quorumta/config"
 )
 
-// Secrets returns warnings about secrets in world-readable configuration files.
-func Secrets(f *config.File) (out []string) {
+// ReadableSecretWarnings returns warnings about secrets in world-readable configuration files.
+func ReadableSecretWarnings(f *config.File) (out []string) {
 	worldReadable := map[string]fs.FileMode{}
 	for _, name := range f.Files() {
 		if info, err := os.Stat(name); err == nil && info.Mode().Perm()&0o004 != 0 {
@@ -24,7 +24,7 @@ func Secrets(f *config.File) (out []string) {
 		if s.Indirect || !open {
 			continue
 		}
-		text := fmt.Sprintf("the configuration contains %s here but is readable by all local users (mode %o); restrict it with chmod 640", s.What, mode)
+		text := fmt.Sprintf("the configuration contains %s here but is readable by all local users (mode %o); restrict it with chmod 640", s.Description, mode)
 		if s.FileKey != "" {
 			text += " or move the password to a file named by " + s.FileKey
 		}

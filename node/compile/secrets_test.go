@@ -49,7 +49,7 @@ routers: [{name: out, hosts: [smtp.example:25]}]
 		if err := os.Chmod(path, 0o640); err != nil {
 			t.Fatal(err)
 		}
-		if got := Secrets(f); len(got) > 0 {
+		if got := ReadableSecretWarnings(f); len(got) > 0 {
 			t.Errorf("Secrets() for mode 0640 = %q, want none", got)
 		}
 	}
@@ -85,7 +85,7 @@ lookups:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := Secrets(f); len(got) != 1 || !strings.Contains(got[0], "b.more:2:") || strings.Contains(got[0], "hush") {
+	if got := ReadableSecretWarnings(f); len(got) != 1 || !strings.Contains(got[0], "b.more:2:") || strings.Contains(got[0], "hush") {
 		t.Errorf("Secrets() = %q, want one warning at b.more:2 without the secret", got)
 	}
 }

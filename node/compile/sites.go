@@ -36,7 +36,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 		return nil, nil
 	}
 	return func(dest limit.Destination) (rule, address *limit.Rule) {
-		facts := &policy.SiteInput{Key: dest.Key, Hosts: dest.Hosts, Address: dest.Address, Router: dest.Router, Domain: dest.Domain}
+		input := &policy.SiteInput{Key: dest.Key, Hosts: dest.Hosts, Address: dest.Address, Router: dest.Router, Domain: dest.Domain}
 		for i := range all {
 			found := &rule
 			if all[i].address {
@@ -45,7 +45,7 @@ func Sites(f *config.File, log *slog.Logger) (limit.Rules, error) {
 			if *found != nil {
 				continue
 			}
-			matches, err := all[i].condition.Eval(facts)
+			matches, err := all[i].condition.Eval(input)
 			if err != nil {
 				log.Error("failed to evaluate the condition of a site rule; applying the rule anyway", "rule", all[i].rule.Name, "site", dest.Key, "error", err)
 			}
@@ -62,8 +62,8 @@ func replyPatterns(list []value.SiteReply) []limit.Pattern {
 	var all []limit.Pattern
 	for _, r := range list {
 		all = append(all, limit.Pattern{
-			Match: regexp.MustCompile(r.Match), For: time.Duration(r.For),
-			Suspend: r.Do == "suspend", Connections: r.To, Factor: r.Factor, Pool: r.Pool,
+			Match: regexp.MustCompile(r.Match), Duration: time.Duration(r.For),
+			Suspend: r.Action == "suspend", Connections: r.To, Factor: r.Factor, Pool: r.Pool,
 		})
 	}
 	return all

@@ -39,7 +39,7 @@ func TestSpamRecipeHandlesEveryActionOfRspamd(t *testing.T) {
 		})
 		got := ""
 		if i >= 0 {
-			got = f.Policy.Content[i].Do + strings.Join(f.Policy.Content[i].HeadersAdd, "")
+			got = f.Policy.Content[i].Action + strings.Join(f.Policy.Content[i].HeadersAdd, "")
 		}
 		if got != want {
 			t.Errorf("the first rule for %q does %q, want %q", found, got, want)

@@ -13,7 +13,7 @@ import (
 // describeDefects returns the messages of the harmful findings.
 func describeDefects(findings []strict.Finding) (text string) {
 	for _, x := range findings {
-		if x.Harmful {
+		if x.IsDefect {
 			text += x.Message + "\n"
 		}
 	}
@@ -72,11 +72,11 @@ func TestLikelyOpeningsAreSuspected(t *testing.T) {
 		{askRouters + bySender, []string{"name: out,", "name: out, if: rcpt.domain in lists.ours,"}, ""},
 	} {
 		f, rcpt := relayPolicy(t, c.rules, append(c.edits, "routers:", lookups)...)
-		got := describeDefects(relaycheck.NewAnalysis(f, newClients(f, rcpt)).Suspicions(&f.Listeners[0]))
+		got := describeDefects(relaycheck.NewAnalysis(f, newClientClassifier(f, rcpt)).LikelyErrors(&f.Listeners[0]))
 		if strings.Contains(got, "may be an open relay") != (c.want != "") || !strings.Contains(got, c.want) || strings.Contains(got, "open_relay") {
 			t.Errorf("%s with %q: Suspicions() = %q, want %q", c.rules, c.edits, got, c.want)
 		}
-		if found := Open(f, rcpt); len(found) > 0 {
+		if found := OpenRelayWarnings(f, rcpt); len(found) > 0 {
 			t.Errorf("%s with %q: Open() = %q, want no open relay", c.rules, c.edits, found)
 		}
 	}
@@ -88,12 +88,12 @@ func TestSuspicionsReadATableOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, rcpt := relayPolicy(t, `{name: x, verdict: lookups.t.find(sender)}`, "routers:", "lookups: [{name: t, file: "+path+"}]\nrouters:")
-	analysis := relaycheck.NewAnalysis(f, newClients(f, rcpt))
-	first := describeDefects(analysis.Suspicions(&f.Listeners[0]))
+	analysis := relaycheck.NewAnalysis(f, newClientClassifier(f, rcpt))
+	first := describeDefects(analysis.LikelyErrors(&f.Listeners[0]))
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
-	if second := describeDefects(analysis.Suspicions(&f.Listeners[0])); second != first || !strings.Contains(first, "what the client claims") {
+	if second := describeDefects(analysis.LikelyErrors(&f.Listeners[0])); second != first || !strings.Contains(first, "what the client claims") {
 		t.Errorf("Suspicions() = %q, and %q without the file; want the same warning", first, second)
 	}
 }
@@ -110,7 +110,7 @@ func TestMistypedNetworkBehindAnOpening(t *testing.T) {
 		{acceptTrusted, "0.0.0.0/0", 0},
 	} {
 		f, rcpt := relayPolicy(t, c.rules, "10.0.0.0/8", c.trusted)
-		got := relaycheck.NewAnalysis(f, newClients(f, rcpt)).MistakesBehindOpening(&f.Listeners[0])
+		got := relaycheck.NewAnalysis(f, newClientClassifier(f, rcpt)).MistypedNetworkFindings(&f.Listeners[0])
 		if len(got) != c.want {
 			t.Errorf("%s with %s: MistakesBehindOpening() = %q, want %d defects", c.rules, c.trusted, describeDefects(got), c.want)
 		}

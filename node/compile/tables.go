@@ -30,8 +30,8 @@ type Table struct {
 	Items interface {
 		Find(ctx context.Context, keys ...string) (values []string, key string, err error)
 	}
-	// Here is the underlying local table (file, directory or pairs). It is nil for SQL and LDAP.
-	Here table.Table
+	// Local is the underlying local table (file, directory or pairs). It is nil for SQL and LDAP.
+	Local table.Table
 }
 
 // remoteTable adapts an SQL or LDAP lookup to policy.Table. forms lists the key variants that Find tries; nil
@@ -70,8 +70,8 @@ func (t remoteTable) LookupExcept(ctx context.Context, key string, fallbacks boo
 		}
 		return text, found, err
 	}
-	for one := range table.FallbackKeys(key, t.forms) {
-		values, _, err := t.Table.Find(ctx, one)
+	for candidate := range table.FallbackKeys(key, t.forms) {
+		values, _, err := t.Table.Find(ctx, candidate)
 		if err != nil {
 			return "", false, err
 		}
@@ -82,8 +82,8 @@ func (t remoteTable) LookupExcept(ctx context.Context, key string, fallbacks boo
 	return "", false, nil
 }
 
-// Waits implements policy.Table.
-func (remoteTable) Waits() bool { return true }
+// MayBlock implements policy.Table.
+func (remoteTable) MayBlock() bool { return true }
 
 // localTable adapts a local table to policy.Table.
 type localTable struct{ table.Table }
@@ -120,13 +120,13 @@ func (t redirectTable) Find(_ context.Context, keys ...string) (values []string,
 				tried = append(tried, key[:plus]+key[at:])
 			}
 		}
-		for _, one := range tried {
-			a, found, err := t.Lookup(table.Query{Key: one, Mark: taint.Mark})
+		for _, candidate := range tried {
+			a, found, err := t.Lookup(table.Query{Key: candidate, Mark: taint.Mark})
 			if err != nil {
-				return nil, one, err
+				return nil, candidate, err
 			}
 			if found && a.Text != "" {
-				return []string{toAliasSyntax(a.Text)}, one, nil
+				return []string{toAliasSyntax(a.Text)}, candidate, nil
 			}
 		}
 	}
@@ -157,18 +157,18 @@ func openLocalTable(store *memo.Store, l *config.Lookup, single bool) (table.Tab
 
 // openGuardedTable is like openLocalTable, with a value for table.Options.Admit.
 func openGuardedTable(store *memo.Store, l *config.Lookup, single bool, admit func(path string) error) (table.Table, error) {
-	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, Find: l.Find, Single: single, Admit: admit, Memo: store}
+	o := table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Subdomains: l.Subdomains, FallbackForms: l.Find, SingleLine: single, Admit: admit, Memo: store}
 	switch {
 	case l.Dir != "":
 		return table.OpenDir(l.Dir)
-	case l.PerDomain():
+	case l.IsPerDomain():
 		return table.OpenDomains(l.File, o)
 	case l.Optional:
 		return table.OpenLazy(l.File, o)
 	case l.File != "":
 		return table.Open(l.File, o)
 	}
-	return table.Pairs(*l.Pairs, o)
+	return table.ParsePairs(*l.Pairs, o)
 }
 
 // tableErrors converts a table error to strict.ConfigErrors, located in the table's files or else at path in the
@@ -209,7 +209,7 @@ type namedTable struct {
 
 // Watch reloads changed table files until ctx ends. A file that fails validation is logged, and the old table
 // stays until it is fixed or a reload forces it.
-func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
+func (d *TableCache) Watch(ctx context.Context, log *slog.Logger) error {
 	seen := map[string]*tableStatus{}
 	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(pollInterval)) {
 		if list := d.watched.Load(); list != nil {
@@ -226,7 +226,7 @@ func (d *Directories) Watch(ctx context.Context, log *slog.Logger) error {
 }
 
 // forgetRemoved ends the alerts about the tables that the configuration no longer has.
-func (d *Directories) forgetRemoved(ctx context.Context, seen map[string]*tableStatus, watched []namedTable) {
+func (d *TableCache) forgetRemoved(ctx context.Context, seen map[string]*tableStatus, watched []namedTable) {
 	for name, last := range seen {
 		if slices.ContainsFunc(watched, func(w namedTable) bool { return w.name == name }) {
 			continue
@@ -238,7 +238,7 @@ func (d *Directories) forgetRemoved(ctx context.Context, seen map[string]*tableS
 			d.stale.Record(ctx, 0, label)
 		}
 		if len(last.skipped) > 0 {
-			d.opens.Record(ctx, 0, label)
+			d.skippedRejects.Record(ctx, 0, label)
 		}
 	}
 }
@@ -251,10 +251,10 @@ type tableStatus struct {
 }
 
 // pollTable reloads one table if its file has changed, and logs and records changes in its status.
-func (d *Directories) pollTable(ctx context.Context, w namedTable, last *tableStatus, log *slog.Logger) {
+func (d *TableCache) pollTable(ctx context.Context, w namedTable, last *tableStatus, log *slog.Logger) {
 	name := metric.WithAttributes(attribute.String("table", w.name))
 	defer d.reportSkippedLines(ctx, w, last, log)
-	if !last.stale && !w.table.Fresh() {
+	if !last.stale && !w.table.IsCurrent() {
 		d.changes.markChanged(time.Now())
 		defer func() { d.changes.markChanged(time.Now()) }() // loading takes time
 	}
@@ -266,7 +266,7 @@ func (d *Directories) pollTable(ctx context.Context, w namedTable, last *tableSt
 	} else if d.isRejected(w.name) { // the table may read the last good copy of its file
 		last.stale = true
 		d.stale.Record(ctx, 1, name)
-	} else if last.stale && w.table.Fresh() {
+	} else if last.stale && w.table.IsCurrent() {
 		log.InfoContext(ctx, "table reloaded and up to date again", "table", w.name)
 		last.stale = false
 		d.changes.rejected.Delete(w.name)
@@ -276,7 +276,7 @@ func (d *Directories) pollTable(ctx context.Context, w namedTable, last *tableSt
 
 // reportSkippedLines logs a table's invalid lines whenever they change. Invalid reject or exclusion entries
 // raise an alert, since mail that they should block gets through.
-func (d *Directories) reportSkippedLines(ctx context.Context, w namedTable, last *tableStatus, log *slog.Logger) {
+func (d *TableCache) reportSkippedLines(ctx context.Context, w namedTable, last *tableStatus, log *slog.Logger) {
 	s, ok := w.table.(lineSkipper)
 	if !ok {
 		return
@@ -285,18 +285,18 @@ func (d *Directories) reportSkippedLines(ctx context.Context, w namedTable, last
 	if slices.Equal(skipped, last.skipped) {
 		return
 	}
-	opens := slices.ContainsFunc(skipped, func(f table.LineError) bool { return f.Rejects })
+	skipsRejects := slices.ContainsFunc(skipped, func(f table.LineError) bool { return f.Rejects })
 	switch last.skipped = skipped; {
 	case len(skipped) == 0:
 		log.InfoContext(ctx, "table has no more invalid lines", "table", w.name)
-	case opens:
+	case skipsRejects:
 		log.ErrorContext(ctx, "skipped invalid table lines that appear to be reject or exclusion entries; mail they should block may be accepted", "table", w.name, "error", skipped)
 	default:
 		log.WarnContext(ctx, "skipped invalid table lines; the remaining entries are in use", "table", w.name, "error", skipped)
 	}
 	value := int64(0)
-	if opens {
+	if skipsRejects {
 		value = 1
 	}
-	d.opens.Record(ctx, value, metric.WithAttributes(attribute.String("table", w.name)))
+	d.skippedRejects.Record(ctx, value, metric.WithAttributes(attribute.String("table", w.name)))
 }

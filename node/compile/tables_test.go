@@ -58,7 +58,7 @@ func TestReloadReusesUnchangedTables(t *testing.T) {
 		"quorumta.yaml": withTables, "x": "x", "nets": "10.0.0.0/8  office\n", "list": "corp.example  ours\n",
 		"virtual": "ann@corp.example bob@corp.example\n", "shapes": "/^a/ b\n",
 	})
-	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))
+	d, err := NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -133,7 +133,7 @@ func TestWatchReloadsChangedTables(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	dir := t.TempDir()
 	f := loaded(t, dir, map[string]string{"quorumta.yaml": withTables, "x": "x", "nets": "", "list": "", "virtual": "ann@corp.example old\n", "shapes": ""})
-	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))
+	d, err := NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -195,9 +195,9 @@ func (l logged) Write(line []byte) (int, error) {
 }
 
 // opened opens the tables of f until the test ends.
-func opened(t *testing.T, f *config.File) *Opened {
+func opened(t *testing.T, f *config.File) *OpenedTables {
 	t.Helper()
-	d, err := NewDirectories(noop.NewMeterProvider().Meter(""))
+	d, err := NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ rates:
 	if err != nil {
 		t.Fatal(err)
 	}
-	if b, err := limits.Rates[2].Limits[0].Of(&policy.Input{Sender: mail.Address{Local: "1.500", Domain: "a.example"}}); err == nil {
+	if b, err := limits.Rates[2].Limits[0].BoundFor(&policy.Input{Sender: mail.Address{Local: "1.500", Domain: "a.example"}}); err == nil {
 		t.Errorf("the limit 1.500/1h is %+v, want an error", b)
 	}
 }

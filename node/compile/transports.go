@@ -51,7 +51,7 @@ func Transports(f *config.File) (map[string]site.Transport, error) {
 			return nil, err
 		}
 		errs = append(errs, found...)
-		list[t.Name] = site.Transport{Local: opener, Recipients: t.MaxRecipients(), Verifies: t.LMTP != nil && t.LMTP.Verify}
+		list[t.Name] = site.Transport{Local: opener, MaxRecipients: t.MaxRecipients(), CanVerify: t.LMTP != nil && t.LMTP.Verify}
 	}
 	if len(errs) > 0 {
 		return nil, errs
@@ -77,13 +77,13 @@ func localTransport(f *config.File, path string, t *config.Transport) (transport
 }
 
 // RunsAsOtherUsers reports whether any transport runs as a user other than node.
-func RunsAsOtherUsers(f *config.File, node runas.Owner) bool {
+func RunsAsOtherUsers(f *config.File, node runas.User) bool {
 	for _, t := range f.Transports {
 		if t.Mbox != nil && t.Mbox.User == "" || t.Pipe != nil && t.Pipe.Account != "" {
 			return true // the user depends on the recipient
 		}
 		if name := transportUser(t); name != "" {
-			if runAs, err := runas.Lookup(name); err == nil && !runAs.Is(node) {
+			if runAs, err := runas.LookupUser(name); err == nil && !runAs.Is(node) {
 				return true
 			}
 		}
@@ -93,7 +93,7 @@ func RunsAsOtherUsers(f *config.File, node runas.Owner) bool {
 
 // CheckTransportUsers returns a fault for each transport whose user this process cannot act as. describe supplies the
 // text.
-func CheckTransportUsers(f *config.File, describe func(runas.Owner) string) strict.ConfigErrors {
+func CheckTransportUsers(f *config.File, describe func(runas.User) string) strict.ConfigErrors {
 	var all strict.ConfigErrors
 	for i, t := range f.Transports {
 		path := fmt.Sprintf("transports[%d].pipe.user", i)
@@ -105,8 +105,8 @@ func CheckTransportUsers(f *config.File, describe func(runas.Owner) string) stri
 		case t.Pipe == nil || t.Pipe.Account != "":
 			continue
 		}
-		runAs, err := runas.Lookup(cmp.Or(transportUser(t), f.User))
-		if err != nil || runAs.Permitted() == nil {
+		runAs, err := runas.LookupUser(cmp.Or(transportUser(t), f.User))
+		if err != nil || runAs.CheckPermitted() == nil {
 			continue
 		}
 		var errs strict.ConfigErrors
@@ -130,8 +130,8 @@ func transportUser(t config.Transport) string {
 	return ""
 }
 
-// RootsMailboxes returns the Maildir transports that have no user while the node runs as root.
-func RootsMailboxes(f *config.File) (names []string) {
+// RootMaildirTransports returns the Maildir transports that have no user while the node runs as root.
+func RootMaildirTransports(f *config.File) (names []string) {
 	for _, t := range f.Transports {
 		if t.Maildir != nil && t.Maildir.User == "" && f.User == "" && os.Geteuid() == 0 {
 			names = append(names, t.Name)
@@ -170,7 +170,7 @@ func maildirTransport(f *config.File, path string, m *value.Maildir) (transport.
 			return nil, fmt.Errorf("%s.path: %w", path, err)
 		}
 	}
-	if o.Owner, err = runas.Lookup(cmp.Or(m.User, f.User)); err != nil {
+	if o.Owner, err = runas.LookupUser(cmp.Or(m.User, f.User)); err != nil {
 		return nil, f.ErrorAt(path+".user", err.Error())
 	}
 	return local.NewMaildir(o), nil
@@ -178,7 +178,7 @@ func maildirTransport(f *config.File, path string, m *value.Maildir) (transport.
 
 // mboxTransport builds an mbox transport.
 func mboxTransport(f *config.File, path string, m *value.Mbox) (transport.Opener, error) {
-	o := local.MboxOptions{Spool: filepath.Join(f.Data, "spool")}
+	o := local.MboxOptions{Spool: filepath.Join(f.DataDir, "spool")}
 	var err error
 	if o.Headers, err = deliveryHeaders(f, path, m.OriginalTo, m.DeliveredTo); err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func mboxTransport(f *config.File, path string, m *value.Mbox) (transport.Opener
 	if m.User == "" {
 		return local.NewMbox(o), nil
 	}
-	runAs, err := runas.Lookup(m.User)
+	runAs, err := runas.LookupUser(m.User)
 	if err != nil {
 		return nil, f.ErrorAt(path+".user", err.Error())
 	}
@@ -202,10 +202,10 @@ func mboxTransport(f *config.File, path string, m *value.Mbox) (transport.Opener
 // pipeTransport builds a transport that runs a command.
 func pipeTransport(f *config.File, path string, p *value.Pipe) (transport.Opener, error) {
 	o := local.PipeOptions{
-		Timeout: time.Duration(p.Timeout), Output: int(p.Output),
-		Temporary: p.Temporary, Processes: p.Processes, Environment: map[string]*policy.Template{},
-		Spool: filepath.Join(f.Data, "spool"), InMemory: f.Encryption.Enabled(),
-		Dashes: p.AllowDash, Gain: p.AllowSetUID,
+		Timeout: time.Duration(p.Timeout), MaxOutputBytes: int(p.MaxOutput),
+		TemporaryStatuses: p.TemporaryExitCodes, MaxProcesses: p.MaxProcesses, Environment: map[string]*policy.Template{},
+		Spool: filepath.Join(f.DataDir, "spool"), InMemory: f.Encryption.Enabled(),
+		AllowLeadingDash: p.AllowDash, AllowSetuid: p.AllowSetUID,
 		// As in other servers, commands from aliases get a From line, which vacation(1) requires.
 		FromLine: len(p.Command) == 0,
 	}
@@ -240,7 +240,7 @@ func pipeTransport(f *config.File, path string, p *value.Pipe) (transport.Opener
 		}
 		return local.NewPipe(o), nil
 	}
-	if o.Owner, err = runas.Lookup(cmp.Or(p.User, f.User)); err != nil {
+	if o.Owner, err = runas.LookupUser(cmp.Or(p.User, f.User)); err != nil {
 		return nil, f.ErrorAt(path+".user", err.Error())
 	}
 	if o.Owner.UID() == 0 {
@@ -269,7 +269,7 @@ func webhookTransport(f *config.File, path string, h *value.HTTP) (transport.Ope
 		o.Headers[name] = x
 	}
 	if h.CA != "" {
-		roots, err := textfile.Roots(h.CA)
+		roots, err := textfile.LoadRoots(h.CA)
 		if err != nil {
 			return nil, f.ErrorAt(path+".ca", err.Error())
 		}

@@ -6,10 +6,10 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Clients returns the classifier of clients for f, whose tables must be bound.
-func Clients(f *config.File) *rules.Clients {
+// ClientClassifier returns the classifier of clients for f, whose tables must be bound.
+func ClientClassifier(f *config.File) *rules.Clients {
 	rcpt, _ := Stage(f, f.Policy.RCPT) // invalid rules trust nobody
-	return newClients(f, rcpt)
+	return newClientClassifier(f, rcpt)
 }
 
 // IsUntrusted reports whether simulated mail comes from a network client that is not ours. clients may be nil.

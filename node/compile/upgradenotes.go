@@ -19,7 +19,7 @@ import (
 // maxNamedKeys limits the alias keys that one note names.
 const maxNamedKeys = 5
 
-// defaultNotes describes the keys of config.File.Defaulted that occur once, and how to get their former default.
+// defaultNotes describes the keys of config.File.DefaultedKeys that occur once, and how to get their former default.
 var defaultNotes = map[string]string{
 	"keep.failed":              "the failed mail of your own clients is retained for up to 7 days; write 0s to keep none",
 	"retry_limits.per_message": "each message gets the whole retry time; write false to count it from the first failure of its host",
@@ -36,8 +36,8 @@ type upgradeReview struct {
 // UpgradeNotes names the entries of f that the releases before format version 14 have treated differently.
 func UpgradeNotes(f *config.File) []string {
 	u := upgradeReview{File: f}
-	for _, path := range f.Defaulted() {
-		u.note(path, "%s is unset, so %s", path, cmp.Or(defaultNotes[path], `"ca" turns STARTTLS on; write starttls: false if the server has no TLS`))
+	for _, path := range f.DefaultedKeys() {
+		u.addNote(path, "%s is unset, so %s", path, cmp.Or(defaultNotes[path], `"ca" turns STARTTLS on; write starttls: false if the server has no TLS`))
 	}
 	for i := range f.Routers {
 		path := "routers[" + strconv.Itoa(i) + "]"
@@ -46,12 +46,12 @@ func UpgradeNotes(f *config.File) []string {
 	}
 	for i, d := range f.DKIM {
 		if !TestsClient(f, d.If) {
-			u.note("dkim["+strconv.Itoa(i)+"]", `DKIM rule %s signs for the author's domain only the mail of your own clients; to sign for others, name them in "if"`, d.Name)
+			u.addNote("dkim["+strconv.Itoa(i)+"]", `DKIM rule %s signs for the author's domain only the mail of your own clients; to sign for others, name them in "if"`, d.Name)
 		}
 	}
 	for _, x := range f.Expressions() {
-		if f.Env().MindsHeloCase(x.Text) {
-			u.note(x.Path, "the test of client.helo in %s ignores case: %s", x.Path, strings.Join(strings.Fields(x.Text), " "))
+		if f.Env().DependsOnHeloCase(x.Text) {
+			u.addNote(x.Path, "the test of client.helo in %s ignores case: %s", x.Path, strings.Join(strings.Fields(x.Text), " "))
 		}
 	}
 	for i := range f.Listeners {
@@ -60,8 +60,8 @@ func UpgradeNotes(f *config.File) []string {
 	return u.notes
 }
 
-// note adds a note at the position of a key.
-func (u *upgradeReview) note(path, format string, args ...any) {
+// addNote adds a note at the position of a key.
+func (u *upgradeReview) addNote(path, format string, args ...any) {
 	u.notes = append(u.notes, u.ErrorAt(path, "note: after the upgrade, "+fmt.Sprintf(format, args...)).Error())
 }
 
@@ -71,9 +71,9 @@ func (u *upgradeReview) reviewAliases(path string, r *config.Router) {
 		return
 	}
 	unknown := &policy.Input{Rcpt: unknownRecipient(), Fields: policy.Fields{Queries: policy.NewOfflineCache()}}
-	canMatch, _ := policy.PartialEvaluator{Env: u.Env(), Facts: unknown, Known: []string{"rcpt"}}.Condition(r.If)
-	used := u.Env().NewAnalyzer().Analyze(r.If)
-	if !canMatch || (used.Uses("rcpt") && used.Uses("lists", "lookups") && !used.Uses("client", "sender")) {
+	canMatch, _ := policy.PartialEvaluator{Env: u.Env(), Input: unknown, KnownVariables: []string{"rcpt"}}.EvalCondition(r.If)
+	analysis := u.Env().NewAnalyzer().Analyze(r.If)
+	if !canMatch || (analysis.Uses("rcpt") && analysis.Uses("lists", "lookups") && !analysis.Uses("client", "sender")) {
 		return // tables are not loaded here, and one that is searched for the recipient selects it
 	}
 	keys, complete := u.bareKeys(r.Redirect)
@@ -88,7 +88,7 @@ func (u *upgradeReview) reviewAliases(path string, r *config.Router) {
 	if len(keys) > 0 {
 		named = " (" + mail.Printable(strings.Join(keys, ", ")) + ")"
 	}
-	u.note(path, `router %s applies alias keys without a domain%s only to host names, qualify_domain and domains that you accept from the internet; name any other domain in its "if"`, r.Name, named)
+	u.addNote(path, `router %s applies alias keys without a domain%s only to host names, qualify_domain and domains that you accept from the internet; name any other domain in its "if"`, r.Name, named)
 }
 
 // bareKeys returns the keys without a domain in a router's files. complete is false if a table cannot be listed.
@@ -99,7 +99,7 @@ func (u *upgradeReview) bareKeys(r *value.Redirect) (keys []string, complete boo
 			keys = append(keys, key)
 		}
 	}
-	files := aliases.Files{Now: time.Now, Memo: u.Memo(), Told: func(string, []aliases.LineProblem) {}}
+	files := aliases.Files{Now: time.Now, Memo: u.Memo(), OnErrors: func(string, []aliases.LineProblem) {}}
 	for _, path := range r.Files {
 		t, err := files.Table(path)
 		if err != nil {
@@ -127,7 +127,7 @@ func (u *upgradeReview) reviewTLS(path string, r *config.Router) {
 		verifies = verifies || u.impliesVerification(r.UpstreamRouter(i))
 	}
 	if verifies {
-		u.note(path, `router %s requires a valid certificate from the hosts that it names, because their transport has tls.ca; write tls: try if they have none`, r.Name)
+		u.addNote(path, `router %s requires a valid certificate from the hosts that it names, because their transport has tls.ca; write tls: try if they have none`, r.Name)
 	}
 }
 
@@ -143,17 +143,17 @@ func (u *upgradeReview) impliesVerification(r *config.Router) bool {
 
 // reviewListener notes a listener that has passed on Bcc headers, or has deduplicated the mail of all logins.
 func (u *upgradeReview) reviewListener(path string, l *value.Listener) {
-	if keptBcc(l) {
-		u.note(path, "listener %s removes Bcc and Resent-Bcc from all mail of your own clients; to keep them, list the client in strict or write submission.headers_remove: []", l.Name)
+	if keepsBcc(l) {
+		u.addNote(path, "listener %s removes Bcc and Resent-Bcc from all mail of your own clients; to keep them, list the client in strict or write submission.headers_remove: []", l.Name)
 	}
 	if len(l.Logins) > 0 && l.Deduplicate != "off" {
-		u.note(path, "listener %s deduplicates the mail of an authenticated client only if it is in the network that deduplicate names", l.Name)
+		u.addNote(path, "listener %s deduplicates the mail of an authenticated client only if it is in the network that deduplicate names", l.Name)
 	}
 }
 
-// keptBcc reports whether a listener's submission settings by themselves leave a Bcc header in some client's mail,
+// keepsBcc reports whether a listener's submission settings by themselves leave a Bcc header in some client's mail,
 // without asking for that.
-func keptBcc(l *value.Listener) bool {
+func keepsBcc(l *value.Listener) bool {
 	s := l.Submission
 	if s == nil {
 		return true

@@ -42,9 +42,9 @@ func TestUpgradeNotesNameOnlyWhatChanges(t *testing.T) {
 func TestOpeningByCapitalizedHeloIsUnknownToOlderChecks(t *testing.T) {
 	for name, wasOpen := range map[string]bool{"NPI": false, "npi": true} {
 		f, rcpt := relayPolicy(t, acceptIf(`client.helo.startsWith("`+name+`")`))
-		older := relaycheck.OlderWarnings(f, newClients(f, rcpt), &f.Listeners[0])[relaycheck.Patterns]
-		if len(Open(f, rcpt)) != 1 || (older != "") != wasOpen {
-			t.Errorf("%s: Open() = %q, and the older check finds %q", name, Open(f, rcpt), older)
+		older := relaycheck.OlderWarnings(f, newClientClassifier(f, rcpt), &f.Listeners[0])[relaycheck.VersionPatterns]
+		if len(OpenRelayWarnings(f, rcpt)) != 1 || (older != "") != wasOpen {
+			t.Errorf("%s: Open() = %q, and the older check finds %q", name, OpenRelayWarnings(f, rcpt), older)
 		}
 	}
 }

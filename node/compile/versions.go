@@ -21,7 +21,7 @@ type TableVersion struct {
 }
 
 // Versions returns the state of each table file of the running configuration, in a fixed order.
-func (d *Directories) Versions() (all []TableVersion) {
+func (d *TableCache) Versions() (all []TableVersion) {
 	watched := d.watched.Load()
 	if watched == nil {
 		return nil
@@ -35,7 +35,7 @@ func (d *Directories) Versions() (all []TableVersion) {
 		if info, err := os.Stat(file.Path()); err == nil {
 			v.stamp = fileutil.StampOf(info)
 		}
-		v.loaded = file.Fresh()
+		v.loaded = file.IsCurrent()
 		all = append(all, v)
 	}
 	return all
@@ -56,10 +56,10 @@ func OtherTablesVersion(f *config.File) uint64 {
 				add(filepath.Join(l.Dir, name))
 				return nil
 			})
-		case l.PerDomain():
-			before, after, _ := strings.Cut(l.File, table.Domain)
+		case l.IsPerDomain():
+			before, after, _ := strings.Cut(l.File, table.DomainPlaceholder)
 			dir, prefix := filepath.Split(before)
-			names, _ := fs.Glob(os.DirFS(cmp.Or(dir, ".")), prefix+"*"+strings.ReplaceAll(after, table.Domain, "*"))
+			names, _ := fs.Glob(os.DirFS(cmp.Or(dir, ".")), prefix+"*"+strings.ReplaceAll(after, table.DomainPlaceholder, "*"))
 			for _, name := range names {
 				add(filepath.Join(dir, name))
 			}

@@ -29,7 +29,7 @@ func TestRoutersCanPreferNodeZone(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, domain := range []string{"a.example", "b.example"} {
-			d := table.Route(t.Context(), route.Request{Facts: &policy.Input{Rcpt: mail.Address{Local: "x", Domain: domain}}})
+			d := table.Route(t.Context(), route.Request{Input: &policy.Input{Rcpt: mail.Address{Local: "x", Domain: domain}}})
 			if !strings.HasPrefix(d.Target.Key, want[i]) {
 				t.Errorf("in zone %s to %s: %q, want %s first", zone, domain, d.Target.Key, want[i])
 			}

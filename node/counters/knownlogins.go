@@ -17,14 +17,14 @@ import (
 // balancer may send the next connection to any node.
 
 const (
-	// knownSets starts the names of the counter sets for successful logins by address, for those by address
+	// knownLoginPrefix starts the names of the counter sets for successful logins by address, for those by address
 	// and account, and for the later failures of these.
-	knownSets      = "known logins"
-	knownAddresses = knownSets + ".addresses"
-	knownAccounts  = knownSets + ".accounts"
-	knownStrikes   = knownSets + ".strikes"
-	// knownTTL is how long a successful login is remembered.
-	knownTTL = 30 * 24 * time.Hour
+	knownLoginPrefix = "known logins"
+	knownAddresses   = knownLoginPrefix + ".addresses"
+	knownAccounts    = knownLoginPrefix + ".accounts"
+	knownStrikes     = knownLoginPrefix + ".strikes"
+	// knownLoginTTL is how long a successful login is remembered.
+	knownLoginTTL = 30 * 24 * time.Hour
 	// maxStrikes failures within strikeWindow end an exemption, so that it does not allow unlimited guessing.
 	maxStrikes   = 2
 	strikeWindow = 24 * time.Hour
@@ -43,7 +43,7 @@ func accountKey(set string, client netip.Addr, name string) counters.Key {
 }
 
 // isKnownLoginCount reports whether x is one of the counts above, which operators do not need to see.
-func isKnownLoginCount(x counters.Item) bool { return strings.HasPrefix(x.Set, knownSets) }
+func isKnownLoginCount(x counters.Item) bool { return strings.HasPrefix(x.Set, knownLoginPrefix) }
 
 // recordLogin records a successful login. If that fails, the account is merely not exempt.
 func (s Shared) recordLogin(ctx context.Context, client netip.Addr, name string) {
@@ -51,13 +51,13 @@ func (s Shared) recordLogin(ctx context.Context, client netip.Addr, name string)
 		return
 	}
 	for _, key := range []counters.Key{addressKey(client), accountKey(knownAccounts, client, name)} {
-		_, _ = s.Counters.Add(ctx, key, 1, knownTTL, unreachableLimit)
+		_, _ = s.Counters.Add(ctx, key, 1, knownLoginTTL, unreachableLimit)
 	}
 }
 
 // recordStrike records a failed login if the account has logged in from client before.
 func (s Shared) recordStrike(ctx context.Context, client netip.Addr, name string) {
-	if s.hasCount(ctx, accountKey(knownAccounts, client, name), knownTTL, 1) {
+	if s.hasCount(ctx, accountKey(knownAccounts, client, name), knownLoginTTL, 1) {
 		_, _ = s.Counters.Add(ctx, accountKey(knownStrikes, client, name), 1, strikeWindow, -1) // fails only if ctx has ended
 	}
 }
@@ -74,12 +74,12 @@ func (s Shared) clearStrikes(ctx context.Context, client netip.Addr, name string
 
 // isKnownAddress reports whether any account has logged in from client.
 func (s Shared) isKnownAddress(ctx context.Context, client netip.Addr) bool {
-	return client.IsValid() && s.hasCount(ctx, addressKey(client), knownTTL, 1)
+	return client.IsValid() && s.hasCount(ctx, addressKey(client), knownLoginTTL, 1)
 }
 
 // isExempt reports whether the account has logged in from client and has not failed there repeatedly since.
 func (s Shared) isExempt(ctx context.Context, client netip.Addr, name string) bool {
-	return client.IsValid() && s.hasCount(ctx, accountKey(knownAccounts, client, name), knownTTL, 1) &&
+	return client.IsValid() && s.hasCount(ctx, accountKey(knownAccounts, client, name), knownLoginTTL, 1) &&
 		!s.hasStrikes(ctx, client, name, maxStrikes) && ctx.Err() == nil
 }
 

@@ -32,10 +32,10 @@ type sharedAddress struct {
 
 func newSharedAddress(t *testing.T) *sharedAddress {
 	r := newTestServer(t, load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 5/1h}]\n"))
-	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
+	r.policy.Connect.(connectionLimitStage).offersAuth["submission"] = true
 	a := &sharedAddress{nodes: [2]testServer{r, r}}
 	for i := range a.nodes {
-		a.nodes[i].policy.Logins = NewGuard(anyUserBackend{}, r.policy.Rates, r.by, new(login.Lockout), nil, slog.New(slog.DiscardHandler))
+		a.nodes[i].policy.Logins = NewLoginGuard(anyUserBackend{}, r.policy.Rates, r.by, new(login.Lockout), nil, slog.New(slog.DiscardHandler))
 	}
 	return a
 }

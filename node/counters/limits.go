@@ -11,19 +11,19 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Bound adds the rate limits and greylisting of f to a policy. Connections are counted before the connect
+// AddLimits adds the rate limits and greylisting of f to a policy. Connections are counted before the connect
 // rules run, and recipients after they are accepted.
-func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
+func AddLimits(p *smtp.Policy, f *config.File, shared Shared) (err error) {
 	stage, _ := p.Rcpt.(smtp.Rules)
 	for i := range stage {
 		if wait := time.Duration(f.Policy.RCPT[i].Greylist); wait > 0 {
-			stage[i].Greylist = &rules.Greylist{For: wait, Memory: by}
+			stage[i].Greylist = &rules.Greylist{Delay: wait, Store: shared}
 		}
 	}
 	if len(f.Rates) == 0 {
 		return nil
 	}
-	if p.Rates, err = compile.Rates(f, by, by.open); err != nil {
+	if p.Rates, err = compile.Rates(f, shared, shared.connections); err != nil {
 		return err
 	}
 	if p.Rates.HasLimit(rules.Connections) || p.Rates.HasLimit(rules.FailedLogins) {
@@ -31,7 +31,7 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 		for _, l := range f.Listeners {
 			logins[l.Name] = len(l.Logins) > 0
 		}
-		p.Connect = connectionLimitStage{p.Connect, p.Rates, by, logins}
+		p.Connect = connectionLimitStage{p.Connect, p.Rates, shared, logins}
 	}
 	if p.Rates.HasLimit(rules.Recipients) {
 		p.Rcpt = recipientLimitStage{p.Rcpt, p.Rates}
@@ -41,33 +41,33 @@ func Bound(p *smtp.Policy, f *config.File, by Shared) (err error) {
 
 // connectionLimitStage rejects clients that exceed a connection or failed-login limit.
 type connectionLimitStage struct {
-	next  smtp.Stage // nil if there are no connect rules
-	rates *rules.RateTable
-	known Shared
-	// logins marks the listeners that offer AUTH.
-	logins map[string]bool
+	next   smtp.Stage // nil if there are no connect rules
+	rates  *rules.RateTable
+	shared Shared
+	// offersAuth marks the listeners that offer AUTH.
+	offersAuth map[string]bool
 }
 
 // Decide implements smtp.Stage.
 func (c connectionLimitStage) Decide(ctx context.Context, m *smtp.StageInput) (d smtp.Decision, err error) {
-	var notes []rules.LogEntry
-	if c.logins[m.Facts.Listener] {
-		d.Decision, _, notes, err = c.rates.Count(ctx, rules.FailedLogins, 0, m.Facts)
-		if d.Do != "" && c.known.isKnownAddress(ctx, m.Facts.ClientIP) {
-			d.Decision = policy.Decision{} // the client may be exempt, which Guard decides once it has the account
+	var logEntries []rules.LogEntry
+	if c.offersAuth[m.Input.Listener] {
+		d.Decision, _, logEntries, err = c.rates.Count(ctx, rules.FailedLogins, 0, m.Input)
+		if d.Verdict != "" && c.shared.isKnownAddress(ctx, m.Input.ClientIP) {
+			d.Decision = policy.Decision{} // the client may be exempt, which LoginGuard decides once it has the account
 		}
 	}
-	if err == nil && d.Do == "" {
+	if err == nil && d.Verdict == "" {
 		var more []rules.LogEntry
 		var entered rules.RateReceipt
-		d.Decision, entered, more, err = c.rates.Count(ctx, rules.Connections, 1, m.Facts)
+		d.Decision, entered, more, err = c.rates.Count(ctx, rules.Connections, 1, m.Input)
 		m.OnDisconnect(func() { c.rates.Release(entered) })
-		notes = append(notes, more...)
+		logEntries = append(logEntries, more...)
 	}
-	if err == nil && d.Do == "" && c.next != nil {
+	if err == nil && d.Verdict == "" && c.next != nil {
 		d, err = c.next.Decide(ctx, m)
 	}
-	d.Notes = append(notes, d.Notes...)
+	d.LogEntries = append(logEntries, d.LogEntries...)
 	return d, err
 }
 
@@ -80,13 +80,13 @@ type recipientLimitStage struct {
 // Decide implements smtp.Stage.
 func (r recipientLimitStage) Decide(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 	d, err := r.next.Decide(ctx, m)
-	if err != nil || d.Do != policy.Accept && d.Do != policy.Hold {
+	if err != nil || d.Verdict != policy.Accept && d.Verdict != policy.Hold {
 		return d, err
 	}
-	above, _, notes, err := r.rates.Count(ctx, rules.Recipients, 1, m.Facts)
-	d.Notes = append(d.Notes, notes...)
-	if above.Do != "" {
-		d.Decision = above
+	overLimit, _, logEntries, err := r.rates.Count(ctx, rules.Recipients, 1, m.Input)
+	d.LogEntries = append(d.LogEntries, logEntries...)
+	if overLimit.Verdict != "" {
+		d.Decision = overLimit
 	}
 	return d, err
 }

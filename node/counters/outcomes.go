@@ -9,16 +9,16 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// Outcomes returns a function that counts delivery results against the failure limits of f, or nil if there
+// FailureCounter returns a function that counts delivery results against the failure limits of f, or nil if there
 // are none.
-func Outcomes(f *config.File, by Shared) (func(ctx context.Context, facts *policy.Input, failed bool), error) {
-	t, err := compile.Rates(f, by, by.open)
+func FailureCounter(f *config.File, shared Shared) (func(ctx context.Context, input *policy.Input, failed bool), error) {
+	t, err := compile.Rates(f, shared, shared.connections)
 	if err != nil || !t.HasLimit(rules.Failures) {
 		return nil, err
 	}
-	return func(ctx context.Context, facts *policy.Input, failed bool) {
-		if err := t.CountOutcome(ctx, failed, facts); err != nil {
-			by.log.WarnContext(ctx, "failed to count a delivery result for rate limiting", "login", facts.Login, "sender", facts.Sender.String(), "error", err)
+	return func(ctx context.Context, input *policy.Input, failed bool) {
+		if err := t.CountOutcome(ctx, failed, input); err != nil {
+			shared.log.WarnContext(ctx, "failed to count a delivery result for rate limiting", "login", input.Login, "sender", input.Sender.String(), "error", err)
 		}
 	}, nil
 }

@@ -33,7 +33,7 @@ func (s Shared) Run(ctx context.Context) error {
 		for {
 			select {
 			case <-tick.C:
-				if s.singleNode() {
+				if s.isSingleNode() {
 					s.save()
 				}
 			case <-ctx.Done():

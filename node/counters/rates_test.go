@@ -68,15 +68,15 @@ func newTestServer(t *testing.T, f *config.File) testServer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	by, err := Alone(time.Now)
+	by, err := NewStandalone(time.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := smtp.Policy{Env: f.Env(), Rcpt: smtp.Rules(stage)}
-	if err := Bound(&p, f, by); err != nil {
+	if err := AddLimits(&p, f, by); err != nil {
 		t.Fatal(err)
 	}
-	p.Sources.Used = p.Rates.Used
+	p.Sources.RateUsage = p.Rates.CurrentCount
 	return testServer{t, p, by}
 }
 
@@ -122,7 +122,7 @@ func TestQuotasComeFromLookupTable(t *testing.T) {
 rates:
   - {name: accounts, if: client.login != "", per: client.login, messages: "${lookups.quota.get(client.login, '1')}/1h", reply: "450 4.7.1 ${client.login} has sent enough"}
 `)
-	d, err := compile.NewDirectories(noop.NewMeterProvider().Meter(""))
+	d, err := compile.NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func (failingTable) Find(context.Context, string) (string, bool, error) {
 func (failingTable) Get(context.Context, string) (string, bool, error) {
 	return "", false, errors.New("gone")
 }
-func (failingTable) Waits() bool { return true }
+func (failingTable) MayBlock() bool { return true }
 
 // TestExceededLimitAppliesVerdict covers reject, hold and discard. Mail that one limit rejects does not count
 // toward the others.
@@ -231,11 +231,11 @@ func (singleUserBackend) Check(_ context.Context, _ []string, name, password str
 	return "", nil
 }
 
-func (singleUserBackend) Certified([]string, string) string { return "" }
+func (singleUserBackend) LoginByCertificate([]string, string) string { return "" }
 
-func (singleUserBackend) Holds(context.Context, []string, string, time.Time) bool { return true }
+func (singleUserBackend) IsStillValid(context.Context, []string, string, time.Time) bool { return true }
 
-func (singleUserBackend) Names([]string, string, []string) []string { return nil }
+func (singleUserBackend) AccountNames([]string, string, []string) []string { return nil }
 
 func (singleUserBackend) LoginOrigin([]string, string) string { return "" }
 
@@ -287,8 +287,8 @@ func TestFailedLoginsBlockClient(t *testing.T) {
 	testenv.SkipIfShort(t, "takes several seconds")
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.ip, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
-	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
-	r.policy.Logins = NewGuard(singleUserBackend{}, r.policy.Rates, r.by, new(login.Lockout), nil, slog.New(slog.DiscardHandler))
+	r.policy.Connect.(connectionLimitStage).offersAuth["submission"] = true
+	r.policy.Logins = NewLoginGuard(singleUserBackend{}, r.policy.Rates, r.by, new(login.Lockout), nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -310,9 +310,9 @@ func TestFailedLoginsBlockClient(t *testing.T) {
 func TestFailedLoginsOfOthersDoNotLockOutKnownClients(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: guessing, per: client.login, failed_logins: 2/1h}]\n")
 	r := newTestServer(t, f)
-	r.policy.Connect.(connectionLimitStage).logins["submission"] = true
+	r.policy.Connect.(connectionLimitStage).offersAuth["submission"] = true
 	var seen login.Lockout
-	r.policy.Logins = NewGuard(singleUserBackend{}, r.policy.Rates, r.by, &seen, nil, slog.New(slog.DiscardHandler))
+	r.policy.Logins = NewLoginGuard(singleUserBackend{}, r.policy.Rates, r.by, &seen, nil, slog.New(slog.DiscardHandler))
 	auth := func(password string) string {
 		return "AUTH PLAIN " + base64.StdEncoding.EncodeToString([]byte("\x00ann\x00"+password))
 	}
@@ -352,7 +352,7 @@ func TestGreylistingDefersNewSenders(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			return o.Do
+			return o.Verdict
 		}
 		for i, c := range []struct {
 			after          time.Duration
@@ -409,7 +409,7 @@ func TestInvalidRatesAreRejected(t *testing.T) {
 func TestFailureRateBlocksSenderUntilReset(t *testing.T) {
 	f := load(t, t.TempDir(), toAll+"rates: [{name: bouncing, per: sender, failures: 30% of 10/1h, do: reject}]\n")
 	r := newTestServer(t, f)
-	tried, err := Outcomes(f, r.by)
+	tried, err := FailureCounter(f, r.by)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -438,7 +438,7 @@ func TestFailureRateBlocksSenderUntilReset(t *testing.T) {
 	if got := r.runSession(testsession.Client{}, append([]string{"EHLO x"}, message("ann@corp.example", "bob@example.com")...)...); !strings.Contains(got, "250 2.0.0") {
 		t.Errorf("want mail accepted after the reset, got\n%s", got)
 	}
-	if tried, err := Outcomes(load(t, t.TempDir(), "rates: [{name: all, messages: 1/1h}]\n"), r.by); tried != nil || err != nil {
+	if tried, err := FailureCounter(load(t, t.TempDir(), "rates: [{name: all, messages: 1/1h}]\n"), r.by); tried != nil || err != nil {
 		t.Errorf("Outcomes() without a failure limit returned error %v, want no counter and no error", err)
 	}
 }

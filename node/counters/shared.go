@@ -24,17 +24,17 @@ import (
 type Shared struct {
 	*counters.Counters
 	now func() time.Time
-	// open counts this node's connections.
-	open *rules.ConnectionCounter
+	// connections counts this node's connections.
+	connections *rules.ConnectionCounter
 	// The rest is for Run: the data directory, whether this is the only node, and the log.
-	dir        string
-	singleNode func() bool
-	log        *slog.Logger
+	dir          string
+	isSingleNode func() bool
+	log          *slog.Logger
 }
 
-// Of returns a node's counters and registers their RPCs. The node must not be running yet. dir is its data
+// New returns a node's counters and registers their RPCs. The node must not be running yet. dir is its data
 // directory.
-func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, meter metric.Meter) (Shared, error) {
+func New(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, meter metric.Meter) (Shared, error) {
 	c, err := counters.New(counters.Options{
 		Node: node.Name(), Boot: node.Boot(), Call: node.Call, Now: now, Log: log, Meter: meter,
 		Members: func() (all []counters.Member) {
@@ -51,21 +51,21 @@ func Of(node *cluster.Node, dir string, now func() time.Time, log *slog.Logger, 
 	return Shared{c, now, new(rules.ConnectionCounter), dir, func() bool { return len(node.Nodes()) == 1 }, log}, nil
 }
 
-// Alone returns standalone counters for testing rate limits. Run must not be called on them.
-func Alone(now func() time.Time) (Shared, error) {
+// NewStandalone returns standalone counters for testing rate limits. Run must not be called on them.
+func NewStandalone(now func() time.Time) (Shared, error) {
 	c, err := counters.New(counters.Options{Now: now})
-	return Shared{Counters: c, now: now, open: new(rules.ConnectionCounter)}, err
+	return Shared{Counters: c, now: now, connections: new(rules.ConnectionCounter)}, err
 }
 
 // Add implements rules.RateCounters.
-func (s Shared) Add(ctx context.Context, set, key string, n int64, per time.Duration, limit int64) (rules.RateCount, error) {
-	x, err := s.Counters.Add(ctx, counters.Key{Set: set, Name: key}, n, per, limit)
+func (s Shared) Add(ctx context.Context, set, key string, n int64, period time.Duration, limit int64) (rules.RateCount, error) {
+	x, err := s.Counters.Add(ctx, counters.Key{Set: set, Name: key}, n, period, limit)
 	return rules.RateCount(x), err
 }
 
 // Seen implements rules.GreylistStore.
-func (s Shared) Seen(ctx context.Context, set, key string, keep time.Duration) (time.Duration, bool, error) {
-	first, known, err := s.Counters.Seen(ctx, counters.Key{Set: set, Name: key}, keep)
+func (s Shared) Seen(ctx context.Context, set, key string, ttl time.Duration) (time.Duration, bool, error) {
+	first, known, err := s.Counters.Seen(ctx, counters.Key{Set: set, Name: key}, ttl)
 	return s.now().Sub(first), known, err
 }
 
@@ -73,26 +73,26 @@ func (s Shared) Seen(ctx context.Context, set, key string, keep time.Duration) (
 const calloutSet = "call-outs"
 
 // Noted implements verify.SharedCache.
-func (s Shared) Noted(ctx context.Context, name string, keep time.Duration) bool {
-	n, err := s.Get(ctx, counters.Key{Set: calloutSet, Name: name}, keep)
+func (s Shared) Noted(ctx context.Context, name string, ttl time.Duration) bool {
+	n, err := s.Get(ctx, counters.Key{Set: calloutSet, Name: name}, ttl)
 	return err == nil && n > 0
 }
 
 // Note implements verify.SharedCache.
-func (s Shared) Note(ctx context.Context, name string, keep time.Duration) {
-	_, _ = s.Counters.Add(ctx, counters.Key{Set: calloutSet, Name: name}, 1, keep, -1) // on error the callout is simply repeated
+func (s Shared) Note(ctx context.Context, name string, ttl time.Duration) {
+	_, _ = s.Counters.Add(ctx, counters.Key{Set: calloutSet, Name: name}, 1, ttl, -1) // on error the callout is simply repeated
 }
 
 // Reserve counts one recipient against an IP warm-up limit and reports whether it fits. The key includes the
 // day.
 func (s Shared) Reserve(ctx context.Context, key string, limit int) bool {
 	x, err := s.Counters.Add(ctx, counters.Key{Set: "warm-up", Name: key}, 1, 25*time.Hour, int64(limit))
-	return err == nil && !x.Over
+	return err == nil && !x.Exceeded
 }
 
-// Offer registers the admin API handlers that list and reset counts.
-func (s Shared) Offer(to *admin.Server) {
-	to.SetRates(admin.Rates{List: s.listCounts, Reset: s.resetCounts})
+// RegisterAdminHandlers registers the admin API handlers that list and reset counts.
+func (s Shared) RegisterAdminHandlers(server *admin.Server) {
+	server.SetRates(admin.Rates{List: s.listCounts, Reset: s.resetCounts})
 }
 
 // listCounts returns the matching counts in API form, and names the members that did not respond.
@@ -103,40 +103,40 @@ func (s Shared) listCounts(ctx context.Context, q api.RatesRequest) (*api.Rates,
 		out.Unresponsive = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	for _, x := range slices.DeleteFunc(list, isKnownLoginCount) {
-		n := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Per.Seconds()), Until: api.Time{Time: x.Until}}
+		n := api.RateCount{Key: x.Name, Used: x.Used, PerSeconds: int64(x.Window.Seconds()), Until: api.Time{Time: x.Expires}}
 		n.Rate = x.Set
 		if i := strings.LastIndexByte(x.Set, '.'); i >= 0 {
 			n.Rate, n.Unit = x.Set[:i], x.Set[i+1:]
 		}
 		// Failures have no absolute limit, only a percentage.
-		if x.Per > 0 && (x.Most > 0 || x.Most == 0 && x.Used == 0) {
-			n.Limit = &x.Most
+		if x.Window > 0 && (x.Limit > 0 || x.Limit == 0 && x.Used == 0) {
+			n.Limit = &x.Limit
 		}
-		if !x.First.IsZero() {
-			n.First = &api.Time{Time: x.First}
+		if !x.FirstSeen.IsZero() {
+			n.First = &api.Time{Time: x.FirstSeen}
 		}
 		out.Counts = append(out.Counts, n)
 	}
 	return out, nil
 }
 
-// maxReset limits the counters that one reset affects.
-const maxReset = 1000
+// maxResetCounters limits the counters that one reset affects.
+const maxResetCounters = 1000
 
 // resetCounts clears the counters for a key. The outcome is unknown for a counter whose owner does not respond.
 func (s Shared) resetCounts(ctx context.Context, rate, key string) (*api.Result, error) {
 	done := &api.Result{}
-	list, err := s.List(ctx, rate, key, maxReset)
-	var unconfirmed error
+	list, err := s.List(ctx, rate, key, maxResetCounters)
+	var unconfirmedErr error
 	for _, x := range list {
-		if failed := s.Reset(ctx, x.Key); failed != nil {
+		if resetErr := s.Reset(ctx, x.Key); resetErr != nil {
 			done.AddUnknown(1)
-			unconfirmed = failed
+			unconfirmedErr = resetErr
 		} else {
 			done.AddChanged(1)
 		}
 	}
-	if err = errors.Join(err, unconfirmed); err != nil {
+	if err = errors.Join(err, unconfirmedErr); err != nil {
 		err = errutil.Mark(err, group.ErrUnknownOutcome)
 	}
 	return done, err

@@ -9,8 +9,8 @@ import (
 	"quorumta/dns"
 )
 
-// client is a source address with the EHLO names that are used with it.
-type client struct {
+// sourceAddress is a source address with the EHLO names that are used with it.
+type sourceAddress struct {
 	addr   netip.Addr
 	owners []string
 	names  []string
@@ -18,24 +18,24 @@ type client struct {
 
 // checkAddresses checks the reverse DNS and the EHLO names of each source address.
 func (c *checker) checkAddresses(ctx context.Context) {
-	clients := map[netip.Addr]*client{}
+	clients := map[netip.Addr]*sourceAddress{}
 	for node, f := range c.flows() {
 		for _, s := range f.Sources {
 			if clients[s.Addr] == nil {
-				clients[s.Addr] = &client{addr: s.Addr}
+				clients[s.Addr] = &sourceAddress{addr: s.Addr}
 			}
 			x := clients[s.Addr]
 			switch x.owners = appendNew(x.owners, s.owner(node)); {
 			case isPublicName(s.Helo):
 				x.names = appendNew(x.names, s.Helo)
 			case s.Helo != "":
-				c.settled = append(c.settled, failed(checkEHLO, "The EHLO name %s is not a public host name, which many receivers reject.", s.Helo).on(node).
-					advise("Set hostname, or helo in the transport or pool, to a name in one of your domains."))
+				c.staticFindings = append(c.staticFindings, errorFinding(checkEHLO, "The EHLO name %s is not a public host name, which many receivers reject.", s.Helo).forNodes(node).
+					withAdvice("Set hostname, or helo in the transport or pool, to a name in one of your domains."))
 			}
 		}
 	}
 	for _, x := range clients {
-		c.start(func() {
+		c.startTask(func() {
 			confirmed := !x.addr.IsValid() || c.checkReverse(ctx, x)
 			for _, name := range x.names {
 				c.add(c.checkHelo(ctx, name, x.addr, confirmed))
@@ -46,36 +46,36 @@ func (c *checker) checkAddresses(ctx context.Context) {
 
 // checkReverse checks that an address has a PTR record whose name resolves to it (RFC 8601, section 2.7.3). It
 // returns false if the address is known to have none.
-func (c *checker) checkReverse(ctx context.Context, x *client) bool {
-	reverse, label := dns.ReverseName(x.addr), describe(map[netip.Addr]string{x.addr: x.owners[0]})
+func (c *checker) checkReverse(ctx context.Context, x *sourceAddress) bool {
+	reverse, label := dns.ReverseName(x.addr), describeAddresses(map[netip.Addr]string{x.addr: x.owners[0]})
 	records, origin, err := c.resolver.LookupRecords(ctx, reverse, "PTR")
 	confirmed := ""
-	if !isFailure(err) {
+	if !isLookupFailure(err) {
 		confirmed, err = c.resolver.LookupAddr(ctx, x.addr)
 	}
 	if err != nil {
-		c.add(lookupFailed(checkPTR, "reverse", label, err))
+		c.add(lookupFailureFinding(checkPTR, "reverse", label, err))
 		return true
 	}
 	isHelo := pointsTo(records, x.names...)
 	var f finding
 	switch {
 	case len(records) == 0:
-		f = failed(checkPTR, "%s has no reverse DNS name.", label)
+		f = errorFinding(checkPTR, "%s has no reverse DNS name.", label)
 	case confirmed == "":
-		f = failed(checkPTR, "The reverse DNS name of %s is %s, which does not resolve to that address.", label, dns.Canonical(records[0].Value))
+		f = errorFinding(checkPTR, "The reverse DNS name of %s is %s, which does not resolve to that address.", label, dns.Canonical(records[0].Value))
 	case isHelo || len(x.names) == 0:
-		f = passed(checkPTR, "The reverse DNS name of %s is %s.", label, confirmed)
+		f = passedFinding(checkPTR, "The reverse DNS name of %s is %s.", label, confirmed)
 	default:
-		f = warning(checkPTR, "The reverse DNS name of %s is %s, but its EHLO name is %s.", label, confirmed, x.names[0])
+		f = warningFinding(checkPTR, "The reverse DNS name of %s is %s, but its EHLO name is %s.", label, confirmed, x.names[0])
 	}
 	switch {
 	case len(x.names) == 0:
-		c.add(unknown(checkEHLO, "No public EHLO name is known for %s, so none was compared with its reverse DNS.", label))
+		c.add(unknownFinding(checkEHLO, "No public EHLO name is known for %s, so none was compared with its reverse DNS.", label))
 	case isHelo && confirmed == "":
-		f = f.advise("The finding about the EHLO name says what to do.")
+		f = f.withAdvice("The finding about the EHLO name says what to do.")
 	case !isHelo && confirmed != "":
-		f = f.advise("Keep the record if another server shares the address. Otherwise ask the provider of the address to change it.")
+		f = f.withAdvice("Keep the record if another server shares the address. Otherwise ask the provider of the address to change it.")
 	case !isHelo:
 		f = c.proposeReverse(ctx, f, x, records, origin.Name)
 	}
@@ -84,16 +84,16 @@ func (c *checker) checkReverse(ctx context.Context, x *client) bool {
 }
 
 // proposeReverse returns f with a PTR record at owner that replaces the unconfirmed records, if that is safe.
-func (c *checker) proposeReverse(ctx context.Context, f finding, x *client, records []dns.Record, owner string) finding {
+func (c *checker) proposeReverse(ctx context.Context, f finding, x *sourceAddress, records []dns.Record, owner string) finding {
 	for _, r := range records {
-		if addrs, _, err := c.resolver.LookupHost(ctx, r.Value); isFailure(err) || slices.ContainsFunc(addrs, isPrivate) {
-			return f.advise("That name may resolve differently in public DNS.", publicViewAdvice)
+		if addrs, _, err := c.resolver.LookupHost(ctx, r.Value); isLookupFailure(err) || slices.ContainsFunc(addrs, isPrivate) {
+			return f.withAdvice("That name may resolve differently in public DNS.", publicViewAdvice)
 		}
 	}
-	if c.addressObstacle(ctx, x.names[0], x.addr) != "" {
-		return f.advise("Correct the EHLO name first.")
+	if c.addressConflict(ctx, x.names[0], x.addr) != "" {
+		return f.withAdvice("Correct the EHLO name first.")
 	}
-	return f.replace(records, dns.NewRecord(owner, "PTR", x.names[0]+".")).advise("The provider of the address usually sets this record.")
+	return f.withReplacement(records, dns.NewRecord(owner, "PTR", x.names[0]+".")).withAdvice("The provider of the address usually sets this record.")
 }
 
 // checkHelo checks that an EHLO name resolves to addr, or exists if addr is unknown. A mismatch is only a warning
@@ -101,32 +101,32 @@ func (c *checker) proposeReverse(ctx context.Context, f finding, x *client, reco
 func (c *checker) checkHelo(ctx context.Context, name string, addr netip.Addr, confirmed bool) finding {
 	if !addr.IsValid() {
 		switch _, _, err := c.resolver.LookupHost(ctx, name); {
-		case isFailure(err):
-			return lookupFailed(checkEHLO, "address", name, err)
+		case isLookupFailure(err):
+			return lookupFailureFinding(checkEHLO, "address", name, err)
 		case err != nil:
-			return failed(checkEHLO, "The EHLO name %s has no address.", name).advise("Add an A record with the public address from which the node sends.")
+			return errorFinding(checkEHLO, "The EHLO name %s has no address.", name).withAdvice("Add an A record with the public address from which the node sends.")
 		}
-		return unknown(checkEHLO, "The EHLO name %s exists, but the address that it must have is unknown.", name)
+		return unknownFinding(checkEHLO, "The EHLO name %s exists, but the address that it must have is unknown.", name)
 	}
 	wanted := addressRecord(name, addr)
 	records, origin, err := c.lookUp(ctx, name, wanted.Type)
 	switch {
-	case isFailure(err):
-		return lookupFailed(checkEHLO, wanted.Type, name, err)
+	case isLookupFailure(err):
+		return lookupFailureFinding(checkEHLO, wanted.Type, name, err)
 	case slices.ContainsFunc(records, func(r dns.Record) bool { return parseAddr(r.Value) == addr }):
-		return passed(checkEHLO, "The EHLO name %s resolves to %s.", name, addr)
+		return passedFinding(checkEHLO, "The EHLO name %s resolves to %s.", name, addr)
 	}
-	f := failed(checkEHLO, "The EHLO name %s does not resolve to %s.", name, addr).errorIf(!confirmed || errors.Is(err, dns.ErrNotFound))
-	if obstacle := c.addressObstacle(ctx, name, addr); obstacle != "" {
-		return f.advise(obstacle)
+	f := errorFinding(checkEHLO, "The EHLO name %s does not resolve to %s.", name, addr).errorIf(!confirmed || errors.Is(err, dns.ErrNotFound))
+	if obstacle := c.addressConflict(ctx, name, addr); obstacle != "" {
+		return f.withAdvice(obstacle)
 	}
-	h, _ := c.inherited(ctx, name) // lookUp has returned any error
+	h, _ := c.wildcardFor(ctx, name) // lookUp has returned any error
 	if h.isCovered() {
-		f = f.advise("Only a wildcard answers for the name.")
+		f = f.withAdvice("Only a wildcard answers for the name.")
 	} else if len(records) > 0 {
-		f = f.advise("It resolves to " + records[0].Value + ". Remove that record if it is out of date; if it is for another server, give this address its own EHLO name instead.")
+		f = f.withAdvice("It resolves to " + records[0].Value + ". Remove that record if it is out of date; if it is for another server, give this address its own EHLO name instead.")
 	}
-	return f.replace(nil, addressRecord(origin.Name, addr)).via(name, origin)
+	return f.withReplacement(nil, addressRecord(origin.Name, addr)).withCNAMENote(name, origin)
 }
 
 // addressRecord returns the A or AAAA record for addr.

@@ -27,7 +27,7 @@ func (f *fixture) spfResult(addr string) spf.Result {
 	r, err := compile.PublicResolver(f.nodes[0].settings.Load().File)
 	f.check(err)
 	defer r.Close()
-	return spf.Check(f.Context(), r.Clients(), spf.Query{IP: netip.MustParseAddr(addr), Domain: "corp.example"}).Result
+	return spf.Check(f.Context(), r.ForClients(), spf.Query{IP: netip.MustParseAddr(addr), Domain: "corp.example"}).Result
 }
 
 // tenMistakes returns mistakes that can all be made at once.

@@ -24,13 +24,13 @@ type checker struct {
 	resolver *dns.Resolver
 	host     host
 	profiles []profile
-	// missesNodes is set if a node has not sent its profile.
-	missesNodes bool
-	// mxHosts lists the domain's MX hosts, unless missesMX is set because their lookup has failed.
-	mxHosts  []string
-	missesMX bool
-	// settled holds the findings that do not depend on DNS. Tasks do not add to it.
-	settled []finding
+	// profilesIncomplete is set if a node has not sent its profile.
+	profilesIncomplete bool
+	// mxHosts lists the domain's MX hosts, unless mxLookupFailed is set because their lookup has failed.
+	mxHosts        []string
+	mxLookupFailed bool
+	// staticFindings holds the findings that do not depend on DNS. Tasks do not add to it.
+	staticFindings []finding
 	// tasks runs the independent parts of the check.
 	tasks errgroup.Group
 
@@ -39,14 +39,14 @@ type checker struct {
 	// spf and keys hold the results that DMARC builds on. A missing entry is unknown.
 	spf  map[spfQuery]api.DomainResult
 	keys map[publishedKey]api.DomainResult
-	// inheritances caches the results of inherited.
-	inheritances map[string]func() (inheritance, error)
+	// wildcards caches the results of inherited.
+	wildcards map[string]func() (wildcardMatch, error)
 }
 
 // newChecker returns a checker without profiles.
 func newChecker(domain string, f *config.File, resolver *dns.Resolver, h host) *checker {
 	c := &checker{domain: domain, file: f, resolver: resolver, host: h, spf: map[spfQuery]api.DomainResult{}, keys: map[publishedKey]api.DomainResult{}}
-	c.inheritances = map[string]func() (inheritance, error){}
+	c.wildcards = map[string]func() (wildcardMatch, error){}
 	c.tasks.SetLimit(maxTasks)
 	return c
 }
@@ -57,11 +57,11 @@ func (c *checker) run(ctx context.Context, mx mxRecords) *api.DomainReport {
 	for _, p := range c.profiles {
 		nodes = append(nodes, p.Node)
 		for _, f := range p.Findings {
-			c.settled = append(c.settled, f.on(p.Node))
+			c.staticFindings = append(c.staticFindings, f.forNodes(p.Node))
 		}
 	}
 	c.mxHosts = mx.hosts()
-	c.missesMX = isFailure(mx.err)
+	c.mxLookupFailed = isLookupFailure(mx.err)
 	internal, err := c.findInternalView(ctx, c.domain, c.mailHosts())
 	var inbound sync.WaitGroup // a slow policy host must not use up the time for the other checks
 	inbound.Go(func() { c.checkInbound(ctx, mx) })
@@ -73,22 +73,22 @@ func (c *checker) run(ctx context.Context, mx mxRecords) *api.DomainReport {
 	c.checkDMARC(ctx)
 	inbound.Wait()
 	if internal != "" {
-		c.discountInternalView(internal)
+		c.markDNSFindingsUnknown(internal)
 	}
 	if err == nil {
-		err = c.withholdInOtherViews(ctx)
+		err = c.removeInternalViewProposals(ctx)
 	}
 	if err == nil {
-		err = c.preserveInherited(ctx)
+		err = c.preserveWildcardRecords(ctx)
 	}
 	if err != nil {
-		c.withholdAll(err)
+		c.removeAllProposals(err)
 	}
-	return newReport(c.domain, nodes, append(c.settled, c.findings...))
+	return newReport(c.domain, nodes, append(c.staticFindings, c.findings...))
 }
 
-// start runs a task concurrently.
-func (c *checker) start(task func()) {
+// startTask runs a task concurrently.
+func (c *checker) startTask(task func()) {
 	c.tasks.Go(func() error { task(); return nil })
 }
 
@@ -132,8 +132,8 @@ func appendNew[T comparable](list []T, value T) []T {
 	return append(list, value)
 }
 
-// values returns the value of each record.
-func values(records []dns.Record) (all []string) {
+// recordValues returns the value of each record.
+func recordValues(records []dns.Record) (all []string) {
 	for _, r := range records {
 		all = append(all, r.Value)
 	}
@@ -144,8 +144,8 @@ func values(records []dns.Record) (all []string) {
 // returns false.
 func (c *checker) lookUpTXT(ctx context.Context, check, name string, wanted func(text string) bool) ([]dns.Record, dns.Origin, bool) {
 	records, origin, err := c.lookUp(ctx, name, "TXT")
-	if isFailure(err) {
-		c.add(lookupFailed(check, "TXT", name, err))
+	if isLookupFailure(err) {
+		c.add(lookupFailureFinding(check, "TXT", name, err))
 		return nil, origin, false
 	}
 	if origin.Name == "" { // the name is invalid

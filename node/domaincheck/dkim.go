@@ -15,8 +15,8 @@ import (
 // publishedKey is a key's record and the name at which it must be published.
 type publishedKey struct{ name, record string }
 
-// publicationOf returns the record that a key needs.
-func publicationOf(k outgoing.SigningKey) publishedKey {
+// publishedKeyFor returns the record that a key needs.
+func publishedKeyFor(k outgoing.SigningKey) publishedKey {
 	return publishedKey{dkim.RecordName(k.Selector, k.Domain), k.Record}
 }
 
@@ -33,11 +33,11 @@ func (c *checker) checkDKIM(ctx context.Context) {
 	uses := map[string]*selectorUse{}
 	for node, f := range c.flows() {
 		if len(f.Keys) == 0 && !f.Bounce && !f.Uncertain {
-			c.settled = append(c.settled, warning(checkDKIM, "Mail from %s is not signed, so it fails DMARC when it is forwarded.", f.Author).on(node).
-				advise("Run quorumta dkim create "+f.Author+", unless a smarthost signs the mail."))
+			c.staticFindings = append(c.staticFindings, warningFinding(checkDKIM, "Mail from %s is not signed, so it fails DMARC when it is forwarded.", f.Author).forNodes(node).
+				withAdvice("Run quorumta dkim create "+f.Author+", unless a smarthost signs the mail."))
 		}
 		for _, k := range f.Keys {
-			name := publicationOf(k).name
+			name := publishedKeyFor(k).name
 			if uses[name] == nil {
 				uses[name] = &selectorUse{nodes: map[string][]string{}}
 			}
@@ -46,7 +46,7 @@ func (c *checker) checkDKIM(ctx context.Context) {
 		}
 	}
 	for name, use := range uses {
-		c.start(func() { c.checkSelector(ctx, name, use) })
+		c.startTask(func() { c.checkSelector(ctx, name, use) })
 	}
 }
 
@@ -56,23 +56,23 @@ func (c *checker) checkSelector(ctx context.Context, name string, use *selectorU
 	if !ok {
 		return
 	}
-	h, _ := c.inherited(ctx, name) // lookUpTXT has reported any error
+	h, _ := c.wildcardFor(ctx, name) // lookUpTXT has reported any error
 	for _, ours := range slices.Sorted(maps.Keys(use.nodes)) {
 		wrong := slices.DeleteFunc(slices.Clone(records), func(r dns.Record) bool { return dkim.CompareRecords(r.Value, ours) == nil })
 		var f finding
 		switch {
 		case len(records) > 0 && len(wrong) == 0:
-			f = passed(checkDKIM, "%s has our key.", name)
+			f = passedFinding(checkDKIM, "%s has our key.", name)
 		case len(use.nodes) > 1:
-			f = failed(checkDKIM, "The nodes have different keys for %s, and this one is not the published key.", name).on(use.nodes[ours]...).
-				advise("Install the same key on all nodes. Keep the one that is published, if any is.")
+			f = errorFinding(checkDKIM, "The nodes have different keys for %s, and this one is not the published key.", name).forNodes(use.nodes[ours]...).
+				withAdvice("Install the same key on all nodes. Keep the one that is published, if any is.")
 		case slices.ContainsFunc(wrong, isUsableKey) && !h.isCovered():
-			f = failed(checkDKIM, "%s has a different key, with which another server may sign.", name).
-				advise("Give the nodes a new selector with quorumta dkim create. If that key is out of use, remove its record instead and repeat the check.")
+			f = errorFinding(checkDKIM, "%s has a different key, with which another server may sign.", name).
+				withAdvice("Give the nodes a new selector with quorumta dkim create. If that key is out of use, remove its record instead and repeat the check.")
 		case len(wrong) < len(records) && !h.isCovered():
-			f = failed(checkDKIM, "%s has other records besides our key, and receivers may pick any of them.", name).replace(keyRecords(wrong))
+			f = errorFinding(checkDKIM, "%s has other records besides our key, and receivers may pick any of them.", name).withReplacement(keyRecords(wrong))
 		default:
-			f = unpublishedKey(name, keyRecords(wrong), dns.NewRecord(origin.Name, "TXT", ours))
+			f = unpublishedKeyFinding(name, keyRecords(wrong), dns.NewRecord(origin.Name, "TXT", ours))
 		}
 		c.mu.Lock()
 		c.keys[publishedKey{name, ours}] = f.Result
@@ -81,16 +81,16 @@ func (c *checker) checkSelector(ctx context.Context, name string, use *selectorU
 			f.Text += " The key is staged, and signs nothing until this is corrected."
 			f.Result = api.DomainWarning
 		}
-		c.add(f.via(name, origin))
+		c.add(f.withCNAMENote(name, origin))
 	}
 }
 
-// unpublishedKey returns the finding for a name that has the records in wrong instead of ours.
-func unpublishedKey(name string, wrong []dns.Record, ours dns.Record) finding {
+// unpublishedKeyFinding returns the finding for a name that has the records in wrong instead of ours.
+func unpublishedKeyFinding(name string, wrong []dns.Record, ours dns.Record) finding {
 	if len(wrong) == 0 {
-		return failed(checkDKIM, "Our key is not published at %s.", name).replace(nil, ours)
+		return errorFinding(checkDKIM, "Our key is not published at %s.", name).withReplacement(nil, ours)
 	}
-	return failed(checkDKIM, "%s does not have our key: %v.", name, dkim.CompareRecords(wrong[0].Value, ours.Value)).replace(wrong, ours)
+	return errorFinding(checkDKIM, "%s does not have our key: %v.", name, dkim.CompareRecords(wrong[0].Value, ours.Value)).withReplacement(wrong, ours)
 }
 
 // keyTag matches a tag that marks a DKIM key record, valid or not (RFC 6376, section 3.6.1).
@@ -110,10 +110,10 @@ func isUsableKey(r dns.Record) bool {
 // checkStaged reports mail that is unsigned because all its keys are staged and none is published.
 func (c *checker) checkStaged() {
 	for node, f := range c.flows() {
-		maySign := func(k outgoing.SigningKey) bool { return !k.Staged || c.keys[publicationOf(k)] != api.DomainError }
+		maySign := func(k outgoing.SigningKey) bool { return !k.Staged || c.keys[publishedKeyFor(k)] != api.DomainError }
 		if !f.Bounce && len(f.Keys) > 0 && !slices.ContainsFunc(f.Keys, maySign) {
-			c.add(failed(checkDKIM, "Mail from %s is sent unsigned until one of its staged keys is published.", f.Author).on(node).
-				advise("If public DNS has the key but the node's resolvers see an internal zone, set domain_check.servers."))
+			c.add(errorFinding(checkDKIM, "Mail from %s is sent unsigned until one of its staged keys is published.", f.Author).forNodes(node).
+				withAdvice("If public DNS has the key but the node's resolvers see an internal zone, set domain_check.servers."))
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (c *checker) checkDMARC(ctx context.Context) {
 		for _, s := range f.Sources {
 			// Only the node that has a pool address sends bounces from it under its own name.
 			if hasPolicy[f.Author] && !(f.Sender == "" && s.Pool != "" && s.Helo == "") {
-				c.add(c.checkAlignment(ctx, f, s, strict).on(node))
+				c.add(c.checkAlignment(ctx, f, s, strict).forNodes(node))
 			}
 		}
 	}
@@ -38,9 +38,9 @@ func (c *checker) checkDMARC(ctx context.Context) {
 		for _, tag := range strict[owner] {
 			text = dmarc.WithTag(text, tag, "r")
 		}
-		c.add(warning(checkDMARC, "The policy of %s requires strict alignment, which our mail does not have.", owner).
-			advise("Sign with exactly the domain of the From address, or allow related domains:").
-			replace(records, dns.NewRecord(origin.Name, "TXT", text)).via("_dmarc."+owner, origin))
+		c.add(warningFinding(checkDMARC, "The policy of %s requires strict alignment, which our mail does not have.", owner).
+			withAdvice("Sign with exactly the domain of the From address, or allow related domains:").
+			withReplacement(records, dns.NewRecord(origin.Name, "TXT", text)).withCNAMENote("_dmarc."+owner, origin))
 	}
 }
 
@@ -48,7 +48,7 @@ func (c *checker) checkDMARC(ctx context.Context) {
 func (c *checker) checkPolicy(ctx context.Context, author string) bool {
 	const advice = "Bounces come from the first signed domain among the host name, the domains above it, and the domain of postmaster."
 	if author != c.domain && !isPublicName(author) {
-		c.add(warning(checkDMARC, "Some mail comes from %s, which is not a public domain.", author).advise(advice))
+		c.add(warningFinding(checkDMARC, "Some mail comes from %s, which is not a public domain.", author).withAdvice(advice))
 		return false
 	}
 	name := "_dmarc." + author
@@ -57,28 +57,28 @@ func (c *checker) checkPolicy(ctx context.Context, author string) bool {
 		return false
 	}
 	if len(records) > 0 {
-		amended := dmarc.Amend(values(records))
+		amended := dmarc.Amend(recordValues(records))
 		if len(records) == 1 && amended == records[0].Value {
 			return true
 		}
-		f := failed(checkDMARC, "The DMARC record of %s has a missing or invalid policy, so receivers enforce none.", author)
+		f := errorFinding(checkDMARC, "The DMARC record of %s has a missing or invalid policy, so receivers enforce none.", author)
 		if len(records) > 1 {
-			f = failed(checkDMARC, "%s has %d DMARC records, so receivers ignore them all.", author, len(records))
+			f = errorFinding(checkDMARC, "%s has %d DMARC records, so receivers ignore them all.", author, len(records))
 		}
-		c.add(f.replace(records, dns.NewRecord(origin.Name, "TXT", dmarc.WithoutEnforcement(amended))).advise("Tighten the policy once all your mail passes.").via(name, origin))
+		c.add(f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", dmarc.WithoutEnforcement(amended))).withAdvice("Tighten the policy once all your mail passes.").withCNAMENote(name, origin))
 		return false
 	}
-	inherited := dmarc.Check(ctx, c.resolver.Clients(), author, nil)
+	inherited := dmarc.Check(ctx, c.resolver.ForClients(), author, nil)
 	switch {
 	case inherited.Policy != "":
 		return true
 	case inherited.Result == dmarc.Unknown && strings.Count(author, ".") > 1: // a record here could weaken the parent's
-		c.add(temporary(checkDMARC, "%s has no DMARC record of its own, and the lookup for a domain above it failed: %s.", author, inherited.Reason))
+		c.add(temporaryFinding(checkDMARC, "%s has no DMARC record of its own, and the lookup for a domain above it failed: %s.", author, inherited.Reason))
 	case author != c.domain:
-		c.add(warning(checkDMARC, "Some mail comes from %s, which has no DMARC policy.", author).advise(advice))
+		c.add(warningFinding(checkDMARC, "Some mail comes from %s, which has no DMARC policy.", author).withAdvice(advice))
 	default:
-		c.add(warning(checkDMARC, "%s has no DMARC record, which large mailbox providers require of bulk senders.", author).
-			replace(nil, dns.NewRecord(origin.Name, "TXT", dmarc.MonitoringRecord)).via(name, origin))
+		c.add(warningFinding(checkDMARC, "%s has no DMARC record, which large mailbox providers require of bulk senders.", author).
+			withReplacement(nil, dns.NewRecord(origin.Name, "TXT", dmarc.MonitoringRecord)).withCNAMENote(name, origin))
 	}
 	return false
 }
@@ -93,7 +93,7 @@ func (c *checker) identities(f *flow, s source) (actual, intended []dmarc.Identi
 		}
 	}
 	for _, k := range f.Keys {
-		add(dmarc.Identity{Domain: k.Domain}, c.keys[publicationOf(k)])
+		add(dmarc.Identity{Domain: k.Domain}, c.keys[publishedKeyFor(k)])
 	}
 	if name := cmp.Or(f.Sender, s.Helo); name != "" {
 		add(dmarc.Identity{Domain: name, SPF: true}, c.spf[spfQuery{name, s.Helo, s.Addr}])
@@ -107,33 +107,33 @@ func (c *checker) checkAlignment(ctx context.Context, f *flow, s source, strict 
 	if f.Bounce {
 		subject = "bounces from " + f.Author
 	}
-	clients := c.resolver.Clients()
+	clients := c.resolver.ForClients()
 	actual, intended := c.identities(f, s)
 	found := dmarc.Check(ctx, clients, f.Author, actual)
 	hidden := !s.Addr.IsValid() || f.Sender == "" && s.Helo == ""
 	switch {
 	case found.Result == dmarc.Pass:
-		return passed(checkDMARC, "DMARC passes for %s.", subject)
+		return passedFinding(checkDMARC, "DMARC passes for %s.", subject)
 	case found.Result != dmarc.Fail && !hidden:
-		return temporary(checkDMARC, "The DMARC result for %s is unknown because a lookup failed.", subject)
+		return temporaryFinding(checkDMARC, "The DMARC result for %s is unknown because a lookup failed.", subject)
 	case found.Result != dmarc.Fail, f.Uncertain, s.Smarthost && !f.Bounce, hidden && !s.Smarthost && f.Sender == "" && s.Helo == "":
-		return unknown(checkDMARC, "The DMARC result for %s is unknown: no aligned signature of ours was verified, and the rest cannot be checked from here.", subject)
+		return unknownFinding(checkDMARC, "The DMARC result for %s is unknown: no aligned signature of ours was verified, and the rest cannot be checked from here.", subject)
 	}
 	// A smarthost may sign bounces, although few do.
-	result := failed(checkDMARC, "DMARC fails for %s (policy %s): neither a valid signature nor an SPF pass aligns.", subject, found.Policy).
+	result := errorFinding(checkDMARC, "DMARC fails for %s (policy %s): neither a valid signature nor an SPF pass aligns.", subject, found.Policy).
 		errorIf(!f.Bounce || found.Policy != dmarc.PolicyNone && !s.Smarthost)
 	if s.Smarthost {
 		result.Text += " Only a signature by the smarthost could change that."
 	}
 	if dmarc.Check(ctx, clients, f.Author, intended).Result == dmarc.Pass {
-		return result.advise("Correct the SPF and DKIM records above.")
+		return result.withAdvice("Correct the SPF and DKIM records above.")
 	}
 	if tag, owner := dmarc.StrictTag(ctx, clients, f.Author, intended); tag != "" {
 		strict[owner] = appendNew(strict[owner], tag)
 		return result
 	}
 	if f.Bounce {
-		return result.advise("Sign bounces with a DKIM rule whose condition includes message.report.")
+		return result.withAdvice("Sign bounces with a DKIM rule whose condition includes message.report.")
 	}
-	return result.advise("Sign this mail: quorumta dkim create " + f.Author)
+	return result.withAdvice("Sign this mail: quorumta dkim create " + f.Author)
 }

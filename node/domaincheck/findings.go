@@ -35,40 +35,40 @@ func newFinding(result api.DomainResult, check, format string, args ...any) find
 	return finding{Check: check, Result: result, Text: fmt.Sprintf(format, args...)}
 }
 
-// passed returns a finding that needs no action.
-func passed(check, format string, args ...any) finding {
+// passedFinding returns a finding that needs no action.
+func passedFinding(check, format string, args ...any) finding {
 	return newFinding(api.DomainOK, check, format, args...)
 }
 
-// warning returns a finding about something that few servers object to.
-func warning(check, format string, args ...any) finding {
+// warningFinding returns a finding about something that few servers object to.
+func warningFinding(check, format string, args ...any) finding {
 	return newFinding(api.DomainWarning, check, format, args...)
 }
 
-// failed returns an error.
-func failed(check, format string, args ...any) finding {
+// errorFinding returns an error.
+func errorFinding(check, format string, args ...any) finding {
 	return newFinding(api.DomainError, check, format, args...)
 }
 
-// unknown returns a finding about something that the nodes cannot know.
-func unknown(check, format string, args ...any) finding {
+// unknownFinding returns a finding about something that the nodes cannot know.
+func unknownFinding(check, format string, args ...any) finding {
 	return newFinding(api.DomainUnknown, check, format, args...)
 }
 
-// temporary returns a finding about something that a later check may know.
-func temporary(check, format string, args ...any) finding {
-	f := unknown(check, format, args...)
+// temporaryFinding returns a finding about something that a later check may know.
+func temporaryFinding(check, format string, args ...any) finding {
+	f := unknownFinding(check, format, args...)
 	f.Temporary = true
 	return f
 }
 
-// lookupFailed returns the finding for a failed lookup.
-func lookupFailed(check, kind, name string, err error) finding {
-	return temporary(check, "The %s lookup for %s failed: %s.", kind, name, dns.FailureReason(err))
+// lookupFailureFinding returns the finding for a failed lookup.
+func lookupFailureFinding(check, kind, name string, err error) finding {
+	return temporaryFinding(check, "The %s lookup for %s failed: %s.", kind, name, dns.FailureReason(err))
 }
 
-// isFailure reports whether err is a failed lookup, as opposed to an answer.
-func isFailure(err error) bool {
+// isLookupFailure reports whether err is a failed lookup, as opposed to an answer.
+func isLookupFailure(err error) bool {
 	return err != nil && !errors.Is(err, dns.ErrNotFound) && !errors.Is(err, dns.ErrNoData)
 }
 
@@ -80,20 +80,20 @@ func (f finding) errorIf(serious bool) finding {
 	return f
 }
 
-// on returns f for the given nodes.
-func (f finding) on(nodes ...string) finding {
+// forNodes returns f for the given nodes.
+func (f finding) forNodes(nodes ...string) finding {
 	f.Nodes = slices.Clone(nodes)
 	return f
 }
 
-// advise returns f with more advice.
-func (f finding) advise(sentences ...string) finding {
+// withAdvice returns f with more advice.
+func (f finding) withAdvice(sentences ...string) finding {
 	f.Advice = strings.TrimSpace(f.Advice + " " + strings.Join(sentences, " "))
 	return f
 }
 
-// replace returns f with records to remove and to add. A record that is in both lists stays as it is.
-func (f finding) replace(remove []dns.Record, add ...dns.Record) finding {
+// withReplacement returns f with records to remove and to add. A record that is in both lists stays as it is.
+func (f finding) withReplacement(remove []dns.Record, add ...dns.Record) finding {
 	f.Remove, f.Add = slices.Clip(f.Remove), slices.Clip(f.Add)
 	for _, r := range remove {
 		if !slices.Contains(add, r) {
@@ -113,12 +113,12 @@ func (f finding) withoutProposal() finding {
 	return finding{Check: f.Check, Result: f.Result, Temporary: f.Temporary, Text: f.Text, Nodes: f.Nodes}
 }
 
-// via returns f with a note if the lookup of name has followed a CNAME, so that its records are for another name.
-func (f finding) via(name string, origin dns.Origin) finding {
+// withCNAMENote returns f with a note if the lookup of name has followed a CNAME, so that its records are for another name.
+func (f finding) withCNAMENote(name string, origin dns.Origin) finding {
 	if origin.Name == name || len(f.Add)+len(f.Remove) == 0 {
 		return f
 	}
-	return f.advise(name + " is an alias (CNAME) of " + origin.Name + ". If you do not control that name, replace the alias with the new record.")
+	return f.withAdvice(name + " is an alias (CNAME) of " + origin.Name + ". If you do not control that name, replace the alias with the new record.")
 }
 
 // newReport sorts the findings, merges those that differ only in their nodes, and lists each record only once.

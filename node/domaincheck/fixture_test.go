@@ -177,12 +177,12 @@ dns: {servers: ["%s"]}
 %s`, n.name, f.Address, settings), 0o600))
 		file, err := config.Load(path, "")
 		f.check(err)
-		out, err := compile.Outgoing(file, compile.Keys(n.o.Log), nil)
+		out, err := compile.Outgoing(file, compile.NewSigningKeyCache(n.o.Log), nil)
 		f.check(err)
-		bounces, err := compile.CompileDSN(file, n.o.Log)
+		bounces, err := compile.DSN(file, n.o.Log)
 		f.check(err)
-		bounces.Signs = out.SignsReport
-		n.Set(Settings{File: file, Outgoing: out, BounceAuthor: bounces.Author})
+		bounces.IsSigned = out.SignsDSN
+		n.Configure(Settings{File: file, Outgoing: out, BounceAuthor: bounces.Author})
 	}
 }
 

@@ -22,9 +22,9 @@ type sample struct {
 	author mail.Address
 }
 
-// with returns a copy of s in which more variables count as known.
-func (s sample) with(known ...string) sample {
-	s.Known = slices.Concat(s.Known, known)
+// withKnown returns a copy of s in which more variables count as known.
+func (s sample) withKnown(known ...string) sample {
+	s.KnownVariables = slices.Concat(s.KnownVariables, known)
 	return s
 }
 
@@ -33,12 +33,12 @@ func (p *profiler) addFlows(ctx context.Context) {
 	from, to := mail.Address{Local: "postmaster", Domain: p.domain}, mail.Address{Local: "anybody", Domain: "elsewhere.invalid"}
 	env := p.File.Env()
 	p.addRoutes(ctx, sample{author: from, PartialEvaluator: policy.PartialEvaluator{
-		Env: env, Known: []string{"sender.domain", "message.report"},
-		Facts: &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Recipients: 1},
+		Env: env, KnownVariables: []string{"sender.domain", "message.report"},
+		Input: &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Recipients: 1},
 	}})
 	p.addRoutes(ctx, sample{bounce: true, author: p.BounceAuthor(), PartialEvaluator: policy.PartialEvaluator{
-		Env: env, Known: []string{"client", "sender", "message.report", "message.application"},
-		Facts: &policy.Input{Report: true, Rcpt: to, Recipients: 1},
+		Env: env, KnownVariables: []string{"client", "sender", "message.report", "message.application"},
+		Input: &policy.Input{IsDSN: true, Rcpt: to, Recipients: 1},
 	}})
 }
 
@@ -48,25 +48,25 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 	flows, arbitrary := len(p.Flows), true // arbitrary is set while mail for such a domain can reach the router
 	for i := range p.File.Routers {
 		r := &p.File.Routers[i]
-		canMatch, canFail := s.Condition(r.If)
+		canMatch, canFail := s.EvalCondition(r.If)
 		if !canMatch {
 			continue
 		}
 		isFinal := len(r.Prefix)+len(r.Suffix) == 0 && !r.Unseen && !r.PassOnTimeout && !canPass(r.HostFindFailed) && !canPass(r.Self)
-		hosts, variable := p.smarthosts(r, s)
-		if takes, leaves := s.with("rcpt.domain").Condition(r.If); arbitrary && takes && len(hosts)+len(r.Upstreams) > 0 {
+		hosts, isComputed := p.smarthosts(r, s)
+		if matchesMail, leaves := s.withKnown("rcpt.domain").EvalCondition(r.If); arbitrary && matchesMail && len(hosts)+len(r.Upstreams) > 0 {
 			p.addSmarthostFlows(ctx, s, r, hosts)
 			arbitrary = leaves || !isFinal
 		}
 		if transport := cmp.Or(r.Transport, "smtp"); r.MX != nil && p.smtpSettings(transport) != nil {
 			p.addFlow(ctx, s, r, transport, p.sources(s, transport))
 		}
-		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || len(r.Hosts) > 0 && !variable; delivers && isFinal && !canFail {
+		if delivers := r.MX != nil || r.Accept != "" || len(r.Upstreams) > 0 || len(r.Hosts) > 0 && !isComputed; delivers && isFinal && !canFail {
 			break
 		}
 	}
 	if len(p.Flows) == flows && !s.bounce {
-		p.note(unknown(checkSetup, "No router delivers this domain's mail to arbitrary other domains, so no source address was checked."))
+		p.addFinding(unknownFinding(checkSetup, "No router delivers this domain's mail to arbitrary other domains, so no source address was checked."))
 		p.addFlow(ctx, s, &config.Router{}, "smtp", []source{{Smarthost: true}})
 	}
 }
@@ -75,19 +75,19 @@ func (p *profiler) addRoutes(ctx context.Context, s sample) {
 func canPass(action string) bool { return action == "pass" || action == "decline" }
 
 // smarthosts returns the hosts and fallback hosts of r for the sample, and whether any contains an expression.
-func (p *profiler) smarthosts(r *config.Router, s sample) (hosts []string, variable bool) {
+func (p *profiler) smarthosts(r *config.Router, s sample) (hosts []string, isComputed bool) {
 	for _, name := range append(slices.Concat(r.Hosts...), r.Fallback...) {
 		if config.HasExpression(name) {
-			variable = true
+			isComputed = true
 			if t, err := s.Env.Template(name, config.RouterVariableGroups()...); err == nil {
-				if value, err := t.Eval(s.Facts); err == nil && strings.TrimSpace(value) == "" {
+				if value, err := t.Eval(s.Input); err == nil && strings.TrimSpace(value) == "" {
 					continue
 				}
 			}
 		}
 		hosts = append(hosts, name)
 	}
-	return hosts, variable
+	return hosts, isComputed
 }
 
 // addSmarthostFlows adds a flow for each SMTP transport by which r passes mail to other relays.
@@ -101,8 +101,8 @@ func (p *profiler) addSmarthostFlows(ctx context.Context, s sample, r *config.Ro
 	}
 	for _, name := range transports {
 		if name = cmp.Or(name, "smtp"); p.smtpSettings(name) != nil {
-			p.note(unknown(checkSetup, "Router %s passes mail to a smarthost, whose source addresses, reverse DNS and EHLO name cannot be checked from here.", r.Name).
-				advise("Make sure that your SPF record has the entry that the smarthost's operator documents."))
+			p.addFinding(unknownFinding(checkSetup, "Router %s passes mail to a smarthost, whose source addresses, reverse DNS and EHLO name cannot be checked from here.", r.Name).
+				withAdvice("Make sure that your SPF record has the entry that the smarthost's operator documents."))
 			p.addFlow(ctx, s, r, name, []source{{Smarthost: true}})
 		}
 	}
@@ -112,12 +112,12 @@ func (p *profiler) addSmarthostFlows(ctx context.Context, s sample, r *config.Ro
 func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, transport string, sources []source) {
 	f := flow{Bounce: s.bounce, Sources: sources}
 	l := outgoing.Input{
-		Content: strings.NewReader("From: <" + s.author.String() + ">\r\n\r\n"), Facts: s.Facts, From: s.Facts.Sender, Transport: transport, Now: time.Now(),
+		Content: strings.NewReader("From: <" + s.author.String() + ">\r\n\r\n"), PolicyInput: s.Input, From: s.Input.Sender, Transport: transport, Now: time.Now(),
 	}
 	if r.ErrorsTo != nil && !s.bounce {
-		values, complete := s.Text(*r.ErrorsTo)
+		values, complete := s.EvalText(*r.ErrorsTo)
 		if f.Uncertain = !complete || len(values) != 1; f.Uncertain {
-			p.note(unknown(checkSPF, "Router %s chooses the envelope sender for each message. Only senders in %s were checked.", r.Name, p.domain))
+			p.addFinding(unknownFinding(checkSPF, "Router %s chooses the envelope sender for each message. Only senders in %s were checked.", r.Name, p.domain))
 		} else if from, err := mail.ParseAddress(values[0]); err == nil {
 			l.From = from
 		}
@@ -128,41 +128,41 @@ func (p *profiler) addFlow(ctx context.Context, s sample, r *config.Router, tran
 		author, err = p.Outgoing.Author(ctx, l)
 	}
 	if err != nil {
-		p.note(temporary(checkSetup, "The sender of mail through router %s cannot be determined: %v.", r.Name, err))
+		p.addFinding(temporaryFinding(checkSetup, "The sender of mail through router %s cannot be determined: %v.", r.Name, err))
 		return
 	}
-	f.Sender, f.Author = dns.Canonical(sender.InASCII().Domain), dns.Canonical(author.InASCII().Domain)
+	f.Sender, f.Author = dns.Canonical(sender.ToASCII().Domain), dns.Canonical(author.ToASCII().Domain)
 	p.addKeys(&f, s, author)
 	p.Flows = append(p.Flows, f)
 }
 
 // addKeys adds the key of each DKIM rule that can sign the sample's class of mail.
 func (p *profiler) addKeys(f *flow, s sample, author mail.Address) {
-	facts := *s.Facts
-	facts.Author = func() mail.Address { return author }
-	s = s.with("from.domain")
-	if s.Facts = &facts; s.bounce {
-		s = s.with("from")
+	input := *s.Input
+	input.Author = func() mail.Address { return author }
+	s = s.withKnown("from.domain")
+	if s.Input = &input; s.bounce {
+		s = s.withKnown("from")
 	}
-	for i := range p.Outgoing.Sign {
-		rule := &p.Outgoing.Sign[i]
-		if canMatch, _ := s.Condition(rule.If.String()); !canMatch {
+	for i := range p.Outgoing.Signers {
+		rule := &p.Outgoing.Signers[i]
+		if canMatch, _ := s.EvalCondition(rule.If.String()); !canMatch {
 			continue
 		}
 		varies := slices.ContainsFunc([]*policy.Text{rule.Domain, rule.Selector, rule.Key}, func(t *policy.Text) bool {
-			values, complete := s.Text(t.String())
+			values, complete := s.EvalText(t.String())
 			return !complete || len(values) != 1
 		})
 		if varies {
 			f.Uncertain = true
-			p.note(unknown(checkDKIM, "The key of rule %s depends on more than the domain, or on a table that failed. Only its key for %s was checked, if it has one.", rule.Name, author))
+			p.addFinding(unknownFinding(checkDKIM, "The key of rule %s depends on more than the domain, or on a table that failed. Only its key for %s was checked, if it has one.", rule.Name, author))
 		}
-		switch key, ok, err := rule.SigningKey(s.Facts); {
+		switch key, ok, err := rule.SigningKey(s.Input); {
 		case ok:
 			f.Keys = append(f.Keys, key)
 		case err != nil && !varies:
-			p.note(failed(checkDKIM, "Rule %s cannot sign mail from %s, which is therefore deferred: %v.", rule.Name, f.Author, err).
-				advise("Install the key on this node and run quorumta apply."))
+			p.addFinding(errorFinding(checkDKIM, "Rule %s cannot sign mail from %s, which is therefore deferred: %v.", rule.Name, f.Author, err).
+				withAdvice("Install the key on this node and run quorumta apply."))
 		}
 	}
 }

@@ -77,7 +77,7 @@ func (f *fixture) whatWorks(c company) map[string]bool {
 	addresses := func(names ...string) (all []string) {
 		for _, name := range names {
 			records, _, _ := r.LookupRecords(f.Context(), name, "A")
-			all = append(all, values(records)...)
+			all = append(all, recordValues(records)...)
 		}
 		return slices.Compact(slices.Sorted(slices.Values(all)))
 	}
@@ -89,11 +89,11 @@ func (f *fixture) whatWorks(c company) map[string]bool {
 		}
 		note(servers != nil, "mail for", name, "goes to", fmt.Sprint(servers))
 		for _, sender := range otherServers {
-			result := spf.Check(f.Context(), r.Clients(), spf.Query{IP: parseAddr(strings.Replace(sender, "GATEWAY", c.gateway, 1)), Domain: name}).Result
+			result := spf.Check(f.Context(), r.ForClients(), spf.Query{IP: parseAddr(strings.Replace(sender, "GATEWAY", c.gateway, 1)), Domain: name}).Result
 			note(result == spf.Pass, "SPF passes for", name, "from", sender)
 			note(result == spf.Pass || result == spf.Neutral || result == spf.None, "SPF does not object to", name, "from", sender)
 		}
-		policy := dmarc.Check(f.Context(), r.Clients(), name, nil).Policy
+		policy := dmarc.Check(f.Context(), r.ForClients(), name, nil).Policy
 		note(policy == "" || policy == dmarc.PolicyNone, "DMARC admits unauthenticated mail from", name)
 		note(policy == dmarc.Reject, "DMARC protects", name)
 	}

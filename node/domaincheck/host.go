@@ -23,8 +23,8 @@ type host struct {
 	dial func(r *dns.Resolver, ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// thisHost returns the real machine.
-func thisHost() host {
+// localHost returns the real machine.
+func localHost() host {
 	return host{addresses: interfaceAddresses, defaultSource: routedSource, dial: (*dns.Resolver).DialContext}
 }
 
@@ -41,9 +41,9 @@ func interfaceAddresses() (all []netip.Addr) {
 
 // routedSource implements host.defaultSource. Connecting a UDP socket consults the routing table and sends nothing.
 // Documentation addresses (RFC 5737, RFC 3849) stand for the Internet; there are several in case one is filtered.
-func routedSource(six bool) netip.Addr {
+func routedSource(ipv6 bool) netip.Addr {
 	targets := []string{"203.0.113.254:9", "198.51.100.254:9", "192.0.2.254:9"}
-	if six {
+	if ipv6 {
 		targets = []string{"[2001:db8::fe]:9", "[3fff::fe]:9"}
 	}
 	for _, target := range targets {

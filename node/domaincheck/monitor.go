@@ -87,15 +87,15 @@ type Monitor struct {
 	host     host
 	settings atomic.Pointer[Settings]
 	// reloaded signals new settings, and running holds a value for each check in progress.
-	reloaded, running chan struct{}
+	reloaded, slots chan struct{}
 
 	mu sync.Mutex // guards latest
 	// latest holds the state of the configured domains that have been checked.
-	latest map[string]status
+	latest map[string]domainStatus
 }
 
-// status is what the metrics show of a domain.
-type status struct {
+// domainStatus is what the metrics show of a domain.
+type domainStatus struct {
 	// errors counts the errors by check.
 	errors     map[string]int
 	incomplete bool
@@ -103,7 +103,7 @@ type status struct {
 
 // New returns a Monitor, and registers its RPC and its metrics. Set must be called before the node runs.
 func New(o Options) (*Monitor, error) {
-	m := &Monitor{o: o, host: thisHost(), reloaded: make(chan struct{}, 1), running: make(chan struct{}, maxChecks), latest: map[string]status{}}
+	m := &Monitor{o: o, host: localHost(), reloaded: make(chan struct{}, 1), slots: make(chan struct{}, maxChecks), latest: map[string]domainStatus{}}
 	methodProfile.Handle(rpc.RegistryFor(o.Node), m.profile)
 	_, err := o.Meter.Int64ObservableGauge("quorumta_domain_check_errors",
 		metric.WithDescription("Errors in the DNS records of each entry of domain_check.domains. An error remains until a complete check does not find it; by domain, check"),
@@ -117,11 +117,11 @@ func New(o Options) (*Monitor, error) {
 	return m, err
 }
 
-// Set applies new settings. After a reload, the configured domains are checked at once.
-func (m *Monitor) Set(s Settings) {
+// Configure applies new settings. After a reload, the configured domains are checked at once.
+func (m *Monitor) Configure(s Settings) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	maps.DeleteFunc(m.latest, func(domain string, _ status) bool { return !slices.Contains(s.domains(), domain) })
+	maps.DeleteFunc(m.latest, func(domain string, _ domainStatus) bool { return !slices.Contains(s.domains(), domain) })
 	if m.settings.Swap(&s) != nil {
 		select {
 		case m.reloaded <- struct{}{}:
@@ -155,7 +155,7 @@ func (m *Monitor) Run(ctx context.Context) error {
 			report, err := m.Check(ctx, domain)
 			if err != nil && ctx.Err() == nil {
 				m.o.Log.Warn("failed to check the DNS records of a domain", "domain", domain, "error", err)
-				m.record(&api.DomainReport{Domain: domain, Incomplete: true, Findings: []api.DomainFinding{{Check: checkSetup, Temporary: true}}})
+				m.recordReport(&api.DomainReport{Domain: domain, Incomplete: true, Findings: []api.DomainFinding{{Check: checkSetup, Temporary: true}}})
 			}
 			if err != nil || report.Errors > 0 || report.Incomplete {
 				wait = min(wait, retryInterval)
@@ -167,8 +167,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 // Check checks a domain, which must be a result of config.ParseDomain.
 func (m *Monitor) Check(ctx context.Context, domain string) (*api.DomainReport, error) {
 	select {
-	case m.running <- struct{}{}:
-		defer func() { <-m.running }()
+	case m.slots <- struct{}{}:
+		defer func() { <-m.slots }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -178,16 +178,16 @@ func (m *Monitor) Check(ctx context.Context, domain string) (*api.DomainReport, 
 		return nil, fmt.Errorf("cannot set up the DNS resolver: %w", err)
 	}
 	defer resolver.Close()
-	limited, cancel := context.WithTimeout(ctx, checkTimeout)
+	checkCtx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	c := newChecker(domain, f, resolver, m.host)
-	mx := c.lookUpMX(limited)
-	m.collectProfiles(limited, c, profileRequest{Domain: domain, Hosts: mx.hosts()})
-	report := c.run(limited, mx)
+	mx := c.lookUpMX(checkCtx)
+	m.collectProfiles(checkCtx, c, profileRequest{Domain: domain, Hosts: mx.hosts()})
+	report := c.run(checkCtx, mx)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	m.record(report)
+	m.recordReport(report)
 	return report, nil
 }
 
@@ -202,22 +202,22 @@ func (m *Monitor) collectProfiles(ctx context.Context, c *checker, q profileRequ
 	slices.Sort(nodes)
 	for _, r := range methodProfile.CallAll(ctx, m.o.Node.Call, nodes, profileTimeout, q) {
 		if r.Err != nil {
-			c.missesNodes = true
-			c.add(temporary(checkSetup, "The node's addresses, keys and certificates were not checked: %v.", r.Err).on(r.Node))
+			c.profilesIncomplete = true
+			c.add(temporaryFinding(checkSetup, "The node's addresses, keys and certificates were not checked: %v.", r.Err).forNodes(r.Node))
 			continue
 		}
 		r.Response.Node = r.Node
 		c.profiles = append(c.profiles, r.Response)
 	}
 	if len(nodes) == 0 {
-		c.missesNodes = true
-		c.add(temporary(checkSetup, "This node does not know the members of its cluster yet."))
+		c.profilesIncomplete = true
+		c.add(temporaryFinding(checkSetup, "This node does not know the members of its cluster yet."))
 	}
 }
 
-// record updates the state of a configured domain. The errors of a check that has become unknown remain.
-func (m *Monitor) record(r *api.DomainReport) {
-	now := status{errors: map[string]int{}, incomplete: r.Incomplete}
+// recordReport updates the state of a configured domain. The errors of a check that has become unknown remain.
+func (m *Monitor) recordReport(r *api.DomainReport) {
+	now := domainStatus{errors: map[string]int{}, incomplete: r.Incomplete}
 	unknown := map[string]bool{}
 	for _, f := range r.Findings {
 		if unknown[f.Check] = unknown[f.Check] || f.Temporary; f.Result == api.DomainError {

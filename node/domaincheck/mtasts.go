@@ -20,26 +20,26 @@ const fetchTimeout = 15 * time.Second
 
 // checkSTS checks the MTA-STS record and policy against the MX hosts and our certificates (RFC 8461). It returns
 // false if the domain is known not to use MTA-STS.
-func (c *checker) checkSTS(ctx context.Context, hosts []exchanger) bool {
+func (c *checker) checkSTS(ctx context.Context, hosts []mxHost) bool {
 	name := "_mta-sts." + c.domain
 	records, origin, ok := c.lookUpTXT(ctx, checkSTS, name, func(text string) bool { return strings.HasPrefix(strings.ToLower(text), "v=sts") })
 	if !ok {
 		return true
 	}
 	if len(records) == 0 {
-		c.add(passed(checkSTS, "%s has no MTA-STS record, which is optional.", c.domain))
+		c.add(passedFinding(checkSTS, "%s has no MTA-STS record, which is optional.", c.domain))
 		return false
 	}
 	renewed := dns.NewRecord(origin.Name, "TXT", "v=STSv1; id="+time.Now().UTC().Format("20060102150405"))
 	policy := c.fetchPolicy(ctx, renewed, records)
 	fits := policy != nil && c.checkSTSPolicy(policy, hosts, records, renewed)
-	if _, err := mtasts.ParseRecord(values(records)); err != nil {
-		f := failed(checkSTS, "Senders ignore the record at %s: %v.", name, err)
-		unchecked := slices.ContainsFunc(hosts, func(x exchanger) bool { return len(x.endpoints) == 0 || !c.areAllOurs(x.addrs) })
+	if _, err := mtasts.ParseRecord(recordValues(records)); err != nil {
+		f := errorFinding(checkSTS, "Senders ignore the record at %s: %v.", name, err)
+		unchecked := slices.ContainsFunc(hosts, func(x mxHost) bool { return len(x.endpoints) == 0 || !c.areAllOurs(x.addrs) })
 		if fits && (policy.Mode != mtasts.Enforce || !unchecked) {
-			f = f.replace(records, renewed).via(name, origin)
+			f = f.withReplacement(records, renewed).withCNAMENote(name, origin)
 		} else {
-			f = f.advise("A valid record puts the policy into effect, so first make sure that every MX host satisfies it, or use the mode testing.")
+			f = f.withAdvice("A valid record puts the policy into effect, so first make sure that every MX host satisfies it, or use the mode testing.")
 		}
 		c.add(f)
 	}
@@ -49,8 +49,8 @@ func (c *checker) checkSTS(ctx context.Context, hosts []exchanger) bool {
 // fetchPolicy downloads the policy as if the record were valid, or else adds a finding and returns nil.
 func (c *checker) fetchPolicy(ctx context.Context, valid dns.Record, records []dns.Record) *mtasts.Policy {
 	host := "mta-sts." + c.domain
-	if _, _, err := c.resolver.LookupHost(ctx, host); err != nil && !isFailure(err) {
-		c.add(failed(checkSTS, "The MTA-STS policy host %s has no address.", host).advise("Publish its address, or remove the record:").replace(records))
+	if _, _, err := c.resolver.LookupHost(ctx, host); err != nil && !isLookupFailure(err) {
+		c.add(errorFinding(checkSTS, "The MTA-STS policy host %s has no address.", host).withAdvice("Publish its address, or remove the record:").withReplacement(records))
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -67,17 +67,17 @@ func (c *checker) fetchPolicy(ctx context.Context, valid dns.Record, records []d
 		return found.Policy
 	}
 	if (unreachable && !errors.Is(found.Err, mtasts.ErrWebPKI)) || ctx.Err() != nil { // our own firewall may be the cause
-		c.add(temporary(checkSTS, "The policy was not checked: %v.", found.Err))
+		c.add(temporaryFinding(checkSTS, "The policy was not checked: %v.", found.Err))
 	} else {
-		c.add(failed(checkSTS, "Senders cannot use the policy: %v.", found.Err).advise("Serve it at https://" + host + "/.well-known/mta-sts.txt."))
+		c.add(errorFinding(checkSTS, "Senders cannot use the policy: %v.", found.Err).withAdvice("Serve it at https://" + host + "/.well-known/mta-sts.txt."))
 	}
 	return nil
 }
 
 // checkSTSPolicy reports whether the policy lists every MX host, and our certificates are valid for them.
-func (c *checker) checkSTSPolicy(policy *mtasts.Policy, hosts []exchanger, records []dns.Record, renewed dns.Record) bool {
+func (c *checker) checkSTSPolicy(policy *mtasts.Policy, hosts []mxHost, records []dns.Record, renewed dns.Record) bool {
 	if policy.Mode == mtasts.None {
-		c.add(passed(checkSTS, "The policy of %s has the mode none.", c.domain))
+		c.add(passedFinding(checkSTS, "The policy of %s has the mode none.", c.domain))
 		return true
 	}
 	var unlisted []string
@@ -89,21 +89,21 @@ func (c *checker) checkSTSPolicy(policy *mtasts.Policy, hosts []exchanger, recor
 		for _, e := range x.endpoints {
 			if err := c.verifyChains(e.chains, x.name); err != nil {
 				valid = false
-				c.add(failed(checkSTS, "The policy (mode %s) requires a valid certificate for %s, which listener %s lacks: %v.", policy.Mode, x.name, e.Name, err).
-					errorIf(policy.Mode == mtasts.Enforce).on(e.node).advise("Install a certificate from a public CA for this name."))
+				c.add(errorFinding(checkSTS, "The policy (mode %s) requires a valid certificate for %s, which listener %s lacks: %v.", policy.Mode, x.name, e.Name, err).
+					errorIf(policy.Mode == mtasts.Enforce).forNodes(e.node).withAdvice("Install a certificate from a public CA for this name."))
 			}
 		}
 	}
 	if len(unlisted) > 0 {
-		f := failed(checkSTS, "The policy (mode %s) does not list the MX host %s.", policy.Mode, strings.Join(unlisted, ", ")).errorIf(policy.Mode == mtasts.Enforce)
+		f := errorFinding(checkSTS, "The policy (mode %s) does not list the MX host %s.", policy.Mode, strings.Join(unlisted, ", ")).errorIf(policy.Mode == mtasts.Enforce)
 		f.Policy = strings.Join(lines, "\n") + "\n"
-		f = f.advise("Serve this policy at https://mta-sts." + c.domain + "/.well-known/mta-sts.txt.")
-		if _, err := mtasts.ParseRecord(values(records)); err == nil { // otherwise the policy is not in effect yet
-			f = f.advise("Then change the record:").replace(records, renewed)
+		f = f.withAdvice("Serve this policy at https://mta-sts." + c.domain + "/.well-known/mta-sts.txt.")
+		if _, err := mtasts.ParseRecord(recordValues(records)); err == nil { // otherwise the policy is not in effect yet
+			f = f.withAdvice("Then change the record:").withReplacement(records, renewed)
 		}
 		c.add(f)
 	} else if len(hosts) > 0 {
-		c.add(passed(checkSTS, "The policy (mode %s) lists the MX hosts.", policy.Mode))
+		c.add(passedFinding(checkSTS, "The policy (mode %s) lists the MX hosts.", policy.Mode))
 	}
 	return valid && len(unlisted) == 0 && len(hosts) > 0
 }

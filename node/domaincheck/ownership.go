@@ -15,35 +15,35 @@ func (c *checker) isOurs(addr netip.Addr) bool {
 			return true
 		}
 	}
-	return c.anyListener(func(in inbound) bool { return slices.Contains(in.Addrs, addr) })
+	return c.anyListener(func(in inboundListener) bool { return slices.Contains(in.Addrs, addr) })
 }
 
 // anyListener reports whether a listener of any node matches.
-func (c *checker) anyListener(matches func(inbound) bool) bool {
+func (c *checker) anyListener(matches func(inboundListener) bool) bool {
 	return slices.ContainsFunc(c.profiles, func(p profile) bool { return slices.ContainsFunc(p.Inbound, matches) })
 }
 
 // areAllOurs reports whether addrs are known to lead to no server but the nodes that were checked.
 func (c *checker) areAllOurs(addrs []netip.Addr) bool {
-	return !c.missesNodes && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !c.isOurs(a) })
+	return !c.profilesIncomplete && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return !c.isOurs(a) })
 }
 
-// addressObstacle returns advice that says why name must not be made to resolve to addr, or "" if it may.
-func (c *checker) addressObstacle(ctx context.Context, name string, addr netip.Addr) string {
+// addressConflict returns advice that says why name must not be made to resolve to addr, or "" if it may.
+func (c *checker) addressConflict(ctx context.Context, name string, addr netip.Addr) string {
 	const lookupAdvice = "A lookup failed, so it is unknown whether another server uses the name."
 	addrs, origin, err := c.resolver.LookupHost(ctx, name)
 	if slices.Contains(addrs, addr) {
 		return ""
 	}
-	h, probeErr := c.inherited(ctx, name)
-	if isFailure(err) || probeErr != nil || c.missesMX {
+	h, probeErr := c.wildcardFor(ctx, name)
+	if isLookupFailure(err) || probeErr != nil || c.mxLookupFailed {
 		return lookupAdvice
 	}
 	isMX := slices.ContainsFunc(c.mxHosts, func(host string) bool {
-		_, target, _ := c.resolver.LookupHost(ctx, host) // checkExchanger reports a failure
+		_, target, _ := c.resolver.LookupHost(ctx, host) // checkMXHost reports a failure
 		return host == name || target.Name == name
 	})
-	if isMX && !c.anyListener(func(in inbound) bool { return !in.Refuses }) {
+	if isMX && !c.anyListener(func(in inboundListener) bool { return !in.Refuses }) {
 		return name + " is an MX host, and the nodes would reject its mail. Give them their own EHLO name."
 	}
 	isMailDomain := isWithin(c.domain, name)
@@ -55,7 +55,7 @@ func (c *checker) addressObstacle(ctx context.Context, name string, addr netip.A
 		// The record is evidently out of date if reverse DNS assigns the name to addr, and other has no valid name.
 		ours, _, ourErr := c.resolver.LookupRecords(ctx, dns.ReverseName(addr), "PTR")
 		theirs, theirErr := c.resolver.LookupAddr(ctx, other)
-		if isFailure(ourErr) || theirErr != nil {
+		if isLookupFailure(ourErr) || theirErr != nil {
 			return lookupAdvice
 		}
 		if (isMX && !isNode) || isMailDomain || origin.Name != name || theirs != "" || !pointsTo(ours, name) {

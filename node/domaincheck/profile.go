@@ -24,10 +24,10 @@ type profileRequest struct {
 
 // profile describes how one node sends and receives the mail of a domain. It has no secrets.
 type profile struct {
-	Node     string    `json:"node"`
-	Hostname string    `json:"hostname"`
-	Flows    []flow    `json:"flows"`
-	Inbound  []inbound `json:"inbound"`
+	Node     string            `json:"node"`
+	Hostname string            `json:"hostname"`
+	Flows    []flow            `json:"flows"`
+	Inbound  []inboundListener `json:"inbound"`
 	// KeepsKeys is false for older versions, which generate a key for every ACME renewal.
 	KeepsKeys bool `json:"keeps_keys"`
 	// Findings holds what the node has found out by itself.
@@ -57,8 +57,8 @@ type source struct {
 	Smarthost bool `json:"smarthost"`
 }
 
-// inbound is a listener that may receive mail from other domains.
-type inbound struct {
+// inboundListener is a listener that may receive mail from other domains.
+type inboundListener struct {
 	Name string `json:"name"`
 	// Addrs lists the addresses at which it is reached, and Public those that can be published.
 	Addrs  []netip.Addr `json:"addrs"`
@@ -92,7 +92,7 @@ func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error
 	p.addFlows(ctx)
 	for _, pool := range p.File.Pools {
 		if !p.usedPools[pool.Name] {
-			p.note(passed(checkSetup, "Pool %s was not checked, because it does not deliver this domain's mail to MX hosts.", pool.Name))
+			p.addFinding(passedFinding(checkSetup, "Pool %s was not checked, because it does not deliver this domain's mail to MX hosts.", pool.Name))
 		}
 	}
 	rcpt, err := compile.Stage(p.File, p.File.Policy.RCPT)
@@ -100,7 +100,7 @@ func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error
 		return profile{}, err
 	}
 	for _, l := range mxListeners(m.o.Listeners()) {
-		in := inbound{Name: l.Settings.Name, Chains: map[string][][][]byte{}}
+		in := inboundListener{Name: l.Settings.Name, Chains: map[string][][][]byte{}}
 		_, in.Accepts = compile.AcceptsUntrusted(p.File, rcpt, l.Settings.Name, q.Domain)
 		in.Refuses = !in.Accepts && p.refusesDomain(in.Name)
 		p.addAddresses(&in, l.Settings.Address)
@@ -115,33 +115,33 @@ func (m *Monitor) profile(ctx context.Context, q profileRequest) (profile, error
 // refusesDomain reports whether no rule can accept a recipient in the domain from an untrusted client of a listener.
 func (p *profiler) refusesDomain(listener string) bool {
 	s := policy.PartialEvaluator{
-		Env: p.File.Env(), Known: []string{"rcpt.domain", "client.ip", "client.login", "client.listener", "client.certificate"},
-		Facts: &policy.Input{ClientIP: netip.MustParseAddr("203.0.113.77"), Listener: listener, Rcpt: mail.Address{Local: "anybody", Domain: p.domain}},
+		Env: p.File.Env(), KnownVariables: []string{"rcpt.domain", "client.ip", "client.login", "client.listener", "client.certificate"},
+		Input: &policy.Input{ClientIP: netip.MustParseAddr("203.0.113.77"), Listener: listener, Rcpt: mail.Address{Local: "anybody", Domain: p.domain}},
 	}
 	for _, r := range p.File.Policy.RCPT {
-		canMatch, canFail := s.Condition(r.If)
+		canMatch, canFail := s.EvalCondition(r.If)
 		if !canMatch || r.DryRun || r.Verdict == "rcpt.refusal" {
 			continue
 		}
 		switch {
-		case r.Verdict != "" || r.Do == "accept" || r.Do == "hold" || r.Do == "discard":
+		case r.Verdict != "" || r.Action == "accept" || r.Action == "hold" || r.Action == "discard":
 			return false
-		case !canFail && (r.Do == "reject" || r.Do == "defer"):
+		case !canFail && (r.Action == "reject" || r.Action == "defer"):
 			return true
 		}
 	}
 	return true
 }
 
-// note adds a finding to the profile.
-func (p *profiler) note(f finding) { p.Findings = append(p.Findings, f) }
+// addFinding adds a finding to the profile.
+func (p *profiler) addFinding(f finding) { p.Findings = append(p.Findings, f) }
 
 // mxListeners returns the listeners on port 25. If there are none, it returns those that port 25 may be forwarded to.
 func mxListeners(all []Listener) []Listener {
 	var standard, forwarded []Listener
 	for _, l := range all {
 		s := &l.Settings
-		if s.Local() || s.TLSMode() == "implicit" {
+		if s.IsUnixSocket() || s.TLSMode() == "implicit" {
 			continue
 		}
 		switch {
@@ -158,7 +158,7 @@ func mxListeners(all []Listener) []Listener {
 }
 
 // addAddresses adds the addresses at which a listener is reached.
-func (p *profiler) addAddresses(in *inbound, address string) {
+func (p *profiler) addAddresses(in *inboundListener, address string) {
 	name, _, _ := net.SplitHostPort(address)
 	local := []netip.Addr{parseAddr(name)}
 	if !local[0].IsValid() || local[0].IsUnspecified() {

@@ -22,14 +22,14 @@ func (p *profiler) smtpSettings(transport string) *config.SMTPTransport {
 // sources returns the clients that MX hosts can see when a transport delivers the sample's class of mail.
 func (p *profiler) sources(s sample, transport string) (all []source) {
 	t := p.smtpSettings(transport)
-	pools, complete := s.Text(t.Pool)
+	pools, complete := s.EvalText(t.Pool)
 	for _, pool := range p.File.Pools {
 		if !complete || slices.Contains(pools, pool.Name) || p.isThrottlePool(pool.Name) {
 			all = append(all, p.poolSources(&pool)...)
 		}
 	}
 	if len(t.Socks) > 0 {
-		p.note(unknown(checkSetup, "Transport %s connects through a SOCKS proxy, whose source addresses cannot be checked from here.", transport))
+		p.addFinding(unknownFinding(checkSetup, "Transport %s connects through a SOCKS proxy, whose source addresses cannot be checked from here.", transport))
 		return []source{{}}
 	}
 	if slices.Contains(pools, "") || !complete && selectsNoPool(s, t.Pool) {
@@ -37,14 +37,14 @@ func (p *profiler) sources(s sample, transport string) (all []source) {
 	}
 	all = slices.DeleteFunc(all, func(x source) bool { return t.IP == "4" && x.Addr.Is6() || t.IP == "6" && x.Addr.Is4() })
 	if len(all) == 0 {
-		p.note(unknown(checkSetup, "No usable source address was found for transport %s.", transport))
+		p.addFinding(unknownFinding(checkSetup, "No usable source address was found for transport %s.", transport))
 		return []source{{}}
 	}
-	names, complete := s.Text(t.Helo)
+	names, complete := s.EvalText(t.Helo)
 	varies := !complete || len(names) != 1
 	if varies {
 		names = []string{""}
-		p.note(unknown(checkEHLO, "Transport %s chooses the EHLO name for each message, so the name was not checked.", transport))
+		p.addFinding(unknownFinding(checkEHLO, "Transport %s chooses the EHLO name for each message, so the name was not checked.", transport))
 	}
 	for i := range all {
 		x := &all[i]
@@ -56,8 +56,8 @@ func (p *profiler) sources(s sample, transport string) (all []source) {
 			x.Addr = public
 			continue
 		}
-		p.note(unknown(checkSetup, "Mail leaves from the private address %s, so its public address, SPF result and reverse DNS are unknown.", x.Addr).
-			advise("Map it to its public address in domain_check.nat."))
+		p.addFinding(unknownFinding(checkSetup, "Mail leaves from the private address %s, so its public address, SPF result and reverse DNS are unknown.", x.Addr).
+			withAdvice("Map it to its public address in domain_check.nat."))
 		x.Addr = netip.Addr{}
 	}
 	return all
@@ -65,7 +65,7 @@ func (p *profiler) sources(s sample, transport string) (all []source) {
 
 // selectsNoPool reports whether a pool expression yields "" for the sample itself.
 func selectsNoPool(s sample, expr string) bool {
-	names, _ := s.with("client", "sender", "rcpt", "message").Text(expr)
+	names, _ := s.withKnown("client", "sender", "rcpt", "message").EvalText(expr)
 	return slices.Contains(names, "")
 }
 
@@ -99,9 +99,9 @@ func (p *profiler) poolSources(pool *config.AddressPool) (all []source) {
 
 // unpooledSources returns the addresses that a transport's source expression or the routing table can select.
 func (p *profiler) unpooledSources(s sample, transport string, t *config.SMTPTransport) (all []source) {
-	values, complete := s.Text(t.Source)
+	values, complete := s.EvalText(t.Source)
 	if !complete {
-		p.note(unknown(checkSetup, "Transport %s computes the source address for each message, so not all of its addresses were checked.", transport))
+		p.addFinding(unknownFinding(checkSetup, "Transport %s computes the source address for each message, so not all of its addresses were checked.", transport))
 		all = append(all, source{Helo: p.Hostname})
 	}
 	for _, text := range values {
@@ -110,7 +110,7 @@ func (p *profiler) unpooledSources(s sample, transport string, t *config.SMTPTra
 			addrs = []netip.Addr{p.host.defaultSource(false), p.host.defaultSource(true)}
 		}
 		if addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return !a.IsValid() }); len(addrs) == 0 {
-			p.note(unknown(checkSetup, "The source address of transport %s is unknown: it is invalid, a proxy chooses it, or the node has no route to the Internet.", transport))
+			p.addFinding(unknownFinding(checkSetup, "The source address of transport %s is unknown: it is invalid, a proxy chooses it, or the node has no route to the Internet.", transport))
 			all = append(all, source{Helo: p.Hostname})
 		}
 		for _, addr := range addrs {

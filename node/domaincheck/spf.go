@@ -27,12 +27,12 @@ type spfQuery struct {
 type spfUse struct {
 	// owners maps each evaluation to the node or pool member that has its address.
 	owners map[spfQuery]string
-	// envelope is set if the name is the domain of a reverse-path, and not only an EHLO name.
-	envelope bool
-	// hidden is set if some clients' addresses are unknown.
-	hidden bool
-	// direct is set if some clients are ours, and not smarthosts.
-	direct bool
+	// isEnvelopeDomain is set if the name is the domain of a reverse-path, and not only an EHLO name.
+	isEnvelopeDomain bool
+	// hasUnknownClients is set if some clients' addresses are unknown.
+	hasUnknownClients bool
+	// hasOwnClients is set if some clients are ours, and not smarthosts.
+	hasOwnClients bool
 }
 
 // checkSPF checks the SPF record of each envelope domain and EHLO name (RFC 7208, sections 2.3 and 2.4).
@@ -45,10 +45,10 @@ func (c *checker) checkSPF(ctx context.Context) {
 					continue
 				}
 				if uses[name] == nil {
-					uses[name] = &spfUse{owners: map[spfQuery]string{}, hidden: c.missesNodes}
+					uses[name] = &spfUse{owners: map[spfQuery]string{}, hasUnknownClients: c.profilesIncomplete}
 				}
 				use := uses[name]
-				use.envelope, use.hidden, use.direct = use.envelope || name == f.Sender, use.hidden || !s.Addr.IsValid(), use.direct || !s.Smarthost
+				use.isEnvelopeDomain, use.hasUnknownClients, use.hasOwnClients = use.isEnvelopeDomain || name == f.Sender, use.hasUnknownClients || !s.Addr.IsValid(), use.hasOwnClients || !s.Smarthost
 				if s.Addr.IsValid() {
 					use.owners[spfQuery{name, s.Helo, s.Addr}] = s.owner(node)
 				}
@@ -57,7 +57,7 @@ func (c *checker) checkSPF(ctx context.Context) {
 	}
 	c.mergeAliases(ctx, uses)
 	for name, use := range uses {
-		c.start(func() { c.checkSPFRecord(ctx, name, use) })
+		c.startTask(func() { c.checkSPFRecord(ctx, name, use) })
 	}
 }
 
@@ -66,7 +66,7 @@ func (c *checker) mergeAliases(ctx context.Context, uses map[string]*spfUse) {
 	names := slices.Sorted(maps.Keys(uses))
 	origins := make([]dns.Origin, len(names))
 	for i, name := range names {
-		c.start(func() { _, origins[i], _ = c.lookUp(ctx, name, "TXT") }) // checkSPFRecord reports failures
+		c.startTask(func() { _, origins[i], _ = c.lookUp(ctx, name, "TXT") }) // checkSPFRecord reports failures
 	}
 	_ = c.tasks.Wait() // tasks do not fail
 	first := map[string]*spfUse{}
@@ -74,7 +74,7 @@ func (c *checker) mergeAliases(ctx context.Context, uses map[string]*spfUse) {
 		target, use := cmp.Or(origins[i].Name, name), uses[name]
 		if into := cmp.Or(uses[target], first[target], use); into != use {
 			maps.Copy(into.owners, use.owners)
-			into.envelope, into.hidden, into.direct = into.envelope || use.envelope, into.hidden || use.hidden, into.direct || use.direct
+			into.isEnvelopeDomain, into.hasUnknownClients, into.hasOwnClients = into.isEnvelopeDomain || use.isEnvelopeDomain, into.hasUnknownClients || use.hasUnknownClients, into.hasOwnClients || use.hasOwnClients
 			delete(uses, name)
 		} else {
 			first[target] = use
@@ -99,37 +99,37 @@ func (c *checker) checkSPFRecord(ctx context.Context, name string, use *spfUse) 
 	results := c.evaluateSPF(ctx, use)
 	rejected := slices.Collect(maps.Keys(results[api.DomainError]))
 	if len(records) == 0 {
-		c.add(missingSPF(ctx, c.resolver, name, origin, use, rejected).via(name, origin))
+		c.add(missingSPFFinding(ctx, c.resolver, name, origin, use, rejected).withCNAMENote(name, origin))
 		return
 	}
 	if len(results[api.DomainUnknown]) > 0 {
-		c.add(temporary(checkSPF, "A lookup failed while the SPF record of %s was evaluated for %s.", name, describe(results[api.DomainUnknown])))
+		c.add(temporaryFinding(checkSPF, "A lookup failed while the SPF record of %s was evaluated for %s.", name, describeAddresses(results[api.DomainUnknown])))
 	}
-	a := spf.Amend(ctx, c.resolver.Clients(), name, values(records), rejected)
+	a := spf.Amend(ctx, c.resolver.ForClients(), name, recordValues(records), rejected)
 	if a.Err != nil {
-		c.add(temporary(checkSPF, "The lookups of the SPF record of %s could not be counted: %s.", name, dns.FailureReason(a.Err)))
+		c.add(temporaryFinding(checkSPF, "The lookups of the SPF record of %s could not be counted: %s.", name, dns.FailureReason(a.Err)))
 	}
-	var faults []string
+	var problems []string
 	if len(a.Problems) > 0 {
-		faults = append(faults, "is invalid ("+strings.Join(a.Problems, "; ")+")")
+		problems = append(problems, "is invalid ("+strings.Join(a.Problems, "; ")+")")
 	}
 	if len(rejected) > 0 {
-		faults = append(faults, "does not allow "+describe(results[api.DomainError]))
+		problems = append(problems, "does not allow "+describeAddresses(results[api.DomainError]))
 	}
 	switch {
-	case len(faults) > 0:
-		f := failed(checkSPF, "The SPF record of %s %s.", name, strings.Join(faults, " and ")).errorIf(len(rejected) > 0 || use.hidden).advise(a.Cautions...)
+	case len(problems) > 0:
+		f := errorFinding(checkSPF, "The SPF record of %s %s.", name, strings.Join(problems, " and ")).errorIf(len(rejected) > 0 || use.hasUnknownClients).withAdvice(a.Cautions...)
 		if a.Record != "" {
-			f = f.replace(records, dns.NewRecord(origin.Name, "TXT", a.Record))
+			f = f.withReplacement(records, dns.NewRecord(origin.Name, "TXT", a.Record))
 		}
-		c.add(f.via(name, origin))
+		c.add(f.withCNAMENote(name, origin))
 	case len(results[api.DomainOK]) > 0:
-		c.add(passed(checkSPF, "The SPF record of %s allows %s.", name, describe(results[api.DomainOK])))
+		c.add(passedFinding(checkSPF, "The SPF record of %s allows %s.", name, describeAddresses(results[api.DomainOK])))
 	case len(use.owners) == 0 && a.Err == nil:
-		c.add(unknown(checkSPF, "The SPF record of %s is valid, but the addresses that it must allow are unknown.", name))
+		c.add(unknownFinding(checkSPF, "The SPF record of %s is valid, but the addresses that it must allow are unknown.", name))
 	}
 	if terms := strings.Fields(strings.ToLower(records[0].Value)); slices.Contains(terms, "+all") || slices.Contains(terms, "all") {
-		c.add(warning(checkSPF, "The SPF record of %s allows every host on the Internet.", name).advise("List your senders, and end the record with ~all."))
+		c.add(warningFinding(checkSPF, "The SPF record of %s allows every host on the Internet.", name).withAdvice("List your senders, and end the record with ~all."))
 	}
 }
 
@@ -138,7 +138,7 @@ func (c *checker) evaluateSPF(ctx context.Context, use *spfUse) map[api.DomainRe
 	results := map[api.DomainResult]map[netip.Addr]string{api.DomainOK: {}, api.DomainError: {}, api.DomainUnknown: {}}
 	for q, owner := range use.owners {
 		result := api.DomainError
-		switch spf.Check(ctx, c.resolver.Clients(), spf.Query{IP: q.addr, Domain: q.name, Helo: q.helo, Now: time.Now()}).Result {
+		switch spf.Check(ctx, c.resolver.ForClients(), spf.Query{IP: q.addr, Domain: q.name, Helo: q.helo, Now: time.Now()}).Result {
 		case spf.Pass:
 			result = api.DomainOK
 		case spf.TempError:
@@ -152,22 +152,22 @@ func (c *checker) evaluateSPF(ctx context.Context, use *spfUse) map[api.DomainRe
 	return results
 }
 
-// missingSPF returns the finding for a name without an SPF record. The new record is neutral about other senders,
+// missingSPFFinding returns the finding for a name without an SPF record. The new record is neutral about other senders,
 // which receivers treat like no record (RFC 7208, section 8.2).
-func missingSPF(ctx context.Context, r *dns.Resolver, name string, origin dns.Origin, use *spfUse, addrs []netip.Addr) finding {
-	f := warning(checkSPF, "The EHLO name %s has no SPF record, which receivers check for bounces.", name)
-	if use.envelope {
-		f = failed(checkSPF, "%s has no SPF record.", name).errorIf(use.direct).advise("It must list every service that sends mail from this domain.")
+func missingSPFFinding(ctx context.Context, r *dns.Resolver, name string, origin dns.Origin, use *spfUse, addrs []netip.Addr) finding {
+	f := warningFinding(checkSPF, "The EHLO name %s has no SPF record, which receivers check for bounces.", name)
+	if use.isEnvelopeDomain {
+		f = errorFinding(checkSPF, "%s has no SPF record.", name).errorIf(use.hasOwnClients).withAdvice("It must list every service that sends mail from this domain.")
 	}
 	if len(addrs) == 0 {
 		return f
 	}
-	f = f.advise("Change ?all to ~all once the record lists every server that uses this name.")
-	return f.replace(nil, dns.NewRecord(origin.Name, "TXT", spf.Amend(ctx, r.Clients(), name, []string{"v=spf1 ?all"}, addrs).Record))
+	f = f.withAdvice("Change ?all to ~all once the record lists every server that uses this name.")
+	return f.withReplacement(nil, dns.NewRecord(origin.Name, "TXT", spf.Amend(ctx, r.ForClients(), name, []string{"v=spf1 ?all"}, addrs).Record))
 }
 
-// describe lists addresses with their owners.
-func describe(owners map[netip.Addr]string) string {
+// describeAddresses lists addresses with their owners.
+func describeAddresses(owners map[netip.Addr]string) string {
 	var list []string
 	for _, addr := range slices.SortedFunc(maps.Keys(owners), netip.Addr.Compare) {
 		list = append(list, addr.String()+" ("+owners[addr]+")")

@@ -16,7 +16,7 @@ import (
 
 // checkTLSA checks that the TLSA records of an MX host of ours match every certificate that it presents. Unlike a
 // sender, it also judges records that are not validated, since our resolver may just not validate.
-func (c *checker) checkTLSA(ctx context.Context, x *exchanger, mx mxRecords) {
+func (c *checker) checkTLSA(ctx context.Context, x *mxHost, mx mxRecords) {
 	if len(x.endpoints) == 0 || x.err != nil {
 		return
 	}
@@ -25,60 +25,60 @@ func (c *checker) checkTLSA(ctx context.Context, x *exchanger, mx mxRecords) {
 		if err == nil {
 			_, origin, err = c.lookUp(ctx, "_25._tcp."+base, "TLSA")
 		}
-		if isFailure(err) {
-			c.add(lookupFailed(checkTLSA, "TLSA", base, err))
+		if isLookupFailure(err) {
+			c.add(lookupFailureFinding(checkTLSA, "TLSA", base, err))
 			return
 		}
 		if len(records) == 0 {
 			continue
 		}
 		if !origin.Secure {
-			c.add(unknown(checkTLSA, "The resolver did not validate the TLSA records of %s. Senders use them only if the zone is signed.", base))
+			c.add(unknownFinding(checkTLSA, "The resolver did not validate the TLSA records of %s. Senders use them only if the zone is signed.", base))
 		}
 		policy := tlspolicy.NewDANEPolicy(base, 25, records, c.domain, mx.origin.Name)
 		for _, e := range x.endpoints {
 			if len(e.chains) == 0 {
-				c.add(failed(checkTLSA, "%s has TLSA records, but listener %s does not offer STARTTLS, so senders that use DANE cannot deliver.", base, e.Name).on(e.node).
-					advise("Give the listener a certificate and set tls: offer."))
+				c.add(errorFinding(checkTLSA, "%s has TLSA records, but listener %s does not offer STARTTLS, so senders that use DANE cannot deliver.", base, e.Name).forNodes(e.node).
+					withAdvice("Give the listener a certificate and set tls: offer."))
 			}
 			for _, chain := range e.chains {
-				c.add(c.matchTLSA(x, policy, records, chain, origin.Name).via("_25._tcp."+base, origin).on(e.node))
+				c.add(c.matchTLSA(x, policy, records, chain, origin.Name).withCNAMENote("_25._tcp."+base, origin).forNodes(e.node))
 			}
 		}
 		return
 	}
-	c.add(passed(checkTLSA, "%s has no TLSA records, which are optional.", x.name))
+	c.add(passedFinding(checkTLSA, "%s has no TLSA records, which are optional.", x.name))
 }
 
 // matchTLSA checks a certificate chain against the TLSA records at the DNS name owner. It may advise adding a record,
 // but never removing one, because other servers may need it.
-func (c *checker) matchTLSA(x *exchanger, policy tlspolicy.DANEPolicy, records []dns.TLSA, chain []*x509.Certificate, owner string) finding {
+func (c *checker) matchTLSA(x *mxHost, policy tlspolicy.DANEPolicy, records []dns.TLSA, chain []*x509.Certificate, owner string) finding {
 	acmeCert := c.acmeSettings(chain[0])
-	keyChangeAdvice := c.keyChange(acmeCert, chain[0])
+	keyChangeAdvice := c.keyChangeAdvice(acmeCert, chain[0])
 	_, err := policy.Verify(chain, time.Now())
 	var f finding
 	switch {
 	case policy.Kind != tlspolicy.DANEAuthenticate:
-		f = warning(checkTLSA, "None of the TLSA records of %s is usable for SMTP, so senders do not authenticate the host.", policy.Base).
-			advise("Add the records of all servers with this name at the same time.")
+		f = warningFinding(checkTLSA, "None of the TLSA records of %s is usable for SMTP, so senders do not authenticate the host.", policy.Base).
+			withAdvice("Add the records of all servers with this name at the same time.")
 		if !c.areAllOurs(x.addrs) || slices.ContainsFunc(x.endpoints, func(e endpoint) bool { return !e.certain }) {
 			return f // the first usable record would lock out the other servers
 		}
 	case err != nil:
-		f = failed(checkTLSA, "Senders that use DANE cannot deliver to %s: %v.", policy.Base, err)
+		f = errorFinding(checkTLSA, "Senders that use DANE cannot deliver to %s: %v.", policy.Base, err)
 	case acmeCert != nil && (keyChangeAdvice != "" || !pinsKey(policy.Base, records, chain)):
-		f = warning(checkTLSA, "The TLSA records of %s match the ACME certificate %s, but may not match after its renewal, which can also change the issuer.", policy.Base, acmeCert.Name)
+		f = warningFinding(checkTLSA, "The TLSA records of %s match the ACME certificate %s, but may not match after its renewal, which can also change the issuer.", policy.Base, acmeCert.Name)
 	default:
-		return passed(checkTLSA, "The TLSA records of %s match our certificate.", policy.Base)
+		return passedFinding(checkTLSA, "The TLSA records of %s match our certificate.", policy.Base)
 	}
 	if keyChangeAdvice != "" {
-		return f.advise(keyChangeAdvice)
+		return f.withAdvice(keyChangeAdvice)
 	}
-	return f.advise("This record is for the certificate's key, and must change whenever the key does.").replace(nil, tlsaRecord(owner, chain[0]))
+	return f.withAdvice("This record is for the certificate's key, and must change whenever the key does.").withReplacement(nil, tlsaRecord(owner, chain[0]))
 }
 
 // acmeSettings returns the entry of acme.certificates that has exactly the names of a certificate, or nil.
-func (c *checker) acmeSettings(leaf *x509.Certificate) *value.Issued {
+func (c *checker) acmeSettings(leaf *x509.Certificate) *value.ACMECertificate {
 	if c.file.ACME == nil {
 		return nil
 	}
@@ -91,8 +91,8 @@ func (c *checker) acmeSettings(leaf *x509.Certificate) *value.Issued {
 	return nil
 }
 
-// keyChange returns advice if the next ACME order will replace the key of a certificate, and otherwise "".
-func (c *checker) keyChange(issued *value.Issued, leaf *x509.Certificate) string {
+// keyChangeAdvice returns advice if the next ACME order will replace the key of a certificate, and otherwise "".
+func (c *checker) keyChangeAdvice(issued *value.ACMECertificate, leaf *x509.Certificate) string {
 	switch {
 	case issued == nil:
 		return ""

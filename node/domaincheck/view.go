@@ -36,7 +36,7 @@ func (c *checker) findInternalView(ctx context.Context, name string, hosts []str
 	hosts = slices.DeleteFunc(append([]string{zone}, hosts...), func(host string) bool { return !isWithin(host, zone) })
 	for _, host := range append(hosts, nameServers...) {
 		addrs, _, err := c.resolver.LookupHost(ctx, host)
-		if isFailure(err) {
+		if isLookupFailure(err) {
 			return "", err
 		}
 		if i := slices.IndexFunc(addrs, isPrivate); i >= 0 {
@@ -45,7 +45,7 @@ func (c *checker) findInternalView(ctx context.Context, name string, hosts []str
 	}
 	controllers, _, err := c.resolver.LookupRecords(ctx, "_ldap._tcp.dc._msdcs."+zone, "SRV")
 	switch {
-	case isFailure(err):
+	case isLookupFailure(err):
 		return "", err
 	case len(controllers) > 0:
 		return zone + " lists Active Directory domain controllers", nil
@@ -63,7 +63,7 @@ func isInternalServer(text string) bool {
 func (c *checker) findZone(ctx context.Context, name string) (apex string, servers []string, err error) {
 	for apex = name; ; apex = parentOf(apex) {
 		records, origin, err := c.resolver.LookupRecords(ctx, apex, "NS")
-		if isFailure(err) {
+		if isLookupFailure(err) {
 			return "", nil, err
 		}
 		for _, r := range records {
@@ -91,23 +91,23 @@ func (c *checker) mailHosts() []string {
 	return hosts
 }
 
-// discountInternalView makes all findings about DNS unknown. If any was an error, so is the view, because public DNS
+// markDNSFindingsUnknown makes all findings about DNS unknown. If any was an error, so is the view, because public DNS
 // may have the same fault.
-func (c *checker) discountInternalView(evidence string) {
+func (c *checker) markDNSFindingsUnknown(evidence string) {
 	hasErrors := false
 	for i, f := range c.findings {
 		hasErrors = hasErrors || f.Result == api.DomainError
 		if f.Result != api.DomainUnknown {
-			c.findings[i] = unknown(f.Check, "In the internal view: %s", f.Text).on(f.Nodes...)
+			c.findings[i] = unknownFinding(f.Check, "In the internal view: %s", f.Text).forNodes(f.Nodes...)
 		}
 	}
-	c.add(failed(checkSetup, "The resolver appears to serve an internal view of %s: %s. The public records are unknown, so none are proposed.", c.domain, evidence).
-		errorIf(hasErrors).advise(publicViewAdvice))
+	c.add(errorFinding(checkSetup, "The resolver appears to serve an internal view of %s: %s. The public records are unknown, so none are proposed.", c.domain, evidence).
+		errorIf(hasErrors).withAdvice(publicViewAdvice))
 }
 
-// withholdInOtherViews removes the proposals for other zones, such as that of an EHLO name, that are seen in an
+// removeInternalViewProposals removes the proposals for other zones, such as that of an EHLO name, that are seen in an
 // internal view.
-func (c *checker) withholdInOtherViews(ctx context.Context) error {
+func (c *checker) removeInternalViewProposals(ctx context.Context) error {
 	hosts := c.mailHosts()
 	for i, f := range c.findings {
 		for _, r := range slices.Concat(f.Add, f.Remove) {
@@ -116,7 +116,7 @@ func (c *checker) withholdInOtherViews(ctx context.Context) error {
 				return err
 			}
 			if evidence != "" {
-				c.findings[i] = f.withoutProposal().advise("No record is proposed, because this appears to be an internal view: "+evidence+".", publicViewAdvice)
+				c.findings[i] = f.withoutProposal().withAdvice("No record is proposed, because this appears to be an internal view: "+evidence+".", publicViewAdvice)
 				break
 			}
 		}
@@ -124,12 +124,12 @@ func (c *checker) withholdInOtherViews(ctx context.Context) error {
 	return nil
 }
 
-// withholdAll removes all proposals, because err has left it unknown what they would affect.
-func (c *checker) withholdAll(err error) {
+// removeAllProposals removes all proposals, because err has left it unknown what they would affect.
+func (c *checker) removeAllProposals(err error) {
 	for i, f := range c.findings {
 		if len(f.Add)+len(f.Remove) > 0 {
 			c.findings[i] = f.withoutProposal()
 		}
 	}
-	c.add(temporary(checkSetup, "No records are proposed, because the test for internal views and wildcards failed: %s.", dns.FailureReason(err)))
+	c.add(temporaryFinding(checkSetup, "No records are proposed, because the test for internal views and wildcards failed: %s.", dns.FailureReason(err)))
 }

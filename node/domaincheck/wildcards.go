@@ -11,26 +11,26 @@ import (
 	"quorumta/dns"
 )
 
-// inheritance is what a name gets from a wildcard. The zero value means that no wildcard covers the name.
-type inheritance struct {
+// wildcardMatch is what a name gets from a wildcard. The zero value means that no wildcard covers the name.
+type wildcardMatch struct {
 	// alias is the target of a wildcard CNAME record. records are then those of the target.
 	alias   string
 	records []dns.Record
 }
 
 // isCovered reports whether a wildcard covers the name.
-func (h inheritance) isCovered() bool { return h.alias != "" || len(h.records) > 0 }
+func (h wildcardMatch) isCovered() bool { return h.alias != "" || len(h.records) > 0 }
 
 // copyTo returns the wildcard's own records under another name.
-func (h inheritance) copyTo(name string) []dns.Record {
+func (h wildcardMatch) copyTo(name string) []dns.Record {
 	if h.alias != "" {
 		return []dns.Record{dns.NewRecord(name, "CNAME", h.alias+".")}
 	}
-	return renamed(h.records, name)
+	return withOwnerName(h.records, name)
 }
 
-// renamed returns copies of records under another name.
-func renamed(records []dns.Record, name string) (all []dns.Record) {
+// withOwnerName returns copies of records under another name.
+func withOwnerName(records []dns.Record, name string) (all []dns.Record) {
 	for _, r := range records {
 		if r.Type == "MX" { // name compression can give the host the letter case of the query
 			r.Value = strings.ToLower(r.Value)
@@ -40,21 +40,21 @@ func renamed(records []dns.Record, name string) (all []dns.Record) {
 	return all
 }
 
-// inherited returns what name gets from a wildcard. The result is the same throughout the check.
-func (c *checker) inherited(ctx context.Context, name string) (inheritance, error) {
+// wildcardFor returns what name gets from a wildcard. The result is the same throughout the check.
+func (c *checker) wildcardFor(ctx context.Context, name string) (wildcardMatch, error) {
 	c.mu.Lock()
-	find := c.inheritances[name]
+	find := c.wildcards[name]
 	if find == nil {
-		find = sync.OnceValues(func() (inheritance, error) { return c.findInheritance(ctx, name) })
-		c.inheritances[name] = find
+		find = sync.OnceValues(func() (wildcardMatch, error) { return c.findWildcard(ctx, name) })
+		c.wildcards[name] = find
 	}
 	c.mu.Unlock()
 	return find()
 }
 
-// findInheritance looks up the alias and records that name gets from a DNS wildcard. The result is empty if no
+// findWildcard looks up the alias and records that name gets from a DNS wildcard. The result is empty if no
 // wildcard covers the name.
-func (c *checker) findInheritance(ctx context.Context, name string) (h inheritance, err error) {
+func (c *checker) findWildcard(ctx context.Context, name string) (h wildcardMatch, err error) {
 	// describe returns the records of a name as comparable text, and saves the target of a CNAME in h.
 	describe := func(other string) (string, error) {
 		alias, err := c.resolver.LookupCNAME(ctx, other)
@@ -62,17 +62,17 @@ func (c *checker) findInheritance(ctx context.Context, name string) (h inheritan
 		case err == nil:
 			h.alias = alias.Name
 			return "CNAME " + alias.Name, nil
-		case isFailure(err):
+		case isLookupFailure(err):
 			return "", err
 		case errors.Is(err, dns.ErrNotFound):
 			return "", nil
 		}
 		records, err := c.lookUpAll(ctx, other)
-		return strings.Join(slices.Sorted(slices.Values(values(records))), "\n"), err
+		return strings.Join(slices.Sorted(slices.Values(recordValues(records))), "\n"), err
 	}
 	covered, err := dns.IsFromWildcard(name, describe)
 	if !covered {
-		return inheritance{}, err
+		return wildcardMatch{}, err
 	}
 	h.records, err = c.lookUpAll(ctx, name)
 	return h, err
@@ -82,10 +82,10 @@ func (c *checker) findInheritance(ctx context.Context, name string) (h inheritan
 func (c *checker) lookUpAll(ctx context.Context, name string) (all []dns.Record, err error) {
 	for _, kind := range []string{"A", "AAAA", "MX", "TXT", "TLSA", "CAA"} {
 		records, _, err := c.resolver.LookupRecords(ctx, name, kind)
-		if isFailure(err) {
+		if isLookupFailure(err) {
 			return nil, err
 		}
-		all = append(all, renamed(records, name)...)
+		all = append(all, withOwnerName(records, name)...)
 	}
 	return all, nil
 }
@@ -94,23 +94,23 @@ func (c *checker) lookUpAll(ctx context.Context, name string) (all []dns.Record,
 // then proposed for that name, and never for the wildcard or its target, on which other names depend.
 func (c *checker) lookUp(ctx context.Context, name, kind string) ([]dns.Record, dns.Origin, error) {
 	records, origin, err := c.resolver.LookupRecords(ctx, name, kind)
-	if isFailure(err) {
+	if isLookupFailure(err) {
 		return nil, origin, err
 	}
-	h, probeErr := c.inherited(ctx, name)
+	h, probeErr := c.wildcardFor(ctx, name)
 	if probeErr != nil {
 		return nil, origin, probeErr
 	}
 	if h.isCovered() {
 		origin.Name = name
-		records = renamed(records, name)
+		records = withOwnerName(records, name)
 	}
 	return records, origin, err
 }
 
-// preserveInherited completes the findings for names that a wildcard covers. A wildcard stops applying to a name
+// preserveWildcardRecords completes the findings for names that a wildcard covers. A wildcard stops applying to a name
 // once there is any record at or below it, so what the name still needs must be copied.
-func (c *checker) preserveInherited(ctx context.Context) error {
+func (c *checker) preserveWildcardRecords(ctx context.Context) error {
 	var added, removed []api.DNSRecord
 	for _, f := range c.findings {
 		added = append(added, f.Add...)
@@ -120,18 +120,18 @@ func (c *checker) preserveInherited(ctx context.Context) error {
 		var copies, existing []dns.Record
 		for _, r := range f.Add {
 			for name := r.Name; ; name = parentOf(name) {
-				h, err := c.inherited(ctx, name)
+				h, err := c.wildcardFor(ctx, name)
 				if err != nil {
 					return err
 				}
 				if !h.isCovered() {
 					break
 				}
-				copies = append(copies, h.stillNeeded(name, added, removed)...)
+				copies = append(copies, h.recordsToPreserve(name, added, removed)...)
 			}
 		}
 		for _, r := range f.Remove {
-			h, err := c.inherited(ctx, r.Name)
+			h, err := c.wildcardFor(ctx, r.Name)
 			if err != nil {
 				return err
 			}
@@ -141,15 +141,15 @@ func (c *checker) preserveInherited(ctx context.Context) error {
 		}
 		f.Remove = nil
 		if len(copies) > 0 {
-			f = f.advise("A new name hides the zone's wildcard, so the report also copies the records that come from it. Add them together, and keep the copies up to date.")
+			f = f.withAdvice("A new name hides the zone's wildcard, so the report also copies the records that come from it. Add them together, and keep the copies up to date.")
 		}
-		c.findings[i] = f.replace(existing, copies...)
+		c.findings[i] = f.withReplacement(existing, copies...)
 	}
 	return nil
 }
 
-// stillNeeded returns the records that take the wildcard's place once name exists, given all changes of the report.
-func (h inheritance) stillNeeded(name string, added, removed []api.DNSRecord) []dns.Record {
+// recordsToPreserve returns the records that take the wildcard's place once name exists, given all changes of the report.
+func (h wildcardMatch) recordsToPreserve(name string, added, removed []api.DNSRecord) []dns.Record {
 	gets := map[string]bool{}
 	for _, r := range added {
 		if r.Name == name {

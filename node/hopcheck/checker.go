@@ -2,7 +2,7 @@
 // periodically on each node.
 //
 // A test routes an unqueued message with the code and the running rules of delivery, and opens its sessions through a
-// site.Trial. It therefore sees what a delivery would see, and changes no backoff, limit or circuit breaker. Whatever
+// site.Diagnostic. It therefore sees what a delivery would see, and changes no backoff, limit or circuit breaker. Whatever
 // was not tried is unknown, and neither passes nor fails.
 package hopcheck
 
@@ -60,10 +60,10 @@ type Options struct {
 	Suspensions *suspension.Watcher
 	// Schedule runs a task in the scheduler of delivery.
 	Schedule func(name string, after time.Duration, run func(context.Context) time.Duration)
-	// Reached is called after one of the hosts has accepted a session.
-	Reached func([]route.Host)
-	Log     *slog.Logger
-	Meter   metric.Meter
+	// OnReached is called after one of the hosts has accepted a session.
+	OnReached func([]route.Host)
+	Log       *slog.Logger
+	Meter     metric.Meter
 }
 
 // Settings are the running configuration and the rules compiled from it.
@@ -79,32 +79,32 @@ type Settings struct {
 // Checker runs tests on request and checks periodically. It is safe for concurrent use.
 type Checker struct {
 	o Options
-	// checked holds the settings of the last finished round.
-	settings, checked atomic.Pointer[Settings]
+	// lastChecked holds the settings of the last finished round.
+	settings, lastChecked atomic.Pointer[Settings]
 	// recheck is set if the next round should repeat the failed checks.
 	recheck atomic.Bool
-	// running holds a value for each test in progress.
-	running chan struct{}
+	// slots holds a value for each test in progress.
+	slots chan struct{}
 
 	mu sync.Mutex // guards next
-	// next holds the time at which each periodic check is due. The results are in the records of the hops.
-	next map[string]time.Time
+	// dueAt holds the time at which each periodic check is due. The results are in the records of the hops.
+	dueAt map[string]time.Time
 }
 
 // New returns a Checker, and registers its RPC and its metric. Set must be called before the node runs.
 func New(o Options) (*Checker, error) {
-	c := &Checker{o: o, running: make(chan struct{}, maxTests), next: map[string]time.Time{}}
-	methodTest.Handle(rpc.RegistryFor(o.Node), c.testHere)
+	c := &Checker{o: o, slots: make(chan struct{}, maxTests), dueAt: map[string]time.Time{}}
+	methodTest.Handle(rpc.RegistryFor(o.Node), c.testLocally)
 	_, err := o.Meter.Float64ObservableGauge("quorumta_delivery_check_failing", metric.WithUnit("s"),
 		metric.WithDescription("How long this node's periodic check of a next hop has been failing; by site, reply"),
 		metric.WithFloat64Callback(c.observeFailures))
 	return c, err
 }
 
-// Set applies new settings. After a reload, all hops are checked at once.
-func (c *Checker) Set(s Settings) {
+// Configure applies new settings. After a reload, all hops are checked at once.
+func (c *Checker) Configure(s Settings) {
 	if c.settings.Swap(&s) != nil {
-		c.o.Schedule(roundTask, 0, c.checkDue)
+		c.o.Schedule(roundTask, 0, c.runDueChecks)
 	}
 }
 
@@ -146,16 +146,16 @@ func (c *Checker) Test(ctx context.Context, q api.DeliveryTestRequest) (*api.Del
 	return report, nil
 }
 
-// testHere runs a test on this node. Afterward, the failed periodic checks are repeated, so that an operator who has
+// testLocally runs a test on this node. Afterward, the failed periodic checks are repeated, so that an operator who has
 // seen a repair work need not wait for the alert to end.
-func (c *Checker) testHere(ctx context.Context, q api.DeliveryTestRequest) (api.NodeTest, error) {
+func (c *Checker) testLocally(ctx context.Context, q api.DeliveryTestRequest) (api.NodeTest, error) {
 	select {
-	case c.running <- struct{}{}:
-		defer func() { <-c.running }()
+	case c.slots <- struct{}{}:
+		defer func() { <-c.slots }()
 	default:
 		return api.NodeTest{}, errors.New("too many delivery tests are running on this node; try again in a minute")
 	}
-	r := run{Checker: c, Settings: c.settings.Load(), requested: true, purpose: limit.WithOperatorLogin()}
+	r := testRun{Checker: c, Settings: c.settings.Load(), isManual: true, purpose: limit.WithOperatorLogin()}
 	m, err := r.newMessage(q)
 	if err != nil {
 		return api.NodeTest{}, err
@@ -172,7 +172,7 @@ func (c *Checker) testHere(ctx context.Context, q api.DeliveryTestRequest) (api.
 	}
 	if len(c.failures()) > 0 {
 		c.recheck.Store(true)
-		c.o.Schedule(roundTask, 0, c.checkDue)
+		c.o.Schedule(roundTask, 0, c.runDueChecks)
 	}
 	return out, nil
 }

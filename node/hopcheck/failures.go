@@ -14,13 +14,13 @@ import (
 	"quorumta/delivery/site"
 )
 
-// refusedPause is the delay before a check is repeated if the hop has answered it with an error, which tools such as
+// rejectionRetryDelay is the delay before a check is repeated if the hop has answered it with an error, which tools such as
 // fail2ban count. Logins have their own budget, and all other failures are checked again in the next round.
-const refusedPause = 3 * time.Minute
+const rejectionRetryDelay = 3 * time.Minute
 
-// record stores the results of a check and schedules the next one. A failure ends only when the stage that failed has
+// recordResults stores the results of a check and schedules the next one. A failure ends only when the stage that failed has
 // been passed, or when the check does not lead to its hop any more.
-func (r *run) record(key string, hops []*hop) {
+func (r *testRun) recordResults(key string, hops []*hop) {
 	before := r.failuresOf(key)
 	failing := map[string]site.CheckFailure{}
 	var retry time.Duration
@@ -30,17 +30,17 @@ func (r *run) record(key string, hops []*hop) {
 		switch {
 		case h.failure != nil:
 			failing[name] = r.updateFailure(name, old, h)
-			if h.failure.Reply.Code != 0 && h.failedAt != api.StageLogin {
-				retry = refusedPause
+			if h.failure.Reply.Code != 0 && h.failedStage != api.StageLogin {
+				retry = rejectionRetryDelay
 			}
-		case wasFailing && !h.passed(api.TestStage(old.Stage)):
+		case wasFailing && !h.hasPassed(api.TestStage(old.Stage)):
 			failing[name] = old
 		case h.Result == api.TestUnknown && !h.suspended:
 			r.o.Log.Info("the check of a next hop is incomplete", "site", name, "reason", h.Steps[len(h.Steps)-1].Detail)
 		}
 	}
 	for name := range before {
-		if _, still := failing[name]; !still {
+		if _, stillFailing := failing[name]; !stillFailing {
 			r.o.Log.Info("the check of a next hop has stopped failing", "site", name)
 		}
 	}
@@ -51,20 +51,20 @@ func (r *run) record(key string, hops []*hop) {
 	r.o.Sites.SetCheckFailures(key, slices.Collect(maps.Values(failing)))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.next[key] = time.Now().Add(wait)
+	r.dueAt[key] = time.Now().Add(wait)
 }
 
 // updateFailure returns the failure of h, given its previous one, which may be zero. A reply may contain a port or a
 // session ID, so its text changes only with the stage or the codes, and an outage is one time series.
-func (r *run) updateFailure(name string, old site.CheckFailure, h *hop) site.CheckFailure {
-	f := site.CheckFailure{Failure: *h.failure, Hop: name, Key: name, Stage: string(h.failedAt), Since: cmp.Or(old.Since, time.Now())}
+func (r *testRun) updateFailure(name string, old site.CheckFailure, h *hop) site.CheckFailure {
+	f := site.CheckFailure{Failure: *h.failure, Hop: name, Key: name, Stage: string(h.failedStage), Since: cmp.Or(old.Since, time.Now())}
 	if old.Stage == f.Stage && old.Kind == f.Kind && old.Reply.Code == f.Reply.Code && old.Reply.Enhanced == f.Reply.Enhanced {
 		return old
 	}
 	if h.target != nil {
 		f.Key = h.target.Key
 	}
-	r.o.Log.Warn("the check of a next hop has failed", "site", name, "router", h.Router, "stage", h.failedAt, "error", f.Quote())
+	r.o.Log.Warn("the check of a next hop has failed", "site", name, "router", h.Router, "stage", h.failedStage, "error", f.Quote())
 	return f
 }
 
@@ -97,7 +97,7 @@ func describeFailure(f site.CheckFailure) string { return f.Stage + ": " + f.Quo
 // not finished with the current settings.
 func (c *Checker) Results() (failing map[string]string, pending bool) {
 	s := c.settings.Load()
-	pending = s.wantsChecks() && s != c.checked.Load()
+	pending = s.wantsChecks() && s != c.lastChecked.Load()
 	failing = map[string]string{}
 	for name, f := range c.failures() {
 		failing[name] = describeFailure(f)

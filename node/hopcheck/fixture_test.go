@@ -71,8 +71,8 @@ func withFixture(t *testing.T, name, settings string, test func(*fixture)) {
 			tasks := delivery.NewProbeScheduler()
 			var err error
 			f.Checker, err = New(Options{
-				Reached: func([]route.Host) {},
-				Node:    f, Sites: site.New(site.Options{Dial: f.dial}), Suspensions: suspension.NewWatcher(suspension.Options{Now: time.Now}),
+				OnReached: func([]route.Host) {},
+				Node:      f, Sites: site.New(site.Options{Dial: f.dial}), Suspensions: suspension.NewWatcher(suspension.Options{Now: time.Now}),
 				Log: slog.New(slog.NewTextHandler(t.Output(), nil)), Meter: noop.Meter{},
 				Schedule: func(name string, after time.Duration, run func(context.Context) time.Duration) {
 					tasks.Schedule(name, time.Now().Add(after), run)
@@ -118,14 +118,14 @@ cluster: {members: {n1: "127.0.0.1:7900"}, tls: {ca: ca.pem, cert: node.pem, key
 	s := Settings{File: file}
 	s.Router, err = compile.Routers(file, route.Options{Resolver: f}, nil, f.o.Log)
 	f.must(err)
-	s.Outgoing, err = compile.Outgoing(file, compile.Keys(f.o.Log), nil)
+	s.Outgoing, err = compile.Outgoing(file, compile.NewSigningKeyCache(f.o.Log), nil)
 	f.must(err)
 	s.Rewrites, err = compile.Rewrites(file)
 	f.must(err)
 	transports, err := compile.Transports(file)
 	f.must(err)
 	f.o.Sites.SetTransports(transports)
-	f.Set(s)
+	f.Configure(s)
 }
 
 func (f *fixture) Nodes() []health.NodeStatus      { return f.members }
@@ -147,7 +147,7 @@ func (f *fixture) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.
 	return []netip.Addr{netip.AddrFrom4([4]byte{10, 0, byte(i), 1}), netip.AddrFrom4([4]byte{10, 0, byte(i), 2})}, dns.Origin{Name: name}, nil
 }
 
-func (f *fixture) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+func (f *fixture) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := f.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }

@@ -19,21 +19,21 @@ type hop struct {
 	target    *route.Target
 	suspended bool
 	// Recipient n of m is offered to the hop, with the routers' handling. If m is nil, the test ends after the login.
-	m        *message
-	n        uint32
-	handling mail.Handling
-	// failure is set if the stage failedAt has failed.
-	failure  *site.Failure
-	failedAt api.TestStage
+	message        *message
+	recipientIndex uint32
+	handling       mail.Handling
+	// failure is set if the stage failedStage has failed.
+	failure     *site.Failure
+	failedStage api.TestStage
 }
 
 // newHop returns a hop without steps for recipient n of m.
 func newHop(m *message, n uint32, router string) *hop {
-	return &hop{HopTest: api.HopTest{Recipient: m.Recipients[n].Address.String(), Router: router}, m: m, n: n}
+	return &hop{HopTest: api.HopTest{Recipient: m.Recipients[n].Address.String(), Router: router}, message: m, recipientIndex: n}
 }
 
-// add records a step.
-func (h *hop) add(stage api.TestStage, result api.TestResult, detail string) {
+// addStep records a step.
+func (h *hop) addStep(stage api.TestStage, result api.TestResult, detail string) {
 	h.Steps = append(h.Steps, api.TestStep{Stage: stage, Result: result, Detail: mail.Printable(detail[:min(len(detail), maxDetailBytes)])})
 	h.Result = h.Result.And(result)
 }
@@ -41,8 +41,8 @@ func (h *hop) add(stage api.TestStage, result api.TestResult, detail string) {
 // fail records a failed step.
 func (h *hop) fail(stage api.TestStage, f *site.Failure) {
 	h.failure = f
-	h.failedAt = stage
-	h.add(stage, api.TestFailed, describeReply(f.Reply))
+	h.failedStage = stage
+	h.addStep(stage, api.TestFailed, describeReply(f.Reply))
 }
 
 // failWith records a step that has failed on this node, and returns h.
@@ -51,8 +51,8 @@ func (h *hop) failWith(stage api.TestStage, reason string) *hop {
 	return h
 }
 
-// passed reports whether the test has got through a stage.
-func (h *hop) passed(stage api.TestStage) bool {
+// hasPassed reports whether the test has got through a stage.
+func (h *hop) hasPassed(stage api.TestStage) bool {
 	return slices.ContainsFunc(h.Steps, func(s api.TestStep) bool {
 		return s.Stage == stage && (s.Result == api.TestOK || s.Result == api.TestSkipped)
 	})

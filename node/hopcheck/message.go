@@ -32,8 +32,8 @@ type message struct {
 	content string
 }
 
-// Open implements recipient.Opener.
-func (m *message) Open(*event.Accepted) (io.ReadCloser, error) {
+// OpenContent implements recipient.Opener.
+func (m *message) OpenContent(*event.Accepted) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(m.content)), nil
 }
 
@@ -69,7 +69,7 @@ func (s *Settings) newMessage(q api.DeliveryTestRequest) (*message, error) {
 		}
 		m.Accepted.Client.IP = ip.Unmap().WithZone("").String()
 	}
-	return m, m.Accepted.Assigned.UnmarshalText([]byte(q.Application))
+	return m, m.Accepted.AssignedApplication.UnmarshalText([]byte(q.Application))
 }
 
 // parseAddress parses an address that must not be null.
@@ -87,11 +87,11 @@ func (s *Settings) parseAddress(text string) (mail.Address, error) {
 // compose returns a test message from the relay itself. It requests no DSN, because the operator sees the result.
 func (s *Settings) compose(from, to mail.Address) *message {
 	now := time.Now()
-	author := cmp.Or(from, s.defaultSender()).InASCII()
+	author := cmp.Or(from, s.defaultSender()).ToASCII()
 	headerID := "<" + rand.Text() + "@" + s.File.Hostname + ">"
 	content := strings.Join([]string{
 		"From: <" + author.String() + ">",
-		"To: <" + to.InASCII().String() + ">",
+		"To: <" + to.ToASCII().String() + ">",
 		"Subject: " + testSubject,
 		"Date: " + now.Format(time.RFC1123Z),
 		"Message-ID: " + headerID,
@@ -105,7 +105,7 @@ func (s *Settings) compose(from, to mail.Address) *message {
 	accepted := event.Accepted{
 		// The ID selects the pool address and the order of upstreams. A fixed one makes tests repeatable.
 		ID:       mail.NewMessageID(time.Unix(0, 0), 1, [5]byte{}),
-		Envelope: mail.Envelope{From: from, Recipients: []mail.Recipient{rcpt}, UTF8: !author.ASCII() || !to.InASCII().ASCII()},
+		Envelope: mail.Envelope{From: from, Recipients: []mail.Recipient{rcpt}, UTF8: !author.IsASCII() || !to.ToASCII().IsASCII()},
 		HeaderID: headerID, Size: int64(len(content)),
 	}
 	return &message{&state.Message{Accepted: accepted, At: now, Recipients: []state.Recipient{{Recipient: rcpt}}}, content}
@@ -114,14 +114,14 @@ func (s *Settings) compose(from, to mail.Address) *message {
 // rewriteEnvelope applies the rewrite rules as an SMTP session does, and in the same order.
 func (m *message) rewriteEnvelope(rules rewrite.Rules) error {
 	e := &m.Accepted.Envelope
-	facts := recipient.PolicyVariables(m.Message, 0)
-	_, err := rules.RewriteEnvelope(facts, false, e.UTF8)
-	if failed, ok := errors.AsType[*rewrite.Error](err); ok { // its cause may quote a table
-		return fmt.Errorf("rewrite rule %s has failed; run quorumta test rewrite on this node for the reason", failed.Rule)
+	input := recipient.PolicyVariables(m.Message, 0)
+	_, err := rules.RewriteEnvelope(input, false, e.UTF8)
+	if rewriteErr, ok := errors.AsType[*rewrite.Error](err); ok { // its cause may quote a table
+		return fmt.Errorf("rewrite rule %s has failed; run quorumta test rewrite on this node for the reason", rewriteErr.Rule)
 	}
-	e.From = facts.Sender
-	e.Recipients[0].Address = facts.Rcpt
-	m.Recipients[0].Address = facts.Rcpt
+	e.From = input.Sender
+	e.Recipients[0].Address = input.Rcpt
+	m.Recipients[0].Address = input.Rcpt
 	return nil
 }
 
@@ -153,5 +153,5 @@ func (c *Checker) submit(ctx context.Context, s *Settings, m *message) (mail.Mes
 		return "", err
 	}
 	a := &m.Accepted
-	return upload.Commit(intake.Submission{Envelope: a.Envelope, Client: a.Client, Assigned: a.Assigned, HeaderID: a.HeaderID, Subject: testSubject})
+	return upload.Commit(intake.Submission{Envelope: a.Envelope, Client: a.Client, AssignedApplication: a.AssignedApplication, HeaderID: a.HeaderID, Subject: testSubject})
 }

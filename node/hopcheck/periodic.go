@@ -31,20 +31,20 @@ type check func(context.Context) []*hop
 
 // Run schedules the first round, and waits until ctx ends. The rounds end with the scheduler.
 func (c *Checker) Run(ctx context.Context) error {
-	c.o.Schedule(roundTask, startDelay, c.checkDue)
+	c.o.Schedule(roundTask, startDelay, c.runDueChecks)
 	<-ctx.Done()
 	return nil
 }
 
-// checkDue is a task that runs one round.
-func (c *Checker) checkDue(ctx context.Context) (again time.Duration) {
-	r := run{Checker: c, Settings: c.settings.Load(), purpose: limit.WithCheckLogin()}
-	reloaded := r.Settings != c.checked.Load()
+// runDueChecks is a task that runs one round.
+func (c *Checker) runDueChecks(ctx context.Context) (nextDelay time.Duration) {
+	r := testRun{Checker: c, Settings: c.settings.Load(), purpose: limit.WithCheckLogin()}
+	reloaded := r.Settings != c.lastChecked.Load()
 	recheck := c.recheck.Swap(false)
 	r.runRound(ctx, func(key string, next time.Time) bool {
 		return reloaded || !time.Now().Before(next) || (recheck && len(c.failuresOf(key)) > 0)
 	})
-	c.checked.Store(r.Settings)
+	c.lastChecked.Store(r.Settings)
 	return roundInterval
 }
 
@@ -54,16 +54,16 @@ func (s *Settings) wantsChecks() bool {
 }
 
 // runRound runs the checks that are due, and forgets those that are not configured.
-func (r *run) runRound(ctx context.Context, due func(key string, next time.Time) bool) {
+func (r *testRun) runRound(ctx context.Context, due func(key string, next time.Time) bool) {
 	checks := r.listChecks(ctx)
 	r.mu.Lock()
-	for key := range r.next {
+	for key := range r.dueAt {
 		if checks[key] == nil {
-			delete(r.next, key)
+			delete(r.dueAt, key)
 			r.o.Sites.SetCheckFailures(key, nil)
 		}
 	}
-	next := maps.Clone(r.next)
+	next := maps.Clone(r.dueAt)
 	r.mu.Unlock()
 	slots := make(chan struct{}, maxChecks)
 	var running sync.WaitGroup
@@ -78,7 +78,7 @@ func (r *run) runRound(ctx context.Context, due func(key string, next time.Time)
 				<-slots
 			}()
 			if hops := test(ctx); ctx.Err() == nil {
-				r.record(key, hops)
+				r.recordResults(key, hops)
 			}
 		})
 	}
@@ -86,7 +86,7 @@ func (r *run) runRound(ctx context.Context, due func(key string, next time.Time)
 }
 
 // listChecks returns the configured checks by a key that survives a reload.
-func (r *run) listChecks(ctx context.Context) map[string]check {
+func (r *testRun) listChecks(ctx context.Context) map[string]check {
 	wanted := &r.File.NextHopCheck
 	if !r.wantsChecks() {
 		return nil
@@ -107,24 +107,24 @@ func (r *run) listChecks(ctx context.Context) map[string]check {
 }
 
 // checkHop opens a session with a configured hop, and offers no mail.
-func (r *run) checkHop(ctx context.Context, configured route.ConfiguredHop) []*hop {
-	routing, cancel := context.WithTimeout(ctx, routeTimeout)
+func (r *testRun) checkHop(ctx context.Context, configured route.ConfiguredHop) []*hop {
+	routeCtx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
-	h := r.resolveHop(routing, configured, r.compose(r.defaultSender(), r.defaultSender()), 0)
+	h := r.resolveHop(routeCtx, configured, r.compose(r.defaultSender(), r.defaultSender()), 0)
 	switch {
 	case h == nil:
 		return nil
 	case h.target == nil:
 		return []*hop{h}
-	case !r.o.Sites.Verifies(*h.target):
+	case !r.o.Sites.CanVerify(*h.target):
 		return nil
 	}
-	h.m = nil
-	h.target.LookupTLSPolicy(routing, r.TLS, &mail.Envelope{})
-	h.suspended = r.o.Suspensions.IsSuspended(r.o.Sites.NewTrial(*h.target))
-	if w := h.target.Way; w != nil && slices.ContainsFunc(w.Logins, r.dependsOnMail) {
+	h.message = nil
+	h.target.LookupTLSPolicy(routeCtx, r.TLS, &mail.Envelope{})
+	h.suspended = r.o.Suspensions.IsSuspended(r.o.Sites.NewDiagnostic(*h.target))
+	if w := h.target.Egress; w != nil && slices.ContainsFunc(w.Logins, r.dependsOnMail) {
 		// The sample was not routed here, so the credentials that it selects may belong to another server.
-		h.target.Way = &egress.Config{Settings: w.Settings, Name: w.Name, From4: w.From4, From6: w.From6, Pooled: w.Pooled}
+		h.target.Egress = &egress.Config{Settings: w.Settings, HeloName: w.HeloName, Source4: w.Source4, Source6: w.Source6, PoolAddress: w.PoolAddress}
 	}
 	r.tryHop(ctx, h)
 	return []*hop{h}
@@ -132,9 +132,9 @@ func (r *run) checkHop(ctx context.Context, configured route.ConfiguredHop) []*h
 
 // dependsOnMail reports whether the choice or the content of credentials can differ between messages.
 func (s *Settings) dependsOnMail(l egress.Login) bool {
-	p := s.anyMail()
-	if canMatch, canFail := p.Condition(l.If.String()); canMatch && canFail {
+	p := s.unknownMail()
+	if canMatch, canFail := p.EvalCondition(l.If.String()); canMatch && canFail {
 		return true
 	}
-	return l.Texts != nil && (!p.Determines(l.Texts.User) || !p.Determines(l.Texts.Password))
+	return l.Templates != nil && (!p.Determines(l.Templates.User) || !p.Determines(l.Templates.Password))
 }

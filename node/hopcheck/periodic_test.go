@@ -14,7 +14,7 @@ import (
 // liveSite returns the destination that delivery uses for the first router.
 func (f *fixture) liveSite() *site.Site {
 	facts := &policy.Input{Rcpt: mail.Address{Local: "bob", Domain: "b.example"}}
-	target, err := f.o.Sites.WithEgress(f.settings.Load().Router.Route(f.t.Context(), route.Request{Facts: facts}).Target, facts, "")
+	target, err := f.o.Sites.WithEgress(f.settings.Load().Router.Route(f.t.Context(), route.Request{Input: facts}).Target, facts, "")
 	f.must(err)
 	target.LookupTLSPolicy(f.t.Context(), nil, &mail.Envelope{})
 	return f.o.Sites.Site(target, site.Origin{})

@@ -33,17 +33,17 @@ const (
 	statusLoop          = "4.4.6"
 )
 
-// run is one test, or one round of checks, under one version of the settings.
-type run struct {
+// testRun is one test, or one round of checks, under one version of the settings.
+type testRun struct {
 	*Checker
 	*Settings
-	// requested is set if an operator has asked for the test.
-	requested bool
-	purpose   limit.Purpose
+	// isManual is set if an operator has asked for the test.
+	isManual bool
+	purpose  limit.Purpose
 }
 
 // testMessage routes m and tries all of its next hops concurrently. It reports whether it has covered them all.
-func (r *run) testMessage(ctx context.Context, m *message) (hops []*hop, complete bool) {
+func (r *testRun) testMessage(ctx context.Context, m *message) (hops []*hop, complete bool) {
 	hops, complete = r.routeMessage(ctx, m)
 	var sessions goroutine.Group
 	for _, h := range hops {
@@ -56,15 +56,15 @@ func (r *run) testMessage(ctx context.Context, m *message) (hops []*hop, complet
 }
 
 // routeMessage returns the hops of m's recipient and of the addresses that it expands to.
-func (r *run) routeMessage(ctx context.Context, m *message) (hops []*hop, complete bool) {
+func (r *testRun) routeMessage(ctx context.Context, m *message) (hops []*hop, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, routeTimeout)
 	defer cancel()
 	if err := m.rewriteEnvelope(r.Rewrites); err != nil {
 		return []*hop{newHop(m, 0, "").failWith(api.StageRoute, err.Error())}, true
 	}
 	rules := recipient.RoutingRules{
-		Router: r.Router, TLS: r.TLS, Hosts: r.o.Suspensions.Hosts,
-		Leaving: func(_ context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
+		Router: r.Router, TLS: r.TLS, OverrideHosts: r.o.Suspensions.OverrideHosts,
+		WithEgress: func(_ context.Context, t route.Target, f *policy.Input, id mail.MessageID) (route.Target, error) {
 			return r.o.Sites.WithEgress(t, f, id)
 		},
 	}
@@ -72,14 +72,14 @@ func (r *run) routeMessage(ctx context.Context, m *message) (hops []*hop, comple
 		if len(hops) >= maxHops || n == maxRouted {
 			return hops[:min(len(hops), maxHops)], false
 		}
-		places := rules.Sort(ctx, m, m.Message, []uint32{n})
+		expansion := rules.RouteAndGroup(ctx, m, m.Message, []uint32{n})
 		switch {
-		case len(places.Expanded) > 0:
-			hops = append(hops, expandAlias(m, n, &places.Expanded[0].Decision)...)
-		case len(places.Ended) > 0:
-			hops = append(hops, r.unroutedHops(ctx, m, n, &places.Ended[0].List[0].Decision)...)
+		case len(expansion.Expanded) > 0:
+			hops = append(hops, expandAlias(m, n, &expansion.Expanded[0].Decision)...)
+		case len(expansion.Unrouted) > 0:
+			hops = append(hops, r.unroutedHops(ctx, m, n, &expansion.Unrouted[0].List[0].Decision)...)
 		default:
-			hops = append(hops, r.routedHops(ctx, m, n, &places.Groups[0])...)
+			hops = append(hops, r.routedHops(ctx, m, n, &expansion.Groups[0])...)
 		}
 	}
 	return hops[:min(len(hops), maxHops)], len(hops) <= maxHops
@@ -87,25 +87,25 @@ func (r *run) routeMessage(ctx context.Context, m *message) (hops []*hop, comple
 
 // expandAlias adds the expansion of recipient n to m. It returns a hop only if the mail ends here.
 func expandAlias(m *message, n uint32, d *route.Decision) []*hop {
-	facts, err := recipient.Expand(m.Message, n, d)
+	events, err := recipient.Expand(m.Message, n, d)
 	if err != nil {
 		return []*hop{newHop(m, n, d.Router).failWith(api.StageRoute, err.Error())}
 	}
-	if len(d.Into) == 0 {
+	if len(d.Children) == 0 {
 		return []*hop{newHop(m, n, d.Router).failWith(api.StageRoute, "router "+d.Router+" discards the mail")}
 	}
 	m.Recipients[n].Expansion = &state.Expansion{Router: d.Router, Handling: d.Handling}
-	m.Recipients[n].Close(state.Expanded)
-	for _, part := range facts.Parts {
-		for _, c := range part.Into {
-			m.Recipients = append(m.Recipients, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: n + 1, Item: c.Item, Apart: c.Apart}})
+	m.Recipients[n].Complete(state.Expanded)
+	for _, part := range events.Parts {
+		for _, c := range part.Children {
+			m.Recipients = append(m.Recipients, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: n + 1, Item: c.Item, SkipHandling: c.SkipHandling}})
 		}
 	}
 	return nil
 }
 
 // unroutedHops explains why routing has failed or deferred recipient n.
-func (r *run) unroutedHops(ctx context.Context, m *message, n uint32, d *route.Decision) []*hop {
+func (r *testRun) unroutedHops(ctx context.Context, m *message, n uint32, d *route.Decision) []*hop {
 	if hops := r.unusableHops(ctx, m, n, d.Router); len(hops) > 0 && d.DependsOnNode() {
 		return hops
 	}
@@ -123,12 +123,12 @@ func (r *run) unroutedHops(ctx context.Context, m *message, n uint32, d *route.D
 
 // routedHops returns the hops of a deliverable recipient. Each configured host is a hop of its own, so that a broken
 // backup is noticed while the primary works. The MX hosts of a domain form one hop, because they are not ours to test.
-func (r *run) routedHops(ctx context.Context, m *message, n uint32, g *recipient.Group) (hops []*hop) {
+func (r *testRun) routedHops(ctx context.Context, m *message, n uint32, g *recipient.Group) (hops []*hop) {
 	for _, t := range g.Targets() {
 		hosts := map[string][]route.Host{}
 		for _, host := range t.Hosts {
 			name := m.Recipients[n].Address.Domain + "/mx"
-			if t.Named {
+			if t.Configured {
 				name = hopName(host)
 			}
 			hosts[name] = append(hosts[name], host)
@@ -136,7 +136,7 @@ func (r *run) routedHops(ctx context.Context, m *message, n uint32, g *recipient
 		if len(t.Hosts) == 0 {
 			hosts["transport "+t.Transport] = nil
 		}
-		suspended := r.o.Suspensions.SuspendedBy(m.Message, n, r.o.Sites.NewTrial(t)) != ""
+		suspended := r.o.Suspensions.SuspendedBy(m.Message, n, r.o.Sites.NewDiagnostic(t)) != ""
 		first := len(hops)
 		for name, list := range hosts {
 			part := t
@@ -168,7 +168,7 @@ func hopName(h route.Host) string {
 
 // unusableHops returns the configured hops of a router that have no address or no egress settings. Delivery silently
 // passes over them.
-func (r *run) unusableHops(ctx context.Context, m *message, n uint32, router string) (hops []*hop) {
+func (r *testRun) unusableHops(ctx context.Context, m *message, n uint32, router string) (hops []*hop) {
 	for _, configured := range r.configuredHops(ctx) {
 		if configured.Router != router || configured.Name == "" {
 			continue
@@ -180,19 +180,19 @@ func (r *run) unusableHops(ctx context.Context, m *message, n uint32, router str
 	return hops
 }
 
-// anyMail returns the means to evaluate expressions for mail of which nothing is known.
-func (s *Settings) anyMail() policy.PartialEvaluator {
-	return policy.PartialEvaluator{Env: s.File.Env(), Facts: &policy.Input{}}
+// unknownMail returns the means to evaluate expressions for mail of which nothing is known.
+func (s *Settings) unknownMail() policy.PartialEvaluator {
+	return policy.PartialEvaluator{Env: s.File.Env(), Input: &policy.Input{}}
 }
 
 // configuredHops returns the hops that do not depend on the mail.
 func (s *Settings) configuredHops(ctx context.Context) []route.ConfiguredHop {
-	return s.Router.ConfiguredHops(ctx, s.anyMail())
+	return s.Router.ConfiguredHops(ctx, s.unknownMail())
 }
 
 // resolveHop finds the addresses and egress settings of a configured hop for recipient n of m. It returns nil for one
 // of the cluster's own listeners, which delivery never uses.
-func (r *run) resolveHop(ctx context.Context, configured route.ConfiguredHop, m *message, n uint32) *hop {
+func (r *testRun) resolveHop(ctx context.Context, configured route.ConfiguredHop, m *message, n uint32) *hop {
 	h := newHop(m, n, configured.Router)
 	h.Hop = configured.Name
 	h.Transport = configured.Transport
@@ -215,7 +215,7 @@ func (r *run) resolveHop(ctx context.Context, configured route.ConfiguredHop, m 
 	case errors.Is(err, egress.ErrNoAddress):
 		return h.failWith(api.StageConnection, err.Error())
 	case err != nil: // the transport's expressions may work for the mail that really takes this hop
-		h.add(api.StageRoute, api.TestUnknown, err.Error())
+		h.addStep(api.StageRoute, api.TestUnknown, err.Error())
 		return h
 	}
 	h.target = &t

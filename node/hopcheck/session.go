@@ -24,39 +24,39 @@ import (
 var errNoResponse = fmt.Errorf("no response within the test's limit of %s", sessionTimeout)
 
 // tryHop opens a session with h, offers its recipient, and records the steps.
-func (r *run) tryHop(ctx context.Context, h *hop) {
+func (r *testRun) tryHop(ctx context.Context, h *hop) {
 	r.addRouteSteps(h)
-	if h.suspended && !r.requested {
+	if h.suspended && !r.isManual {
 		return
 	}
-	if !r.o.Sites.Verifies(*h.target) {
-		h.add(api.StageRecipient, api.TestUnknown, "this transport can be tested only by sending a message")
+	if !r.o.Sites.CanVerify(*h.target) {
+		h.addStep(api.StageRecipient, api.TestUnknown, "this transport can be tested only by sending a message")
 		return
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, sessionTimeout, errNoResponse)
 	defer cancel()
-	trial := r.o.Sites.NewTrial(*h.target)
-	conn, failure := trial.Connect(ctx, nil, r.purpose)
+	probe := r.o.Sites.NewDiagnostic(*h.target)
+	conn, failure := probe.Connect(ctx, nil, r.purpose)
 	if failure != nil {
-		h.addSetupFailure(trial, failure)
+		h.addSetupFailure(probe, failure)
 		return
 	}
-	defer conn.Leave(ctx)
-	r.o.Reached(h.target.Hosts)
+	defer conn.Close(ctx)
+	r.o.OnReached(h.target.Hosts)
 	if len(h.target.Hosts) == 0 {
-		h.add(api.StageConnection, api.TestOK, conn.Peer().Host)
+		h.addStep(api.StageConnection, api.TestOK, conn.Peer().Host)
 	} else {
-		h.addConnection(trial)
-		h.addTLS(trial)
-		h.addLogin(trial)
+		h.addConnection(probe)
+		h.addTLS(probe)
+		h.addLogin(probe)
 	}
-	if h.m != nil {
-		r.offerEnvelope(ctx, h, trial, conn)
+	if h.message != nil {
+		r.offerEnvelope(ctx, h, probe, conn)
 	}
 }
 
 // addRouteSteps records the results of routing, and anything that makes real mail wait although the hop may work.
-func (r *run) addRouteSteps(h *hop) {
+func (r *testRun) addRouteSteps(h *hop) {
 	result := api.TestOK
 	detail := "router " + h.Router + ", transport " + h.Transport
 	if h.suspended {
@@ -68,14 +68,14 @@ func (r *run) addRouteSteps(h *hop) {
 			detail += "; the circuit breaker is open until the hop accepts queued mail"
 		}
 	}
-	h.add(api.StageRoute, result, detail)
+	h.addStep(api.StageRoute, result, detail)
 	var addresses []string
 	for _, host := range h.target.Hosts {
 		addresses = append(addresses, describeHost(host))
 	}
 	slices.Sort(addresses)
 	if len(addresses) > 0 {
-		h.add(api.StageDNS, api.TestOK, strings.Join(addresses, ", "))
+		h.addStep(api.StageDNS, api.TestOK, strings.Join(addresses, ", "))
 	}
 }
 
@@ -88,49 +88,49 @@ func describeHost(h route.Host) string {
 }
 
 // addConnection records that the host has accepted the connection.
-func (h *hop) addConnection(t *site.Trial) {
-	h.add(api.StageConnection, api.TestOK, "from "+t.LocalIP+" to "+describeHost(t.Host))
+func (h *hop) addConnection(t *site.Diagnostic) {
+	h.addStep(api.StageConnection, api.TestOK, "from "+t.LocalIP+" to "+describeHost(t.Host))
 }
 
 // addTLS records the result of a TLS negotiation that the policy accepts.
-func (h *hop) addTLS(t *site.Trial) {
+func (h *hop) addTLS(t *site.Diagnostic) {
 	switch {
 	case t.Downgraded && t.TLS == "":
-		h.add(api.StageTLS, api.TestSkipped, "TLS has failed; mail is sent unencrypted, possibly after a delay")
+		h.addStep(api.StageTLS, api.TestSkipped, "TLS has failed; mail is sent unencrypted, possibly after a delay")
 	case t.TLS == "":
-		h.add(api.StageTLS, api.TestSkipped, "the session is not encrypted")
+		h.addStep(api.StageTLS, api.TestSkipped, "the session is not encrypted")
 	default:
-		h.add(api.StageTLS, api.TestOK, t.TLS)
+		h.addStep(api.StageTLS, api.TestOK, t.TLS)
 	}
 }
 
 // addLogin records whether an established session is authenticated.
-func (h *hop) addLogin(t *site.Trial) {
+func (h *hop) addLogin(t *site.Diagnostic) {
 	if t.LoggedIn {
-		h.add(api.StageLogin, api.TestOK, "as "+t.User)
+		h.addStep(api.StageLogin, api.TestOK, "as "+t.User)
 	} else {
-		h.add(api.StageLogin, api.TestSkipped, "no credentials were sent")
+		h.addStep(api.StageLogin, api.TestSkipped, "no credentials were sent")
 	}
 }
 
 // addSetupFailure records the steps of a session that could not be set up.
-func (h *hop) addSetupFailure(t *site.Trial, f *site.Failure) {
-	stage := stageOf(f)
+func (h *hop) addSetupFailure(t *site.Diagnostic, f *site.Failure) {
+	stage := failureStage(f)
 	if stage != api.StageConnection && t.Host.Addr.String() == f.IP {
 		h.addConnection(t)
 	}
 	if stage == api.StageLogin && t.Negotiated {
 		h.addTLS(t)
 	}
-	if t.Withheld {
-		h.add(stage, api.TestUnknown, f.Reply.Text)
+	if t.CredentialsWithheld {
+		h.addStep(stage, api.TestUnknown, f.Reply.Text)
 	} else {
 		h.addFailure(t, stage, f)
 	}
 }
 
-// stageOf returns the stage at which the setup of a session has failed.
-func stageOf(f *site.Failure) api.TestStage {
+// failureStage returns the stage at which the setup of a session has failed.
+func failureStage(f *site.Failure) api.TestStage {
 	lacksToken := f.Kind == event.ErrorConnect && f.Reply.Enhanced == "4.7.0"
 	switch {
 	case f.Kind == event.ErrorAuth || lacksToken:
@@ -142,17 +142,17 @@ func stageOf(f *site.Failure) api.TestStage {
 }
 
 // addFailure records a failed step. Greylisting and rate limits leave it open whether the hop would accept the mail.
-func (h *hop) addFailure(t *site.Trial, stage api.TestStage, f *site.Failure) {
-	if t.Throttled(f) {
-		h.add(stage, api.TestUnknown, describeReply(f.Reply))
+func (h *hop) addFailure(t *site.Diagnostic, stage api.TestStage, f *site.Failure) {
+	if t.IsThrottling(f) {
+		h.addStep(stage, api.TestUnknown, describeReply(f.Reply))
 	} else {
 		h.fail(stage, f)
 	}
 }
 
 // offerEnvelope sends the MAIL and RCPT commands that a delivery would send.
-func (r *run) offerEnvelope(ctx context.Context, h *hop, t *site.Trial, conn transport.Conn) {
-	form, to, err := r.prepare(ctx, h, conn.Peer())
+func (r *testRun) offerEnvelope(ctx context.Context, h *hop, t *site.Diagnostic, conn transport.Conn) {
+	prepared, to, err := r.prepare(ctx, h, conn.Peer())
 	if err != nil {
 		r.o.Log.Warn("failed to prepare the message of a delivery test", "error", err)
 		reason := "cannot prepare the message"
@@ -162,13 +162,13 @@ func (r *run) offerEnvelope(ctx context.Context, h *hop, t *site.Trial, conn tra
 		h.failWith(api.StageSender, reason+"; see this node's log")
 		return
 	}
-	res, failure := t.Offer(ctx, conn, form.From, to)
+	res, failure := t.OfferEnvelope(ctx, conn, prepared.From, to)
 	if res.Mail.Positive() {
-		h.add(api.StageSender, api.TestOK, "<"+form.From.String()+">: "+res.Mail.String()+"; DKIM: "+cmp.Or(form.Keys, api.Unsigned))
+		h.addStep(api.StageSender, api.TestOK, "<"+prepared.From.String()+">: "+res.Mail.String()+"; DKIM: "+cmp.Or(prepared.Keys, api.Unsigned))
 	}
 	switch {
 	case failure == nil:
-		h.add(api.StageRecipient, api.TestOK, "<"+to.String()+">: "+res.Rcpts[0].String())
+		h.addStep(api.StageRecipient, api.TestOK, "<"+to.String()+">: "+res.Rcpts[0].String())
 	case res.Mail.Positive() || failure.Kind == event.ErrorRecipient:
 		h.addFailure(t, api.StageRecipient, failure)
 	default:
@@ -177,22 +177,22 @@ func (r *run) offerEnvelope(ctx context.Context, h *hop, t *site.Trial, conn tra
 }
 
 // prepare rewrites and signs the message for peer. It returns the closed form and the rewritten recipient.
-func (r *run) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoing.Prepared, mail.Address, error) {
-	a := &h.m.Accepted
-	facts := recipient.PolicyVariables(h.m.Message, h.n)
-	facts.Data = h.handling.Data
-	facts = r.Router.VariablesFor(h.Router, facts)
-	form, err := r.Outgoing.Prepare(ctx, outgoing.Input{
-		ID: a.ID, Content: strings.NewReader(h.m.content), Open: func() (io.ReadCloser, error) { return h.m.Open(a) }, Size: a.Size,
-		Facts: facts, From: h.handling.ReturnPath(a.Envelope.From), Forwarded: recipient.IsForwarded(h.m.Message, h.n), Delivers: peer.Delivers,
-		Add: h.handling.Add, Remove: h.handling.Remove, UTF8: a.Envelope.UTF8, Now: h.m.At, Transport: h.Transport,
+func (r *testRun) prepare(ctx context.Context, h *hop, peer transport.Peer) (outgoing.Prepared, mail.Address, error) {
+	a := &h.message.Accepted
+	input := recipient.PolicyVariables(h.message.Message, h.recipientIndex)
+	input.Data = h.handling.Data
+	input = r.Router.VariablesFor(h.Router, input)
+	prepared, err := r.Outgoing.Prepare(ctx, outgoing.Input{
+		ID: a.ID, Content: strings.NewReader(h.message.content), Open: func() (io.ReadCloser, error) { return h.message.OpenContent(a) }, Size: a.Size,
+		PolicyInput: input, From: h.handling.ReturnPath(a.Envelope.From), Forwarded: recipient.IsForwarded(h.message.Message, h.recipientIndex), FinalDelivery: peer.FinalDelivery,
+		Add: h.handling.Add, Remove: h.handling.Remove, UTF8: a.Envelope.UTF8, Now: h.message.At, Transport: h.Transport,
 		Untrusted: func() bool { return a.Client.IP != "" && r.o.Queue.IsKnownUntrusted(a) },
 	})
 	if err != nil {
-		return form, mail.Address{}, err
+		return prepared, mail.Address{}, err
 	}
-	form.Close()
-	to := []mail.Recipient{h.m.Recipients[h.n].Recipient}
-	err = r.Outgoing.RewriteRecipients(h.Transport, to, func(int) *policy.Input { return facts }, a.Envelope.UTF8)
-	return form, to[0].Address, err
+	prepared.Close()
+	to := []mail.Recipient{h.message.Recipients[h.recipientIndex].Recipient}
+	err = r.Outgoing.RewriteRecipients(h.Transport, to, func(int) *policy.Input { return input }, a.Envelope.UTF8)
+	return prepared, to[0].Address, err
 }

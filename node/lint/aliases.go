@@ -23,7 +23,7 @@ func (c *tableChecker) checkAliasFile(path string) {
 	}
 	c.checked[path] = true
 	isAlias := func(key string) bool {
-		_, found := t.Find(aliases.Fold(key))
+		_, found := t.Find(aliases.NormalizeKey(key))
 		return found
 	}
 	u := c.usage[path]
@@ -39,7 +39,7 @@ func (c *tableChecker) checkAliasFile(path string) {
 // aliasProblems returns the problems in the entries of an alias file, without those in the files that it includes.
 func aliasProblems(t *aliases.Table, u *tableUsage, isAlias func(string) bool) (found problems) {
 	for key, e := range t.All {
-		if problem := cmp.Or(keyProblem(key, aliases.Fold, u), aliasKeyProblem(key, u)); problem != "" {
+		if problem := cmp.Or(keyProblem(key, aliases.NormalizeKey, u), aliasKeyProblem(key, u)); problem != "" {
 			found.add(e.Line, key, problem, true)
 		} else if problem := listProblem(e.Items, isAlias); problem != "" {
 			found.add(e.Line, key+" "+problem, problem, true)
@@ -176,7 +176,7 @@ func itemsProblem(list string, items []aliases.Item, isAlias func(string) bool) 
 		if item.Kind != aliases.Address {
 			continue
 		}
-		if problem := typographyProblem(strings.TrimSuffix(a.Local+"@"+a.Domain, "@"), aliases.Fold); problem != "" {
+		if problem := typographyProblem(strings.TrimSuffix(a.Local+"@"+a.Domain, "@"), aliases.NormalizeKey); problem != "" {
 			return "mail goes to a different address than it seems, because a recipient " + problem
 		}
 		if a.Domain == "" && strings.Trim(a.Local, "=-–—→&+|~") == "" {

@@ -28,8 +28,8 @@ type ConditionOptions struct {
 type conditionFinding struct {
 	path, message string
 	// subject is the part of the value that is mistaken.
-	subject string
-	harmful bool
+	subject  string
+	isDefect bool
 }
 
 // expressionError is a part of an expression that does not work.
@@ -42,36 +42,36 @@ type expressionError struct {
 }
 
 // CheckConditions returns the findings about the expressions of f, which z analyzes.
-func CheckConditions(f *config.File, z *policy.Analyzer, o ConditionOptions) (all []strict.Finding) {
-	for _, x := range conditionFindings(f, z, o) {
+func CheckConditions(f *config.File, analyzer *policy.Analyzer, o ConditionOptions) (all []strict.Finding) {
+	for _, x := range conditionFindings(f, analyzer, o) {
 		located := f.FindingAt(x.path, x.message, "condition", x.subject)
-		located.Harmful = x.harmful
+		located.IsDefect = x.isDefect
 		all = append(all, located)
 	}
 	return all
 }
 
 // conditionFindings implements CheckConditions.
-func conditionFindings(f *config.File, z *policy.Analyzer, o ConditionOptions) (all []conditionFinding) {
+func conditionFindings(f *config.File, analyzer *policy.Analyzer, o ConditionOptions) (all []conditionFinding) {
 	defined := newDefinitions(f, o)
 	uses := routerListUses(f)
 	for _, e := range f.Expressions() {
-		s := analyzedExpression{z.Analyze(e.Text), e.Text}
-		stakes := defined.stakesOf(e.Path, z)
+		s := analyzedExpression{analyzer.Analyze(e.Text), e.Text}
+		role := defined.roleOf(e.Path, analyzer)
 		if s.IsFalse() {
-			stakes = roleTuning
+			role = roleTuning
 		}
 		for _, m := range slices.Concat(s.literalProblems(), s.conflicts(), defined.problems(e.Path, s)) {
-			harmful := !m.mayBeIntended && (stakes == roleProtecting || (stakes == rolePermitting && m.negated))
-			all = append(all, conditionFinding{e.Path, m.message, m.subject, harmful})
+			isDefect := !m.mayBeIntended && (role == roleProtecting || (role == rolePermitting && m.negated))
+			all = append(all, conditionFinding{e.Path, m.message, m.subject, isDefect})
 		}
 		for _, use := range s.TableUses {
 			if list, ok := strings.CutPrefix(use.Table, "lists."); ok {
-				uses[list] = append(uses[list], listUse{newOperand(use.Key), stakes})
+				uses[list] = append(uses[list], listUse{newOperand(use.Key), role})
 			}
 		}
 	}
-	return slices.Concat(slices.Compact(all), listFindings(f, uses), orderFindings(f, z))
+	return slices.Concat(slices.Compact(all), listFindings(f, uses), orderFindings(f, analyzer))
 }
 
 // every reports whether all elements of a list satisfy f.

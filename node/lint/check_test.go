@@ -49,7 +49,7 @@ retry: [{name: default, steps: [F 4d 1h]}]
 func messages(f *config.File, o ConditionOptions) string {
 	var lines []string
 	for _, x := range conditionFindings(f, f.Env().NewAnalyzer(), o) {
-		lines = append(lines, map[bool]string{true: "defect ", false: "warning "}[x.harmful]+x.path+": "+x.message)
+		lines = append(lines, map[bool]string{true: "defect ", false: "warning "}[x.isDefect]+x.path+": "+x.message)
 	}
 	return strings.Join(lines, "\n")
 }

@@ -13,7 +13,7 @@ import (
 // ruleOrderCheck holds what is known about the rules of a stage above the one that is being checked.
 type ruleOrderCheck struct {
 	policyStage
-	z *policy.Analyzer
+	analyzer *policy.Analyzer
 	// deciding holds the conditions of the rules that end the stage.
 	deciding policy.FirstMatch
 	// lastSetter is the index of the last rule that can change a variable or the application.
@@ -26,23 +26,23 @@ type ruleOrderCheck struct {
 }
 
 // orderFindings returns the policy rules that come too late for the mail that they describe.
-func orderFindings(f *config.File, z *policy.Analyzer) (all []conditionFinding) {
+func orderFindings(f *config.File, analyzer *policy.Analyzer) (all []conditionFinding) {
 	for _, s := range stagesOf(f) {
-		c := ruleOrderCheck{policyStage: s, z: z, lastAccepting: -1, acceptsBy: map[string]bool{}}
+		c := ruleOrderCheck{policyStage: s, analyzer: analyzer, lastAccepting: -1, acceptsBy: map[string]bool{}}
 		for i := range s.rules {
 			if c.mayAccept(&s.rules[i]) {
 				c.lastAccepting = i
 			}
 		}
 		for i := range s.rules {
-			x := c.findShadow(i)
+			x := c.findShadowingRule(i)
 			if x.message == "" && s.path == "policy.rcpt" {
 				x = c.findLateRejection(i)
 			}
 			if x.message != "" {
 				x.path = fmt.Sprintf("%s[%d]", s.path, i)
-				x.subject = "order " + z.Analyze(s.rules[i].If).Text
-				x.harmful = x.harmful && !s.rules[i].DryRun
+				x.subject = "order " + analyzer.Analyze(s.rules[i].If).Text
+				x.isDefect = x.isDefect && !s.rules[i].DryRun
 				all = append(all, x)
 			}
 			c.add(i)
@@ -54,7 +54,7 @@ func orderFindings(f *config.File, z *policy.Analyzer) (all []conditionFinding) 
 // add makes rule i one of the earlier rules.
 func (c *ruleOrderCheck) add(i int) {
 	r := &c.rules[i]
-	condition := c.z.Analyze(r.If)
+	condition := c.analyzer.Analyze(r.If)
 	if len(r.Set) > 0 || r.Verdict+r.Application != "" {
 		c.lastSetter = i
 	}
@@ -74,12 +74,12 @@ func (c *ruleOrderCheck) add(i int) {
 	c.deciding.Add(condition)
 }
 
-// findShadow returns a finding if an earlier rule decides differently about all mail that rule i matches.
-func (c *ruleOrderCheck) findShadow(i int) conditionFinding {
+// findShadowingRule returns a finding if an earlier rule decides differently about all mail that rule i matches.
+func (c *ruleOrderCheck) findShadowingRule(i int) conditionFinding {
 	r := &c.rules[i]
-	condition := c.z.Analyze(r.If)
+	condition := c.analyzer.Analyze(r.If)
 	j := c.deciding.Find(condition, func(j int) bool {
-		mayHaveChanged := c.lastSetter > j && c.z.Analyze(c.rules[j].If).Uses("vars", "message.application")
+		mayHaveChanged := c.lastSetter > j && c.analyzer.Analyze(c.rules[j].If).Uses("vars", "message.application")
 		return !mayHaveChanged && !isRedundant(r, &c.rules[j])
 	})
 	if j < 0 {
@@ -87,16 +87,16 @@ func (c *ruleOrderCheck) findShadow(i int) conditionFinding {
 	}
 	earlier := &c.rules[j]
 	advice := "move it above rule " + earlier.Name
-	if r.Do != earlier.Do && endsStage(r) && c.z.Analyze(earlier.If).Implies(condition) { // moving it would disable the other
+	if r.Action != earlier.Action && endsStage(r) && c.analyzer.Analyze(earlier.If).Implies(condition) { // moving it would disable the other
 		advice = `give one of them a narrower "if", and put that one first`
 	}
 	// A closing rejection states the default. Below a refusal, nothing is lost or let through.
-	isDefault := condition.IsTrue() && r.Do == "reject" && i == len(c.rules)-1
-	letsThrough := earlier.Do == "accept" && (isProtective(r) || len(r.Set) > 0) && !isDefault
-	loses := earlier.Do == "discard" && (r.Do == "accept" || r.Do == "hold" || r.Redirect+r.Copy+r.Journal != "") && !condition.IsTrue()
+	isDefault := condition.IsTrue() && r.Action == "reject" && i == len(c.rules)-1
+	letsThrough := earlier.Action == "accept" && (isProtective(r) || len(r.Set) > 0) && !isDefault
+	loses := earlier.Action == "discard" && (r.Action == "accept" || r.Action == "hold" || r.Redirect+r.Copy+r.Journal != "") && !condition.IsTrue()
 	return conditionFinding{
-		message: fmt.Sprintf("rule %s never applies, because rule %s already %ss all mail that it matches; %s", r.Name, earlier.Name, earlier.Do, advice),
-		harmful: letsThrough || loses,
+		message:  fmt.Sprintf("rule %s never applies, because rule %s already %ss all mail that it matches; %s", r.Name, earlier.Name, earlier.Action, advice),
+		isDefect: letsThrough || loses,
 	}
 }
 
@@ -105,7 +105,7 @@ func (c *ruleOrderCheck) findShadow(i int) conditionFinding {
 // there to choose the reply.
 func (c *ruleOrderCheck) findLateRejection(i int) conditionFinding {
 	r := &c.rules[i]
-	condition := c.z.Analyze(r.If)
+	condition := c.analyzer.Analyze(r.If)
 	if i <= c.lastAccepting || len(c.accepting) == 0 || c.acceptsBy[""] || condition.IsFalse() {
 		return conditionFinding{}
 	}
@@ -113,7 +113,7 @@ func (c *ruleOrderCheck) findLateRejection(i int) conditionFinding {
 	switch {
 	case r.Greylist > 0:
 		return lateFinding(r, c.accepting[len(c.accepting)-1])
-	case r.Do == "" || r.Do == "accept":
+	case r.Action == "" || r.Action == "accept":
 		return conditionFinding{}
 	case len(groups) > 0 && condition.UsesOnly("client.ip", "client.helo", "nets", "lists") && !condition.HasNegation():
 		return c.findLateBlockList(r)
@@ -137,20 +137,20 @@ func (c *ruleOrderCheck) findLateRejection(i int) conditionFinding {
 // It is only a warning if r may be there to tell a network that it cannot relay.
 func (c *ruleOrderCheck) findLateBlockList(r *value.Rule) conditionFinding {
 	k := slices.IndexFunc(c.accepting, func(earlier *value.Rule) bool {
-		return c.z.Analyze(earlier.If).UsesOnly("rcpt", "lists", "lookups", "hostnames")
+		return c.analyzer.Analyze(earlier.If).UsesOnly("rcpt", "lists", "lookups", "hostnames")
 	})
 	if k < 0 {
 		return conditionFinding{}
 	}
 	x := lateFinding(r, c.accepting[k])
-	choosesReply := r.Do == "defer" || r.Reply.Code != 0
-	x.harmful = !choosesReply || c.z.Analyze(r.If).Uses("client.helo")
+	choosesReply := r.Action == "defer" || r.Reply.Code != 0
+	x.isDefect = !choosesReply || c.analyzer.Analyze(r.If).Uses("client.helo")
 	return x
 }
 
 // lateFinding returns the defect that r misses the mail which an earlier rule accepts.
 func lateFinding(r, accepting *value.Rule) conditionFinding {
-	return conditionFinding{harmful: true, message: fmt.Sprintf(
+	return conditionFinding{isDefect: true, message: fmt.Sprintf(
 		"rule %s never applies to clients that may send mail, because rule %s accepts their mail first; move it above rule %[2]s", r.Name, accepting.Name)}
 }
 
@@ -168,21 +168,21 @@ func testedGroups(condition *policy.Analysis) (groups []string) {
 // endsStage reports whether no later rule runs for mail that r matches. After a hold, later rules decide whether
 // the mail is permitted.
 func endsStage(r *value.Rule) bool {
-	isProvisional := r.Do == "accept" && r.Final != nil && !*r.Final
+	isProvisional := r.Action == "accept" && r.Final != nil && !*r.Final
 	maySkip := r.OnError == "skip" && r.If != ""
-	return r.Do != "" && r.Do != "hold" && r.Greylist == 0 && !r.DryRun && !isProvisional && !maySkip
+	return r.Action != "" && r.Action != "hold" && r.Greylist == 0 && !r.DryRun && !isProvisional && !maySkip
 }
 
 // isRedundant reports whether r has nothing to add to the decision of an earlier rule: it has the same verdict, or
 // both refuse the mail.
 func isRedundant(r, earlier *value.Rule) bool {
-	refuses := func(r *value.Rule) bool { return r.Do == "reject" || r.Do == "defer" }
-	return (r.Do == earlier.Do && !hasEffects(r)) || (refuses(r) && refuses(earlier))
+	refuses := func(r *value.Rule) bool { return r.Action == "reject" || r.Action == "defer" }
+	return (r.Action == earlier.Action && !hasEffects(r)) || (refuses(r) && refuses(earlier))
 }
 
 // mayAccept reports whether r can let mail in. A hold permits nothing by itself.
 func (c *ruleOrderCheck) mayAccept(r *value.Rule) bool {
-	return (r.Do == "accept" || r.Verdict != "") && !c.z.Analyze(r.If).IsFalse()
+	return (r.Action == "accept" || r.Verdict != "") && !c.analyzer.Analyze(r.If).IsFalse()
 }
 
 // hasEffects reports whether r does more than decide.

@@ -80,7 +80,7 @@ func (c *settingChecker) checkCredentials() {
 			if byHost { // the expressions tell routers apart, but not the hosts of one router
 				isShared = countOperators([]routerHop{h}) > 1
 			} else if h.router.MX != nil {
-				c.report(false, h.path, l.identity(), "router %s does not log in to MX hosts, because the credentials of transport %s list no hosts; "+
+				c.addFinding(false, h.path, l.identity(), "router %s does not log in to MX hosts, because the credentials of transport %s list no hosts; "+
 					"list the servers that they belong to in %s.hosts", h.router.Name, l.transport, l.path)
 			}
 			for _, host := range h.hosts {
@@ -99,7 +99,7 @@ func (c *settingChecker) reportLeak(l *unboundLogin, h routerHop, host string) {
 	if config.HasExpression(host) {
 		to = "any host that " + host + " yields"
 	}
-	c.report(true, l.path, l.identity()+" "+hostName(host), leakFormat, h.router.Name, l.transport, to, l.path)
+	c.addFinding(true, l.path, l.identity()+" "+hostName(host), leakFormat, h.router.Name, l.transport, to, l.path)
 }
 
 // isConstant reports whether a template has the same value for all mail.
@@ -122,11 +122,11 @@ func countOperators(hops []routerHop) int {
 		for _, entry := range h.hosts {
 			name := strings.TrimSuffix(hostName(entry), "/mx")
 			domain, err := publicsuffix.EffectiveTLDPlusOne(name)
-			_, notAddress := netip.ParseAddr(name)
+			_, addrErr := netip.ParseAddr(name)
 			switch {
 			case config.HasExpression(entry):
 				domain = entry
-			case err != nil || notAddress == nil:
+			case err != nil || addrErr == nil:
 				first = cmp.Or(first, groups[name], name)
 				groups[name] = first
 				domain = first
@@ -169,5 +169,5 @@ func FindMovedCredentials(previous, next *config.File) []strict.Finding {
 	}
 	reported := c.found[:known]
 	c.found = slices.DeleteFunc(c.found[known:], func(x settingFinding) bool { return slices.Contains(reported, x) })
-	return c.locate()
+	return c.locatedFindings()
 }

@@ -58,7 +58,7 @@ func TestRoutersThatWouldLeakCredentials(t *testing.T) {
 			if m != nil {
 				got = append(got, m[1]+m[2])
 			}
-			if strings.Contains(x.message, "hush") || (m != nil && x.harmful != (m[2] == "")) {
+			if strings.Contains(x.message, "hush") || (m != nil && x.isDefect != (m[2] == "")) {
 				t.Errorf("auth {%s} with routers %s: %v shows the password, or has the wrong severity", c.auth, c.routers, x)
 			}
 		}

@@ -69,7 +69,7 @@ func newDefinitions(f *config.File, o ConditionOptions) *definitions {
 	computed := []string{"vars." + policy.FilterVar}
 	for i, s := range stagesOf(f) {
 		for j := range s.rules {
-			if s.rules[j].Do == "discard" {
+			if s.rules[j].Action == "discard" {
 				d.lastDiscard[s.path] = j
 			}
 			for name, text := range s.rules[j].Set {
@@ -102,7 +102,7 @@ func (d *definitions) problems(path string, s analyzedExpression) (found []expre
 		found = append(found, m)
 	}
 	subjects := strings.TrimSpace(d.file.Keep.Subjects)
-	if subjects != "" && subjects != "true" && strings.Contains(path, "].set.") && slices.Contains(s.Results, "message.subject") {
+	if subjects != "" && subjects != "true" && strings.Contains(path, "].set.") && slices.Contains(s.ResultVariables, "message.subject") {
 		found = append(found, expressionError{subject: "keep.subjects", mayBeIntended: true,
 			message: "variables are stored in the history, so this one records subjects that keep.subjects keeps private; " +
 				`test message.subject in the rule's "if", and set a constant`})
@@ -118,8 +118,8 @@ func (d *definitions) checkVariable(path, name string) string {
 	}
 	first, isSet := d.firstSet[key]
 	if !isSet {
-		if near := closestSpelling(key, slices.Sorted(maps.Keys(d.firstSet))); near != "" {
-			return fmt.Sprintf(`no rule sets %s, so it is always ""; write vars.%s`, name, near)
+		if suggestion := closestSpelling(key, slices.Sorted(maps.Keys(d.firstSet))); suggestion != "" {
+			return fmt.Sprintf(`no rule sets %s, so it is always ""; write vars.%s`, name, suggestion)
 		}
 		return fmt.Sprintf(`no rule sets %s, so it is always ""; add a policy rule with set: {%s: VALUE}`, name, key)
 	}
@@ -144,24 +144,24 @@ func (d *definitions) checkValue(t literalTest) expressionError {
 		return expressionError{}
 	}
 	values = slices.Compact(slices.Sorted(slices.Values(values)))
-	near := closestSpelling(t.literal, values)
+	suggestion := closestSpelling(t.literal, values)
 	m := expressionError{subject: t.String()}
-	because := "it is not a possible value"
+	reason := "it is not a possible value"
 	switch {
 	case t.name == "client.listener":
-		m.mayBeIntended = !isMisspelling(t.literal, near) // the listener may have been removed, or be on another node
+		m.mayBeIntended = !isMisspelling(t.literal, suggestion) // the listener may have been removed, or be on another node
 		if d.foreignListeners && m.mayBeIntended {
 			return expressionError{}
 		}
-		because = "no listener has that name"
+		reason = "no listener has that name"
 	case strings.HasSuffix(t.name, "router"):
-		because = "no router has that name"
+		reason = "no router has that name"
 	case strings.HasPrefix(t.name, "vars."):
-		because = "no rule sets that value"
+		reason = "no rule sets that value"
 	}
-	m.message = t.never(because, "").reason
-	if near != "" {
-		m.message += "; write " + t.with(near).String()
+	m.message = t.neverMatches(reason, "").reason
+	if suggestion != "" {
+		m.message += "; write " + t.withLiteral(suggestion).String()
 		return m
 	}
 	values = slices.DeleteFunc(values, func(value string) bool { return value == policy.FilterVar })

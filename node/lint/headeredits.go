@@ -39,9 +39,9 @@ func (c *settingChecker) checkHeaderEdits() {
 		text := strings.ReplaceAll(e.Text, "$$", " ")
 		switch m := foreignGroupReference.FindStringSubmatch(text); {
 		case m != nil:
-			c.refuse(path+".text", "header edit %s inserts %s literally; write $%s for the group", e.Name, m[0], m[1]+m[2]+m[3])
+			c.addDefect(path+".text", "header edit %s inserts %s literally; write $%s for the group", e.Name, m[0], m[1]+m[2]+m[3])
 		case strings.Contains(text, "${"):
-			c.refuse(path+".text", `header edit %s inserts ${…} literally, because "text" expands only $1 to $9; `+
+			c.addDefect(path+".text", `header edit %s inserts ${…} literally, because "text" expands only $1 to $9; `+
 				`compute headers with headers_add in a policy rule, or write $$ for a dollar sign`, e.Name)
 		}
 	}
@@ -63,12 +63,12 @@ func (c *settingChecker) checkPatterns(path, edit string, patterns []string) {
 		}
 		starts[i], _ = literalPrefixes(tree)
 		if allSatisfy(starts[i], isOnlyHeaderName) {
-			c.refuse(path, `header edit %s matches no header, because %s is compared with "Name: value"; write a colon in place of $`, edit, p)
+			c.addDefect(path, `header edit %s matches no header, because %s is compared with "Name: value"; write a colon in place of $`, edit, p)
 			return
 		}
 		for k, other := range positive[:i] {
 			if areExclusive(starts[k], starts[i]) {
-				c.refuse(path, "header edit %s does nothing, because one header must match all patterns, and none starts with both %s and %s; "+
+				c.addDefect(path, "header edit %s does nothing, because one header must match all patterns, and none starts with both %s and %s; "+
 					"write one pattern, as in /%s|%s/", edit, other, p, other[1:len(other)-1], p[1:len(p)-1])
 				return
 			}

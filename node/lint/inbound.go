@@ -14,7 +14,7 @@ func (c *settingChecker) checkInbound() {
 	for i := range c.Listeners {
 		c.checkListener(entryPath("listeners", i), &c.Listeners[i])
 	}
-	if len(c.Listeners) > 0 && len(c.Cluster.Members) <= 1 && !c.Shares("listeners") {
+	if len(c.Listeners) > 0 && len(c.Cluster.Members) <= 1 && !c.SharesSection("listeners") {
 		c.checkAgainstListeners()
 	}
 	if c.TLS.Clients == "" {
@@ -41,17 +41,17 @@ func (c *settingChecker) checkInbound() {
 
 // checkListener checks the settings of one listener against each other.
 func (c *settingChecker) checkListener(path string, l *value.Listener) {
-	if l.TLSMode() == "off" && !l.Local() {
+	if l.TLSMode() == "off" && !l.IsUnixSocket() {
 		t := config.ListenerTLSMinimum(l)
 		c.reportIgnored(l.TLS == nil || l.TLS.Mode == "", path, "while listener "+l.Name+` has the TLS mode "off", which is the default; set the mode to "offer" or "require"`,
-			settingKey{"certificate", l.Certificate != ""}, settingKey{"tls.min", t.Min != ""}, settingKey{"tls.ciphers", len(t.Ciphers) > 0})
+			settingKey{"certificate", l.Certificate != ""}, settingKey{"tls.min", t.MinVersion != ""}, settingKey{"tls.ciphers", len(t.Ciphers) > 0})
 	}
 	if l.Strict != "" {
 		c.warnIgnored(path, `because "strict" names the same net and takes precedence; name only the exceptions in "strict"`,
 			settingKey{"bare_lf", l.BareLF == l.Strict}, settingKey{"submission.from", l.Submission != nil && l.Submission.From == l.Strict})
 	}
 	if l.Limits.PerClient > c.Limits.Connections {
-		c.warn(path+".limits.per_client", "a client cannot open more than the %d connections of limits.connections; raise that too", c.Limits.Connections)
+		c.addWarning(path+".limits.per_client", "a client cannot open more than the %d connections of limits.connections; raise that too", c.Limits.Connections)
 	}
 	if k := slices.IndexFunc(c.Priorities, func(p value.Priority) bool { return c.analyze(p.If).IsTrue() }); k >= 0 {
 		c.warnIgnored(path, "because priority rule "+c.Priorities[k].Name+` overrides the request of every client; give that rule an "if"`,
@@ -65,7 +65,7 @@ func (c *settingChecker) checkListener(path string, l *value.Listener) {
 	if s.From == "" || s.HeadersFrom == "" || s.From == s.HeadersFrom {
 		c.warnIgnored(path, `unless "headers_from" names clients that "from" does not; set both, or remove it`, settingKey{"unqualified_for", len(s.UnqualifiedFor) > 0})
 	}
-	if !l.Local() && !strings.HasPrefix(l.Address, config.SystemdPrefix) && s.Drop == "" {
+	if !l.IsUnixSocket() && !strings.HasPrefix(l.Address, config.SystemdPrefix) && s.DropDir == "" {
 		c.warnIgnored(path, "on a TCP listener, whose clients have no local account; move it to the listener on a Unix socket", settingKey{"sendmail", s.Sendmail != nil})
 	}
 }
@@ -76,18 +76,18 @@ func (c *settingChecker) checkAgainstListeners() {
 	for i, backend := range c.Logins {
 		isOffered := slices.ContainsFunc(c.Listeners, func(l value.Listener) bool { return slices.Contains(l.Logins, backend.Name) })
 		if !isOffered && !slices.Contains(c.Web.Logins, backend.Name) {
-			c.warn(entryPath("logins", i), `nobody can log in to this node with backend %s, because no listener names it; add "logins: [%[1]s]" to a listener with TLS`, backend.Name)
+			c.addWarning(entryPath("logins", i), `nobody can log in to this node with backend %s, because no listener names it; add "logins: [%[1]s]" to a listener with TLS`, backend.Name)
 		}
 	}
-	remote := slices.DeleteFunc(slices.Clone(c.Listeners), func(l value.Listener) bool { return l.Local() })
+	remote := slices.DeleteFunc(slices.Clone(c.Listeners), func(l value.Listener) bool { return l.IsUnixSocket() })
 	if len(remote) == 0 {
 		return
 	}
 	if path := c.findUse("client.name"); path != "" && allSatisfy(remote, func(l value.Listener) bool { return l.ReverseDNS != nil && !*l.ReverseDNS }) {
-		c.report(c.stopsMail(path), path, "", `client.name is always empty on this node, because every listener has "reverse_dns: false"; remove that key, or test client.ip`)
+		c.addFinding(c.stopsMail(path), path, "", `client.name is always empty on this node, because every listener has "reverse_dns: false"; remove that key, or test client.ip`)
 	}
 	if path := c.findUse("client.certificate"); path != "" && c.TLS.Clients == "" {
-		c.warn(path, "client.certificate is always empty on this node, because tls.clients is not set; set it to the CA certificates that sign your clients' certificates")
+		c.addWarning(path, "client.certificate is always empty on this node, because tls.clients is not set; set it to the CA certificates that sign your clients' certificates")
 	}
 	if allSatisfy(remote, func(l value.Listener) bool { return l.TLSMode() == "off" }) && c.API.Listen == "" {
 		c.warnIgnored("tls", `because no listener offers TLS; add "tls: offer" to one`, settingKey{"clients", c.TLS.Clients != ""})
@@ -109,7 +109,7 @@ func (c *settingChecker) stopsMail(path string) bool {
 	for stage, rules := range map[string][]value.Rule{"policy.connect": c.Policy.Connect, "policy.rcpt": c.Policy.RCPT, "policy.content": c.Policy.Content} {
 		for i, r := range rules {
 			if entryPath(stage, i)+".if" == path {
-				return r.Do != "" && r.Do != "accept" && !r.DryRun
+				return r.Action != "" && r.Action != "accept" && !r.DryRun
 			}
 		}
 	}
@@ -120,17 +120,17 @@ func (c *settingChecker) stopsMail(path string) bool {
 func (c *settingChecker) checkRules(stage string, rules []value.Rule) {
 	for i, r := range rules {
 		path := entryPath(stage, i)
-		refuses := r.Do == "reject" || r.Do == "defer"
+		refuses := r.Action == "reject" || r.Action == "defer"
 		isProvisional := r.Final != nil && !*r.Final
-		if refuses || r.Do == "discard" {
-			c.warnIgnored(path, `with "do: `+r.Do+`", which always ends the stage; put the exceptions in a rule above it`, settingKey{"final", isProvisional})
+		if refuses || r.Action == "discard" {
+			c.warnIgnored(path, `with "do: `+r.Action+`", which always ends the stage; put the exceptions in a rule above it`, settingKey{"final", isProvisional})
 		}
 		if refuses && stage == "policy.content" {
-			c.reportIgnored(!r.DryRun && !c.analyze(r.If).IsFalse(), path, `with "do: `+r.Do+`", because the message is not accepted; use "do: hold" to keep the message, or remove "do"`,
+			c.reportIgnored(!r.DryRun && !c.analyze(r.If).IsFalse(), path, `with "do: `+r.Action+`", because the message is not accepted; use "do: hold" to keep the message, or remove "do"`,
 				settingKey{"redirect", r.Redirect != ""}, settingKey{"copy", r.Copy != ""}, settingKey{"journal", r.Journal != ""})
 		}
-		if isProvisional && !r.DryRun && (r.Do == "accept" || r.Do == "hold") && stage == "policy.rcpt" && i == len(rules)-1 {
-			c.warn(path+".final", `rule %s is the last one, so no later rule accepts its mail, and the mail is rejected; `+
+		if isProvisional && !r.DryRun && (r.Action == "accept" || r.Action == "hold") && stage == "policy.rcpt" && i == len(rules)-1 {
+			c.addWarning(path+".final", `rule %s is the last one, so no later rule accepts its mail, and the mail is rejected; `+
 				"move it above the rules that accept this mail", r.Name)
 		}
 	}
@@ -159,10 +159,10 @@ func (c *settingChecker) checkScanner(path string, f *value.Filter) {
 	}
 	switch members := c.findResults(f.Name); {
 	case len(members) == 0:
-		c.refuse(path, "filter %s stops no mail, because a scanner only reports results and no rule reads them; "+
+		c.addDefect(path, "filter %s stops no mail, because a scanner only reports results and no rule reads them; "+
 			"add a rule to policy.content, such as {name: %[1]s, if: '%s', do: hold}", f.Name, test)
 	case f.Clamd != nil && isSubset(members, []string{"score"}):
-		c.refuse(path, "filter %s stops no mail, because the score of clamd is always 0; test %s", f.Name, test)
+		c.addDefect(path, "filter %s stops no mail, because the score of clamd is always 0; test %s", f.Name, test)
 	}
 }
 

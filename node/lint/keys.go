@@ -106,7 +106,7 @@ var shapeNames = map[table.Shapes]string{
 
 // isReachable reports whether a query may try a normalized key. The null sender is left out.
 func (u *tableUsage) isReachable(key string) bool {
-	return u.tried&table.ShapeOf(key) != 0 || key == "<>"
+	return u.triedShapes&table.ShapeOf(key) != 0 || key == "<>"
 }
 
 // listEntryProblem explains why no test of a list matches a normalized key, or returns "".
@@ -139,11 +139,11 @@ func lookupKeyProblem(key string, u *tableUsage) string {
 	shape := table.ShapeOf(key)
 	problem := "this entry never matches, because no query of the table tries " + shapeNames[shape] + " as a key; "
 	switch {
-	case u.broader&shape != 0:
+	case u.findShapes&shape != 0:
 		return problem + "query it with find instead of get"
 	case u.hasFindList:
 		return problem + "add that form to the lookup's find setting, or query the table with a whole address"
-	case u.tried&table.AddressShape == 0 && shape != table.SubdomainsShape && shape != table.StarShape:
+	case u.triedShapes&table.AddressShape == 0 && shape != table.SubdomainsShape && shape != table.StarShape:
 		return problem + "write only the domain or name, or query the table with a whole address, as in find(rcpt)"
 	}
 	return problem + "write a full address, or @domain for all addresses of one domain"

@@ -13,7 +13,7 @@ import (
 // listUse is a test of an operand against a named list.
 type listUse struct {
 	operand
-	stakes expressionRole
+	role expressionRole
 }
 
 // routerListUses returns the tests that settings other than expressions make against each named list.
@@ -38,16 +38,16 @@ func listFindings(f *config.File, uses map[string][]listUse) (all []conditionFin
 				operands = append(operands, use.operand)
 			}
 		}
-		matters := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.stakes != roleTuning })
+		matters := slices.ContainsFunc(uses[name], func(use listUse) bool { return use.role != roleTuning })
 		holdsNames := every(operands, func(o operand) bool {
 			return o.kind() != kindOther && o.kind() != kindFileName && o.kind() != kindLogin
 		})
 		for i, entry := range f.Lists[name].List {
-			x := conditionFinding{path: fmt.Sprintf("lists.%s[%d]", name, i), subject: entry, harmful: matters}
+			x := conditionFinding{path: fmt.Sprintf("lists.%s[%d]", name, i), subject: entry, isDefect: matters}
 			problem := entryProblem(strings.TrimSpace(entry), operands)
 			if reason := mail.SyntaxProblem(entry); reason != "" && strings.TrimSpace(entry) != "<>" { // the null sender
 				problem = "can never match an address, domain or name: " + reason
-				x.harmful = matters && holdsNames && hasWord(entry) && !strings.HasPrefix(entry, "[") && !isNormalizedAway(entry)
+				x.isDefect = matters && holdsNames && hasWord(entry) && !strings.HasPrefix(entry, "[") && !isNormalizedAway(entry)
 			}
 			if problem != "" {
 				x.message = fmt.Sprintf("lists.%s: %q %s", name, entry, problem)
@@ -92,11 +92,11 @@ func entryProblem(entry string, operands []operand) string {
 	case only(hasKind(kindAddress)) && (local == "" || (hasAt && domain == "")):
 		return wholeAddressesMessage + wildcardCorrection(tested, entry)
 	case only(hasKind(kindAddress)) && !hasAt && strings.Contains(entry, "."):
-		return wholeAddressesMessage + wildcardCorrection(tested, "@"+entry) + ", or keep it and test the list against " + tested.part("domain") + " too"
+		return wholeAddressesMessage + wildcardCorrection(tested, "@"+entry) + ", or keep it and test the list against " + tested.partVariable("domain") + " too"
 	case only(hasKind(kindDomain)) && hasAt && local != "":
-		return "never matches, because the list is tested only against domains; test it against " + tested.address() + " too"
+		return "never matches, because the list is tested only against domains; test it against " + tested.addressVariable() + " too"
 	case only(hasKind(kindLocal)) && hasAt && local != "":
-		return "never matches, because the list is tested only against local parts; test it against " + tested.address() + " too"
+		return "never matches, because the list is tested only against local parts; test it against " + tested.addressVariable() + " too"
 	}
 	return ""
 }

@@ -33,8 +33,8 @@ func newLiteralTest(c policy.Comparison) literalTest {
 // literalProblem explains why a test fails.
 type literalProblem struct {
 	reason string
-	// spelling is a test that works.
-	spelling string
+	// correction is a test that works.
+	correction string
 }
 
 // literalChecks each find one kind of mistake in a test that is not a regular expression, or return the zero
@@ -59,9 +59,9 @@ func (s analyzedExpression) literalProblems() (found []expressionError) {
 	for _, c := range s.Comparisons {
 		t := newLiteralTest(c)
 		// A test is merely redundant if the expression also has the spelling that works.
-		if p := s.check(t); p.reason != "" && !written[p.spelling] {
+		if p := s.check(t); p.reason != "" && !written[p.correction] {
 			matchesUnencoded := strings.HasSuffix(p.reason, missesEncodedMessage)
-			found = append(found, expressionError{p.reason + "; write " + p.spelling, t.String(), c.Negated, matchesUnencoded})
+			found = append(found, expressionError{p.reason + "; write " + p.correction, t.String(), c.Negated, matchesUnencoded})
 		}
 	}
 	return found
@@ -116,14 +116,14 @@ func (t literalTest) String() string {
 	return fmt.Sprintf("%s.%s(%q)", t.operand, t.function, t.literal)
 }
 
-// with returns the same test of another literal.
-func (t literalTest) with(literal string) literalTest {
+// withLiteral returns the same test of another literal.
+func (t literalTest) withLiteral(literal string) literalTest {
 	return literalTest{t.operand, t.function, literal}
 }
 
-// never returns the problem of a test that cannot match.
-func (t literalTest) never(because, spelling string) literalProblem {
-	return literalProblem{fmt.Sprintf("%s never matches, because %s", t, because), spelling}
+// neverMatches returns the problem of a test that cannot match.
+func (t literalTest) neverMatches(reason, correction string) literalProblem {
+	return literalProblem{fmt.Sprintf("%s never matches, because %s", t, reason), correction}
 }
 
 // variableOperand returns the operand for a variable.
@@ -135,7 +135,7 @@ func checkExtension(t literalTest) literalProblem {
 	if t.kind() != kindExtension || dot < 0 || !hasWord(t.literal[dot:]) {
 		return literalProblem{}
 	}
-	return t.never("an extension is what follows the last dot", t.with(strings.ToLower(t.literal[dot+1:])).String())
+	return t.neverMatches("an extension is what follows the last dot", t.withLiteral(strings.ToLower(t.literal[dot+1:])).String())
 }
 
 // checkFileName finds an attachment's name that is compared with a shell pattern.
@@ -144,7 +144,7 @@ func checkFileName(t literalTest) literalProblem {
 	if t.kind() != kindFileName || !ok || !hasWord(extension) || strings.ContainsAny(extension, ".*") {
 		return literalProblem{}
 	}
-	return t.never("* is not a wildcard here", fmt.Sprintf("%sextension == %q", strings.TrimSuffix(t.source, "name"), strings.ToLower(extension)))
+	return t.neverMatches("* is not a wildcard here", fmt.Sprintf("%sextension == %q", strings.TrimSuffix(t.source, "name"), strings.ToLower(extension)))
 }
 
 // checkIP finds a network where the text of an IP address is expected.
@@ -152,7 +152,7 @@ func checkIP(t literalTest) literalProblem {
 	if _, err := netip.ParsePrefix(t.literal); t.kind() != kindIP || err != nil {
 		return literalProblem{}
 	}
-	return t.never("it compares text", fmt.Sprintf("cidr(%q).containsIP(client.ip)", t.literal))
+	return t.neverMatches("it compares text", fmt.Sprintf("cidr(%q).containsIP(client.ip)", t.literal))
 }
 
 // checkWildcard finds a literal that is meant as a pattern.
@@ -164,7 +164,7 @@ func checkWildcard(t literalTest) literalProblem {
 	isWild := func(part string) bool { return strings.HasPrefix(part, "*") || strings.HasSuffix(part, "*") }
 	switch {
 	case t.function == policy.Equals && strings.HasPrefix(pattern, ".") && (t.isDomainName() || t.kind() == kindHelo):
-		return t.never("a leading dot covers subdomains only in a named list", wildcardCorrection(t.operand, "*"+pattern))
+		return t.neverMatches("a leading dot covers subdomains only in a named list", wildcardCorrection(t.operand, "*"+pattern))
 	case !strings.Contains(pattern, "*"):
 		return literalProblem{}
 	case t.kind() == kindAddress || t.kind() == kindLocal: // an asterisk is valid within a local part
@@ -179,7 +179,7 @@ func checkWildcard(t literalTest) literalProblem {
 	if t.function == policy.StartsWith || t.function == policy.Contains {
 		pattern = strings.TrimSuffix(pattern, "*") + "*"
 	}
-	return t.never("* is not a wildcard here", wildcardCorrection(t.operand, pattern))
+	return t.neverMatches("* is not a wildcard here", wildcardCorrection(t.operand, pattern))
 }
 
 // wildcardCorrection returns a test of o that does what pattern would do if * were a wildcard.
@@ -188,13 +188,13 @@ func wildcardCorrection(o operand, pattern string) string {
 	isPart := o.kind() == kindAddress || o.kind() == kindLocal || o.kind() == kindDomain
 	switch {
 	case isPart && isAddress && (local == "*" || local == ""):
-		o, pattern = variableOperand(o.part("domain")), domain
+		o, pattern = variableOperand(o.partVariable("domain")), domain
 	case isPart && isAddress && (domain == "*" || domain == ""):
-		o, pattern = variableOperand(o.part("local")), local
+		o, pattern = variableOperand(o.partVariable("local")), local
 	case isPart && isAddress:
-		o = variableOperand(o.address())
+		o = variableOperand(o.addressVariable())
 	case o.kind() == kindAddress && strings.HasPrefix(pattern, "*."):
-		o = variableOperand(o.part("domain"))
+		o = variableOperand(o.partVariable("domain"))
 	}
 	pattern = strings.ToLower(pattern)
 	if !strings.Contains(pattern, "*") {
@@ -228,7 +228,7 @@ func checkAddressPart(t literalTest) literalProblem {
 	}
 	switch kind := t.kind(); {
 	case kind == kindAddress && t.function == policy.Equals && isPartial:
-		if !hasAt && (!strings.Contains(text, ".") || t.address() == "address") { // it may be unqualified
+		if !hasAt && (!strings.Contains(text, ".") || t.addressVariable() == "address") { // it may be unqualified
 			return literalProblem{}
 		}
 		if strings.HasPrefix(text, ".") {
@@ -236,14 +236,14 @@ func checkAddressPart(t literalTest) literalProblem {
 		} else if !hasAt {
 			text = "@" + text
 		}
-		return t.never(t.source+" is a whole address", wildcardCorrection(t.operand, text))
+		return t.neverMatches(t.source+" is a whole address", wildcardCorrection(t.operand, text))
 	case !hasAt:
 	case kind == kindDomain && local == "" && t.function != policy.Equals: // == ignores a leading @
-		return t.never("a domain has no @", domainAfterAt(t, strings.ToLower(domain)).String())
+		return t.neverMatches("a domain has no @", domainAfterAt(t, strings.ToLower(domain)).String())
 	case kind == kindDomain && local != "" && t.function == policy.Equals:
-		return t.never("a domain has no @", wildcardCorrection(t.operand, text))
+		return t.neverMatches("a domain has no @", wildcardCorrection(t.operand, text))
 	case kind == kindLocal && local != "" && t.function == policy.Equals:
-		return t.never("a local part ends before the @", wildcardCorrection(t.operand, text))
+		return t.neverMatches("a local part ends before the @", wildcardCorrection(t.operand, text))
 	}
 	return literalProblem{}
 }
@@ -271,14 +271,14 @@ func checkSyntax(t literalTest) literalProblem {
 	}
 	switch {
 	case len(values) == 1:
-		return t.never(reason, t.with(values[0]).String())
+		return t.neverMatches(reason, t.withLiteral(values[0]).String())
 	case len(values) == 0 || t.source == "":
-		return t.never(reason, "one plain value in each string")
+		return t.neverMatches(reason, "one plain value in each string")
 	}
 	for i := range values {
 		values[i] = strconv.Quote(values[i])
 	}
-	return t.never(reason, fmt.Sprintf("%s in [%s]", t.operand, strings.Join(values, ", ")))
+	return t.neverMatches(reason, fmt.Sprintf("%s in [%s]", t.operand, strings.Join(values, ", ")))
 }
 
 // valuePattern matches an address, a domain or an extension within other text.
@@ -292,7 +292,7 @@ func checkCase(t literalTest) literalProblem {
 	case t.function == policy.Equals && t.isFolded(), t.kind() == kindHelo:
 		return literalProblem{}
 	case t.conversion == policy.UpperASCII && strings.ContainsFunc(t.literal, isLowerASCII):
-		return t.never(t.operand.String()+" is in uppercase", t.with(strings.ToUpper(t.literal)).String())
+		return t.neverMatches(t.operand.String()+" is in uppercase", t.withLiteral(strings.ToUpper(t.literal)).String())
 	case t.isLowercase():
 	case t.kind() == kindAddress && t.conversion == "" && (at >= 0 || t.function == policy.EndsWith):
 		cased = t.literal[at+1:]
@@ -306,7 +306,7 @@ func checkCase(t literalTest) literalProblem {
 	if !t.isLowercase() {
 		subject = "the domain"
 	}
-	return t.never(subject+" is in lowercase", t.with(strings.TrimSuffix(t.literal, cased)+toLowerASCII(cased)).String())
+	return t.neverMatches(subject+" is in lowercase", t.withLiteral(strings.TrimSuffix(t.literal, cased)+toLowerASCII(cased)).String())
 }
 
 // toLowerASCII converts the ASCII letters of text to lowercase, as lowerAscii does.
@@ -338,7 +338,7 @@ func (s analyzedExpression) checkEncoding(t literalTest) literalProblem {
 	case t.function == policy.Matches:
 		return literalProblem{t.String() + missesPunycodeMessage, `the labels in both forms, or put the domains in a named list, which matches either`}
 	default:
-		return literalProblem{t.String() + missesPunycodeMessage, t.String() + " || " + t.with(toPunycode(t.literal)).String()}
+		return literalProblem{t.String() + missesPunycodeMessage, t.String() + " || " + t.withLiteral(toPunycode(t.literal)).String()}
 	}
 	return literalProblem{}
 }

@@ -32,9 +32,9 @@ func (c *tableChecker) checkList(list string) {
 type problems []TableProblem
 
 // add appends a problem, unless message is "".
-func (p *problems) add(line int, entry, message string, harmful bool) {
+func (p *problems) add(line int, entry, message string, isDefect bool) {
 	if message != "" {
-		*p = append(*p, TableProblem{TablePosition{Line: line}, message, entry, harmful})
+		*p = append(*p, TableProblem{TablePosition{Line: line}, message, entry, isDefect})
 	}
 }
 
@@ -48,7 +48,7 @@ func (c *tableChecker) checkEntries(t table.Table, index int, criteria string, c
 	}
 	for path, found := range table.Derive(t, key{criteria}, find) {
 		for _, p := range found {
-			c.report(LookupPosition(index, path, p.Line), p.Entry, p.Message, p.Harmful)
+			c.report(LookupPosition(index, path, p.Line), p.Entry, p.Message, p.IsDefect)
 		}
 	}
 }
@@ -170,15 +170,15 @@ func (u nextHopUse) problem(value string) string {
 	if u.router == "" {
 		return ""
 	}
-	word, spelling := mistakenHost(value)
-	if spelling == "" || strings.Contains(u.tested, strings.ToLower(word)) { // a condition may give it a meaning
+	word, correction := mistakenHost(value)
+	if correction == "" || strings.Contains(u.tested, strings.ToLower(word)) { // a condition may give it a meaning
 		return ""
 	}
-	return fmt.Sprintf("router %s takes %s for the name of a host; write %s", u.router, word, spelling)
+	return fmt.Sprintf("router %s takes %s for the name of a host; write %s", u.router, word, correction)
 }
 
 // mistakenHost returns the first word of a next hop and a working spelling, if that word is not meant as a host.
-func mistakenHost(value string) (word, spelling string) {
+func mistakenHost(value string) (word, correction string) {
 	word, rest := value, ""
 	if end := strings.IndexAny(value, " \t"); end >= 0 {
 		word = value[:end]

@@ -61,14 +61,14 @@ func (o operand) String() string {
 	return o.source
 }
 
-// part returns the variable for the domain or the local part of the address that o is or belongs to.
-func (o operand) part(name string) string {
+// partVariable returns the variable for the domain or the local part of the address that o is or belongs to.
+func (o operand) partVariable(name string) string {
 	group, _, _ := strings.Cut(o.name, ".")
 	return group + "." + name
 }
 
-// address returns the variable for the whole address that o belongs to.
-func (o operand) address() string {
+// addressVariable returns the variable for the whole address that o belongs to.
+func (o operand) addressVariable() string {
 	group, _, _ := strings.Cut(o.name, ".")
 	return group
 }

@@ -20,11 +20,11 @@ type firstMatchList[T any] struct {
 	entries    []T
 	// describe returns the name and the condition of an entry.
 	describe func(i int, entry *T) (name, condition string)
-	// hides reports whether entry i ends the search for all mail that matches its condition and could reach entry j.
+	// shadows reports whether entry i ends the search for all mail that matches its condition and could reach entry j.
 	// Nil means that it always does.
-	hides func(i, j int) bool
-	// harms reports whether it is a defect that entry i hides entry j. Nil means that it never is.
-	harms func(i, j int) bool
+	shadows func(i, j int) bool
+	// isDefect reports whether it is a defect that entry i hides entry j. Nil means that it never is.
+	isDefect func(i, j int) bool
 }
 
 // check reports the entries that an earlier one hides.
@@ -33,7 +33,7 @@ func (l firstMatchList[T]) check(c *settingChecker) {
 	for j := range l.entries {
 		name, source := l.describe(j, &l.entries[j])
 		condition := c.analyze(source)
-		i := above.Find(condition, func(i int) bool { return l.hides == nil || l.hides(i, j) })
+		i := above.Find(condition, func(i int) bool { return l.shadows == nil || l.shadows(i, j) })
 		above.Add(condition)
 		if i < 0 {
 			continue
@@ -43,7 +43,7 @@ func (l firstMatchList[T]) check(c *settingChecker) {
 		if c.analyze(wide).Implies(condition) {
 			remedy = `give the two different conditions with "if" and put the narrower one first, or remove one`
 		}
-		c.report(l.harms != nil && l.harms(i, j), entryPath(l.path, j), condition.Text,
+		c.addFinding(l.isDefect != nil && l.isDefect(i, j), entryPath(l.path, j), condition.Text,
 			"%s %s is never used, because %s above it takes all of its mail; %s", l.noun, name, earlier, remedy)
 	}
 }
@@ -51,7 +51,7 @@ func (l firstMatchList[T]) check(c *settingChecker) {
 // checkOrder checks all lists in which the first matching entry applies, except the policy rules.
 func (c *settingChecker) checkOrder() {
 	firstMatchList[config.Router]{"routers", "router", c.Routers,
-		func(_ int, r *config.Router) (string, string) { return r.Name, r.If }, c.routerHides, c.isRouterMissed,
+		func(_ int, r *config.Router) (string, string) { return r.Name, r.If }, c.routerShadows, c.isRouterMissed,
 	}.check(c)
 	firstMatchList[value.Retry]{"retry", "retry rule", c.Retry,
 		func(_ int, r *value.Retry) (string, string) { return r.Name, r.If },
@@ -72,11 +72,11 @@ func (c *settingChecker) checkOrder() {
 		func(i, _ int) bool { return !c.ARC[i].Optional }, nil,
 	}.check(c)
 	firstMatchList[value.Rewrite]{"rewrites", "rewrite rule", c.Rewrites,
-		func(_ int, r *value.Rewrite) (string, string) { return r.Name, r.If }, c.rewriteHides,
+		func(_ int, r *value.Rewrite) (string, string) { return r.Name, r.If }, c.rewriteShadows,
 		func(i, j int) bool { return c.Rewrites[j].To != c.Rewrites[i].To },
 	}.check(c)
 	firstMatchList[value.HeaderEdit]{"header_edits", "header edit", c.HeaderEdits,
-		func(_ int, e *value.HeaderEdit) (string, string) { return e.Name, e.If }, c.headerEditHides,
+		func(_ int, e *value.HeaderEdit) (string, string) { return e.Name, e.If }, c.headerEditShadows,
 		func(i, j int) bool { return actionOf(&c.HeaderEdits[i]) != actionOf(&c.HeaderEdits[j]) },
 	}.check(c)
 	for n, t := range c.Transports {
@@ -92,8 +92,8 @@ func (c *settingChecker) checkOrder() {
 	}
 }
 
-// routerHides implements firstMatchList.hides for routers.
-func (c *settingChecker) routerHides(i, j int) bool {
+// routerShadows implements firstMatchList.hides for routers.
+func (c *settingChecker) routerShadows(i, j int) bool {
 	earlier := &c.Routers[i]
 	if !c.endsRouting(earlier) || c.analyze(earlier.If).Uses("rcpt.data") {
 		return false
@@ -137,7 +137,7 @@ func tlsStrength(r *config.Router) int {
 }
 
 // actionOf returns what a header edit does.
-func actionOf(e *value.HeaderEdit) string { return cmp.Or(e.Do, "remove") + " " + e.Text }
+func actionOf(e *value.HeaderEdit) string { return cmp.Or(e.Action, "remove") + " " + e.Text }
 
 // finalAlias matches a constant alias that names no further recipient.
 var finalAlias = lazyregexp.New(`^":(fail|defer|blackhole):[^"]*"$`)
@@ -182,8 +182,8 @@ func coversHosts(wide, narrow []string) bool {
 	})
 }
 
-// rewriteHides implements firstMatchList.hides for rewrite rules.
-func (c *settingChecker) rewriteHides(i, j int) bool {
+// rewriteShadows implements firstMatchList.hides for rewrite rules.
+func (c *settingChecker) rewriteShadows(i, j int) bool {
 	earlier, later := &c.Rewrites[i], &c.Rewrites[j]
 	if !earlier.Stop || len(earlier.Transports)+len(later.Transports) > 0 {
 		return false
@@ -194,8 +194,8 @@ func (c *settingChecker) rewriteHides(i, j int) bool {
 	return rewrite.ParsePlaces(later.In)&^rewrite.ParsePlaces(earlier.In) == 0
 }
 
-// headerEditHides implements firstMatchList.hides for header edits.
-func (c *settingChecker) headerEditHides(i, j int) bool {
+// headerEditShadows implements firstMatchList.hides for header edits.
+func (c *settingChecker) headerEditShadows(i, j int) bool {
 	earlier, later := &c.HeaderEdits[i], &c.HeaderEdits[j]
 	samePass := (len(earlier.Transports) == 0) == (len(later.Transports) == 0)
 	return samePass && isSubset(later.Transports, earlier.Transports) && isSubset(earlier.Match, later.Match)

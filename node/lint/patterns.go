@@ -39,18 +39,18 @@ func checkPattern(t literalTest) literalProblem {
 	}
 	needs := func(r rune) bool { return !canMatchWithout(re, func(other rune) bool { return other == r }) }
 	isName := t.isDomainName() || t.kind() == kindAddress || t.kind() == kindLocal || t.kind() == kindHelo || t.kind() == kindExtension
-	ignoringCase := t.with("(?i)" + t.literal).String()
+	ignoringCase := t.withLiteral("(?i)" + t.literal).String()
 	switch m := delimitedPattern.FindStringSubmatch(t.literal); {
 	case m != nil && (isName || strings.HasPrefix(m[1], "^") || strings.HasSuffix(m[1], "$")):
-		return t.never("the slashes are part of the pattern", t.with("(?i)"+m[1]).String())
+		return t.neverMatches("the slashes are part of the pattern", t.withLiteral("(?i)"+m[1]).String())
 	case isName && strings.Contains(t.literal, `\\.`) && needs('\\'):
-		return t.never("two backslashes in a raw string match a backslash", t.with(strings.ReplaceAll(t.literal, `\\`, `\`)).String())
+		return t.neverMatches("two backslashes in a raw string match a backslash", t.withLiteral(strings.ReplaceAll(t.literal, `\\`, `\`)).String())
 	case t.kind() == kindDomain && needs('@'):
-		return t.never("a domain has no @", literalTest{variableOperand(t.address()), policy.Matches, t.literal}.String())
+		return t.neverMatches("a domain has no @", literalTest{variableOperand(t.addressVariable()), policy.Matches, t.literal}.String())
 	case t.kind() == kindExtension && needs('.'):
-		return t.never("an extension has no dot", strings.TrimSuffix(t.source, "extension")+"name.matches("+patternLiteral("(?i)"+t.literal)+")")
+		return t.neverMatches("an extension has no dot", strings.TrimSuffix(t.source, "extension")+"name.matches("+patternLiteral("(?i)"+t.literal)+")")
 	case t.isLowercase() && t.kind() != kindHelo && !canMatchWithout(re, isUpperASCII):
-		return t.never(t.operand.String()+" is in lowercase", ignoringCase)
+		return t.neverMatches(t.operand.String()+" is in lowercase", ignoringCase)
 	}
 	return literalProblem{}
 }

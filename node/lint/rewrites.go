@@ -27,7 +27,7 @@ func (c *settingChecker) checkRewrites() {
 		readsAddress := c.analyze(r.If).Uses("address")
 		takesAll := !readsAddress || c.sparesOnlySingleAddresses(r.If)
 		if r.To != "" && len(r.In) == 0 && takesAll && !selectsAddresses && !c.analyze(r.To).Uses("address") {
-			c.refuseReplacedRecipients(path, r)
+			c.reportReplacedRecipients(path, r)
 		}
 		selectsAddresses = selectsAddresses || (r.Stop && readsAddress)
 		c.checkConstantResult(path, r)
@@ -44,32 +44,32 @@ func (c *settingChecker) sparesOnlySingleAddresses(source string) bool {
 	return !condition.Uses("lists") && allSatisfy(condition.Comparisons, isException) && c.analyze(`address == "user@`+otherDomain+`"`).Implies(condition)
 }
 
-// refuseReplacedRecipients adds the finding that a rule treats recipients like senders, because it has no "in".
-func (c *settingChecker) refuseReplacedRecipients(path string, r *value.Rewrite) {
-	text, isConstant := c.constant(r.To)
+// reportReplacedRecipients adds the finding that a rule treats recipients like senders, because it has no "in".
+func (c *settingChecker) reportReplacedRecipients(path string, r *value.Rewrite) {
+	text, isConstant := c.constantValue(r.To)
 	switch {
 	case isConstant && strings.TrimSpace(text) == "": // it changes nothing
 	case len(r.Transports) > 0:
-		c.refuse(path, `rewrite rule %s also replaces every address in the To and Cc headers, because it has no "in" and ignores the old address; `+
+		c.addDefect(path, `rewrite rule %s also replaces every address in the To and Cc headers, because it has no "in" and ignores the old address; `+
 			`to change only the sender, add "in: [envelope_from, from]"`, r.Name)
 	default:
-		c.refuse(path, `rewrite rule %s also replaces every recipient, so the mail does not reach them, because it has no "in" and ignores the old address; `+
+		c.addDefect(path, `rewrite rule %s also replaces every recipient, so the mail does not reach them, because it has no "in" and ignores the old address; `+
 			`to change only the sender, add "in: [envelope_from, from]", or name envelope_to there if you mean to redirect the mail`, r.Name)
 	}
 }
 
 // checkConstantResult warns if the result of a rule is a constant that the rule cannot use.
 func (c *settingChecker) checkConstantResult(path string, r *value.Rewrite) {
-	text, isConstant := c.constant(r.To)
+	text, isConstant := c.constantValue(r.To)
 	if !isConstant {
 		return
 	}
 	to, err := c.Env().AddressText(r.To)
-	anyAddress, also := c.Env().AddressCondition("")
-	if err != nil || also != nil {
+	anyAddress, conditionErr := c.Env().AddressCondition("")
+	if err != nil || conditionErr != nil {
 		return // validation reports the error
 	}
-	rules := rewrite.Rules{{If: anyAddress, To: to, In: rewrite.ParsePlaces(r.In), Whole: r.Whole}}
+	rules := rewrite.Rules{{If: anyAddress, To: to, Places: rewrite.ParsePlaces(r.In), IncludesDisplayName: r.Whole}}
 	for _, place := range rewrite.Places() {
 		_, err := rules.Rewrite(&policy.Input{}, mail.Address{Local: "user", Domain: otherDomain}, place.Place, true)
 		failure, ok := errors.AsType[*rewrite.Error](err)
@@ -83,7 +83,7 @@ func (c *settingChecker) checkConstantResult(path string, r *value.Rewrite) {
 		case !r.Whole && strings.Contains(text, "<"):
 			remedy = `a display name needs "whole: true"`
 		}
-		c.refuse(path+".to", "rewrite rule %s defers the mail that it matches: %v; %s", r.Name, failure.Err, remedy)
+		c.addDefect(path+".to", "rewrite rule %s defers the mail that it matches: %v; %s", r.Name, failure.Err, remedy)
 		return
 	}
 }
@@ -102,10 +102,10 @@ func (c *settingChecker) checkTransportList(path, subject string, transports, na
 	}
 	switch {
 	case !slices.ContainsFunc(transports, c.mayDeliverWith):
-		c.warn(path+".transports", "%s never applies, because no router uses its transports; list the transports that deliver this mail, such as %s",
+		c.addWarning(path+".transports", "%s never applies, because no router uses its transports; list the transports that deliver this mail, such as %s",
 			subject, c.firstTransport())
 	case slices.Equal(transports, []string{"smtp"}) && len(skipped) > 0:
-		c.warn(path+".transports", `%s skips the mail of transport %s, because "smtp" names only the default transport; `+
+		c.addWarning(path+".transports", `%s skips the mail of transport %s, because "smtp" names only the default transport; `+
 			`write "transports: [smtp, %[2]s]", or give the default transport another name if you mean only that one`, subject, strings.Join(skipped, ", "))
 	}
 }

@@ -24,8 +24,8 @@ const (
 // protectiveSections are the lists, other than the policy stages, whose conditions have the stakes protects.
 var protectiveSections = []string{"routers", "transports", "rewrites", "header_edits", "dkim", "rates"}
 
-// stakesOf classifies the expression at a key path.
-func (d *definitions) stakesOf(path string, z *policy.Analyzer) expressionRole {
+// roleOf classifies the expression at a key path.
+func (d *definitions) roleOf(path string, analyzer *policy.Analyzer) expressionRole {
 	section, rest, _ := strings.Cut(path, "[")
 	number, key, _ := strings.Cut(rest, "].")
 	index, _ := strconv.Atoi(number) // a path without one names no entry
@@ -35,11 +35,11 @@ func (d *definitions) stakesOf(path string, z *policy.Analyzer) expressionRole {
 		}
 		r := &s.rules[index]
 		switch {
-		case r.DryRun || z.Analyze(r.If).IsFalse() || !slices.Contains([]string{"if", "verdict", "redirect", "copy", "journal"}, key):
+		case r.DryRun || analyzer.Analyze(r.If).IsFalse() || !slices.Contains([]string{"if", "verdict", "redirect", "copy", "journal"}, key):
 			return roleTuning
-		case isProtective(r) || len(r.Set) > 0 || (r.Do == "accept" && index < d.lastDiscard[section]):
+		case isProtective(r) || len(r.Set) > 0 || (r.Action == "accept" && index < d.lastDiscard[section]):
 			return roleProtecting
-		case r.Do == "accept":
+		case r.Action == "accept":
 			return rolePermitting
 		}
 		return roleTuning
@@ -53,6 +53,6 @@ func (d *definitions) stakesOf(path string, z *policy.Analyzer) expressionRole {
 
 // isProtective reports whether r stops mail, hides a part of it, or sends it elsewhere.
 func isProtective(r *value.Rule) bool {
-	stops := (r.Do != "" && r.Do != "accept") || r.Verdict != "" || r.Greylist > 0
+	stops := (r.Action != "" && r.Action != "accept") || r.Verdict != "" || r.Greylist > 0
 	return stops || len(r.HeadersRemove) > 0 || r.Redirect+r.Copy+r.Journal != ""
 }

@@ -109,12 +109,12 @@ func (c *settingChecker) checkRouters() {
 func (c *settingChecker) checkLastRouter(path string, r *config.Router) {
 	for _, k := range []settingKey{{"unseen", r.Unseen}, {"copy", r.Copy != ""}} {
 		if k.isSet && r.RedirectRouter == "" {
-			c.refuse(path+"."+k.name, "router %s is the last one, so after the copy no router delivers the original, and it bounces; "+
+			c.addDefect(path+"."+k.name, "router %s is the last one, so after the copy no router delivers the original, and it bounces; "+
 				"add a router below it that delivers this mail", r.Name)
 		}
 	}
 	if r.PassOnTimeout {
-		c.refuse(path+".pass_on_timeout", `router %s is the last one, so "pass_on_timeout" bounces mail whenever DNS times out; `+
+		c.addDefect(path+".pass_on_timeout", `router %s is the last one, so "pass_on_timeout" bounces mail whenever DNS times out; `+
 			"remove it to defer such mail, or add a router below it", r.Name)
 	}
 }
@@ -129,7 +129,7 @@ func (c *settingChecker) checkIgnoredHosts(h routerHop) {
 		contains := func(p value.Prefix) bool { return netip.Prefix(p).Contains(addr) }
 		for _, net := range h.router.IgnoreTargetHosts {
 			if slices.ContainsFunc(c.Nets[net].List, contains) {
-				c.report(true, h.path, host, "router %s never connects to %s, because its ignore_target_hosts includes nets.%s; "+
+				c.addFinding(true, h.path, host, "router %s never connects to %s, because its ignore_target_hosts includes nets.%s; "+
 					"name a net there that leaves out this address", h.router.Name, host, net)
 				break
 			}
@@ -148,10 +148,10 @@ func (c *settingChecker) checkDANE(h routerHop) {
 	}
 	switch {
 	case h.router.MX == nil && allSatisfy(h.hosts, isIPAddress):
-		c.report(h.router.DANE == "require", h.path, h.router.DANE, `"dane: %s" %s in router %s, because an IP address has no TLSA records; name the host, or use "tls: verify" instead`,
+		c.addFinding(h.router.DANE == "require", h.path, h.router.DANE, `"dane: %s" %s in router %s, because an IP address has no TLSA records; name the host, or use "tls: verify" instead`,
 			h.router.DANE, effect, h.router.Name)
 	case !c.mayTrustDNSSEC():
-		c.report(h.router.DANE == "require", h.path, h.router.DANE, `"dane: %s" %s in router %s, because no resolver is trusted for DNSSEC; put a validating resolver on a loopback address `+
+		c.addFinding(h.router.DANE == "require", h.path, h.router.DANE, `"dane: %s" %s in router %s, because no resolver is trusted for DNSSEC; put a validating resolver on a loopback address `+
 			`in dns.servers, or set "dns.trust_ad: true" if the path to yours is secure`, h.router.DANE, effect, h.router.Name)
 	}
 }

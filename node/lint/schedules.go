@@ -22,7 +22,7 @@ func (c *settingChecker) checkSchedules() {
 		c.warnIgnored("dsn", `because dsn.warn_after is empty; list an age there, such as [4h]`, settingKey{"warn_if", c.DSN.WarnIf != defaults.DSN.WarnIf})
 	}
 	if len(c.DSN.WarnAfter) > 0 && !slices.Equal(c.DSN.WarnAfter, defaults.DSN.WarnAfter) && c.expiresBefore(c.DSN.WarnAfter[0]) {
-		c.warn("dsn.warn_after", `no delay warning is sent, because every retry rule gives up earlier; list a lower age, or extend the rules' "steps"`)
+		c.addWarning("dsn.warn_after", `no delay warning is sent, because every retry rule gives up earlier; list a lower age, or extend the rules' "steps"`)
 	}
 	f := c.Freeze
 	if c.DSN.DoubleBounce != "freeze" {
@@ -70,7 +70,7 @@ func (c *settingChecker) expiresBefore(age value.Duration) bool {
 // checkRetryRule checks the times of one retry rule.
 func (c *settingChecker) checkRetryRule(path string, r *value.Retry) {
 	if len(r.WarnAfter) > 0 && time.Duration(r.WarnAfter[0]) > lastCutoff(r) {
-		c.warn(path+".warn_after", `retry rule %s sends no delay warning, because it gives up earlier; list a lower age, or extend "steps"`, r.Name)
+		c.addWarning(path+".warn_after", `retry rule %s sends no delay warning, because it gives up earlier; list a lower age, or extend "steps"`, r.Name)
 	}
 	limit := time.Duration(c.RetryLimits.Interval)
 	if limit < time.Duration(config.Defaults().RetryLimits.Interval) {
@@ -78,7 +78,7 @@ func (c *settingChecker) checkRetryRule(path string, r *value.Retry) {
 	}
 	for i, step := range parseSteps(r) {
 		if step.Interval > limit {
-			c.warn(entryPath(path+".steps", i), "retry rule %s still retries every 24 hours, the longest possible interval; write 24h or less", r.Name)
+			c.addWarning(entryPath(path+".steps", i), "retry rule %s still retries every 24 hours, the longest possible interval; write 24h or less", r.Name)
 			return
 		}
 	}

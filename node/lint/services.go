@@ -4,7 +4,7 @@ import "strings"
 
 // checkServices checks the web UI, the HTTP API, alerts and periodic checks.
 func (c *settingChecker) checkServices() {
-	if w := &c.Web; w.Listen == "" && !c.Shares("web") {
+	if w := &c.Web; w.Listen == "" && !c.SharesSection("web") {
 		c.warnIgnored("web", "without web.listen, which enables the web UI; set it to an address such as 127.0.0.1:8443",
 			settingKey{"passwords", w.Passwords != ""}, settingKey{"logins", len(w.Logins) > 0}, settingKey{"openid", w.OpenID != nil}, settingKey{"teams", len(w.Teams) > 0})
 	} else if w.TLS == "off" {
@@ -12,7 +12,7 @@ func (c *settingChecker) checkServices() {
 	}
 	if t := c.API.TLS; t != nil && t.Mode == "off" {
 		c.warnIgnored("api", `while the API has the TLS mode "off"; remove it, or set the mode to "implicit"`,
-			settingKey{"certificate", c.API.Certificate != ""}, settingKey{"tls.min", t.Min != ""}, settingKey{"tls.ciphers", len(t.Ciphers) > 0})
+			settingKey{"certificate", c.API.Certificate != ""}, settingKey{"tls.min", t.MinVersion != ""}, settingKey{"tls.ciphers", len(t.Ciphers) > 0})
 	}
 	if c.NextHopCheck.Interval == 0 {
 		c.warnIgnored("next_hop_check", `with "interval: 0s", which turns the checks off; remove one of them`, settingKey{"except", len(c.NextHopCheck.Except) > 0})

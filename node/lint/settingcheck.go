@@ -26,7 +26,7 @@ type settingFinding struct {
 	message string
 	// identity tells it from other findings at the same path.
 	identity string
-	harmful  bool
+	isDefect bool
 }
 
 // settingChecker collects the findings of one configuration.
@@ -44,8 +44,8 @@ type settingChecker struct {
 }
 
 // newSettingChecker returns a checker without findings.
-func newSettingChecker(f *config.File, z *policy.Analyzer) *settingChecker {
-	c := &settingChecker{File: f, analyzer: z, hops: listHops(f), expressions: f.Expressions(), jumpTargets: map[string]bool{}}
+func newSettingChecker(f *config.File, analyzer *policy.Analyzer) *settingChecker {
+	c := &settingChecker{File: f, analyzer: analyzer, hops: listHops(f), expressions: f.Expressions(), jumpTargets: map[string]bool{}}
 	schema.Visit(config.Schema(), f, func(v schema.Value) {
 		if v.Text != "" {
 			c.texts = append(c.texts, v)
@@ -59,17 +59,17 @@ func newSettingChecker(f *config.File, z *policy.Analyzer) *settingChecker {
 }
 
 // CheckSettings returns the findings for a configuration that has passed validation. z analyzes its expressions.
-func CheckSettings(f *config.File, z *policy.Analyzer) []strict.Finding {
-	c := newSettingChecker(f, z)
+func CheckSettings(f *config.File, analyzer *policy.Analyzer) []strict.Finding {
+	c := newSettingChecker(f, analyzer)
 	c.checkAll()
-	return c.locate()
+	return c.locatedFindings()
 }
 
-// locate returns the findings with their positions.
-func (c *settingChecker) locate() (all []strict.Finding) {
+// locatedFindings returns the findings with their positions.
+func (c *settingChecker) locatedFindings() (all []strict.Finding) {
 	for _, x := range c.found {
 		located := c.FindingAt(x.path, x.message, x.identity)
-		located.Harmful = x.harmful
+		located.IsDefect = x.isDefect
 		all = append(all, located)
 	}
 	return all
@@ -97,24 +97,24 @@ var typographicQuotes = lazyregexp.New(`(?s)^[“„‘‚].*[”“’‘]$`)
 func (c *settingChecker) checkQuotes() {
 	for _, v := range c.texts {
 		if typographicQuotes.MatchString(v.Text) && !strings.HasPrefix(v.Path, "lists.") { // list entries have their own warning
-			c.warn(v.Path, `the typographic quotes are part of the value of %s; replace them with plain ones (" or ')`, v.Path)
+			c.addWarning(v.Path, `the typographic quotes are part of the value of %s; replace them with plain ones (" or ')`, v.Path)
 		}
 	}
 }
 
-// warn adds a warning.
-func (c *settingChecker) warn(path, format string, args ...any) {
-	c.report(false, path, "", format, args...)
+// addWarning adds a warning.
+func (c *settingChecker) addWarning(path, format string, args ...any) {
+	c.addFinding(false, path, "", format, args...)
 }
 
-// refuse adds a defect.
-func (c *settingChecker) refuse(path, format string, args ...any) {
-	c.report(true, path, "", format, args...)
+// addDefect adds a defect.
+func (c *settingChecker) addDefect(path, format string, args ...any) {
+	c.addFinding(true, path, "", format, args...)
 }
 
-// report adds a finding. Its identity consists of format and subject, but not of args, which may name other entries.
-func (c *settingChecker) report(harmful bool, path, subject, format string, args ...any) {
-	c.found = append(c.found, settingFinding{path, fmt.Sprintf(format, args...), format + subject, harmful})
+// addFinding adds a finding. Its identity consists of format and subject, but not of args, which may name other entries.
+func (c *settingChecker) addFinding(isDefect bool, path, subject, format string, args ...any) {
+	c.found = append(c.found, settingFinding{path, fmt.Sprintf(format, args...), format + subject, isDefect})
 }
 
 // settingKey is the name of a setting, and whether the configuration sets it.
@@ -129,10 +129,10 @@ func (c *settingChecker) warnIgnored(path, reason string, keys ...settingKey) {
 }
 
 // reportIgnored is like warnIgnored, but the findings are defects if harmful is set.
-func (c *settingChecker) reportIgnored(harmful bool, path, reason string, keys ...settingKey) {
+func (c *settingChecker) reportIgnored(isDefect bool, path, reason string, keys ...settingKey) {
 	for _, k := range keys {
 		if k.isSet {
-			c.report(harmful, path+"."+k.name, "", "%q has no effect %s", k.name, reason)
+			c.addFinding(isDefect, path+"."+k.name, "", "%q has no effect %s", k.name, reason)
 		}
 	}
 }

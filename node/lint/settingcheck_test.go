@@ -286,7 +286,7 @@ func TestOnlyHarmfulFindingsAreDefects(t *testing.T) {
 		`transports: [{name: spare, smtp: {ip: '4'}}]`:                                      false,
 		"routers: [{ISP, tls: try}]\ntransports: [{name: isp, smtp: {tls: {ca: ca.pem}}}]":  false,
 	} {
-		if got := find(t, dir, text); len(got) != 1 || got[0].harmful != want {
+		if got := find(t, dir, text); len(got) != 1 || got[0].isDefect != want {
 			t.Errorf("%s\nFind() = %v, want one finding that is a defect: %t", text, got, want)
 		}
 	}

@@ -25,25 +25,25 @@ const (
 // checkSites checks the rules in "sites".
 func (c *settingChecker) checkSites() {
 	hasSource := false
-	mostMessages := defaultConnectionMessages
+	maxMessages := defaultConnectionMessages
 	for _, t := range c.Transports {
 		if t.SMTP != nil {
 			hasSource = hasSource || t.SMTP.Source+t.SMTP.Pool != ""
-			mostMessages = max(mostMessages, t.SMTP.Messages)
+			maxMessages = max(maxMessages, t.SMTP.MaxMessages)
 		}
 	}
 	for i, s := range c.Sites {
 		path := entryPath("sites", i)
 		if s.Per == "address" && !hasSource && len(c.Pools) == 0 {
-			c.warn(path+".per", `site rule %s limits nothing, because "per: address" needs a transport that sets "source" or "pool"; `+
+			c.addWarning(path+".per", `site rule %s limits nothing, because "per: address" needs a transport that sets "source" or "pool"; `+
 				`set one, or write "per: site"`, s.Name)
 		}
-		if s.MessagesPerConnection > mostMessages {
-			c.warn(path+".messages_per_connection", `a connection still ends after at most %d messages; also raise the transport's "connection_max_messages"`, mostMessages)
+		if s.MessagesPerConnection > maxMessages {
+			c.addWarning(path+".messages_per_connection", `a connection still ends after at most %d messages; also raise the transport's "connection_max_messages"`, maxMessages)
 		}
 		hasLimits := func(p providers.Provider) bool { return p.Connections+p.MessagesPerMinute+p.MessagesPerConnection > 0 }
 		if k := slices.IndexFunc(c.KnownSites.Providers, hasLimits); k >= 0 && s.Per != "address" && c.analyze(s.If).IsTrue() {
-			c.warn(entryPath("known_sites.providers", k), `the limits of provider %s have no effect, because site rule %s replaces them for every destination; `+
+			c.addWarning(entryPath("known_sites.providers", k), `the limits of provider %s have no effect, because site rule %s replaces them for every destination; `+
 				`give that rule an "if" that leaves out the provider's hosts`, c.KnownSites.Providers[k].Name, s.Name)
 		}
 		c.checkSharedDestination(path, &s)
@@ -77,10 +77,10 @@ func (c *settingChecker) checkSharedDestination(path string, s *value.Site) {
 			case policy.Never:
 				others[destination] = h
 			}
-			inside, isSelected := selected[destination]
-			outside, hasOthers := others[destination]
+			matchedHop, isSelected := selected[destination]
+			unmatchedHop, hasOthers := others[destination]
 			if isSelected && hasOthers {
-				c.warnSharedDestination(path, s, inside, outside)
+				c.warnSharedDestination(path, s, matchedHop, unmatchedHop)
 				return
 			}
 		}
@@ -88,15 +88,15 @@ func (c *settingChecker) checkSharedDestination(path string, s *value.Site) {
 }
 
 // warnSharedDestination adds the finding that a site rule matches mail of the hop inside, but not all mail of outside.
-func (c *settingChecker) warnSharedDestination(path string, s *value.Site, inside, outside routerHop) {
-	sharing := "other mail of router " + outside.router.Name
+func (c *settingChecker) warnSharedDestination(path string, s *value.Site, matchedHop, unmatchedHop routerHop) {
+	sharing := "other mail of router " + unmatchedHop.router.Name
 	remedy := "give this mail its own router, and that router"
-	if inside.router != outside.router {
-		sharing = "the mail of router " + outside.router.Name
-		remedy = "give router " + inside.router.Name
+	if matchedHop.router != unmatchedHop.router {
+		sharing = "the mail of router " + unmatchedHop.router.Name
+		remedy = "give router " + matchedHop.router.Name
 	}
-	c.warn(path+".if", "site rule %s limits a whole destination, which this mail shares with %s, so the first message after a reload "+
-		"decides whether all of it or none is limited; %s a copy of transport %s under another name", s.Name, sharing, remedy, inside.transport)
+	c.addWarning(path+".if", "site rule %s limits a whole destination, which this mail shares with %s, so the first message after a reload "+
+		"decides whether all of it or none is limited; %s a copy of transport %s under another name", s.Name, sharing, remedy, matchedHop.transport)
 }
 
 // listSamples returns classes of mail for which a site rule's condition may differ.
@@ -156,14 +156,14 @@ func (c *settingChecker) evalSiteTest(e *policy.Analysis, mail domainSample, h r
 	if e.Uses("rcpt") {
 		return c.evalRecipientTest(e, mail)
 	}
-	facts := &policy.SiteInput{Router: h.router.Name}
+	input := &policy.SiteInput{Router: h.router.Name}
 	if h.router.MX != nil || !allSatisfy(h.hosts, isKnownHost) {
-		return e.EvalSite(facts, "router")
+		return e.EvalSite(input, "router")
 	}
 	for _, host := range h.hosts {
-		facts.Hosts = append(facts.Hosts, netutil.ParseHost(host).Name)
+		input.Hosts = append(input.Hosts, netutil.ParseHost(host).Name)
 	}
-	return e.EvalSite(facts, "router", "site.hosts")
+	return e.EvalSite(input, "router", "site.hosts")
 }
 
 // routeSample returns the hops that are known to get some of the mail of a sample. condition is that of a site rule.
@@ -212,7 +212,7 @@ func (c *settingChecker) destinationKey(h routerHop, mail domainSample) string {
 	if dependsOnMail || (h.router.MX != nil && mail.member != nil) {
 		return ""
 	}
-	parts := []any{h.transport, h.tls, h.router.UsesDANE(), h.router.UsesMTASTS()}
+	parts := []any{h.transport, h.tls, h.router.DANEMode(), h.router.UsesMTASTS()}
 	if h.router.MX != nil {
 		parts = append(parts, mail.domain)
 	}

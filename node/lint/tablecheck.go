@@ -33,13 +33,13 @@ type TableProblem struct {
 	Message string `json:"Message"`
 	// Entry identifies the line wherever it moves. It may be secret.
 	Entry string `json:"Entry"`
-	// Harmful is set for a defect.
-	Harmful bool `json:"Harmful"`
+	// IsDefect is set for a defect.
+	IsDefect bool `json:"Harmful"`
 }
 
 // CheckTables returns the problems in the tables of f, with at most one for each line and use of a file. z analyzes its expressions.
-func CheckTables(f *config.File, z *policy.Analyzer, files TableFiles) []TableProblem {
-	c := &tableChecker{file: f, files: files, analyzer: z, usage: findUsage(f, z), checked: map[string]bool{}}
+func CheckTables(f *config.File, analyzer *policy.Analyzer, files TableFiles) []TableProblem {
+	c := &tableChecker{file: f, files: files, analyzer: analyzer, usage: findUsage(f, analyzer), checked: map[string]bool{}}
 	for i := range f.Lookups {
 		c.checkLookup(i)
 	}
@@ -87,8 +87,8 @@ func LookupPosition(index int, file string, line int) TablePosition {
 }
 
 // report records a problem, unless message is "".
-func (c *tableChecker) report(at TablePosition, entry, message string, harmful bool) {
+func (c *tableChecker) report(position TablePosition, entry, message string, isDefect bool) {
 	if message != "" {
-		c.found = append(c.found, TableProblem{at, message, entry, harmful})
+		c.found = append(c.found, TableProblem{position, message, entry, isDefect})
 	}
 }

@@ -38,8 +38,8 @@ func (c *settingChecker) checkTransports() {
 			c.checkLogin(entryPath(path+".auth", j), t.SMTP, j, hops)
 		}
 		c.checkHostsWithoutLogin(t.SMTP, hops)
-		if t.SMTP.Recipients > maxTransactionRecipients {
-			c.warn(path+".max_rcpt", `a transaction never has more than %d recipients; write "max_rcpt: %[1]d" or less`, maxTransactionRecipients)
+		if t.SMTP.MaxRecipients > maxTransactionRecipients {
+			c.addWarning(path+".max_rcpt", `a transaction never has more than %d recipients; write "max_rcpt: %[1]d" or less`, maxTransactionRecipients)
 		}
 	}
 	c.checkPools()
@@ -78,14 +78,14 @@ func (c *settingChecker) checkUnusedTransport(path, name string, s *config.SMTPT
 		for _, host := range h.hosts {
 			isFor := func(l config.RelayLogin) bool { return netutil.MatchHost(l.Hosts, parseHost(host)) }
 			if own := c.findSMTP(h.transport); own != nil && len(own.Auth) == 0 && slices.ContainsFunc(s.Auth, isFor) {
-				c.warn(h.path, `router %s does not log in to %s, because the credentials belong to transport %s, which it does not use; add "transport: %[3]s"`,
+				c.addWarning(h.path, `router %s does not log in to %s, because the credentials belong to transport %s, which it does not use; add "transport: %[3]s"`,
 					h.router.Name, host, name)
 				return
 			}
 		}
 	}
 	if !reflect.ValueOf(*s).IsZero() && !c.tablesMaySelect(name) {
-		c.warn(path, `the settings of transport %s have no effect, because no router uses it and transports inherit nothing from each other; `+
+		c.addWarning(path, `the settings of transport %s have no effect, because no router uses it and transports inherit nothing from each other; `+
 			`add "transport: %[1]s" to a router, or move the settings to the transport that the router uses`, name)
 	}
 }
@@ -104,7 +104,7 @@ func (c *settingChecker) checkTransportTLS(path string, s *config.SMTPTransport,
 	if !t.Implicit && allSatisfy(hops, func(h routerHop) bool { return h.tls == "off" }) {
 		c.warnIgnored(path, `because router `+router+` has "tls: off"; set "tls: verify" there`,
 			settingKey{"cert", t.Cert != ""}, settingKey{"certificate", t.Certificate != ""}, settingKey{"ca", t.CA != ""},
-			settingKey{"min", t.Min != ""}, settingKey{"ciphers", len(t.Ciphers) > 0})
+			settingKey{"min", t.MinVersion != ""}, settingKey{"ciphers", len(t.Ciphers) > 0})
 		return
 	}
 	verifies := func(h routerHop) bool {
@@ -113,14 +113,14 @@ func (c *settingChecker) checkTransportTLS(path string, s *config.SMTPTransport,
 	}
 	verifiesForLogin := func(l config.RelayLogin) bool { return l.Optional && cmp.Or(l.MinSecurity, "verified") == "verified" }
 	if t.CA != "" && !slices.ContainsFunc(hops, verifies) && !slices.ContainsFunc(s.Auth, verifiesForLogin) {
-		c.warn(path+".ca", `router %s does not check certificates against "ca", because "tls: %s" accepts any certificate; set "tls: verify" there`,
+		c.addWarning(path+".ca", `router %s does not check certificates against "ca", because "tls: %s" accepts any certificate; set "tls: verify" there`,
 			router, hops[0].tls)
 	}
 	mayUsePlaintext := func(h routerHop) bool {
 		return h.tls == "try" && h.router.MX == nil && h.router.DANE != "require" && allSatisfy(h.hosts, func(host string) bool { return parseHost(host).Port != 465 })
 	}
-	if t.Min == "1.3" && !t.Implicit && len(s.Auth) == 0 && allSatisfy(hops, mayUsePlaintext) {
-		c.warn(path+".min", `router %s has "tls: try", so a host without TLS 1.3 can get the mail in plaintext; set "tls: require" or "tls: verify" there`, router)
+	if t.MinVersion == "1.3" && !t.Implicit && len(s.Auth) == 0 && allSatisfy(hops, mayUsePlaintext) {
+		c.addWarning(path+".min", `router %s has "tls: try", so a host without TLS 1.3 can get the mail in plaintext; set "tls: require" or "tls: verify" there`, router)
 	}
 }
 
@@ -170,7 +170,7 @@ func (c *settingChecker) checkLogin(path string, s *config.SMTPTransport, j int,
 		if len(l.Hosts) == 0 { // verification would hand them to any host
 			remedy = "list the servers that they belong to in " + path + ".hosts, then " + remedy
 		}
-		c.warn(h.path, `router %s cannot send the credentials of transport %s, because "tls: %s" does not satisfy "over: %s", %s; %s`,
+		c.addWarning(h.path, `router %s cannot send the credentials of transport %s, because "tls: %s" does not satisfy "over: %s", %s; %s`,
 			h.router.Name, h.transport, h.tls, cmp.Or(l.MinSecurity, "verified"), effect, remedy)
 	}
 }
@@ -197,13 +197,13 @@ func (c *settingChecker) checkUnsentLogin(path string, l *config.RelayLogin, hop
 	for _, h := range hops {
 		for _, host := range h.hosts {
 			if netutil.MatchHost(l.Hosts, netutil.ParseHost(host)) {
-				c.warn(path+".hosts", "these credentials are never sent, because router %s connects to port 25 of %s; write the same port in both places",
+				c.addWarning(path+".hosts", "these credentials are never sent, because router %s connects to port 25 of %s; write the same port in both places",
 					h.router.Name, host)
 				return
 			}
 		}
 	}
-	c.warn(path+".hosts", "these credentials are never sent, because none of their hosts is a host of a router that uses transport %s", hops[0].transport)
+	c.addWarning(path+".hosts", "these credentials are never sent, because none of their hosts is a host of a router that uses transport %s", hops[0].transport)
 }
 
 // checkMechanisms warns if none of the SASL mechanisms of l can send its kind of secret.
@@ -212,9 +212,9 @@ func (c *settingChecker) checkMechanisms(path string, l *config.RelayLogin) {
 	switch {
 	case len(l.Mechanisms) == 0 || slices.Contains(l.Mechanisms, "EXTERNAL"):
 	case l.TokenFile != "" && !slices.ContainsFunc(l.Mechanisms, sendsToken):
-		c.warn(path+".mechanisms", `none of these mechanisms sends a token; remove "mechanisms", or use "password_file"`)
+		c.addWarning(path+".mechanisms", `none of these mechanisms sends a token; remove "mechanisms", or use "password_file"`)
 	case l.Password+l.PasswordFile != "" && allSatisfy(l.Mechanisms, sendsToken):
-		c.warn(path+".mechanisms", `none of these mechanisms sends a password; remove "mechanisms", or use "token_file"`)
+		c.addWarning(path+".mechanisms", `none of these mechanisms sends a password; remove "mechanisms", or use "token_file"`)
 	}
 }
 
@@ -237,7 +237,7 @@ func (c *settingChecker) checkHostsWithoutLogin(s *config.SMTPTransport, hops []
 			continue
 		}
 		for _, host := range slices.DeleteFunc(slices.Clone(h.hosts), getsLogin) {
-			c.warn(h.path, "router %s logs in to %s but not to %s, which no auth.hosts of transport %s lists; add it there if the credentials "+
+			c.addWarning(h.path, "router %s logs in to %s but not to %s, which no auth.hosts of transport %s lists; add it there if the credentials "+
 				`belong to it too, or else list the hosts as "upstreams", each with its own transport`, h.router.Name, siblings[first], host, h.transport)
 		}
 	}
@@ -260,22 +260,22 @@ func (c *settingChecker) checkPools() {
 	}
 	for i, p := range c.Pools {
 		if !isComputed && !slices.Contains(selected, p.Name) {
-			c.warn(entryPath("pools", i), `pool %s is never used, because no transport selects it; add pool: '"%[1]s"' to the smtp section of a transport`, p.Name)
+			c.addWarning(entryPath("pools", i), `pool %s is never used, because no transport selects it; add pool: '"%[1]s"' to the smtp section of a transport`, p.Name)
 		}
 		hasNames := slices.ContainsFunc(p.Addresses, func(a config.PoolAddress) bool { return a.Helo != "" })
 		for k, t := range c.Transports {
 			if t.SMTP == nil || !hasNames || c.analyze(t.SMTP.Pool).Text != `"`+p.Name+`"` {
 				continue
 			}
-			if helo, _ := c.constant(t.SMTP.Helo); helo != "" {
-				c.warn(entryPath("transports", k)+".smtp.helo", `this name replaces the "helo" of every address in pool %s; remove it to use theirs`, p.Name)
+			if helo, _ := c.constantValue(t.SMTP.Helo); helo != "" {
+				c.addWarning(entryPath("transports", k)+".smtp.helo", `this name replaces the "helo" of every address in pool %s; remove it to use theirs`, p.Name)
 			}
 		}
 	}
 }
 
-// constant returns the value of a string expression that reads no variable.
-func (c *settingChecker) constant(source string) (value string, ok bool) {
+// constantValue returns the value of a string expression that reads no variable.
+func (c *settingChecker) constantValue(source string) (value string, ok bool) {
 	if source == "" || len(c.analyze(source).Variables) > 0 {
 		return "", false
 	}

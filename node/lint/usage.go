@@ -50,8 +50,8 @@ func keyKindOf(key policy.Operand) keyKind {
 
 // tableUsage describes all queries of one file, or of one table of pairs. Several lists, lookups and routers may share a file.
 type tableUsage struct {
-	// tried holds the shapes that some query can match, and broader those that it would match with find instead of get.
-	tried, broader table.Shapes
+	// triedShapes holds the shapes that some query can match, and broader those that it would match with find instead of get.
+	triedShapes, findShapes table.Shapes
 	// isOpaque is set if the key of a query is computed, and so may be any text.
 	isOpaque bool
 	// hasFreeText is set if a key is a header or similar text.
@@ -82,10 +82,10 @@ type usageFinder struct {
 }
 
 // findUsage returns how f queries its tables, by their source.
-func findUsage(f *config.File, z *policy.Analyzer) map[string]*tableUsage {
-	uf := usageFinder{file: f, analyzer: z, bySource: map[string]*tableUsage{}}
+func findUsage(f *config.File, analyzer *policy.Analyzer) map[string]*tableUsage {
+	uf := usageFinder{file: f, analyzer: analyzer, bySource: map[string]*tableUsage{}}
 	for _, x := range f.Expressions() {
-		for _, use := range z.Analyze(x.Text).TableUses {
+		for _, use := range analyzer.Analyze(x.Text).TableUses {
 			uf.addQuery(use, strings.HasPrefix(x.Path, "rewrites[") && strings.HasSuffix(x.Path, ".to"))
 		}
 	}
@@ -133,11 +133,11 @@ func (uf usageFinder) add(source string, use policy.TableUse) (*tableUsage, keyK
 func (uf usageFinder) addRedirect(source, key string) {
 	if key != "" {
 		u, kind := uf.add(source, uf.analyzer.Analyze(key).AsKey())
-		u.tried |= exactShapes(kind)
+		u.triedShapes |= exactShapes(kind)
 		return
 	}
 	u, _ := uf.add(source, policy.TableUse{Key: policy.Operand{Name: "rcpt.local"}})
-	u.tried |= table.AddressShape | table.NameShape | table.AtDomainShape
+	u.triedShapes |= table.AddressShape | table.NameShape | table.AtDomainShape
 }
 
 // addQuery records a query in an expression.
@@ -145,9 +145,9 @@ func (uf usageFinder) addQuery(use policy.TableUse, rewrites bool) {
 	section, name, _ := strings.Cut(use.Table, ".")
 	if list := uf.file.Lists[name]; section == "lists" && list != nil {
 		u, kind := uf.add(list.File, use)
-		u.tried |= exactShapes(kind) | table.SubdomainsShape
+		u.triedShapes |= exactShapes(kind) | table.SubdomainsShape
 		if kind != addressKey {
-			u.tried |= table.AtDomainShape
+			u.triedShapes |= table.AtDomainShape
 		}
 		return
 	}
@@ -159,17 +159,17 @@ func (uf usageFinder) addQuery(use policy.TableUse, rewrites bool) {
 	u, kind := uf.add(lookupSource(l), use)
 	u.rewrites = u.rewrites || rewrites
 	u.hasFindList = u.hasFindList || l.Find != nil
-	if l.PerDomain() || slices.Contains(l.Find, "local") {
+	if l.IsPerDomain() || slices.Contains(l.Find, "local") {
 		u.triesLocalPart = true
 	}
-	if l.PerDomain() {
-		u.tried |= table.NameShape
+	if l.IsPerDomain() {
+		u.triedShapes |= table.NameShape
 	}
 	if use.Exact {
-		u.tried |= exactShapes(kind)
-		u.broader |= findShapes(kind, l.Find)
+		u.triedShapes |= exactShapes(kind)
+		u.findShapes |= findShapes(kind, l.Find)
 	} else {
-		u.tried |= findShapes(kind, l.Find)
+		u.triedShapes |= findShapes(kind, l.Find)
 	}
 }
 

@@ -54,12 +54,12 @@ func newSlackMessage(m *notification) slackMessage {
 
 // slackSectionLimit returns the length to which the longest texts must be cut, so that all fit in one message.
 func slackSectionLimit(texts []string) int {
-	left := maxSlackTotalBytes
+	remainingBytes := maxSlackTotalBytes
 	for i, text := range slices.SortedFunc(slices.Values(texts), func(a, b string) int { return len(a) - len(b) }) {
-		if share := left / (len(texts) - i); len(text) > share {
+		if share := remainingBytes / (len(texts) - i); len(text) > share {
 			return min(share, maxSlackBytes)
 		}
-		left -= len(text)
+		remainingBytes -= len(text)
 	}
 	return maxSlackBytes
 }

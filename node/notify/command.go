@@ -15,7 +15,7 @@ import (
 // commandChannel passes notifications to a program.
 type commandChannel struct {
 	env  Environment
-	line []string
+	argv []string
 }
 
 // send runs the program. No part of m becomes an argument. The program's output is discarded, since programs such
@@ -25,7 +25,7 @@ func (c commandChannel) send(ctx context.Context, m *notification) error {
 	if err != nil {
 		return err
 	}
-	cmd := &exec.Cmd{Path: c.line[0], Args: c.line, Dir: "/", Stdin: bytes.NewReader(append(input, '\n')), WaitDelay: time.Second}
+	cmd := &exec.Cmd{Path: c.argv[0], Args: c.argv, Dir: "/", Stdin: bytes.NewReader(append(input, '\n')), WaitDelay: time.Second}
 	cmd.Env = append(os.Environ(),
 		"QUORUMTA_ALERT_STATUS="+string(m.Status), "QUORUMTA_ALERT_SEVERITY="+m.Severity,
 		"QUORUMTA_ALERT_TITLE="+m.Title, "QUORUMTA_ALERT_TEXT="+m.Text)
@@ -39,7 +39,7 @@ func (c commandChannel) send(ctx context.Context, m *notification) error {
 	case err == nil || errors.Is(err, exec.ErrWaitDelay):
 		return nil
 	case killed:
-		return fmt.Errorf("%s did not finish in time", c.line[0])
+		return fmt.Errorf("%s did not finish in time", c.argv[0])
 	}
-	return fmt.Errorf("%s failed: %w", c.line[0], err)
+	return fmt.Errorf("%s failed: %w", c.argv[0], err)
 }

@@ -40,18 +40,18 @@ type DirectSender struct {
 	Router     *route.Table
 	Transports map[string]site.Transport
 	Sites      site.Options
-	// Logins, TLS and Outgoing may be nil. Logins returns the budget of queued mail.
-	Logins   func() *limit.LoginBudget
-	TLS      *tlspolicy.Checker
-	Outgoing *outgoing.Rules
+	// LoginBudget, TLS and Outgoing may be nil. LoginBudget returns the budget of queued mail.
+	LoginBudget func() *limit.LoginBudget
+	TLS         *tlspolicy.Checker
+	Outgoing    *outgoing.Rules
 }
 
 // Send delivers a message to a recipient, or to all members if it is an alias. It returns the number of
 // addresses that have accepted the message, and the errors of the others.
 func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content []byte, why limit.Purpose) (accepted int, err error) {
-	facts := &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Size: int64(len(content)), Recipients: 1}
-	facts.Header = func() (map[string]string, error) { return header.ValuesByName(content), nil }
-	err = errors.Join(s.rewriteAddress(facts, &facts.Sender, rewrite.EnvelopeFrom), s.rewriteAddress(facts, &facts.Rcpt, rewrite.EnvelopeTo))
+	input := &policy.Input{ClientIP: netip.AddrFrom4([4]byte{127, 0, 0, 1}), Sender: from, Rcpt: to, Size: int64(len(content)), Recipients: 1}
+	input.Header = func() (map[string]string, error) { return header.ValuesByName(content), nil }
+	err = errors.Join(s.rewriteAddress(input, &input.Sender, rewrite.EnvelopeFrom), s.rewriteAddress(input, &input.Rcpt, rewrite.EnvelopeTo))
 	if err != nil {
 		return 0, err
 	}
@@ -63,15 +63,15 @@ func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content 
 	_, _ = rand.Read(random[:]) // it never fails
 	id := mail.NewMessageID(time.Now(), 0, random)
 	var failures []error
-	err = s.Router.EachFinalDecision(ctx, facts, func(q route.Request, d route.Decision) {
+	err = s.Router.EachFinalDecision(ctx, input, func(q route.Request, d route.Decision) {
 		if d.Kind == route.Deliver { // EachFinalDecision looks up no hosts
 			inherited := d.Handling
 			d = s.Router.Route(ctx, q)
 			d.Handling = inherited
 		}
-		routed := *q.Facts
+		routed := *q.Input
 		routed.Data = d.Handling.Data
-		a := directDelivery{DirectSender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, facts: s.Router.VariablesFor(d.Router, &routed)}
+		a := directDelivery{DirectSender: s, sites: sites, id: id, content: content, decision: d, address: routed.Rcpt, input: s.Router.VariablesFor(d.Router, &routed)}
 		if err := a.deliver(ctx); err != nil {
 			failures = append(failures, err)
 			return
@@ -89,18 +89,18 @@ func (s *DirectSender) Send(ctx context.Context, from, to mail.Address, content 
 func (s *DirectSender) siteOptions(why limit.Purpose) site.Options {
 	options := s.Sites
 	options.LoginPurpose = why
-	if s.Logins != nil {
-		options.Logins = s.Logins()
+	if s.LoginBudget != nil {
+		options.Logins = s.LoginBudget()
 	}
 	return options
 }
 
 // rewriteAddress applies the rewrite rules that queued mail passes when it is accepted.
-func (s *DirectSender) rewriteAddress(facts *policy.Input, address *mail.Address, place rewrite.Place) error {
+func (s *DirectSender) rewriteAddress(input *policy.Input, address *mail.Address, place rewrite.Place) error {
 	if s.Outgoing == nil {
 		return nil
 	}
-	steps, err := s.Outgoing.Rewrites.Rewrite(facts, *address, place, false)
+	steps, err := s.Outgoing.Rewrites.Rewrite(input, *address, place, false)
 	if len(steps) > 0 {
 		*address = steps[len(steps)-1].Address
 	}
@@ -116,16 +116,16 @@ type directDelivery struct {
 	id       mail.MessageID
 	content  []byte
 	address  mail.Address
-	facts    *policy.Input
+	input    *policy.Input
 	decision route.Decision
-	form     outgoing.Prepared
+	prepared outgoing.Prepared
 }
 
 // Open implements transport.Source.
-func (a *directDelivery) Open() (io.ReadCloser, error) { return a.form.Open() }
+func (a *directDelivery) Open() (io.ReadCloser, error) { return a.prepared.Open() }
 
-// Facts implements transport.Source.
-func (a *directDelivery) Facts(int) *policy.Input { return a.facts }
+// PolicyInput implements transport.Source.
+func (a *directDelivery) PolicyInput(int) *policy.Input { return a.input }
 
 // deliver tries the upstreams in order until one accepts the message.
 func (a *directDelivery) deliver(ctx context.Context) error {
@@ -138,13 +138,13 @@ func (a *directDelivery) deliver(ctx context.Context) error {
 		return fmt.Errorf("cannot route the recipient: %s", describeReply(d.Reply))
 	}
 	targets := []route.Target{d.Target}
-	if d.WaysOut != nil {
-		targets = d.WaysOut.Targets
+	if d.Upstreams != nil {
+		targets = d.Upstreams.Targets
 	}
 	last := len(targets) - 1
 	for _, target := range targets[:last] {
-		limited, cancel := context.WithTimeout(ctx, upstreamTimeout)
-		err := a.sendTo(limited, target)
+		attemptCtx, cancel := context.WithTimeout(ctx, upstreamTimeout)
+		err := a.sendTo(attemptCtx, target)
 		cancel()
 		if err == nil {
 			return nil
@@ -155,7 +155,7 @@ func (a *directDelivery) deliver(ctx context.Context) error {
 
 // sendTo runs one transaction with a target.
 func (a *directDelivery) sendTo(ctx context.Context, target route.Target) error {
-	target, err := a.sites.WithEgress(target, a.facts, a.id)
+	target, err := a.sites.WithEgress(target, a.input, a.id)
 	if err != nil {
 		return err
 	}
@@ -164,22 +164,22 @@ func (a *directDelivery) sendTo(ctx context.Context, target route.Target) error 
 	if failure != nil {
 		return fmt.Errorf("router %s: %s", a.decision.Router, describeReply(failure.Reply))
 	}
-	defer conn.Leave(ctx)
-	a.form, err = a.prepare(ctx, a.Outgoing, target, conn.Peer())
+	defer conn.Close(ctx)
+	a.prepared, err = a.prepare(ctx, a.Outgoing, target, conn.Peer())
 	if err != nil { // the message may be about the missing key, so it is sent unsigned
-		a.form, err = a.prepare(ctx, &outgoing.Rules{Rewrites: a.rewrites()}, target, conn.Peer())
+		a.prepared, err = a.prepare(ctx, &outgoing.Rules{Rewrites: a.rewrites()}, target, conn.Peer())
 	}
 	if err != nil {
 		return err
 	}
-	defer a.form.Close()
+	defer a.prepared.Close()
 	m := transport.Message{
-		ID: a.id, From: a.form.From, Recipients: []mail.Recipient{{Address: a.address}},
-		Size: a.form.Size, Content: a.form.Content, Again: a, Plain: true,
+		ID: a.id, From: a.prepared.From, Recipients: []mail.Recipient{{Address: a.address}},
+		Size: a.prepared.Size, Content: a.prepared.Content, Source: a, NoChunking: true,
 	}
 	m.UTF8 = needsUTF8(a.content)
 	m.EightBit = m.UTF8
-	if err := a.Outgoing.RewriteRecipients(target.Transport, m.Recipients, a.Facts, m.UTF8); err != nil {
+	if err := a.Outgoing.RewriteRecipients(target.Transport, m.Recipients, a.PolicyInput, m.UTF8); err != nil {
 		return err
 	}
 	if err := runTransaction(ctx, conn, &m); err != nil {
@@ -215,13 +215,13 @@ func (s *DirectSender) rewrites() rewrite.Rules {
 
 // prepare returns the message as rules change and sign it.
 func (a *directDelivery) prepare(ctx context.Context, rules *outgoing.Rules, target route.Target, peer transport.Peer) (outgoing.Prepared, error) {
-	facts := *a.facts
-	facts.Report = true // signing rules recognize the relay's own mail by this
+	input := *a.input
+	input.IsDSN = true // signing rules recognize the relay's own mail by this
 	handling := a.decision.Handling
 	return rules.Prepare(ctx, outgoing.Input{
 		ID: a.id, Content: bytes.NewReader(a.content), Size: int64(len(a.content)),
-		Open:  func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(a.content)), nil },
-		Facts: &facts, From: handling.ReturnPath(facts.Sender), Delivers: peer.Delivers,
+		Open:        func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(a.content)), nil },
+		PolicyInput: &input, From: handling.ReturnPath(input.Sender), FinalDelivery: peer.FinalDelivery,
 		Add: handling.Add, Remove: handling.Remove, Now: time.Now(), Transport: target.Transport,
 	})
 }

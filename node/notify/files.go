@@ -17,7 +17,7 @@ import (
 
 // CheckFiles returns a fault for each file or program in the alerts section of f that a notification could not use.
 func CheckFiles(f *config.File) (all strict.ConfigErrors) {
-	for _, need := range f.Needs() {
+	for _, need := range f.FileRefs() {
 		if !strings.HasPrefix(need.Key, "alerts.") || f.Cluster.Witness || f.HasStandIn(need.Key) {
 			continue
 		}
@@ -28,8 +28,8 @@ func CheckFiles(f *config.File) (all strict.ConfigErrors) {
 		case need.Secret:
 			_, err = egress.ReadSecret(need.Path)
 		case need.Kind == schema.File:
-			_, err = textfile.Roots(need.Path)
-		case len(f.Unchecked()) == 0: // with stand-ins, this machine need not have the program
+			_, err = textfile.LoadRoots(need.Path)
+		case len(f.UncheckedValues()) == 0: // with stand-ins, this machine need not have the program
 			_, err = exec.LookPath(need.Path)
 		}
 		var faults strict.ConfigErrors
@@ -68,7 +68,7 @@ func clientTLS(ca string) (c *tls.Config, err error) {
 	if ca == "" {
 		c.RootCAs = textfile.ReadSystemRoots()
 	} else {
-		c.RootCAs, err = textfile.Roots(ca)
+		c.RootCAs, err = textfile.LoadRoots(ca)
 	}
 	return c, err
 }

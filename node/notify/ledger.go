@@ -34,7 +34,7 @@ func (e ledgerEntry) withCause(cause string) (causes string, isNew bool) {
 	if e.Firing == nil {
 		return cause, true
 	}
-	causes = cmp.Or(e.Causes, alert.Cause(*e.Firing))
+	causes = cmp.Or(e.Causes, alert.FailureCause(*e.Firing))
 	if cause == "" || slices.Contains(strings.Fields(causes), cause) {
 		return causes, false
 	}
@@ -58,7 +58,7 @@ func (l ledger) record(changes []alertChange, now time.Time) {
 	for _, c := range changes {
 		key := c.alert.Key()
 		e := ledgerEntry{Version: max(now.UnixMilli(), l[key].Version+1)}
-		if c.ended.IsZero() {
+		if c.endedAt.IsZero() {
 			e.Firing = &c.alert
 			e.Causes = c.causes
 		}

@@ -29,7 +29,7 @@ type mailChannel struct {
 // send delivers m to the configured host, or else as the routers say.
 func (s mailChannel) send(ctx context.Context, m *notification) error {
 	if s.settings.Host == "" {
-		accepted, err := s.env.Route(ctx, s.from, s.to, s.compose(m), m.purpose)
+		accepted, err := s.env.SendRouted(ctx, s.from, s.to, s.compose(m), m.purpose)
 		if err != nil && accepted > 0 {
 			return fmt.Errorf("%w: %w", errPartial, err)
 		}

@@ -48,8 +48,8 @@ type notification struct {
 	Active int         `json:"active"`
 	Alerts []alertItem `json:"alerts"`
 
-	// verdict, unless empty, says which mail is stopped.
-	verdict string
+	// impact, unless empty, says which mail is stopped.
+	impact string
 	// purpose applies to the logins of mail channels.
 	purpose limit.Purpose
 }
@@ -110,18 +110,18 @@ func newAlertItem(c alertChange) alertItem {
 	if a.DocAnchor != "" {
 		it.Manual = "docs/troubleshooting.md#" + sanitizeLine(a.DocAnchor)
 	}
-	if !c.ended.IsZero() {
+	if !c.endedAt.IsZero() {
 		it.Status = statusResolved
 		it.missed = c.missed
-		it.Ended = wholeSeconds(c.ended)
+		it.Ended = wholeSeconds(c.endedAt)
 	}
 	return it
 }
 
-// setVerdict opens the title and the text with a verdict, unless the first alert does so already.
-func (m *notification) setVerdict(verdict string) {
-	if verdict = sanitizeLine(verdict); !strings.HasPrefix(m.Alerts[0].Summary, verdict) {
-		m.verdict = verdict
+// setImpact opens the title and the text with a verdict, unless the first alert does so already.
+func (m *notification) setImpact(impact string) {
+	if impact = sanitizeLine(impact); !strings.HasPrefix(m.Alerts[0].Summary, impact) {
+		m.impact = impact
 		m.summarize()
 	}
 }
@@ -131,12 +131,12 @@ func (m *notification) summarize() {
 	first := m.Alerts[0]
 	m.Status = first.Status
 	m.Severity = first.Severity
-	if m.verdict != "" {
-		first.Summary = m.verdict + ". " + first.Summary
+	if m.impact != "" {
+		first.Summary = m.impact + ". " + first.Summary
 	}
 	m.Title = "[" + m.Cluster + "] " + truncate(first.headline(), maxHeadlineBytes)
-	if more := len(m.Alerts) - 1; more > 0 {
-		m.Title += fmt.Sprintf(" (and %d more)", more)
+	if omittedCount := len(m.Alerts) - 1; omittedCount > 0 {
+		m.Title += fmt.Sprintf(" (and %d more)", omittedCount)
 	}
 	var paragraphs []string
 	for _, lines := range m.paragraphs(maxListedAlerts) {
@@ -147,15 +147,15 @@ func (m *notification) summarize() {
 
 // paragraphs returns the lines of the verdict, of each of the first limit alerts, and of a footer.
 func (m *notification) paragraphs(limit int) (all [][]string) {
-	if m.verdict != "" {
-		all = append(all, []string{m.verdict + "."})
+	if m.impact != "" {
+		all = append(all, []string{m.impact + "."})
 	}
 	for _, a := range m.Alerts[:min(len(m.Alerts), limit)] {
 		all = append(all, a.lines())
 	}
 	footer := []string{fmt.Sprintf("Sent by node %s (%s) of %s.", m.Node, m.Host, m.Cluster)}
-	if more := len(m.Alerts) - limit; more > 0 {
-		footer = append(footer, fmt.Sprintf("Further changes that are not listed here: %d.", more))
+	if omittedCount := len(m.Alerts) - limit; omittedCount > 0 {
+		footer = append(footer, fmt.Sprintf("Further changes that are not listed here: %d.", omittedCount))
 	}
 	if m.Status != statusTest {
 		footer = append(footer, fmt.Sprintf("Active alerts: %d. Run quorumta cluster status for the current state.", m.Active))

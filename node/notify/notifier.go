@@ -30,8 +30,8 @@ type Options struct {
 	Node string
 	// Alerts returns the cluster's alerts, one for each key. ok is false while the node is starting or stopping.
 	Alerts func() (all []api.Alert, ok bool)
-	// Verdict says which mail critical problems stop, or returns "". It may block on a hung disk.
-	Verdict func(context.Context) string
+	// Impact says which mail critical problems stop, or returns "". It may block on a hung disk.
+	Impact func(context.Context) string
 	// AcceptsMail reports whether the node is ready for mail.
 	AcceptsMail func() bool
 	// Peers returns the other members.
@@ -87,7 +87,7 @@ const callReport rpc.Method[struct{}, peerReport] = "alerts.notified"
 // New returns a Notifier without channels, and registers its RPCs and metrics.
 func New(o Options) (*Notifier, error) {
 	n := &Notifier{o: o, unsaved: make(chan struct{}, 1)}
-	callReport.Handle(o.Registry, func(context.Context, struct{}) (peerReport, error) { return n.report(), nil })
+	callReport.Handle(o.Registry, func(context.Context, struct{}) (peerReport, error) { return n.localReport(), nil })
 	callTest.Handle(o.Registry, func(ctx context.Context, channel string) ([]api.AlertTestResult, error) {
 		return n.testLocally(ctx, channel), nil
 	})
@@ -131,8 +131,8 @@ func (n *Notifier) Run(ctx context.Context) error {
 		}
 		for _, j := range n.poll(ctx) {
 			running.Go(func() {
-				if first := j.changes[0]; first.alert.Critical && first.ended.IsZero() {
-					j.notification.setVerdict(n.fetchVerdict(ctx, &running))
+				if first := j.changes[0]; first.alert.Critical && first.endedAt.IsZero() {
+					j.notification.setImpact(n.fetchImpact(ctx, &running))
 				}
 				n.deliver(ctx, j)
 			})
@@ -140,13 +140,13 @@ func (n *Notifier) Run(ctx context.Context) error {
 	}
 }
 
-// fetchVerdict returns the verdict, or "" if that takes too long. The call then continues in running.
-func (n *Notifier) fetchVerdict(ctx context.Context, running *sync.WaitGroup) string {
+// fetchImpact returns the verdict, or "" if that takes too long. The call then continues in running.
+func (n *Notifier) fetchImpact(ctx context.Context, running *sync.WaitGroup) string {
 	result := make(chan string, 1)
-	running.Go(func() { result <- n.o.Verdict(ctx) })
+	running.Go(func() { result <- n.o.Impact(ctx) })
 	select {
-	case verdict := <-result:
-		return verdict
+	case impact := <-result:
+		return impact
 	case <-time.After(impactTimeout):
 		return ""
 	}
@@ -159,8 +159,8 @@ func (n *Notifier) currentSettings() Settings {
 	return n.settings
 }
 
-// report returns a copy of this node's state for another node.
-func (n *Notifier) report() peerReport {
+// localReport returns a copy of this node's state for another node.
+func (n *Notifier) localReport() peerReport {
 	active, ok := n.o.Alerts()
 	r := peerReport{Active: active, Ledgers: map[string]ledger{}, Phases: map[string]sendPhase{}}
 	n.mu.Lock()
@@ -179,7 +179,7 @@ func (n *Notifier) report() peerReport {
 
 // sendJob is a notification that this node is sending.
 type sendJob struct {
-	to           destination
+	destination  destination
 	state        *destinationState
 	changes      []alertChange
 	notification *notification
@@ -278,12 +278,12 @@ func (n *Notifier) nodesAhead(d destination, changes []alertChange, reports map[
 
 // deliver sends a notification and records the result.
 func (n *Notifier) deliver(ctx context.Context, j sendJob) {
-	err := j.to.send(ctx, j.notification)
-	n.countAttempt(ctx, j.to.channel, err)
+	err := j.destination.send(ctx, j.notification)
+	n.countAttempt(ctx, j.destination.channel, err)
 	if err == nil {
-		n.o.Log.Info("sent an alert notification", "channel", j.to.id(), "title", j.notification.Title)
+		n.o.Log.Info("sent an alert notification", "channel", j.destination.id(), "title", j.notification.Title)
 	} else if ctx.Err() == nil {
-		n.o.Log.Warn("failed to send an alert notification", "channel", j.to.id(), "error", sanitizeLine(err.Error()))
+		n.o.Log.Warn("failed to send an alert notification", "channel", j.destination.id(), "error", sanitizeLine(err.Error()))
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -65,7 +65,7 @@ func (c *testCluster) start(names ...string) {
 				defer c.mu.Unlock()
 				return m.alerts, true
 			},
-			Verdict: func(ctx context.Context) string {
+			Impact: func(ctx context.Context) string {
 				<-ctx.Done() // as on a hung disk
 				return ""
 			},
@@ -361,7 +361,7 @@ func TestLedgerIsBoundedAndSurvivesClockSteps(t *testing.T) {
 	stale := ledger{"old": l["old"]}
 	l.record([]alertChange{{alert: critical("old")}}, now.Add(-time.Hour))
 	for i := range 2 * maxResolved {
-		l.record([]alertChange{{alert: warning(fmt.Sprint(i)), ended: now}}, now.Add(time.Duration(i)*time.Second))
+		l.record([]alertChange{{alert: warning(fmt.Sprint(i)), endedAt: now}}, now.Add(time.Duration(i)*time.Second))
 	}
 	if l.merge(stale) || len(l) != maxResolved+1 || !l["old"].Firing.Critical {
 		t.Errorf("the ledger has %d entries, and %+v", len(l), l["old"].Firing)

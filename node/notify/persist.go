@@ -81,7 +81,7 @@ func (n *Notifier) loadFile(path string) error {
 
 // save replaces the file with the current ledgers.
 func (n *Notifier) save() error {
-	text, err := json.Marshal(n.report().Ledgers)
+	text, err := json.Marshal(n.localReport().Ledgers)
 	if err != nil {
 		return err
 	}

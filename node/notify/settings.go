@@ -29,8 +29,8 @@ const channelFailsAlert = "QuorumtaAlertChannelFails"
 type Environment struct {
 	// Dial opens a TCP connection. If it is nil, the operating system does.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
-	// Route delivers a message as the routers say, and returns the number of addresses that have accepted it.
-	Route func(ctx context.Context, from, to mail.Address, content []byte, why limit.Purpose) (int, error)
+	// SendRouted delivers a message as the routers say, and returns the number of addresses that have accepted it.
+	SendRouted func(ctx context.Context, from, to mail.Address, content []byte, why limit.Purpose) (int, error)
 	// Submit delivers a message over a new connection to a channel's own host.
 	Submit func(ctx context.Context, conn net.Conn, channel config.AlertMail, from, to mail.Address, content []byte, why limit.Purpose) error
 	// MemberAt returns the member that accepts mail at an address.

@@ -25,10 +25,10 @@ func (s *DirectSender) Submit(ctx context.Context, nc net.Conn, channel config.A
 	if failure != nil {
 		return errors.New(describeReply(failure.Reply))
 	}
-	defer conn.Leave(ctx)
+	defer conn.Close(ctx)
 	return runTransaction(ctx, conn, &transport.Message{
 		From: from, Recipients: []mail.Recipient{{Address: to}}, UTF8: needsUTF8(content), EightBit: needsUTF8(content),
-		Size: int64(len(content)), Content: bytes.NewReader(content), Plain: true,
+		Size: int64(len(content)), Content: bytes.NewReader(content), NoChunking: true,
 	})
 }
 
@@ -38,14 +38,14 @@ func targetOf(channel config.AlertMail, remote net.Addr) route.Target {
 	port, _ := strconv.ParseUint(digits, 10, 16)
 	address, _ := netip.ParseAddrPort(remote.String())
 	t := route.Target{
-		Key: channel.Host, Named: true, TLS: route.TLSVerify, Hosts: []route.Host{{Name: name, Addr: address.Addr(), Port: uint16(port)}},
-		Way: &egress.Config{Settings: &egress.Settings{TLS: egress.TLS{CA: channel.CA, Implicit: channel.TLS == "implicit"}}},
+		Key: channel.Host, Configured: true, TLS: route.TLSVerify, Hosts: []route.Host{{Name: name, Addr: address.Addr(), Port: uint16(port)}},
+		Egress: &egress.Config{Settings: &egress.Settings{TLS: egress.TLS{CA: channel.CA, Implicit: channel.TLS == "implicit"}}},
 	}
 	if channel.TLS == "off" {
 		t.TLS = route.TLSOff
 	}
 	if channel.User != "" {
-		t.Way.Login = &egress.Login{User: channel.User, PasswordFile: channel.PasswordFile, Over: egress.OverVerified}
+		t.Egress.Login = &egress.Login{User: channel.User, PasswordFile: channel.PasswordFile, RequiredSecurity: egress.OverVerified}
 	}
 	return t
 }

@@ -28,8 +28,8 @@ const (
 // alertChange is the start, the escalation or the end of an alert.
 type alertChange struct {
 	alert api.Alert
-	// ended is when the alert was last active, or zero if it still is.
-	ended time.Time
+	// endedAt is when the alert was last active, or zero if it still is.
+	endedAt time.Time
 	// missed is set if it has ended before its start was announced.
 	missed bool
 	// causes becomes ledgerEntry.Causes.
@@ -38,8 +38,8 @@ type alertChange struct {
 
 // observation is what this process has seen of an alert.
 type observation struct {
-	alert       api.Alert
-	first, last time.Time
+	alert               api.Alert
+	firstSeen, lastSeen time.Time
 	// causeSince is when the alert's cause last changed.
 	causeSince time.Time
 	// inherited is set if the alert is known only from the ledger.
@@ -75,7 +75,7 @@ type tracker struct {
 func (t *tracker) observe(v clusterSnapshot, wants func(api.Alert) bool) {
 	for key, e := range t.ledger {
 		if e.Firing != nil && t.observed[key] == nil {
-			t.observed[key] = &observation{alert: *e.Firing, first: v.now, last: v.now, inherited: true}
+			t.observed[key] = &observation{alert: *e.Firing, firstSeen: v.now, lastSeen: v.now, inherited: true}
 		}
 	}
 	for _, a := range v.active {
@@ -85,14 +85,14 @@ func (t *tracker) observe(v clusterSnapshot, wants func(api.Alert) bool) {
 	}
 	for key, a := range v.active {
 		old := t.observed[key]
-		due := old != nil || alert.IsDue(a, t.outageAt, v.now)
+		due := old != nil || alert.IsNotificationDue(a, t.outageAt, v.now)
 		if (!wants(a) || !due) && t.ledger[key].Firing == nil {
 			continue
 		}
-		o := &observation{alert: a, first: v.now, last: v.now, causeSince: v.now, version: t.ledger[key].Version}
+		o := &observation{alert: a, firstSeen: v.now, lastSeen: v.now, causeSince: v.now, version: t.ledger[key].Version}
 		if old != nil {
-			o.first = old.first
-			if !old.inherited && alert.Cause(old.alert) == alert.Cause(a) {
+			o.firstSeen = old.firstSeen
+			if !old.inherited && alert.FailureCause(old.alert) == alert.FailureCause(a) {
 				o.causeSince = old.causeSince
 			}
 		}
@@ -101,7 +101,7 @@ func (t *tracker) observe(v clusterSnapshot, wants func(api.Alert) bool) {
 	for _, o := range t.observed {
 		// The list of alerts retains those of a node that is down, but only if it has ever had them.
 		if o.inherited && v.lacksReporters(o.alert) {
-			o.last = v.now
+			o.lastSeen = v.now
 		}
 	}
 }
@@ -113,20 +113,20 @@ func (t *tracker) pending(now time.Time) []alertChange {
 	for key, o := range t.observed {
 		e := t.ledger[key]
 		switch {
-		case o.last.Equal(now) && !o.inherited:
-			causes, isNew := e.withCause(alert.Cause(o.alert))
+		case o.lastSeen.Equal(now) && !o.inherited:
+			causes, isNew := e.withCause(alert.FailureCause(o.alert))
 			if e.Firing == nil || isWorse(o.alert, *e.Firing) || (isNew && now.Sub(o.causeSince) >= causeWait) {
 				changes = append(changes, alertChange{alert: o.alert, causes: causes})
 			}
 		case e.Firing == nil && e.Version != o.version: // its end has been announced
 			delete(t.observed, key)
-		case now.Sub(o.last) < endWait: // too early to consider the alert resolved
+		case now.Sub(o.lastSeen) < endWait: // too early to consider the alert resolved
 		case e.Firing != nil:
-			changes = append(changes, alertChange{alert: *e.Firing, ended: o.last, causes: e.Causes})
-		case o.inherited || o.last.Sub(o.first) < groupWait:
+			changes = append(changes, alertChange{alert: *e.Firing, endedAt: o.lastSeen, causes: e.Causes})
+		case o.inherited || o.lastSeen.Sub(o.firstSeen) < groupWait:
 			delete(t.observed, key)
 		default:
-			missed = append(missed, alertChange{alert: o.alert, ended: o.last, missed: true})
+			missed = append(missed, alertChange{alert: o.alert, endedAt: o.lastSeen, missed: true})
 		}
 	}
 	slices.SortFunc(missed, compareChanges)
@@ -150,9 +150,9 @@ func isWorse(a, earlier api.Alert) bool {
 // their start, since the earliest is the likeliest cause.
 func compareChanges(a, b alertChange) int {
 	return cmp.Or(
-		trueFirst(a.ended.IsZero(), b.ended.IsZero()),
+		trueFirst(a.endedAt.IsZero(), b.endedAt.IsZero()),
 		trueFirst(a.alert.Critical, b.alert.Critical),
-		alert.CompareReach(a.alert, b.alert),
+		alert.CompareImpact(a.alert, b.alert),
 		a.alert.Since.Compare(b.alert.Since.Time),
 		strings.Compare(a.alert.Key(), b.alert.Key()),
 	)

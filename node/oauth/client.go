@@ -40,13 +40,13 @@ const (
 // status is the part of a client's state that other goroutines can read.
 type status struct {
 	// record comes from the store with this name.
-	record
+	tokenRecord
 	store string
-	// unreadable is the error from the client's files, and lastErr the error from the cluster.
-	unreadable, lastErr error
-	// rejected is the Serial of a token that a next hop rejected on this node. retry skips the backoff.
-	rejected uint64
-	retry    bool
+	// readErr is the error from the client's files, and lastErr the error from the cluster.
+	readErr, lastErr error
+	// rejectedSerial is the Serial of a token that a next hop rejected on this node. retry skips the backoff.
+	rejectedSerial uint64
+	retry          bool
 	// testError is the error that this node's changed credentials got. It remains even if another node renews
 	// the token.
 	testError string
@@ -54,7 +54,7 @@ type status struct {
 
 // problem returns why the token cannot be renewed, or "".
 func (s *status) problem() string {
-	if err := cmp.Or(s.unreadable, s.lastErr); err != nil {
+	if err := cmp.Or(s.readErr, s.lastErr); err != nil {
 		return err.Error()
 	}
 	return cmp.Or(s.Error, s.testError)
@@ -62,25 +62,25 @@ func (s *status) problem() string {
 
 // client keeps one OAuth token fresh.
 type client struct {
-	*Keeper
+	*Manager
 	name     string
 	settings egress.OAuthClient
 	wake     chan struct{}
 
-	// store, lease and leaseAt belong to run. store is nil until the files have been read. lease is the unused
-	// lease last requested, at leaseAt.
-	store   *store
-	lease   lease
-	leaseAt time.Time
+	// store, lease and leaseSeenAt belong to run. store is nil until the files have been read. lease is the unused
+	// lease last requested, at leaseSeenAt.
+	store       *recordStore
+	lease       lease
+	leaseSeenAt time.Time
 	// digest and testAt also belong to run. digest identifies the credentials last read. Unless they are known
 	// to work, testAt is when to request a token with them; otherwise it is zero.
 	digest string
 	testAt time.Time
 
-	// own is the token from ownToken, which is renewed at ownDue. ownLock guards both.
-	own     record
-	ownDue  time.Time
-	ownLock chan struct{}
+	// localToken is the token from obtainLocalToken, which is renewed at localTokenDue. localTokenLock guards both.
+	localToken     tokenRecord
+	localTokenDue  time.Time
+	localTokenLock chan struct{}
 
 	statusMu sync.Mutex // guards the rest
 	status   status
@@ -88,20 +88,20 @@ type client struct {
 }
 
 // newClient returns a client for one token. It does nothing until run is called.
-func newClient(k *Keeper, name string, settings egress.OAuthClient) *client {
-	return &client{Keeper: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{}), ownLock: make(chan struct{}, 1)}
+func newClient(k *Manager, name string, settings egress.OAuthClient) *client {
+	return &client{Manager: k, name: name, settings: settings, wake: make(chan struct{}, 1), updated: make(chan struct{}), localTokenLock: make(chan struct{}, 1)}
 }
 
 // run renews the token as needed until ctx ends.
 func (c *client) run(ctx context.Context) {
-	work, giveUp := context.WithCancel(context.WithoutCancel(ctx))
-	defer giveUp()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, giveUp) })()
+	requestCtx, cancelRequests := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelRequests()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancelRequests) })()
 	var failingSince time.Time
 	logged := false
 	for ctx.Err() == nil {
 		changed, start := c.o.Cluster.MapChanged(), time.Now()
-		wait, err := c.step(ctx, work)
+		wait, err := c.step(ctx, requestCtx)
 		if errors.Is(err, control.ErrVersionConflict) {
 			err = nil // another node was faster
 		}
@@ -128,38 +128,38 @@ func (c *client) run(ctx context.Context) {
 
 // step performs the next step of renewal and returns the time until the next one. A token request and the
 // saving of its result use work; everything else uses ctx.
-func (c *client) step(ctx, work context.Context) (wait time.Duration, err error) {
-	credentials, unreadable := c.settings.Load()
-	if unreadable == nil && (c.store == nil || c.store.name != credentials.Name()) {
+func (c *client) step(ctx, requestCtx context.Context) (wait time.Duration, err error) {
+	credentials, readErr := c.settings.Load()
+	if readErr == nil && (c.store == nil || c.store.name != credentials.Name()) {
 		c.store = openStore(&c.o, credentials.Name())
-		c.updateStatus(func(s *status) { s.rejected = 0 })
+		c.updateStatus(func(s *status) { s.rejectedSerial = 0 })
 	}
-	c.updateStatus(func(s *status) { s.unreadable = unreadable })
+	c.updateStatus(func(s *status) { s.readErr = readErr })
 	if c.store == nil {
 		return pollInterval, nil
 	}
 	err = c.store.read(ctx)
-	c.publish()
+	c.publishStatus()
 	switch {
 	case err != nil:
 		return pollInterval, err
 	case c.store.unsaved != nil:
-		return pollInterval, c.store.save(work)
-	case unreadable != nil:
+		return pollInterval, c.store.save(requestCtx)
+	case readErr != nil:
 		return pollInterval, nil
 	}
 	c.scheduleTest(credentials.Digest())
-	if (c.lease != lease{}) && c.lease == c.store.committed.Turn && time.Since(c.leaseAt) < leaseStartWindow {
+	if (c.lease != lease{}) && c.lease == c.store.committed.Lease && time.Since(c.leaseSeenAt) < leaseStartWindow {
 		c.lease = lease{}
-		result := c.requestToken(work, credentials, c.store.committed)
+		result := c.requestToken(requestCtx, credentials, c.store.committed)
 		c.finishTest(result.Error)
 		c.store.stageResult(result)
-		c.publish()
-		return pollInterval, c.store.save(work)
+		c.publishStatus()
+		return pollInterval, c.store.save(requestCtx)
 	}
 	s, _ := c.currentStatus()
 	r := c.store.committed
-	r.Rejected = r.Rejected || s.rejected != 0 && s.rejected == r.Serial
+	r.Rejected = r.Rejected || s.rejectedSerial != 0 && s.rejectedSerial == r.Serial
 	if wait := c.untilDue(&r, s.retry); wait > 0 {
 		return wait, nil
 	}
@@ -172,7 +172,7 @@ func (c *client) scheduleTest(digest string) {
 	r := &c.store.committed
 	changed := digest != c.digest
 	switch {
-	case digest == r.Credentials, c.digest == "" && r.Credentials == "":
+	case digest == r.CredentialsDigest, c.digest == "" && r.CredentialsDigest == "":
 		c.finishTest("")
 	case changed:
 		c.testAt = time.Now()
@@ -196,41 +196,41 @@ func (c *client) finishTest(failure string) {
 	c.updateStatus(func(s *status) { s.testError = failure })
 }
 
-// publish copies the newest record to the status. The cluster's record may lag briefly after this node has
+// publishStatus copies the newest record to the status. The cluster's record may lag briefly after this node has
 // saved one.
-func (c *client) publish() {
+func (c *client) publishStatus() {
 	r, name := c.store.newest(), c.store.name
 	c.updateStatus(func(s *status) {
 		if r.Serial >= s.Serial || name != s.store {
-			s.record, s.store = r, name
+			s.tokenRecord, s.store = r, name
 		}
 		s.retry = s.retry && r.Error != ""
 	})
 }
 
 // untilDue returns how long this node should wait before requesting a turn. Zero or less means now.
-func (c *client) untilDue(r *record, retry bool) time.Duration {
-	age, now := time.Since(c.store.seen), c.o.Now()
+func (c *client) untilDue(r *tokenRecord, retry bool) time.Duration {
+	age, now := time.Since(c.store.seenAt), c.o.Now()
 	switch {
-	case r.Turn != lease{}:
+	case r.Lease != lease{}:
 		// A node that seems dead may only be slow, and a refresh token may be single-use. Take over its turn
 		// early only if mail would otherwise be delayed.
 		urgent := r.Rejected || r.Expires.Sub(now) < 2*leaseDuration
-		restarted := r.Turn.Node == c.o.Name && r.Turn.Process != c.process
-		if restarted || r.Turn == c.lease || urgent && r.Turn.Node != c.o.Name && !c.o.Alive(r.Turn.Node) {
+		restarted := r.Lease.Node == c.o.Name && r.Lease.Process != c.runID
+		if restarted || r.Lease == c.lease || urgent && r.Lease.Node != c.o.Name && !c.o.IsAlive(r.Lease.Node) {
 			return 0
 		}
 		return min(leaseDuration-age, pollInterval)
 	case r.Error != "" && retry:
 		return 0
-	case r.Error != "" && r.FailedAt == c.o.Name:
-		return r.Pause + r.Pause/4 - age // let others go first, in case the problem is local
+	case r.Error != "" && r.FailedNode == c.o.Name:
+		return r.Backoff + r.Backoff/4 - age // let others go first, in case the problem is local
 	case r.Error != "":
-		return r.Pause - age
-	case r.Rejected || r.Access == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
+		return r.Backoff - age
+	case r.Rejected || r.AccessToken == "", !c.testAt.IsZero() && !time.Now().Before(c.testAt):
 		return 0
 	}
-	half, elapsed := r.Expires.Sub(r.Requested)/2, now.Sub(r.Requested)
+	half, elapsed := r.Expires.Sub(r.RequestedAt)/2, now.Sub(r.RequestedAt)
 	// The token is at least as old as the record, even if it was requested under a clock that was far ahead.
 	// Small differences are ignored, or the node with the slowest clock would renew as early as the others.
 	if age-elapsed > half/2 {
@@ -240,51 +240,51 @@ func (c *client) untilDue(r *record, retry bool) time.Duration {
 }
 
 // acquireLease tries to write this node's turn into the record. The next step sees whether it won.
-func (c *client) acquireLease(ctx context.Context, r record) error {
+func (c *client) acquireLease(ctx context.Context, r tokenRecord) error {
 	if err := c.o.Cluster.Map().CheckItemsSupported(); err != nil {
 		return err
 	}
 	// The last requested turn may be committed but not yet visible in the map.
-	if c.lease == (lease{}) || c.lease == r.Turn || time.Since(c.leaseAt) >= leaseStartWindow {
-		c.lease, c.leaseAt = lease{Node: c.o.Name, Process: c.process, ID: rand.Text()}, time.Now()
+	if c.lease == (lease{}) || c.lease == r.Lease || time.Since(c.leaseSeenAt) >= leaseStartWindow {
+		c.lease, c.leaseSeenAt = lease{Node: c.o.Name, Process: c.runID, ID: rand.Text()}, time.Now()
 	}
-	r.Turn = c.lease
+	r.Lease = c.lease
 	c.updateStatus(func(s *status) { s.retry = false })
 	return c.store.write(ctx, r)
 }
 
 // requestToken requests a token and returns the record that follows r, with a backoff if it failed.
-func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCredentials, r record) record {
+func (c *client) requestToken(ctx context.Context, credentials *egress.OAuthCredentials, r tokenRecord) tokenRecord {
 	if c.o.Transport != nil {
 		credentials.Transport = c.o.Transport
 	}
 	now := c.o.Now()
-	token, err := credentials.Request(ctx, r.Refresh, now)
+	token, err := credentials.RequestToken(ctx, r.RefreshToken, now)
 	result := "granted"
 	if err != nil {
 		result = "failed"
 	}
 	c.requests.Add(ctx, 1, metric.WithAttributes(attribute.String("token", c.name), attribute.String("result", result)))
 	if err == nil {
-		c.o.Log.Info("OAuth token renewed", "token", c.name, "expires", now.Add(token.Life), "rejected", r.Rejected)
-		return record{
-			Serial: r.Serial + 1, Access: token.Access, Refresh: token.Refresh, Requested: now, Expires: now.Add(token.Life),
-			Credentials: credentials.Digest(), Replacement: r.Rejected,
+		c.o.Log.Info("OAuth token renewed", "token", c.name, "expires", now.Add(token.Lifetime), "rejected", r.Rejected)
+		return tokenRecord{
+			Serial: r.Serial + 1, AccessToken: token.Access, RefreshToken: token.Refresh, RequestedAt: now, Expires: now.Add(token.Lifetime),
+			CredentialsDigest: credentials.Digest(), Replacement: r.Rejected,
 		}
 	}
-	if r.Refresh != token.Refresh {
-		r.Serial, r.Refresh = r.Serial+1, token.Refresh
+	if r.RefreshToken != token.Refresh {
+		r.Serial, r.RefreshToken = r.Serial+1, token.Refresh
 	}
-	r.Pause = min(minBackoff<<min(r.Failures, 10), maxBackoff)
-	if left := r.Expires.Sub(c.o.Now()); left > 0 {
-		r.Pause = min(r.Pause, max(left/4, expiryBackoff))
+	r.Backoff = min(minBackoff<<min(r.Failures, 10), maxBackoff)
+	if remaining := r.Expires.Sub(c.o.Now()); remaining > 0 {
+		r.Backoff = min(r.Backoff, max(remaining/4, expiryBackoff))
 	}
 	if failure := new(egress.OAuthError); errors.As(err, &failure) {
-		r.Pause = max(r.Pause, failure.RetryAfter)
+		r.Backoff = max(r.Backoff, failure.RetryAfter)
 	}
-	r.Error, r.FailedAt, r.Failures, r.Turn = err.Error(), c.o.Name, r.Failures+1, lease{}
+	r.Error, r.FailedNode, r.Failures, r.Lease = err.Error(), c.o.Name, r.Failures+1, lease{}
 	c.o.Log.Error("failed to renew OAuth token; mail will be deferred once the current token expires",
-		"token", c.name, "expires", r.Expires, "again_after", r.Pause.String(), "error", err)
+		"token", c.name, "expires", r.Expires, "again_after", r.Backoff.String(), "error", err)
 	return r
 }
 

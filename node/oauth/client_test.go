@@ -8,9 +8,9 @@ import (
 // A token that was requested under a clock that was ahead is still refreshed after half of its life.
 func TestTokenFromTheFutureIsRefreshed(t *testing.T) {
 	requested := time.Now().AddDate(10, 0, 0)
-	r := &record{Access: "token", Requested: requested, Expires: requested.Add(time.Hour)}
+	r := &tokenRecord{AccessToken: "token", RequestedAt: requested, Expires: requested.Add(time.Hour)}
 	for age, due := range map[time.Duration]bool{time.Minute: false, 40 * time.Minute: true} {
-		c := &client{Keeper: &Keeper{o: Options{Now: time.Now}}, store: &store{seen: time.Now().Add(-age)}}
+		c := &client{Manager: &Manager{o: Options{Now: time.Now}}, store: &recordStore{seenAt: time.Now().Add(-age)}}
 		if wait := c.untilDue(r, false); (wait <= 0) != due {
 			t.Errorf("untilDue() = %v for a record that was first seen %v ago, want due = %t", wait, age, due)
 		}

@@ -8,36 +8,36 @@ import (
 	"quorumta/delivery/egress"
 )
 
-// needsOwnToken reports whether this node must request a token without the cluster. A refresh token is never used
+// needsLocalToken reports whether this node must request a token without the cluster. A refresh token is never used
 // that way, because it may be valid only once.
-func (c *client) needsOwnToken() bool {
+func (c *client) needsLocalToken() bool {
 	s, _ := c.currentStatus()
 	expiring := s.Expires.Sub(c.o.Now()) < time.Minute
-	return expiring && c.settings.Grant != egress.GrantRefreshToken && c.o.Isolated != nil && c.o.Isolated()
+	return expiring && c.settings.Grant != egress.GrantRefreshToken && c.o.IsIsolated != nil && c.o.IsIsolated()
 }
 
-// ownToken returns a token that only this node knows, and renews it after half of its lifetime.
-func (c *client) ownToken(ctx context.Context) (string, error) {
+// obtainLocalToken returns a token that only this node knows, and renews it after half of its lifetime.
+func (c *client) obtainLocalToken(ctx context.Context) (string, error) {
 	select {
-	case c.ownLock <- struct{}{}:
-		defer func() { <-c.ownLock }()
+	case c.localTokenLock <- struct{}{}:
+		defer func() { <-c.localTokenLock }()
 	case <-ctx.Done():
 		return "", ctx.Err()
 	}
-	if !time.Now().Before(c.ownDue) {
+	if !time.Now().Before(c.localTokenDue) {
 		credentials, err := c.settings.Load()
 		if err != nil {
 			return "", err
 		}
-		c.own = c.requestToken(ctx, credentials, c.own)
-		wait := c.own.Expires.Sub(c.own.Requested) / 2
-		if c.own.Error != "" {
-			wait = c.own.Pause
+		c.localToken = c.requestToken(ctx, credentials, c.localToken)
+		wait := c.localToken.Expires.Sub(c.localToken.RequestedAt) / 2
+		if c.localToken.Error != "" {
+			wait = c.localToken.Backoff
 		}
-		c.ownDue = time.Now().Add(wait)
+		c.localTokenDue = time.Now().Add(wait)
 	}
-	if c.own.Error != "" && !c.o.Now().Before(c.own.Expires) {
-		return "", errors.New(c.own.Error)
+	if c.localToken.Error != "" && !c.o.Now().Before(c.localToken.Expires) {
+		return "", errors.New(c.localToken.Error)
 	}
-	return c.own.Access, nil
+	return c.localToken.AccessToken, nil
 }

@@ -20,7 +20,7 @@ func TestIsolatedNodeRenewsOnlyWithoutRefreshToken(t *testing.T) {
 			b.requireValidToken(k)
 			stop()
 			b.stop()
-			k.o.Isolated = func() bool { return true }
+			k.o.IsIsolated = func() bool { return true }
 			if renews {
 				b.requireValidTokenFor(2*life, k)
 				b.requests(4, 4)

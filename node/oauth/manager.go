@@ -23,19 +23,19 @@ import (
 const (
 	// maxWait is how long a connection waits for a pending token.
 	maxWait = 15 * time.Second
-	// replaceGap is how long the replacement of a rejected token is kept despite further rejections, which
+	// minReplaceInterval is how long the replacement of a rejected token is kept despite further rejections, which
 	// then point to wrong credentials.
-	replaceGap = 5 * time.Minute
+	minReplaceInterval = 5 * time.Minute
 )
 
-// Options configures a Keeper.
+// Options configures a Manager.
 type Options struct {
 	Cluster *cluster.Node
-	// Name is this node's name. Alive reports whether another node is responsive.
-	Name  string
-	Alive func(node string) bool
-	// Isolated, unless it is nil, reports whether this node delivers mail without a quorum.
-	Isolated func() bool
+	// Name is this node's name. IsAlive reports whether another node is responsive.
+	Name    string
+	IsAlive func(node string) bool
+	// IsIsolated, unless it is nil, reports whether this node delivers mail without a quorum.
+	IsIsolated func() bool
 	// Dir holds refresh tokens until the cluster has stored them.
 	Dir string
 	// Now returns the cluster's time.
@@ -46,11 +46,11 @@ type Options struct {
 	Meter     metric.Meter
 }
 
-// Keeper manages a node's OAuth tokens. It is safe for concurrent use.
-type Keeper struct {
+// Manager manages a node's OAuth tokens. It is safe for concurrent use.
+type Manager struct {
 	o Options
-	// process distinguishes this run of the node from earlier ones.
-	process  string
+	// runID distinguishes this run of the node from earlier ones.
+	runID    string
 	requests metric.Int64Counter
 	changed  chan struct{} // signaled when clients changes
 
@@ -58,31 +58,31 @@ type Keeper struct {
 	clients map[string]*client
 }
 
-// New returns a Keeper without clients and registers its metrics.
-func New(o Options) (*Keeper, error) {
-	k := &Keeper{o: o, process: rand.Text(), changed: make(chan struct{}, 1)}
+// New returns a Manager without clients and registers its metrics.
+func New(o Options) (*Manager, error) {
+	k := &Manager{o: o, runID: rand.Text(), changed: make(chan struct{}, 1)}
 	var errs [4]error
-	var left, failing metric.Int64ObservableGauge
+	var remaining, failing metric.Int64ObservableGauge
 	k.requests, errs[0] = o.Meter.Int64Counter("quorumta_delivery_oauth_requests",
 		metric.WithDescription("OAuth token requests made by this node. The result is granted or failed; by token, result"))
-	left, errs[1] = o.Meter.Int64ObservableGauge("quorumta_delivery_oauth_token_expiry", metric.WithUnit("s"),
+	remaining, errs[1] = o.Meter.Int64ObservableGauge("quorumta_delivery_oauth_token_expiry", metric.WithUnit("s"),
 		metric.WithDescription("Time until an OAuth token expires, or 0 if there is no token; by token"))
 	failing, errs[2] = o.Meter.Int64ObservableGauge("quorumta_delivery_oauth_failing",
 		metric.WithDescription("1 while an OAuth token cannot be renewed; by token"))
 	_, errs[3] = o.Meter.RegisterCallback(func(_ context.Context, to metric.Observer) error {
 		for _, t := range k.List() {
 			attrs := metric.WithAttributes(attribute.String("token", t.Name))
-			to.ObserveInt64(left, int64(max(0, t.Expires.Sub(o.Now())).Seconds()), attrs)
+			to.ObserveInt64(remaining, int64(max(0, t.Expires.Sub(o.Now())).Seconds()), attrs)
 			to.ObserveInt64(failing, int64(min(len(t.Error), 1)), attrs)
 		}
 		return nil
-	}, left, failing)
+	}, remaining, failing)
 	return k, errors.Join(errs[:]...)
 }
 
-// Want replaces the set of clients, by token name. Failing clients retry immediately, since the operator may
+// Configure replaces the set of clients, by token name. Failing clients retry immediately, since the operator may
 // have fixed something.
-func (k *Keeper) Want(wanted map[string]egress.OAuthClient) {
+func (k *Manager) Configure(wanted map[string]egress.OAuthClient) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	clients := map[string]*client{}
@@ -102,7 +102,7 @@ func (k *Keeper) Want(wanted map[string]egress.OAuthClient) {
 }
 
 // Run keeps the tokens fresh until ctx ends. The cluster must keep running until it returns.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Manager) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
 	running := map[*client]context.CancelFunc{}
@@ -116,9 +116,9 @@ func (k *Keeper) Run(ctx context.Context) error {
 		}
 		for _, c := range wanted {
 			if running[c] == nil {
-				own, stop := context.WithCancel(ctx)
+				clientCtx, stop := context.WithCancel(ctx)
 				running[c] = stop
-				all.Go(func() { c.run(own) })
+				all.Go(func() { c.run(clientCtx) })
 			}
 		}
 		select {
@@ -133,22 +133,22 @@ func (k *Keeper) Run(ctx context.Context) error {
 var errRemoved = errors.New("the OAuth credentials have been removed from the configuration")
 
 // Token implements site.Tokens. It returns the named access token, waiting briefly if a renewal is pending.
-func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
+func (k *Manager) Token(ctx context.Context, name string) (string, error) {
 	c := k.currentClients()[name]
 	if c == nil {
 		return "", errRemoved
 	}
-	if c.needsOwnToken() {
-		return c.ownToken(ctx)
+	if c.needsLocalToken() {
+		return c.obtainLocalToken(ctx)
 	}
 	s := c.awaitStatus(ctx, func(s *status) bool {
 		// A nearly expired token may be expired by the server's clock, and its successor is pending.
-		margin := min(time.Minute, s.Expires.Sub(s.Requested)/4)
-		return k.o.Now().Add(margin).Before(s.Expires) || s.Error != "" || s.unreadable != nil
+		margin := min(time.Minute, s.Expires.Sub(s.RequestedAt)/4)
+		return k.o.Now().Add(margin).Before(s.Expires) || s.Error != "" || s.readErr != nil
 	})
 	switch {
 	case k.o.Now().Before(s.Expires):
-		return s.Access, nil
+		return s.AccessToken, nil
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}
@@ -156,23 +156,23 @@ func (k *Keeper) Token(ctx context.Context, name string) (string, error) {
 }
 
 // Replace implements site.Tokens. It reports a rejected token and waits briefly for a different one.
-func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, error) {
+func (k *Manager) Replace(ctx context.Context, name, rejected string) (string, error) {
 	c := k.currentClients()[name]
 	if c == nil {
 		return "", errRemoved
 	}
 	var old status
 	c.updateStatus(func(s *status) {
-		if s.Access == rejected && (!s.Replacement || k.o.Now().Sub(s.Requested).Abs() >= replaceGap) {
-			s.rejected = s.Serial
+		if s.AccessToken == rejected && (!s.Replacement || k.o.Now().Sub(s.RequestedAt).Abs() >= minReplaceInterval) {
+			s.rejectedSerial = s.Serial
 		}
 		old = *s
 	})
 	signal(c.wake)
-	s := c.awaitStatus(ctx, func(s *status) bool { return s.Serial != old.Serial || s.rejected != s.Serial || s.Error != "" })
+	s := c.awaitStatus(ctx, func(s *status) bool { return s.Serial != old.Serial || s.rejectedSerial != s.Serial || s.Error != "" })
 	switch {
-	case s.Access != "" && s.Access != rejected:
-		return s.Access, nil
+	case s.AccessToken != "" && s.AccessToken != rejected:
+		return s.AccessToken, nil
 	case s.problem() != "":
 		return "", errors.New(s.problem())
 	}
@@ -180,7 +180,7 @@ func (k *Keeper) Replace(ctx context.Context, name, rejected string) (string, er
 }
 
 // List returns the expiry time and any renewal error of each token.
-func (k *Keeper) List() (list []api.OAuthToken) {
+func (k *Manager) List() (list []api.OAuthToken) {
 	clients := k.currentClients()
 	for _, name := range slices.Sorted(maps.Keys(clients)) {
 		s, _ := clients[name].currentStatus()
@@ -190,7 +190,7 @@ func (k *Keeper) List() (list []api.OAuthToken) {
 }
 
 // currentClients returns the clients by name. The map must not be modified.
-func (k *Keeper) currentClients() map[string]*client {
+func (k *Manager) currentClients() map[string]*client {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.clients

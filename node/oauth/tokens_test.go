@@ -51,7 +51,7 @@ func (b *fixture) Write(line []byte) (int, error) {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
-	b := &fixture{t: t, dir: t.TempDir(), server: &oauthtest.Server{ClientID: "id", Refresh: "first", Life: life}}
+	b := &fixture{t: t, dir: t.TempDir(), server: &oauthtest.Server{ClientID: "id", Refresh: "first", Lifetime: life}}
 	b.client = egress.OAuthClient{URL: "https://id.example/token", Grant: egress.GrantRefreshToken, ID: "id", RefreshFile: filepath.Join(b.dir, "refresh")}
 	b.write("first")
 	b.startCluster()
@@ -66,7 +66,7 @@ func (b *fixture) write(refresh string) {
 
 // startCluster starts a new, empty cluster.
 func (b *fixture) startCluster() {
-	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, Level: control.CertifiedLevel, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
+	node, err := cluster.Open(cluster.Options{Name: "n1", Shards: 1, MaxFormatVersion: control.CertificatesVersion, FS: vfs.NewMem(), MemoryBytes: 16 << 20, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -94,10 +94,10 @@ func (b *fixture) run(service func(context.Context) error) (stop func()) {
 }
 
 // start runs the keeper of a node whose clock is off by skew.
-func (b *fixture) start(name string, skew time.Duration) (k *Keeper, stop func()) {
+func (b *fixture) start(name string, skew time.Duration) (k *Manager, stop func()) {
 	k, err := New(Options{
 		Cluster: b.node, Name: name, Dir: filepath.Join(b.dir, name), Transport: b.server,
-		Alive: func(name string) bool {
+		IsAlive: func(name string) bool {
 			_, dead := b.dead.Load(name)
 			return !dead
 		},
@@ -106,12 +106,12 @@ func (b *fixture) start(name string, skew time.Duration) (k *Keeper, stop func()
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	k.Want(map[string]egress.OAuthClient{"out": b.client})
+	k.Configure(map[string]egress.OAuthClient{"out": b.client})
 	return k, b.run(k.Run)
 }
 
 // requireValidToken fails the test unless every keeper has a valid token, and returns the last one.
-func (b *fixture) requireValidToken(keepers ...*Keeper) (token string) {
+func (b *fixture) requireValidToken(keepers ...*Manager) (token string) {
 	b.t.Helper()
 	for _, k := range keepers {
 		var err error
@@ -123,7 +123,7 @@ func (b *fixture) requireValidToken(keepers ...*Keeper) (token string) {
 }
 
 // requireValidTokenFor calls requireValidToken every second for the duration d.
-func (b *fixture) requireValidTokenFor(d time.Duration, keepers ...*Keeper) {
+func (b *fixture) requireValidTokenFor(d time.Duration, keepers ...*Manager) {
 	b.t.Helper()
 	for range d / time.Second {
 		b.requireValidToken(keepers...)
@@ -143,7 +143,7 @@ func (b *fixture) requests(minimum, maximum int) {
 func TestOneNodeRenewsForCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
-		var all []*Keeper
+		var all []*Manager
 		var stops []func()
 		for i, skew := range []time.Duration{0, -30 * time.Second, 30 * time.Second} {
 			k, stop := b.start(fmt.Sprint("n", i), skew)
@@ -173,9 +173,9 @@ func TestTokenServerOutageIsSurvived(t *testing.T) {
 			one, _ := b.start("n1", 0)
 			two, _ := b.start("n2", 0)
 			b.requireValidToken(one, two)
-			b.server.Break(fault)
+			b.server.SetFault(fault)
 			b.requireValidTokenFor(life-10*time.Second, one, two)
-			for _, k := range []*Keeper{one, two} {
+			for _, k := range []*Manager{one, two} {
 				if list := k.List(); !strings.Contains(list[0].Summary(time.Now()), "is good until") || !strings.Contains(list[0].Error, want) {
 					t.Errorf("List() = %+v, want a valid token with the renewal error", list)
 				}
@@ -186,7 +186,7 @@ func TestTokenServerOutageIsSurvived(t *testing.T) {
 				t.Errorf("Token() after expiry = %v after %v, want the renewal error immediately", err, time.Since(start))
 			}
 			b.requests(4, 20)
-			b.server.Break(nil)
+			b.server.SetFault(nil)
 			time.Sleep(maxBackoff + egress.OAuthTimeout)
 			b.requireValidToken(one, two)
 			if list := two.List(); list[0].Error != "" {
@@ -207,7 +207,7 @@ func TestRejectedTokenIsRenewedOnce(t *testing.T) {
 		var connections sync.WaitGroup
 		for i := range 20 {
 			connections.Go(func() {
-				if fresh, err := []*Keeper{one, two}[i%2].Replace(t.Context(), "out", revoked); err != nil || !b.server.Valid(fresh) {
+				if fresh, err := []*Manager{one, two}[i%2].Replace(t.Context(), "out", revoked); err != nil || !b.server.Valid(fresh) {
 					t.Error("Replace() returned no valid token")
 				}
 			})
@@ -235,7 +235,7 @@ func TestRenewalFailsOverAfterNodeDies(t *testing.T) {
 			if err := s.read(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			s.committed.Turn, s.committed.Rejected = lease{Node: "n1", Process: "gone", ID: "x"}, urgent
+			s.committed.Lease, s.committed.Rejected = lease{Node: "n1", Process: "gone", ID: "x"}, urgent
 			if err := s.write(t.Context(), s.committed); err != nil {
 				t.Fatal(err)
 			}
@@ -257,7 +257,7 @@ func TestRefreshTokenOutlivesTheCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
 		var lost atomic.Bool
-		b.server.Break(func(w http.ResponseWriter, r *http.Request) {
+		b.server.SetFault(func(w http.ResponseWriter, r *http.Request) {
 			if !lost.Swap(true) {
 				b.stop()
 			}
@@ -300,14 +300,14 @@ func TestReplacedRefreshTokenFileIsUsed(t *testing.T) {
 func TestChangedSecretIsTested(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newFixture(t)
-		b.server.Secret, b.server.Life = "right", time.Hour
+		b.server.Secret, b.server.Lifetime = "right", time.Hour
 		setSecret := func(node, secret string) {
 			b.client = egress.OAuthClient{URL: b.client.URL, Grant: egress.GrantClientCredentials, ID: "id", SecretFile: filepath.Join(b.dir, node+".secret")}
 			if err := os.WriteFile(b.client.SecretFile, []byte(secret), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		requireError := func(k *Keeper, failing bool) {
+		requireError := func(k *Manager, failing bool) {
 			t.Helper()
 			time.Sleep(2 * checkInterval)
 			if b.requireValidToken(k); strings.Contains(k.List()[0].Error, "wrong secret") != failing {
@@ -346,12 +346,12 @@ func TestOnlyPersistentClusterErrorIsLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 		name := itemPrefix + credentials.Name()
-		readable, err := b.node.Content(t.Context(), b.node.Map().Newest(name))
+		readable, err := b.node.Content(t.Context(), b.node.Map().NewestItem(name))
 		if err != nil {
 			t.Fatal(err)
 		}
 		storeFor := func(content []byte, d time.Duration) {
-			if err := b.node.Keep(t.Context(), control.Item{Name: name}, content, b.node.Map().Newest(name).Number, 1); err != nil {
+			if err := b.node.Keep(t.Context(), control.Item{Name: name}, content, b.node.Map().NewestItem(name).Number, 1); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(d)

@@ -66,7 +66,7 @@ func NewAuthority(now time.Time) (*Authority, error) {
 
 // LoadAuthority reads a CA certificate and key from files.
 func LoadAuthority(certFile, keyFile string) (*Authority, error) {
-	pair, err := textfile.KeyPair(certFile, keyFile)
+	pair, err := textfile.LoadKeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the cluster's CA and its key: %w", err)
 	}
@@ -145,11 +145,11 @@ func addHosts(t *x509.Certificate, hosts []string) {
 	}
 }
 
-// SignPerson issues a client-only certificate for an administrator, in PEM.
-func (a *Authority) SignPerson(key crypto.PublicKey, name string, now, expires time.Time) ([]byte, error) {
+// SignAdministrator issues a client-only certificate for an administrator, in PEM.
+func (a *Authority) SignAdministrator(key crypto.PublicKey, name string, now, expires time.Time) ([]byte, error) {
 	return a.sign(&x509.Certificate{
 		SerialNumber: randomSerial(),
-		Subject:      control.Certificate{Name: name, Person: true}.Subject(),
+		Subject:      control.Certificate{Name: name, IsAdministrator: true}.Subject(),
 		NotBefore:    now.Add(-control.Backdating),
 		NotAfter:     expires,
 		KeyUsage:     x509.KeyUsageDigitalSignature,

@@ -10,12 +10,12 @@ import (
 
 // ChownToDataOwner gives a file in the data directory the owner of that directory, since the node may run as another user
 // than the caller.
-func ChownToDataOwner(data, name string) error {
-	info, err := os.Stat(data)
+func ChownToDataOwner(dataDir, name string) error {
+	info, err := os.Stat(dataDir)
 	if err != nil {
 		return err
 	}
-	f, err := os.Open(filepath.Join(data, name))
+	f, err := os.Open(filepath.Join(dataDir, name))
 	if err != nil {
 		return err
 	}

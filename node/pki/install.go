@@ -64,9 +64,9 @@ func (r *Keyring) Install(certFile, keyFile string) (written []string, err error
 	return written, nil
 }
 
-// Finish completes an interrupted Install, which leaves a mismatched certificate and key that prevent startup.
+// FinishInstall completes an interrupted Install, which leaves a mismatched certificate and key that prevent startup.
 // It reports whether it did.
-func (r *Keyring) Finish(certFile, keyFile string) bool {
+func (r *Keyring) FinishInstall(certFile, keyFile string) bool {
 	if r.issued == nil {
 		return false
 	}

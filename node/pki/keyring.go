@@ -32,10 +32,10 @@ type Keyring struct {
 
 	writeMu sync.Mutex // held while CredentialsFile is written
 
-	mu      sync.Mutex         // guards the rest
-	issued  *issuedCredentials // nil if the cluster has issued nothing
-	next    *ecdsa.PrivateKey
-	current [sha256.Size]byte // hash of the configured certificate
+	mu             sync.Mutex         // guards the rest
+	issued         *issuedCredentials // nil if the cluster has issued nothing
+	nextKey        *ecdsa.PrivateKey
+	configuredHash [sha256.Size]byte // hash of the configured certificate
 }
 
 // issuedCredentials is the content of CredentialsFile. All fields except Replaces are PEM.
@@ -56,8 +56,8 @@ type issuedCredentials struct {
 var ErrCredentialsDamaged = errors.New("the file is damaged")
 
 // OpenKeyring loads the cluster-issued credentials, if any. It returns a usable Keyring even with ErrCredentialsDamaged.
-func OpenKeyring(data, caFile, keyFile string) (*Keyring, error) {
-	r := &Keyring{path: filepath.Join(data, CredentialsFile), caFile: caFile, keyFile: keyFile}
+func OpenKeyring(dataDir, caFile, keyFile string) (*Keyring, error) {
+	r := &Keyring{path: filepath.Join(dataDir, CredentialsFile), caFile: caFile, keyFile: keyFile}
 	text, err := os.ReadFile(r.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
@@ -89,12 +89,12 @@ func (c *issuedCredentials) parseKeyPair() error {
 	return err
 }
 
-// InPlaceOf returns the certificate to use given the configured one: its cluster-issued replacement, or
+// EffectiveCertificate returns the certificate to use given the configured one: its cluster-issued replacement, or
 // configured itself.
-func (r *Keyring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
+func (r *Keyring) EffectiveCertificate(configured *tls.Certificate) *tls.Certificate {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.current = sha256.Sum256(configured.Leaf.Raw)
+	r.configuredHash = sha256.Sum256(configured.Leaf.Raw)
 	if g := r.activeLocked(); g != nil {
 		return g.pair
 	}
@@ -104,14 +104,14 @@ func (r *Keyring) InPlaceOf(configured *tls.Certificate) *tls.Certificate {
 // activeLocked returns the issued credentials if they replace the currently configured certificate, and
 // otherwise nil.
 func (r *Keyring) activeLocked() *issuedCredentials {
-	if r.issued != nil && string(r.issued.Replaces) == string(r.current[:]) {
+	if r.issued != nil && string(r.issued.Replaces) == string(r.configuredHash[:]) {
 		return r.issued
 	}
 	return nil
 }
 
-// Signs reports whether the node has the CA key.
-func (r *Keyring) Signs() bool {
+// HasCAKey reports whether the node has the CA key.
+func (r *Keyring) HasCAKey() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if g := r.activeLocked(); g != nil && g.CA != "" {
@@ -138,25 +138,25 @@ func (r *Keyring) Signer() (*Authority, error) {
 	return LoadAuthority(r.caFile, r.keyFile)
 }
 
-// Begin generates the key for the node's next certificate and returns its public key in PKIX DER.
-func (r *Keyring) Begin() ([]byte, error) {
+// GenerateNextKey generates the key for the node's next certificate and returns its public key in PKIX DER.
+func (r *Keyring) GenerateNextKey() ([]byte, error) {
 	key, err := NewKey()
 	if err != nil {
 		return nil, err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.next = key
+	r.nextKey = key
 	return x509.MarshalPKIXPublicKey(&key.PublicKey)
 }
 
-// Adopt activates a certificate for the key from Begin, with its CA and, if the node is to sign, the CA key,
+// Activate activates a certificate for the key from GenerateNextKey, with its CA and, if the node is to sign, the CA key,
 // all in PEM. They are durable when it returns nil.
-func (r *Keyring) Adopt(cert, ca, caKey string) error {
+func (r *Keyring) Activate(cert, ca, caKey string) error {
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
 	r.mu.Lock()
-	next, current := r.next, r.current
+	next, current := r.nextKey, r.configuredHash
 	r.mu.Unlock()
 	if next == nil {
 		return errors.New("this node has not generated a key for the new certificate: start the rotation again")
@@ -167,21 +167,21 @@ func (r *Keyring) Adopt(cert, ca, caKey string) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.issued, r.next = g, nil
+	r.issued, r.nextKey = g, nil
 	return nil
 }
 
 // save adds the private key to g and writes g durably to CredentialsFile.
-func (r *Keyring) save(g *issuedCredentials, of *ecdsa.PrivateKey) error {
-	key, err := KeyPEM(of)
+func (r *Keyring) save(credentials *issuedCredentials, privateKey *ecdsa.PrivateKey) error {
+	key, err := KeyPEM(privateKey)
 	if err != nil {
 		return err
 	}
-	g.Key = string(key)
-	if err := g.parseKeyPair(); err != nil {
+	credentials.Key = string(key)
+	if err := credentials.parseKeyPair(); err != nil {
 		return fmt.Errorf("cannot use the new certificate: %w", err)
 	}
-	text, err := json.MarshalIndent(g, "", "  ")
+	text, err := json.MarshalIndent(credentials, "", "  ")
 	if err != nil {
 		return err
 	}

@@ -43,13 +43,13 @@ func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 		return r
 	}
 	r := open()
-	if r.InPlaceOf(&configured) != &configured || !r.Signs() {
+	if r.EffectiveCertificate(&configured) != &configured || !r.HasCAKey() {
 		t.Error("a new Ring does not use the configured certificate and CA key")
 	}
-	if err := r.Adopt("", "", ""); err == nil {
+	if err := r.Activate("", "", ""); err == nil {
 		t.Error("Adopt() without Begin succeeded, want an error")
 	}
-	der, err := r.Begin()
+	der, err := r.GenerateNextKey()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,14 +69,14 @@ func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := r.Adopt(string(cert)[10:], string(ca.PEM()), string(key)); err == nil {
+	if err := r.Activate(string(cert)[10:], string(ca.PEM()), string(key)); err == nil {
 		t.Error("Adopt() with a damaged certificate succeeded, want an error")
 	}
-	if err := r.Adopt(string(cert), string(ca.PEM()), string(key)); err != nil {
+	if err := r.Activate(string(cert), string(ca.PEM()), string(key)); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if got := r.InPlaceOf(&configured); control.ReadCertificate(got.Leaf).Incarnation != "i" {
+		if got := r.EffectiveCertificate(&configured); control.ReadCertificate(got.Leaf).Incarnation != "i" {
 			t.Error("InPlaceOf() does not return the adopted certificate")
 		}
 		if signer, err := r.Signer(); err != nil || !bytes.Equal(signer.DER(), ca.DER()) {
@@ -88,7 +88,7 @@ func TestClusterIssuedCredentialsTakePrecedence(t *testing.T) {
 		t.Errorf("file mode = %v, %v; want 0600", info.Mode(), err)
 	}
 	_, _, other := issued(t)
-	if r.InPlaceOf(&other) != &other {
+	if r.EffectiveCertificate(&other) != &other {
 		t.Error("InPlaceOf() overrides a certificate that an operator installed later")
 	}
 	if err := os.WriteFile(filepath.Join(data, CredentialsFile), []byte("{"), 0o600); err != nil {
@@ -110,7 +110,7 @@ func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	presented := r.InPlaceOf(&configured)
+	presented := r.EffectiveCertificate(&configured)
 	key, err := NewKey()
 	if err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 	if r, err = OpenKeyring(data, filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key")); err != nil {
 		t.Fatal(err)
 	}
-	if control.ReadCertificate(r.InPlaceOf(&configured).Leaf).Incarnation != "i" || !r.Signs() {
+	if control.ReadCertificate(r.EffectiveCertificate(&configured).Leaf).Incarnation != "i" || !r.HasCAKey() {
 		t.Error("after a restart the renewed certificate is not used, or the node cannot sign")
 	}
 	if signer, err := r.Signer(); err != nil || !bytes.Equal(signer.DER(), ca.DER()) {
@@ -140,7 +140,7 @@ func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 	}
 	certFile, keyFile := filepath.Join(dir, "n1.pem"), filepath.Join(dir, "n1.key")
 	old, err := os.ReadFile(certFile)
-	if err != nil || r.Finish(certFile, keyFile) {
+	if err != nil || r.FinishInstall(certFile, keyFile) {
 		t.Errorf("Finish() = true without an interrupted installation, or reading the certificate failed: %v", err)
 	}
 	installed := func() {
@@ -162,7 +162,7 @@ func TestRenewedCertificateIsUsedAndInstalled(t *testing.T) {
 	if err := os.WriteFile(certFile, old, 0o600); err != nil { // simulate a power loss between the two files
 		t.Fatal(err)
 	}
-	if !r.Finish(certFile, keyFile) {
+	if !r.FinishInstall(certFile, keyFile) {
 		t.Error("Finish() = false after an interrupted installation, want true")
 	}
 	installed()
@@ -176,7 +176,7 @@ func TestDamagedFileFallsBackToConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, err := OpenKeyring(dir, "ca.pem", "ca.key")
-	if !errors.Is(err, ErrCredentialsDamaged) || r == nil || !r.Signs() {
+	if !errors.Is(err, ErrCredentialsDamaged) || r == nil || !r.HasCAKey() {
 		t.Errorf("Open() = %+v, %v; want a signing Ring and ErrDamaged", r, err)
 	}
 }

@@ -18,19 +18,19 @@ func (r *Keyring) Renew(old *x509.Certificate, key *ecdsa.PrivateKey, cert, ca s
 	r.writeMu.Lock()
 	defer r.writeMu.Unlock()
 	r.mu.Lock()
-	before, current := r.activeLocked(), r.current
+	before, current := r.activeLocked(), r.configuredHash
 	r.mu.Unlock()
 	g := &issuedCredentials{Replaces: current[:], Certificate: cert}
-	counts := current
+	activeHash := current
 	if before != nil {
 		g.CA, g.CAKey = before.CA, before.CAKey
-		counts = sha256.Sum256(before.pair.Leaf.Raw)
+		activeHash = sha256.Sum256(before.pair.Leaf.Raw)
 	}
 	same, err := r.isCurrentCA(g.CA, ca)
 	if err != nil {
 		return err
 	}
-	if !same || counts != sha256.Sum256(old.Raw) {
+	if !same || activeHash != sha256.Sum256(old.Raw) {
 		return errCertificateChanged
 	}
 	if err := r.save(g, key); err != nil {

@@ -53,18 +53,18 @@ func IsGenerated(cert *x509.Certificate) bool {
 
 // NewRSAMailCertificate returns a self-signed certificate with the names and validity of model, and its new RSA key,
 // in PEM.
-func NewRSAMailCertificate(model *x509.Certificate) (cert, key []byte, err error) {
+func NewRSAMailCertificate(original *x509.Certificate) (cert, key []byte, err error) {
 	private, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot generate an RSA key: %w", err)
 	}
 	t := &x509.Certificate{
 		SerialNumber:          randomSerial(),
-		Subject:               model.Subject,
-		DNSNames:              model.DNSNames,
-		IPAddresses:           model.IPAddresses,
-		NotBefore:             model.NotBefore,
-		NotAfter:              model.NotAfter,
+		Subject:               original.Subject,
+		DNSNames:              original.DNSNames,
+		IPAddresses:           original.IPAddresses,
+		NotBefore:             original.NotBefore,
+		NotAfter:              original.NotAfter,
 		BasicConstraintsValid: true,
 		ExtKeyUsage:           []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}

@@ -45,10 +45,10 @@ type Renewals struct {
 	// Count counts renewals by result.
 	Count metric.Int64Counter
 
-	renewing sync.Mutex // held while this node renews its certificate
+	renewMu sync.Mutex // held while this node renews its certificate
 
-	mu     sync.Mutex // guards failed
-	failed error      // why the last renewal failed
+	mu      sync.Mutex // guards failed
+	lastErr error      // why the last renewal failed
 }
 
 type (
@@ -87,18 +87,18 @@ func (e *Rotator) checkDates(der []byte) error {
 	return nil
 }
 
-// Failed returns the error of this node's last renewal, or "".
-func (r *Renewals) Failed() string {
+// LastError returns the error of this node's last renewal, or "".
+func (r *Renewals) LastError() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failed == nil {
+	if r.lastErr == nil {
 		return ""
 	}
-	return r.failed.Error()
+	return r.lastErr.Error()
 }
 
-// Keep renews this node's certificate when it is due or lacks one of the node's hosts, until ctx ends.
-func (e *Rotator) Keep(ctx context.Context) error {
+// RunRenewals renews this node's certificate when it is due or lacks one of the node's hosts, until ctx ends.
+func (e *Rotator) RunRenewals(ctx context.Context) error {
 	tick := time.NewTicker(renewalCheckInterval) // the first tick gives a starting node time to find the others
 	defer tick.Stop()
 	var retryAt time.Time // by the monotonic clock
@@ -109,7 +109,7 @@ func (e *Rotator) Keep(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		presented := e.Shown()
+		presented := e.CurrentCertificate()
 		if !isRenewalDue(presented, e.Node.Now()) && len(e.missingHosts()) == 0 {
 			retryAt, pause = time.Time{}, renewalCheckInterval
 			continue
@@ -127,11 +127,11 @@ func (e *Rotator) Keep(ctx context.Context) error {
 // renewLocally renews this node's certificate and records the result. Existing connections continue, and new
 // ones use the new certificate.
 func (e *Rotator) renewLocally(ctx context.Context) (renewResponse, error) {
-	e.renewing.Lock()
-	defer e.renewing.Unlock()
+	e.renewMu.Lock()
+	defer e.renewMu.Unlock()
 	err := e.replaceCertificate(ctx)
 	e.mu.Lock()
-	e.failed = err
+	e.lastErr = err
 	e.mu.Unlock()
 	result := "renewed"
 	if err != nil {
@@ -141,9 +141,9 @@ func (e *Rotator) renewLocally(ctx context.Context) (renewResponse, error) {
 	if err != nil {
 		return renewResponse{}, err
 	}
-	end := e.Shown().NotAfter
+	end := e.CurrentCertificate().NotAfter
 	e.Log.Info("renewed the node's certificate", "expires", end)
-	if err := e.Ring.InstallRenewed(e.CertFile, e.KeyFile); err != nil {
+	if err := e.Keyring.InstallRenewed(e.CertFile, e.KeyFile); err != nil {
 		e.Log.Info("the new certificate is stored only in the data directory", "why", err)
 	}
 	return renewResponse{end}, nil
@@ -151,7 +151,7 @@ func (e *Rotator) renewLocally(ctx context.Context) (renewResponse, error) {
 
 // replaceCertificate generates a key, has it certified and stores the result in the keyring.
 func (e *Rotator) replaceCertificate(ctx context.Context) error {
-	old := e.Shown()
+	old := e.CurrentCertificate()
 	key, err := NewKey()
 	if err != nil {
 		return err
@@ -164,7 +164,7 @@ func (e *Rotator) replaceCertificate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return e.Ring.Renew(old, key, s.Certificate, s.CA)
+	return e.Keyring.Renew(old, key, s.Certificate, s.CA)
 }
 
 // requestCertificate asks each live member for a certificate, starting with this node, until one signs.
@@ -193,15 +193,15 @@ func (e *Rotator) requestCertificate(ctx context.Context, c certifyRequest) (sig
 // handleCertify issues a certificate for the calling member only. The response is empty if this node lacks the
 // CA key.
 func (e *Rotator) handleCertify(ctx context.Context, c certifyRequest) (signResponse, error) {
-	from := rpc.Caller(ctx)
+	caller := rpc.Caller(ctx)
 	public, err := x509.ParsePKIXPublicKey(c.Key)
 	if err != nil {
 		return signResponse{}, fmt.Errorf("cannot parse the node's public key: %w", err)
 	}
 	m := e.Node.Map()
-	member, has := m.Member(from)
+	member, has := m.Member(caller)
 	if !has {
-		return signResponse{}, fmt.Errorf("cannot issue a certificate to %s, which is not a member of the cluster", from)
+		return signResponse{}, fmt.Errorf("cannot issue a certificate to %s, which is not a member of the cluster", caller)
 	}
 	ca, err := e.signer()
 	if errors.Is(err, ErrNoCAKey) {
@@ -210,7 +210,7 @@ func (e *Rotator) handleCertify(ctx context.Context, c certifyRequest) (signResp
 	if err != nil {
 		return signResponse{}, err
 	}
-	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return impersonatesOther(m, from, host) })
+	own := slices.DeleteFunc(c.Hosts, func(host string) bool { return impersonatesOther(m, caller, host) })
 	cert, err := ca.Sign(public, m.Renewal(member), own, e.Node.Now())
 	if err != nil {
 		return signResponse{}, err
@@ -219,9 +219,9 @@ func (e *Rotator) handleCertify(ctx context.Context, c certifyRequest) (signResp
 }
 
 // impersonatesOther reports whether host is the name of a member other than own, or of the administrator.
-func impersonatesOther(m control.Map, own, host string) bool {
+func impersonatesOther(m control.Map, self, host string) bool {
 	named := func(name string) bool {
-		return name != own && strings.EqualFold(strings.TrimRight(host, "."), name)
+		return name != self && strings.EqualFold(strings.TrimRight(host, "."), name)
 	}
 	return named(control.FirstAdministrator) || slices.ContainsFunc(m.Members, func(x control.Member) bool { return named(x.Name) })
 }

@@ -39,28 +39,28 @@ const mapTimeout = 15 * time.Second
 
 // Rotator is one node's part in rotations and renewals.
 type Rotator struct {
-	Node *cluster.Node
-	Ring *Keyring
-	// Shown returns the node's current certificate, after rechecking its files. Configured is the configured
+	Node    *cluster.Node
+	Keyring *Keyring
+	// CurrentCertificate returns the node's current certificate, after rechecking its files. ConfiguredCA is the configured
 	// CA certificate in DER.
-	Shown      func() *x509.Certificate
-	Configured []byte
+	CurrentCertificate func() *x509.Certificate
+	ConfiguredCA       []byte
 	// Hosts are the names and addresses at which other nodes reach this one.
 	Hosts []string
 
-	running sync.Mutex // held while this node runs a rotation
+	rotateMu sync.Mutex // held while this node runs a rotation
 	Renewals
 }
 
 type (
 	beginRequest struct {
-		// Trusting is the new CA in DER. The member must already trust it.
-		Trusting []byte `json:"trusting"`
+		// NewCA is the new CA in DER. The member must already trust it.
+		NewCA []byte `json:"trusting"`
 	}
 	beginResponse struct {
-		Key   []byte   `json:"key"`
-		Hosts []string `json:"hosts"`
-		Signs bool     `json:"signs"`
+		Key      []byte   `json:"key"`
+		Hosts    []string `json:"hosts"`
+		HasCAKey bool     `json:"signs"`
 	}
 	adoptRequest struct {
 		Certificate string `json:"certificate"`
@@ -78,14 +78,14 @@ type (
 	}
 )
 
-// Handle registers the RPC handlers. It must be called before the node runs.
-func (e *Rotator) Handle() {
+// RegisterHandlers registers the RPC handlers. It must be called before the node runs.
+func (e *Rotator) RegisterHandlers() {
 	methodBegin.Handle(e.Node, e.handleBegin)
 	methodAdopt.Handle(e.Node, func(_ context.Context, a adoptRequest) (struct{}, error) {
 		// Adopted credentials are tied to the configured certificate, which a renewal may just have changed.
 		// Make the ring see the current one.
-		e.Shown()
-		return struct{}{}, e.Ring.Adopt(a.Certificate, a.CA, a.CAKey)
+		e.CurrentCertificate()
+		return struct{}{}, e.Keyring.Activate(a.Certificate, a.CA, a.CAKey)
 	})
 	methodRenew.Handle(e.Node, func(ctx context.Context, _ struct{}) (renewResponse, error) { return e.renewLocally(ctx) })
 	methodCertify.Handle(e.Node, e.handleCertify)
@@ -98,24 +98,24 @@ func (e *Rotator) Handle() {
 
 // handleBegin generates this node's key for a rotation, once it trusts the new CA and finds it valid.
 func (e *Rotator) handleBegin(_ context.Context, b beginRequest) (beginResponse, error) {
-	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.Trusting) }) {
+	if !slices.ContainsFunc(e.Node.Authorities(), func(der []byte) bool { return string(der) == string(b.NewCA) }) {
 		return beginResponse{}, errors.New("this node does not trust the new CA yet")
 	}
-	if err := e.checkDates(b.Trusting); err != nil {
+	if err := e.checkDates(b.NewCA); err != nil {
 		return beginResponse{}, err
 	}
-	key, err := e.Ring.Begin()
-	return beginResponse{Key: key, Hosts: e.nextHosts(), Signs: e.Ring.Signs()}, err
+	key, err := e.Keyring.GenerateNextKey()
+	return beginResponse{Key: key, Hosts: e.nextHosts(), HasCAKey: e.Keyring.HasCAKey()}, err
 }
 
 // nextHosts returns the hosts for the node's next certificate: those of the current one plus any new ones.
 func (e *Rotator) nextHosts() []string {
-	return append(certificateHosts(e.Shown()), e.missingHosts()...)
+	return append(certificateHosts(e.CurrentCertificate()), e.missingHosts()...)
 }
 
 // missingHosts returns the node's hosts that its current certificate does not cover.
 func (e *Rotator) missingHosts() (missing []string) {
-	m, known := e.Node.Map(), certificateHosts(e.Shown())
+	m, known := e.Node.Map(), certificateHosts(e.CurrentCertificate())
 	for _, host := range e.Hosts {
 		if ip, err := netip.ParseAddr(host); err == nil {
 			host = ip.Unmap().WithZone("").String()
@@ -128,20 +128,20 @@ func (e *Rotator) missingHosts() (missing []string) {
 }
 
 // certificateHosts returns the DNS names and IP addresses in a certificate.
-func certificateHosts(of *x509.Certificate) []string {
-	all := slices.Clone(of.DNSNames)
-	for _, ip := range of.IPAddresses {
+func certificateHosts(cert *x509.Certificate) []string {
+	all := slices.Clone(cert.DNSNames)
+	for _, ip := range cert.IPAddresses {
 		all = append(all, ip.String())
 	}
 	return all
 }
 
-// Run rotates the CA on all members. Every member must be alive.
-func (e *Rotator) Run(ctx context.Context) (*api.RotateResponse, error) {
-	if !e.running.TryLock() {
+// Rotate rotates the CA on all members. Every member must be alive.
+func (e *Rotator) Rotate(ctx context.Context) (*api.RotateResponse, error) {
+	if !e.rotateMu.TryLock() {
 		return nil, errors.New("this node is already rotating the CA")
 	}
-	defer e.running.Unlock()
+	defer e.rotateMu.Unlock()
 	before := e.Node.Map()
 	members, err := e.requireAllAlive(before)
 	if err != nil {
@@ -149,7 +149,7 @@ func (e *Rotator) Run(ctx context.Context) (*api.RotateResponse, error) {
 	}
 	old := before.Authorities
 	if len(old) == 0 {
-		old = [][]byte{e.Configured}
+		old = [][]byte{e.ConfiguredCA}
 	}
 	// Access grants and CAs are dated in whole seconds. Start a new second, so that the access list shows
 	// every earlier certificate as revoked.
@@ -206,7 +206,7 @@ func (e *Rotator) reissueAll(ctx context.Context, ca *Authority, members []contr
 		if responses[i], err = e.beginOnMember(ctx, x.Name, ca.DER()); err != nil {
 			return nil, fmt.Errorf("%s failed to start the rotation: %w", x.Name, err)
 		}
-		if responses[i].Signs && !x.Witness {
+		if responses[i].HasCAKey && !x.Witness {
 			out.Signers = append(out.Signers, x.Name)
 		}
 	}
@@ -271,9 +271,9 @@ func (e *Rotator) beginOnMember(ctx context.Context, name string, ca []byte) (b 
 	}
 }
 
-// CA returns the newest trusted CA certificate in PEM.
-func (e *Rotator) CA() string {
-	der := e.Configured
+// NewestCA returns the newest trusted NewestCA certificate in PEM.
+func (e *Rotator) NewestCA() string {
+	der := e.ConfiguredCA
 	if all := e.Node.Authorities(); len(all) > 0 {
 		der = all[len(all)-1]
 	}
@@ -317,7 +317,7 @@ var errNoSigner = errors.New("no reachable member has the cluster's CA key (clus
 // signer returns the current CA with its key. It returns ErrNoCAKey if this node has no key, or only
 // that of a replaced CA.
 func (e *Rotator) signer() (*Authority, error) {
-	ca, err := e.Ring.Signer()
+	ca, err := e.Keyring.Signer()
 	if err != nil {
 		return nil, err
 	}
@@ -340,6 +340,6 @@ func (e *Rotator) signLocally(s signRequest) (out signResponse, err error) {
 	if err != nil {
 		return out, err
 	}
-	cert, err := ca.SignPerson(public, s.Name, e.Node.Now(), s.Expires)
+	cert, err := ca.SignAdministrator(public, s.Name, e.Node.Now(), s.Expires)
 	return signResponse{string(cert), string(ca.PEM())}, err
 }

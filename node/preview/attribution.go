@@ -22,22 +22,22 @@ const historyTimeout = 5 * time.Second
 // Attribution determines whether the configuration on trial has caused a failure, by replaying it through that
 // configuration and the last confirmed one. It is safe for concurrent use.
 type Attribution struct {
-	// Pushed is the time of the push. It defaults to the time of NewAttribution, and must not change after first use.
-	Pushed time.Time
+	// PushedAt is the time of the push. It defaults to the time of NewAttribution, and must not change after first use.
+	PushedAt time.Time
 
 	queue                History
 	changes, unevaluated Changes
 
 	mu              sync.Mutex // guards the rest, except the sides' configurations
 	trial, lastGood *configReplayer
-	// latest is the time of the latest replay, which must not decrease.
-	latest time.Time
+	// lastReplayAt is the time of the latest replay, which must not decrease.
+	lastReplayAt time.Time
 	// baseline is nil until it is needed.
 	baseline *baseline
-	// relays holds the addresses of clients that are known to be allowed to relay.
-	relays map[string]bool
-	// probes counts the anonymous replays, so that each has its own sender.
-	probes int
+	// relayClients holds the addresses of clients that are known to be allowed to relay.
+	relayClients map[string]bool
+	// probeCount counts the anonymous replays, so that each has its own sender.
+	probeCount int
 }
 
 // NewAttribution returns an Attribution, which takes ownership of both configurations if it succeeds.
@@ -47,10 +47,10 @@ func NewAttribution(trial, lastGood *Configuration, changes Changes, q History) 
 		return nil, err
 	}
 	for _, s := range sides {
-		s.connections = true // so that a lowered limit is recognized as the cause
+		s.limitsConnections = true // so that a lowered limit is recognized as the cause
 	}
 	return &Attribution{
-		Pushed: time.Now(), queue: q, changes: changes, unevaluated: changes.unevaluated(), trial: sides[0], lastGood: sides[1], relays: map[string]bool{},
+		PushedAt: time.Now(), queue: q, changes: changes, unevaluated: changes.unevaluated(), trial: sides[0], lastGood: sides[1], relayClients: map[string]bool{},
 	}, nil
 }
 
@@ -62,12 +62,12 @@ func (a *Attribution) Close() {
 
 // replayLocked returns the fates of m under both configurations.
 func (a *Attribution) replayLocked(ctx context.Context, m *recordedMail) (trial, lastGood []recipientOutcome, err error) {
-	if m.At.Before(a.latest) {
-		m.At = a.latest
+	if m.At.Before(a.lastReplayAt) {
+		m.At = a.lastReplayAt
 	}
-	a.latest = m.At
-	if trial, _, err = a.trial.play(ctx, m); err == nil {
-		lastGood, _, err = a.lastGood.play(ctx, m)
+	a.lastReplayAt = m.At
+	if trial, _, err = a.trial.replay(ctx, m); err == nil {
+		lastGood, _, err = a.lastGood.replay(ctx, m)
 	}
 	return trial, lastGood, err
 }
@@ -78,7 +78,7 @@ func isAccepted(f recipientOutcome) bool { return f.Action != "" && !isRejected(
 // CausedRejection reports whether the last confirmed configuration would have accepted the rejected mail. An
 // outsider's rejection counts only if the configuration on trial fails most of the baseline, or if it is an
 // internal failure and the client has had no more of them than it had recipients in the baseline.
-func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool {
+func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Rejection) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	m := fromRejection(r)
@@ -94,7 +94,7 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal)
 	b := a.baselineLocked(ctx)
 	c := b.clients[clientKey(r.Client)]
 	switch {
-	case b.broken: // if the record does not show that the mail would have been accepted, the client must be known
+	case b.mostlyFails: // if the record does not show that the mail would have been accepted, the client must be known
 		return c != nil || lastGood[0].Action != "" && len(m.To) > 0
 	case c == nil, c.counted >= c.accepted, !strings.HasPrefix(r.Reply, "451 4.3."):
 		return false
@@ -106,7 +106,7 @@ func (a *Attribution) CausedRejection(ctx context.Context, r *rejectlog.Refusal)
 // CausedLoginFailure reports whether the last confirmed configuration accepts credentials that the named
 // backends did not. It asks only backends that have changed, so that the others see no additional failures.
 func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string, x login.Attempt) bool {
-	changed := slices.DeleteFunc(slices.Clone(backends), func(name string) bool { return !a.changes.touch("logins[" + name + "]") })
+	changed := slices.DeleteFunc(slices.Clone(backends), func(name string) bool { return !a.changes.affectAny("logins[" + name + "]") })
 	if len(changed) == 0 {
 		return false
 	}
@@ -119,23 +119,23 @@ func (a *Attribution) CausedLoginFailure(ctx context.Context, backends []string,
 // only if the host failed, the recipient had mail delivered in the baseline, or the configuration on trial fails
 // most of the baseline. Bounces do not count, since outsiders can choose their recipients.
 func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.MessageID, router, transport string) bool {
-	unevaluated := a.unevaluated.touch("routers["+router+"]", "transports["+transport+"]", "pools", "dns")
+	unevaluated := a.unevaluated.affectAny("routers["+router+"]", "transports["+transport+"]", "pools", "dns")
 	m := a.readMessage(ctx, id)
 	if m == nil {
-		return unevaluated || a.changes.touch("routers")
+		return unevaluated || a.changes.affectAny("routers")
 	}
 	kind, to, recorded := firstFailure(m.history, router)
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
-	case m.report != nil, !unevaluated && !a.deliversDifferentlyLocked(ctx, m, router, kind):
+	case m.generated != nil, !unevaluated && !a.deliversDifferentlyLocked(ctx, m, router, kind):
 		return false
 	case recorded && retry.ClassOf(kind) == retry.Host, a.isTrustedLocked(ctx, m):
 		return true
 	}
 	b := a.baselineLocked(ctx)
 	addressed := kind == event.ErrorSender || kind == event.ErrorRecipient // by the next hop, not by a router
-	return b.broken || addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] })
+	return b.mostlyFails || addressed && slices.ContainsFunc(to, func(r mail.Address) bool { return b.delivered[r] })
 }
 
 // ChangedNextHop reports whether the named router sends a recipient of the message to hosts that the last known
@@ -143,7 +143,7 @@ func (a *Attribution) CausedDeliveryFailure(ctx context.Context, id mail.Message
 // configuration would not have delivered to the recipient either.
 func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, router string) bool {
 	m := a.readMessage(ctx, id)
-	if m == nil || m.unplayable {
+	if m == nil || m.unreplayable {
 		return false
 	}
 	a.mu.Lock()
@@ -155,7 +155,7 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 		usedBefore := func(h nextHop) bool {
 			return slices.ContainsFunc(g.hops, func(old nextHop) bool { return old.host == h.host && old.port == h.port })
 		}
-		if g.unknown == "" && countUndeliverable(&g.RecipientOutcome) < len(g.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
+		if g.unknownReason == "" && countUndeliverable(&g.RecipientOutcome) < len(g.To) && len(hops) > 0 && !slices.ContainsFunc(hops, usedBefore) {
 			return true
 		}
 	}
@@ -165,14 +165,14 @@ func (a *Attribution) ChangedNextHop(ctx context.Context, id mail.MessageID, rou
 // deliversDifferentlyLocked reports whether the configurations differ in how m leaves by the router. If the replay
 // cannot tell, it reports whether they differ in the settings that can cause a failure of this kind.
 func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recordedMail, router string, kind event.ErrorKind) bool {
-	suspect := a.changes.touch("routers") || kind == event.ErrorInternal && a.changes.touch("dkim", "arc", "rewrites", "srs", "batv")
-	if m.unplayable {
+	suspect := a.changes.affectAny("routers") || kind == event.ErrorInternal && a.changes.affectAny("dkim", "arc", "rewrites", "srs", "batv")
+	if m.unreplayable {
 		return suspect
 	}
 	trial, lastGood, err := a.replayLocked(ctx, m)
 	for i := 0; err == nil && i < len(trial); i++ {
 		t, g := &trial[i], &lastGood[i]
-		if t.unknown != "" || g.unknown != "" || kind == event.ErrorInternal && (t.uncertain != "" || !isAccepted(*t)) {
+		if t.unknownReason != "" || g.unknownReason != "" || kind == event.ErrorInternal && (t.uncertainReason != "" || !isAccepted(*t)) {
 			if suspect {
 				return true
 			}
@@ -185,10 +185,10 @@ func (a *Attribution) deliversDifferentlyLocked(ctx context.Context, m *recorded
 
 // readMessage returns the message with the given ID, or nil if it is unavailable or no rule ran on it.
 func (a *Attribution) readMessage(ctx context.Context, id mail.MessageID) (m *recordedMail) {
-	reading, cancel := context.WithTimeout(ctx, historyTimeout)
+	readCtx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
 	span := query.Span{From: id, Before: query.FirstID(id.Time().Add(time.Second))}
-	_, _ = a.queue.Histories(reading, span, func(h *query.History) error { // an error leaves m nil
+	_, _ = a.queue.EachHistory(readCtx, span, func(h *query.History) error { // an error leaves m nil
 		if h.Records[0].ID == id {
 			m = fromHistory(ctx, a.queue, h)
 		}

@@ -31,8 +31,8 @@ func isRejected(f *api.RecipientOutcome) bool { return f.Action == "reject" || f
 // compareOutcomes returns the differences between two fates. If they cannot be determined, it returns one change
 // of the kind unknown, and unknownReason names the missing information.
 func compareOutcomes(before, after *recipientOutcome) (list []change, unknownReason string) {
-	if unknownReason = cmp.Or(after.unknown, before.unknown); unknownReason == "" {
-		list, unknownReason = diffOutcomes(&before.RecipientOutcome, &after.RecipientOutcome), cmp.Or(after.uncertain, before.uncertain)
+	if unknownReason = cmp.Or(after.unknownReason, before.unknownReason); unknownReason == "" {
+		list, unknownReason = diffOutcomes(&before.RecipientOutcome, &after.RecipientOutcome), cmp.Or(after.uncertainReason, before.uncertainReason)
 		nameExpandingRouters(list, before, after)
 		if unknownReason == "" || slices.ContainsFunc(list, func(c change) bool { return c.kind != "signature" }) {
 			return list, ""
@@ -44,7 +44,7 @@ func compareOutcomes(before, after *recipientOutcome) (list []change, unknownRea
 // isNewlyBlocked reports whether the proposed configuration certainly blocks a recipient that was accepted, and for
 // which the current one lacks recorded inputs. Otherwise one rule that is newer than the mail would hide this.
 func (m *recordedMail) isNewlyBlocked(before, after *recipientOutcome) bool {
-	if m.history == nil || before.Action != "" || before.unknown == notQueriedReason || after.unknown != "" {
+	if m.history == nil || before.Action != "" || before.unknownReason == notQueriedReason || after.unknownReason != "" {
 		return false
 	}
 	isQueued := len(m.outcomes[0]) == 1 || slices.Contains(m.To, before.address)
@@ -71,7 +71,7 @@ func nameExpandingRouters(list []change, before, after *recipientOutcome) {
 func diffOutcomes(before, after *api.RecipientOutcome) (list []change) {
 	if before.Action != after.Action {
 		desc := "would be " + verdictDescriptions[after.Action] + " instead of " + verdictDescriptions[before.Action]
-		if after.Unseen {
+		if after.ReachesUnrecordedStage {
 			desc += ", unless a later SMTP stage rejects them"
 		}
 		return []change{{"verdict", desc, describeRule(before), describeRule(after)}}

@@ -74,7 +74,7 @@ func summaryHeadline(f *api.Preview, partial bool) string {
 		return "the effect on " + mail + " is unknown"
 	case f.Unknown > 0:
 		return fmt.Sprintf("the effect on %s is partly unknown; %s would be handled as before", mail, formatCount(f.Decisions-f.Unknown, "recipient"))
-	case f.Messages+f.Refusals == 1:
+	case f.Messages+f.Rejections == 1:
 		return mail + " would be handled as before"
 	}
 	return "none of " + mail + " would be handled differently"
@@ -86,8 +86,8 @@ func describeMail(f *api.Preview, partial bool) string {
 	if f.Messages > 0 {
 		kinds = append(kinds, formatCount(f.Messages, "message"))
 	}
-	if f.Refusals > 0 {
-		kinds = append(kinds, formatCount(f.Refusals, "rejection"))
+	if f.Rejections > 0 {
+		kinds = append(kinds, formatCount(f.Rejections, "rejection"))
 	}
 	if partial {
 		return "the " + strings.Join(kinds, " and ") + " replayed"

@@ -9,7 +9,7 @@ import (
 	"quorumta/node/compile"
 )
 
-// Coverage says how the preview treats a change to a key. The values are those of schema.Preview.
+// Coverage says how the preview treats a change to a key. The values are those of schema.PreviewCoverage.
 type Coverage string
 
 // The values of Coverage.
@@ -17,7 +17,7 @@ const (
 	Evaluated    = Coverage(schema.Evaluated)
 	unevaluated  = Coverage(schema.Unevaluated)
 	Irrelevant   = Coverage(schema.Irrelevant)
-	NodeSpecific = Coverage(schema.LeftOut)
+	NodeSpecific = Coverage(schema.NotPushed)
 )
 
 // KeyCoverage returns the coverage of all keys. They have no list markers, like rules.Setting.Key.
@@ -43,9 +43,9 @@ func (c Changes) unevaluated() Changes {
 }
 
 // NotEvaluated returns the places of the changes that the preview lists as not evaluated.
-func (c Changes) NotEvaluated() []string { return compile.Places(c.unevaluated()) }
+func (c Changes) NotEvaluated() []string { return compile.SettingLocations(c.unevaluated()) }
 
-// touch reports whether any change is within one of the places.
-func (c Changes) touch(places ...string) bool {
-	return slices.ContainsFunc(c, func(s compile.Setting) bool { return slices.ContainsFunc(places, s.Within) })
+// affectAny reports whether any change is within one of the places.
+func (c Changes) affectAny(places ...string) bool {
+	return slices.ContainsFunc(c, func(s compile.Setting) bool { return slices.ContainsFunc(places, s.IsWithin) })
 }

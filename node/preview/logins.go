@@ -37,35 +37,35 @@ func (s *configReplayer) authenticate(ctx context.Context, m *recordedMail) *smt
 	if name == "" || len(backends) == 0 {
 		return nil
 	}
-	if s.handled {
+	if s.isOriginal {
 		m.login.origin = login.Origin(m.LoginOrigin())
 		if m.login.origin == "" {
 			m.login.origin = s.inferOrigin(ctx, name, backends)
 		}
 	}
 	if m.login.origin == "" {
-		return &smtp.ReplayedRecipient{Unknown: "which authentication backend accepted the login"}
+		return &smtp.ReplayedRecipient{MissingInput: "which authentication backend accepted the login"}
 	}
 	source := m.login.origin.Source()
-	password, known, err := s.config.Logins.StoredPassword(ctx, source, name)
-	if s.handled {
+	password, known, err := s.config.Logins.PasswordFingerprint(ctx, source, name)
+	if s.isOriginal {
 		m.login.password = password
 	}
 	removed := known && password == ""
 	changed := password != m.login.password
 	switch {
 	case err != nil:
-		return &smtp.ReplayedRecipient{Unknown: "the stored password, and backend " + source + " cannot look it up now"}
+		return &smtp.ReplayedRecipient{MissingInput: "the stored password, and backend " + source + " cannot look it up now"}
 	case removed && len(s.possibleBackends(ctx, name, backends)) == 0:
-		failed := &smtp.ReplayedRecipient{Decision: policy.Decision{Do: policy.Reject, Rule: "logins." + source}}
+		failed := &smtp.ReplayedRecipient{Decision: policy.Decision{Verdict: policy.Reject, Rule: "logins." + source}}
 		failed.Reply.Code = 535
 		failed.Reply.Enhanced = "5.7.8"
 		failed.Reply.Text = "Authentication failed"
 		return failed
 	case s.assumesNewPasswords && password != "" && changed && !s.backendChanged(source):
 		m.login.assumed = true
-	case removed, changed, !s.handled && s.backendChanged(source):
-		return &smtp.ReplayedRecipient{Unknown: unknownPasswordReason}
+	case removed, changed, !s.isOriginal && s.backendChanged(source):
+		return &smtp.ReplayedRecipient{MissingInput: unknownPasswordReason}
 	}
 	s.config.Logins.Assume(name, m.login.origin)
 	return nil
@@ -75,14 +75,14 @@ func (s *configReplayer) authenticate(ctx context.Context, m *recordedMail) *smt
 // in where it looks them up.
 func (s *configReplayer) backendChanged(source string) bool {
 	return slices.ContainsFunc(s.changes, func(c compile.Setting) bool {
-		return c.Within("logins["+source+"]") && !slices.Contains([]string{"logins.password", "logins.senders", "logins.timeout"}, c.Key)
+		return c.IsWithin("logins["+source+"]") && !slices.Contains([]string{"logins.password", "logins.senders", "logins.timeout"}, c.Key)
 	})
 }
 
 // possibleBackends returns the backends that might accept a login.
 func (s *configReplayer) possibleBackends(ctx context.Context, name string, backends []string) []string {
 	return slices.DeleteFunc(slices.Clone(backends), func(source string) bool {
-		password, known, err := s.config.Logins.StoredPassword(ctx, source, name)
+		password, known, err := s.config.Logins.PasswordFingerprint(ctx, source, name)
 		return err == nil && known && password == ""
 	})
 }
@@ -92,7 +92,7 @@ func (s *configReplayer) possibleBackends(ctx context.Context, name string, back
 func (s *configReplayer) inferOrigin(ctx context.Context, name string, backends []string) login.Origin {
 	possible := s.possibleBackends(ctx, name, backends)
 	restricts := func(l value.Login) bool { return l.Senders != "" && slices.Contains(possible, l.Name) }
-	if len(possible) == 0 || len(possible) > 1 && (s.changes.touch("logins") || slices.ContainsFunc(s.config.File.Logins, restricts)) {
+	if len(possible) == 0 || len(possible) > 1 && (s.changes.affectAny("logins") || slices.ContainsFunc(s.config.File.Logins, restricts)) {
 		return ""
 	}
 	return login.Origin(possible[0])

@@ -32,12 +32,12 @@ func isWeaker(a, b route.TLSMode) bool { return slices.Index(tlsModes, a) < slic
 // securityOf returns the TLS policy of d, a decision to deliver to hosts, which r describes.
 func securityOf(d *route.Decision, r *api.RecipientRoute) hopSecurity {
 	targets := []route.Target{d.Target}
-	if d.WaysOut != nil {
-		targets = d.WaysOut.Targets
+	if d.Upstreams != nil {
+		targets = d.Upstreams.Targets
 	}
 	first := &targets[0]
-	s := hopSecurity{address: r.Address, router: r.Router, via: r.Via, first: first.TLS, weakest: first.TLS, sts: first.Demand.STS}
-	s.dane = first.Demand.DANE == tlspolicy.DANEOn || first.Demand.DANE == tlspolicy.DANERequire
+	s := hopSecurity{address: r.Address, router: r.Router, via: r.Via, first: first.TLS, weakest: first.TLS, sts: first.TLSRequirements.STS}
+	s.dane = first.TLSRequirements.DANE == tlspolicy.DANEOn || first.TLSRequirements.DANE == tlspolicy.DANERequire
 	for i := range targets {
 		if isWeaker(targets[i].TLS, s.weakest) {
 			s.weakest = targets[i].TLS
@@ -57,10 +57,10 @@ func (m *recordedMail) tlsChanges(before, after *recipientOutcome) (list []chang
 	}
 	for _, a := range after.security {
 		routes := earlier[a.address]
-		if len(routes) == 0 || slices.ContainsFunc(routes, func(b hopSecurity) bool { return m.weakening(b, a) == "" }) {
+		if len(routes) == 0 || slices.ContainsFunc(routes, func(b hopSecurity) bool { return m.describeWeakening(b, a) == "" }) {
 			continue
 		}
-		c := change{weakerTLS, "would be sent with weaker TLS (" + m.weakening(routes[0], a) + ")", "router " + routes[0].router, "router " + a.router}
+		c := change{weakerTLS, "would be sent with weaker TLS (" + m.describeWeakening(routes[0], a) + ")", "router " + routes[0].router, "router " + a.router}
 		if !slices.Contains(list, c) {
 			list = append(list, c)
 		}
@@ -68,9 +68,9 @@ func (m *recordedMail) tlsChanges(before, after *recipientOutcome) (list []chang
 	return list
 }
 
-// weakening describes how after protects m less than before does, or returns "". A published policy counts only if the
+// describeWeakening describes how after protects m less than before does, or returns "". A published policy counts only if the
 // history shows that it has authenticated the host.
-func (m *recordedMail) weakening(before, after hopSecurity) string {
+func (m *recordedMail) describeWeakening(before, after hopSecurity) string {
 	switch {
 	case isWeaker(after.first, before.first):
 		return string(after.first) + " instead of " + string(before.first)

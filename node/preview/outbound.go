@@ -23,21 +23,21 @@ import (
 // and f. It examines the header only if the configurations differ in the rules that read it, because the header
 // of most mail is no longer stored.
 func (s *configReplayer) prepareOutbound(ctx context.Context, p *smtp.ReplayResult, q *route.Request, d *route.Decision, apiRoute *api.RecipientRoute, f *recipientOutcome) {
-	facts := *q.Facts
-	facts.Data = cmp.Or(d.Handling.Data, facts.Data)
+	input := *q.Input
+	input.Data = cmp.Or(d.Handling.Data, input.Data)
 	l := outgoing.Input{
-		Facts: s.routers.VariablesFor(d.Router, &facts), From: p.Sender, Now: s.mail.At, Transport: d.Target.Transport, UTF8: s.mail.UTF8(),
-		Forwarded: len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != facts.Rcpt,
-		Delivers: slices.ContainsFunc(s.config.File.Transports, func(t config.Transport) bool {
+		PolicyInput: s.routers.VariablesFor(d.Router, &input), From: p.Sender, Now: s.mail.At, Transport: d.Target.Transport, UTF8: s.mail.UTF8(),
+		Forwarded: len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != input.Rcpt,
+		FinalDelivery: slices.ContainsFunc(s.config.File.Transports, func(t config.Transport) bool {
 			return t.Name == d.Target.Transport && t.SMTP == nil
 		}),
 	}
-	l.Untrusted = func() bool { return compile.IsUntrusted(s.config.SMTP.Policy.Clients, &facts) }
+	l.Untrusted = func() bool { return compile.IsUntrusted(s.config.SMTP.Policy.Clients, &input) }
 	if s.mail.history != nil {
 		l.ID = s.mail.history.Records[0].ID
 	}
-	if d.Handling.Errors != nil {
-		l.From = *d.Handling.Errors
+	if d.Handling.ErrorsTo != nil {
+		l.From = *d.Handling.ErrorsTo
 	}
 	from, err := s.config.Outgoing.ReturnPath(l)
 	if err == nil && from != p.Sender {
@@ -47,12 +47,12 @@ func (s *configReplayer) prepareOutbound(ctx context.Context, p *smtp.ReplayResu
 		err = s.planHeader(ctx, l, apiRoute, f)
 	}
 	if missing, ok := errors.AsType[*policy.NotRecordedError](err); ok {
-		f.uncertain = missing.Name
+		f.uncertainReason = missing.Name
 	} else if prepareErr, ok := errors.AsType[*outgoing.PrepareError](err); ok {
 		apiRoute.Reply = prepareErr.Reply.String() + ": " + prepareErr.Err.Error()
 		f.outboundErr = apiRoute.Reply
 	} else if err != nil {
-		f.uncertain = "a readable header"
+		f.uncertainReason = "a readable header"
 	}
 }
 
@@ -63,8 +63,8 @@ const rcptCommand = "RCPT TO:"
 func (s *configReplayer) planHeader(ctx context.Context, l outgoing.Input, apiRoute *api.RecipientRoute, f *recipientOutcome) error {
 	l.Content = &lazyReader{open: func() (io.Reader, error) {
 		h, complete, err := s.OutboundHeader()
-		if !complete && s.changes.touch("rewrites") && s.config.Outgoing.Rewrites.ForTransport(l.Transport, true).In(rewrite.AllHeaders&^rewrite.From) {
-			f.uncertain = "the addresses in the header, which rewrite rules need"
+		if !complete && s.changes.affectAny("rewrites") && s.config.Outgoing.Rewrites.ForTransport(l.Transport, true).AppliesTo(rewrite.AllHeaders&^rewrite.From) {
+			f.uncertainReason = "the addresses in the header, which rewrite rules need"
 		}
 		return bytes.NewReader(h.Bytes()), err
 	}}
@@ -73,9 +73,9 @@ func (s *configReplayer) planHeader(ctx context.Context, l outgoing.Input, apiRo
 	if err != nil {
 		return err
 	}
-	to := []mail.Recipient{{Address: l.Facts.Rcpt}}
-	err = s.config.Outgoing.RewriteRecipients(l.Transport, to, func(int) *policy.Input { return l.Facts }, l.UTF8)
-	if to[0].Address != l.Facts.Rcpt {
+	to := []mail.Recipient{{Address: l.PolicyInput.Rcpt}}
+	err = s.config.Outgoing.RewriteRecipients(l.Transport, to, func(int) *policy.Input { return l.PolicyInput }, l.UTF8)
+	if to[0].Address != l.PolicyInput.Rcpt {
 		apiRoute.Header = append(apiRoute.Header, rcptCommand+"<"+to[0].Address.String()+">")
 	}
 	return err

@@ -25,28 +25,28 @@ import (
 
 // History is the part of *queue.Queue that a replay reads.
 type History interface {
-	Histories(ctx context.Context, s query.Span, f func(*query.History) error) (stale []uint16, err error)
+	EachHistory(ctx context.Context, s query.Span, f func(*query.History) error) (stale []uint16, err error)
 	HasContent(h *query.History) bool
-	Sent(ctx context.Context, h *query.History, size int64) (io.Reader, error)
-	Strain() time.Duration
+	ContentAsSubmitted(ctx context.Context, h *query.History, size int64) (io.Reader, error)
+	CommitLatency() time.Duration
 }
 
-// Options configures Replay. The fields after Tell, and Earlier, are optional.
+// Options configures Replay. The fields after OnProgress, and Earlier, are optional.
 type Options struct {
-	Queue    History
-	Refusals *rejectlog.Log
-	// Today is the current configuration, and Tomorrow the proposed one.
-	Today, Tomorrow *Configuration
-	Changes         Changes
-	// Earlier lists the configurations that preceded Today, oldest first.
+	Queue      History
+	Rejections *rejectlog.Log
+	// Current is the current configuration, and Proposed the proposed one.
+	Current, Proposed *Configuration
+	Changes           Changes
+	// Earlier lists the configurations that preceded Current, oldest first.
 	Earlier      []EarlierConfig
 	Since, Until time.Time
-	// Tell receives progress every second and, with Details, the changed and unknown decisions.
-	Tell    func(*api.PreviewPart) error
-	Details bool
-	// Most limits the duration of the replay; 0 means no limit.
-	Most time.Duration
-	// Deadline, unless it is zero, ends the replay. Unlike Most, it abandons the mail that has already been read.
+	// OnProgress receives progress every second and, with Details, the changed and unknown decisions.
+	OnProgress func(*api.PreviewPart) error
+	Details    bool
+	// MaxDuration limits the duration of the replay; 0 means no limit.
+	MaxDuration time.Duration
+	// Deadline, unless it is zero, ends the replay. Unlike MaxDuration, it abandons the mail that has already been read.
 	Deadline time.Time
 	// MaxRejections, unless it is 0, restricts the rejections to this many of the newest.
 	MaxRejections int
@@ -82,13 +82,13 @@ func (r *Result) Gaps() (gaps []string) {
 type recordedMail struct {
 	smtp.RecordedMail
 	// history is nil for a rejection. report is set for a message that we generated.
-	history *query.History
-	report  *event.Accepted
+	history   *query.History
+	generated *event.Accepted
 	// greylisted records whether each greylist key that the current configuration queried was new.
 	greylisted map[string]bool
 	// count is the number of rejections represented. unplayable means that the rule inputs were not recorded.
-	count      int
-	unplayable bool
+	count        int
+	unreplayable bool
 	// routes and deliveries are the results of recordedRoutes.
 	routes     []routingAttempt
 	deliveries []routedRecipient
@@ -106,7 +106,7 @@ type recordedMail struct {
 // configuration, and one replays the proposed one and tallies.
 type previewRun struct {
 	Options
-	sides [2]*configReplayer
+	replayers [2]*configReplayer
 	// earlier belongs to the goroutine that replays the current configuration.
 	earlier earlierReplayers
 	// tally and lastProgress belong to the last goroutine.
@@ -121,10 +121,10 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 	r.tally.keepsDetails, r.tally.earlier = o.Details, o.Earlier
 	r.tally.Unevaluated = o.Changes.NotEvaluated()
 	var err error
-	if r.sides, err = newConfigReplayers(o.Today, o.Tomorrow, o.Changes); err != nil {
+	if r.replayers, err = newConfigReplayers(o.Current, o.Proposed, o.Changes); err != nil {
 		return nil, err
 	}
-	r.sides[1].assumesNewPasswords = true
+	r.replayers[1].assumesNewPasswords = true
 	if !o.Deadline.IsZero() {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithDeadlineCause(ctx, o.Deadline, errDeadline)
@@ -140,16 +140,16 @@ func Replay(ctx context.Context, o Options) (*Result, error) {
 		},
 		func(ctx context.Context) error {
 			defer close(replayed)
-			return r.playCurrent(ctx, read, replayed)
+			return r.replayCurrent(ctx, read, replayed)
 		},
-		func(ctx context.Context) error { return r.playProposed(ctx, replayed) },
+		func(ctx context.Context) error { return r.replayProposed(ctx, replayed) },
 	)
 	timedOut := errors.Is(err, errDeadline)
 	if err != nil && !timedOut {
 		return nil, err
 	}
 	f := r.tally.result()
-	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsCaveats(o.Today.File))
+	f.Since, f.Until, f.Notes = api.Time{Time: o.Since}, api.Time{Time: o.Until}, slices.Concat(f.Notes, missing, computedHostsCaveats(o.Current.File))
 	result := &Result{Preview: f, NewlyRejected: fraction(r.tally.newlyRejected, r.tally.accepted), TimedOut: timedOut}
 	result.lacksNodes = len(missing) > 0
 	if len(r.tally.outboundErrs) > 0 {
@@ -186,21 +186,21 @@ func runConcurrently(ctx context.Context, steps ...func(context.Context) error) 
 func markChangedFilters(current *config.File, c *Configuration) {
 	for i, row := range c.File.Filters {
 		same := func(old value.Filter) bool {
-			old.If, old.OnError, old.Size, old.Timeout = row.If, row.OnError, row.Size, row.Timeout
+			old.If, old.OnError, old.MaxSize, old.Timeout = row.If, row.OnError, row.MaxSize, row.Timeout
 			return reflect.DeepEqual(old, row)
 		}
 		if !slices.ContainsFunc(current.Filters, same) {
-			c.SMTP.Policy.Looks.Filters[i].Filter = nil
+			c.SMTP.Policy.Inspection.Filters[i].Filter = nil
 		}
 	}
 }
 
-// playCurrent replays batches through the current configuration. It runs first, because it provides the
+// replayCurrent replays batches through the current configuration. It runs first, because it provides the
 // greylisting and login state for the other replay.
-func (r *previewRun) playCurrent(ctx context.Context, in <-chan []*recordedMail, out chan<- []*recordedMail) (err error) {
+func (r *previewRun) replayCurrent(ctx context.Context, in <-chan []*recordedMail, out chan<- []*recordedMail) (err error) {
 	for batch := range in {
 		for _, m := range batch {
-			if m.outcomes[0], m.diverged, err = r.sides[0].play(ctx, m); err != nil {
+			if m.outcomes[0], m.diverged, err = r.replayers[0].replay(ctx, m); err != nil {
 				return err
 			}
 			m.unreproduced = m.diverged && !r.earlier.reproduce(ctx, m)
@@ -215,13 +215,13 @@ func (r *previewRun) playCurrent(ctx context.Context, in <-chan []*recordedMail,
 // maxPendingDetails is the number of buffered decisions that triggers a progress report.
 const maxPendingDetails = 1000
 
-// playProposed replays batches through the proposed configuration, tallies the results and reports progress.
-func (r *previewRun) playProposed(ctx context.Context, in <-chan []*recordedMail) (err error) {
+// replayProposed replays batches through the proposed configuration, tallies the results and reports progress.
+func (r *previewRun) replayProposed(ctx context.Context, in <-chan []*recordedMail) (err error) {
 	var reached time.Time
 	for batch := range in {
 		due := time.Since(r.lastProgress) >= time.Second
 		for _, m := range batch {
-			if m.outcomes[1], _, err = r.sides[1].play(ctx, m); err != nil {
+			if m.outcomes[1], _, err = r.replayers[1].replay(ctx, m); err != nil {
 				return err
 			}
 			r.tally.add(m)
@@ -240,9 +240,9 @@ func (r *previewRun) playProposed(ctx context.Context, in <-chan []*recordedMail
 
 // sendProgress reports the time reached and the buffered decisions.
 func (r *previewRun) sendProgress(reached time.Time) error {
-	part := &api.PreviewPart{Reached: &api.Time{Time: reached}, Decisions: r.tally.details}
+	part := &api.PreviewPart{ReplayedUntil: &api.Time{Time: reached}, Decisions: r.tally.details}
 	r.lastProgress, r.tally.details = time.Now(), nil
-	return r.Tell(part)
+	return r.OnProgress(part)
 }
 
 // sendBatch sends batch to out unless ctx ends first.

@@ -40,15 +40,15 @@ type historyReader struct {
 func (r *historyReader) read(ctx context.Context) (missing []string, err error) {
 	r.startedAt, r.resumedAt = time.Now(), time.Now()
 	refused := r.openRejections(ctx)
-	onRejection := func(one *rejectlog.Refusal) error { return r.addRejection(ctx, one) }
-	stale, err := r.Queue.Histories(ctx, query.Span{From: query.FirstID(r.Since), Before: query.FirstID(r.Until)}, func(h *query.History) error {
-		if err := refused.Until(ctx, h.Records[0].At.Add(time.Millisecond), onRejection); err != nil {
+	onRejection := func(rejection *rejectlog.Rejection) error { return r.addRejection(ctx, rejection) }
+	stale, err := r.Queue.EachHistory(ctx, query.Span{From: query.FirstID(r.Since), Before: query.FirstID(r.Until)}, func(h *query.History) error {
+		if err := refused.ReadUntil(ctx, h.Records[0].At.Add(time.Millisecond), onRejection); err != nil {
 			return err
 		}
 		return r.addMessage(ctx, h)
 	})
-	if err == nil && !r.timeIsUp() {
-		err = refused.Until(ctx, time.Time{}, onRejection)
+	if err == nil && !r.isTimedOut() {
+		err = refused.ReadUntil(ctx, time.Time{}, onRejection)
 	}
 	if err != nil && err != query.ErrStopScan {
 		return nil, err
@@ -74,12 +74,12 @@ func (r *historyReader) addMessage(ctx context.Context, h *query.History) error 
 // is read from q until ctx ends.
 func fromHistory(ctx context.Context, q History, h *query.History) *recordedMail {
 	a := h.Accepted()
-	if a.Resent.Of != "" {
+	if a.Resent.OriginalID != "" {
 		return nil
 	}
 	m := &recordedMail{history: h, RecordedMail: smtp.RecordedMail{
 		At: h.Records[0].At, Node: a.Submitter.Node, Client: a.Client, Stage: "data", From: a.Envelope.From.String(),
-		To: make([]string, len(a.Envelope.Recipients)), Inputs: policy.RecordedInput(a.Inputs), Subject: a.Subject, Stored: a.Size,
+		To: make([]string, len(a.Envelope.Recipients)), Inputs: policy.RecordedInput(a.Inputs), Subject: a.Subject, StoredBytes: a.Size,
 	}}
 	for i := range m.To {
 		m.To[i] = a.Envelope.Recipients[i].Address.String()
@@ -87,32 +87,32 @@ func fromHistory(ctx context.Context, q History, h *query.History) *recordedMail
 	switch {
 	case a.Inputs != "":
 		if q.HasContent(h) {
-			m.Content = func(size int64) (io.Reader, error) { return q.Sent(ctx, h, size) }
+			m.Content = func(size int64) (io.Reader, error) { return q.ContentAsSubmitted(ctx, h, size) }
 		}
 	case a.Client.Listener == "":
-		m.report = a
+		m.generated = a
 	default:
-		m.unplayable = true
+		m.unreplayable = true
 	}
 	m.routes, m.deliveries = m.recordedRoutes()
 	return m
 }
 
 // addRejection queues a rejection for replay, unless no configuration could have changed it.
-func (r *historyReader) addRejection(ctx context.Context, one *rejectlog.Refusal) error {
-	if one.Inputs == "" {
+func (r *historyReader) addRejection(ctx context.Context, rejection *rejectlog.Rejection) error {
+	if rejection.Inputs == "" {
 		return nil
 	}
-	return r.add(ctx, fromRejection(one))
+	return r.add(ctx, fromRejection(rejection))
 }
 
 // fromRejection prepares a rejection for replay.
-func fromRejection(one *rejectlog.Refusal) *recordedMail {
-	m := &recordedMail{count: one.Count, RecordedMail: smtp.RecordedMail{
-		At: one.At, Node: one.Node, Stage: one.Stage, From: one.From, To: one.To, Inputs: policy.RecordedInput(one.Inputs),
-		Client: event.Client{IP: one.Client, Name: one.Name, Helo: one.Helo, Login: one.Login, Listener: one.Listener},
+func fromRejection(rejection *rejectlog.Rejection) *recordedMail {
+	m := &recordedMail{count: rejection.Count, RecordedMail: smtp.RecordedMail{
+		At: rejection.At, Node: rejection.Node, Stage: rejection.Stage, From: rejection.From, To: rejection.To, Inputs: policy.RecordedInput(rejection.Inputs),
+		Client: event.Client{IP: rejection.Client, Name: rejection.ClientName, Helo: rejection.Helo, Login: rejection.Login, Listener: rejection.Listener},
 	}}
-	m.Refused.Rule, m.Refused.Reply = one.Rule, one.Reply
+	m.Rejection.Rule, m.Rejection.Reply = rejection.Rule, rejection.Reply
 	return m
 }
 
@@ -127,10 +127,10 @@ func (r *historyReader) add(ctx context.Context, m *recordedMail) error {
 	if err := sendBatch(ctx, r.out, r.batch); err != nil {
 		return err
 	}
-	if r.batch = make([]*recordedMail, 0, batchSize); r.timeIsUp() {
+	if r.batch = make([]*recordedMail, 0, batchSize); r.isTimedOut() {
 		return query.ErrStopScan
 	}
-	if latency := r.Queue.Strain(); latency > yieldThreshold {
+	if latency := r.Queue.CommitLatency(); latency > yieldThreshold {
 		select {
 		case <-time.After(min(time.Since(r.resumedAt)*min(latency/yieldThreshold, maxPauseFactor), time.Second)):
 		case <-ctx.Done():
@@ -141,5 +141,7 @@ func (r *historyReader) add(ctx context.Context, m *recordedMail) error {
 	return nil
 }
 
-// timeIsUp reports whether the preview has exceeded its time limit.
-func (r *historyReader) timeIsUp() bool { return r.Most > 0 && time.Since(r.startedAt) > r.Most }
+// isTimedOut reports whether the preview has exceeded its time limit.
+func (r *historyReader) isTimedOut() bool {
+	return r.MaxDuration > 0 && time.Since(r.startedAt) > r.MaxDuration
+}

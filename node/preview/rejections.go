@@ -12,8 +12,8 @@ import (
 
 // rejectionSource supplies recorded rejections in chronological order.
 type rejectionSource interface {
-	// Until is as for rejectlog.Reader.
-	Until(ctx context.Context, end time.Time, f func(*rejectlog.Refusal) error) error
+	// ReadUntil is as for rejectlog.Reader.
+	ReadUntil(ctx context.Context, end time.Time, f func(*rejectlog.Rejection) error) error
 	// failures says why the rejections of some nodes are missing.
 	failures() []string
 }
@@ -22,14 +22,14 @@ type rejectionSource interface {
 func (o *Options) openRejections(ctx context.Context) rejectionSource {
 	query := syntax.Query{Terms: []syntax.Term{{Kind: syntax.Accepted, From: o.Since, Until: o.Until}}}
 	if o.MaxRejections == 0 {
-		return allRejections{o.Refusals.Read(query)}
+		return allRejections{o.Rejections.NewReader(query)}
 	}
 	if deadline, ok := ctx.Deadline(); ok { // an unresponsive node must leave time for the messages
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/3)
 		defer cancel()
 	}
-	return &newestRejections{o.Refusals.Find(ctx, query, time.Time{}, o.MaxRejections)}
+	return &newestRejections{o.Rejections.Find(ctx, query, time.Time{}, o.MaxRejections)}
 }
 
 // allRejections reads all rejections of a period, a page at a time.
@@ -44,10 +44,10 @@ func (r allRejections) failures() (reasons []string) {
 }
 
 // newestRejections consumes the result of one search from its end, which is the oldest.
-type newestRejections struct{ rejectlog.Found }
+type newestRejections struct{ rejectlog.SearchResult }
 
-// Until implements rejections.
-func (r *newestRejections) Until(_ context.Context, end time.Time, f func(*rejectlog.Refusal) error) error {
+// ReadUntil implements rejections.
+func (r *newestRejections) ReadUntil(_ context.Context, end time.Time, f func(*rejectlog.Rejection) error) error {
 	for i := len(r.Rejections) - 1; i >= 0; i-- {
 		oldest := &r.Rejections[i]
 		if !end.IsZero() && !oldest.At.Before(end) {

@@ -33,8 +33,8 @@ type Configuration struct {
 	Budget *lookup.Budget
 	// Sources returns the rule sources for the given routers.
 	Sources func(*route.Table) policy.Sources
-	// Bound adds rate limits to a policy, with private counters that follow now.
-	Bound func(p *smtp.Policy, now func() time.Time) error
+	// AddLimits adds rate limits to a policy, with private counters that follow now.
+	AddLimits func(p *smtp.Policy, now func() time.Time) error
 	// Logins holds its authentication backends, and Outgoing its rules for outbound mail.
 	Logins   *login.Logins
 	Outgoing *outgoing.Rules
@@ -50,19 +50,19 @@ type configReplayer struct {
 	// backends maps each listener to its authentication backends.
 	backends map[string][]string
 	changes  Changes
-	// handled marks the configuration that is assumed to have handled the mail. It is replayed first.
-	handled bool
+	// isOriginal marks the configuration that is assumed to have handled the mail. It is replayed first.
+	isOriginal bool
 	// assumesNewPasswords is set if logins whose stored password has changed are replayed as successful.
 	assumesNewPasswords bool
 	// plansHeader is set if the configurations differ in the outbound rules that read the header.
 	plansHeader bool
-	// connections is set if limits on connections apply.
-	connections bool
+	// limitsConnections is set if limits on connections apply.
+	limitsConnections bool
 	// mail is the mail being replayed, and routed holds its routing decisions with their hosts if handled is set.
 	mail   *recordedMail
 	routed map[routedRecipient][]string
-	// byDNS is set if a router accepted a recipient that it might have declined after a DNS lookup.
-	byDNS bool
+	// dependsOnDNS is set if a router accepted a recipient that it might have declined after a DNS lookup.
+	dependsOnDNS bool
 }
 
 // newConfigReplayers prepares the configuration that handled the mail and another one for a replay.
@@ -77,7 +77,7 @@ func newConfigReplayers(handled, other *Configuration, changes Changes) (sides [
 // newConfigReplayer prepares c for a replay, replacing DNS, greylisting and counters with recorded or simulated state.
 func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*configReplayer, error) {
 	s := &configReplayer{
-		config: c, changes: changes, handled: handled, plansHeader: changes.touch("rewrites", "dkim", "arc"),
+		config: c, changes: changes, isOriginal: handled, plansHeader: changes.affectAny("rewrites", "dkim", "arc"),
 		backends: map[string][]string{}, routed: map[routedRecipient][]string{},
 	}
 	o := c.SMTP
@@ -92,7 +92,7 @@ func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*config
 	p := &o.Policy
 	connect := p.Connect
 	rcpt, _ := p.Rcpt.(smtp.Rules)
-	if err := c.Bound(p, s.now); err != nil {
+	if err := c.AddLimits(p, s.now); err != nil {
 		return nil, err
 	}
 	if p.Connect != nil {
@@ -100,17 +100,17 @@ func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*config
 	}
 	for i := range rcpt {
 		if g := rcpt[i].Greylist; g != nil {
-			rcpt[i].Greylist = &rules.Greylist{For: g.For, Memory: greylist{s, rcpt[i].Name}}
+			rcpt[i].Greylist = &rules.Greylist{Delay: g.Delay, Store: greylist{s, rcpt[i].Name}}
 		}
 	}
 	if p.Rates != nil {
 		for i := range p.Rates.Rates {
 			r := &p.Rates.Rates[i]
-			r.Limits = slices.DeleteFunc(r.Limits, func(l rules.RateLimit) bool { return l.What == rules.Failures })
+			r.Limits = slices.DeleteFunc(r.Limits, func(l rules.RateLimit) bool { return l.Quantity == rules.Failures })
 		}
 	}
 	p.Sources = c.Sources(s.routers)
-	p.Sources.Used, p.Sources.Rejection = p.Rates.Used, s.withRecordedRejections(p.Sources.Rejection)
+	p.Sources.RateUsage, p.Sources.Rejection = p.Rates.CurrentCount, s.withRecordedRejections(p.Sources.Rejection)
 	s.Replayer, err = smtp.NewReplayer(o)
 	return s, err
 }
@@ -118,7 +118,7 @@ func newConfigReplayer(c *Configuration, changes Changes, handled bool) (*config
 // connectStage applies connection limits only to connections that were rejected, because the history does not
 // say which messages shared a connection.
 type connectStage struct {
-	side *configReplayer
+	replayer *configReplayer
 	// limited includes the limits. rules has only the policy rules, and may be nil.
 	limited, rules smtp.Stage
 }
@@ -126,7 +126,7 @@ type connectStage struct {
 // Decide implements smtp.Stage.
 func (c connectStage) Decide(ctx context.Context, m *smtp.StageInput) (smtp.Decision, error) {
 	switch {
-	case c.side.connections && c.side.mail.Stage == "connect":
+	case c.replayer.limitsConnections && c.replayer.mail.Stage == "connect":
 		return c.limited.Decide(ctx, m)
 	case c.rules == nil:
 		return smtp.Decision{}, nil
@@ -146,9 +146,9 @@ func (s *configReplayer) now() time.Time {
 // delivered.
 func (s *configReplayer) assume(a route.Assumption) error {
 	recordedRoute := (a.MX || a.MayPass) && slices.Contains(s.mail.deliveries, routedRecipient{a.Rcpt, a.Router})
-	s.byDNS = s.byDNS || a.MX && !recordedRoute
+	s.dependsOnDNS = s.dependsOnDNS || a.MX && !recordedRoute
 	if a.MayPass && !recordedRoute {
-		return s.Past.Miss("the DNS results for the hosts of router " + a.Router)
+		return s.Past.RecordMissing("the DNS results for the hosts of router " + a.Router)
 	}
 	return nil
 }
@@ -157,17 +157,17 @@ func (s *configReplayer) assume(a route.Assumption) error {
 // would need DNS.
 func (s *configReplayer) withRecordedRejections(query func(context.Context, *policy.Input) (string, error)) func(context.Context, *policy.Input) (string, error) {
 	return func(ctx context.Context, f *policy.Input) (string, error) {
-		missed := s.Past.Missed
-		s.byDNS, s.Past.Missed = false, ""
+		missed := s.Past.LastMissing
+		s.dependsOnDNS, s.Past.LastMissing = false, ""
 		reply, err := query(ctx, f)
-		uncertain := s.byDNS || err != nil && s.Past.Missed != ""
-		if s.Past.Missed = cmp.Or(s.Past.Missed, missed); !uncertain {
+		uncertain := s.dependsOnDNS || err != nil && s.Past.LastMissing != ""
+		if s.Past.LastMissing = cmp.Or(s.Past.LastMissing, missed); !uncertain {
 			return reply, err
 		}
-		if reply, stored := s.Past.Inputs.RecordedRejection(f); stored {
+		if reply, stored := s.Past.Recorded.RecordedRejection(f); stored {
 			return reply, nil
 		}
-		return "", s.Past.Miss("the DNS result for the recipient domain, which rcpt.known needs")
+		return "", s.Past.RecordMissing("the DNS result for the recipient domain, which rcpt.known needs")
 	}
 }
 
@@ -182,15 +182,15 @@ type greylist struct {
 func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.Duration, bool, error) {
 	const longAgo = 365 * 24 * time.Hour
 	m := g.mail
-	if g.handled {
+	if g.isOriginal {
 		if m.greylisted == nil {
 			m.greylisted = map[string]bool{}
 		}
-		m.greylisted[key] = m.Refused.Rule == g.rule
+		m.greylisted[key] = m.Rejection.Rule == g.rule
 	}
 	isNew, seen := m.greylisted[key]
 	if !seen {
-		return 0, false, g.Past.Miss("the greylisting state of the sender")
+		return 0, false, g.Past.RecordMissing("the greylisting state of the sender")
 	}
 	if isNew {
 		return 0, false, nil
@@ -201,9 +201,9 @@ func (g greylist) Seen(_ context.Context, _, key string, _ time.Duration) (time.
 // recipientOutcome is the outcome for one recipient under one configuration, or the reason why it is unknown.
 type recipientOutcome struct {
 	api.RecipientOutcome
-	address, unknown string
-	// uncertain names missing information that could hide a difference between the configurations.
-	uncertain string
+	address, unknownReason string
+	// uncertainReason names missing information that could hide a difference between the configurations.
+	uncertainReason string
 	// outboundErr is why the outbound rules cannot prepare the message, such as a missing signing key.
 	outboundErr string
 	// hops lists the hosts that routers name for the recipient.
@@ -223,33 +223,33 @@ type nextHop struct {
 	port         uint16
 }
 
-// play replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
+// replay replays acceptance and routing, and returns a fate for each recipient that the client gave. For the
 // configuration that handled the mail, differs reports whether the result contradicts the record.
-func (s *configReplayer) play(ctx context.Context, m *recordedMail) (outcomes []recipientOutcome, differs bool, err error) {
-	if m.unplayable {
+func (s *configReplayer) replay(ctx context.Context, m *recordedMail) (outcomes []recipientOutcome, differs bool, err error) {
+	if m.unreplayable {
 		return nil, false, nil
 	}
 	s.mail = m
 	clear(s.routed)
-	withheld := s.config.Budget.Withheld()
+	withheld := s.config.Budget.DeniedQueries()
 	var p *smtp.ReplayResult
-	if m.report != nil {
-		p = s.Report(&m.RecordedMail, m.report)
+	if m.generated != nil {
+		p = s.ReplayReport(&m.RecordedMail, m.generated)
 	} else if outcome := s.authenticate(ctx, m); outcome != nil {
 		p = m.WithOutcome(*outcome)
 	} else {
 		p = s.Replay(ctx, &m.RecordedMail)
 	}
-	outcomes = make([]recipientOutcome, len(p.Named))
+	outcomes = make([]recipientOutcome, len(p.GivenRecipients))
 	first := -1 // first accepted recipient; copies are attributed to it
-	for i, n := range p.Named {
+	for i, n := range p.GivenRecipients {
 		f := &outcomes[i]
-		f.address, f.unknown, f.Action, f.Rule = n.Address, n.Unknown, string(n.Do), n.Rule
-		switch n.Do {
+		f.address, f.unknownReason, f.Action, f.Rule = n.Address, n.MissingInput, string(n.Verdict), n.Rule
+		switch n.Verdict {
 		case policy.Reject, policy.Defer:
 			f.Reply = n.Reply.String()
 		case policy.Accept:
-			f.Unseen, f.Sender, f.Priority, f.Rules = p.Unseen, p.Sender.String(), int(p.Priority), p.Rules
+			f.ReachesUnrecordedStage, f.Sender, f.Priority, f.Rules = p.ContentUnavailable, p.Sender.String(), int(p.Priority), p.Rules
 			f.Application = p.Application
 			if first < 0 {
 				first = i
@@ -268,39 +268,39 @@ func (s *configReplayer) play(ctx context.Context, m *recordedMail) (outcomes []
 	if first >= 0 {
 		outcomes[first].Journal = appendArchives(outcomes[first].Journal, p.Archives)
 	}
-	if s.config.Budget.Withheld() > withheld {
+	if s.config.Budget.DeniedQueries() > withheld {
 		for i := range outcomes {
-			outcomes[i].unknown = notQueriedReason
+			outcomes[i].unknownReason = notQueriedReason
 		}
 		return outcomes, false, ctx.Err()
 	}
-	return outcomes, s.handled && s.contradicts(m, p, outcomes), ctx.Err()
+	return outcomes, s.isOriginal && s.contradicts(m, p, outcomes), ctx.Err()
 }
 
 // route routes recipient n of p, and adds the destinations and header changes to f.
 func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint32, f *recipientOutcome) error {
-	for i := range p.Treatments {
-		if t := &p.Treatments[i]; t.AppliesTo(n) {
+	for i := range p.PolicyActions {
+		if t := &p.PolicyActions[i]; t.AppliesTo(n) {
 			if f.Header = appendHeaderChanges(f.Header, &t.Handling); t.Hold && f.Action == string(policy.Accept) {
 				f.Action, f.Rule = string(policy.Hold), t.Rule
 			}
 		}
 	}
-	facts := *p.Facts
-	facts.Rcpt, facts.Vars, facts.Recipients = p.Recipients[n].Address, p.Vars(n, nil), len(p.Recipients)
-	err := s.routers.EachFinalDecision(ctx, &facts, func(q route.Request, d route.Decision) {
-		apiRoute := api.RecipientRoute{Address: q.Facts.Rcpt.String(), Router: d.Router}
+	input := *p.Input
+	input.Rcpt, input.Vars, input.Recipients = p.Recipients[n].Address, p.Vars(n, nil), len(p.Recipients)
+	err := s.routers.EachFinalDecision(ctx, &input, func(q route.Request, d route.Decision) {
+		apiRoute := api.RecipientRoute{Address: q.Input.Rcpt.String(), Router: d.Router}
 		if q.Item != "" && !strings.HasPrefix(q.Item, "by ") {
 			apiRoute.Address = q.Item
 		}
 		switch {
-		case d.Kind == route.Defer && s.Past.Missed != "":
-			f.unknown = s.Past.Missed
+		case d.Kind == route.Defer && s.Past.LastMissing != "":
+			f.unknownReason = s.Past.LastMissing
 		case d.Kind == route.Defer, d.Kind == route.Fail:
 			apiRoute.Reply = d.Reply.String()
 		case d.Kind == route.Expand:
 			apiRoute.Via = "nobody"
-		case !d.Target.Named:
+		case !d.Target.Configured:
 			apiRoute.Via = "transport " + d.Target.Transport
 		default:
 			apiRoute.Via = d.Target.Key
@@ -323,18 +323,18 @@ func (s *configReplayer) route(ctx context.Context, p *smtp.ReplayResult, n uint
 				f.security = append(f.security, securityOf(&d, &apiRoute))
 			}
 		}
-		if s.handled {
-			key := routedRecipient{q.Facts.Rcpt, d.Router}
+		if s.isOriginal {
+			key := routedRecipient{q.Input.Rcpt, d.Router}
 			s.routed[key] = append(s.routed[key], possibleHosts(&d.Target)...)
 		}
 		f.To, f.Header = append(f.To, apiRoute), appendHeaderChanges(f.Header, &d.Handling)
 	})
 	if err == nil && s.routers.Journals() {
-		_, archives, _ := s.routers.Preview(ctx, &facts) // EachFinalDecision has already reported a deferral
+		_, archives, _ := s.routers.Preview(ctx, &input) // EachFinalDecision has already reported a deferral
 		f.Journal = appendArchives(f.Journal, archives)
 	}
 	if err != nil && ctx.Err() == nil { // the expansion is too large, as it would be in real delivery
-		f.To, err = []api.RecipientRoute{{Address: facts.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
+		f.To, err = []api.RecipientRoute{{Address: input.Rcpt.String(), Reply: "451 " + err.Error()}}, nil
 		f.reached = nil
 		f.security = nil
 	}

@@ -51,8 +51,8 @@ func (rec *recordedMail) recordedRoutes() (all []routingAttempt, delivered []rou
 	for _, r := range rec.history.Records {
 		switch e := r.Event.(type) {
 		case *event.Expanded:
-			for i := range e.Into {
-				recipients = append(recipients, e.Into[i].Recipient)
+			for i := range e.Children {
+				recipients = append(recipients, e.Children[i].Recipient)
 			}
 		case *event.Edited:
 			edited = true
@@ -100,7 +100,7 @@ func (a routingAttempt) usedHost(name string) bool {
 
 // computedHostsCaveats says what the self-check cannot detect in the routers of f.
 func computedHostsCaveats(f *config.File) (caveats []string) {
-	for _, name := range compile.ComputedHosts(f) {
+	for _, name := range compile.RoutersWithComputedHosts(f) {
 		caveats = append(caveats, "Router "+name+" computes its hosts, and the preview uses the tables as they are now. "+
 			"It did not evaluate past table edits that changed only a port or an MX name, because the history does not record those.")
 	}
@@ -109,11 +109,11 @@ func computedHostsCaveats(f *config.File) (caveats []string) {
 
 // contradicts reports whether a replay differs from the record. A replay with an unknown result does not.
 func (s *configReplayer) contradicts(m *recordedMail, p *smtp.ReplayResult, outcomes []recipientOutcome) bool {
-	if slices.ContainsFunc(p.Named, func(n smtp.ReplayedRecipient) bool { return n.Unknown != "" }) {
+	if slices.ContainsFunc(p.GivenRecipients, func(n smtp.ReplayedRecipient) bool { return n.MissingInput != "" }) {
 		return false
 	}
 	if m.history == nil {
-		code, _, _ := strings.Cut(m.Refused.Reply, " ")
+		code, _, _ := strings.Cut(m.Rejection.Reply, " ")
 		return slices.ContainsFunc(outcomes, func(f recipientOutcome) bool {
 			return !isRejected(&f.RecipientOutcome) || !strings.HasPrefix(f.Reply, code)
 		})
@@ -123,16 +123,16 @@ func (s *configReplayer) contradicts(m *recordedMail, p *smtp.ReplayResult, outc
 	if p.Sender != a.Envelope.From || !slices.EqualFunc(p.Recipients, a.Envelope.Recipients, sameAddress) {
 		return true
 	}
-	if m.report == nil && s.changes.touch("priorities") && p.Priority != a.Envelope.Priority { // the client may have requested it
+	if m.generated == nil && s.changes.affectAny("priorities") && p.Priority != a.Envelope.Priority { // the client may have requested it
 		return true
 	}
 	for n := range uint32(len(p.Recipients)) {
 		isHeld := func(t event.PolicyAction) bool { return t.Hold && t.AppliesTo(n) }
-		if slices.ContainsFunc(p.Treatments, isHeld) != slices.ContainsFunc(a.Treatments, isHeld) {
+		if slices.ContainsFunc(p.PolicyActions, isHeld) != slices.ContainsFunc(a.PolicyActions, isHeld) {
 			return true
 		}
 	}
-	if slices.ContainsFunc(outcomes, func(f recipientOutcome) bool { return f.unknown != "" }) {
+	if slices.ContainsFunc(outcomes, func(f recipientOutcome) bool { return f.unknownReason != "" }) {
 		return false
 	}
 	return slices.ContainsFunc(m.routes, func(a routingAttempt) bool { return !slices.ContainsFunc(s.routed[a.routedRecipient], a.usedHost) })
@@ -169,11 +169,11 @@ func (p *earlierReplayers) reproduce(ctx context.Context, m *recordedMail) bool 
 		if m.At.Before(e.From) {
 			break
 		}
-		if s := p.side(ctx, i); s != nil {
-			again := *m
-			again.greylisted = nil
-			outcomes, differs, err := s.play(ctx, &again)
-			if err == nil && !differs && !slices.ContainsFunc(outcomes, func(f recipientOutcome) bool { return f.unknown != "" }) {
+		if s := p.replayer(ctx, i); s != nil {
+			replayed := *m
+			replayed.greylisted = nil
+			outcomes, differs, err := s.replay(ctx, &replayed)
+			if err == nil && !differs && !slices.ContainsFunc(outcomes, func(f recipientOutcome) bool { return f.unknownReason != "" }) {
 				return true
 			}
 		}
@@ -181,8 +181,8 @@ func (p *earlierReplayers) reproduce(ctx context.Context, m *recordedMail) bool 
 	return false
 }
 
-// side returns the side for the i-th configuration, or nil if it cannot be compiled, as when a table is gone.
-func (p *earlierReplayers) side(ctx context.Context, i int) *configReplayer {
+// replayer returns the side for the i-th configuration, or nil if it cannot be compiled, as when a table is gone.
+func (p *earlierReplayers) replayer(ctx context.Context, i int) *configReplayer {
 	s, tried := p.open[i]
 	if tried {
 		return s

@@ -77,21 +77,21 @@ func (t *tally) countMessage(h *query.History) {
 
 // add counts mail that has been through both replays.
 func (t *tally) add(m *recordedMail) {
-	if t.Refusals, t.rejected = t.Refusals+m.count, t.rejected+m.count; m.history != nil {
+	if t.Rejections, t.rejected = t.Rejections+m.count, t.rejected+m.count; m.history != nil {
 		t.countMessage(m.history)
 	}
 	if m.count > 1 {
-		t.countUnplayable(m, m.count-1, "the recipients of bulk rejections, which were only counted")
+		t.countUnreplayable(m, m.count-1, "the recipients of bulk rejections, which were only counted")
 	}
-	if m.unplayable {
-		t.countUnplayable(m, len(m.To), "the inputs to the policy rules, because the mail arrived before the last upgrade was finished")
+	if m.unreplayable {
+		t.countUnreplayable(m, len(m.To), "the inputs to the policy rules, because the mail arrived before the last upgrade was finished")
 		return
 	}
 	t.countDifferences(m, m.outcomes[0], m.outcomes[1])
 }
 
-// countUnplayable counts n decisions as unknown because what was not recorded.
-func (t *tally) countUnplayable(m *recordedMail, n int, desc string) {
+// countUnreplayable counts n decisions as unknown because what was not recorded.
+func (t *tally) countUnreplayable(m *recordedMail, n int, desc string) {
 	t.Decisions, t.Unknown = t.Decisions+n, t.Unknown+n
 	d := newDecision(m, strings.Join(m.To[:min(len(m.To), 1)], ""))
 	d.Unknown = desc
@@ -128,7 +128,7 @@ func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutco
 			changes = append(changes, m.tlsChanges(b, a)...)
 		}
 		if m.login.assumed && len(changes) == 0 { // the login itself may fail
-			a.unknown = unknownPasswordReason
+			a.unknownReason = unknownPasswordReason
 			changes, unknownReason = compareOutcomes(b, a)
 		}
 		if m.unreproduced {
@@ -141,10 +141,10 @@ func (t *tally) countDifferences(m *recordedMail, before, after []recipientOutco
 			continue
 		}
 		d := newDecision(m, b.address)
-		if b.unknown == "" && !m.unreproduced {
+		if b.unknownReason == "" && !m.unreproduced {
 			d.Before = &b.RecipientOutcome
 		}
-		if a.unknown == "" && !m.unreproduced {
+		if a.unknownReason == "" && !m.unreproduced {
 			d.After = &a.RecipientOutcome
 		}
 		d.Unknown = unknownReason
@@ -177,7 +177,7 @@ const notReproducedReason = "the replay cannot reproduce the recorded result, be
 const notQueriedReason = "this preview sends only a few queries to databases and directories"
 
 // fraction returns part/all, limited to the range from 0 to 1.
-func fraction(part, all int) float64 { return min(max(float64(part)/float64(max(all, 1)), 0), 1) }
+func fraction(part, total int) float64 { return min(max(float64(part)/float64(max(total, 1)), 0), 1) }
 
 // boolToInt returns 1 for true and 0 for false.
 func boolToInt(yes bool) int {
@@ -247,7 +247,7 @@ func (t *tally) result() *api.Preview {
 		})
 	}
 	f.Summary = fmt.Sprintf("%s and %s. Of %s, %s would change and %s cannot be predicted.",
-		pluralize(f.Messages, "message"), pluralize(f.Refusals, "rejection"), pluralize(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
+		pluralize(f.Messages, "message"), pluralize(f.Rejections, "rejection"), pluralize(f.Decisions, "decision"), humanize.Comma(int64(f.Changed)), humanize.Comma(int64(f.Unknown)))
 	if n := len(f.Unevaluated); n > 0 {
 		f.Summary += " The preview did not evaluate " + pluralize(n, "changed setting") + "."
 		f.Notes = append(f.Notes, "The preview does not cover changes to these keys: "+strings.Join(f.Unevaluated, ", ")+".")
@@ -260,8 +260,8 @@ func (t *tally) result() *api.Preview {
 			". The changes listed assume that the client logs in with the new password. Decisions that depend only on that login are listed as unpredictable.")
 	}
 	total, tried := t.accepted+t.rejected, t.delivered+t.undelivered
-	f.Before = api.FailureRatios{Refused: fraction(t.rejected, total), Undelivered: fraction(t.undelivered, tried)}
-	f.After = api.FailureRatios{Refused: fraction(t.rejected+t.netRejected, total), Undelivered: fraction(t.undelivered+t.netUndelivered, tried)}
+	f.Before = api.FailureRatios{Rejected: fraction(t.rejected, total), Undelivered: fraction(t.undelivered, tried)}
+	f.After = api.FailureRatios{Rejected: fraction(t.rejected+t.netRejected, total), Undelivered: fraction(t.undelivered+t.netUndelivered, tried)}
 	if t.diverged > 0 {
 		f.Notes = append(f.Notes, fmt.Sprintf("The current configuration already treats %s differently from the configuration that was in effect at the time. "+
 			"The changes listed are relative to the current configuration.", pluralize(t.diverged, "message")))

@@ -37,8 +37,8 @@ type baseline struct {
 	clients map[string]*baselineClient
 	// delivered holds the recipients that mail was delivered to.
 	delivered map[mail.Address]bool
-	// broken means that the configuration on trial fails most of this mail, whoever sends it.
-	broken bool
+	// mostlyFails means that the configuration on trial fails most of this mail, whoever sends it.
+	mostlyFails bool
 }
 
 // baselineClient is one client's part of the baseline.
@@ -61,17 +61,17 @@ func clientKey(ip string) string {
 func (a *Attribution) isTrustedLocked(ctx context.Context, m *recordedMail) bool {
 	addr, err := netip.ParseAddr(m.Client.IP)
 	file := a.lastGood.config.File
-	if err != nil || m.Client.Login != "" || a.relays[m.Client.IP] || file.Nets["trusted"] != nil && file.Env().In(addr, "trusted") {
+	if err != nil || m.Client.Login != "" || a.relayClients[m.Client.IP] || file.Nets["trusted"] != nil && file.Env().InNetwork(addr, "trusted") {
 		return true
 	}
-	probe := &recordedMail{RecordedMail: m.Probe(probeRecipient)}
-	probe.At = a.latest
-	lastGood, _, err := a.lastGood.play(ctx, probe)
+	probe := &recordedMail{RecordedMail: m.WithOnlyRecipient(probeRecipient)}
+	probe.At = a.lastReplayAt
+	lastGood, _, err := a.lastGood.replay(ctx, probe)
 	if err != nil || !isAccepted(lastGood[0]) {
 		return err == nil && lastGood[0].Action == "" && addr.IsLoopback()
 	}
-	if len(a.relays) < maxBaselineEntries {
-		a.relays[m.Client.IP] = true // more probes would use up its rate limits in the replay
+	if len(a.relayClients) < maxBaselineEntries {
+		a.relayClients[m.Client.IP] = true // more probes would use up its rate limits in the replay
 	}
 	return true
 }
@@ -82,11 +82,11 @@ func (a *Attribution) baselineLocked(ctx context.Context) *baseline {
 		return a.baseline
 	}
 	b := &baseline{clients: map[string]*baselineClient{}, delivered: map[mail.Address]bool{}}
-	reading, cancel := context.WithTimeout(ctx, baselineTimeout)
+	readCtx, cancel := context.WithTimeout(ctx, baselineTimeout)
 	defer cancel()
-	span := query.Span{From: query.FirstID(a.Pushed.Add(-baselineWindow)), Before: query.FirstID(a.Pushed)}
+	span := query.Span{From: query.FirstID(a.PushedAt.Add(-baselineWindow)), Before: query.FirstID(a.PushedAt)}
 	// After an error, the mail that has been read will have to do.
-	_, _ = a.queue.Histories(reading, span, func(h *query.History) error {
+	_, _ = a.queue.EachHistory(readCtx, span, func(h *query.History) error {
 		if m := fromHistory(ctx, a.queue, h); m != nil && m.Client.Listener != "" {
 			b.add(m)
 		}
@@ -95,7 +95,7 @@ func (a *Attribution) baselineLocked(ctx context.Context) *baseline {
 		}
 		return nil
 	})
-	a.baseline, b.broken = b, a.failsMostLocked(ctx, b)
+	a.baseline, b.mostlyFails = b, a.failsMostLocked(ctx, b)
 	return b
 }
 
@@ -108,7 +108,7 @@ func (b *baseline) add(m *recordedMail) {
 		b.clients[key] = c
 	}
 	c.accepted += len(m.To)
-	if !m.unplayable && len(c.samples) < maxSamples && (len(c.samples) > 0 || len(b.clients) <= maxSampledClients) {
+	if !m.unreplayable && len(c.samples) < maxSamples && (len(c.samples) > 0 || len(b.clients) <= maxSampledClients) {
 		c.samples = append(c.samples, m)
 	}
 	for _, r := range m.deliveries {
@@ -157,8 +157,8 @@ func (a *Attribution) countLostLocked(ctx context.Context, m *recordedMail) (los
 		limited := slices.ContainsFunc(a.trial.config.File.Rates, func(r value.Rate) bool { return r.Name == trial[i].Rule })
 		unchanged := isFailure(lastGood[i]) && lastGood[i].Rule == trial[i].Rule
 		byDefault := trial[i].Rule == "" || strings.HasSuffix(trial[i].Rule, policy.HoldDeniesRelayNote)
-		unruled := other[i].Action == "" && byDefault // unknown for another client, but no rule blocks this one
-		lost += boolToInt(isFailure(trial[i]) && !unchanged && !limited && (isFailure(other[i]) || unruled))
+		noRuleMatched := other[i].Action == "" && byDefault // unknown for another client, but no rule blocks this one
+		lost += boolToInt(isFailure(trial[i]) && !unchanged && !limited && (isFailure(other[i]) || noRuleMatched))
 	}
 	return lost
 }
@@ -167,12 +167,12 @@ func (a *Attribution) countLostLocked(ctx context.Context, m *recordedMail) (los
 // sender and client. It keeps the client's address if the last confirmed configuration rejects other clients.
 func (a *Attribution) replayAnonymouslyLocked(ctx context.Context, m *recordedMail) (trial []recipientOutcome, err error) {
 	for _, ip := range []string{"", m.Client.IP} {
-		a.probes++
+		a.probeCount++
 		if ip == "" { // a reserved network (RFC 7526) that rules are unlikely to mention
-			ip = fmt.Sprint("192.88.99.", 1+a.probes%254)
+			ip = fmt.Sprint("192.88.99.", 1+a.probeCount%254)
 		}
 		var lastGood []recipientOutcome
-		other := &recordedMail{RecordedMail: m.Anonymous(ip, fmt.Sprint("someone@probe", a.probes, ".example"))}
+		other := &recordedMail{RecordedMail: m.WithClientAndSender(ip, fmt.Sprint("someone@probe", a.probeCount, ".example"))}
 		if trial, lastGood, err = a.replayLocked(ctx, other); err != nil || !slices.ContainsFunc(lastGood, isFailure) {
 			break
 		}

@@ -23,17 +23,17 @@ type CatchUp struct {
 
 	mu   sync.Mutex // guards the fields below
 	goal api.CatchUpGoal
-	// current holds, by shard, when the replica was last known not to lag. A shard is absent until it has caught up.
-	current map[uint16]time.Time
-	// held has the shards whose replicas have caught up since they were assigned to the node. settled is set once
+	// lastInSyncAt holds, by shard, when the replica was last known not to lag. A shard is absent until it has caught up.
+	lastInSyncAt map[uint16]time.Time
+	// caughtUp has the shards whose replicas have caught up since they were assigned to the node. settled is set once
 	// the whole node has caught up.
-	held    map[uint16]bool
-	settled bool
+	caughtUp map[uint16]bool
+	settled  bool
 }
 
 // NewCatchUp returns a CatchUp for the named node. ready and status must not block.
 func NewCatchUp(node string, ready func() error, status func() *api.Status) *CatchUp {
-	return &CatchUp{node: node, ready: ready, status: status, goal: api.CatchUpGoal{}, current: map[uint16]time.Time{}, held: map[uint16]bool{}}
+	return &CatchUp{node: node, ready: ready, status: status, goal: api.CatchUpGoal{}, lastInSyncAt: map[uint16]time.Time{}, caughtUp: map[uint16]bool{}}
 }
 
 // Err returns why the node is not ready or has not caught up, or nil.
@@ -43,22 +43,22 @@ func (c *CatchUp) Err() error {
 	defer c.mu.Unlock()
 	if err != nil {
 		clear(c.goal)
-		clear(c.current)
+		clear(c.lastInSyncAt)
 		c.settled = false
 		return err
 	}
 	var errs []error
 	for _, shard := range append([]api.Shard{status.Control}, status.Shards...) {
-		if slices.Contains(shard.Wanted, c.node) {
+		if slices.Contains(shard.AssignedNodes, c.node) {
 			errs = append(errs, c.checkLocked(status, shard))
 		} else {
 			delete(c.goal, shard.ID)
-			delete(c.current, shard.ID)
-			delete(c.held, shard.ID)
+			delete(c.lastInSyncAt, shard.ID)
+			delete(c.caughtUp, shard.ID)
 		}
 	}
 	err = errors.Join(errs...)
-	if assigned := len(errs); err == nil && assigned > 0 && len(c.current) >= assigned {
+	if assigned := len(errs); err == nil && assigned > 0 && len(c.lastInSyncAt) >= assigned {
 		c.settled = true
 	}
 	return err
@@ -66,18 +66,18 @@ func (c *CatchUp) Err() error {
 
 // checkLocked returns why the node's replica of a shard has not caught up, or nil.
 func (c *CatchUp) checkLocked(status *api.Status, shard api.Shard) error {
-	if shard.Stopped != "" || !shard.ReplicaOn(c.node).Voter {
-		delete(c.current, shard.ID)
+	if shard.StopReason != "" || !shard.ReplicaOn(c.node).Voter {
+		delete(c.lastInSyncAt, shard.ID)
 	}
-	if shard.Stopped != "" {
+	if shard.StopReason != "" {
 		return fmt.Errorf("the replica of shard %d has stopped", shard.ID)
 	}
 	reason := c.goal.Obstacle(shard, c.node)
-	last, caughtUp := c.current[shard.ID]
+	last, caughtUp := c.lastInSyncAt[shard.ID]
 	switch {
 	case reason == "", caughtUp && shard.ReplicaOn(shard.Leader).Applied == 0: // without a leader, nothing is written
-		c.current[shard.ID], c.held[shard.ID] = time.Now(), true
-	case c.settled && !c.held[shard.ID]: // a new assignment, which all nodes get at once when a cluster shrinks
+		c.lastInSyncAt[shard.ID], c.caughtUp[shard.ID] = time.Now(), true
+	case c.settled && !c.caughtUp[shard.ID]: // a new assignment, which all nodes get at once when a cluster shrinks
 	case caughtUp && time.Since(last) < lagGrace: // a brief lag is tolerated
 	case !isFullyReplicatedWithout(status, shard, c.node):
 		return errors.New(reason)
@@ -91,9 +91,9 @@ func isFullyReplicatedWithout(status *api.Status, shard api.Shard, node string) 
 	shard.Applied = shard.ReplicaOn(shard.Leader).Applied
 	count := 0
 	for _, n := range status.Nodes {
-		if r := shard.ReplicaOn(n.Name); n.Name != node && n.Alive && r.Voter && r.Follows(&shard) {
+		if r := shard.ReplicaOn(n.Name); n.Name != node && n.Alive && r.Voter && r.IsCaughtUp(&shard) {
 			count++
 		}
 	}
-	return shard.Applied > 0 && count >= len(shard.Wanted)
+	return shard.Applied > 0 && count >= len(shard.AssignedNodes)
 }

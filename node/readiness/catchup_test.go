@@ -15,7 +15,7 @@ func TestCatchUp(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		var notReady error
-		shard := api.Shard{ID: 1, Wanted: []string{"a", "b", "c"}}
+		shard := api.Shard{ID: 1, AssignedNodes: []string{"a", "b", "c"}}
 		nodes := []api.Node{{Name: "a", Alive: true}, {Name: "b", Alive: true}, {Name: "c", Alive: true}, {Name: "d", Alive: true}}
 		c := NewCatchUp("a", func() error { return notReady }, func() *api.Status { return &api.Status{Nodes: nodes, Shards: []api.Shard{shard}} })
 		expect := func(situation string, want bool, leader string, index uint64, more ...api.Replica) {
@@ -39,9 +39,9 @@ func TestCatchUp(t *testing.T) {
 		expect("end of the lag", true, "b", 9000, voter("a", 9000))
 		expect("replica is being rebuilt", false, "b", 9000, voter("a", 0))
 		expect("replica has been rebuilt", true, "b", 9000, voter("a", 9000))
-		shard.Wanted = []string{"b", "c", "d"}
+		shard.AssignedNodes = []string{"b", "c", "d"}
 		expect("replica has moved away", true, "b", 9000, voter("d", 9000))
-		shard.Wanted = []string{"a", "b", "c"}
+		shard.AssignedNodes = []string{"a", "b", "c"}
 		expect("replica of a removed node is assigned here", true, "b", 9000)
 		notReady = errors.New("no quorum")
 		expect("partition", false, "b", 9000, voter("a", 9000))

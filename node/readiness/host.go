@@ -18,13 +18,13 @@ func (n FloatingNode) port(address netip.Addr) string {
 
 // owns reports whether a file is meant for this node, and not for another on the same machine.
 func (n FloatingNode) owns(file keepalived.File) bool {
-	return n.Config == "" || file.Reaches(n.Metrics) || n.port(file.Address) == keepalived.SMTPPort
+	return n.ConfigPath == "" || file.HealthCheckReaches(n.MetricsAddress) || n.port(file.Address) == keepalived.SMTPPort
 }
 
 // setupCommand returns the command that writes the node's file and starts keepalived.
 func (n FloatingNode) setupCommand(arguments string) string {
-	if n.Config != "" {
-		arguments += " --config " + n.Config
+	if n.ConfigPath != "" {
+		arguments += " --config " + n.ConfigPath
 	}
 	return "quorumta cluster floating-address " + arguments
 }
@@ -45,7 +45,7 @@ func (h *floatingHost) describe(address netip.Addr, routerID int) api.NodeAddres
 	})
 	installed := h.file.IsStandard() && h.file.Address == address
 	switch {
-	case h.file.Origin != keepalived.Absent && !h.node.owns(h.file):
+	case h.file.Origin != keepalived.OriginAbsent && !h.node.owns(h.file):
 		a.State = api.AddressExcluded
 		a.Obstacle = "its machine's keepalived serves another node"
 	case a.Port == "":
@@ -59,7 +59,7 @@ func (h *floatingHost) describe(address netip.Addr, routerID int) api.NodeAddres
 	case !a.Holds && len(h.interfacesTo(address)) == 0:
 		a.State = api.AddressExcluded
 		a.Obstacle = "it is in another subnet"
-	case h.file.Origin == keepalived.Custom && (a.Holds || h.file.MayServe(address)):
+	case h.file.Origin == keepalived.OriginCustom && (a.Holds || h.file.MayServe(address)):
 		a.State = api.AddressCustom
 		a.Obstacle = "it has a keepalived.conf of its own"
 	case h.file.IsStandard():
@@ -70,7 +70,7 @@ func (h *floatingHost) describe(address netip.Addr, routerID int) api.NodeAddres
 	default:
 		a.State = api.AddressNoFile
 		a.Obstacle = "keepalived is not set up for the address"
-		a.Repair = "Run " + h.node.setupCommand(keepalived.Arguments(a.Address, routerID)) + " on that node. " +
+		a.Repair = "Run " + h.node.setupCommand(keepalived.FormatArguments(a.Address, routerID)) + " on that node. " +
 			"If you are giving up this address, finish removing it from the other nodes instead."
 	}
 	return a
@@ -88,11 +88,11 @@ func (h *floatingHost) assessKeepalived(a *api.NodeAddress) {
 	case silent && (h.stopping || time.Since(h.expectedSince) <= maxHealthCheckGap):
 		a.State = api.AddressUnchecked
 		a.Obstacle = "keepalived is not checking the node yet, or the node is stopping"
-	case silent && h.node.Metrics == "":
+	case silent && h.node.MetricsAddress == "":
 		a.Obstacle = fmt.Sprintf("keepalived checks %s, but admin.metrics is not set", h.file.Metrics)
 		a.Repair = fmt.Sprintf("Set admin.metrics to %q, and run systemctl restart quorumta on that node.", h.file.Metrics)
-	case silent && !h.file.Reaches(h.node.Metrics):
-		a.Obstacle = fmt.Sprintf("keepalived checks %s, but admin.metrics is %s", h.file.Metrics, h.node.Metrics)
+	case silent && !h.file.HealthCheckReaches(h.node.MetricsAddress):
+		a.Obstacle = fmt.Sprintf("keepalived checks %s, but admin.metrics is %s", h.file.Metrics, h.node.MetricsAddress)
 		a.Repair = run + " to update keepalived's file. If you have edited admin.metrics since the node started, restart the node first."
 	case silent:
 		a.Obstacle = "keepalived is stopped, or its health check does not run"

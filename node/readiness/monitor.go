@@ -30,11 +30,11 @@ const (
 
 // FloatingNode is the configuration of the local node.
 type FloatingNode struct {
-	// Config is the path of its configuration file, or "" if that is the default.
-	Config string
-	// Metrics is its admin.metrics, and Listeners holds the addresses of its listeners.
-	Metrics   string
-	Listeners []string
+	// ConfigPath is the path of its configuration file, or "" if that is the default.
+	ConfigPath string
+	// MetricsAddress is its admin.metrics, and Listeners holds the addresses of its listeners.
+	MetricsAddress string
+	Listeners      []string
 }
 
 // FloatingOptions holds the dependencies of a FloatingMonitor. All fields are required, and the functions are called concurrently.
@@ -52,8 +52,8 @@ type FloatingOptions struct {
 type FloatingMonitor struct {
 	o FloatingOptions
 
-	mu   sync.Mutex // guards seen
-	seen floatingState
+	mu    sync.Mutex // guards seen
+	state floatingState
 }
 
 // floatingState is the state of a FloatingMonitor.
@@ -75,7 +75,7 @@ func NewFloatingMonitor(o FloatingOptions) *FloatingMonitor {
 // Run follows the file until ctx ends. No other method reads it, so that a hung disk cannot block them.
 func (m *FloatingMonitor) Run(ctx context.Context) error {
 	m.mu.Lock()
-	m.seen.expectedSince = time.Now() // opening the stores can take long
+	m.state.expectedSince = time.Now() // opening the stores can take long
 	m.mu.Unlock()
 	for timeutil.Sleep(ctx, timeutil.UntilAlignedTick(keepalivedReadInterval)) {
 		m.readFile()
@@ -88,16 +88,16 @@ func (m *FloatingMonitor) RecordCheck(value string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	// With an older file, keepalived cannot be told from a load balancer.
-	if value == keepalived.CheckMarker || !m.seen.file.MarksChecks() {
-		m.seen.checkedAt = time.Now()
+	if value == keepalived.CheckMarker || !m.state.file.SendsCheckMarker() {
+		m.state.checkedAt = time.Now()
 	}
 }
 
-// SetKnown sets the addresses that Status reports in addition to the installed one.
-func (m *FloatingMonitor) SetKnown(known []api.NodeAddress) {
+// SetKnownAddresses sets the addresses that Status reports in addition to the installed one.
+func (m *FloatingMonitor) SetKnownAddresses(known []api.NodeAddress) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.seen.known = known
+	m.state.known = known
 }
 
 // Probe reports whether a TCP connection to host:port succeeds.
@@ -113,7 +113,7 @@ func (m *FloatingMonitor) Probe(ctx context.Context, address string) bool {
 // Status returns the node's report about each address. It returns nil only if the interfaces cannot be listed.
 func (m *FloatingMonitor) Status() []api.NodeAddress {
 	m.mu.Lock()
-	h := floatingHost{floatingState: m.seen}
+	h := floatingHost{floatingState: m.state}
 	m.mu.Unlock()
 	all := []api.NodeAddress{}
 	if !h.file.IsStandard() && len(h.known) == 0 {
@@ -145,29 +145,29 @@ func (m *FloatingMonitor) Status() []api.NodeAddress {
 func (m *FloatingMonitor) readFile() {
 	file, err := keepalived.Read(m.o.Path)
 	if errors.Is(err, fs.ErrPermission) { // our own files are readable
-		file.Origin = keepalived.Custom
+		file.Origin = keepalived.OriginCustom
 	} else if err != nil {
 		return
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if file.IsStandard() && !m.seen.file.IsStandard() {
-		m.seen.expectedSince = time.Now()
+	if file.IsStandard() && !m.state.file.IsStandard() {
+		m.state.expectedSince = time.Now()
 	}
-	m.seen.file = file
+	m.state.file = file
 }
 
 // KeepalivedWarning returns a warning if keepalived, with the file at path, could not check the node. Otherwise it
 // returns "".
 func KeepalivedWarning(path string, n FloatingNode) string {
 	file, err := keepalived.Read(path)
-	if err != nil || !file.IsStandard() || file.Reaches(n.Metrics) || n.port(file.Address) == "" || !n.owns(file) {
+	if err != nil || !file.IsStandard() || file.HealthCheckReaches(n.MetricsAddress) || n.port(file.Address) == "" || !n.owns(file) {
 		return ""
 	}
 	_, port, _ := net.SplitHostPort(file.Metrics)
 	text := fmt.Sprintf("admin.metrics is %q, but keepalived checks this node at %s, so with that setting it cannot hold the floating address %s; set it to %q",
-		n.Metrics, file.Metrics, file.Address, ":"+port)
-	if n.Metrics == "" {
+		n.MetricsAddress, file.Metrics, file.Address, ":"+port)
+	if n.MetricsAddress == "" {
 		return text
 	}
 	return text + ", or run quorumta cluster floating-address " + file.Address.String() + " right after you restart the node"

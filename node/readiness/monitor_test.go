@@ -35,7 +35,7 @@ func install(t *testing.T, template string) string {
 }
 
 func TestStates(t *testing.T) {
-	usual := FloatingNode{Metrics: ":9125", Listeners: []string{":25"}}
+	usual := FloatingNode{MetricsAddress: ":9125", Listeners: []string{":25"}}
 	for name, c := range map[string]struct {
 		template, check string
 		node            FloatingNode
@@ -44,8 +44,8 @@ func TestStates(t *testing.T) {
 		"checked":                 {currentTemplate, keepalived.CheckMarker, usual, api.AddressReady},
 		"only by a load balancer": {currentTemplate, "", usual, api.AddressFaulty},
 		"earlier file":            {earlierTemplate, "", usual, api.AddressReady},
-		"no listener":             {currentTemplate, "", FloatingNode{Metrics: ":9125"}, api.AddressExcluded},
-		"second node":             {currentTemplate, "", FloatingNode{Config: "/srv/n4.yaml", Metrics: ":8204", Listeners: []string{":2525"}}, api.AddressExcluded},
+		"no listener":             {currentTemplate, "", FloatingNode{MetricsAddress: ":9125"}, api.AddressExcluded},
+		"second node":             {currentTemplate, "", FloatingNode{ConfigPath: "/srv/n4.yaml", MetricsAddress: ":8204", Listeners: []string{":2525"}}, api.AddressExcluded},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m := NewFloatingMonitor(FloatingOptions{
@@ -55,7 +55,7 @@ func TestStates(t *testing.T) {
 					return []keepalived.LocalAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning}}, nil
 				},
 			})
-			m.SetKnown([]api.NodeAddress{{Address: "10.0.0.10"}})
+			m.SetKnownAddresses([]api.NodeAddress{{Address: "10.0.0.10"}})
 			time.Sleep(time.Minute)
 			m.RecordCheck(c.check)
 			if got := m.Status(); len(got) != 1 || got[0].State != c.want {
@@ -68,13 +68,13 @@ func TestStates(t *testing.T) {
 // While the address is being changed, a node cannot know which one is new, and must not advise the old one.
 func TestNodeWithAnotherAddressGetsNoSetupCommand(t *testing.T) {
 	m := NewFloatingMonitor(FloatingOptions{
-		Path: install(t, currentTemplate), Node: func() FloatingNode { return FloatingNode{Metrics: ":9125", Listeners: []string{":25"}} },
+		Path: install(t, currentTemplate), Node: func() FloatingNode { return FloatingNode{MetricsAddress: ":9125", Listeners: []string{":25"}} },
 		AcceptsMail: func() bool { return true }, Stopping: func() bool { return false },
 		Addresses: func() ([]keepalived.LocalAddress, error) {
 			return []keepalived.LocalAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24"), Interface: "eth0", Flags: net.FlagUp | net.FlagRunning | net.FlagBroadcast | net.FlagMulticast}}, nil
 		},
 	})
-	m.SetKnown([]api.NodeAddress{{Address: "10.0.0.9"}})
+	m.SetKnownAddresses([]api.NodeAddress{{Address: "10.0.0.9"}})
 	got := m.Status()
 	if len(got) != 2 || got[1].State != api.AddressNoFile {
 		t.Fatalf("got %+v, want the installed address and one that is not set up", got)
@@ -87,7 +87,7 @@ func TestNodeWithAnotherAddressGetsNoSetupCommand(t *testing.T) {
 func TestMetricsWarning(t *testing.T) {
 	path := install(t, currentTemplate)
 	for metrics, warns := range map[string]bool{":9125": false, "127.0.0.1:9125": false, "10.0.0.1:9125": true, ":9200": true, "": true} {
-		got := KeepalivedWarning(path, FloatingNode{Metrics: metrics, Listeners: []string{":25"}})
+		got := KeepalivedWarning(path, FloatingNode{MetricsAddress: metrics, Listeners: []string{":25"}})
 		if strings.Contains(got, `set it to ":9125"`) != warns {
 			t.Errorf("admin.metrics %q: got %q", metrics, got)
 		}

@@ -15,8 +15,8 @@ import (
 
 var (
 	available = Observation{MaxWait: 45 * time.Second}
-	electing  = Observation{Queue: intake.ErrUnavailable, Reachable: 3, Members: 3, MaxWait: 45 * time.Second}
-	alone     = Observation{Queue: intake.ErrUnavailable, Reachable: 1, Members: 3, MaxWait: 45 * time.Second}
+	electing  = Observation{QueueErr: intake.ErrUnavailable, Reachable: 3, Members: 3, MaxWait: 45 * time.Second}
+	alone     = Observation{QueueErr: intake.ErrUnavailable, Reachable: 1, Members: 3, MaxWait: 45 * time.Second}
 )
 
 // process is a running Monitor whose checks the test makes, so that it can leave some out.
@@ -104,7 +104,7 @@ func TestWaitingClientsAreWokenOnlyByAChange(t *testing.T) {
 	short := alone
 	short.MaxWait = 0
 	keyless := alone
-	keyless.Keys = errors.New("no key")
+	keyless.KeysErr = errors.New("no key")
 	for name, x := range map[string]struct {
 		next     Observation
 		duration time.Duration
@@ -116,7 +116,7 @@ func TestWaitingClientsAreWokenOnlyByAChange(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inProcess(t, func(t *testing.T, p *process) {
 				p.run(alone, time.Second)
-				changed, _ := p.Outage()
+				changed, _ := p.OutageWait()
 				woken := func() bool {
 					select {
 					case <-changed:
@@ -131,7 +131,7 @@ func TestWaitingClientsAreWokenOnlyByAChange(t *testing.T) {
 					t.Error("the client was woken during the outage")
 				}
 				p.run(x.next, x.duration)
-				if _, limit := p.Outage(); !woken() || limit != x.limit {
+				if _, limit := p.OutageWait(); !woken() || limit != x.limit {
 					t.Errorf("woken: %v, limit: %v, want true and %v", woken(), limit, x.limit)
 				}
 			})

@@ -61,15 +61,15 @@ func (p *Problem) Error() string { return p.Detail }
 // Observation is the state of a node at one moment.
 type Observation struct {
 	Draining, SlowDisk bool
-	// Waiting is what a new node is waiting for, or nil once it is a member.
-	Waiting error
-	// Keys is nil unless the node lacks an encryption key.
-	Keys error
-	// Dependency is nil unless a service or resource that mail needs fails on this node and works on a ready peer.
-	Dependency error
-	// Queue is nil if some shard accepts mail.
-	Queue error
-	// Reachable counts the members that respond, including this node. It and Members are needed only if Queue
+	// WaitingErr is what a new node is waiting for, or nil once it is a member.
+	WaitingErr error
+	// KeysErr is nil unless the node lacks an encryption key.
+	KeysErr error
+	// DependencyErr is nil unless a service or resource that mail needs fails on this node and works on a ready peer.
+	DependencyErr error
+	// QueueErr is nil if some shard accepts mail.
+	QueueErr error
+	// Reachable counts the members that respond, including this node. It and Members are needed only if QueueErr
 	// is not nil.
 	Reachable, Members int
 	// MaxWait is how long into an outage our own clients may wait for its end.
@@ -85,11 +85,11 @@ type Monitor struct {
 	mu sync.Mutex // guards the fields below
 	// checkedAt is the time of the latest observation, and paused the length of all pauses before it. The times below
 	// exclude those pauses.
-	checkedAt time.Time
-	paused    time.Duration
-	// lastAvailable is the latest time at which a shard accepted mail, and lastFast the latest at which the
+	checkedAt   time.Time
+	totalPaused time.Duration
+	// lastAvailableAt is the latest time at which a shard accepted mail, and lastFastDiskAt the latest at which the
 	// disk was not slow.
-	lastAvailable, lastFast time.Time
+	lastAvailableAt, lastFastDiskAt time.Time
 	// outageStart is when the queue became unavailable, or zero while it is available.
 	outageStart time.Time
 	// resumedAt is when the process last resumed from a pause before which it had a quorum. undecided is set while the
@@ -97,7 +97,7 @@ type Monitor struct {
 	resumedAt time.Time
 	undecided bool
 	// hadQuorum is set if the latest observation found a quorum, and rejects if it found an outage that counts.
-	hadQuorum, rejects bool
+	hadQuorum, rejectsConnections bool
 	// waitLimit is Observation.MaxWait while clients may wait, and otherwise 0.
 	waitLimit time.Duration
 	// changed wakes the waiting clients. It is nil if nothing waits for it.
@@ -109,7 +109,7 @@ func New(observe func() Observation, meter metric.Meter) (*Monitor, error) {
 	m := &Monitor{observe: observe}
 	_, err := meter.Int64ObservableGauge("quorumta_not_ready",
 		metric.WithDescription("1 while the node is not ready for mail: starting, no_quorum, no_shard, missing_key, disk_full, slow_disk, draining, dependency, overloaded; by reason"),
-		metric.WithInt64Callback(m.export))
+		metric.WithInt64Callback(m.observeMetric))
 	return m, err
 }
 
@@ -126,20 +126,20 @@ func (m *Monitor) Run(ctx context.Context) error {
 // Check returns why the node is not ready, or nil if it is.
 func (m *Monitor) Check() *Problem {
 	o := m.observe()
-	outage, slow := m.record(o)
+	outage, slowDisk := m.record(o)
 	switch {
 	case o.Draining:
 		return &Problem{Draining, "draining"}
 	case outage != nil:
 		return outage
-	case errors.Is(o.Queue, intake.ErrDiskFull):
-		return &Problem{DiskFull, o.Queue.Error()}
-	case errors.Is(o.Dependency, errOverloaded):
-		return &Problem{Overloaded, o.Dependency.Error()}
-	case slow:
+	case errors.Is(o.QueueErr, intake.ErrDiskFull):
+		return &Problem{DiskFull, o.QueueErr.Error()}
+	case errors.Is(o.DependencyErr, errOverloaded):
+		return &Problem{Overloaded, o.DependencyErr.Error()}
+	case slowDisk:
 		return &Problem{SlowDisk, "the disk is slow or has failed"}
-	case o.Dependency != nil:
-		return &Problem{Dependency, o.Dependency.Error()}
+	case o.DependencyErr != nil:
+		return &Problem{Dependency, o.DependencyErr.Error()}
 	}
 	return nil
 }
@@ -163,12 +163,12 @@ func (m *Monitor) Err() error {
 func (m *Monitor) RejectsConnections() bool {
 	for !m.isKnownAvailable() {
 		m.record(m.observe())
-		verdict, outage := m.pendingVerdict()
-		if verdict == nil {
+		decided, outage := m.pendingDecision()
+		if decided == nil {
 			return outage
 		}
 		select {
-		case <-verdict:
+		case <-decided:
 		case <-time.After(gracePeriod): // Run has ended
 			return true
 		}
@@ -183,20 +183,20 @@ func (m *Monitor) isKnownAvailable() bool {
 	return m.outageStart.IsZero() && time.Since(m.checkedAt) <= maxGap
 }
 
-// pendingVerdict returns a channel that is closed when a node that has resumed from a pause knows whether it can accept
+// pendingDecision returns a channel that is closed when a node that has resumed from a pause knows whether it can accept
 // mail. If the node knows already, it returns nil and whether there is an outage that counts.
-func (m *Monitor) pendingVerdict() (verdict <-chan struct{}, outage bool) {
+func (m *Monitor) pendingDecision() (decided <-chan struct{}, outage bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.undecided {
-		return nil, m.rejects
+		return nil, m.rejectsConnections
 	}
 	return m.changedLocked(), false
 }
 
-// Outage returns how long one of our own clients may wait for the queue, or 0 if it may not. changed is closed at the
+// OutageWait returns how long one of our own clients may wait for the queue, or 0 if it may not. changed is closed at the
 // latest when a check finds the queue available, or ends all waiting.
-func (m *Monitor) Outage() (changed <-chan struct{}, limit time.Duration) {
+func (m *Monitor) OutageWait() (changed <-chan struct{}, limit time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.waitLimit == 0 {
@@ -223,35 +223,35 @@ func (m *Monitor) wakeLocked() {
 
 // record updates the grace periods. It returns the outage of the queue, if there is one that counts, and
 // whether the disk has been slow for too long.
-func (m *Monitor) record(o Observation) (outage *Problem, slow bool) {
+func (m *Monitor) record(o Observation) (outage *Problem, slowDisk bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	now := m.advanceLocked()
 	if !o.SlowDisk {
-		m.lastFast = now
+		m.lastFastDiskAt = now
 	}
-	unavailable := o.Waiting != nil || o.Keys != nil || (o.Queue != nil && !errors.Is(o.Queue, intake.ErrDiskFull))
+	unavailable := o.WaitingErr != nil || o.KeysErr != nil || (o.QueueErr != nil && !errors.Is(o.QueueErr, intake.ErrDiskFull))
 	m.hadQuorum = !unavailable || o.Reachable > o.Members/2
 	if unavailable {
 		outage = m.classifyLocked(o, now)
 		m.outageStart = cmp.Or(m.outageStart, now)
 	} else {
-		m.lastAvailable = now
+		m.lastAvailableAt = now
 		m.outageStart = time.Time{}
 	}
-	m.rejects = outage != nil
+	m.rejectsConnections = outage != nil
 	wasUndecided := m.undecided
 	m.undecided = unavailable && outage == nil && now.Sub(m.resumedAt) < gracePeriod
 	couldWait := m.waitLimit > 0
 	m.waitLimit = o.MaxWait
 	// A missing key needs an operator.
-	if o.Keys != nil || (unavailable && now.Sub(m.outageStart) >= o.MaxWait) {
+	if o.KeysErr != nil || (unavailable && now.Sub(m.outageStart) >= o.MaxWait) {
 		m.waitLimit = 0
 	}
 	if !unavailable || (wasUndecided && !m.undecided) || (couldWait && m.waitLimit == 0) {
 		m.wakeLocked()
 	}
-	return outage, now.Sub(m.lastFast) >= gracePeriod
+	return outage, now.Sub(m.lastFastDiskAt) >= gracePeriod
 }
 
 // advanceLocked notices whether the process has been paused since the previous observation, and returns the current time
@@ -262,9 +262,9 @@ func (m *Monitor) advanceLocked() time.Time {
 	resumed := m.running.Load() && !m.checkedAt.IsZero() && gap > maxGap
 	m.checkedAt = now
 	if resumed {
-		m.paused += gap - maxGap
+		m.totalPaused += gap - maxGap
 	}
-	now = now.Add(-m.paused)
+	now = now.Add(-m.totalPaused)
 	if resumed && m.hadQuorum {
 		m.resumedAt = now
 	}
@@ -275,23 +275,23 @@ func (m *Monitor) advanceLocked() time.Time {
 func (m *Monitor) classifyLocked(o Observation, now time.Time) *Problem {
 	justResumed := now.Sub(m.resumedAt) < resumeGrace
 	switch {
-	case o.Waiting != nil:
-		return &Problem{Starting, o.Waiting.Error()}
-	case o.Keys != nil:
-		return &Problem{MissingKey, o.Keys.Error()}
+	case o.WaitingErr != nil:
+		return &Problem{Starting, o.WaitingErr.Error()}
+	case o.KeysErr != nil:
+		return &Problem{MissingKey, o.KeysErr.Error()}
 	case o.Reachable <= o.Members/2 && !justResumed:
 		// No election can end this, and members count as unreachable only after a timeout of their own.
 		return &Problem{NoQuorum, fmt.Sprintf("no quorum: only %d of %d nodes can be reached", o.Reachable, o.Members)}
-	case m.lastAvailable.IsZero():
-		return &Problem{Starting, o.Queue.Error()}
-	case now.Sub(m.lastAvailable) >= gracePeriod:
-		return &Problem{NoShard, o.Queue.Error()}
+	case m.lastAvailableAt.IsZero():
+		return &Problem{Starting, o.QueueErr.Error()}
+	case now.Sub(m.lastAvailableAt) >= gracePeriod:
+		return &Problem{NoShard, o.QueueErr.Error()}
 	}
 	return nil
 }
 
-// export reports one series per reason, so that alerts need not handle absent series.
-func (m *Monitor) export(_ context.Context, o metric.Int64Observer) error {
+// observeMetric reports one series per reason, so that alerts need not handle absent series.
+func (m *Monitor) observeMetric(_ context.Context, o metric.Int64Observer) error {
 	if !m.running.Load() {
 		return nil
 	}

@@ -24,20 +24,20 @@ type step struct {
 
 func TestVerdicts(t *testing.T) {
 	healthy := step{duration: time.Second}
-	election := Observation{Queue: intake.ErrUnavailable, Reachable: 2, Members: 3}
-	partitioned := Observation{Queue: intake.ErrUnavailable, Reachable: 1, Members: 3}
+	election := Observation{QueueErr: intake.ErrUnavailable, Reachable: 2, Members: 3}
+	partitioned := Observation{QueueErr: intake.ErrUnavailable, Reachable: 1, Members: 3}
 	for name, steps := range map[string][]step{
 		"brief elections":    {healthy, {election, 4 * time.Second, "", false}, healthy, {election, 4 * time.Second, "", false}},
 		"endless election":   {healthy, {election, 6 * time.Second, NoShard, true}, {}},
 		"partition":          {healthy, {partitioned, time.Second, NoQuorum, true}, {}},
-		"half of the nodes":  {healthy, {Observation{Queue: intake.ErrUnavailable, Reachable: 2, Members: 4}, time.Second, NoQuorum, true}},
+		"half of the nodes":  {healthy, {Observation{QueueErr: intake.ErrUnavailable, Reachable: 2, Members: 4}, time.Second, NoQuorum, true}},
 		"returning quorum":   {healthy, {partitioned, time.Minute, NoQuorum, true}, {election, time.Second, NoShard, true}},
 		"start":              {{election, 0, Starting, true}, {}},
-		"not a member":       {{Observation{Waiting: errors.New("waiting for n2")}, 0, Starting, true}},
+		"not a member":       {{Observation{WaitingErr: errors.New("waiting for n2")}, 0, Starting, true}},
 		"drain":              {healthy, {Observation{Draining: true}, 0, Draining, false}},
-		"drain in an outage": {healthy, {Observation{Draining: true, Queue: intake.ErrUnavailable, Reachable: 1, Members: 3}, time.Second, Draining, true}},
-		"missing key":        {healthy, {Observation{Keys: errors.New("no key"), Queue: intake.ErrUnavailable, Reachable: 3, Members: 3}, time.Second, MissingKey, true}, {}},
-		"full disks":         {healthy, {Observation{Queue: intake.ErrDiskFull, Reachable: 3, Members: 3}, 0, DiskFull, false}},
+		"drain in an outage": {healthy, {Observation{Draining: true, QueueErr: intake.ErrUnavailable, Reachable: 1, Members: 3}, time.Second, Draining, true}},
+		"missing key":        {healthy, {Observation{KeysErr: errors.New("no key"), QueueErr: intake.ErrUnavailable, Reachable: 3, Members: 3}, time.Second, MissingKey, true}, {}},
+		"full disks":         {healthy, {Observation{QueueErr: intake.ErrDiskFull, Reachable: 3, Members: 3}, 0, DiskFull, false}},
 		"slow disk":          {healthy, {Observation{SlowDisk: true}, 2 * time.Second, "", false}, {Observation{SlowDisk: true}, 4 * time.Second, SlowDisk, false}, {}},
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { runSteps(t, steps) }) })

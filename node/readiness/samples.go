@@ -51,9 +51,9 @@ type sampleSet struct {
 	mu sync.Mutex // guards the rest
 	// deferred is the latest deferral, or nil if mail has been accepted since.
 	deferred *Sample
-	// controls holds accepted envelopes of different clients, oldest first. They distinguish a failure of the node
+	// accepted holds accepted envelopes of different clients, oldest first. They distinguish a failure of the node
 	// from that of one sender or domain.
-	controls []Sample
+	accepted []Sample
 }
 
 // Observe notes a transaction that was accepted or deferred. It ignores local programs, which use no load balancer.
@@ -71,11 +71,11 @@ func (s *sampleSet) add(latest Sample) {
 		return
 	}
 	s.deferred = nil
-	s.controls = slices.DeleteFunc(s.controls, func(c Sample) bool { return c.IP == latest.IP })
-	if len(s.controls) == maxAcceptedSamples {
-		s.controls = slices.Delete(s.controls, 0, 1)
+	s.accepted = slices.DeleteFunc(s.accepted, func(c Sample) bool { return c.IP == latest.IP })
+	if len(s.accepted) == maxAcceptedSamples {
+		s.accepted = slices.Delete(s.accepted, 0, 1)
 	}
-	s.controls = append(s.controls, latest)
+	s.accepted = append(s.accepted, latest)
 }
 
 // list returns the latest deferral followed by the controls, or nil if there is no deferral to investigate.
@@ -85,7 +85,7 @@ func (s *sampleSet) list() []Sample {
 	if s.deferred == nil {
 		return nil
 	}
-	return append([]Sample{*s.deferred}, s.controls...)
+	return append([]Sample{*s.deferred}, s.accepted...)
 }
 
 // dismiss ends the investigation of a deferral, unless another has replaced it.
@@ -104,7 +104,7 @@ func (m *WithdrawalMonitor) compareOutcomes(ctx context.Context) (substitutes []
 		return nil
 	}
 	withdrawn := m.Err() != nil
-	if !withdrawn && !m.o.Serves() {
+	if !withdrawn && !m.o.ServesClients() {
 		return nil
 	}
 	if !m.defersAll(ctx, all) {
@@ -141,7 +141,7 @@ func (m *WithdrawalMonitor) tryAll(ctx context.Context, all []Sample) []SampleOu
 	outcomes := make([]SampleOutcome, len(all))
 	var sessions sync.WaitGroup
 	for i, s := range all {
-		sessions.Go(func() { outcomes[i] = m.o.Try(ctx, s) })
+		sessions.Go(func() { outcomes[i] = m.o.TrySample(ctx, s) })
 	}
 	sessions.Wait()
 	return outcomes

@@ -54,15 +54,15 @@ type WithdrawalOptions struct {
 	Call     rpc.Transport
 	// Peers returns the other full nodes that respond and are not draining. It must not block.
 	Peers func() []string
-	// Serves reports whether this node has listeners and is ready.
-	Serves func() bool
+	// ServesClients reports whether this node has listeners and is ready.
+	ServesClients func() bool
 	// Required returns the services that are probed even if no client has been deferred.
 	Required func() []errutil.Dependency
 	// Probe checks a service, and returns when ctx ends. The error may be errutil.ErrDependencyNotConfigured.
 	Probe func(context.Context, errutil.Dependency) error
-	// Try runs a sample through the current policy, and returns when ctx ends.
-	Try func(context.Context, Sample) SampleOutcome
-	Log *slog.Logger
+	// TrySample runs a sample through the current policy, and returns when ctx ends.
+	TrySample func(context.Context, Sample) SampleOutcome
+	Log       *slog.Logger
 }
 
 // WithdrawalMonitor decides whether this node withdraws. It is safe for concurrent use.
@@ -87,8 +87,8 @@ func NewWithdrawalMonitor(o WithdrawalOptions) *WithdrawalMonitor {
 	return m
 }
 
-// Report notes the error with which a client was deferred. It ignores errors that no service caused.
-func (m *WithdrawalMonitor) Report(err error) {
+// ReportDeferral notes the error with which a client was deferred. It ignores errors that no service caused.
+func (m *WithdrawalMonitor) ReportDeferral(err error) {
 	id, ok := errutil.FailedDependency(err)
 	if !ok {
 		return
@@ -150,7 +150,7 @@ func (m *WithdrawalMonitor) runRound(ctx context.Context) time.Duration {
 		m.setSubstitutes(nil)
 		return probeInterval
 	}
-	watched := m.watched()
+	watched := m.watchedDependencies()
 	failures := m.probeAll(ctx, watched)
 	maps.DeleteFunc(failures, func(_ errutil.Dependency, err error) bool { return errors.Is(err, errutil.ErrDependencyNotConfigured) })
 	if len(failures) == 0 {
@@ -181,8 +181,8 @@ func findSubstitutes[T any](ctx context.Context, m *WithdrawalMonitor, method rp
 	return names
 }
 
-// watched returns the required and the suspected services.
-func (m *WithdrawalMonitor) watched() []errutil.Dependency {
+// watchedDependencies returns the required and the suspected services.
+func (m *WithdrawalMonitor) watchedDependencies() []errutil.Dependency {
 	required := m.o.Required()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -253,13 +253,13 @@ func (m *WithdrawalMonitor) serveSubstitute(ctx context.Context, ids []errutil.D
 	if !slices.Contains(m.o.Peers(), rpc.Caller(ctx)) || !m.isHealthy() {
 		return false, nil
 	}
-	failures := m.probeAll(ctx, append(ids, m.watched()...))
+	failures := m.probeAll(ctx, append(ids, m.watchedDependencies()...))
 	return len(failures) == 0 && m.isHealthy(), nil
 }
 
 // isHealthy reports whether this node serves clients and its latest probes succeeded.
 func (m *WithdrawalMonitor) isHealthy() bool {
-	serves := m.o.Serves()
+	serves := m.o.ServesClients()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return serves && len(m.failures) == 0

@@ -74,7 +74,7 @@ func (n *testNode) deferClient() {
 		n.Observe(Sample{IP: "192.0.2.2", From: deferredSender})
 	}
 	n.Observe(Sample{IP: "192.0.2.2", From: deferredSender, Reply: "451 4.3.0 Try again later"})
-	n.Report(errutil.WrapDependency(context.Background(), directory, context.DeadlineExceeded))
+	n.ReportDeferral(errutil.WrapDependency(context.Background(), directory, context.DeadlineExceeded))
 }
 
 // startNodes runs three monitors, named by their index, whose rounds are stagger apart.
@@ -99,11 +99,11 @@ func startNodes(t *testing.T, stagger time.Duration) []*testNode {
 				}
 				return names
 			},
-			Serves:   func() bool { return !n.has(notServing) },
-			Required: func() []errutil.Dependency { return []errutil.Dependency{milter} },
-			Try:      n.try,
-			Probe:    n.probe,
-			Log:      slog.New(slog.DiscardHandler),
+			ServesClients: func() bool { return !n.has(notServing) },
+			Required:      func() []errutil.Dependency { return []errutil.Dependency{milter} },
+			TrySample:     n.try,
+			Probe:         n.probe,
+			Log:           slog.New(slog.DiscardHandler),
 		})
 	}
 	for _, n := range nodes {

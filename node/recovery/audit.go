@@ -13,9 +13,9 @@ import (
 	"quorumta/admin/audit"
 )
 
-// leaveAuditRecords saves records for the new cluster's audit log, after those that the old node had not replicated.
-func (db *dataBuilder) leaveAuditRecords(records ...audit.Record) error {
-	return audit.Leave(filepath.Join(db.dir, audit.File), filepath.Join(db.data, audit.File), db.owner.Name, records...)
+// saveAuditRecords saves records for the new cluster's audit log, after those that the old node had not replicated.
+func (db *dataBuilder) saveAuditRecords(records ...audit.Record) error {
+	return audit.WritePending(filepath.Join(db.dir, audit.PendingFileName), filepath.Join(db.dataDir, audit.PendingFileName), db.owner.Name, records...)
 }
 
 // localUser returns the name of the user who runs the command, in the form that the admin socket records.
@@ -32,9 +32,9 @@ func localUser() string {
 
 // auditRecords returns the records of a recovery, and of the audit records that it may have lost.
 func (r *Recovered) auditRecords(o Options) []audit.Record {
-	details := []string{"from cluster " + r.Was}
-	if len(r.Lost) > 0 {
-		details = append(details, "without "+strings.Join(r.Lost, ", "))
+	details := []string{"from cluster " + r.OldCluster}
+	if len(r.LostMembers) > 0 {
+		details = append(details, "without "+strings.Join(r.LostMembers, ", "))
 	}
 	if o.Deliver {
 		details = append(details, "deliver")
@@ -43,17 +43,17 @@ func (r *Recovered) auditRecords(o Options) []audit.Record {
 		details = append(details, "skip unreadable")
 	}
 	list := []audit.Record{{By: localUser(), Action: "recover", Arguments: strings.Join(details, "; "), Affected: []string{r.Node}, Count: 1}}
-	if len(r.Lost) > 0 || len(r.Absent) > 0 || slices.ContainsFunc(r.Shards, func(s Shard) bool { return s.Cut != "" }) {
-		list = append(list, audit.LossOf(0, "any records that had not reached "+r.Node, "the cluster was recovered from one node"))
+	if len(r.LostMembers) > 0 || len(r.AbsentShards) > 0 || slices.ContainsFunc(r.Shards, func(s Shard) bool { return s.Truncation != "" }) {
+		list = append(list, audit.NewLossRecord(0, "any records that had not reached "+r.Node, "the cluster was recovered from one node"))
 	}
 	return list
 }
 
 // auditRecords returns the records of a restore on one node, and of the audit records that the backup lacks.
 func (r *Restored) auditRecords() []audit.Record {
-	made := r.Made.UTC().Format(time.RFC3339)
+	backupTime := r.BackupTime.UTC().Format(time.RFC3339)
 	return []audit.Record{
-		{By: localUser(), Action: "cluster restore", Arguments: "from cluster " + r.From + "; backup of " + made, Affected: []string{r.Node}, Count: 1},
-		audit.LossOf(0, "any records after "+made, "the cluster was restored from a backup"),
+		{By: localUser(), Action: "cluster restore", Arguments: "from cluster " + r.SourceCluster + "; backup of " + backupTime, Affected: []string{r.Node}, Count: 1},
+		audit.NewLossRecord(0, "any records after "+backupTime, "the cluster was restored from a backup"),
 	}
 }

@@ -22,18 +22,18 @@ const (
 // shardSeed describes how a shard of the new cluster starts.
 type shardSeed struct {
 	shard   control.Shard
-	lineage [16]byte
-	// hold suspends the shard's mail, as of the backup time createdAt.
-	hold      bool
-	createdAt time.Time
-	by        string
+	stateID [16]byte
+	// suspendMail suspends the shard's mail, as of the backup time createdAt.
+	suspendMail bool
+	createdAt   time.Time
+	command     string
 	// recoveredAt is zero in a restore, whose replicas are built at different times and must be identical.
 	recoveredAt time.Time
 }
 
 // bootstrapShard creates a shard from a state stream, and suspends its mail if b.hold is set.
 func (db *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Reader) error {
-	err := db.store.Bootstrap(b.shard.ID, storeFounding(cluster, b), stream)
+	err := db.store.Bootstrap(b.shard.ID, bootstrapOptions(cluster, b), stream)
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (db *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Rea
 			return err
 		}
 	}
-	if !b.hold {
+	if !b.suspendMail {
 		return nil
 	}
 	st, err := db.store.State(b.shard.ID, cluster)
@@ -57,20 +57,20 @@ func (db *dataBuilder) bootstrapShard(b shardSeed, cluster string, stream io.Rea
 	// the mail accepted since.
 	at := b.createdAt.UTC().Truncate(time.Millisecond)
 	results := state.Apply(u, u, index, term, event.Entry{Term: term, Groups: []event.Group{
-		{At: at, Events: []event.Event{&event.Resumed{By: b.by}}},
-		{At: at, Events: []event.Event{&event.Suspended{By: b.by, Backup: at}}},
+		{At: at, Events: []event.Event{&event.Resumed{By: b.command}}},
+		{At: at, Events: []event.Event{&event.Suspended{By: b.command, Backup: at}}},
 	}})
 	if !results[1].OK() {
 		return fmt.Errorf("internal error: cannot suspend delivery for the mail in shard %d (result: %s)", b.shard.ID, results[1])
 	}
-	u.Commit(index, term, st.Chain())
+	u.Commit(index, term, st.RunningDigest())
 	return db.store.FlushState()
 }
 
 // initialRaftConfig returns the first Raft configuration of a shard.
 func initialRaftConfig(s control.Shard) raft.Configuration {
 	var c raft.Configuration
-	for _, id := range s.Founders {
+	for _, id := range s.InitialReplicas {
 		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id)})
 	}
 	return c
@@ -80,10 +80,10 @@ func initialRaftConfig(s control.Shard) raft.Configuration {
 // allows the newest format version, since no older binary is a member.
 func initialClusterMap(members []control.Member, replication int, shards []uint16) control.Map {
 	m := control.Bootstrap(members, replication, len(shards))
-	m.WantShards, m.Level, m.Next = 0, event.NewestVersion, 1
+	m.WantShards, m.FormatVersion, m.NextShardID = 0, event.NewestVersion, 1
 	for i, id := range shards {
 		m.Shards[i].ID = id
-		m.Next = max(m.Next, id+1)
+		m.NextShardID = max(m.NextShardID, id+1)
 	}
 	return m
 }

@@ -24,15 +24,15 @@ import (
 	"quorumta/queue/unconfirmed"
 )
 
-// storeMemory is the memory limit of each store, in bytes.
-const storeMemory = 64 << 20
+// storeMemoryBytes is the memory limit of each store, in bytes.
+const storeMemoryBytes = 64 << 20
 
 // dataBuilder builds a new data directory in a subdirectory of the one that it will replace.
 type dataBuilder struct {
-	data, dir string
-	owner     identity.Owner
-	store     *store.Store
-	shards    []uint16 // replicas created so far
+	dataDir, dir string
+	owner        identity.Options
+	store        *store.Store
+	shards       []uint16 // replicas created so far
 }
 
 // buildDir is the subdirectory in which the new data is built.
@@ -43,14 +43,14 @@ func newDataBuilder(f *config.File, cluster, incarnation string) (*dataBuilder, 
 	if _, err := dataOwner(f); err != nil {
 		return nil, err
 	}
-	r := &dataBuilder{data: f.Data, dir: filepath.Join(f.Data, buildDir)}
+	r := &dataBuilder{dataDir: f.DataDir, dir: filepath.Join(f.DataDir, buildDir)}
 	if err := os.RemoveAll(r.dir); err != nil {
 		return nil, fmt.Errorf("cannot remove the files left by an earlier attempt: %w", err)
 	}
 	if err := os.MkdirAll(r.dir, 0o700); err != nil {
 		return nil, fmt.Errorf("cannot create the data directory: %w", err)
 	}
-	r.owner = identity.Owner{FS: vfs.Default, Dir: r.dir, Name: f.Node, Cluster: cluster, Incarnation: incarnation}
+	r.owner = identity.Options{FS: vfs.Default, Dir: r.dir, Name: f.Node, Cluster: cluster, Incarnation: incarnation}
 	var err error
 	r.store, err = openStore(r.dir)
 	return r, err
@@ -59,7 +59,7 @@ func newDataBuilder(f *config.File, cluster, incarnation string) (*dataBuilder, 
 // openStore opens the store in a data directory. It fails if a node is using it.
 func openStore(dir string) (*store.Store, error) {
 	s, err := store.Open(store.Options{
-		Dir: dir, FS: vfs.Default, MemoryBytes: storeMemory, Log: slog.New(slog.DiscardHandler), Fatal: func(error) {},
+		Dir: dir, FS: vfs.Default, MemoryBytes: storeMemoryBytes, Log: slog.New(slog.DiscardHandler), OnFatal: func(error) {},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cannot open %s: %w", dir, err)
@@ -72,7 +72,7 @@ const oldDataDir = "before-recover"
 
 // finish closes the store and writes the inherited items, the report, the cluster map and the identity. After
 // it, the only way forward is installData.
-func (db *dataBuilder) finish(m control.Map, items string, done report) error {
+func (db *dataBuilder) finish(m control.Map, items string, result report) error {
 	err := db.store.Close()
 	db.store = nil
 	if err != nil {
@@ -81,7 +81,7 @@ func (db *dataBuilder) finish(m control.Map, items string, done report) error {
 	if err := setup.SaveCarryover(db.dir, items); err != nil {
 		return err
 	}
-	if err := done.write(db.dir); err != nil {
+	if err := result.write(db.dir); err != nil {
 		return err
 	}
 	return db.writeIdentity(m)
@@ -90,17 +90,17 @@ func (db *dataBuilder) finish(m control.Map, items string, done report) error {
 // oldDataMovedFile, in buildDir, records that the old data has been moved aside.
 const oldDataMovedFile = "emptied"
 
-// copyUnsettled copies the list of messages whose clients got 451 with an unknown commit outcome. The new
+// copyUnconfirmed copies the list of messages whose clients got 451 with an unknown commit outcome. The new
 // cluster must withdraw them or record them as in doubt.
-func (db *dataBuilder) copyUnsettled() error {
-	text, err := os.ReadFile(filepath.Join(db.data, unconfirmed.File))
+func (db *dataBuilder) copyUnconfirmed() error {
+	text, err := os.ReadFile(filepath.Join(db.dataDir, unconfirmed.FileName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("cannot read the file that lists inbound messages with an unconfirmed commit: %w", err)
 	}
-	return fileutil.CreateSynced(filepath.Join(db.dir, unconfirmed.File), text)
+	return fileutil.CreateSynced(filepath.Join(db.dir, unconfirmed.FileName), text)
 }
 
 // installData moves the old data aside and the new data into place, resuming an interrupted call. The "id"
@@ -108,24 +108,24 @@ func (db *dataBuilder) copyUnsettled() error {
 // before any is in place. The fallback queue stays, so that the node hands it to the new cluster. So do the
 // open alerts and their notifications, so that each alert is resolved when it ends.
 func installData(f *config.File) error {
-	data, built, old := f.Data, filepath.Join(f.Data, buildDir), filepath.Join(f.Data, oldDataDir)
+	dataDir, built, old := f.DataDir, filepath.Join(f.DataDir, buildDir), filepath.Join(f.DataDir, oldDataDir)
 	user, err := dataOwner(f)
 	if err != nil {
 		return err
 	}
-	if err := user.ChownEntries(data, ".", buildDir); err != nil {
+	if err := user.ChownEntries(dataDir, ".", buildDir); err != nil {
 		return fmt.Errorf("cannot make the node's user the owner of the new data: %w", err)
 	}
 	if _, err := os.Lstat(filepath.Join(built, oldDataMovedFile)); errors.Is(err, fs.ErrNotExist) {
-		names, err := listEntries(data, buildDir, copyDir, oldDataDir, setup.CAFingerprintFile, pki.CredentialsFile, fallback.Dir, alert.File, notify.LedgerFile)
+		names, err := listEntries(dataDir, buildDir, copyDir, oldDataDir, setup.CAFingerprintFile, pki.CredentialsFile, fallback.Dir, alert.FileName, notify.LedgerFile)
 		if err != nil {
 			return err
 		}
 		slices.Reverse(names)
-		if err := moveDurably(data, old, names); err != nil {
+		if err := moveDurably(dataDir, old, names); err != nil {
 			return fmt.Errorf("cannot move the old data aside: %w", err)
 		}
-		if err := user.ChownEntries(data, oldDataDir); err != nil {
+		if err := user.ChownEntries(dataDir, oldDataDir); err != nil {
 			return fmt.Errorf("cannot make the node's user the owner of the old data: %w", err)
 		}
 		if err := fileutil.CreateSynced(filepath.Join(built, oldDataMovedFile), nil); err != nil {
@@ -136,14 +136,14 @@ func installData(f *config.File) error {
 	if err != nil {
 		return err
 	}
-	if err := moveDurably(built, data, names); err != nil {
+	if err := moveDurably(built, dataDir, names); err != nil {
 		return fmt.Errorf("cannot move the new data into place: %w", err)
 	}
 	return os.RemoveAll(built)
 }
 
 // listEntries returns the names in dir except those in but, with "id" last.
-func listEntries(dir string, but ...string) ([]string, error) {
+func listEntries(dir string, except ...string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -154,7 +154,7 @@ func listEntries(dir string, but ...string) ([]string, error) {
 		switch name := e.Name(); {
 		case name == "id":
 			id = true
-		case !slices.Contains(but, name):
+		case !slices.Contains(except, name):
 			names = append(names, name)
 		}
 	}
@@ -181,8 +181,8 @@ func moveDurably(from, to string, names []string) error {
 }
 
 // nothingToInstall reports whether no finished build is waiting for installData.
-func nothingToInstall(data string) bool {
-	_, err := os.Lstat(filepath.Join(data, buildDir, "id"))
+func nothingToInstall(dataDir string) bool {
+	_, err := os.Lstat(filepath.Join(dataDir, buildDir, "id"))
 	return err != nil
 }
 
@@ -202,12 +202,12 @@ func (db *dataBuilder) writeIdentity(m control.Map) error {
 	if err := p.SaveMap(m.Encode()); err != nil {
 		return err
 	}
-	if slices.Contains(m.Control.Founders, p.RaftID()) {
-		if err := p.Set(identity.Bootstrapping, 0); err != nil {
+	if slices.Contains(m.Control.InitialReplicas, p.RaftID()) {
+		if err := p.SetStage(identity.StageBootstrapping, 0); err != nil {
 			return err
 		}
 	}
-	if err := p.Set(identity.Held, db.shards...); err != nil {
+	if err := p.SetStage(identity.StagePresent, db.shards...); err != nil {
 		return err
 	}
 	for _, name := range []string{"map", "id"} {

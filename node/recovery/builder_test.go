@@ -66,7 +66,7 @@ func TestInstallResumesAfterInterruption(t *testing.T) {
 		if nothingToInstall(data) {
 			t.Errorf("after %d steps nothingToInstall() = true, want false", step)
 		}
-		if err := installData(&config.File{Data: data}); err != nil {
+		if err := installData(&config.File{DataDir: data}); err != nil {
 			t.Fatalf("installData() after %d steps = %v, want nil", step, err)
 		}
 		now = readFiles(t, data)
@@ -105,7 +105,7 @@ func installPartially(t *testing.T, data string, old, built []string, steps int)
 // If the old cluster's items cannot be saved, nothing is installed, and the next attempt starts over.
 func TestFinishRequiresInheritedItems(t *testing.T) {
 	data := t.TempDir()
-	r, err := newDataBuilder(&config.File{Data: data, Node: "n1"}, "c", "i")
+	r, err := newDataBuilder(&config.File{DataDir: data, Node: "n1"}, "c", "i")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -18,29 +18,29 @@ import (
 // its log changes the state.
 const copyDir = "copied"
 
-// workingCopy is a copy of a stopped node's stores. It locks the originals, so the node cannot start.
-type workingCopy struct {
+// storeCopy is a copy of a stopped node's stores. It locks the originals, so the node cannot start.
+type storeCopy struct {
 	// store is nil until read opens it, and after a failure.
-	store     *store.Store
-	data, dir string
-	locks     []io.Closer
+	store        *store.Store
+	dataDir, dir string
+	locks        []io.Closer
 }
 
-// openWorkingCopy locks the stores of a data directory. They are copied when they are first read.
-func openWorkingCopy(data string) (_ *workingCopy, err error) {
-	l := &workingCopy{data: data, dir: filepath.Join(data, copyDir)}
+// openStoreCopy locks the stores of a data directory. They are copied when they are first read.
+func openStoreCopy(dataDir string) (_ *storeCopy, err error) {
+	l := &storeCopy{dataDir: dataDir, dir: filepath.Join(dataDir, copyDir)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, l.removeAndUnlock())
 		}
 	}()
 	for _, name := range []string{"log", "state"} {
-		if _, err := os.Lstat(filepath.Join(data, name)); err != nil {
+		if _, err := os.Lstat(filepath.Join(dataDir, name)); err != nil {
 			return nil, fmt.Errorf("no data to recover; check the \"data\" setting in the configuration: %w", err)
 		}
-		lock, err := pebble.LockDirectory(filepath.Join(data, name), vfs.Default)
+		lock, err := pebble.LockDirectory(filepath.Join(dataDir, name), vfs.Default)
 		if err != nil {
-			return nil, fmt.Errorf("cannot lock %s; stop the node first if it is running: %w", data, err)
+			return nil, fmt.Errorf("cannot lock %s; stop the node first if it is running: %w", dataDir, err)
 		}
 		l.locks = append(l.locks, lock)
 	}
@@ -49,12 +49,12 @@ func openWorkingCopy(data string) (_ *workingCopy, err error) {
 
 // open copies and opens the stores. Immutable files, which are most of the data, are hard-linked if possible.
 // The damage records are left out, so that the store does not refuse a replica that may still be readable.
-func (c *workingCopy) open() (err error) {
+func (c *storeCopy) open() (err error) {
 	if err := os.RemoveAll(c.dir); err != nil {
 		return fmt.Errorf("cannot remove the working copy left by an earlier attempt: %w", err)
 	}
 	for _, name := range []string{"log", "state", "bulk", "snapshots", "marks"} {
-		if err := copyTree(filepath.Join(c.data, name), filepath.Join(c.dir, name)); err != nil {
+		if err := copyTree(filepath.Join(c.dataDir, name), filepath.Join(c.dir, name)); err != nil {
 			return fmt.Errorf("cannot copy the node's data: %w", err)
 		}
 	}
@@ -64,7 +64,7 @@ func (c *workingCopy) open() (err error) {
 
 // read calls f with the open copy. Damage makes a store panic and fail permanently, so read converts the panic to
 // an error, and the next call gets a new copy.
-func (c *workingCopy) read(f func(*store.Store) error) (err error) {
+func (c *storeCopy) read(f func(*store.Store) error) (err error) {
 	if c.store == nil {
 		if err := c.open(); err != nil {
 			return err
@@ -83,7 +83,7 @@ func (c *workingCopy) read(f func(*store.Store) error) (err error) {
 }
 
 // remove deletes the copy but keeps the locks.
-func (c *workingCopy) remove() error {
+func (c *storeCopy) remove() error {
 	if len(c.locks) == 0 { // the directory belongs to another process
 		return nil
 	}
@@ -96,7 +96,7 @@ func (c *workingCopy) remove() error {
 }
 
 // removeAndUnlock deletes the copy and lets the node start again.
-func (c *workingCopy) removeAndUnlock() error {
+func (c *storeCopy) removeAndUnlock() error {
 	err := c.remove()
 	for _, lock := range c.locks {
 		err = errors.Join(err, lock.Close())

@@ -3,7 +3,7 @@
 //
 // Both build a new data directory in a subdirectory of the old one (dataBuilder) and swap it in as the last
 // step (installData). An interruption before that step leaves the node unchanged, since a recovery replays the
-// log in a copy (workingCopy). During that step the node refuses to start, and rerunning the command resumes
+// log in a copy (storeCopy). During that step the node refuses to start, and rerunning the command resumes
 // it, with the result saved in a file (report).
 //
 // Shards start from a snapshot with a new lineage (PROTOCOL 4). Their mail stays suspended until an operator

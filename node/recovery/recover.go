@@ -30,16 +30,16 @@ var errWitness = errors.New("this node is a witness and holds no queue; run the 
 // Recovered describes the data of a surviving node and what may be missing.
 type Recovered struct {
 	Node string `json:"node"`
-	// Was and Cluster are the IDs of the old and the new cluster.
-	Was     string `json:"was"`
-	Cluster string `json:"cluster"`
-	// Old is the directory that holds the old data.
-	Old    string  `json:"old"`
-	Shards []Shard `json:"shards"`
-	// Absent lists the old shards without a replica on this node. Their mail is on other nodes or lost.
-	Absent []uint16 `json:"absent"`
-	// Lost lists the other members of the old cluster.
-	Lost []string `json:"lost"`
+	// OldCluster and Cluster are the IDs of the old and the new cluster.
+	OldCluster string `json:"was"`
+	Cluster    string `json:"cluster"`
+	// OldDataDir is the directory that holds the old data.
+	OldDataDir string  `json:"old"`
+	Shards     []Shard `json:"shards"`
+	// AbsentShards lists the old shards without a replica on this node. Their mail is on other nodes or lost.
+	AbsentShards []uint16 `json:"absent"`
+	// LostMembers lists the other members of the old cluster.
+	LostMembers []string `json:"lost"`
 	// Keys lists the encryption keys that the data needs.
 	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
 }
@@ -47,19 +47,19 @@ type Recovered struct {
 // Shard describes a surviving replica.
 type Shard struct {
 	ID uint16 `json:"id"`
-	// Index and Term identify its last log entry, and Last is its newest timestamp. Later entries committed
+	// Index and Term identify its last log entry, and LastTimestamp is its newest timestamp. Later entries committed
 	// without this node are missing.
-	Index uint64    `json:"index"`
-	Term  uint64    `json:"term"`
-	Last  time.Time `json:"last"`
+	Index         uint64    `json:"index"`
+	Term          uint64    `json:"term"`
+	LastTimestamp time.Time `json:"last"`
 	// Unconfirmed counts the log entries beyond the applied state. They are included although they may not
 	// have been committed.
 	Unconfirmed uint64 `json:"unconfirmed"`
 	Messages    uint64 `json:"messages"`
 	// InDoubt lists the messages that were being delivered.
 	InDoubt []string `json:"in_doubt"`
-	// Cut explains the damage if the log lacks entries that had been synced.
-	Cut string `json:"cut,omitempty"`
+	// Truncation explains the damage if the log lacks entries that had been synced.
+	Truncation string `json:"cut,omitempty"`
 	// Condition is "damaged" or "diverged" if the node had taken the replica out of service.
 	Condition string `json:"condition,omitempty"`
 	// Unreadable is set if the shard starts empty because its data cannot be read. Cut has the reason.
@@ -89,19 +89,19 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	if interrupted, ok, err := pendingReport(f.Data); err != nil || ok {
+	if interrupted, ok, err := pendingReport(f.DataDir); err != nil || ok {
 		return resumeRecovery(f, interrupted, err, o.Progress)
 	}
-	out := &Recovered{Node: f.Node, Cluster: newClusterID(), Old: filepath.Join(f.Data, oldDataDir), Absent: []uint16{}, Lost: []string{}}
-	if _, err := os.Lstat(out.Old); err == nil {
-		return nil, fmt.Errorf("%s was left by an earlier recovery; move it elsewhere and try again", out.Old)
+	out := &Recovered{Node: f.Node, Cluster: newClusterID(), OldDataDir: filepath.Join(f.DataDir, oldDataDir), AbsentShards: []uint16{}, LostMembers: []string{}}
+	if _, err := os.Lstat(out.OldDataDir); err == nil {
+		return nil, fmt.Errorf("%s was left by an earlier recovery; move it elsewhere and try again", out.OldDataDir)
 	}
-	old, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	old, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node})
 	if err != nil {
 		return nil, err
 	}
-	out.Was = old.Cluster()
-	before, err := out.readOldMap(old)
+	out.OldCluster = old.Cluster()
+	oldMap, err := out.readOldMap(old)
 	if err == nil {
 		_, err = loadKeys(f, out.Keys, "the node's data", o.IgnoreMissingKeys)
 	}
@@ -109,16 +109,16 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 		return nil, err
 	}
 	self := control.Member{
-		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: o.Version, Level: event.NewestVersion,
+		Name: f.Node, Incarnation: setup.NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: o.Version, MaxFormatVersion: event.NewestVersion,
 	}
-	shards := heldShards(old)
+	shards := localShards(old)
 	if len(shards) == 0 {
-		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node, then run quorumta queue import on this directory", f.Data)
+		return nil, fmt.Errorf("%s contains no shard replicas; run the recovery on another surviving node, then run quorumta queue import on this directory", f.DataDir)
 	}
-	m := initialClusterMap([]control.Member{self}, before.Replication, shards)
-	m.Next = max(m.Next, before.Next)
-	m = m.Inherit(before)
-	from, err := openWorkingCopy(f.Data)
+	m := initialClusterMap([]control.Member{self}, oldMap.Replication, shards)
+	m.NextShardID = max(m.NextShardID, oldMap.NextShardID)
+	m = m.Inherit(oldMap)
+	from, err := openStoreCopy(f.DataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -129,14 +129,14 @@ func Recover(f *config.File, o Options) (*Recovered, error) {
 	}
 	defer r.abandon()
 	r.owner.Recovered = true
-	if out.Shards, err = r.recoverShards(from, old, m, &before, o); err != nil {
+	if out.Shards, err = r.recoverShards(from, old, m, &oldMap, o); err != nil {
 		return nil, err
 	}
-	items, err := exportItems(from, old, &before)
+	items, err := exportItems(from, old, &oldMap)
 	if err != nil {
 		o.Progress(fmt.Sprintf("the cluster's stored configurations and certificates could not be recovered; run quorumta apply (%v)", err))
 	}
-	if err := errors.Join(from.remove(), r.copyUnsettled(), r.recordLostTotals(out), r.leaveAuditRecords(out.auditRecords(o)...)); err != nil {
+	if err := errors.Join(from.remove(), r.copyUnconfirmed(), r.recordLostTotals(out), r.saveAuditRecords(out.auditRecords(o)...)); err != nil {
 		return nil, err
 	}
 	if err := r.finish(m, items, report{Recovered: out}); err != nil {
@@ -151,46 +151,46 @@ func resumeRecovery(f *config.File, r report, err error, progress func(string)) 
 		return nil, err
 	}
 	if r.Recovered == nil {
-		return nil, Check(f.Data)
+		return nil, CheckInterrupted(f.DataDir)
 	}
 	progress("resuming an earlier recovery that was interrupted in its final step")
 	return r.Recovered, installData(f)
 }
 
-// Look describes the data of a stopped node without changing it. Use it to choose the survivor with the newest
+// Inspect describes the data of a stopped node without changing it. Use it to choose the survivor with the newest
 // logs.
-func Look(f *config.File) (*Recovered, error) {
+func Inspect(f *config.File) (*Recovered, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	if err := Check(f.Data); err != nil {
+	if err := CheckInterrupted(f.DataDir); err != nil {
 		return nil, err
 	}
-	old, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	old, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node})
 	if err != nil {
 		return nil, err
 	}
-	out := &Recovered{Node: f.Node, Was: old.Cluster(), Absent: []uint16{}, Lost: []string{}}
-	before, err := out.readOldMap(old)
+	out := &Recovered{Node: f.Node, OldCluster: old.Cluster(), AbsentShards: []uint16{}, LostMembers: []string{}}
+	oldMap, err := out.readOldMap(old)
 	if err != nil {
 		return nil, err
 	}
-	from, err := openWorkingCopy(f.Data)
+	from, err := openStoreCopy(f.DataDir)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = from.removeAndUnlock() }()
-	for _, id := range heldShards(old) {
+	for _, id := range localShards(old) {
 		shard := &Shard{ID: id, InDoubt: []string{}}
 		err := from.read(func(s *store.Store) error {
 			o, err := openShard(s, id, old.Cluster())
 			if err == nil {
-				shard, err = o.inspect(&before)
+				shard, err = o.inspect(&oldMap)
 			}
 			return err
 		})
 		if shard.Condition = conditionOf(old.Stage(id)); err != nil {
-			shard.Cut = err.Error() // still report the other shards
+			shard.Truncation = err.Error() // still report the other shards
 		}
 		out.Shards = append(out.Shards, *shard)
 	}
@@ -198,14 +198,14 @@ func Look(f *config.File) (*Recovered, error) {
 }
 
 // inspect replays the rest of the log and describes the shard. On error it describes the state reached.
-func (o *oldShard) inspect(before *control.Map) (*Shard, error) {
-	out := &Shard{ID: o.id, InDoubt: []string{}, Cut: o.truncation}
+func (o *oldShard) inspect(oldMap *control.Map) (*Shard, error) {
+	out := &Shard{ID: o.id, InDoubt: []string{}, Truncation: o.truncation}
 	var err error
-	out.Unconfirmed, err = o.replay(before)
+	out.Unconfirmed, err = o.replay(oldMap)
 	out.Index, out.Term = o.lastEntry()
 	view := o.state.View()
 	defer view.Close()
-	out.Last, out.Messages = state.LastTimestamp(view), state.ReadCounts(view).Messages
+	out.LastTimestamp, out.Messages = state.LastTimestamp(view), state.ReadCounts(view).Messages
 	state.EachClaim(view, func(c state.Claim) bool {
 		if id := string(c.ID); !slices.Contains(out.InDoubt, id) {
 			out.InDoubt = append(out.InDoubt, id)
@@ -215,20 +215,20 @@ func (o *oldShard) inspect(before *control.Map) (*Shard, error) {
 	return out, err
 }
 
-// heldShards returns the mail shards of which the node has a replica.
-func heldShards(p *identity.Identity) []uint16 {
+// localShards returns the mail shards of which the node has a replica.
+func localShards(p *identity.Identity) []uint16 {
 	return slices.DeleteFunc(p.Replicas(), func(shard uint16) bool { return shard == 0 || !hasData(p.Stage(shard)) })
 }
 
 // hasData reports whether a replica at the stage has been complete at some time. A damaged or diverged one may
 // still hold the only copy of a message.
 func hasData(stage identity.Stage) bool {
-	return !slices.Contains([]identity.Stage{identity.None, identity.Bootstrapping, identity.Blank, identity.Dropping, identity.Gone}, stage)
+	return !slices.Contains([]identity.Stage{identity.StageNone, identity.StageBootstrapping, identity.StageBlank, identity.StageDropping, identity.StageDeleted}, stage)
 }
 
 // conditionOf returns the Shard.Condition for a stage.
 func conditionOf(stage identity.Stage) string {
-	return map[identity.Stage]string{identity.Damaged: "damaged", identity.Diverged: "diverged"}[stage]
+	return map[identity.Stage]string{identity.StageDamaged: "damaged", identity.StageDiverged: "diverged"}[stage]
 }
 
 // readOldMap returns the old cluster map, and fills in r.Absent, r.Lost and r.Keys.
@@ -243,31 +243,31 @@ func (r *Recovered) readOldMap(old *identity.Identity) (m control.Map, err error
 	r.Keys = m.NeededKeys()
 	for _, s := range m.Shards {
 		if !hasData(old.Stage(s.ID)) {
-			r.Absent = append(r.Absent, s.ID)
+			r.AbsentShards = append(r.AbsentShards, s.ID)
 		}
 	}
 	for _, x := range m.Members {
 		if x.Name != r.Node {
-			r.Lost = append(r.Lost, x.Name)
+			r.LostMembers = append(r.LostMembers, x.Name)
 		}
 	}
 	return m, nil
 }
 
 // recoverShards builds the new shards from the node's replicas.
-func (db *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, m control.Map, before *control.Map, o Options) (all []Shard, err error) {
-	for _, id := range heldShards(old) {
+func (db *dataBuilder) recoverShards(from *storeCopy, old *identity.Identity, m control.Map, oldMap *control.Map, o Options) (all []Shard, err error) {
+	for _, id := range localShards(old) {
 		o.Progress(fmt.Sprintf("recovering shard %d", id))
 		var shard *Shard
 		err := from.read(func(s *store.Store) (err error) {
-			shard, err = db.recoverShard(s, old.Cluster(), m, id, before, !o.Deliver)
+			shard, err = db.recoverShard(s, old.Cluster(), m, id, oldMap, !o.Deliver)
 			return err
 		})
 		if err != nil && !o.SkipUnreadable {
 			return nil, fmt.Errorf("shard %d: %w; %s", id, err, unreadableAdvice)
 		}
 		if err != nil {
-			shard = &Shard{ID: id, InDoubt: []string{}, Cut: err.Error(), Unreadable: true}
+			shard = &Shard{ID: id, InDoubt: []string{}, Truncation: err.Error(), Unreadable: true}
 			// The node bootstraps a shard of its map for which it has no replica.
 			db.shards = slices.DeleteFunc(db.shards, func(built uint16) bool { return built == id })
 			if err := db.store.Drop(id); err != nil {
@@ -281,21 +281,21 @@ func (db *dataBuilder) recoverShards(from *workingCopy, old *identity.Identity, 
 }
 
 // recoverShard replays the rest of a shard's old log and bootstraps the new shard from the result.
-func (db *dataBuilder) recoverShard(from *store.Store, cluster string, m control.Map, id uint16, before *control.Map, hold bool) (*Shard, error) {
+func (db *dataBuilder) recoverShard(from *store.Store, cluster string, m control.Map, id uint16, oldMap *control.Map, hold bool) (*Shard, error) {
 	o, err := openShard(from, id, cluster)
 	if err != nil {
 		return nil, err
 	}
-	out, err := o.inspect(before)
+	out, err := o.inspect(oldMap)
 	if err != nil {
 		return nil, err
 	}
 	view := o.state.View()
 	defer view.Close()
 	shard, _ := m.Shard(id)
-	b := shardSeed{shard: shard, lineage: newLineage(), hold: hold, createdAt: out.Last, by: ByRecover, recoveredAt: time.Now()}
+	b := shardSeed{shard: shard, stateID: newStateID(), suspendMail: hold, createdAt: out.LastTimestamp, command: ByRecover, recoveredAt: time.Now()}
 	if b.createdAt.IsZero() {
-		b.hold = false // the shard has always been empty
+		b.suspendMail = false // the shard has always been empty
 	}
 	in, w := io.Pipe()
 	go func() {
@@ -309,25 +309,25 @@ func (db *dataBuilder) recoverShard(from *store.Store, cluster string, m control
 
 // exportItems returns the old cluster's stored items, such as configurations and certificates, in backup
 // format.
-func exportItems(from *workingCopy, old *identity.Identity, before *control.Map) (items string, err error) {
-	if len(before.Items) == 0 {
+func exportItems(from *storeCopy, old *identity.Identity, oldMap *control.Map) (items string, err error) {
+	if len(oldMap.Items) == 0 {
 		return "", nil
 	}
 	if !hasData(old.Stage(0)) {
 		return "", errors.New("this node has no replica of the control group, which stores the cluster's membership and configuration")
 	}
 	err = from.read(func(s *store.Store) (err error) {
-		items, err = readItems(s, old.Cluster(), before)
+		items, err = readItems(s, old.Cluster(), oldMap)
 		return err
 	})
 	return items, err
 }
 
 // readItems reads the stored items from the replica of the control group.
-func readItems(from *store.Store, cluster string, before *control.Map) (string, error) {
+func readItems(from *store.Store, cluster string, oldMap *control.Map) (string, error) {
 	o, err := openShard(from, 0, cluster)
 	if err == nil {
-		_, err = o.replay(before)
+		_, err = o.replay(oldMap)
 	}
 	if err != nil {
 		return "", err
@@ -364,8 +364,8 @@ func newClusterID() string {
 	return hex.EncodeToString(b[:])
 }
 
-// newLineage returns a random shard lineage.
-func newLineage() (l [16]byte) {
+// newStateID returns a random shard lineage.
+func newStateID() (l [16]byte) {
 	_, _ = rand.Read(l[:])
 	return l
 }

@@ -29,13 +29,13 @@ func EarlierRestore(f *config.File, file string) (*Restored, error) {
 		return nil, err
 	}
 	defer func() { _ = in.Close() }()
-	head, _, err := backup.Verify(in)
+	header, _, err := backup.Verify(in)
 	if err != nil {
 		return nil, err
 	}
-	if r.Restored.From != head.Cluster || !r.Restored.Made.Equal(head.Made) {
+	if r.Restored.SourceCluster != header.Cluster || !r.Restored.BackupTime.Equal(header.CreatedAt) {
 		return nil, fmt.Errorf("%s was restored from a different backup (cluster %s, created %s); a backup can be restored only into an empty data directory",
-			f.Data, r.Restored.From, r.Restored.Made.Format(time.RFC3339))
+			f.DataDir, r.Restored.SourceCluster, r.Restored.BackupTime.Format(time.RFC3339))
 	}
 	return r.Restored, nil
 }
@@ -47,7 +47,7 @@ func EarlierRecovery(f *config.File) (*Recovered, error) {
 	if err != nil || r.Recovered == nil {
 		return nil, err
 	}
-	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node})
 	if err != nil {
 		return nil, err
 	}
@@ -55,16 +55,16 @@ func EarlierRecovery(f *config.File) (*Recovered, error) {
 	if _, err := now.readOldMap(id); err != nil {
 		return nil, err
 	}
-	if len(now.Lost) > 0 {
-		return nil, fmt.Errorf("%s was recovered earlier, and %v have joined its cluster since; if they are permanently lost too, run the recovery without --ensure", f.Node, now.Lost)
+	if len(now.LostMembers) > 0 {
+		return nil, fmt.Errorf("%s was recovered earlier, and %v have joined its cluster since; if they are permanently lost too, run the recovery without --ensure", f.Node, now.LostMembers)
 	}
 	return r.Recovered, nil
 }
 
 // installedReport returns the report that describes the node's data, or the zero value if there is none.
 func installedReport(f *config.File) (r report, err error) {
-	text, err := os.ReadFile(filepath.Join(f.Data, reportFile))
-	if errors.Is(err, fs.ErrNotExist) || !nothingToInstall(f.Data) {
+	text, err := os.ReadFile(filepath.Join(f.DataDir, reportFile))
+	if errors.Is(err, fs.ErrNotExist) || !nothingToInstall(f.DataDir) {
 		return r, nil
 	}
 	if err == nil {

@@ -21,7 +21,7 @@ type oldShard struct {
 	id         uint16
 	log        *raftlog.Log
 	state      *store.State
-	snaps      *snapshot.Store
+	snapshots  *snapshot.Store
 	truncation string // why the log appears truncated, if it does
 }
 
@@ -33,7 +33,7 @@ func (o *oldShard) open(s *store.Store, cluster string) (err error) {
 	if o.state, err = s.State(o.id, cluster); err != nil {
 		return err
 	}
-	o.snaps, err = s.Snapshots(o.id, o.state)
+	o.snapshots, err = s.Snapshots(o.id, o.state)
 	return err
 }
 
@@ -61,21 +61,21 @@ func openShard(s *store.Store, id uint16, cluster string) (*oldShard, error) {
 
 // restoreReceived installs a snapshot that was received but not yet restored.
 func (o *oldShard) restoreReceived() error {
-	id, _, _, ok := o.snaps.Received()
+	id, _, _, ok := o.snapshots.PendingRestore()
 	if !ok {
 		if o.state.Restoring() {
 			return errors.New("this replica cannot be recovered: a snapshot installation was interrupted and the snapshot is missing; run the recovery on another surviving node")
 		}
 		return nil
 	}
-	_, r, err := o.snaps.Open(id)
+	_, r, err := o.snapshots.Open(id)
 	if err != nil {
 		return err
 	}
 	if err := errors.Join(o.state.Restore(r), r.Close()); err != nil {
 		return err
 	}
-	return o.snaps.Restored(id)
+	return o.snapshots.MarkRestored(id)
 }
 
 // lastEntry returns the newest entry in the log or the state.
@@ -87,14 +87,14 @@ func (o *oldShard) lastEntry() (index, term uint64) {
 	return index, term
 }
 
-// replayBatch is the size in bytes at which a batch of updates is committed.
-const replayBatch = 4 << 20
+// replayBatchBytes is the size in bytes at which a batch of updates is committed.
+const replayBatchBytes = 4 << 20
 
 // replay applies all log entries beyond the state and returns their number. Whether they were committed is
 // unknown, but keeping unacknowledged mail is better than losing it.
 func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 	applied, _ := o.state.Applied()
-	if label, _ := o.snaps.Label(); applied < label {
+	if label, _ := o.snapshots.LastIncluded(); applied < label {
 		return 0, fmt.Errorf("this replica cannot be recovered: its data ends at Raft log entry %d, before its snapshot at entry %d; run the recovery on another surviving node", applied, label)
 	}
 	end, _ := o.log.Tail()
@@ -114,8 +114,8 @@ func (o *oldShard) replay(m *control.Map) (count uint64, err error) {
 			}
 			count++
 		}
-		if u.Len() >= replayBatch || index == end {
-			u.Commit(l.Index, l.Term, o.state.Chain())
+		if u.Len() >= replayBatchBytes || index == end {
+			u.Commit(l.Index, l.Term, o.state.RunningDigest())
 			u = o.state.Update()
 		}
 	}

@@ -54,14 +54,14 @@ func (r report) write(dir string) error {
 
 // pendingReport returns the report of a finished build that has not been installed. ok is false if there is
 // none.
-func pendingReport(data string) (r report, ok bool, err error) {
-	if nothingToInstall(data) {
+func pendingReport(dataDir string) (r report, ok bool, err error) {
+	if nothingToInstall(dataDir) {
 		return r, false, nil
 	}
 	// The report is moved before "id", so it may already be in place.
-	text, err := os.ReadFile(filepath.Join(data, buildDir, reportFile))
+	text, err := os.ReadFile(filepath.Join(dataDir, buildDir, reportFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		text, err = os.ReadFile(filepath.Join(data, reportFile))
+		text, err = os.ReadFile(filepath.Join(dataDir, reportFile))
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &r)
@@ -72,17 +72,17 @@ func pendingReport(data string) (r report, ok bool, err error) {
 	return r, true, nil
 }
 
-// Check returns an error if an interrupted recovery or restore has left the data directory half replaced.
-func Check(data string) error {
-	r, ok, err := pendingReport(data)
+// CheckInterrupted returns an error if an interrupted recovery or restore has left the data directory half replaced.
+func CheckInterrupted(dataDir string) error {
+	r, ok, err := pendingReport(dataDir)
 	if err != nil || !ok {
 		return err
 	}
 	return fmt.Errorf("%s was interrupted in its final step, so %s contains a mix of old and new data; run %s again to finish",
-		r.command(), data, r.command())
+		r.command(), dataDir, r.command())
 }
 
-// Tidy removes the leftovers of a failed recovery or restore. The caller must have the node's store open.
-func Tidy(data string) error {
-	return errors.Join(os.RemoveAll(filepath.Join(data, buildDir)), os.RemoveAll(filepath.Join(data, copyDir)))
+// RemoveLeftovers removes the leftovers of a failed recovery or restore. The caller must have the node's store open.
+func RemoveLeftovers(dataDir string) error {
+	return errors.Join(os.RemoveAll(filepath.Join(dataDir, buildDir)), os.RemoveAll(filepath.Join(dataDir, copyDir)))
 }

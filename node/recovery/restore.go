@@ -27,12 +27,12 @@ import (
 type Restored struct {
 	Node    string `json:"node"`
 	Cluster string `json:"cluster"`
-	// From is the ID of the backed-up cluster, and Made the time of the backup.
-	From string    `json:"from"`
-	Made time.Time `json:"made"`
-	// Shards lists the shards in the backup, and Here those with a replica on this node.
-	Shards []uint16 `json:"shards"`
-	Here   []uint16 `json:"here"`
+	// SourceCluster is the ID of the backed-up cluster, and BackupTime the time of the backup.
+	SourceCluster string    `json:"from"`
+	BackupTime    time.Time `json:"made"`
+	// Shards lists the shards in the backup, and LocalShards those with a replica on this node.
+	Shards      []uint16 `json:"shards"`
+	LocalShards []uint16 `json:"here"`
 	// Messages counts the queued messages in the local shards. They are suspended.
 	Messages uint64 `json:"messages"`
 }
@@ -45,7 +45,7 @@ type RestoreOptions struct {
 	Progress func(string)
 	// Check is called with the backup's decrypted items, which setup.DecodeItems parses. If it fails, Restore
 	// stops before it touches the data directory.
-	Check func(kept string) error
+	Check func(items string) error
 	// IgnoreMissingKeys restores the backup even if the node lacks encryption keys that it needs.
 	IgnoreMissingKeys bool
 }
@@ -59,7 +59,7 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	if f.Cluster.Witness {
 		return nil, errWitness
 	}
-	interrupted, ok, err := pendingReport(f.Data)
+	interrupted, ok, err := pendingReport(f.DataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -75,20 +75,20 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	}
 	defer func() { _ = in.Close() }()
 	progress("verifying the backup")
-	head, sections, err := backup.Verify(in)
+	header, sections, err := backup.Verify(in)
 	if err != nil {
 		return nil, err
 	}
 	if ok {
-		return resumeRestore(f, interrupted, head, progress)
+		return resumeRestore(f, interrupted, header, progress)
 	}
 	if len(sections) == 0 {
 		return nil, errors.New("the backup contains no shards, so there is nothing to restore")
 	}
-	if err := prepareRestore(f, in, head, o); err != nil {
+	if err := prepareRestore(f, in, header, o); err != nil {
 		return nil, err
 	}
-	out := &Restored{Node: f.Node, Cluster: restoredClusterID(setup.FirstStartClusterID(first, f), head, sections), From: head.Cluster, Made: head.Made, Here: []uint16{}}
+	out := &Restored{Node: f.Node, Cluster: restoredClusterID(setup.FirstStartClusterID(first, f), header, sections), SourceCluster: header.Cluster, BackupTime: header.CreatedAt, LocalShards: []uint16{}}
 	for _, s := range sections {
 		out.Shards = append(out.Shards, s.Shard)
 	}
@@ -96,36 +96,36 @@ func Restore(f *config.File, file string, o RestoreOptions) (*Restored, error) {
 	if len(first.Incarnations) == 1 { // no peer needs to know it, so make it unique to this restore
 		first.Incarnations[f.Node] = setup.NewIncarnation()
 	}
-	m := initialClusterMap(initialMembers(f, first, o.Version), f.Cluster.Replicas, out.Shards).WithKeys(head.Keys.IDs())
-	m = m.WithFormerKeys(head.FormerKeys.IDs())
+	m := initialClusterMap(initialMembers(f, first, o.Version), f.Cluster.Replicas, out.Shards).WithKeys(header.Keys.IDs())
+	m = m.WithFormerKeys(header.FormerKeys.IDs())
 	r, err := newDataBuilder(f, out.Cluster, first.Incarnations[f.Node])
 	if err != nil {
 		return nil, err
 	}
 	defer r.abandon()
 	r.owner.Restored = len(m.Members) > 1
-	if err := r.restoreShards(in, m, sections, head.Made, progress); err != nil {
+	if err := r.restoreShards(in, m, sections, header.CreatedAt, progress); err != nil {
 		return nil, err
 	}
-	out.Here = slices.Sorted(slices.Values(r.shards))
+	out.LocalShards = slices.Sorted(slices.Values(r.shards))
 	if out.Messages, err = r.countMessages(); err != nil {
 		return nil, err
 	}
-	if head.Kept != "" {
+	if header.Metadata != "" {
 		progress("any configurations and certificates that the cluster had stored will be restored once a leader has been elected")
 	}
-	if err := r.leaveAuditRecords(out.auditRecords()...); err != nil {
+	if err := r.saveAuditRecords(out.auditRecords()...); err != nil {
 		return nil, err
 	}
-	if err := r.finish(m, head.Kept, report{Restored: out}); err != nil {
+	if err := r.finish(m, header.Metadata, report{Restored: out}); err != nil {
 		return nil, err
 	}
 	return out, installRestored(f)
 }
 
 // prepareRestore checks the encryption keys, unpacks the pushed files and calls o.Check.
-func prepareRestore(f *config.File, file io.ReadSeeker, head backup.Header, o RestoreOptions) error {
-	ring, err := loadKeys(f, head.Keys.IDs(), "the backup", o.IgnoreMissingKeys)
+func prepareRestore(f *config.File, file io.ReadSeeker, header backup.Header, o RestoreOptions) error {
+	ring, err := loadKeys(f, header.Keys.IDs(), "the backup", o.IgnoreMissingKeys)
 	if err != nil {
 		return err
 	}
@@ -137,11 +137,11 @@ func prepareRestore(f *config.File, file io.ReadSeeker, head backup.Header, o Re
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	kept, err := setup.DecryptItems(head.Kept, ring)
+	items, err := setup.DecryptItems(header.Metadata, ring)
 	if err != nil {
 		return err
 	}
-	return o.Check(kept)
+	return o.Check(items)
 }
 
 // restoreFiles unpacks the files that were pushed with the backup's configurations. They have no effect until the
@@ -169,13 +169,13 @@ func restoreFiles(f *config.File, file io.ReadSeeker, ring *encryption.Ring) err
 }
 
 // resumeRestore installs the data that an interrupted restore of the same backup has built.
-func resumeRestore(f *config.File, r report, head backup.Header, progress func(string)) (*Restored, error) {
+func resumeRestore(f *config.File, r report, header backup.Header, progress func(string)) (*Restored, error) {
 	switch out := r.Restored; {
 	case out == nil:
-		return nil, Check(f.Data)
-	case out.From != head.Cluster || !out.Made.Equal(head.Made):
+		return nil, CheckInterrupted(f.DataDir)
+	case out.SourceCluster != header.Cluster || !out.BackupTime.Equal(header.CreatedAt):
 		return nil, fmt.Errorf("an earlier restore was interrupted in its final step, and it used a different backup (cluster %s, created %s); run the restore again with that backup to finish it",
-			out.From, out.Made.Format(time.RFC3339))
+			out.SourceCluster, out.BackupTime.Format(time.RFC3339))
 	}
 	progress("resuming an earlier restore that was interrupted in its final step")
 	return r.Restored, installRestored(f)
@@ -184,7 +184,7 @@ func resumeRestore(f *config.File, r report, head backup.Header, progress func(s
 // installRestored moves the first-start file into the built data and installs that. Until this point the file
 // stays with the configuration.
 func installRestored(f *config.File) error {
-	if err := setup.MoveFirstStart(filepath.Dir(f.Path()), filepath.Join(f.Data, buildDir)); err != nil {
+	if err := setup.MoveFirstStart(filepath.Dir(f.Path()), filepath.Join(f.DataDir, buildDir)); err != nil {
 		return err
 	}
 	return installData(f)
@@ -206,8 +206,8 @@ func requireFreshNode(f *config.File) (setup.FirstStart, error) {
 		return first, errors.New("cannot restore onto a node that is joining a running cluster; create a new cluster with quorumta init and restore into that")
 	}
 	for _, name := range []string{"id", "log", "state"} {
-		if _, err := os.Lstat(filepath.Join(f.Data, name)); err == nil {
-			return first, fmt.Errorf("%s already contains data; a backup can be restored only into an empty data directory", f.Data)
+		if _, err := os.Lstat(filepath.Join(f.DataDir, name)); err == nil {
+			return first, fmt.Errorf("%s already contains data; a backup can be restored only into an empty data directory", f.DataDir)
 		}
 	}
 	return first, nil
@@ -222,12 +222,12 @@ func isSingleNode(f *config.File) bool {
 
 // restoredClusterID derives the new cluster's ID from the backup, so that a member that restored another file,
 // or none, cannot join.
-func restoredClusterID(cluster string, head backup.Header, sections []backup.Section) string {
+func restoredClusterID(cluster string, header backup.Header, sections []backup.Section) string {
 	h := sha256.New()
-	fmt.Fprintf(h, "quorumta restored %s from %s of %d", cluster, head.Cluster, head.Made.UnixNano())
+	fmt.Fprintf(h, "quorumta restored %s from %s of %d", cluster, header.Cluster, header.CreatedAt.UnixNano())
 	for _, s := range sections {
-		lineage := backup.Lineage(cluster, s)
-		h.Write(lineage[:]) // a hash never fails
+		stateID := backup.StateID(cluster, s)
+		h.Write(stateID[:]) // a hash never fails
 	}
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
@@ -238,7 +238,7 @@ func initialMembers(f *config.File, first setup.FirstStart, version string) []co
 	for _, name := range slices.Sorted(maps.Keys(first.Incarnations)) {
 		all = append(all, control.Member{
 			Name: name, Incarnation: first.Incarnations[name], Address: f.Cluster.Members[name],
-			Version: version, Level: event.NewestVersion,
+			Version: version, MaxFormatVersion: event.NewestVersion,
 		})
 	}
 	return all
@@ -261,7 +261,7 @@ func (db *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []b
 			continue
 		}
 		progress(fmt.Sprintf("restoring shard %d: %d bytes", section.Shard, section.Size))
-		b := shardSeed{shard: shard, lineage: backup.Lineage(db.owner.Cluster, section), hold: true, createdAt: createdAt, by: byRestore}
+		b := shardSeed{shard: shard, stateID: backup.StateID(db.owner.Cluster, section), suspendMail: true, createdAt: createdAt, command: byRestore}
 		if err := db.bootstrapShard(b, db.owner.Cluster, stream); err != nil {
 			return err
 		}
@@ -272,7 +272,7 @@ func (db *dataBuilder) restoreShards(file io.Reader, m control.Map, sections []b
 	return nil
 }
 
-// storeFounding converts a shardSeed for the store.
-func storeFounding(cluster string, b shardSeed) store.BootstrapOptions {
-	return store.BootstrapOptions{Cluster: cluster, Configuration: initialRaftConfig(b.shard), Lineage: b.lineage}
+// bootstrapOptions converts a shardSeed for the store.
+func bootstrapOptions(cluster string, b shardSeed) store.BootstrapOptions {
+	return store.BootstrapOptions{Cluster: cluster, Configuration: initialRaftConfig(b.shard), StateID: b.stateID}
 }

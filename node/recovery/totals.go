@@ -18,13 +18,13 @@ func (db *dataBuilder) addTotalsGap(shard uint16, gap totals.Gap) error {
 	u := st.Update()
 	defer u.Discard()
 	state.AddTotalsGap(u, u, gap)
-	u.Commit(index, term, st.Chain())
+	u.Commit(index, term, st.RunningDigest())
 	return db.store.FlushState()
 }
 
 // recordLostTotals marks all earlier monthly reports as incomplete if a recovery lacks a whole shard.
 func (db *dataBuilder) recordLostTotals(r *Recovered) error {
-	if len(r.Absent) == 0 && !slices.ContainsFunc(r.Shards, func(s Shard) bool { return s.Unreadable }) {
+	if len(r.AbsentShards) == 0 && !slices.ContainsFunc(r.Shards, func(s Shard) bool { return s.Unreadable }) {
 		return nil
 	}
 	gap := totals.Gap{Cause: totals.ShardLost, Until: time.Now()}

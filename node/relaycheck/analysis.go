@@ -34,31 +34,31 @@ const (
 // IsExposure reports whether a finding says that untrusted clients can relay.
 func IsExposure(x strict.Finding) bool { return strings.HasPrefix(x.Key, exposureKey) }
 
-// IsOpenRelay reports whether a finding comes from OpenRelay.
+// IsOpenRelay reports whether a finding comes from OpenRelayFinding.
 func IsOpenRelay(x strict.Finding) bool { return x.Key == openRelayKey }
 
-// OpenRelay converts a result of Warning to a defect.
-func OpenRelay(f *config.File, warning string) strict.Finding {
+// OpenRelayFinding converts a result of OpenRelayWarning to a defect.
+func OpenRelayFinding(f *config.File, warning string) strict.Finding {
 	fault := strict.ConfigError{File: f.Path(), Message: strings.TrimPrefix(warning, f.Path()+": ")}
-	return strict.Finding{ConfigError: fault, Harmful: true, Key: openRelayKey}
+	return strict.Finding{ConfigError: fault, IsDefect: true, Key: openRelayKey}
 }
 
-// Suspicions returns the mistakes that open a listener which FindOpening considers closed. They are harmful, unless a
+// LikelyErrors returns the mistakes that open a listener which FindOpening considers closed. They are harmful, unless a
 // test that cannot be evaluated here may keep the clients out.
-func (a *Analysis) Suspicions(l *value.Listener) (found []strict.Finding) {
+func (a *Analysis) LikelyErrors(l *value.Listener) (found []strict.Finding) {
 	for _, n := range MistypedNetworks(a.file, a.clients, l) {
 		found = append(found, a.describeNetwork(l, n))
 	}
 	isOpen := func(l *value.Listener) bool { return a.findWeakRule(l).reason != "" }
-	if w := a.findWeakRule(l); w.reason != "" && !isSideListener(a.file, l, isOpen) {
+	if w := a.findWeakRule(l); w.reason != "" && !isLocalOnlyListener(a.file, l, isOpen) {
 		found = append(found, a.describe(l, w, "rule/"+w.rule))
 	}
 	return found
 }
 
-// MistakesBehindOpening returns the mistyped networks of an open relay that other rules than the open one admit.
+// MistypedNetworkFindings returns the mistyped networks of an open relay that other rules than the open one admit.
 // They outlast the correction of that rule, which must not seem to add them.
-func (a *Analysis) MistakesBehindOpening(l *value.Listener) (found []strict.Finding) {
+func (a *Analysis) MistypedNetworkFindings(l *value.Listener) (found []strict.Finding) {
 	opening, _ := FindOpening(a.file, a.clients, l)
 	for _, n := range MistypedNetworks(a.file, a.clients, l) {
 		if n.rule != opening.Rule {
@@ -72,18 +72,18 @@ func (a *Analysis) MistakesBehindOpening(l *value.Listener) (found []strict.Find
 func (a *Analysis) describeNetwork(l *value.Listener, n MistypedNetwork) strict.Finding {
 	reason := fmt.Sprintf("policy rule %s admits the public addresses around the private network %s, such as %s; replace %s, or a similar network, with %s",
 		n.rule, n.Private, n.neighbors[1], netip.PrefixFrom(n.Private.Addr(), 8).Masked(), n.Private)
-	return a.describe(l, weakness{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
+	return a.describe(l, weakRule{rule: n.rule, reason: reason, proven: true}, "network/"+n.Private.String())
 }
 
 // describe returns the finding for a weakness. identity distinguishes it from other exposures.
-func (a *Analysis) describe(l *value.Listener, w weakness, identity string) strict.Finding {
+func (a *Analysis) describe(l *value.Listener, w weakRule, identity string) strict.Finding {
 	index := slices.IndexFunc(a.file.Policy.RCPT, func(r value.Rule) bool { return r.Name == w.rule })
 	path := "policy"
 	if index >= 0 {
 		path = fmt.Sprintf("policy.rcpt[%d]", index)
 	}
 	x := a.file.FindingAt(path, fmt.Sprintf("listener %s may be an open relay: %s", l.Name, w.reason))
-	x.Harmful = w.proven
+	x.IsDefect = w.proven
 	x.Key = exposureKey + identity
 	return x
 }

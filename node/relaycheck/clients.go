@@ -23,14 +23,14 @@ const (
 	relaySamples    = 25
 )
 
-// reference matches a string literal, or the name of a list or table, in an expression.
-var reference = regexp.MustCompile(`"([^"]*)"|'([^']*)'|\b(lists|lookups)\.(\w+|` + "`[^`]+`)")
+// literalOrTableReference matches a string literal, or the name of a list or table, in an expression.
+var literalOrTableReference = regexp.MustCompile(`"([^"]*)"|'([^']*)'|\b(lists|lookups)\.(\w+|` + "`[^`]+`)")
 
 // references returns the matches of reference in an expression. The caller must not change them.
 func references(f *config.File, expr string) [][]string {
 	type key string
 	matches, _ := memo.CacheOf[key, [][]string](f.Memo()).Get(key(expr), func() (*[][]string, error) { // it cannot fail
-		return new(reference.FindAllStringSubmatch(expr, -1)), nil
+		return new(literalOrTableReference.FindAllStringSubmatch(expr, -1)), nil
 	})
 	return *matches
 }
@@ -43,25 +43,25 @@ var patternSyntax = strings.NewReplacer(`\`, "", "(?i)", "", "^", "", "$", "", "
 
 // NewClients returns the classifier for f, given its compiled policy stages.
 func NewClients(f *config.File, connect, rcpt, content []rules.Rule) *rules.Clients {
-	c := &rules.Clients{Connect: connect, Rcpt: rcpt, Content: content, Listeners: map[string]bool{}, Samples: Current.samples(f)}
+	c := &rules.Clients{Connect: connect, Rcpt: rcpt, Content: content, Listeners: map[string]bool{}, Samples: VersionCurrent.samples(f)}
 	for _, l := range f.Listeners {
-		if !l.Local() {
+		if !l.IsUnixSocket() {
 			c.Listeners[l.Name] = l.OpenRelay
 		}
 	}
 	return c
 }
 
-// expressions returns those of the recipient rules. The conditions of accepting rules come first.
-func expressions(f *config.File) []string {
+// recipientRuleExpressions returns those of the recipient rules. The conditions of accepting rules come first.
+func recipientRuleExpressions(f *config.File) []string {
 	var accepting, others []string
 	for _, r := range f.Policy.RCPT {
-		if r.Do == "accept" {
+		if r.Action == "accept" {
 			accepting = append(accepting, r.If)
 		} else {
 			others = append(others, r.If, r.Verdict)
 		}
-		for _, name := range r.Names() {
+		for _, name := range r.VariableNames() {
 			others = append(others, r.Set[name])
 		}
 	}
@@ -70,7 +70,7 @@ func expressions(f *config.File) []string {
 
 // sampleAddresses returns addresses that the recipient rules mention, directly or in a list or table.
 func sampleAddresses(f *config.File) []mail.Address {
-	all := expressions(f)
+	all := recipientRuleExpressions(f)
 	actions := map[string]bool{"RELAY": true, "OK": true}
 	for _, expr := range all {
 		for _, m := range references(f, expr) {
@@ -109,7 +109,7 @@ func sampleAddresses(f *config.File) []mail.Address {
 
 // samplePatterns returns addresses that match the regular expressions with which rules test senders and HELO names.
 func samplePatterns(f *config.File) (samples []mail.Address) {
-	for _, expr := range expressions(f) {
+	for _, expr := range recipientRuleExpressions(f) {
 		if !isForgeable(expr) {
 			continue
 		}
@@ -118,7 +118,7 @@ func samplePatterns(f *config.File) (samples []mail.Address) {
 				a, _ := matchingAddress(key)
 				samples = addSample(samples, a)
 			}
-			if a, err := mail.ParseAddress(text + "@" + strangerDomain); err == nil { // a local part with dots or only digits
+			if a, err := mail.ParseAddress(text + "@" + untrustedDomain); err == nil { // a local part with dots or only digits
 				samples = addSample(samples, a)
 			}
 		}
@@ -145,12 +145,12 @@ func patternTexts(expr string) (texts []string) {
 
 // sampleLocalParts returns the local parts that each rule may test, combined with the domains in the same rule.
 func sampleLocalParts(f *config.File) (samples []mail.Address) {
-	for _, expr := range expressions(f) {
+	for _, expr := range recipientRuleExpressions(f) {
 		if !strings.Contains(expr, "sender.local") {
 			continue
 		}
 		texts := patternTexts(expr)
-		domains := []string{strangerDomain}
+		domains := []string{untrustedDomain}
 		for _, key := range slices.Concat(firstEntries(f, expr), texts) {
 			if a, hasDomain := matchingAddress(key); hasDomain && !slices.Contains(domains, a.Domain) {
 				domains = append(domains, a.Domain)
@@ -194,7 +194,7 @@ func matchingAddress(text string) (a mail.Address, hasDomain bool) {
 	case strings.HasPrefix(text, "."):
 		text = "somebody@any" + text
 	case strings.HasSuffix(text, "@"):
-		text += strangerDomain
+		text += untrustedDomain
 	case strings.Contains(text, "@"):
 	case hasDomain:
 		text = "somebody@" + text

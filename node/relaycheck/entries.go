@@ -21,7 +21,7 @@ type entrySource struct {
 // entriesOf returns the entries of a list or a table. kind is "lists" or "lookups".
 func entriesOf(f *config.File, kind, name string) entrySource {
 	if list := f.Lists[name]; kind == "lists" && list != nil {
-		return entrySource{list: list.List, file: list.File, options: table.Options{Single: true, Memo: f.Memo()}}
+		return entrySource{list: list.List, file: list.File, options: table.Options{SingleLine: true, Memo: f.Memo()}}
 	}
 	for i := range f.Lookups {
 		switch l := &f.Lookups[i]; {

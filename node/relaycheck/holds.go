@@ -22,9 +22,9 @@ var networkReference = regexp.MustCompile(`\bnets\.(\w+|` + "`[^`]+`)")
 // not relay, or for a recipient who has a router but whom no rule accepts. f and c are as for FindOpening.
 func HoldWarnings(f *config.File, c *rules.Clients) (warnings []string) {
 	// Greylisting would record the mail.
-	stage := slices.DeleteFunc(slices.Clone(c.Rcpt), func(r rules.Rule) bool { return r.Try || r.Greylist != nil })
+	stage := slices.DeleteFunc(slices.Clone(c.Rcpt), func(r rules.Rule) bool { return r.DryRun || r.Greylist != nil })
 	for _, r := range f.Policy.RCPT {
-		if r.Do != "hold" && r.Verdict == "" {
+		if r.Action != "hold" && r.Verdict == "" {
 			continue
 		}
 		p := holdProbe{file: f, clients: c, stage: stage, rule: r.Name}
@@ -47,7 +47,7 @@ func heldKeys(f *config.File, r *value.Rule) (keys []string) {
 		}
 	}
 	type heldBy struct{ everyEntry bool }
-	held := heldBy{r.Do == "hold"}
+	held := heldBy{r.Action == "hold"}
 	firstHeld := func(entries scanFunc) (first []string) {
 		entries(func(key, value string) {
 			if len(first) < maxSamples && (held.everyEntry || actionOf(value) == "HOLD") {
@@ -74,7 +74,7 @@ func heldKeys(f *config.File, r *value.Rule) (keys []string) {
 			for _, network := range n.List {
 				add(netip.Prefix(network).String(), "")
 			}
-			table.Scan(n.File, table.Options{Single: true}, add)
+			table.Scan(n.File, table.Options{SingleLine: true}, add)
 		}
 	}
 	return keys
@@ -108,20 +108,20 @@ func (p holdProbe) describeRefused(key string) string {
 // sample senders. It returns false if that depends on a lookup in another server.
 func (p holdProbe) isRefused(client netip.Addr, to mail.Address) bool {
 	refused := false
-	senders := append([]mail.Address{{Local: "somebody", Domain: strangerDomain}}, p.clients.Samples...)
+	senders := append([]mail.Address{{Local: "somebody", Domain: untrustedDomain}}, p.clients.Samples...)
 	for listener := range p.clients.Listeners {
 		for _, sender := range senders {
-			f := policy.Input{ClientIP: client, ClientName: "mail." + strangerDomain, Helo: "mail." + strangerDomain, TLS: true, Listener: listener, Sender: sender, Rcpt: to}
+			f := policy.Input{ClientIP: client, ClientName: "mail." + untrustedDomain, Helo: "mail." + untrustedDomain, TLS: true, Listener: listener, Sender: sender, Rcpt: to}
 			f.Queries = policy.NewOfflineCache()
 			held := false
 			o, err := rules.Decide(p.stage, &f, func(s rules.Step) {
-				held = held || (s.Rule == p.rule && s.Decision.Do == policy.Hold)
+				held = held || (s.Rule == p.rule && s.Decision.Verdict == policy.Hold)
 				refused = refused || (held && s.Rule == policy.HoldDeniesRelayNote)
 			})
 			if !held && !refused {
 				break
 			}
-			if held && (err != nil || o.Do == policy.Hold || f.Queries.Unanswered()) {
+			if held && (err != nil || o.Verdict == policy.Hold || f.Queries.HasAssumedNoMatch()) {
 				return false
 			}
 		}

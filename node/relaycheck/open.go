@@ -19,25 +19,25 @@ import (
 	"quorumta/smtp/rules"
 )
 
-// foreignDomain and strangerDomain stand for the recipient and sender domains that a configuration does not know.
+// foreignDomain and untrustedDomain stand for the recipient and sender domains that a configuration does not know.
 const (
-	foreignDomain  = "elsewhere.invalid"
-	strangerDomain = "stranger.invalid"
+	foreignDomain   = "elsewhere.invalid"
+	untrustedDomain = "stranger.invalid"
 )
 
-// Warning describes the result of FindOpening. It returns "" for a closed listener.
-func Warning(f *config.File, c *rules.Clients, l *value.Listener) string {
+// OpenRelayWarning describes the result of FindOpening. It returns "" for a closed listener.
+func OpenRelayWarning(f *config.File, c *rules.Clients, l *value.Listener) string {
 	opening, open := FindOpening(f, c, l)
 	if !open {
 		return ""
 	}
-	who := "any client"
+	clients := "any client"
 	if opening.Claim != "" {
-		who += " that gives " + opening.Claim
+		clients += " that gives " + opening.Claim
 	}
 	return fmt.Sprintf("%s: listener %s is an open relay: policy rule %s lets %s send to any recipient; "+
 		"restrict the rule and its networks to your own clients, or set open_relay: true on the listener if a firewall keeps all others out",
-		f.Path(), l.Name, opening.Rule, who)
+		f.Path(), l.Name, opening.Rule, clients)
 }
 
 // FindOpening reports whether a listener is an open relay without declaring it. The tables of f must be bound, and c
@@ -49,37 +49,37 @@ func FindOpening(f *config.File, c *rules.Clients, l *value.Listener) (rules.Rel
 // findOpeningFrom is like FindOpening, with a value for rules.RelayProbe.From.
 func findOpeningFrom(f *config.File, c *rules.Clients, l *value.Listener, from []netip.Addr) (rules.RelayOpening, bool) {
 	found, open := probeListener(f, c, l, from)
-	return found, open && !isSideListener(f, l, func(other *value.Listener) bool {
+	return found, open && !isLocalOnlyListener(f, l, func(other *value.Listener) bool {
 		_, open := probeListener(f, c, other, from)
 		return open
 	})
 }
 
-// isSideListener reports whether an open listener serves only programs on this host, such as a content filter, while
+// isLocalOnlyListener reports whether an open listener serves only programs on this host, such as a content filter, while
 // the clients use another one. If all listeners are open and on loopback, something may forward clients to them.
-func isSideListener(f *config.File, l *value.Listener, isOpen func(*value.Listener) bool) bool {
-	return isHostOnly(l) && slices.ContainsFunc(f.Listeners, func(other value.Listener) bool {
-		if !isHostOnly(&other) {
-			return !other.Local()
+func isLocalOnlyListener(f *config.File, l *value.Listener, isOpen func(*value.Listener) bool) bool {
+	return isLoopbackOnly(l) && slices.ContainsFunc(f.Listeners, func(other value.Listener) bool {
+		if !isLoopbackOnly(&other) {
+			return !other.IsUnixSocket()
 		}
 		return !isOpen(&other)
 	})
 }
 
-// isHostOnly reports whether a listener has a loopback address and no load balancer.
-func isHostOnly(l *value.Listener) bool {
+// isLoopbackOnly reports whether a listener has a loopback address and no load balancer.
+func isLoopbackOnly(l *value.Listener) bool {
 	host, _, _ := net.SplitHostPort(l.Address) // "" on error
 	return l.Proxy == "" && (host == "localhost" || net.ParseIP(host).IsLoopback())
 }
 
 // probeListener is like findOpeningFrom, but assumes that everyone can reach the listener.
 func probeListener(f *config.File, c *rules.Clients, l *value.Listener, from []netip.Addr) (rules.RelayOpening, bool) {
-	if l.OpenRelay || l.Local() {
+	if l.OpenRelay || l.IsUnixSocket() {
 		return rules.RelayOpening{}, false
 	}
 	p := rules.RelayProbe{Listener: l.Name, Domain: foreignDomain, From: from}
 	if l.Proxy != "" {
-		p.IsBalancer = func(addr netip.Addr) bool { return f.Env().In(addr, l.Proxy) }
+		p.IsBalancer = func(addr netip.Addr) bool { return f.Env().InNetwork(addr, l.Proxy) }
 		if p.TrustsAnyBalancer() { // reading the files is slow
 			p.Forged = networkAddresses(f)
 		}
@@ -132,7 +132,7 @@ func networkAddresses(f *config.File) (list []netip.Addr) {
 			list = append(list, netip.Prefix(n.List[0]).Addr())
 		}
 		var lowest netip.Addr
-		table.Scan(n.File, table.Options{Single: true}, func(key, _ string) {
+		table.Scan(n.File, table.Options{SingleLine: true}, func(key, _ string) {
 			text, _, _ := strings.Cut(key, "/")
 			if addr, err := netip.ParseAddr(text); err == nil && (!lowest.IsValid() || addr.Less(lowest)) {
 				lowest = addr
@@ -152,9 +152,9 @@ func mayRouteForeignDomains(f *config.File) bool {
 
 // mayRoute reports whether the condition of a router can match a domain.
 func mayRoute(f *config.File, r *config.Router, domain string) bool {
-	p := policy.PartialEvaluator{Env: f.Env(), Known: []string{"rcpt.domain"}, Facts: &policy.Input{
+	p := policy.PartialEvaluator{Env: f.Env(), KnownVariables: []string{"rcpt.domain"}, Input: &policy.Input{
 		Rcpt: mail.Address{Local: "anybody", Domain: domain}, Fields: policy.Fields{Queries: policy.NewOfflineCache()},
 	}}
-	canMatch, _ := p.Condition(r.If)
+	canMatch, _ := p.EvalCondition(r.If)
 	return canMatch
 }

@@ -18,22 +18,22 @@ import (
 type Version int
 
 const (
-	// FirstEntries tries the addresses and domains in the rules and at the top of each table.
-	FirstEntries Version = iota + 1
-	// WholeTables samples each action throughout a table, and also tries local parts and short host names.
-	WholeTables
-	// Patterns tries both, texts that match the regular expressions in the rules, and each rule's local parts in its domains.
-	Patterns
-	// Current also finds the HELO names that a rule spells with capitals.
-	Current
+	// VersionFirstEntries tries the addresses and domains in the rules and at the top of each table.
+	VersionFirstEntries Version = iota + 1
+	// VersionWholeTables samples each action throughout a table, and also tries local parts and short host names.
+	VersionWholeTables
+	// VersionPatterns tries both, texts that match the regular expressions in the rules, and each rule's local parts in its domains.
+	VersionPatterns
+	// VersionCurrent also finds the HELO names that a rule spells with capitals.
+	VersionCurrent
 )
 
 // samples returns the addresses that this version tries.
 func (v Version) samples(f *config.File) []mail.Address {
 	switch v {
-	case FirstEntries:
+	case VersionFirstEntries:
 		return sampleFirstEntries(f)
-	case WholeTables:
+	case VersionWholeTables:
 		return sampleAddresses(f)
 	}
 	all := sampleAddresses(f)
@@ -45,21 +45,21 @@ func (v Version) samples(f *config.File) []mail.Address {
 	return all
 }
 
-// OlderWarnings returns the result of Warning in each earlier version.
+// OlderWarnings returns the result of OpenRelayWarning in each earlier version.
 func OlderWarnings(f *config.File, c *rules.Clients, l *value.Listener) map[Version]string {
 	warnings := map[Version]string{}
-	for v := FirstEntries; v < Current; v++ {
+	for v := VersionFirstEntries; v < VersionCurrent; v++ {
 		older := *c
 		older.Samples = withoutCapitalizedHelos(f, v.samples(f))
-		warnings[v] = Warning(f, &older, l)
+		warnings[v] = OpenRelayWarning(f, &older, l)
 	}
 	return warnings
 }
 
 // withoutCapitalizedHelos removes the samples that match a rule only because tests of the HELO name ignore case.
 func withoutCapitalizedHelos(f *config.File, samples []mail.Address) []mail.Address {
-	for _, expr := range expressions(f) {
-		if !f.Env().MindsHeloCase(expr) {
+	for _, expr := range recipientRuleExpressions(f) {
+		if !f.Env().DependsOnHeloCase(expr) {
 			continue
 		}
 		for _, text := range slices.Concat(f.Env().NewAnalyzer().Analyze(expr).Literals, patternTexts(expr)) {
@@ -71,9 +71,9 @@ func withoutCapitalizedHelos(f *config.File, samples []mail.Address) []mail.Addr
 	return samples
 }
 
-// sampleFirstEntries returns the samples of FirstEntries.
+// sampleFirstEntries returns the samples of VersionFirstEntries.
 func sampleFirstEntries(f *config.File) (samples []mail.Address) {
-	for _, expr := range expressions(f) {
+	for _, expr := range recipientRuleExpressions(f) {
 		for _, key := range firstEntries(f, expr) {
 			if a, hasDomain := matchingAddress(key); hasDomain {
 				samples = addSample(samples, a)

@@ -20,8 +20,8 @@ var fixedVariables = []string{"client.ip", "client.name", "client.login", "clien
 // unknownClients are the addresses of unknown clients, which are never contacted. One of them might be trusted by chance.
 var unknownClients = []netip.Addr{netip.MustParseAddr("28.77.3.77"), netip.MustParseAddr("215.77.3.77")}
 
-// weakness is a rule that lets unknown clients relay.
-type weakness struct {
+// weakRule is a rule that lets unknown clients relay.
+type weakRule struct {
 	// rule names it, and reason says what is wrong and what to do.
 	rule, reason string
 	// proven is set if nothing else can refuse the mail.
@@ -30,25 +30,25 @@ type weakness struct {
 
 // findWeakRule returns the rule that may let unknown clients relay because of their own claims or a failed lookup, or
 // the zero value. It judges by the variables that the rules use.
-func (a *Analysis) findWeakRule(l *value.Listener) (found weakness) {
-	if l.OpenRelay || l.Local() {
-		return weakness{}
+func (a *Analysis) findWeakRule(l *value.Listener) (found weakRule) {
+	if l.OpenRelay || l.IsUnixSocket() {
+		return weakRule{}
 	}
 	for _, addr := range unknownClients {
 		failing := a.walkRules(l, addr, true)
-		if failing.accepting == "" {
-			return weakness{}
+		if failing.acceptingRule == "" {
+			return weakRule{}
 		}
 		working := a.walkRules(l, addr, false)
 		switch reason := working.describeClaim(); {
 		case reason != "":
-			found = weakness{working.accepting, reason, working.isProven()}
-		case failing.skipped != "":
+			found = weakRule{working.acceptingRule, reason, working.isProven()}
+		case failing.skippedRule != "":
 			reason = fmt.Sprintf("policy rule %s denies relaying but has on_error: skip, so while it fails, rule %s accepts mail for any domain; "+
-				"remove on_error, so that clients retry later", failing.skipped, failing.accepting)
-			found = weakness{failing.skipped, reason, failing.isProven()}
+				"remove on_error, so that clients retry later", failing.skippedRule, failing.acceptingRule)
+			found = weakRule{failing.skippedRule, reason, failing.isProven()}
 		default:
-			return weakness{}
+			return weakRule{}
 		}
 	}
 	return found
@@ -64,10 +64,10 @@ func (w *ruleWalk) isProven() bool {
 		return false
 	}
 	return !slices.ContainsFunc(w.file.Policy.Content, func(r value.Rule) bool {
-		if r.DryRun || (r.Verdict == "" && r.Do != "hold" && !refuses(r.Do)) {
+		if r.DryRun || (r.Verdict == "" && r.Action != "hold" && !blocksDelivery(r.Action)) {
 			return false
 		}
-		canMatch, canFail := w.partial.Condition(r.If)
+		canMatch, canFail := w.partial.EvalCondition(r.If)
 		return canMatch && ((!canFail && r.Verdict == "") || contentAuthentication.MatchString(r.If+" "+r.Verdict))
 	})
 }
@@ -76,41 +76,41 @@ func (w *ruleWalk) isProven() bool {
 type ruleWalk struct {
 	*Analysis
 	partial policy.PartialEvaluator
-	// skips assumes that the rules with on_error: skip fail.
-	skips bool
+	// assumeErrors assumes that the rules with on_error: skip fail.
+	assumeErrors bool
 
-	// accepting names the first rule that can accept the mail, or is "". certain is set if it always does once reached.
-	accepting string
-	certain   bool
-	// avoidable names the earlier rules that refuse only some of the mail, and skipped the first that would refuse all.
-	avoidable []string
-	skipped   string
+	// acceptingRule names the first rule that can accept the mail, or is "". certain is set if it always does once reached.
+	acceptingRule string
+	certain       bool
+	// avoidableRules names the earlier rules that refuse only some of the mail, and skipped the first that would refuse all.
+	avoidableRules []string
+	skippedRule    string
 	// delegated is set if an earlier rule leaves its verdict to a policy service.
 	delegated bool
 }
 
 // walkRules evaluates the rules for a client at addr until one can accept its mail or must refuse it.
-func (a *Analysis) walkRules(l *value.Listener, addr netip.Addr, skips bool) *ruleWalk {
+func (a *Analysis) walkRules(l *value.Listener, addr netip.Addr, assumeErrors bool) *ruleWalk {
 	f := a.file
-	facts := &policy.Input{
-		ClientIP: addr, ClientName: "mail." + strangerDomain, Listener: l.Name,
-		Sender: mail.Address{Local: "somebody", Domain: strangerDomain}, Rcpt: mail.Address{Local: "anybody", Domain: foreignDomain},
+	input := &policy.Input{
+		ClientIP: addr, ClientName: "mail." + untrustedDomain, Listener: l.Name,
+		Sender: mail.Address{Local: "somebody", Domain: untrustedDomain}, Rcpt: mail.Address{Local: "anybody", Domain: foreignDomain},
 	}
-	facts.Queries = policy.NewOfflineCache()
-	facts.Queries.AssumeForgedSender()
+	input.Queries = policy.NewOfflineCache()
+	input.Queries.AssumeForgedSender()
 	if !mayRouteForeignDomains(f) {
-		facts.Queries.AssumeUnroutable()
+		input.Queries.AssumeUnroutable()
 	}
-	w := &ruleWalk{Analysis: a, skips: skips}
+	w := &ruleWalk{Analysis: a, assumeErrors: assumeErrors}
 	known := append(slices.Clone(fixedVariables), "vars", "message.application")
 	for _, r := range slices.Concat(f.Policy.Connect, f.Policy.RCPT) {
-		for _, name := range r.Names() {
+		for _, name := range r.VariableNames() {
 			known = append(known, "vars."+name)
 		}
 	}
-	w.partial = policy.PartialEvaluator{Env: f.Env(), Facts: facts, Known: known, Precise: true, Entries: w.acceptingEntries}
+	w.partial = policy.PartialEvaluator{Env: f.Env(), Input: input, KnownVariables: known, Precise: true, Entries: w.acceptingEntries}
 	if _, refused := w.walkStage(f.Policy.Connect); !refused {
-		w.accepting, _ = w.walkStage(f.Policy.RCPT)
+		w.acceptingRule, _ = w.walkStage(f.Policy.RCPT)
 	}
 	return w
 }
@@ -119,31 +119,31 @@ func (a *Analysis) walkRules(l *value.Listener, addr netip.Addr, skips bool) *ru
 func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool) {
 	for i := range stage {
 		r := &stage[i]
-		canMatch, canFail := w.partial.Condition(r.If)
+		canMatch, canFail := w.partial.EvalCondition(r.If)
 		if !canMatch || r.DryRun {
 			continue
 		}
 		w.applyEffects(r, !canFail)
 		w.delegated = w.delegated || strings.Contains(r.Verdict, "policy_service")
-		actions, complete := []string{r.Do}, true
+		actions, complete := []string{r.Action}, true
 		if r.Verdict != "" {
-			actions, complete = w.partial.Text(r.Verdict)
+			actions, complete = w.partial.EvalText(r.Verdict)
 		}
 		always := func(test func(string) bool) bool {
 			return !canFail && complete && !slices.ContainsFunc(actions, func(action string) bool { return !test(action) })
 		}
 		switch {
-		case slices.ContainsFunc(actions, accepts) && (r.Final == nil || *r.Final):
-			w.certain = always(accepts)
+		case slices.ContainsFunc(actions, permitsRelaying) && (r.Final == nil || *r.Final):
+			w.certain = always(permitsRelaying)
 			return r.Name, false
-		case always(refuses) && (!w.skips || r.OnError != "skip"):
+		case always(blocksDelivery) && (!w.assumeErrors || r.OnError != "skip"):
 			return "", true
-		case always(refuses):
-			if w.skipped == "" {
-				w.skipped = r.Name
+		case always(blocksDelivery):
+			if w.skippedRule == "" {
+				w.skippedRule = r.Name
 			}
-		case !complete || slices.ContainsFunc(actions, refuses):
-			w.avoidable = append(w.avoidable, r.Name)
+		case !complete || slices.ContainsFunc(actions, blocksDelivery):
+			w.avoidableRules = append(w.avoidableRules, r.Name)
 		}
 	}
 	return "", false
@@ -151,21 +151,21 @@ func (w *ruleWalk) walkStage(stage []value.Rule) (accepting string, refused bool
 
 // applyEffects records the variables and the application that a rule sets. They become unknown unless it must match.
 func (w *ruleWalk) applyEffects(r *value.Rule, matches bool) {
-	facts := w.partial.Facts
-	for _, name := range r.Names() {
+	input := w.partial.Input
+	for _, name := range r.VariableNames() {
 		if value, ok := w.evalTemplate(r.Set[name]); ok && matches {
-			facts.Vars = facts.Vars.With(name, value)
+			input.Vars = input.Vars.With(name, value)
 		} else {
-			w.forget("vars", "vars."+name)
+			w.markUnknown("vars", "vars."+name)
 		}
 	}
-	if r.Application == "" || facts.Assigned {
+	if r.Application == "" || input.ApplicationAssigned {
 		return
 	}
 	if name, ok := w.evalTemplate(r.Application); ok && matches {
-		facts.Assign(name)
+		input.AssignApplication(name)
 	} else {
-		w.forget("message.application")
+		w.markUnknown("message.application")
 	}
 }
 
@@ -175,13 +175,13 @@ func (w *ruleWalk) evalTemplate(text string) (value string, ok bool) {
 	if err != nil || !w.partial.Determines(t) {
 		return "", false
 	}
-	value, err = t.Eval(w.partial.Facts)
+	value, err = t.Eval(w.partial.Input)
 	return value, err == nil
 }
 
-// forget lets variables have any value from now on.
-func (w *ruleWalk) forget(names ...string) {
-	w.partial.Known = slices.DeleteFunc(w.partial.Known, func(name string) bool { return slices.Contains(names, name) })
+// markUnknown lets variables have any value from now on.
+func (w *ruleWalk) markUnknown(names ...string) {
+	w.partial.KnownVariables = slices.DeleteFunc(w.partial.KnownVariables, func(name string) bool { return slices.Contains(names, name) })
 }
 
 // acceptingEntries implements policy.PartialEvaluator.Entries. It returns a value of a local table that accepts the mail, if a
@@ -193,8 +193,8 @@ func (w *ruleWalk) acceptingEntries(table, keyExpr string) (values []string) {
 		claimable = slices.Concat(keys.names, keys.numeric)
 	}
 	for _, key := range claimable {
-		found, _ := w.partial.Text("lookups.`" + table + "`.find(" + strconv.Quote(key) + ")") // a table may change the value
-		if slices.ContainsFunc(found, accepts) {
+		found, _ := w.partial.EvalText("lookups.`" + table + "`.find(" + strconv.Quote(key) + ")") // a table may change the value
+		if slices.ContainsFunc(found, permitsRelaying) {
 			return found
 		}
 	}
@@ -237,7 +237,7 @@ func sampleAccepting(entries scanFunc) (keys keySamples) {
 		}
 		if value != previous {
 			previous = value
-			isAccepting = accepts(value)
+			isAccepting = permitsRelaying(value)
 		}
 		if isAccepting {
 			*list = append(*list, key)
@@ -250,24 +250,24 @@ func sampleAccepting(entries scanFunc) (keys keySamples) {
 func (w *ruleWalk) describeClaim() string {
 	const advice = "what the client claims, such as its sender or HELO name; also require a network or a login"
 	switch {
-	case w.accepting == "":
+	case w.acceptingRule == "":
 		return ""
 	case !w.certain:
-		return "policy rule " + w.accepting + " can accept mail for any domain only because of " + advice
-	case len(w.avoidable) > 0:
-		return fmt.Sprintf("policy rule %s accepts mail for any domain, and the refusals before it (%s) depend only on %s", w.accepting, strings.Join(w.avoidable, ", "), advice)
+		return "policy rule " + w.acceptingRule + " can accept mail for any domain only because of " + advice
+	case len(w.avoidableRules) > 0:
+		return fmt.Sprintf("policy rule %s accepts mail for any domain, and the refusals before it (%s) depend only on %s", w.acceptingRule, strings.Join(w.avoidableRules, ", "), advice)
 	}
 	return ""
 }
 
-// accepts reports whether an action permits relaying.
-func accepts(action string) bool {
+// permitsRelaying reports whether an action permits relaying.
+func permitsRelaying(action string) bool {
 	verdict, _, _ := policy.ParseVerdict(action) // an invalid action has no verdict
 	return verdict == policy.Accept
 }
 
-// refuses reports whether an action keeps the mail from being delivered.
-func refuses(action string) bool {
+// blocksDelivery reports whether an action keeps the mail from being delivered.
+func blocksDelivery(action string) bool {
 	verdict, _, _ := policy.ParseVerdict(action)
 	return verdict == policy.Reject || verdict == policy.Defer || verdict == policy.Discard
 }

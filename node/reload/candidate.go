@@ -28,7 +28,7 @@ func (g *Validator) LoadRunning() *config.File {
 // compareVersion implements Validator.Hazards. It leaves this node's unapplied edits out of the comparison.
 func (r *review) compareVersion(previous *config.File) (found []string) {
 	if previous != nil {
-		r.replaced = r.g.installed
+		r.replaced = r.validator.pathsFromCopies
 	}
 	o := r.build(r.settings.text, nil)
 	if o.err != nil {
@@ -38,17 +38,17 @@ func (r *review) compareVersion(previous *config.File) (found []string) {
 	before := *cmp.Or(r.previous.Profile, o.profile())
 	if previous != nil {
 		before.Keys = ReadSigningKeys(previous).Usable()
-		for _, in := range watchedPathsOf(previous, r.g.o.Memo) {
-			stored[in.home] = in
+		for _, in := range watchedPathsOf(previous, r.validator.o.Memo) {
+			stored[in.editPath] = in
 		}
 	}
-	for _, in := range watchedPathsOf(o.file, r.g.o.Memo) {
-		if (in.aliases || len(in.tables) > 0) && (in.isStored() || o.file.PushedFiles == "") {
-			found = append(found, r.compareStoredFiles(in, stored[in.home])...)
+	for _, in := range watchedPathsOf(o.file, r.validator.o.Memo) {
+		if (in.isAliasFile || len(in.tables) > 0) && (in.isStored() || o.file.PushedFiles == "") {
+			found = append(found, r.compareStoredFiles(in, stored[in.editPath])...)
 		}
 	}
-	o.NoMail = "" // a push reports these two for the whole cluster
-	o.Revoked = nil
+	o.NoMailReason = "" // a push reports these two for the whole cluster
+	o.RevokedUsers = nil
 	return slices.Concat(found, o.openedRelays(&before, true), o.losses(&before), r.unusableSocket(o.file))
 }
 
@@ -58,10 +58,10 @@ func (r *review) compareStoredFiles(in, previous *watchedPath) (found []string) 
 	stamps := in.stamps()
 	for _, path := range slices.Sorted(maps.Keys(stamps)) {
 		old, known := r.previous.Files[path]
-		oldSource := r.g.store.Path(path)
+		oldSource := r.validator.store.CopyPath(path)
 		if previous != nil {
-			oldSource = previous.source(path)
-			if isSameFile(in.source(path), oldSource) {
+			oldSource = previous.sourcePath(path)
+			if isSameFile(in.sourcePath(path), oldSource) {
 				continue
 			}
 			old, _ = previous.inspect(path, stampOf(oldSource)) // an error sets Unusable
@@ -69,11 +69,11 @@ func (r *review) compareStoredFiles(in, previous *watchedPath) (found []string) 
 			continue
 		}
 		v, err := in.inspect(path, stamps[path])
-		v.compareEnd(in.source(path), oldSource)
+		v.detectTruncation(in.sourcePath(path), oldSource)
 		if err != nil && !old.Unusable {
-			found = append(found, strings.ReplaceAll(err.Error(), in.source(path), r.g.Name(path)))
-		} else if reason := v.damage(old); reason != "" {
-			found = append(found, r.g.Name(path)+" "+reason)
+			found = append(found, strings.ReplaceAll(err.Error(), in.sourcePath(path), r.validator.RelativeName(path)))
+		} else if reason := v.damageReason(old); reason != "" {
+			found = append(found, r.validator.RelativeName(path)+" "+reason)
 		}
 	}
 	return found
@@ -82,6 +82,6 @@ func (r *review) compareStoredFiles(in, previous *watchedPath) (found []string) 
 // isSameFile reports whether two paths lead to one file, as those of an unchanged file in two versions do.
 func isSameFile(a, b string) bool {
 	first, err := os.Stat(a)
-	second, also := os.Stat(b)
-	return err == nil && also == nil && os.SameFile(first, second)
+	second, secondErr := os.Stat(b)
+	return err == nil && secondErr == nil && os.SameFile(first, second)
 }

@@ -17,8 +17,8 @@ import (
 // node has loaded by itself, until a command has reported it. The map is nil if an older version wrote the record.
 type knownDefects map[string]bool
 
-// absent returns the defects that k lacks.
-func (k knownDefects) absent(defects []strict.Finding) []strict.Finding {
+// filterNew returns the defects that k lacks.
+func (k knownDefects) filterNew(defects []strict.Finding) []strict.Finding {
 	return filterFindings(defects, func(x strict.Finding) bool {
 		_, known := k[x.Key]
 		return !known
@@ -36,9 +36,9 @@ func (k knownDefects) unreported(defects []strict.Finding) []strict.Finding {
 // Defects returns the defects of the running configuration. The caller must not modify them.
 func (g *Validator) Defects() []strict.Finding { return *g.defects.Load() }
 
-// JudgeVersion returns those defects of a proposed version that the running configuration lacks, and the keys of those
+// ClassifyVersionDefects returns those defects of a proposed version that the running configuration lacks, and the keys of those
 // that it is known to have. It leaves open relays to Hazards. authored means that f comes from this node's directory.
-func (g *Validator) JudgeVersion(f *config.File, defects []strict.Finding, authored bool) (added []strict.Finding, known []string) {
+func (g *Validator) ClassifyVersionDefects(f *config.File, defects []strict.Finding, authored bool) (added []strict.Finding, known []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.running == nil {
@@ -62,12 +62,12 @@ func (g *Validator) JudgeVersion(f *config.File, defects []strict.Finding, autho
 }
 
 // HasAccepted reports whether the node with the data directory of f has accepted any configuration.
-func HasAccepted(f *config.File) bool { return readRecord(f.Data).Settings != "" }
+func HasAccepted(f *config.File) bool { return readRecord(f.DataDir).Settings != "" }
 
-// JudgeFile returns those defects of f that the node with the same data directory has not accepted, for another process
+// NewDefectsInFile returns those defects of f that the node with the same data directory has not accepted, for another process
 // such as the check command. f may be a staged copy of that node's file. Without such a node, all defects are new.
-func (g *Validator) JudgeFile(f *config.File, defects []strict.Finding) []strict.Finding {
-	accepted := readRecord(f.Data)
+func (g *Validator) NewDefectsInFile(f *config.File, defects []strict.Finding) []strict.Finding {
+	accepted := readRecord(f.DataDir)
 	if accepted.Settings == "" {
 		return defects
 	}
@@ -93,29 +93,29 @@ func (g *Validator) JudgeFile(f *config.File, defects []strict.Finding) []strict
 
 // compareSettings returns the result of Options.Compare for the accepted settings and next, or nil if the former are unknown.
 func (r *review) compareSettings(next *config.File) []strict.Finding {
-	if r.g.o.Compare == nil || r.previousText == nil {
+	if r.validator.o.Compare == nil || r.previousText == nil {
 		return nil
 	}
-	previous := r.g.running
+	previous := r.validator.running
 	if previous == nil {
 		replaced, _ := r.acceptedCopies()
 		var err error
-		previous, err = r.g.o.Load(r.previousText, r.path, config.Options{Node: r.node, Running: true, Copies: r.g.store.Root(), Replaced: replaced})
+		previous, err = r.validator.o.Load(r.previousText, r.path, config.Options{Node: r.node, NodeIsRunning: true, CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: replaced})
 		if err != nil {
 			return nil
 		}
 	}
-	return r.g.o.Compare(previous, next)
+	return r.validator.o.Compare(previous, next)
 }
 
 // withoutOld returns the defects that the accepted configuration lacks. The record is not the last word, because the
 // checks of an older version, or of a node that had no peers yet, found less.
 func (r *review) withoutOld(defects []strict.Finding) []strict.Finding {
-	added := r.previous.Defects.absent(defects)
+	added := r.previous.Defects.filterNew(defects)
 	if len(added) == 0 || r.previousText == nil {
 		return added
 	}
-	if r.route != triggerStart && r.previous.Defects != nil && !slices.ContainsFunc(added, isInSettings) {
+	if r.trigger != triggerStart && r.previous.Defects != nil && !slices.ContainsFunc(added, isInSettings) {
 		return added // this process has judged the tables, and need not parse their copies
 	}
 	replaced, exact := r.acceptedCopies()
@@ -128,19 +128,19 @@ func (r *review) withoutOld(defects []strict.Finding) []strict.Finding {
 	for _, x := range previous.build(r.previousText, nil).defects() {
 		old[x.Key] = true
 	}
-	return old.absent(added)
+	return old.filterNew(added)
 }
 
 // acceptedCopies returns the inputs to read from their copies in order to build the accepted configuration. exact is
 // false if a table without a copy has changed.
-func (r *review) acceptedCopies() (homes []string, exact bool) {
+func (r *review) acceptedCopies() (editPaths []string, exact bool) {
 	exact = true
 	copied := map[string]bool{}
 	for path, v := range r.previous.Files {
 		if stampOf(path) == v.Stamp {
 			continue
 		}
-		if v.Copied && r.g.store.Has(v.Input) {
+		if v.Copied && r.validator.store.HasCopy(v.Input) {
 			copied[v.Input] = true
 		} else if v.Table.Bytes > 0 || v.Table.Blank {
 			exact = false
@@ -155,13 +155,13 @@ func (r *review) defectsInSettings(o *buildResult) []strict.Finding {
 	if len(r.changed) == 0 || r.previous.Profile == nil {
 		return nil
 	}
-	return r.previous.Defects.absent(filterFindings(withoutOpenRelays(o.defects()), isInSettings))
+	return r.previous.Defects.filterNew(filterFindings(withoutOpenRelays(o.defects()), isInSettings))
 }
 
 // exposures describes how the outcome lets more untrusted clients relay than the running configuration, without being
 // an open relay. A start is not judged, because it has no other table to use.
 func (r *review) exposures() (found []string) {
-	if r.route == triggerStart || r.previous.Defects == nil {
+	if r.trigger == triggerStart || r.previous.Defects == nil {
 		return nil
 	}
 	for _, x := range filterFindings(r.defectsInSettings(r.outcome), relaycheck.IsExposure) {
@@ -170,14 +170,14 @@ func (r *review) exposures() (found []string) {
 	return found
 }
 
-// judgeDefects returns the new defects for which the settings are refused. It records the new lines of tables that the
+// blockingDefects returns the new defects for which the settings are refused. It records the new lines of tables that the
 // node would load without being asked, since refusing those would only hold back the rest.
-func (r *review) judgeDefects(edited bool) (refused []strict.Finding) {
-	if r.route == TriggerForce || r.previous.Profile == nil {
+func (r *review) blockingDefects(edited bool) (refused []strict.Finding) {
+	if r.trigger == TriggerForce || r.previous.Profile == nil {
 		return nil
 	}
-	if r.route == triggerStart {
-		if !edited || r.tolerant || r.previousText == nil || r.settings.deployed {
+	if r.trigger == triggerStart {
+		if !edited || r.allowNewDefects || r.previousText == nil || r.settings.externallyManaged {
 			return nil
 		}
 		refused = r.withoutOld(filterFindings(withoutOpenRelays(r.outcome.defects()), isInSettings))
@@ -188,7 +188,7 @@ func (r *review) judgeDefects(edited bool) (refused []strict.Finding) {
 		refused = r.compareSettings(r.outcome.file)
 	} else {
 		defects = filterFindings(defects, func(x strict.Finding) bool { return x.InTable })
-		r.uselessLines = r.previous.Defects.unreported(defects)
+		r.ineffectiveLines = r.previous.Defects.unreported(defects)
 	}
 	changed := map[string]bool{}
 	for _, paths := range r.changed {
@@ -199,7 +199,7 @@ func (r *review) judgeDefects(edited bool) (refused []strict.Finding) {
 	for _, x := range r.withoutOld(defects) {
 		path, _ := filepath.Abs(x.File) // on error, it matches no file
 		if x.InTable && (!edited || changed[path]) {
-			r.uselessLines = append(r.uselessLines, x)
+			r.ineffectiveLines = append(r.ineffectiveLines, x)
 		} else {
 			refused = append(refused, x)
 		}
@@ -209,7 +209,7 @@ func (r *review) judgeDefects(edited bool) (refused []strict.Finding) {
 
 // recordDefects returns the value of acceptedRecord.Defects after the review has been accepted.
 func (r *review) recordDefects() knownDefects {
-	unattended := r.route == TriggerPoll || r.route == triggerStart || r.route == TriggerPartial
+	unattended := r.trigger == TriggerPoll || r.trigger == triggerStart || r.trigger == TriggerPartial
 	all := knownDefects{}
 	for _, x := range r.outcome.defects() {
 		reported, known := r.previous.Defects[x.Key]

@@ -22,7 +22,7 @@ func buildWithDefects(text []byte, path string, o config.Options) (*config.File,
 	}
 	var defects []strict.Finding
 	add := func(file, key string, inTable bool) {
-		defects = append(defects, strict.Finding{ConfigError: strict.ConfigError{File: file, Message: key}, Harmful: true, InTable: inTable, Key: key})
+		defects = append(defects, strict.Finding{ConfigError: strict.ConfigError{File: file, Message: key}, IsDefect: true, InTable: inTable, Key: key})
 	}
 	for label := range strings.SplitSeq(f.Hostname, ".") {
 		if strings.HasPrefix(label, "bad") {
@@ -56,7 +56,7 @@ func (n *testNode) start(hostname string) (*Validator, string) {
 	if err != nil {
 		n.Fatalf("the node does not start with %s: %v", hostname, err)
 	}
-	g.Started(s, slog.New(slog.DiscardHandler))
+	g.RecordStart(s, slog.New(slog.DiscardHandler))
 	return g, s.File.Hostname
 }
 
@@ -88,7 +88,7 @@ func (n *testNode) expectChecked(name, hostname, want string) {
 	n.Helper()
 	f, defects := n.load(name, hostname)
 	g := NewValidator(Options{Path: f.Path(), Build: buildWithDefects})
-	n.expectKeys("check of "+hostname+" in "+name, g.JudgeFile(f, defects), want)
+	n.expectKeys("check of "+hostname+" in "+name, g.NewDefectsInFile(f, defects), want)
 }
 
 func TestOnlyNewDefectsNeedForce(t *testing.T) {
@@ -152,15 +152,15 @@ func TestChangeCanBeADefectByItself(t *testing.T) {
 		if previous.Hostname == next.Hostname {
 			return nil
 		}
-		return []strict.Finding{{ConfigError: strict.ConfigError{Message: "moved"}, Harmful: true, Key: "moved"}}
+		return []strict.Finding{{ConfigError: strict.ConfigError{Message: "moved"}, IsDefect: true, Key: "moved"}}
 	}
 	g, _ := n.start("here")
 	g.o.Compare = compare
 	g.o.Load = config.Decode
 	f, _ := n.load("quorumta.yaml", "there")
-	added, _ := g.JudgeVersion(f, nil, true)
+	added, _ := g.ClassifyVersionDefects(f, nil, true)
 	n.expectKeys("push", added, "moved")
-	n.expectKeys("check", NewValidator(g.o).JudgeFile(f, nil), "moved")
+	n.expectKeys("check", NewValidator(g.o).NewDefectsInFile(f, nil), "moved")
 	if s, err := NewValidator(g.o).Select(); err != nil || s.File.Hostname != "here" {
 		t.Errorf("Select() = %+v, %v; want the accepted settings", s, err)
 	}
@@ -170,7 +170,7 @@ func TestChangeCanBeADefectByItself(t *testing.T) {
 	if err := g.Reload(TriggerForce, nil, installNothing); err != nil {
 		t.Fatal(err)
 	}
-	n.expectKeys("check after force", NewValidator(g.o).JudgeFile(f, nil), "")
+	n.expectKeys("check after force", NewValidator(g.o).NewDefectsInFile(f, nil), "")
 }
 
 func TestDefectsFromBeforeAnUpgradeAreOld(t *testing.T) {
@@ -190,8 +190,8 @@ func TestDefectsFromBeforeAnUpgradeAreOld(t *testing.T) {
 		if got != "other.bad1" {
 			t.Errorf("%s: the node starts with %s, want the unrelated edit", cluster, got)
 		}
-		if err := g.Reload(TriggerReload, nil, installNothing); err != nil || len(g.UselessLines()) > 0 {
-			t.Errorf("%s: Reload() = %v with %v, want no objection", cluster, err, g.UselessLines())
+		if err := g.Reload(TriggerReload, nil, installNothing); err != nil || len(g.IneffectiveLines()) > 0 {
+			t.Errorf("%s: Reload() = %v with %v, want no objection", cluster, err, g.IneffectiveLines())
 		}
 		n.expectKeys("running", g.Defects(), "bad1 bad-line")
 	}
@@ -211,18 +211,18 @@ func TestUselessLineIsLoadedAndReportedOnce(t *testing.T) {
 				n.expectKeys("running", g.Defects(), "bad-new bad-old")
 				g, _ = n.start("good")
 				f, defects := n.load("staged.yaml", "good")
-				added, _ := g.JudgeVersion(f, defects, false)
+				added, _ := g.ClassifyVersionDefects(f, defects, false)
 				n.expectKeys("another node's push", added, "")
 			}
 			n.expectChecked("quorumta.yaml", "good", "bad-new")
 			f, defects := n.load("quorumta.yaml", "good")
-			added, _ := g.JudgeVersion(f, defects, true)
+			added, _ := g.ClassifyVersionDefects(f, defects, true)
 			n.expectKeys("apply", added, "bad-new")
 			for _, want := range []string{"bad-new", ""} {
 				if err := g.Reload(TriggerReload, nil, installNothing); err != nil {
 					t.Fatal(err)
 				}
-				n.expectKeys(fmt.Sprint("reload, polled: ", polled), g.UselessLines(), want)
+				n.expectKeys(fmt.Sprint("reload, polled: ", polled), g.IneffectiveLines(), want)
 			}
 		}
 	}

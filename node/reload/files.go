@@ -24,12 +24,12 @@ import (
 // watchedPath is a file or directory that the gate watches, with all settings that name it.
 type watchedPath struct {
 	config.FileRef
-	// home is where administrators edit it. Path differs if it is read from a stored version.
-	home string
+	// editPath is where administrators edit it. Path differs if it is read from a stored version.
+	editPath string
 	// tables holds the ways in which its files are parsed, by the name of the table.
-	tables  map[string]table.Options
-	aliases bool
-	memo    *memo.Store
+	tables      map[string]table.Options
+	isAliasFile bool
+	memo        *memo.Store
 	// excluded reports whether a file in the directory is none of its own.
 	excluded func(path string) bool
 }
@@ -42,24 +42,24 @@ func watchedPathsOf(f *config.File, store *memo.Store) (all []*watchedPath) {
 	}
 	excluded := nodeFiles(f)
 	byPath := map[string]*watchedPath{}
-	for _, n := range f.Needs() {
+	for _, n := range f.FileRefs() {
 		name, options := tableOf(f, n.Key)
 		isAliases := strings.Contains(n.Key, ".redirect.files[")
-		if (!n.Pushable() && name == "" && !isAliases) || isQueriedLive(n) || (n.Written == "." && n.Pattern == "*" && name == "") {
+		if (!n.IsPushable() && name == "" && !isAliases) || isQueriedLive(n) || (n.ConfiguredPath == "." && n.Pattern == "*" && name == "") {
 			continue
 		}
 		id := filepath.Join(n.Path, n.Pattern)
 		in := byPath[id]
 		if in == nil {
-			in = &watchedPath{FileRef: n, home: n.Path, tables: map[string]table.Options{}, excluded: excluded, memo: store}
-			if !filepath.IsAbs(n.Written) {
-				in.home = filepath.Join(filepath.Dir(f.Path()), n.Written)
+			in = &watchedPath{FileRef: n, editPath: n.Path, tables: map[string]table.Options{}, excluded: excluded, memo: store}
+			if !filepath.IsAbs(n.ConfiguredPath) {
+				in.editPath = filepath.Join(filepath.Dir(f.Path()), n.ConfiguredPath)
 			}
 			byPath[id] = in
 			all = append(all, in)
 		}
 		in.Secret = in.Secret || n.Secret
-		in.aliases = in.aliases || isAliases
+		in.isAliasFile = in.isAliasFile || isAliases
 		if name != "" {
 			in.tables[name] = options
 		}
@@ -76,8 +76,8 @@ func isQueriedLive(n config.FileRef) bool {
 func nodeFiles(f *config.File) func(path string) bool {
 	dir := filepath.Dir(f.Path())
 	own := []string{filepath.Join(dir, "ca.key")}
-	for _, n := range f.Needs() {
-		if n.Local && !n.Pushable() {
+	for _, n := range f.FileRefs() {
+		if n.NodeSpecific && !n.IsPushable() {
 			own = append(own, n.Path)
 		}
 	}
@@ -92,40 +92,42 @@ func tableOf(f *config.File, key string) (string, table.Options) {
 	name := strings.TrimSuffix(key, ".file")
 	switch {
 	case strings.HasPrefix(key, "nets."):
-		return name, table.Options{Form: table.Nets, Single: true}
+		return name, table.Options{Form: table.Nets, SingleLine: true}
 	case strings.HasPrefix(key, "lists."):
-		return name, table.Options{Single: true}
+		return name, table.Options{SingleLine: true}
 	}
 	for i := range f.Lookups {
 		if l := &f.Lookups[i]; key == fmt.Sprintf("lookups[%d].file", i) {
-			return "lookups." + l.Name, table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, Locals: l.PerDomain()}
+			return "lookups." + l.Name, table.Options{Form: table.FormNamed(l.Form), Tag: l.Tag, BareLocalParts: l.IsPerDomain()}
 		}
 	}
 	return "", table.Options{}
 }
 
 // isStored reports whether the input is read from a version that the cluster has validated.
-func (in *watchedPath) isStored() bool { return in.Path != in.home }
+func (in *watchedPath) isStored() bool { return in.Path != in.editPath }
 
 // mayCopy reports whether the files may be copied. A secret elsewhere may be meant to stay off this disk.
-func (in *watchedPath) mayCopy() bool { return !in.Secret || !filepath.IsAbs(in.Written) }
+func (in *watchedPath) mayCopy() bool { return !in.Secret || !filepath.IsAbs(in.ConfiguredPath) }
 
-// source returns the path from which the file with this path below home is read.
-func (in *watchedPath) source(path string) string { return in.Path + strings.TrimPrefix(path, in.home) }
+// sourcePath returns the path from which the file with this path below home is read.
+func (in *watchedPath) sourcePath(path string) string {
+	return in.Path + strings.TrimPrefix(path, in.editPath)
+}
 
 // stamps returns the stamps of the input's files, by their paths below home.
 func (in *watchedPath) stamps() map[string]string {
 	if in.Kind == schema.File {
-		return map[string]string{in.home: stampOf(in.Path)}
+		return map[string]string{in.editPath: stampOf(in.Path)}
 	}
 	n := in.FileRef
-	if n.Secret && n.Written != "." && len(in.tables) == 0 && (n.Pattern == "*" || n.Table != "") {
+	if n.Secret && n.ConfiguredPath != "." && len(in.tables) == 0 && (n.Pattern == "*" || n.Table != "") {
 		n.Pattern = "" // the computed part may contain slashes
 	}
 	all := map[string]string{}
 	paths, _ := n.Files() // files that cannot be listed count as missing
 	for _, source := range paths {
-		if path := in.home + strings.TrimPrefix(source, in.Path); !in.excluded(path) {
+		if path := in.editPath + strings.TrimPrefix(source, in.Path); !in.excluded(path) {
 			all[path] = stampOf(source)
 		}
 	}
@@ -164,11 +166,11 @@ type fileVersion struct {
 
 // inspect describes one of the input's files. The error says why it is unusable.
 func (in *watchedPath) inspect(path, stamp string) (v fileVersion, err error) {
-	v = fileVersion{Stamp: stamp, Input: in.home}
+	v = fileVersion{Stamp: stamp, Input: in.editPath}
 	if stamp == missingStamp && (in.Optional || in.Kind == schema.Directory) {
 		return v, nil
 	}
-	err = in.parse(in.source(path), &v)
+	err = in.parse(in.sourcePath(path), &v)
 	v.Unusable = err != nil
 	if _, isIO := errors.AsType[*fs.PathError](err); err != nil && in.Secret && !isIO { // it may quote a line
 		err = fmt.Errorf("%s is unreadable or invalid; quorumta check shows why", path)
@@ -195,25 +197,25 @@ func (in *watchedPath) parse(path string, v *fileVersion) error {
 		entries += t.Summary().Entries
 		invalid += t.Summary().InvalidLines
 	}
-	if in.aliases {
+	if in.isAliasFile {
 		t, err := (&aliases.Files{Now: time.Now, Memo: in.memo}).Table(path)
 		if err != nil {
 			return err
 		}
-		count, lines, bad := t.Census()
+		count, lines, bad := t.Stats()
 		entries += count
 		invalid += lines
 		v.BadAliases = bad
 	}
 	text, err := textfile.Read(path)
-	if in.aliases || len(in.tables) > 0 {
+	if in.isAliasFile || len(in.tables) > 0 {
 		v.Table = table.Summarize(text, entries, invalid)
 	}
 	return err
 }
 
-// compareEnd records whether v, the file at path, is cut off. previous is a file with its previous version, if that exists.
-func (v *fileVersion) compareEnd(path, previous string) {
+// detectTruncation records whether v, the file at path, is cut off. previous is a file with its previous version, if that exists.
+func (v *fileVersion) detectTruncation(path, previous string) {
 	if v.Table.Unterminated {
 		text, _ := textfile.Read(path) // a missing text shows nothing
 		old, _ := textfile.Read(previous)
@@ -221,12 +223,12 @@ func (v *fileVersion) compareEnd(path, previous string) {
 	}
 }
 
-// damage returns why a usable file must not replace its previous version, or "". The text follows the file's name.
-func (v fileVersion) damage(previous fileVersion) string {
+// damageReason returns why a usable file must not replace its previous version, or "". The text follows the file's name.
+func (v fileVersion) damageReason(previous fileVersion) string {
 	if v.Stamp == missingStamp || previous.Stamp == missingStamp {
 		return ""
 	}
-	if reason := v.Table.Damage(previous.Table); reason != "" {
+	if reason := v.Table.DamageReason(previous.Table); reason != "" {
 		return reason
 	}
 	first := 0

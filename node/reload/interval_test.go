@@ -18,7 +18,7 @@ func TestSlowStartCheckIsRepeatedLessOften(t *testing.T) {
 		{duration: 3 * time.Second, interval: 150 * time.Second, err: errors.New("no such user")},
 	} {
 		for age, want := range map[time.Duration]bool{x.interval / 2: false, x.interval: true} {
-			c := startCheck{at: time.Now().Add(-age), duration: x.duration, err: x.err, stamps: map[string]string{}}
+			c := startCheck{checkedAt: time.Now().Add(-age), duration: x.duration, err: x.err, stamps: map[string]string{}}
 			if got := c.isDue(); got != want {
 				t.Errorf("a check of %v with error %v: isDue() = %t after %v, want %t", x.duration, x.err, got, age, want)
 			}

@@ -20,8 +20,8 @@ import (
 type signingKeySet struct {
 	// byName holds the keys by their paths as the configuration has them. A computed path without any file has an
 	// entry under its pattern.
-	byName map[string]signingKey
-	needs  []config.FileRef
+	byName   map[string]signingKey
+	fileRefs []config.FileRef
 }
 
 // signingKey is the result of loading one key.
@@ -43,20 +43,20 @@ func ReadSigningKeys(f *config.File) *signingKeySet {
 	if len(optional) == 0 || f.Cluster.Witness {
 		return k
 	}
-	store := compile.Keys(slog.New(slog.DiscardHandler))
-	for _, n := range compile.Needs(f) {
+	store := compile.NewSigningKeyCache(slog.New(slog.DiscardHandler))
+	for _, n := range compile.FileRefs(f) {
 		mayLack, signs := optional[n.Key]
 		if !signs {
 			continue
 		}
-		k.needs = append(k.needs, n)
+		k.fileRefs = append(k.fileRefs, n)
 		paths, err := signingKeyFiles(f, n)
 		if len(paths) == 0 && (err != nil || !mayLack) && n.Pattern != "*" {
-			k.byName[filepath.Join(n.Written, n.Pattern)] = signingKey{err: cmp.Or(err, fs.ErrNotExist)}
+			k.byName[filepath.Join(n.ConfiguredPath, n.Pattern)] = signingKey{err: cmp.Or(err, fs.ErrNotExist)}
 		}
 		for _, file := range paths {
 			key, err := store.Get(file)
-			k.byName[filepath.Join(n.Written, strings.TrimPrefix(file, n.Path))] = signingKey{err, err == nil && key.IsWeak()}
+			k.byName[filepath.Join(n.ConfiguredPath, strings.TrimPrefix(file, n.Path))] = signingKey{err, err == nil && key.IsWeak()}
 		}
 	}
 	return k
@@ -64,14 +64,14 @@ func ReadSigningKeys(f *config.File) *signingKeySet {
 
 // signingKeyFiles returns the files that n can name, without those that evidently serve another purpose.
 func signingKeyFiles(f *config.File, n config.FileRef) ([]string, error) {
-	if n.Pattern == "*" && n.Written != "." {
+	if n.Pattern == "*" && n.ConfiguredPath != "." {
 		n.Pattern = "" // the computed part may contain slashes
 	}
 	paths, err := n.Files()
 	if n.Kind == schema.File {
 		return paths, err
 	}
-	needs := f.Needs()
+	refs := f.FileRefs()
 	anyEnding := n.Pattern == "" || strings.HasSuffix(n.Pattern, "*")
 	return slices.DeleteFunc(paths, func(file string) bool {
 		extension := filepath.Ext(file)
@@ -83,8 +83,8 @@ func signingKeyFiles(f *config.File, n config.FileRef) ([]string, error) {
 		case anyEnding && slices.Contains([]string{".txt", ".pub", ".dns", ".md"}, extension):
 			return true
 		}
-		return slices.ContainsFunc(needs, func(other config.FileRef) bool {
-			return other.Kind == schema.File && filepath.Clean(other.Written) == filepath.Join(n.Written, strings.TrimPrefix(file, n.Path))
+		return slices.ContainsFunc(refs, func(other config.FileRef) bool {
+			return other.Kind == schema.File && filepath.Clean(other.ConfiguredPath) == filepath.Join(n.ConfiguredPath, strings.TrimPrefix(file, n.Path))
 		})
 	}), err
 }
@@ -136,8 +136,8 @@ func (k *signingKeySet) LostSince(previous map[string]bool) (found []string) {
 
 // canSelect reports whether a rule can name the key at this path.
 func (k *signingKeySet) canSelect(name string) bool {
-	return slices.ContainsFunc(k.needs, func(n config.FileRef) bool {
-		rest, _ := filepath.Rel(n.Written, name)
+	return slices.ContainsFunc(k.fileRefs, func(n config.FileRef) bool {
+		rest, _ := filepath.Rel(n.ConfiguredPath, name)
 		matches, _ := filepath.Match(n.Pattern, rest) // the pattern is escaped
 		return n.Covers(name) && (n.Kind == schema.File || n.Pattern == "*" || matches)
 	})

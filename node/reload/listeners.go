@@ -24,7 +24,7 @@ func listenerHazards(running, next *config.File) (found []string) {
 			}
 		}
 	}
-	if len(running.Listeners) > 0 && len(next.Listeners) == 0 && next.Shares("listeners") {
+	if len(running.Listeners) > 0 && len(next.Listeners) == 0 && next.SharesSection("listeners") {
 		found = append(found, "the node would have no listeners")
 	}
 	return found
@@ -40,14 +40,14 @@ func replacesListener(l, old value.Listener, running, next []value.Listener) boo
 // hasSamePort reports whether two TCP addresses have the same port.
 func hasSamePort(a, b string) bool {
 	_, first, err := net.SplitHostPort(a)
-	_, second, _ := net.SplitHostPort(b) // "" on error
-	return err == nil && first == second
+	_, otherPort, _ := net.SplitHostPort(b) // "" on error
+	return err == nil && first == otherPort
 }
 
 // CheckNewAddresses returns an error for each new address in the shared sections of next that this process cannot listen on.
 // open has the addresses that it already listens on.
-func CheckNewAddresses(next, open *config.File) (errs []error) {
-	own := slices.Concat(sectionAddresses(open, "listeners"), sectionAddresses(open, "web"), sectionAddresses(open, "api"))
+func CheckNewAddresses(next, running *config.File) (errs []error) {
+	own := slices.Concat(sectionAddresses(running, "listeners"), sectionAddresses(running, "web"), sectionAddresses(running, "api"))
 	for _, section := range next.SharedSections {
 		for _, address := range sectionAddresses(next, section) {
 			err := probeAddress(address, own)
@@ -95,7 +95,7 @@ func probeAddress(address string, own []string) error {
 
 // listenAddresses returns the listen addresses of f. Some may be "".
 func listenAddresses(f *config.File) []string {
-	return append(sectionAddresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen, f.Admin.Metrics, f.Cluster.Listen, f.Admin.Socket, f.Admin.Queue)
+	return append(sectionAddresses(f, "listeners"), f.Web.Listen, f.API.Listen, f.Admin.Listen, f.Admin.Metrics, f.Cluster.Listen, f.Admin.Socket, f.Admin.QueueSocket)
 }
 
 // sectionAddresses returns the listen addresses in a top-level section.

@@ -40,8 +40,8 @@ type buildResult struct {
 	err  error
 	Findings
 	keys *signingKeySet
-	// harmful caches the result of Defects.
-	harmful []strict.Finding
+	// cachedDefects caches the result of Defects.
+	cachedDefects []strict.Finding
 }
 
 // startError returns the error that would keep a node from starting, or nil.
@@ -55,17 +55,17 @@ func (o *buildResult) startError() error {
 // defects returns the harmful findings of a configuration that has been loaded, and otherwise nil.
 func (o *buildResult) defects() []strict.Finding {
 	if o.Defects != nil {
-		o.harmful = o.Defects()
+		o.cachedDefects = o.Defects()
 		o.Defects = nil
 	}
-	return o.harmful
+	return o.cachedDefects
 }
 
 // profile returns the profile of a configuration that has been loaded.
 func (o *buildResult) profile() *safetyProfile {
-	p := &safetyProfile{RelayCheck: relaycheck.Current, Addresses: listenAddresses(o.file), NoMail: o.NoMail != "", Keys: o.keys.Usable(), Revoked: o.Revoked}
+	p := &safetyProfile{RelayCheck: relaycheck.VersionCurrent, Addresses: listenAddresses(o.file), NoMail: o.NoMailReason != "", Keys: o.keys.Usable(), Revoked: o.RevokedUsers}
 	for _, l := range o.file.Listeners {
-		p.Listeners = append(p.Listeners, listenerProfile{l.Name, l.Address, l.Proxy, o.Open[l.Name] != ""})
+		p.Listeners = append(p.Listeners, listenerProfile{l.Name, l.Address, l.Proxy, o.OpenRelays[l.Name] != ""})
 	}
 	return p
 }
@@ -76,14 +76,14 @@ func (o *buildResult) openedRelays(previous *safetyProfile, strict bool) (found 
 	if o.file == nil || previous == nil {
 		return nil
 	}
-	for _, name := range slices.Sorted(maps.Keys(o.Open)) {
+	for _, name := range slices.Sorted(maps.Keys(o.OpenRelays)) {
 		wasOpen := func(old listenerProfile) bool {
 			renamed := slices.ContainsFunc(o.file.Listeners, func(l value.Listener) bool { return l.Name == name && l.Address == old.Address })
 			return old.Open && (old.Name == name || renamed)
 		}
 		warning, upgraded := o.OlderOpenings[name][previous.RelayCheck]
 		if !upgraded || (strict && warning == "") {
-			warning = o.Open[name]
+			warning = o.OpenRelays[name]
 		}
 		if warning != "" && !slices.ContainsFunc(previous.Listeners, wasOpen) {
 			found = append(found, strings.TrimPrefix(warning, o.file.Path()+": "))
@@ -99,10 +99,10 @@ func (o *buildResult) losses(previous *safetyProfile) (found []string) {
 		old.Listeners = append(old.Listeners, value.Listener{Name: l.Name, Address: l.Address, Proxy: l.Proxy})
 	}
 	found = slices.Concat(listenerHazards(old, o.file), o.keys.LostSince(previous.Keys))
-	if o.NoMail != "" && !previous.NoMail {
-		found = append(found, "this configuration would stop all mail: "+o.NoMail)
+	if o.NoMailReason != "" && !previous.NoMail {
+		found = append(found, "this configuration would stop all mail: "+o.NoMailReason)
 	}
-	for _, user := range without(o.Revoked, previous.Revoked) {
+	for _, user := range without(o.RevokedUsers, previous.Revoked) {
 		found = append(found, "this configuration restores the revoked credentials of "+user)
 	}
 	return found
@@ -110,12 +110,12 @@ func (o *buildResult) losses(previous *safetyProfile) (found []string) {
 
 // errorMessages returns the errors in err without their positions, which an unrelated edit would change.
 func errorMessages(err error) (all []string) {
-	faults, ok := errors.AsType[strict.ConfigErrors](err)
+	configErrs, ok := errors.AsType[strict.ConfigErrors](err)
 	if !ok && err != nil {
 		return []string{err.Error()}
 	}
-	for _, fault := range faults {
-		all = append(all, fault.Message)
+	for _, configErr := range configErrs {
+		all = append(all, configErr.Message)
 	}
 	return all
 }

@@ -39,15 +39,15 @@ type rejectedVersion struct {
 }
 
 // readRecord returns the record in a data directory, or the zero value if it is missing or damaged.
-func readRecord(data string) (r acceptedRecord) {
-	text, err := os.ReadFile(filepath.Join(data, recordFile))
+func readRecord(dataDir string) (r acceptedRecord) {
+	text, err := os.ReadFile(filepath.Join(dataDir, recordFile))
 	if err != nil || json.Unmarshal(text, &r) != nil {
 		return acceptedRecord{}
 	}
 	if r.Profile != nil && r.Profile.RelayCheck == 0 { // older versions omit it
-		r.Profile.RelayCheck = relaycheck.WholeTables
+		r.Profile.RelayCheck = relaycheck.VersionWholeTables
 		if r.Path == "" {
-			r.Profile.RelayCheck = relaycheck.FirstEntries
+			r.Profile.RelayCheck = relaycheck.VersionFirstEntries
 		}
 	}
 	return r
@@ -70,13 +70,13 @@ func (r acceptedRecord) describes(path string) bool {
 	return path == standardPath
 }
 
-// adoptRecord reports whether a node has run with this configuration file, and selects that node's copies.
-func (g *Validator) adoptRecord() bool {
+// loadRecord reports whether a node has run with this configuration file, and selects that node's copies.
+func (g *Validator) loadRecord() bool {
 	if _, ok := g.lastAccepted(); ok {
 		return true
 	}
 	if s, err := readSettings(g.o.Path); err == nil {
-		if r := readRecord(s.data); r.describes(g.path) && (r.Node == "" || r.Node == g.o.Node) {
+		if r := readRecord(s.dataDir); r.describes(g.path) && (r.Node == "" || r.Node == g.o.Node) {
 			g.store = store.OpenLastGood(g.path, r.Node)
 			return true
 		}
@@ -87,14 +87,14 @@ func (g *Validator) adoptRecord() bool {
 // acceptLocked makes the result of a review the accepted configuration.
 func (g *Validator) acceptLocked(r *review) {
 	next := acceptedRecord{Path: g.path, Node: g.o.Node, Settings: r.settings.digest, Profile: r.previous.Profile, Defects: r.previous.Defects, Files: r.files, Rejected: map[string]rejectedVersion{}}
-	if r.outcome.file != nil && len(r.unreplaced()) == 0 && !r.incomplete { // otherwise the node runs something else
+	if r.outcome.file != nil && len(r.rejectedWithoutCopy()) == 0 && !r.incomplete { // otherwise the node runs something else
 		next.Profile = r.outcome.profile()
 		next.Profile.Addresses = append(next.Profile.Addresses, without(g.openAddresses(), next.Profile.Addresses)...)
 		next.Defects = r.recordDefects()
 		g.defects.Store(new(r.outcome.defects()))
 	}
 	for _, x := range r.rejected {
-		if !x.broken && !x.unfinished { // a start judges those by itself
+		if !x.unloadable && !x.unfinished { // a start judges those by itself
 			next.Rejected[x.Path] = rejectedVersion{x.stamp, x.Reason}
 		}
 		if old, ok := findRejection(*g.rejected.Load(), x.Path); !ok || old.Reason != x.Reason {
@@ -121,16 +121,16 @@ func (g *Validator) copyFiles(r *review) (failure error) {
 	wanted := map[string]bool{}
 	for _, in := range r.inputs {
 		for path, v := range r.files {
-			if v.Input != in.home {
+			if v.Input != in.editPath {
 				continue
 			}
 			switch {
-			case r.settings.deployed || !in.mayCopy() || v.Unusable:
+			case r.settings.externallyManaged || !in.mayCopy() || v.Unusable:
 				v.Copied = false
 			case v.Stamp == missingStamp:
 				v.Copied = true
-			case !v.Copied || !g.store.Has(path):
-				err := g.copyFile(in.source(path), path, v.Stamp)
+			case !v.Copied || !g.store.HasCopy(path):
+				err := g.copyFile(in.sourcePath(path), path, v.Stamp)
 				v.Copied = err == nil
 				if err != nil && !errors.Is(err, errFileChanged) {
 					failure = err
@@ -167,10 +167,10 @@ func (g *Validator) copyFile(source, path, stamp string) error {
 
 // saveSettings stores the accepted settings, or else deletes the outdated ones.
 func (g *Validator) saveSettings(r *review) error {
-	if r.settings.deployed {
+	if r.settings.externallyManaged {
 		return g.store.RemoveSettings()
 	}
-	if err := g.store.SaveSettings(r.settings.complete); err != nil {
+	if err := g.store.SaveSettings(r.settings.expandedText); err != nil {
 		return errors.Join(err, g.store.RemoveSettings())
 	}
 	return nil
@@ -178,10 +178,10 @@ func (g *Validator) saveSettings(r *review) error {
 
 // saveRecord writes the record, or else deletes the outdated one.
 func (g *Validator) saveRecord() error {
-	if g.first == nil {
+	if g.startConfig == nil {
 		return nil
 	}
-	name := filepath.Join(g.first.Data, recordFile)
+	name := filepath.Join(g.startConfig.DataDir, recordFile)
 	text, err := json.Marshal(g.accepted)
 	if err == nil {
 		err = fileutil.ReplaceAtomically(name, text)

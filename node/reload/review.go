@@ -14,18 +14,18 @@ import (
 
 // review is one validation of some settings and their files. It changes nothing.
 type review struct {
-	g        *Validator
-	route    Trigger
-	settings settings
+	validator *Validator
+	trigger   Trigger
+	settings  settings
 	// path and node are the file name and the node name with which the settings are loaded.
 	path, node string
 	// previous is what has been accepted, and previousText its settings, or nil if they are unknown.
 	previous     acceptedRecord
 	previousText []byte
-	// unsettled, if set, recognizes the files that are still being written. They are left to a later review.
-	unsettled func(path, stamp string) bool
-	// tolerant lets a start accept settings with a new defect.
-	tolerant bool
+	// isBeingWritten, if set, recognizes the files that are still being written. They are left to a later review.
+	isBeingWritten func(path, stamp string) bool
+	// allowNewDefects lets a start accept settings with a new defect.
+	allowNewDefects bool
 
 	// The other fields are results.
 	inputs []*watchedPath
@@ -40,20 +40,20 @@ type review struct {
 	// incomplete is set if any file was unsettled.
 	incomplete bool
 	outcome    *buildResult
-	// uselessLines holds the new defects in tables that do not keep the settings from being loaded.
-	uselessLines []strict.Finding
+	// ineffectiveLines holds the new defects in tables that do not keep the settings from being loaded.
+	ineffectiveLines []strict.Finding
 	// defective is set if the settings are refused for a new defect.
 	defective bool
 }
 
 // newReview returns a review against the configuration that the node runs.
-func (g *Validator) newReview(route Trigger, s settings) *review {
-	r := &review{g: g, route: route, settings: s, path: g.o.Path, node: g.o.Node, previous: g.accepted}
+func (g *Validator) newReview(trigger Trigger, s settings) *review {
+	r := &review{validator: g, trigger: trigger, settings: s, path: g.o.Path, node: g.o.Node, previous: g.accepted}
 	if g.current != nil {
-		r.previousText = g.current.settings.complete
+		r.previousText = g.current.settings.expandedText
 	}
-	if g.first != nil && route != triggerStart {
-		r.node = g.first.Node
+	if g.startConfig != nil && trigger != triggerStart {
+		r.node = g.startConfig.Node
 	}
 	return r
 }
@@ -64,7 +64,7 @@ func (r *review) run() error {
 	if err != nil {
 		return err
 	}
-	r.inputs = watchedPathsOf(declared, r.g.o.Memo)
+	r.inputs = watchedPathsOf(declared, r.validator.o.Memo)
 	r.stamps = map[string]string{}
 	r.files = map[string]fileVersion{}
 	r.changed = map[*watchedPath][]string{}
@@ -72,19 +72,19 @@ func (r *review) run() error {
 		r.compareFiles(in)
 	}
 	r.outcome = r.build(r.settings.text, r.postponed)
-	if r.route != TriggerForce && len(r.fileProblems(r.outcome)) > 0 {
-		r.blameFiles()
-		r.blameUncopiedTables()
+	if r.trigger != TriggerForce && len(r.fileProblems(r.outcome)) > 0 {
+		r.rejectFaultyFiles()
+		r.rejectUncopiedTables()
 	}
 	slices.Sort(r.replaced)
-	return r.verdict()
+	return r.checkLoadable()
 }
 
 // compareFiles compares each changed file of an input with its accepted version.
 func (r *review) compareFiles(in *watchedPath) {
 	stamps := in.stamps()
 	for path, old := range r.previous.Files {
-		if _, listed := stamps[path]; !listed && old.Input == in.home && old.Stamp != missingStamp && stampOf(in.source(path)) == missingStamp {
+		if _, listed := stamps[path]; !listed && old.Input == in.editPath && old.Stamp != missingStamp && stampOf(in.sourcePath(path)) == missingStamp {
 			stamps[path] = missingStamp
 		}
 	}
@@ -94,7 +94,7 @@ func (r *review) compareFiles(in *watchedPath) {
 		if known {
 			r.files[path] = old
 		}
-		if stamp != old.Stamp && r.unsettled != nil && r.unsettled(path, stamp) {
+		if stamp != old.Stamp && r.isBeingWritten != nil && r.isBeingWritten(path, stamp) {
 			r.postpone(in, path)
 			continue
 		}
@@ -105,11 +105,11 @@ func (r *review) compareFiles(in *watchedPath) {
 		v, err := in.inspect(path, stamp)
 		// Deleting a file of credentials revokes them.
 		exempt := in.isStored() || (stamp == missingStamp && (in.Key == "api.keys" || in.Key == "web.passwords"))
-		if reason := r.objection(in, path, v, err); reason != "" && !exempt {
-			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, broken: err != nil})
+		if reason := r.rejectionReason(in, path, v, err); reason != "" && !exempt {
+			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, unloadable: err != nil})
 			continue
 		}
-		if reason := r.unfinished(in, path, v); reason != "" && !exempt {
+		if reason := r.postponeReason(in, path, v); reason != "" && !exempt {
 			r.reject(in, Rejection{Path: path, Reason: reason, stamp: stamp, unfinished: true})
 			continue
 		}
@@ -123,44 +123,44 @@ func (r *review) compareFiles(in *watchedPath) {
 // postpone leaves a file as it is, accepted or rejected.
 func (r *review) postpone(in *watchedPath, path string) {
 	r.incomplete = true
-	if x, ok := findRejection(r.g.current.rejected, path); ok {
+	if x, ok := findRejection(r.validator.current.rejected, path); ok {
 		r.reject(in, x)
 	} else if r.hasCopy(in) {
-		r.postponed = append(r.postponed, in.home)
+		r.postponed = append(r.postponed, in.editPath)
 	}
 }
 
-// objection returns why a changed file is rejected by itself, or "". v and err are the results of inspecting it.
-func (r *review) objection(in *watchedPath, path string, v fileVersion, err error) string {
+// rejectionReason returns why a changed file is rejected by itself, or "". v and err are the results of inspecting it.
+func (r *review) rejectionReason(in *watchedPath, path string, v fileVersion, err error) string {
 	old, known := r.previous.Files[path]
 	switch {
 	case !known || old.Unusable:
 		return ""
 	case err != nil:
 		return err.Error()
-	case r.route == TriggerForce, r.route == triggerStart && r.settings.deployed && v.Table.Blank:
+	case r.trigger == TriggerForce, r.trigger == triggerStart && r.settings.externallyManaged && v.Table.Blank:
 		return ""
 	}
-	v.compareEnd(in.source(path), r.g.store.Path(path))
-	if reason := v.damage(old); reason != "" {
-		return r.g.Name(path) + " " + reason
+	v.detectTruncation(in.sourcePath(path), r.validator.store.CopyPath(path))
+	if reason := v.damageReason(old); reason != "" {
+		return r.validator.RelativeName(path) + " " + reason
 	}
 	x, ok := r.previous.Rejected[path]
-	if r.route == triggerStart && ok && x.Stamp == v.Stamp && r.hasCopy(in) && r.settings.digest == r.previous.Settings {
+	if r.trigger == triggerStart && ok && x.Stamp == v.Stamp && r.hasCopy(in) && r.settings.digest == r.previous.Settings {
 		return x.Reason // some guards need a running node
 	}
 	return ""
 }
 
-// unfinished returns why a valid table has to wait for a reload or a start, or "".
-func (r *review) unfinished(in *watchedPath, path string, v fileVersion) string {
+// postponeReason returns why a valid table has to wait for a reload or a start, or "".
+func (r *review) postponeReason(in *watchedPath, path string, v fileVersion) string {
 	old := r.previous.Files[path]
-	reason := v.Table.Unfinished(old.Table)
-	requested := r.route != TriggerPoll && r.route != TriggerPush
+	reason := v.Table.UnfinishedReason(old.Table)
+	requested := r.trigger != TriggerPoll && r.trigger != TriggerPush
 	if reason == "" || requested || len(in.tables) == 0 || v.Stamp == missingStamp || old.Stamp == missingStamp || old.Unusable {
 		return ""
 	}
-	return r.g.Name(path) + " " + reason + "; if it is complete, run quorumta apply or quorumta reload"
+	return r.validator.RelativeName(path) + " " + reason + "; if it is complete, run quorumta apply or quorumta reload"
 }
 
 // reject keeps the accepted version of a file.
@@ -173,41 +173,41 @@ func (r *review) reject(in *watchedPath, x Rejection) {
 	if old, known := r.previous.Files[x.Path]; known {
 		r.files[x.Path] = old
 	}
-	if r.hasCopy(in) && !slices.Contains(r.replaced, in.home) {
-		r.replaced = append(r.replaced, in.home)
+	if r.hasCopy(in) && !slices.Contains(r.replaced, in.editPath) {
+		r.replaced = append(r.replaced, in.editPath)
 	}
 }
 
 // rejectChanges rejects all changed files of an input.
 func (r *review) rejectChanges(in *watchedPath, reasons []string) {
 	for _, path := range r.changed[in] {
-		r.reject(in, Rejection{Path: path, Reason: r.g.Name(path) + ": " + strings.Join(reasons, "; "), stamp: r.stamps[path]})
+		r.reject(in, Rejection{Path: path, Reason: r.validator.RelativeName(path) + ": " + strings.Join(reasons, "; "), stamp: r.stamps[path]})
 	}
 	delete(r.changed, in)
 }
 
 // hasCopy reports whether the store has the accepted version of all files of an input.
 func (r *review) hasCopy(in *watchedPath) bool {
-	if r.settings.deployed {
+	if r.settings.externallyManaged {
 		return false
 	}
 	if in.Kind == schema.File {
-		old := r.previous.Files[in.home]
-		return old.Copied && (old.Stamp == missingStamp || r.g.store.Has(in.home))
+		old := r.previous.Files[in.editPath]
+		return old.Copied && (old.Stamp == missingStamp || r.validator.store.HasCopy(in.editPath))
 	}
 	for _, old := range r.previous.Files {
-		if old.Input == in.home && !old.Copied {
+		if old.Input == in.editPath && !old.Copied {
 			return false
 		}
 	}
-	return r.g.store.Has(in.home)
+	return r.validator.store.HasCopy(in.editPath)
 }
 
 // build builds text with the copies of the rejected inputs and of some more.
-func (r *review) build(text []byte, more []string) *buildResult {
+func (r *review) build(text []byte, extraCopies []string) *buildResult {
 	o := &buildResult{}
-	options := config.Options{Node: r.node, Running: r.route != triggerStart, Copies: r.g.store.Root(), Replaced: slices.Concat(r.replaced, more)}
-	o.file, o.Findings, o.err = r.g.o.Build(text, r.path, options)
+	options := config.Options{Node: r.node, NodeIsRunning: r.trigger != triggerStart, CopiesDir: r.validator.store.CopiesDir(), ReplacedPaths: slices.Concat(r.replaced, extraCopies)}
+	o.file, o.Findings, o.err = r.validator.o.Build(text, r.path, options)
 	if o.err != nil {
 		return &buildResult{err: o.err}
 	}
@@ -220,11 +220,11 @@ func (r *review) problems(o *buildResult) []string {
 	// If the previous settings are known, building them shows which openings are new.
 	all := append(errorMessages(o.startError()), o.openedRelays(r.previous.Profile, r.previousText != nil)...)
 	// The other findings can be intended, and neither a deployment nor a start without a fallback can use force.
-	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !r.settings.deployed {
+	if o.file != nil && r.previous.Profile != nil && r.previousText != nil && !r.settings.externallyManaged {
 		all = slices.Concat(all, errorMessages(o.Deferred), o.losses(r.previous.Profile))
 	}
 	for i := range all {
-		all[i] = config.WithOriginalPaths(all[i], r.g.path)
+		all[i] = config.WithOriginalPaths(all[i], r.validator.path)
 	}
 	return all
 }
@@ -233,7 +233,7 @@ func (r *review) problems(o *buildResult) []string {
 func (r *review) fileProblems(o *buildResult) []string {
 	all := r.problems(o)
 	for _, x := range r.defectsInSettings(o) {
-		all = append(all, config.WithOriginalPaths(x.Message, r.g.path))
+		all = append(all, config.WithOriginalPaths(x.Message, r.validator.path))
 	}
 	return all
 }
@@ -241,16 +241,16 @@ func (r *review) fileProblems(o *buildResult) []string {
 // pairedKey matches the end of the keys of a certificate and its private key, which are valid only together.
 var pairedKey = lazyregexp.New(`\.(cert|key)(_file)?$`)
 
-// blameFiles rejects the changed files that cause problems. It starts from their accepted versions, and adds the
+// rejectFaultyFiles rejects the changed files that cause problems. It starts from their accepted versions, and adds the
 // changes one at a time.
-func (r *review) blameFiles() {
+func (r *review) rejectFaultyFiles() {
 	groups := map[string][]*watchedPath{}
 	var withheld []string
 	for _, in := range r.inputs {
 		if len(r.changed[in]) > 0 && r.hasCopy(in) {
 			name := pairedKey.ReplaceAllString(in.Key, "")
 			groups[name] = append(groups[name], in)
-			withheld = append(withheld, in.home)
+			withheld = append(withheld, in.editPath)
 		}
 	}
 	if len(groups) == 0 {
@@ -264,7 +264,7 @@ func (r *review) blameFiles() {
 	r.outcome = base
 	for _, name := range slices.Sorted(maps.Keys(groups)) {
 		for _, in := range groups[name] {
-			withheld = without(withheld, []string{in.home})
+			withheld = without(withheld, []string{in.editPath})
 		}
 		next := r.build(r.settings.text, slices.Concat(withheld, r.postponed))
 		caused := without(r.fileProblems(next), r.fileProblems(r.outcome))
@@ -278,9 +278,9 @@ func (r *review) blameFiles() {
 	}
 }
 
-// blameUncopiedTables rejects the changed tables that have no copy, if the same settings now open the relay. If one of
+// rejectUncopiedTables rejects the changed tables that have no copy, if the same settings now open the relay. If one of
 // them has been rejected before, the others are not blamed.
-func (r *review) blameUncopiedTables() {
+func (r *review) rejectUncopiedTables() {
 	opened := append(r.outcome.openedRelays(r.previous.Profile, false), r.exposures()...)
 	if len(opened) == 0 {
 		return
@@ -303,10 +303,10 @@ func (r *review) blameUncopiedTables() {
 	}
 }
 
-// unreplaced returns the rejected files that the configuration would read nevertheless.
-func (r *review) unreplaced() []Rejection {
+// rejectedWithoutCopy returns the rejected files that the configuration would read nevertheless.
+func (r *review) rejectedWithoutCopy() []Rejection {
 	return slices.DeleteFunc(slices.Clone(r.rejected), func(x Rejection) bool {
-		return slices.ContainsFunc(r.replaced, func(home string) bool { return x.Path == home || strings.HasPrefix(x.Path, home+"/") })
+		return slices.ContainsFunc(r.replaced, func(editPath string) bool { return x.Path == editPath || strings.HasPrefix(x.Path, editPath+"/") })
 	})
 }
 
@@ -322,12 +322,12 @@ func NeedsForce(err error) bool {
 	return ok
 }
 
-// verdict returns an error if the settings must not be loaded by the review's route.
-func (r *review) verdict() error {
-	if r.route == TriggerPush || r.route == TriggerPoll || r.outcome.err != nil {
+// checkLoadable returns an error if the settings must not be loaded by the review's route.
+func (r *review) checkLoadable() error {
+	if r.trigger == TriggerPush || r.trigger == TriggerPoll || r.outcome.err != nil {
 		return r.outcome.err
 	}
-	edited := r.route != TriggerForce && r.settings.digest != r.previous.Settings
+	edited := r.trigger != TriggerForce && r.settings.digest != r.previous.Settings
 	var caused []string
 	if edited {
 		caused = r.problems(r.outcome)
@@ -335,26 +335,26 @@ func (r *review) verdict() error {
 	if len(caused) > 0 && r.previousText != nil { // a certificate can expire without any change
 		caused = without(caused, r.problems(r.build(r.previousText, nil)))
 	}
-	harmless := len(caused) == 0 && (r.route == TriggerPartial || (r.route == TriggerReload && edited))
-	if err := r.outcome.startError(); err != nil && r.route != TriggerForce && !harmless {
+	harmless := len(caused) == 0 && (r.trigger == TriggerPartial || (r.trigger == TriggerReload && edited))
+	if err := r.outcome.startError(); err != nil && r.trigger != TriggerForce && !harmless {
 		return err
 	}
 	obstacles := r.rejected
-	if r.route == triggerStart || r.route == TriggerPartial {
-		obstacles = r.unreplaced()
+	if r.trigger == triggerStart || r.trigger == TriggerPartial {
+		obstacles = r.rejectedWithoutCopy()
 	}
 	var reasons guardError
 	for _, x := range obstacles {
-		if x.broken {
+		if x.unloadable {
 			return errors.New(x.Reason)
 		}
 		reasons = append(reasons, x.Reason)
 	}
 	reasons = append(reasons, caused...)
-	refused := r.judgeDefects(edited)
+	refused := r.blockingDefects(edited)
 	r.defective = len(refused) > 0
 	reasons = append(reasons, DescribeFindings(refused, "")...)
-	if edited && r.route != triggerStart {
+	if edited && r.trigger != triggerStart {
 		reasons = append(reasons, r.unusableSocket(r.outcome.file)...)
 	}
 	if len(reasons) > 0 {

@@ -38,7 +38,7 @@ func (g *Validator) choose(try func(StartSource, settings) error) (c startChoice
 		err = try(SourceFile, s)
 	}
 	c.refusal = err
-	if s.deployed {
+	if s.externallyManaged {
 		return c, err
 	}
 	if err != nil {
@@ -90,10 +90,10 @@ type StartPrediction struct {
 	Forcible bool
 }
 
-// Predict runs Select for another process, such as the check command. It predicts nothing unless a node has started with
+// PredictStart runs Select for another process, such as the check command. It predicts nothing unless a node has started with
 // this file before. The gate must not be used afterward.
-func (g *Validator) Predict() (p StartPrediction) {
-	if !g.adoptRecord() {
+func (g *Validator) PredictStart() (p StartPrediction) {
+	if !g.loadRecord() {
 		return p
 	}
 	g.mu.Lock()
@@ -116,7 +116,7 @@ func (g *Validator) Predict() (p StartPrediction) {
 	}
 	p.Forcible = s.refusal == nil || NeedsForce(s.refusal)
 	for _, x := range s.review.rejected {
-		p.Forcible = p.Forcible && !x.broken
+		p.Forcible = p.Forcible && !x.unloadable
 		p.Errors = append(p.Errors, errors.New(x.Reason))
 	}
 	if len(p.Errors) > 0 {

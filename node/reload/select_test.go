@@ -58,8 +58,8 @@ func buildByHostname(text []byte, path string, o config.Options) (*config.File, 
 		found.Fatal = strict.ConfigErrors{{Message: "the key is invalid"}}
 	}
 	if err == nil && strings.HasPrefix(f.Hostname, "open") {
-		found.Open = map[string]string{"mx": "an open relay"}
-		older := map[relaycheck.Version]string{relaycheck.FirstEntries: "an obvious open relay", relaycheck.WholeTables: "an obvious open relay"}
+		found.OpenRelays = map[string]string{"mx": "an open relay"}
+		older := map[relaycheck.Version]string{relaycheck.VersionFirstEntries: "an obvious open relay", relaycheck.VersionWholeTables: "an obvious open relay"}
 		since, _ := strconv.Atoi(strings.TrimPrefix(f.Hostname, "open"))
 		for v := range relaycheck.Version(since) {
 			older[v] = ""
@@ -87,7 +87,7 @@ func (n *testNode) run(hostname string) *Validator {
 	if err != nil {
 		n.Fatal(err)
 	}
-	g.Started(s, slog.New(slog.DiscardHandler))
+	g.RecordStart(s, slog.New(slog.DiscardHandler))
 	n.write("quorumta.yaml", n.settings(hostname))
 	if err := g.Reload(TriggerPush, nil, installNothing); err != nil {
 		n.Fatal(err)
@@ -129,7 +129,7 @@ func TestChoiceAtTheStart(t *testing.T) {
 				if got != want {
 					t.Errorf("%s with the file %q, after %q and %q: the node starts with %q, want %q", cluster, files[i], row.accepted, row.confirmed, got, want)
 				}
-				if p := n.newGate().Predict(); row.accepted != "" && files[i] != "[" && (p.Outcome == "") != (got == files[i]) {
+				if p := n.newGate().PredictStart(); row.accepted != "" && files[i] != "[" && (p.Outcome == "") != (got == files[i]) {
 					t.Errorf("%s with the file %q: the node starts with %q, but the prediction is %+v", cluster, files[i], got, p)
 				}
 			}
@@ -164,7 +164,7 @@ func TestEditedTableAtAStartAndAReload(t *testing.T) {
 			if got := err == nil && s.File.Lookups[0].File == path; got != want {
 				t.Errorf("%s: a start uses %q: %v, want %v (%v)", cluster, c.text, got, want, err)
 			}
-			if p := n.newGate().Predict(); (len(p.Errors) == 0) != want {
+			if p := n.newGate().PredictStart(); (len(p.Errors) == 0) != want {
 				t.Errorf("%s: the prediction for %q is %+v", cluster, c.text, p)
 			}
 			if err := g.Reload(TriggerReload, nil, installNothing); cluster == clustered && (err == nil) != want {
@@ -196,7 +196,7 @@ func TestStartWithAnotherIdentityIsPredictedToFail(t *testing.T) {
 	n.run("old")
 	for old, edited := range map[string]string{"node: n1": "node: n2", "data: .": "data: elsewhere"} {
 		n.write("quorumta.yaml", strings.Replace(n.settings("old"), old, edited, 1))
-		if p := n.newGate().Predict(); len(p.Errors) == 0 {
+		if p := n.newGate().PredictStart(); len(p.Errors) == 0 {
 			t.Errorf("%s: the prediction is %+v", edited, p)
 		}
 	}
@@ -205,10 +205,10 @@ func TestStartWithAnotherIdentityIsPredictedToFail(t *testing.T) {
 // downgradeRecord rewrites the record as the release with this version of the check writes it.
 func (n *testNode) downgradeRecord(v relaycheck.Version) {
 	r := readRecord(n.dir)
-	if v < relaycheck.Current {
+	if v < relaycheck.VersionCurrent {
 		r.Profile.RelayCheck = 0
 	}
-	if v < relaycheck.WholeTables {
+	if v < relaycheck.VersionWholeTables {
 		r.Path = ""
 	}
 	text, err := json.Marshal(r)
@@ -226,15 +226,15 @@ func TestFirstStartWithAStricterRelayCheck(t *testing.T) {
 		// want is the host name with which the node starts, or "-".
 		before, after, want string
 	}{
-		{deployed, relaycheck.FirstEntries, "open2", "open2", "open2"},
-		{deployed, relaycheck.FirstEntries, "open3", "open3", "open3"},
-		{deployed, relaycheck.FirstEntries, "open2", "open1", "-"},
-		{deployed, relaycheck.WholeTables, "open3", "open3", "open3"},
-		{deployed, relaycheck.WholeTables, "old", "open2", "-"},
-		{deployed, relaycheck.Current, "old", "open3", "-"},
-		{clustered, relaycheck.FirstEntries, "open2", "open2", "open2"},
-		{clustered, relaycheck.FirstEntries, "open2", "open1", "open2"},
-		{clustered, relaycheck.WholeTables, "old", "open3", "old"},
+		{deployed, relaycheck.VersionFirstEntries, "open2", "open2", "open2"},
+		{deployed, relaycheck.VersionFirstEntries, "open3", "open3", "open3"},
+		{deployed, relaycheck.VersionFirstEntries, "open2", "open1", "-"},
+		{deployed, relaycheck.VersionWholeTables, "open3", "open3", "open3"},
+		{deployed, relaycheck.VersionWholeTables, "old", "open2", "-"},
+		{deployed, relaycheck.VersionCurrent, "old", "open3", "-"},
+		{clustered, relaycheck.VersionFirstEntries, "open2", "open2", "open2"},
+		{clustered, relaycheck.VersionFirstEntries, "open2", "open1", "open2"},
+		{clustered, relaycheck.VersionWholeTables, "old", "open3", "old"},
 	} {
 		for _, setting := range []string{"", "retry_limits: {per_message: true}\n"} {
 			n := newTestNode(t, c.cluster)
@@ -246,13 +246,13 @@ func TestFirstStartWithAStricterRelayCheck(t *testing.T) {
 			if s, err := n.newGate().Select(); err == nil {
 				got = s.File.Hostname
 			}
-			if p := n.newGate().Predict(); got != c.want || (len(p.Errors) == 0) != (got == c.after) || (got == "-" && p.Forcible) {
+			if p := n.newGate().PredictStart(); got != c.want || (len(p.Errors) == 0) != (got == c.after) || (got == "-" && p.Forcible) {
 				t.Errorf("%+v with %q: the node starts with %q, and the prediction is %+v", c, setting, got, p)
 			}
 			n.write("staged.yaml", n.settings(c.after))
 			staged := n.newGate().o
 			staged.Path = filepath.Join(n.dir, "staged.yaml")
-			if p := NewValidator(staged).Predict(); p.Outcome != "" {
+			if p := NewValidator(staged).PredictStart(); p.Outcome != "" {
 				t.Errorf("%+v: the prediction for a staged copy is %+v", c, p)
 			}
 		}

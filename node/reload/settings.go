@@ -11,12 +11,12 @@ import (
 // settings is the YAML of a configuration.
 type settings struct {
 	// text may include other files, and complete does not.
-	text, complete []byte
+	text, expandedText []byte
 	// digest covers both the node-specific and the shared part.
 	digest string
-	// data is the data directory, and deployed is set if another tool owns the files.
-	data     string
-	deployed bool
+	// dataDir is the data directory, and deployed is set if another tool owns the files.
+	dataDir           string
+	externallyManaged bool
 }
 
 // readSettings reads the configuration file at path.
@@ -38,15 +38,15 @@ func parseSettings(path string, text []byte) (settings, error) {
 	if err != nil {
 		return settings{}, err
 	}
-	s := settings{text: text, complete: text, digest: own.Digest + shared.Digest, data: f.Data, deployed: f.Cluster.ManagedBy == "files"}
+	s := settings{text: text, expandedText: text, digest: own.Digest + shared.Digest, dataDir: f.DataDir, externallyManaged: f.Cluster.ManagedBy == "files"}
 	if config.HasIncludes(text) {
-		s.complete, _ = config.MergeParts(own, shared, cmp.Or(config.Provenance(text), "the last accepted configuration"))
+		s.expandedText, _ = config.MergeParts(own, shared, cmp.Or(config.Provenance(text), "the last accepted configuration"))
 	}
 	return s, nil
 }
 
 // withoutIncludes returns the same settings in a form that later edits of included files do not change.
 func (s settings) withoutIncludes() settings {
-	s.text = s.complete
+	s.text = s.expandedText
 	return s
 }

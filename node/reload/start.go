@@ -34,21 +34,21 @@ func (g *Validator) Select() (*Selection, error) {
 	return s, nil
 }
 
-// Started records that the node runs the result of Select, and owns its data directory.
-func (g *Validator) Started(s *Selection, log *slog.Logger) {
+// RecordStart records that the node runs the result of Select, and owns its data directory.
+func (g *Validator) RecordStart(s *Selection, log *slog.Logger) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.log = log
-	g.first = s.File
+	g.startConfig = s.File
 	g.running = s.File
 	if s.refusal != nil {
 		log.Error("the configuration file was rejected; starting with the last accepted configuration", "error", s.refusal)
 	}
 	if s.review == nil {
-		g.accepted = readRecord(s.File.Data)
+		g.accepted = readRecord(s.File.DataDir)
 		return
 	}
-	g.installed = s.review.replaced
+	g.pathsFromCopies = s.review.replaced
 	g.acceptLocked(s.review)
 }
 
@@ -62,13 +62,13 @@ func (g *Validator) selectLocked(starting bool) (*Selection, error) {
 }
 
 // trySources makes one attempt of selectLocked. tolerant is as in review.
-func (g *Validator) trySources(starting, tolerant bool) (s *Selection, err error) {
+func (g *Validator) trySources(starting, allowNewDefects bool) (s *Selection, err error) {
 	s = &Selection{}
 	s.startChoice, err = g.choose(func(source StartSource, candidate settings) error {
 		if source == SourceLastConfirmed {
 			return g.selectConfirmed(s, candidate.text)
 		}
-		r, err := g.reviewStart(candidate, starting, tolerant)
+		r, err := g.reviewStart(candidate, starting, allowNewDefects)
 		if err == nil || source == SourceFile {
 			s.review = r
 		}
@@ -82,9 +82,9 @@ func (g *Validator) trySources(starting, tolerant bool) (s *Selection, err error
 
 // selectConfirmed replaces a selection on trial with the stored version that has this text.
 func (g *Validator) selectConfirmed(s *Selection, text []byte) error {
-	options := config.Options{Node: g.o.Node, Stored: true, Copies: g.store.Root()}
+	options := config.Options{Node: g.o.Node, ReadFromStore: true, CopiesDir: g.store.CopiesDir()}
 	if s.review != nil {
-		options.Replaced = s.review.replaced
+		options.ReplacedPaths = s.review.replaced
 	}
 	o := &buildResult{}
 	o.file, o.Findings, o.err = g.o.Build(text, g.o.Path, options)
@@ -96,12 +96,12 @@ func (g *Validator) selectConfirmed(s *Selection, text []byte) error {
 }
 
 // reviewStart reviews settings against the record in their data directory.
-func (g *Validator) reviewStart(s settings, starting, tolerant bool) (*review, error) {
+func (g *Validator) reviewStart(s settings, starting, allowNewDefects bool) (*review, error) {
 	accepted, _ := g.lastAccepted()
 	r := g.newReview(triggerStart, s)
-	r.previous = readRecord(s.data)
+	r.previous = readRecord(s.dataDir)
 	r.previousText = accepted.text
-	r.tolerant = tolerant
+	r.allowNewDefects = allowNewDefects
 	if err := r.run(); err != nil || r.previous.Profile == nil {
 		return r, err
 	}
@@ -110,34 +110,34 @@ func (g *Validator) reviewStart(s settings, starting, tolerant bool) (*review, e
 
 // openAddresses returns the addresses that this process listens on.
 func (g *Validator) openAddresses() []string {
-	if g.first == nil {
+	if g.startConfig == nil {
 		return nil
 	}
-	return append(listenAddresses(g.first), listenAddresses(&config.File{Listeners: g.running.Listeners})...)
+	return append(listenAddresses(g.startConfig), listenAddresses(&config.File{Listeners: g.running.Listeners})...)
 }
 
 // lastAccepted returns the stored settings if they are the ones that the node has accepted last.
 func (g *Validator) lastAccepted() (settings, bool) {
-	text, err := g.store.Settings()
+	text, err := g.store.ReadSettings()
 	if err != nil {
 		return settings{}, false
 	}
 	s, err := parseSettings(g.o.Path, text)
-	if err != nil || readRecord(s.data).Settings != s.digest {
+	if err != nil || readRecord(s.dataDir).Settings != s.digest {
 		return settings{}, false
 	}
 	return s, true
 }
 
-// lateFailure returns an error if this node would select f for its next start, and fail afterward.
-func (g *Validator) lateFailure(f *config.File) error {
+// predictLateFailure returns an error if this node would select f for its next start, and fail afterward.
+func (g *Validator) predictLateFailure(f *config.File) error {
 	if _, err := os.Stat(g.path); errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%s does not exist", g.path)
 	}
-	if f.User != g.first.User && !canBecome(f.User) {
+	if f.User != g.startConfig.User && !canBecome(f.User) {
 		return fmt.Errorf("the configuration names the user %s, but the node runs as another, who owns its files", f.User)
 	}
-	if err := checkIdentity(f, g.first); err != nil {
+	if err := checkIdentity(f, g.startConfig); err != nil {
 		return err
 	}
 	return checkListenAddresses(f, g.openAddresses(), false)
@@ -148,14 +148,14 @@ func checkIdentity(f, previous *config.File) error {
 	switch {
 	case f.Node != previous.Node:
 		return fmt.Errorf("the configuration names the node %s, but its data belongs to %s", f.Node, previous.Node)
-	case f.Data != previous.Data && readRecord(f.Data).Settings == "":
-		return fmt.Errorf("the configuration names the data directory %s, but the node's data is in %s", f.Data, previous.Data)
+	case f.DataDir != previous.DataDir && readRecord(f.DataDir).Settings == "":
+		return fmt.Errorf("the configuration names the data directory %s, but the node's data is in %s", f.DataDir, previous.DataDir)
 	}
 	return nil
 }
 
 // canBecome reports whether this process is root or the named account, which may be "".
 func canBecome(name string) bool {
-	account, err := runas.Lookup(name)
-	return name == "" || os.Geteuid() == 0 || (err == nil && account.Self())
+	account, err := runas.LookupUser(name)
+	return name == "" || os.Geteuid() == 0 || (err == nil && account.IsCurrent())
 }

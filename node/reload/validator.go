@@ -49,14 +49,14 @@ type Options struct {
 type Findings struct {
 	// Fatal errors keep a node from starting, and Deferred errors make some mail fail.
 	Fatal, Deferred strict.ConfigErrors
-	// Open describes the unintended open relays, by the name of the listener.
-	Open map[string]string
+	// OpenRelays describes the unintended open relays, by the name of the listener.
+	OpenRelays map[string]string
 	// OlderOpenings has the descriptions of the same listeners by earlier versions of the check, or "" if one finds nothing.
 	OlderOpenings map[string]map[relaycheck.Version]string
-	// NoMail says why no mail would be accepted, or is "".
-	NoMail string
-	// Revoked names the users whose revoked credentials would work.
-	Revoked []string
+	// NoMailReason says why no mail would be accepted, or is "".
+	NoMailReason string
+	// RevokedUsers names the users whose revoked credentials would work.
+	RevokedUsers []string
 	// Defects returns the harmful findings, or is nil if there are none. It is slow, and is called at most once.
 	Defects func() []strict.Finding
 }
@@ -87,8 +87,8 @@ type Rejection struct {
 	Tables []string
 
 	// stamp identifies the rejected version, and broken is set if not even force could load it.
-	stamp  string
-	broken bool
+	stamp      string
+	unloadable bool
 	// unfinished is set if a reload or a start would load it.
 	unfinished bool
 }
@@ -110,17 +110,17 @@ type Validator struct {
 
 	mu  sync.Mutex // held during a validation, and guards the rest
 	log *slog.Logger
-	// first is the configuration with which the node has started, and running the one that it has loaded last.
-	first, running *config.File
+	// startConfig is the configuration with which the node has started, and running the one that it has loaded last.
+	startConfig, running *config.File
 	// current is the latest review of the running settings, and accepted its record.
 	current  *review
 	accepted acceptedRecord
-	// installed lists the paths that the running configuration reads from their copies.
-	installed []string
-	// uselessLines is the result of UselessLines.
-	uselessLines []strict.Finding
-	// seen holds the stamps of the files at the previous poll, by path.
-	seen map[string]string
+	// pathsFromCopies lists the paths that the running configuration reads from their copies.
+	pathsFromCopies []string
+	// ineffectiveLines is the result of IneffectiveLines.
+	ineffectiveLines []strict.Finding
+	// polledStamps holds the stamps of the files at the previous poll, by path.
+	polledStamps map[string]string
 	// saveError is the latest error in storing the accepted configuration, or "".
 	saveError string
 }
@@ -140,15 +140,15 @@ func NewValidator(o Options) *Validator {
 
 // Reload validates text, or the file if text is nil, and calls install with the configuration to run. After an error,
 // nothing has been accepted.
-func (g *Validator) Reload(route Trigger, text []byte, install func(*config.File) error) error {
+func (g *Validator) Reload(trigger Trigger, text []byte, install func(*config.File) error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	defer g.expireCheck()
-	s, err := g.settingsFor(route, text)
+	s, err := g.settingsFor(trigger, text)
 	if err != nil {
 		return err
 	}
-	r := g.newReview(route, s)
+	r := g.newReview(trigger, s)
 	if err := r.run(); err != nil {
 		return err
 	}
@@ -160,9 +160,9 @@ func (g *Validator) Reload(route Trigger, text []byte, install func(*config.File
 		return err
 	}
 	g.running = f
-	g.installed = r.replaced
-	g.uselessLines = r.uselessLines
-	if route != TriggerPoll {
+	g.pathsFromCopies = r.replaced
+	g.ineffectiveLines = r.ineffectiveLines
+	if trigger != TriggerPoll {
 		g.substitute.Store(&text)
 	}
 	g.acceptLocked(r)
@@ -170,9 +170,9 @@ func (g *Validator) Reload(route Trigger, text []byte, install func(*config.File
 }
 
 // settingsFor returns the settings that Reload validates.
-func (g *Validator) settingsFor(route Trigger, text []byte) (settings, error) {
+func (g *Validator) settingsFor(trigger Trigger, text []byte) (settings, error) {
 	switch {
-	case route == TriggerPoll:
+	case trigger == TriggerPoll:
 		return g.current.settings.withoutIncludes(), nil
 	case text != nil:
 		return parseSettings(g.o.Path, text)
@@ -180,11 +180,11 @@ func (g *Validator) settingsFor(route Trigger, text []byte) (settings, error) {
 	return readSettings(g.o.Path)
 }
 
-// UselessLines returns the new defects in the tables that the latest Reload has loaded nevertheless.
-func (g *Validator) UselessLines() []strict.Finding {
+// IneffectiveLines returns the new defects in the tables that the latest Reload has loaded nevertheless.
+func (g *Validator) IneffectiveLines() []strict.Finding {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.uselessLines
+	return g.ineffectiveLines
 }
 
 // Substitute returns the settings that the node has loaded in place of its file, or nil.
@@ -217,11 +217,11 @@ func (g *Validator) Discard(restore func(path string, content []byte) (bool, err
 	if g.current == nil {
 		return false, nil
 	}
-	g.checkLocked()
+	g.runStartCheckLocked()
 	for _, x := range g.Status().Rejected {
-		content := g.current.settings.complete
+		content := g.current.settings.expandedText
 		if x.Path != g.path {
-			if content, err = g.store.File(x.Path); err != nil {
+			if content, err = g.store.ReadFile(x.Path); err != nil {
 				continue // the file is new or has no copy, and stays rejected
 			}
 		}
@@ -237,7 +237,7 @@ func (g *Validator) Discard(restore func(path string, content []byte) (bool, err
 // Path returns the absolute path of the configuration file.
 func (g *Validator) Path() string { return g.path }
 
-// Name returns path relative to the configuration's directory if it is below that, and otherwise unchanged.
-func (g *Validator) Name(path string) string {
+// RelativeName returns path relative to the configuration's directory if it is below that, and otherwise unchanged.
+func (g *Validator) RelativeName(path string) string {
 	return strings.TrimPrefix(path, filepath.Dir(g.path)+"/")
 }

@@ -37,10 +37,10 @@ type Status struct {
 
 // startCheck is the result of selecting a configuration as a starting node would. It is never modified.
 type startCheck struct {
-	at       time.Time
-	duration time.Duration
-	rejected []Rejection
-	err      error
+	checkedAt time.Time
+	duration  time.Duration
+	rejected  []Rejection
+	err       error
 	// stamps holds the files that the result depends on, by path. It is nil once the result has expired.
 	stamps map[string]string
 }
@@ -63,7 +63,7 @@ func (c *startCheck) isDue() bool {
 	if c == nil {
 		return true
 	}
-	age := time.Since(c.at)
+	age := time.Since(c.checkedAt)
 	interval := max(checkInterval, checkPauseFactor*c.duration)
 	if c.err != nil || len(c.rejected) > 0 {
 		interval = max(retryInterval, retryPauseFactor*c.duration)
@@ -97,11 +97,11 @@ func (g *Validator) Status() Status {
 func (g *Validator) RejectsSettings() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.first == nil || !g.hasEditedSettings() {
+	if g.startConfig == nil || !g.hasEditedSettings() {
 		return false
 	}
 	if !g.check.Load().isCurrent() {
-		g.checkLocked()
+		g.runStartCheckLocked()
 	}
 	_, rejected := findRejection(g.check.Load().rejected, g.path)
 	return rejected
@@ -131,7 +131,7 @@ func (g *Validator) Admit(path string) error {
 }
 
 // Watch validates changed files and runs the start check until ctx ends. It calls refresh, which must call Reload with
-// Polled, when the node has to switch between a file and its copy. It must follow Started.
+// Polled, when the node has to switch between a file and its copy. It must follow RecordStart.
 func (g *Validator) Watch(ctx context.Context, refresh func(context.Context) error) {
 	tick := timeutil.NewAlignedTicker(pollInterval)
 	defer tick.Stop()
@@ -141,12 +141,12 @@ func (g *Validator) Watch(ctx context.Context, refresh func(context.Context) err
 		case <-ctx.Done():
 			return
 		case <-g.wake:
-			g.checkIf(func(c *startCheck) bool { return !c.isCurrent() })
+			g.runStartCheckIf(func(c *startCheck) bool { return !c.isCurrent() })
 		case <-tick.C:
 			if g.poll() && time.Since(failedAt) >= retryInterval && refresh(ctx) != nil {
 				failedAt = time.Now()
 			}
-			g.checkIf((*startCheck).isDue)
+			g.runStartCheckIf((*startCheck).isDue)
 		}
 	}
 }
@@ -158,8 +158,8 @@ func (g *Validator) poll() bool {
 	if g.current == nil {
 		return false
 	}
-	g.seen = g.pollLocked("")
-	return !g.current.incomplete && !slices.Equal(g.installed, g.current.replaced)
+	g.polledStamps = g.pollLocked("")
+	return !g.current.incomplete && !slices.Equal(g.pathsFromCopies, g.current.replaced)
 }
 
 // pollLocked reviews the running settings if a file has changed and settled, and returns the stamps of all files.
@@ -172,21 +172,23 @@ func (g *Validator) pollLocked(complete string) map[string]string {
 	for _, in := range g.current.inputs {
 		maps.Copy(stamps, in.stamps())
 	}
-	unsettled := func(path, stamp string) bool { return path != complete && (g.seen == nil || stamp != g.seen[path]) }
+	isBeingWritten := func(path, stamp string) bool {
+		return path != complete && (g.polledStamps == nil || stamp != g.polledStamps[path])
+	}
 	due := g.current.incomplete
 	for path, stamp := range stamps {
-		due = due || (stamp != g.current.stamps[path] && !unsettled(path, stamp))
+		due = due || (stamp != g.current.stamps[path] && !isBeingWritten(path, stamp))
 	}
 	if due {
-		g.reviewRunningLocked(unsettled)
+		g.reviewRunningLocked(isBeingWritten)
 	}
 	return stamps
 }
 
 // reviewRunningLocked accepts or rejects the changed files of the running settings.
-func (g *Validator) reviewRunningLocked(unsettled func(path, stamp string) bool) {
+func (g *Validator) reviewRunningLocked(isBeingWritten func(path, stamp string) bool) {
 	r := g.newReview(TriggerPoll, g.current.settings.withoutIncludes())
-	r.unsettled = unsettled
+	r.isBeingWritten = isBeingWritten
 	_ = r.run() // the start check reports an error that no changed file has caused
 	if r.outcome != nil {
 		g.acceptLocked(r)
@@ -203,31 +205,31 @@ func (g *Validator) expireCheck() {
 	rejected := slices.DeleteFunc(slices.Clone(c.rejected), func(x Rejection) bool {
 		return x.Path != g.path || !g.hasEditedSettings()
 	})
-	g.check.Store(&startCheck{at: c.at, rejected: rejected, err: c.err})
+	g.check.Store(&startCheck{checkedAt: c.checkedAt, rejected: rejected, err: c.err})
 }
 
-// checkIf runs the start check if its latest result, which may be nil, is due.
-func (g *Validator) checkIf(due func(*startCheck) bool) {
+// runStartCheckIf runs the start check if its latest result, which may be nil, is due.
+func (g *Validator) runStartCheckIf(due func(*startCheck) bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if !due(g.check.Load()) {
 		return
 	}
 	if g.saveError != "" {
-		g.reviewRunningLocked(func(path, stamp string) bool { return stamp != g.seen[path] })
+		g.reviewRunningLocked(func(path, stamp string) bool { return stamp != g.polledStamps[path] })
 	}
-	g.checkLocked()
+	g.runStartCheckLocked()
 }
 
-// checkLocked runs the start check, and logs a new error.
-func (g *Validator) checkLocked() {
-	c := &startCheck{at: time.Now(), stamps: g.dependencies()}
+// runStartCheckLocked runs the start check, and logs a new error.
+func (g *Validator) runStartCheckLocked() {
+	c := &startCheck{checkedAt: time.Now(), stamps: g.startFileStamps()}
 	s, err := g.selectLocked(false)
 	if err == nil {
-		err = g.lateFailure(s.File)
+		err = g.predictLateFailure(s.File)
 	}
 	c.err = err
-	c.duration = time.Since(c.at)
+	c.duration = time.Since(c.checkedAt)
 	if s.review != nil {
 		c.rejected = s.review.rejected
 	}
@@ -239,17 +241,17 @@ func (g *Validator) checkLocked() {
 	}
 }
 
-// dependencies returns the stamps of the files that a start would read.
-func (g *Validator) dependencies() map[string]string {
+// startFileStamps returns the stamps of the files that a start would read.
+func (g *Validator) startFileStamps() map[string]string {
 	accepted, _ := config.LastGoodPaths(g.path, g.o.Node)
 	stamps := map[string]string{g.path: stampOf(g.path), accepted: stampOf(accepted)}
-	needs := g.running.Needs()
+	refs := g.running.FileRefs()
 	if s, err := readSettings(g.o.Path); err == nil {
 		if f, err := config.DecodeLeniently(s.text, g.o.Path, g.o.Node); err == nil {
-			needs = append(needs, f.Needs()...)
+			refs = append(refs, f.FileRefs()...)
 		}
 	}
-	for _, n := range needs {
+	for _, n := range refs {
 		if (n.Kind != schema.File && n.Kind != schema.Directory) || isQueriedLive(n) {
 			continue
 		}

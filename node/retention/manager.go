@@ -16,17 +16,17 @@ import (
 
 const (
 	itemName = "retention"
-	// itemVersion is the first format version in which every member obeys the item. Before it, a node uses its own
+	// itemFormatVersion is the first format version in which every member obeys the item. Before it, a node uses its own
 	// settings.
-	itemVersion = 12
-	// methodWanted returns the limits in a member's running configuration.
-	methodWanted rpc.Method[struct{}, Limits] = "retention.wanted"
+	itemFormatVersion = 12
+	// methodConfiguredLimits returns the limits in a member's running configuration.
+	methodConfiguredLimits rpc.Method[struct{}, Limits] = "retention.wanted"
 
 	updateInterval = time.Second
 	callTimeout    = 5 * time.Second
 )
 
-// Cluster is the part of *cluster.Node that a Keeper uses.
+// Cluster is the part of *cluster.Node that a Manager uses.
 type Cluster interface {
 	rpc.Registry
 	ClusterID() string
@@ -34,25 +34,25 @@ type Cluster interface {
 	Keep(ctx context.Context, x control.Item, content []byte, before uint64, retain int) error
 }
 
-// Standing says how a node's configuration relates to the cluster's.
-type Standing int
+// SyncState says how a node's configuration relates to the cluster's.
+type SyncState int
 
 const (
-	// Unsettled means that it is behind the stored version, differs from it, or is on trial.
-	Unsettled Standing = iota
-	// OwnFile means that each member's file decides, so a reduction needs the response of every member.
-	OwnFile
-	// Prescribed means that it is the confirmed version, which members that are down will also run.
-	Prescribed
+	// OutOfSync means that it is behind the stored version, differs from it, or is on trial.
+	OutOfSync SyncState = iota
+	// ManagedByFile means that each member's file decides, so a reduction needs the response of every member.
+	ManagedByFile
+	// ManagedByPush means that it is the confirmed version, which members that are down will also run.
+	ManagedByPush
 )
 
-// Options configures a Keeper. All fields are required.
+// Options configures a Manager. All fields are required.
 type Options struct {
 	Node Cluster
 	Name string
 	Call rpc.Transport
-	// Standing is called only by Run.
-	Standing func() Standing
+	// SyncState is called only by Run.
+	SyncState func() SyncState
 	// SyncMap waits until the node's cluster map is current.
 	SyncMap func(context.Context) error
 	Audit   func(Change)
@@ -61,45 +61,45 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Keeper is one node's part in the agreement. It is safe for concurrent use.
-type Keeper struct {
-	o      Options
-	wanted atomic.Pointer[Limits]
+// Manager is one node's part in the agreement. It is safe for concurrent use.
+type Manager struct {
+	o          Options
+	configured atomic.Pointer[Limits]
 	// synced is set once the cluster map is not older than this process, and settled once the node has also run
 	// the cluster's configuration.
 	synced, settled atomic.Bool
 
-	mu     sync.Mutex // guards the cache of the decoded item
-	number uint64
-	stored record
+	mu         sync.Mutex // guards the cache of the decoded item
+	itemNumber uint64
+	stored     record
 }
 
-// New returns a Keeper for a node that starts with the given settings, and registers its RPC.
-func New(o Options, wanted Limits) *Keeper {
-	k := &Keeper{o: o}
-	k.Want(wanted)
-	methodWanted.Handle(o.Node, func(context.Context, struct{}) (Limits, error) { return *k.wanted.Load(), nil })
+// New returns a Manager for a node that starts with the given settings, and registers its RPC.
+func New(o Options, configured Limits) *Manager {
+	k := &Manager{o: o}
+	k.Configure(configured)
+	methodConfiguredLimits.Handle(o.Node, func(context.Context, struct{}) (Limits, error) { return *k.configured.Load(), nil })
 	return k
 }
 
-// Want replaces the node's own settings.
-func (k *Keeper) Want(wanted Limits) { k.wanted.Store(&wanted) }
+// Configure replaces the node's own settings.
+func (k *Manager) Configure(configured Limits) { k.configured.Store(&configured) }
 
-// Limit returns the value in force. Unless Known is true, it may be too low.
-func (k *Keeper) Limit(key Key) int64 {
+// Limit returns the value in force. Unless IsKnown is true, it may be too low.
+func (k *Manager) Limit(key Key) int64 {
 	stored, _ := k.read()
-	return max(stored.Limits[key], (*k.wanted.Load())[key])
+	return max(stored.Limits[key], (*k.configured.Load())[key])
 }
 
 // Period is Limit for a duration.
-func (k *Keeper) Period(key Key) time.Duration { return time.Duration(k.Limit(key)) }
+func (k *Manager) Period(key Key) time.Duration { return time.Duration(k.Limit(key)) }
 
-// Known reports whether the node knows the cluster's limits. Until then it must delete nothing for its age.
-func (k *Keeper) Known() bool {
+// IsKnown reports whether the node knows the cluster's limits. Until then it must delete nothing for its age.
+func (k *Manager) IsKnown() bool {
 	if !k.synced.Load() {
 		return false
 	}
-	if k.o.Node.Map().Level < itemVersion {
+	if k.o.Node.Map().FormatVersion < itemFormatVersion {
 		return k.settled.Load()
 	}
 	stored, _ := k.read()
@@ -107,21 +107,21 @@ func (k *Keeper) Known() bool {
 }
 
 // read returns the stored record, which the caller must not modify, and the number of its item.
-func (k *Keeper) read() (record, uint64) {
-	item := k.o.Node.Map().Newest(itemName)
+func (k *Manager) read() (record, uint64) {
+	item := k.o.Node.Map().NewestItem(itemName)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if item.Number != k.number {
-		k.number = item.Number
+	if item.Number != k.itemNumber {
+		k.itemNumber = item.Number
 		k.stored = record{}
 		_ = json.Unmarshal([]byte(item.Label), &k.stored) // an unreadable record is replaced like a missing one
 	}
-	return k.stored, k.number
+	return k.stored, k.itemNumber
 }
 
 // Run keeps the stored limits up to date until ctx ends. On a restored node, it must start after the backup's items
 // have been stored.
-func (k *Keeper) Run(ctx context.Context) error {
+func (k *Manager) Run(ctx context.Context) error {
 	for k.o.SyncMap(ctx) != nil {
 		if ctx.Err() != nil {
 			return nil
@@ -141,28 +141,28 @@ func (k *Keeper) Run(ctx context.Context) error {
 }
 
 // update stores a new record if one is due. Only a node whose settings would change the record asks the others.
-func (k *Keeper) update(ctx context.Context) error {
-	wanted := *k.wanted.Load() // before the standing, so that settings on trial never count as confirmed
-	standing := k.o.Standing()
-	if standing != Unsettled {
+func (k *Manager) update(ctx context.Context) error {
+	configured := *k.configured.Load() // before the standing, so that settings on trial never count as confirmed
+	syncState := k.o.SyncState()
+	if syncState != OutOfSync {
 		k.settled.Store(true)
 	}
 	m := k.o.Node.Map()
 	self, _ := m.Member(k.o.Name)
 	before, number := k.read()
-	if m.Level < itemVersion || self.Witness || (number == 0 && standing == Unsettled) {
+	if m.FormatVersion < itemFormatVersion || self.Witness || (number == 0 && syncState == OutOfSync) {
 		return nil
 	}
 	now, trusted := k.o.Now()
-	if alone, _ := before.advance(k.o.Node.ClusterID(), wanted, now); alone.equal(before) {
+	if alone, _ := before.advance(k.o.Node.ClusterID(), configured, now); alone.equal(before) {
 		return nil
 	}
-	wanted, complete := k.survey(ctx, m, wanted)
-	next, changes := before.advance(k.o.Node.ClusterID(), wanted, now)
-	mayReduce := trusted && (standing == Prescribed || (standing == OwnFile && complete))
+	configured, complete := k.highestConfiguredLimits(ctx, m, configured)
+	next, changes := before.advance(k.o.Node.ClusterID(), configured, now)
+	mayReduce := trusted && (syncState == ManagedByPush || (syncState == ManagedByFile && complete))
 	if !mayReduce && number != 0 {
 		next = before
-		next.Limits = before.Limits.raisedTo(wanted)
+		next.Limits = before.Limits.raisedTo(configured)
 		changes = nil
 	}
 	if next.equal(before) {
@@ -171,24 +171,24 @@ func (k *Keeper) update(ctx context.Context) error {
 	return k.store(ctx, next, number, changes)
 }
 
-// survey raises wanted to the settings of the full nodes, and reports whether all of them have responded.
-func (k *Keeper) survey(ctx context.Context, m control.Map, wanted Limits) (highest Limits, complete bool) {
+// highestConfiguredLimits raises wanted to the settings of the full nodes, and reports whether all of them have responded.
+func (k *Manager) highestConfiguredLimits(ctx context.Context, m control.Map, configured Limits) (highest Limits, complete bool) {
 	var names []string
 	for _, member := range m.Members {
 		if !member.Witness {
 			names = append(names, member.Name)
 		}
 	}
-	responses := rpc.Responses(methodWanted.CallAll(ctx, k.o.Call, names, callTimeout, struct{}{}))
+	responses := rpc.Responses(methodConfiguredLimits.CallAll(ctx, k.o.Call, names, callTimeout, struct{}{}))
 	for _, limits := range responses {
-		wanted = wanted.raisedTo(limits)
+		configured = configured.raisedTo(limits)
 	}
-	return wanted, len(responses) == len(names)
+	return configured, len(responses) == len(names)
 }
 
 // store replaces the item with the given number. It audits the changes first, so that a crash cannot hide one; a
 // failure may therefore repeat a record.
-func (k *Keeper) store(ctx context.Context, next record, number uint64, changes []Change) error {
+func (k *Manager) store(ctx context.Context, next record, number uint64, changes []Change) error {
 	label, err := json.Marshal(next)
 	if err != nil {
 		return fmt.Errorf("cannot encode the limits: %w", err)

@@ -20,7 +20,7 @@ type fixture struct {
 	id       string
 	m        control.Map
 	now      time.Time
-	standing Standing
+	standing SyncState
 	members  []*member
 	audited  []string
 }
@@ -31,7 +31,7 @@ type member struct {
 	*fixture
 	name   string
 	down   bool
-	keeper *Keeper
+	keeper *Manager
 }
 
 func (f *fixture) ClusterID() string { return f.id }
@@ -53,18 +53,18 @@ func (f *fixture) Call(ctx context.Context, node, method string, request []byte)
 }
 
 func newFixture(t *testing.T) *fixture {
-	f := &fixture{t: t, id: "first", m: control.Map{Level: itemVersion}, now: time.Unix(1e9, 0), standing: OwnFile}
+	f := &fixture{t: t, id: "first", m: control.Map{FormatVersion: itemFormatVersion}, now: time.Unix(1e9, 0), standing: ManagedByFile}
 	for _, name := range []string{"a", "b", "c"} {
 		m := &member{Handlers: rpc.Handlers{}, fixture: f, name: name}
 		m.keeper = New(Options{
-			Node:     m,
-			Name:     name,
-			Call:     f.Call,
-			Standing: func() Standing { return f.standing },
-			SyncMap:  func(context.Context) error { return nil },
-			Audit:    func(c Change) { f.audited = append(f.audited, c.Action) },
-			Now:      func() (time.Time, bool) { return f.now, true },
-			Log:      slog.New(slog.DiscardHandler),
+			Node:      m,
+			Name:      name,
+			Call:      f.Call,
+			SyncState: func() SyncState { return f.standing },
+			SyncMap:   func(context.Context) error { return nil },
+			Audit:     func(c Change) { f.audited = append(f.audited, c.Action) },
+			Now:       func() (time.Time, bool) { return f.now, true },
+			Log:       slog.New(slog.DiscardHandler),
 		}, nil)
 		m.keeper.synced.Store(true)
 		f.members = append(f.members, m)
@@ -78,7 +78,7 @@ func (f *fixture) step(key Key, settings [3]int64, want int64, audited ...string
 	f.t.Helper()
 	f.audited = nil
 	for i, m := range f.members {
-		m.keeper.Want(Limits{key: settings[i] * int64(day)})
+		m.keeper.Configure(Limits{key: settings[i] * int64(day)})
 	}
 	for _, m := range f.members {
 		if m.down {
@@ -98,20 +98,20 @@ func TestLongestSettingApplies(t *testing.T) {
 	f.step(Content, [3]int64{0, 7, 30}, 30)
 	f.members[2].down = true
 	f.step(Content, [3]int64{0, 7, 30}, 30)
-	f.standing = Prescribed
+	f.standing = ManagedByPush
 	f.step(Content, [3]int64{0, 7, 30}, 7, "retention reduced")
 }
 
 func TestUnsettledNodesNeitherDeleteNorReduce(t *testing.T) {
 	f := newFixture(t)
-	for _, standing := range []Standing{Unsettled, Prescribed} {
+	for _, standing := range []SyncState{OutOfSync, ManagedByPush} {
 		f.standing = standing
 		f.step(History, [3]int64{30, 30, 30}, 30)
-		if known := f.members[0].keeper.Known(); known != (standing == Prescribed) {
+		if known := f.members[0].keeper.IsKnown(); known != (standing == ManagedByPush) {
 			t.Errorf("Known() = %v with standing %d", known, standing)
 		}
 	}
-	f.standing = Unsettled
+	f.standing = OutOfSync
 	f.step(History, [3]int64{1, 1, 1}, 30)
 	f.step(History, [3]int64{1, 90, 1}, 90)
 }

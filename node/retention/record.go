@@ -48,8 +48,8 @@ func (k Key) format(n int64) string {
 // Limits holds a value for each key.
 type Limits map[Key]int64
 
-// Configured returns the limits that a configuration sets.
-func Configured(f *config.File) Limits {
+// ConfiguredLimits returns the limits that a configuration sets.
+func ConfiguredLimits(f *config.File) Limits {
 	return Limits{
 		History:     int64(f.Keep.History),
 		Content:     int64(f.Keep.Content),
@@ -82,9 +82,9 @@ type record struct {
 // reduction is a lower setting that is not in force yet.
 type reduction struct {
 	To int64 `json:"to"`
-	// Due is in Unix seconds. It is 0 for the setting with which a restored cluster has started. That may be a default
+	// DueUnix is in Unix seconds. It is 0 for the setting with which a restored cluster has started. That may be a default
 	// that nobody chose, so it never comes into force.
-	Due int64 `json:"due,omitempty"`
+	DueUnix int64 `json:"due,omitempty"`
 }
 
 // Change describes a step of a reduction, for the audit log.
@@ -99,27 +99,27 @@ func (r record) equal(other record) bool {
 }
 
 // advance returns the record that follows r at now, if the members of a cluster want the given limits.
-func (r record) advance(cluster string, wanted Limits, now time.Time) (record, []Change) {
-	next := record{Cluster: cluster, Limits: r.Limits.raisedTo(wanted), Pending: map[Key]reduction{}}
+func (r record) advance(cluster string, configured Limits, now time.Time) (record, []Change) {
+	next := record{Cluster: cluster, Limits: r.Limits.raisedTo(configured), Pending: map[Key]reduction{}}
 	var changes []Change
-	for _, key := range slices.Sorted(maps.Keys(wanted)) {
-		to := wanted[key]
+	for _, key := range slices.Sorted(maps.Keys(configured)) {
+		to := configured[key]
 		pending, known := r.Pending[key]
 		same := known && pending.To == to
 		details := "from " + key.format(r.Limits[key]) + " to " + key.format(to)
 		switch {
 		case to >= r.Limits[key]:
-			if known && pending.Due != 0 {
+			if known && pending.DueUnix != 0 {
 				changes = append(changes, Change{key, "retention reduction canceled", "now " + key.format(to)})
 			}
-		case same && (pending.Due == 0 || now.Unix() < pending.Due):
+		case same && (pending.DueUnix == 0 || now.Unix() < pending.DueUnix):
 			next.Pending[key] = pending
 		case !same && r.Cluster != cluster:
 			next.Pending[key] = reduction{To: to}
 			changes = append(changes, Change{key, "retention reduction ignored", details + "; the restored limit applies until the setting changes"})
 		case !same && (key == Audit || key == AuditSize):
 			due := now.Add(auditDelay)
-			next.Pending[key] = reduction{To: to, Due: due.Unix()}
+			next.Pending[key] = reduction{To: to, DueUnix: due.Unix()}
 			changes = append(changes, Change{key, "retention reduction scheduled", details + "; at " + due.UTC().Format(time.RFC3339)})
 		default:
 			next.Limits[key] = to

@@ -54,7 +54,7 @@ func (r *Manager) awaitApplied(ctx context.Context, out *api.PushResponse, parti
 func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, digest string, partial bool, asked map[string]bool) (progress bool) {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	s, err := methodState.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{})
+	s, err := methodState.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{})
 	if err != nil {
 		n.Down = r.isDown(n.Name)
 		return false
@@ -62,7 +62,7 @@ func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, diges
 	installed := s.Applied == digest
 	n.Active = !s.Switching && ((s.Digest == digest && !s.KeptEdits) || (partial && installed))
 	if installed && s.KeptEdits && !partial && !asked[n.Name] {
-		_, err := methodReapply.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{})
+		_, err := methodReapply.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{})
 		asked[n.Name] = err == nil
 	}
 	n.Error = s.Error
@@ -75,8 +75,8 @@ func (r *Manager) checkApplied(ctx context.Context, n *api.NodePushResult, diges
 // downGrace is how long a member must be down before an RPC to it is abandoned. A busy one can miss some heartbeats.
 const downGrace = 2 * time.Second
 
-// untilDown returns a transport whose RPCs fail with wire.ErrUnreachable once the member is known to be down.
-func (r *Manager) untilDown(send rpc.Transport) rpc.Transport {
+// failWhenDown returns a transport whose RPCs fail with wire.ErrUnreachable once the member is known to be down.
+func (r *Manager) failWhenDown(send rpc.Transport) rpc.Transport {
 	return func(ctx context.Context, node, method string, request []byte) ([]byte, error) {
 		ctx, cancel := context.WithCancelCause(ctx)
 		var watcher sync.WaitGroup

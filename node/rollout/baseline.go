@@ -31,25 +31,25 @@ type (
 	// snapshotResponse has the shared part that names those files. Runs is as in baseline, and Edited means that some
 	// files have unapplied edits.
 	snapshotResponse struct {
-		Text   []byte `json:"text"`
-		Runs   string `json:"runs"`
-		Edited bool   `json:"edited,omitempty"`
+		Text          []byte `json:"text"`
+		RunningDigest string `json:"runs"`
+		Edited        bool   `json:"edited,omitempty"`
 	}
 )
 
 // baseline is what the nodes run before a push.
 type baseline struct {
 	config.Part
-	// runs is the digest of the same configuration on the nodes, which do not name its files.
-	runs string
+	// runningDigest is the digest of the same configuration on the nodes, which do not name its files.
+	runningDigest string
 	// local is set if it comes from this node, and so has the edits that the node has loaded.
 	local bool
 }
 
 // serveSnapshot implements methodSnapshot.
 func (r *Manager) serveSnapshot(ctx context.Context, q snapshotRequest) (snapshotResponse, error) {
-	if from := rpc.Caller(ctx); r.o.Witness || !r.isFullNode(from) {
-		return snapshotResponse{}, fmt.Errorf("only full nodes exchange files, and %s or %s is none", from, r.o.Node.Name())
+	if caller := rpc.Caller(ctx); r.o.Witness || !r.isFullNode(caller) {
+		return snapshotResponse{}, fmt.Errorf("only full nodes exchange files, and %s or %s is none", caller, r.o.Node.Name())
 	}
 	return r.snapshot(q)
 }
@@ -64,11 +64,11 @@ func (r *Manager) snapshot(q snapshotRequest) (out snapshotResponse, err error) 
 	text, _ := config.MergeParts(own, running, restoredSource)
 	accepted := map[string][]byte{}
 	for name, file := range r.findEdits() {
-		if file.settings || filepath.IsAbs(name) {
+		if file.isConfigFile || filepath.IsAbs(name) {
 			continue
 		}
 		out.Edited = true
-		if content, err := r.o.AcceptedCopy(r.locate(name)); err == nil {
+		if content, err := r.o.AcceptedCopy(r.absolutePath(name)); err == nil {
 			accepted[name] = content
 		}
 	}
@@ -81,15 +81,15 @@ func (r *Manager) snapshot(q snapshotRequest) (out snapshotResponse, err error) 
 	}
 	defer func() { _ = dir.Close() }()
 	id, err := r.files.AddDirectory(dir, q.Key)
-	out.Runs = running.Digest
+	out.RunningDigest = running.Digest
 	out.Text = []byte(store.WithFileSetID(string(shared), id))
 	return out, err
 }
 
 // findBaseline returns the baseline for a push of next. It has files if next does and a node can supply them.
 func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline, error) {
-	if next.Files != "" && !r.o.Witness && r.o.Node.Map().Level >= workingCopyFormatVersion {
-		m, err := r.files.Manifest(next.Files)
+	if next.FileSetID != "" && !r.o.Witness && r.o.Node.Map().FormatVersion >= workingCopyFormatVersion {
+		m, err := r.files.Manifest(next.FileSetID)
 		if err != nil {
 			return baseline{}, err
 		}
@@ -99,7 +99,7 @@ func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline,
 		}
 		if own, err := r.snapshot(q); err == nil {
 			shared, err := config.ParseCached(r.o.Memo, own.Text)
-			return baseline{Part: shared, runs: own.Runs, local: true}, err
+			return baseline{Part: shared, runningDigest: own.RunningDigest, local: true}, err
 		}
 	}
 	text, err := r.RunningText()
@@ -107,7 +107,7 @@ func (r *Manager) findBaseline(ctx context.Context, next config.Part) (baseline,
 		return baseline{}, err
 	}
 	shared, err := config.ParseCached(r.o.Memo, text)
-	return baseline{Part: shared, runs: shared.Digest, local: true}, err
+	return baseline{Part: shared, runningDigest: shared.Digest, local: true}, err
 }
 
 // fetchSnapshot returns the running configuration of another full node, and stores its files. It prefers a node
@@ -116,7 +116,7 @@ func (r *Manager) fetchSnapshot(ctx context.Context, q snapshotRequest) (baselin
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	var best snapshotResponse
-	for _, name := range r.typicalPeers(ctx) {
+	for _, name := range r.peersWithCommonConfig(ctx) {
 		s, err := methodSnapshot.Call(ctx, r.o.Node.Call, name, q)
 		if err != nil {
 			continue
@@ -135,11 +135,11 @@ func (r *Manager) fetchSnapshot(ctx context.Context, q snapshotRequest) (baselin
 	if err != nil {
 		return baseline{}, err
 	}
-	return baseline{Part: shared, runs: best.Runs}, r.fetchFiles(ctx, shared.Files)
+	return baseline{Part: shared, runningDigest: best.RunningDigest}, r.fetchFiles(ctx, shared.FileSetID)
 }
 
-// typicalPeers returns the other full nodes that run the configuration which most of them run. This node breaks a tie.
-func (r *Manager) typicalPeers(ctx context.Context) []string {
+// peersWithCommonConfig returns the other full nodes that run the configuration which most of them run. This node breaks a tie.
+func (r *Manager) peersWithCommonConfig(ctx context.Context) []string {
 	byDigest := map[string][]string{}
 	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, r.otherFullNodes(), surveyTimeout, struct{}{}) {
 		if result.Err == nil {
@@ -159,7 +159,7 @@ func (r *Manager) typicalPeers(ctx context.Context) []string {
 // storeBaseline stores the baseline for a push of next if no stored version is in effect, and returns the history on
 // which the push builds. It stores nothing if the push changes nothing.
 func (r *Manager) storeBaseline(ctx context.Context, h *history, next config.Part) (*history, baseline, error) {
-	if r.current(h).Number != 0 {
+	if r.prescribedConfig(h).Number != 0 {
 		return h, baseline{}, nil
 	}
 	b, err := r.findBaseline(ctx, next)
@@ -187,28 +187,28 @@ func (r *Manager) storeBaseline(ctx context.Context, h *history, next config.Par
 
 // exposesSecrets reports whether storing b would give a witness the inline secrets that a push of next keeps from it.
 func (r *Manager) exposesSecrets(b, next config.Part) bool {
-	if next.Files == "" || b.Files != "" || len(r.fullNodes()) == len(r.o.Node.Nodes()) {
+	if next.FileSetID == "" || b.FileSetID != "" || len(r.fullNodes()) == len(r.o.Node.Nodes()) {
 		return false
 	}
 	f, err := r.inspect(b)
 	return err != nil || len(f.InlineSecrets()) > 0
 }
 
-// irreversible returns those of the edited files that a rollback from next to the configuration previous cannot restore.
+// irreversibleEdits returns those of the edited files that a rollback from next to the configuration previous cannot restore.
 // b is the result of storeBaseline.
-func (r *Manager) irreversible(ctx context.Context, edited edits, previous control.Item, b baseline, next config.Part) []string {
+func (r *Manager) irreversibleEdits(ctx context.Context, edited edits, previous control.Item, b baseline, next config.Part) []string {
 	if len(edited) == 0 || previous.Number == 0 {
 		return edited.names()
 	}
 	earlier, _ := r.loadItem(ctx, previous) // after an error, no file counts as stored
-	before, err := r.files.Manifest(earlier.Files)
-	after, also := r.files.Manifest(next.Files)
-	hasFiles := earlier.Files != "" && cmp.Or(err, also) == nil
+	before, err := r.files.Manifest(earlier.FileSetID)
+	after, secondErr := r.files.Manifest(next.FileSetID)
+	hasFiles := earlier.FileSetID != "" && cmp.Or(err, secondErr) == nil
 	var changed []string
 	if hasFiles {
 		changed = store.ChangedFiles(before, after)
 	}
 	return slices.DeleteFunc(edited.names(), func(name string) bool {
-		return edited[name].settings || (hasFiles && filepath.IsLocal(name) && (!b.local || slices.Contains(changed, name)))
+		return edited[name].isConfigFile || (hasFiles && filepath.IsLocal(name) && (!b.local || slices.Contains(changed, name)))
 	})
 }

@@ -94,15 +94,15 @@ func (r *Manager) removeFallback() error {
 	return fileutil.SyncDir(filepath.Dir(r.o.File))
 }
 
-// leaveTrial returns to the configuration in the fallback file, if there is one. It keeps a manually edited
+// restoreFallback returns to the configuration in the fallback file, if there is one. It keeps a manually edited
 // file unless that is rejected. The fallback file is deleted last, so that the steps are repeated after a crash.
-func (r *Manager) leaveTrial(ctx context.Context) error {
+func (r *Manager) restoreFallback(ctx context.Context) error {
 	f, err := readFallback(r.o.File)
 	if f == nil {
 		return err
 	}
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	_, shared, err := r.readAccepted()
 	if err != nil {
 		return err
@@ -110,7 +110,7 @@ func (r *Manager) leaveTrial(ctx context.Context) error {
 	if shared.Digest != f.trialDigest && shared.Digest != f.confirmed.Digest {
 		return r.removeFallback()
 	}
-	if err := r.installLocked(ctx, store.InstallOptions{Shared: f.confirmed, Source: fallbackProvenance, Applied: f.trialDigest}); err != nil {
+	if err := r.installLocked(ctx, store.InstallOptions{Shared: f.confirmed, Provenance: fallbackProvenance, AppliedDigest: f.trialDigest}); err != nil {
 		return fmt.Errorf("cannot restore the last confirmed configuration: %w", err)
 	}
 	if shared.Digest != f.confirmed.Digest {

@@ -22,13 +22,13 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	}
 	shared, err := config.ParseCached(r.o.Memo, c.Text)
 	if err == nil {
-		err = r.fetchFiles(ctx, shared.Files)
+		err = r.fetchFiles(ctx, shared.FileSetID)
 	}
 	if err != nil {
 		return out, err
 	}
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	node, current, err := config.ReadParts(r.o.File)
 	if c.Author != r.o.Node.Name() {
 		node, current, err = r.readAccepted()
@@ -46,20 +46,20 @@ func (r *Manager) checkLocally(ctx context.Context, c checkRequest) (out checkRe
 	if err != nil {
 		return out, fmt.Errorf("the node cannot write its configuration file; make the file and its directory writable by the node's user: %w", err)
 	}
-	own := node.Beside(shared)
+	nodePart := node.CombinedWith(shared)
 	found := r.o.Check(ctx, Candidate{Path: path, Authored: c.Author == r.o.Node.Name(), Stored: !c.Proposed})
 	relocate := func(line string) string {
-		if shared.Files != "" { // name the files as the pushed directory does
-			line = strings.ReplaceAll(line, filepath.Join(config.PushedFilesDir(path), shared.Files)+"/", "")
+		if shared.FileSetID != "" { // name the files as the pushed directory does
+			line = strings.ReplaceAll(line, filepath.Join(config.PushedFilesDir(path), shared.FileSetID)+"/", "")
 		}
-		return remapPositions(strings.TrimSpace(line), path, r.o.File, first, own)
+		return remapPositions(strings.TrimSpace(line), path, r.o.File, first, nodePart)
 	}
-	for line := range strings.Lines(found.Said) {
-		out.Said = append(out.Said, relocate(line))
+	for line := range strings.Lines(found.Output) {
+		out.Output = append(out.Output, relocate(line))
 	}
-	out.Defects = found.Defects.limited(relocate)
-	out.Wrong, out.Stops = found.Wrong, found.Stops
-	if found.Wrong {
+	out.Defects = found.Defects.truncated(relocate)
+	out.Invalid, out.NoMailReason = found.Invalid, found.NoMailReason
+	if found.Invalid {
 		return out, nil
 	}
 	if r.o.Inventory != nil {

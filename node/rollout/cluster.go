@@ -115,12 +115,12 @@ func (r *Manager) leaderVersion(ctx context.Context) uint64 {
 }
 
 // storeConfig stores text as the configuration x, which follows the one with the number before.
-func (r *Manager) storeConfig(ctx context.Context, x control.Item, text []byte, before uint64) error {
+func (r *Manager) storeConfig(ctx context.Context, x control.Item, text []byte, previousNumber uint64) error {
 	content, err := compress(text)
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, x, content, before, r.retention(content))
+	return r.o.Node.Keep(ctx, x, content, previousNumber, r.retainCount(content))
 }
 
 // loadItem returns the configuration that is the content of x.

@@ -34,38 +34,38 @@ type pushKind struct {
 	trial bool
 }
 
-// omissions returns notes that name the changes that pushing a file with these parts would not put into effect.
-func (r *Manager) omissions(node, shared config.Part, kind pushKind) (caveats []string, err error) {
+// unappliedChangeNotes returns notes that name the changes that pushing a file with these parts would not put into effect.
+func (r *Manager) unappliedChangeNotes(node, shared config.Part, kind pushKind) (caveats []string, err error) {
 	local, err := r.ignoredSettings(node)
 	if err != nil {
 		return nil, err
 	}
 	next, _ := r.inspect(shared) // validation reports the error
-	local = slices.DeleteFunc(local, func(s compile.Setting) bool { return next != nil && next.Shares(s.Section()) })
+	local = slices.DeleteFunc(local, func(s compile.Setting) bool { return next != nil && next.SharesSection(s.Section()) })
 	switch {
 	case len(local) == 0, kind.reloads && len(r.fullNodes()) == 1: // no node misses a setting
 	case kind.reloads:
 		caveats = append(caveats, fmt.Sprintf("These settings are node-specific, so they change only on %s: %s. The key \"shared\" can make listeners, web, api and certificates cluster-wide.",
-			r.o.Node.Name(), strings.Join(compile.Places(local), ", ")))
+			r.o.Node.Name(), strings.Join(compile.SettingLocations(local), ", ")))
 	default:
 		caveats = append(caveats, fmt.Sprintf("A push leaves out these node-specific settings, which differ from those that %s runs: %s. To change them, edit each node's own file and reload or restart it.",
-			r.o.Node.Name(), strings.Join(compile.Places(local), ", ")))
+			r.o.Node.Name(), strings.Join(compile.SettingLocations(local), ", ")))
 	}
-	caveats = slices.Concat(caveats, r.droppedFiles(shared), r.unknownNodes(next))
+	caveats = slices.Concat(caveats, r.droppedFiles(shared), r.unknownNodeNotes(next))
 	running, err := r.RunningText()
 	if err != nil {
 		return append(caveats, "Some changes may need a restart; see quorumta cluster status."), nil
 	}
-	changed, _, err := compile.Changes(running, shared.Text)
+	changed, _, err := compile.ChangedSettings(running, shared.Text)
 	needsNoRestart := func(s compile.Setting) bool {
-		return r.o.Reloadable(s.Key) || config.Schema().Find(s.Key) == nil // validation reports an unknown key
+		return r.o.IsReloadable(s.Key) || config.Schema().Find(s.Key) == nil // validation reports an unknown key
 	}
 	if changed = slices.DeleteFunc(changed, needsNoRestart); len(changed) > 0 {
 		note := "Changes to these settings take effect only when each node is restarted"
 		if kind.trial {
 			note += ", and not while the push is unconfirmed"
 		}
-		caveats = append(caveats, note+": "+strings.Join(compile.Places(changed), ", ")+".")
+		caveats = append(caveats, note+": "+strings.Join(compile.SettingLocations(changed), ", ")+".")
 	}
 	return caveats, err
 }
@@ -85,7 +85,7 @@ func (r *Manager) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	h := r.history()
 	x, err := h.find(number)
 	if number == 0 {
-		x = r.current(h)
+		x = r.prescribedConfig(h)
 	} else if err != nil {
 		return nil, nil, err
 	}
@@ -93,7 +93,7 @@ func (r *Manager) show(ctx context.Context, number uint64) (*api.ShownConfigurat
 	if err != nil {
 		return nil, nil, err
 	}
-	redacted, err := compile.Conceal(text)
+	redacted, err := compile.Redact(text)
 	result := &api.ShownConfiguration{Text: string(redacted)}
 	if x.Number != 0 {
 		result.Pushed = toAPIPushed(x)
@@ -119,14 +119,14 @@ func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 	if err != nil {
 		return nil, err
 	}
-	if files != "" && shared.Files != "" { // the ID says nothing more
-		text = []byte(store.WithFileSetID(string(text), shared.Files))
+	if files != "" && shared.FileSetID != "" { // the ID says nothing more
+		text = []byte(store.WithFileSetID(string(text), shared.FileSetID))
 	}
 	if out.Diff, err = compile.Diff(result.Pushed.DiffName(), cmp.Or(q.Name, newConfigLabel), text, shared.Text); err != nil {
 		return nil, err
 	}
 	out.Diff += files
-	if out.Notes, err = r.omissions(node, shared, pushKind{}); err != nil {
+	if out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{}); err != nil {
 		return nil, err
 	}
 	if err := compile.RejectRedacted(shared.Text); err != nil {
@@ -138,7 +138,7 @@ func (r *Manager) Diff(ctx context.Context, q api.DiffRequest) (*api.Configurati
 // Comparison holds the running configuration and another one, both with this node's own settings.
 type Comparison struct {
 	Running, Other *config.File
-	// Changes holds both results of compile.Changes.
+	// Changes holds both results of compile.ChangedSettings.
 	Changes []compile.Setting
 }
 
@@ -165,7 +165,7 @@ func (r *Manager) compare(running, text []byte) (c *Comparison, err error) {
 	if after, err = r.markChangedFiles(after, c.Running, c.Other); err != nil {
 		return nil, err
 	}
-	changed, affected, err := compile.Changes(before, after)
+	changed, affected, err := compile.ChangedSettings(before, after)
 	c.Changes = append(changed, affected...)
 	return c, err
 }
@@ -190,7 +190,7 @@ func (r *Manager) Describe(text []byte) (diff string, caveats []string, err erro
 	if err != nil {
 		return "", nil, err
 	}
-	caveats, err = r.omissions(node, shared, pushKind{})
+	caveats, err = r.unappliedChangeNotes(node, shared, pushKind{})
 	return diff + files, caveats, err
 }
 
@@ -220,7 +220,7 @@ func (r *Manager) LoadEarlier(ctx context.Context, number uint64) (*config.File,
 		shared, err = r.loadItem(ctx, x)
 	}
 	if err == nil {
-		err = r.fetchFiles(ctx, shared.Files)
+		err = r.fetchFiles(ctx, shared.FileSetID)
 	}
 	if err != nil {
 		return nil, err

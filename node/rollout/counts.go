@@ -44,31 +44,31 @@ func maxFailureRate(before, predicted float64) float64 {
 
 // outcomeCounts counts accepted and rejected recipients, and the results of first delivery attempts.
 type outcomeCounts struct {
-	Taken       int `json:"taken"`
-	Refused     int `json:"refused"`
+	Accepted    int `json:"taken"`
+	Rejected    int `json:"refused"`
 	Delivered   int `json:"delivered"`
 	Undelivered int `json:"undelivered"`
-	// Logins is how many of Refused are failed logins.
-	Logins int `json:"logins,omitempty"`
+	// FailedLogins is how many of Rejected are failed logins.
+	FailedLogins int `json:"logins,omitempty"`
 	// Attributed means that only failures caused by the configuration are counted. Older versions count all.
 	Attributed bool `json:"attributed,omitempty"`
 }
 
 // add adds more to o.
 func (o *outcomeCounts) add(more outcomeCounts) {
-	o.Taken, o.Refused, o.Logins = o.Taken+more.Taken, o.Refused+more.Refused, o.Logins+more.Logins
+	o.Accepted, o.Rejected, o.FailedLogins = o.Accepted+more.Accepted, o.Rejected+more.Rejected, o.FailedLogins+more.FailedLogins
 	o.Delivered, o.Undelivered = o.Delivered+more.Delivered, o.Undelivered+more.Undelivered
 }
 
 // exceededLimit describes the failure rate that significantly exceeds its limit, or returns "".
 func (o outcomeCounts) exceededLimit(limits api.FailureRatios) string {
-	exceeds := func(bad, good int, share float64) bool {
-		all := float64(bad + good)
-		return bad >= minFailures && float64(bad) > all*share+minDeviations*math.Sqrt(all*share*(1-share))
+	exceeds := func(failures, successes int, share float64) bool {
+		total := float64(failures + successes)
+		return failures >= minFailures && float64(failures) > total*share+minDeviations*math.Sqrt(total*share*(1-share))
 	}
 	switch {
-	case exceeds(o.Refused, o.Taken, limits.Refused):
-		return o.describeRejections() + fmt.Sprintf(", above the limit of %.0f%%", 100*limits.Refused)
+	case exceeds(o.Rejected, o.Accepted, limits.Rejected):
+		return o.describeRejections() + fmt.Sprintf(", above the limit of %.0f%%", 100*limits.Rejected)
 	case exceeds(o.Undelivered, o.Delivered, limits.Undelivered):
 		return fmt.Sprintf("%d of %d first delivery attempts were deferred or failed, above the limit of %.0f%%", o.Undelivered, o.Undelivered+o.Delivered, 100*limits.Undelivered)
 	}
@@ -77,16 +77,16 @@ func (o outcomeCounts) exceededLimit(limits api.FailureRatios) string {
 
 // describeRejections says how many logins failed and how many recipients were rejected.
 func (o outcomeCounts) describeRejections() string {
-	rejected := o.Refused - o.Logins
-	text := fmt.Sprintf("%d of %d recipients were rejected", rejected, rejected+o.Taken)
-	if o.Logins == 0 {
+	rejected := o.Rejected - o.FailedLogins
+	text := fmt.Sprintf("%d of %d recipients were rejected", rejected, rejected+o.Accepted)
+	if o.FailedLogins == 0 {
 		return text
 	}
-	logins := english.Plural(o.Logins, "login", "") + " failed"
+	logins := english.Plural(o.FailedLogins, "login", "") + " failed"
 	if rejected > 0 {
 		logins += " and " + text
 	}
-	return fmt.Sprintf("%s, a failure rate of %.0f%%", logins, 100*float64(o.Refused)/float64(o.Refused+o.Taken))
+	return fmt.Sprintf("%s, a failure rate of %.0f%%", logins, 100*float64(o.Rejected)/float64(o.Rejected+o.Accepted))
 }
 
 // trialCounter holds this node's recent outcomes while it runs a configuration on trial.
@@ -112,7 +112,7 @@ func (c *trialCounter) recent(_ context.Context, number uint64) (outcomeCounts, 
 		return sum, nil
 	}
 	m.mu.Lock()
-	for _, x := range m.last {
+	for _, x := range m.buckets {
 		if time.Now().UnixNano()/int64(bucketWidth)-x.step < bucketCount {
 			sum.add(x.outcomeCounts)
 		}
@@ -131,7 +131,7 @@ func (c *trialCounter) recent(_ context.Context, number uint64) (outcomeCounts, 
 // Attribution determines whether the configuration on trial has caused a failure. It must be safe for concurrent
 // use.
 type Attribution interface {
-	CausedRejection(ctx context.Context, r *rejectlog.Refusal) bool
+	CausedRejection(ctx context.Context, r *rejectlog.Rejection) bool
 	CausedLoginFailure(ctx context.Context, backends []string, a login.Attempt) bool
 	CausedDeliveryFailure(ctx context.Context, id mail.MessageID, router, transport string) bool
 	ChangedNextHop(ctx context.Context, id mail.MessageID, router string) bool
@@ -149,7 +149,7 @@ type suspectFailure struct {
 type trialMonitor struct {
 	number uint64
 	since  time.Time
-	// blocked is Options.Blocked, and unreachable is Options.Unreachable.
+	// blocked is Options.CountBlocked, and unreachable is Options.CountUnreachable.
 	blocked, unreachable func(hosts []string, since time.Time) int
 	// Each kind of failure has its own queue and worker, so that slow checks do not delay the others. A failure
 	// that finds its queue full is not counted.
@@ -161,7 +161,7 @@ type trialMonitor struct {
 	// failedHosts holds up to maxSuspects hosts at which the configuration has caused a failure. newHosts holds
 	// those of them to which the last confirmed configuration would not have sent the mail.
 	failedHosts, newHosts []string
-	last                  [bucketCount]struct {
+	buckets               [bucketCount]struct {
 		step int64
 		outcomeCounts
 	}
@@ -172,7 +172,7 @@ func (m *trialMonitor) add(more outcomeCounts) {
 	now := time.Now().UnixNano() / int64(bucketWidth)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	x := &m.last[now%bucketCount]
+	x := &m.buckets[now%bucketCount]
 	if x.step != now {
 		x.step, x.outcomeCounts = now, outcomeCounts{}
 	}
@@ -196,30 +196,30 @@ func enqueueSuspect(queue chan<- suspectFailure, s suspectFailure) {
 	}
 }
 
-// monitor starts or continues counting for the trial in h if wanted is set, and stops it otherwise.
-func (r *Manager) monitor(ctx context.Context, h *history, wanted bool) {
-	if m := r.counts.current.Load(); wanted && m != nil && m.number == h.newest.Number {
+// updateTrialMonitor starts or continues counting for the trial in h if wanted is set, and stops it otherwise.
+func (r *Manager) updateTrialMonitor(ctx context.Context, h *history, wanted bool) {
+	if m := r.trialCounter.current.Load(); wanted && m != nil && m.number == h.newest.Number {
 		return
 	}
-	if r.counts.stop(); !wanted {
+	if r.trialCounter.stop(); !wanted {
 		return
 	}
 	m := &trialMonitor{
-		number: h.newest.Number, since: time.Unix(h.trial.Since, 0), blocked: r.o.Blocked, unreachable: r.o.Unreachable,
+		number: h.newest.Number, since: time.Unix(h.trial.SinceUnix, 0), blocked: r.o.CountBlocked, unreachable: r.o.CountUnreachable,
 		rejections: make(chan suspectFailure, maxSuspects), logins: make(chan suspectFailure, maxSuspects), deliveries: make(chan suspectFailure, maxSuspects),
 	}
 	ctx, m.cancel = context.WithCancel(ctx)
-	good := r.trialConfirmed
-	m.workers.Go(func() { r.attributeFailures(ctx, m, good) })
-	r.counts.current.Store(m)
+	lastGood := r.trialConfirmed
+	m.workers.Go(func() { r.attributeFailures(ctx, m, lastGood) })
+	r.trialCounter.current.Store(m)
 }
 
 // attributeFailures counts the queued failures that the configuration on trial has caused, until ctx ends.
-func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, good []byte) {
+func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, lastGood []byte) {
 	var a Attribution
 	open := sync.OnceFunc(func() { // only when needed, since it loads the tables of both configurations
 		var err error
-		if a, err = r.o.Attribute(good); err != nil {
+		if a, err = r.o.Attribute(lastGood); err != nil {
 			r.o.Log.Warn("cannot compare with the last confirmed configuration; the one on trial will be rolled back only at its deadline", "error", err)
 		}
 	})
@@ -245,28 +245,28 @@ func (r *Manager) attributeFailures(ctx context.Context, m *trialMonitor, good [
 	}
 }
 
-// Rejected reports a rejection. It does not block.
-func (r *Manager) Rejected(x rejectlog.Refusal) {
-	if m := r.counts.current.Load(); m != nil && x.Inputs != "" {
-		one := x // allocated only during a trial
-		one.At, one.Node, one.Count = r.o.Now(), r.o.Node.Name(), 1
-		enqueueSuspect(m.rejections, suspectFailure{outcomeCounts{Refused: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &one) }})
+// RecordRejection reports a rejection. It does not block.
+func (r *Manager) RecordRejection(x rejectlog.Rejection) {
+	if m := r.trialCounter.current.Load(); m != nil && x.Inputs != "" {
+		rejection := x // allocated only during a trial
+		rejection.At, rejection.Node, rejection.Count = r.o.Now(), r.o.Node.Name(), 1
+		enqueueSuspect(m.rejections, suspectFailure{outcomeCounts{Rejected: 1}, func(ctx context.Context, a Attribution) bool { return a.CausedRejection(ctx, &rejection) }})
 	}
 }
 
-// LoginFailed reports credentials that the named backends did not accept. It does not block.
-func (r *Manager) LoginFailed(backends []string, attempt login.Attempt) {
-	if m := r.counts.current.Load(); m != nil {
-		enqueueSuspect(m.logins, suspectFailure{outcomeCounts{Refused: 1, Logins: 1}, func(ctx context.Context, a Attribution) bool {
+// RecordLoginFailure reports credentials that the named backends did not accept. It does not block.
+func (r *Manager) RecordLoginFailure(backends []string, attempt login.Attempt) {
+	if m := r.trialCounter.current.Load(); m != nil {
+		enqueueSuspect(m.logins, suspectFailure{outcomeCounts{Rejected: 1, FailedLogins: 1}, func(ctx context.Context, a Attribution) bool {
 			return a.CausedLoginFailure(ctx, backends, attempt)
 		}})
 	}
 }
 
-// Folded counts this node's accepted recipients and first attempts among the records of an applied entry. It
+// RecordAppliedEntry counts this node's accepted recipients and first attempts among the records of an applied entry. It
 // does not block.
-func (r *Manager) Folded(records []state.Record) {
-	m := r.counts.current.Load()
+func (r *Manager) RecordAppliedEntry(records []state.Record) {
+	m := r.trialCounter.current.Load()
 	if m == nil {
 		return
 	}
@@ -278,7 +278,7 @@ func (r *Manager) Folded(records []state.Record) {
 			continue // a backlog says nothing about the new configuration
 		}
 		if a, ok := e.(*event.Accepted); ok && a.Submitter.Node == name && a.Client.Listener != "" {
-			more.Taken += len(a.Envelope.Recipients)
+			more.Accepted += len(a.Envelope.Recipients)
 		} else if at := event.AttemptOf(e); at != nil && at.Node == name {
 			delivered, undelivered := event.CountFirstAttempt(e)
 			if more.Delivered += delivered; undelivered > 0 {

@@ -19,7 +19,7 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 		{0.9, 0.9, 20, 0, false}, {0.9, 0.9, 920, 80, false}, // most mail already failed before
 	} {
 		share := maxFailureRate(x.before, x.predicted)
-		refused := outcomeCounts{Refused: x.bad, Taken: x.good}.exceededLimit(api.FailureRatios{Refused: share})
+		refused := outcomeCounts{Rejected: x.bad, Accepted: x.good}.exceededLimit(api.FailureRatios{Rejected: share})
 		deferred := outcomeCounts{Undelivered: x.bad, Delivered: x.good}.exceededLimit(api.FailureRatios{Undelivered: share})
 		if strings.Contains(refused, "rejected") != x.back || strings.Contains(deferred, "deferred") != x.back {
 			t.Errorf("exceededLimit for %+v = %q, %q; want a reason only if back is set", x, refused, deferred)
@@ -29,13 +29,13 @@ func TestFailureRatesTriggerRollback(t *testing.T) {
 
 func TestRollbackReasonNamesLogins(t *testing.T) {
 	for want, o := range map[string]outcomeCounts{
-		"12 of 15 recipients were rejected, above":                                     {Refused: 12, Taken: 3},
-		"12 logins failed, a failure rate of 80%, above":                               {Refused: 12, Logins: 12, Taken: 3},
-		"1 login failed and 11 of 14 recipients were rejected, a failure rate of 80%,": {Refused: 12, Logins: 1, Taken: 3},
+		"12 of 15 recipients were rejected, above":                                     {Rejected: 12, Accepted: 3},
+		"12 logins failed, a failure rate of 80%, above":                               {Rejected: 12, FailedLogins: 12, Accepted: 3},
+		"1 login failed and 11 of 14 recipients were rejected, a failure rate of 80%,": {Rejected: 12, FailedLogins: 1, Accepted: 3},
 	} {
 		var sum outcomeCounts
 		sum.add(o)
-		if got := sum.exceededLimit(api.FailureRatios{Refused: failureRateMargin}); !strings.HasPrefix(got, want) {
+		if got := sum.exceededLimit(api.FailureRatios{Rejected: failureRateMargin}); !strings.HasPrefix(got, want) {
 			t.Errorf("reason for %+v = %q, want %q", o, got, want)
 		}
 	}

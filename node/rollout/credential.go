@@ -38,8 +38,8 @@ func (c credential) Fingerprint(key []byte) string {
 	return hex.EncodeToString(h.Sum(nil)[:12])
 }
 
-// Account returns c without its secret.
-func (c credential) Account() credential { return credential{Realm: c.Realm, User: c.User} }
+// WithoutSecret returns c without its secret.
+func (c credential) WithoutSecret() credential { return credential{Realm: c.Realm, User: c.User} }
 
 // credentialFiles holds credentials by the relative path of their file.
 type credentialFiles map[string][]credential
@@ -47,9 +47,9 @@ type credentialFiles map[string][]credential
 // readCredentials returns the credentials in those files of f that a version can include.
 func readCredentials(f *config.File) (credentialFiles, error) {
 	all := credentialFiles{}
-	for _, n := range f.Needs() {
+	for _, n := range f.FileRefs() {
 		realm := realmOf(f, n)
-		if realm == "" || !n.Pushable() {
+		if realm == "" || !n.IsPushable() {
 			continue
 		}
 		paths, err := n.Files()
@@ -64,7 +64,7 @@ func readCredentials(f *config.File) (credentialFiles, error) {
 			if err != nil {
 				return nil, err
 			}
-			all[filepath.Join(n.Written, strings.TrimPrefix(file, n.Path))] = parseCredentials(realm, text)
+			all[filepath.Join(n.ConfiguredPath, strings.TrimPrefix(file, n.Path))] = parseCredentials(realm, text)
 		}
 	}
 	return all, nil
@@ -130,12 +130,12 @@ func (f credentialFiles) Without(other credentialFiles) (extra []credential) {
 	return extra
 }
 
-// Accounts returns f without its secrets.
-func (f credentialFiles) Accounts() credentialFiles {
+// WithoutSecrets returns f without its secrets.
+func (f credentialFiles) WithoutSecrets() credentialFiles {
 	accounts := credentialFiles{}
 	for name, list := range f {
 		for _, c := range list {
-			accounts[name] = append(accounts[name], c.Account())
+			accounts[name] = append(accounts[name], c.WithoutSecret())
 		}
 	}
 	return accounts
@@ -149,10 +149,10 @@ func describeCredentialChanges(previous, next credentialFiles) (lines []string) 
 	for _, name := range slices.Sorted(maps.Keys(both)) {
 		before := credentialFiles{name: previous[name]}
 		after := credentialFiles{name: next[name]}
-		removed := before.Accounts().Without(after.Accounts())
-		added := after.Accounts().Without(before.Accounts())
+		removed := before.WithoutSecrets().Without(after.WithoutSecrets())
+		added := after.WithoutSecrets().Without(before.WithoutSecrets())
 		differing := credentialFiles{name: slices.Concat(before.Without(after), after.Without(before))}
-		changed := differing.Accounts().Without(credentialFiles{name: slices.Concat(removed, added)})
+		changed := differing.WithoutSecrets().Without(credentialFiles{name: slices.Concat(removed, added)})
 		for _, kind := range []struct {
 			text  string
 			users []credential

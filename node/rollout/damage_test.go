@@ -16,7 +16,7 @@ import (
 	"quorumta/node/reload"
 )
 
-// gatedNode implements Gate with the real validation.
+// gatedNode implements Validator with the real validation.
 type gatedNode struct {
 	*reload.Validator
 	n *fakeNode
@@ -26,7 +26,7 @@ func (g gatedNode) Load(_ context.Context, text []byte) error {
 	g.n.step()
 	err := g.Reload(reload.TriggerPush, text, g.n.install)
 	if err == nil {
-		g.n.Runs(g.n.installed.Load().Digest(), nil)
+		g.n.RecordLoaded(g.n.installed.Load().Digest(), nil)
 	}
 	return err
 }
@@ -65,11 +65,11 @@ func (n *fakeNode) newGate() *reload.Validator {
 
 // install records that the node runs f.
 func (n *fakeNode) install(f *config.File) error {
-	n.expectNeeds(f, f.Limits.Received)
+	n.expectNeeds(f, f.Limits.ReceivedHeaders)
 	n.installed.Store(f)
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	n.loaded = append(n.loaded, f.Limits.Received)
+	n.loaded = append(n.loaded, f.Limits.ReceivedHeaders)
 	return nil
 }
 

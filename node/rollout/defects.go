@@ -40,8 +40,8 @@ type Defect struct {
 	InTable bool `json:"in_table,omitempty"`
 }
 
-// limited returns the first entries of d, with their texts passed through relocate.
-func (d Defects) limited(relocate func(string) string) Defects {
+// truncated returns the first entries of d, with their texts passed through relocate.
+func (d Defects) truncated(relocate func(string) string) Defects {
 	out := Defects{Known: d.Known[:min(len(d.Known), maxReportedDefects)]}
 	for _, x := range d.Added[:min(len(d.Added), maxReportedDefects)] {
 		x.Text = relocate(x.Text)

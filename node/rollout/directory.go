@@ -15,17 +15,17 @@ import (
 // An older binary would ignore edits of those files.
 const workingCopyFormatVersion = 12
 
-// unpacks reports whether the node's directory is a working copy, or is to become one.
-func (r *Manager) unpacks() bool {
-	return !r.o.Witness && (r.o.Node.Map().Level >= workingCopyFormatVersion || r.directory.State() != nil)
+// usesWorkingCopy reports whether the node's directory is a working copy, or is to become one.
+func (r *Manager) usesWorkingCopy() bool {
+	return !r.o.Witness && (r.o.Node.Map().FormatVersion >= workingCopyFormatVersion || r.directory.State() != nil)
 }
 
 // installLocked switches the node to a version whose files it has stored. The caller holds r.writing.
 func (r *Manager) installLocked(ctx context.Context, v store.InstallOptions) error {
 	r.switching.Store(true)
 	defer r.switching.Store(false)
-	v.SettingsOnly = !r.unpacks()
-	v.Running = r.runningDigest()
+	v.SettingsOnly = !r.usesWorkingCopy()
+	v.RunningDigest = r.runningDigest()
 	r.keptEdits.Store(v.KeepEdits)
 	if v.KeepEdits {
 		return r.installFilesLocked(ctx, v)
@@ -37,19 +37,19 @@ func (r *Manager) installLocked(ctx context.Context, v store.InstallOptions) err
 	return r.directory.Install(v)
 }
 
-// isUnfinished reports whether the running configuration still has to be unpacked.
-func (r *Manager) isUnfinished() bool {
-	return r.mode() != ModeFiles && r.unpacks() && r.directory.Unfinished(r.runningFiles())
+// needsUnpack reports whether the running configuration still has to be unpacked.
+func (r *Manager) needsUnpack() bool {
+	return r.mode() != ModeFiles && r.usesWorkingCopy() && r.directory.NeedsUnpack(r.runningFileSetID())
 }
 
 // resumeSwitch unpacks the running configuration if a crash, a join or an earlier release has left that undone.
 func (r *Manager) resumeSwitch(ctx context.Context) error {
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	if !r.isUnfinished() {
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	if !r.needsUnpack() {
 		return nil
 	}
-	v, err := r.directory.Current()
+	v, err := r.directory.CurrentVersion()
 	if err != nil || v.Shared.Digest != r.runningDigest() { // reloading would activate an unfinished edit
 		return fmt.Errorf("cannot update the files next to %s while it has edits; run quorumta apply or quorumta apply --discard", r.o.File)
 	}
@@ -77,13 +77,13 @@ func (r *Manager) discardEdits(ctx context.Context) (*api.PushResponse, error) {
 		return nil, err
 	}
 	own, _ := r.loadedParts()
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	if !r.lastApplied().is(x) {
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	if !r.lastApplied().matches(x) {
 		return nil, errConcurrentPush
 	}
-	unchanged := !restored && len(r.Edits().Unapplied()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
-	if err := r.installLocked(ctx, store.InstallOptions{Shared: shared, Source: provenance(x), Applied: last.Digest, Discard: true, Own: own}); err != nil {
+	unchanged := !restored && len(r.Edits().EditedNames()) == 0 && r.runningDigest() == shared.Digest && !r.fileDiffersFromRunning()
+	if err := r.installLocked(ctx, store.InstallOptions{Shared: shared, Provenance: provenance(x), AppliedDigest: last.Digest, DiscardEdits: true, NodePart: own}); err != nil {
 		return nil, err
 	}
 	return &api.PushResponse{Pushed: toAPIPushed(x), Unchanged: unchanged, Nodes: []api.NodePushResult{node}}, nil
@@ -95,7 +95,7 @@ func (r *Manager) loadComplete(ctx context.Context, x control.Item) (config.Part
 	if err != nil {
 		return shared, err
 	}
-	return shared, r.fetchFiles(ctx, shared.Files)
+	return shared, r.fetchFiles(ctx, shared.FileSetID)
 }
 
 // inspect decodes a shared part with this node's own settings. Its paths lead to the version's stored files.
@@ -105,9 +105,9 @@ func (r *Manager) inspect(shared config.Part) (*config.File, error) {
 }
 
 // Edits compares the node's directory with the version that it has applied.
-func (r *Manager) Edits() store.EditReport { return r.directory.Report() }
+func (r *Manager) Edits() store.EditReport { return r.directory.ReportEdits() }
 
 // FilesDiffer reports whether the node's keys and tables differ from those of the version that it should run.
 func (r *Manager) FilesDiffer() bool {
-	return r.Prescribed() && (r.isUnfinished() || len(r.Edits().Edited) > 0)
+	return r.IsManagedByPush() && (r.needsUnpack() || len(r.Edits().Edited) > 0)
 }

@@ -105,7 +105,7 @@ func newMembers(t *testing.T) (all []*member) {
 		m.file.Cluster.Witness = name == "w"
 		var err error
 		m.DriftMonitor, err = NewDriftMonitor(DriftOptions{
-			Node: m, Needs: (*config.File).Needs, Config: func() *config.File { return m.file }, Pushed: func() bool { return false },
+			Node: m, FileRefs: (*config.File).FileRefs, Config: func() *config.File { return m.file }, IsManagedByPush: func() bool { return false },
 			Meter: sdk.NewMeterProvider(sdk.WithReader(m.metrics)).Meter(""),
 		})
 		if err != nil {
@@ -224,16 +224,16 @@ func TestChecksumsAreKeyedAndNeverReachAWitness(t *testing.T) {
 
 func TestAbsentFiles(t *testing.T) {
 	m := newMembers(t)[0]
-	if got := ListInventory(m.file, m.file.Needs()).Names(true, true); !slices.Equal(got, []string{"client.pem", "partners"}) {
+	if got := ListInventory(m.file, m.file.FileRefs()).Names(true, true); !slices.Equal(got, []string{"client.pem", "partners"}) {
 		t.Errorf("a witness needs %q, want no secrets", got)
 	}
-	if paths := missingRequiredFiles(m.file, m.file.Needs()); len(paths) > 0 {
+	if paths := missingRequiredFiles(m.file, m.file.FileRefs()); len(paths) > 0 {
 		t.Errorf("Absent() = %q, want nothing", paths)
 	}
 	for _, name := range []string{"partners", "mx.key", "dkim/a.example.pem"} {
 		m.write(t, name, "")
 	}
-	if err := setup.MissingFilesError("it", missingRequiredFiles(m.file, m.file.Needs())); err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), m.dir+"/", ""), ": dkim/*.pem, mx.key, partners;") {
+	if err := setup.MissingFilesError("it", missingRequiredFiles(m.file, m.file.FileRefs())); err == nil || !strings.Contains(strings.ReplaceAll(err.Error(), m.dir+"/", ""), ": dkim/*.pem, mx.key, partners;") {
 		t.Errorf("missing.Error() = %v, want the three files", err)
 	}
 }

@@ -62,7 +62,7 @@ func (s *scenario) pushExport(n *fakeNode) {
 	s.pushes++
 	s.steps = append(s.steps, fmt.Sprint("push the export as ", s.pushes))
 	current := s.export == n.runningDigest()
-	done, err := n.Push(s.t.Context(), api.PushRequest{Text: n.prepare(s.pushes), By: "ben", Bases: s.export})
+	done, err := n.Push(s.t.Context(), api.PushRequest{Text: n.prepare(s.pushes), By: "ben", BaseDigests: s.export})
 	s.expect(err, true)
 	if stored := done.Pushed.Number != 0; stored != current {
 		s.t.Fatalf("stored = %v, want %v: %+v after %q", stored, current, done, s.steps)
@@ -78,7 +78,7 @@ func (s *scenario) pushExport(n *fakeNode) {
 // checkEdits checks that n's directory has the current files, and that each edit is in place or saved, and reported.
 func (s *scenario) checkEdits(n *fakeNode) {
 	files := readTree(filepath.Dir(n.file))
-	status := n.Own()
+	status := n.LocalStatus()
 	for name, want := range filesOf(s.model.current()) {
 		if n.isDamaged(name) {
 			continue
@@ -103,7 +103,7 @@ func TestUpgradeReplacesStaleFiles(t *testing.T) {
 		c := newFakeCluster(t, 1)
 		setLevel := func(level int) {
 			c.mu.Lock()
-			c.m.Level = level
+			c.m.FormatVersion = level
 			c.publishLocked()
 			c.mu.Unlock()
 			c.settle()
@@ -115,12 +115,12 @@ func TestUpgradeReplacesStaleFiles(t *testing.T) {
 		if err := errors.Join(err, os.WriteFile(filepath.Join(dir, "aliases"), []byte("stale"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if got := n.Own().Ignored; len(got) != 1 || !strings.HasPrefix(got[0], "aliases is ignored") {
+		if got := n.LocalStatus().Ignored; len(got) != 1 || !strings.HasPrefix(got[0], "aliases is ignored") {
 			t.Errorf("before the upgrade, the node reports %q", got)
 		}
 		setLevel(workingCopyFormatVersion)
 		files := readTree(dir)
-		if got := n.Own(); files["aliases"] != filesOf(1)["aliases"] || len(got.SavedEdits) != 1 || files[got.SavedEdits[0]] != "stale" {
+		if got := n.LocalStatus(); files["aliases"] != filesOf(1)["aliases"] || len(got.SavedEdits) != 1 || files[got.SavedEdits[0]] != "stale" {
 			t.Errorf("after the upgrade, the node reports %+v and has %q", got, files)
 		}
 	})

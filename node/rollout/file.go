@@ -57,17 +57,17 @@ func (r *Manager) fileDiffersFromRunning() bool {
 		return false // a reload reports this error
 	}
 	r.mu.Lock()
-	seen, runs := r.file, r.running.Digest
+	cached, runningDigest := r.file, r.running.Digest
 	r.mu.Unlock()
-	if seen.digest == "" || seen.stamp != stamp {
+	if cached.digest == "" || cached.stamp != stamp {
 		_, shared, err := config.ReadParts(r.o.File)
 		if err != nil {
 			return true
 		}
-		seen = fileStamp{stamp, shared.Digest}
+		cached = fileStamp{stamp, shared.Digest}
 		r.mu.Lock()
-		r.file = seen
+		r.file = cached
 		r.mu.Unlock()
 	}
-	return seen.digest != runs
+	return cached.digest != runningDigest
 }

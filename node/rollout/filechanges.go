@@ -17,10 +17,10 @@ import (
 // fileNames returns the paths of the files of the configuration with this text. A witness does not know them.
 func (r *Manager) fileNames(ctx context.Context, text []byte) (names []string, err error) {
 	shared, err := config.ParseCached(r.o.Memo, text)
-	if err != nil || r.o.Witness || r.fetchFiles(ctx, shared.Files) != nil {
+	if err != nil || r.o.Witness || r.fetchFiles(ctx, shared.FileSetID) != nil {
 		return nil, nil // the settings can still be shown
 	}
-	m, err := r.files.Manifest(shared.Files)
+	m, err := r.files.Manifest(shared.FileSetID)
 	if err != nil {
 		return nil, err
 	}
@@ -33,27 +33,27 @@ func (r *Manager) fileNames(ctx context.Context, text []byte) (names []string, e
 // diffFiles describes how the files of after differ from those of the configuration with the text before.
 func (r *Manager) diffFiles(ctx context.Context, before []byte, after config.Part) (string, error) {
 	old, err := config.ParseCached(r.o.Memo, before)
-	if err != nil || old.Files == after.Files {
+	if err != nil || old.FileSetID == after.FileSetID {
 		return "", err
 	}
 	if r.o.Witness {
 		return "the pushed files differ; compare them on a full node\n", nil
 	}
-	if err := errors.Join(r.fetchFiles(ctx, old.Files), r.fetchFiles(ctx, after.Files)); err != nil {
+	if err := errors.Join(r.fetchFiles(ctx, old.FileSetID), r.fetchFiles(ctx, after.FileSetID)); err != nil {
 		return "", err
 	}
-	return r.files.Diff(old.Files, after.Files)
+	return r.files.Diff(old.FileSetID, after.FileSetID)
 }
 
 // droppedFiles returns notes about the pushed files that a push of shared would remove, or replace by local ones.
 func (r *Manager) droppedFiles(shared config.Part) (caveats []string) {
-	running := r.runningFiles()
-	if running != "" && shared.Files == "" {
+	running := r.runningFileSetID()
+	if running != "" && shared.FileSetID == "" {
 		return []string{"The running configuration was pushed with its files. With this one, each node uses its own files instead; push a directory to keep distributing them."}
 	}
 	before, err := r.files.Manifest(running)
-	after, also := r.files.Manifest(shared.Files)
-	if err != nil || also != nil {
+	after, secondErr := r.files.Manifest(shared.FileSetID)
+	if err != nil || secondErr != nil {
 		return nil
 	}
 	for _, f := range before.Files {
@@ -73,14 +73,14 @@ func (r *Manager) markChangedFiles(text []byte, running, other *config.File) ([]
 		return text, nil
 	}
 	before, err := r.files.Manifest(running.PushedFiles)
-	after, also := r.files.Manifest(other.PushedFiles)
+	after, secondErr := r.files.Manifest(other.PushedFiles)
 	var root yaml.Node
-	if err := errors.Join(err, also, yaml.Unmarshal(text, &root)); err != nil {
+	if err := errors.Join(err, secondErr, yaml.Unmarshal(text, &root)); err != nil {
 		return nil, err
 	}
 	changed, keys := store.ChangedFiles(before, after), map[string]bool{}
-	for _, n := range other.Needs() {
-		if n.Pushable() && slices.ContainsFunc(changed, n.Covers) {
+	for _, n := range other.FileRefs() {
+		if n.IsPushable() && slices.ContainsFunc(changed, n.Covers) {
 			keys[n.Key] = true
 		}
 	}

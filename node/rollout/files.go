@@ -42,10 +42,10 @@ func (r *Manager) isFullNode(name string) bool {
 
 // serveFiles implements store.MethodFetchFile.
 func (r *Manager) serveFiles(ctx context.Context, request store.FetchRequest) (rpc.Raw, error) {
-	if from := rpc.Caller(ctx); !r.isFullNode(from) {
-		return nil, fmt.Errorf("%s is not a full member of the cluster, so it cannot fetch pushed files", from)
+	if caller := rpc.Caller(ctx); !r.isFullNode(caller) {
+		return nil, fmt.Errorf("%s is not a full member of the cluster, so it cannot fetch pushed files", caller)
 	}
-	return r.files.Serve(request)
+	return r.files.ServeFetch(request)
 }
 
 // fetchFiles makes a full node store the files with this ID, which may be "".
@@ -72,12 +72,12 @@ func (r *Manager) VerifyFiles(f *config.File) error {
 	if r.o.Witness {
 		return nil
 	}
-	return r.files.Verify(f.StoredFiles())
+	return r.files.Verify(f.StoredSetID())
 }
 
-// requireFilesLevel returns an error while some members may not understand pushed files.
-func (r *Manager) requireFilesLevel() error {
-	if r.o.Node.Map().Level < filesFormatVersion {
+// requireFilesFormatVersion returns an error while some members may not understand pushed files.
+func (r *Manager) requireFilesFormatVersion() error {
+	if r.o.Node.Map().FormatVersion < filesFormatVersion {
 		return fmt.Errorf("pushing a directory requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or name a single file", filesFormatVersion)
 	}
 	return nil
@@ -88,11 +88,11 @@ func (r *Manager) Stage(q api.StageRequest) (*api.StageResponse, error) {
 	if r.o.Witness {
 		return nil, fmt.Errorf("%s is a witness, which never receives keys or tables; run the command on a full node", r.o.Node.Name())
 	}
-	if err := r.requireFilesLevel(); err != nil {
+	if err := r.requireFilesFormatVersion(); err != nil {
 		return nil, err
 	}
 	if q.Manifest == nil {
-		return &api.StageResponse{Key: r.files.Key(r.runningFiles())}, nil
+		return &api.StageResponse{Key: r.files.ChecksumKey(r.runningFileSetID())}, nil
 	}
 	m, err := store.ParseManifest(q.Manifest)
 	if err != nil {
@@ -114,39 +114,39 @@ func (r *Manager) Upload(q api.UploadRequest) error {
 	return r.files.Write(q.ID, q.File, q.Offset, q.Data)
 }
 
-// runningFiles returns the ID of the files that the node runs with, or "".
-func (r *Manager) runningFiles() string {
+// runningFileSetID returns the ID of the files that the node runs with, or "".
+func (r *Manager) runningFileSetID() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.running.Files
+	return r.running.FileSetID
 }
 
-// admitFiles returns an error if shared must not be sent to the members.
-func (r *Manager) admitFiles(shared config.Part) error {
+// checkFilesPushable returns an error if shared must not be sent to the members.
+func (r *Manager) checkFilesPushable(shared config.Part) error {
 	f, err := config.DecodeLeniently(shared.Text, r.pushedPath(), "")
-	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().Level < workingCopyFormatVersion {
+	if err == nil && len(f.SharedSections) > 0 && r.o.Node.Map().FormatVersion < workingCopyFormatVersion {
 		return fmt.Errorf("the key \"shared\" requires format version %d; upgrade all nodes and run quorumta cluster upgrade finish", workingCopyFormatVersion)
 	}
-	if shared.Files == "" {
+	if shared.FileSetID == "" {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.requireFilesLevel(), store.RejectInlineSecrets(f))
+	return errors.Join(r.requireFilesFormatVersion(), store.RejectInlineSecrets(f))
 }
 
 // requireStored returns an error unless a majority of the full nodes has stored the files of shared. A node does
 // so before it validates a configuration.
 func (r *Manager) requireStored(shared config.Part, checked []api.NodePushResult) error {
-	stored, full := 0, len(r.fullNodes())
+	stored, fullNodeCount := 0, len(r.fullNodes())
 	for _, n := range checked {
 		if !n.Down && !n.Invalid && r.isFullNode(n.Name) {
 			stored++
 		}
 	}
-	if shared.Files != "" && 2*stored <= full {
-		return fmt.Errorf("nothing was changed, because only %d of the %d full nodes could store the files, and a push needs a majority; start the others, or remove those that are gone", stored, full)
+	if shared.FileSetID != "" && 2*stored <= fullNodeCount {
+		return fmt.Errorf("nothing was changed, because only %d of the %d full nodes could store the files, and a push needs a majority; start the others, or remove those that are gone", stored, fullNodeCount)
 	}
 	return nil
 }
@@ -155,7 +155,7 @@ func (r *Manager) requireStored(shared config.Part, checked []api.NodePushResult
 // runs or would roll back to. essential is the number of these.
 func (r *Manager) referencedFiles(ctx context.Context, h *history) (ids []string, essential int, err error) {
 	items := []control.Item{h.newest}
-	if h.onTrial() {
+	if h.isOnTrial() {
 		items = append(items, h.trial.item)
 	}
 	current := len(items)
@@ -176,7 +176,7 @@ func (r *Manager) referencedFiles(ctx context.Context, h *history) (ids []string
 			if err != nil {
 				return nil, 0, err
 			}
-			id = shared.Files
+			id = shared.FileSetID
 			r.filesOfItems.Store(x.Number, id)
 		}
 		if id != "" && !slices.Contains(ids, id.(string)) {
@@ -213,8 +213,8 @@ func (r *Manager) BackUpFiles(ctx context.Context) (backup.Source, error) {
 	return r.files.Archive(available)
 }
 
-// keepFiles runs the upkeep of a full node's files after each push and at intervals, until ctx ends.
-func (r *Manager) keepFiles(ctx context.Context) {
+// runFileMaintenance runs the upkeep of a full node's files after each push and at intervals, until ctx ends.
+func (r *Manager) runFileMaintenance(ctx context.Context) {
 	done, logged := uint64(0), ""
 	tick := time.NewTicker(fileMaintenanceInterval)
 	defer tick.Stop()
@@ -222,7 +222,7 @@ func (r *Manager) keepFiles(ctx context.Context) {
 		changed := r.o.Node.MapChanged()
 		if number := r.history().newest.Number; number != done {
 			done = number
-			if err := r.upkeep(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
+			if err := r.maintainFiles(ctx); err != nil && ctx.Err() == nil && err.Error() != logged {
 				logged = err.Error()
 				r.o.Log.Warn("failed to fetch or prune the files of pushed configurations; retrying", "error", err)
 			}
@@ -236,9 +236,9 @@ func (r *Manager) keepFiles(ctx context.Context) {
 	}
 }
 
-// upkeep fetches or repairs the files of all retained configurations, so that a rollback works after any number
+// maintainFiles fetches or repairs the files of all retained configurations, so that a rollback works after any number
 // of nodes has been replaced, and prunes the others.
-func (r *Manager) upkeep(ctx context.Context) error {
+func (r *Manager) maintainFiles(ctx context.Context) error {
 	dir := config.PushedFilesDir(r.o.File)
 	if _, err := os.Stat(dir); err != nil && (r.history().newest.Number == 0 || r.mode() == ModeFiles) {
 		return nil
@@ -252,7 +252,7 @@ func (r *Manager) upkeep(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if id := r.runningFiles(); !slices.Contains(ids, id) {
+	if id := r.runningFileSetID(); !slices.Contains(ids, id) {
 		ids = append(ids, id)
 	}
 	var errs []error
@@ -265,13 +265,13 @@ func (r *Manager) upkeep(ctx context.Context) error {
 	for _, x := range h.configs {
 		r.summarize(ctx, h, x)
 	}
-	ids = append(ids, r.directory.Sets()...)
+	ids = append(ids, r.directory.FileSetIDs()...)
 	for _, suffix := range []string{"", store.PreviousSuffix, FallbackSuffix} {
 		_, shared, err := config.ReadParts(r.o.File + suffix)
 		if err != nil && suffix == "" {
 			return errors.Join(errs...) // the file is being edited
 		}
-		ids = append(ids, shared.Files)
+		ids = append(ids, shared.FileSetID)
 	}
 	return errors.Join(append(errs, r.files.Prune(ids, time.Now()))...)
 }

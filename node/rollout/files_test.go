@@ -77,7 +77,7 @@ func copyTree(t *testing.T, from, to string) {
 // expectFiles fails unless the files that the node reads for text are those of the configuration c, apart from
 // appended edits.
 func (n *fakeNode) expectFiles(text []byte, stored bool, c int) {
-	f, err := config.Decode(text, n.file, config.Options{Stored: stored})
+	f, err := config.Decode(text, n.file, config.Options{ReadFromStore: stored})
 	if err != nil {
 		n.c.t.Error(err)
 		return
@@ -88,9 +88,9 @@ func (n *fakeNode) expectFiles(text []byte, stored bool, c int) {
 // expectNeeds is like expectFiles for a decoded configuration.
 func (n *fakeNode) expectNeeds(f *config.File, c int) {
 	got := map[string]string{}
-	for _, need := range f.Needs() {
-		if content, err := os.ReadFile(need.Path); err == nil && need.Pushable() {
-			got[need.Written], _, _ = strings.Cut(string(content), editMark)
+	for _, need := range f.FileRefs() {
+		if content, err := os.ReadFile(need.Path); err == nil && need.IsPushable() {
+			got[need.ConfiguredPath], _, _ = strings.Cut(string(content), editMark)
 		}
 	}
 	if f.PushedFiles != "" && !n.witness && !maps.Equal(got, filesOf(c)) {
@@ -121,7 +121,7 @@ func TestFilesNeedAMajorityOfFullNodes(t *testing.T) {
 		second.start()
 		first.mustPush(first.prepare(1), 0)
 		expectRuns(t, 1, c.nodes...)
-		if text, err := store.MethodFetchFile.Call(t.Context(), witness.Call, first.name, store.FetchRequest{ID: first.runningFiles()}); err == nil {
+		if text, err := store.MethodFetchFile.Call(t.Context(), witness.Call, first.name, store.FetchRequest{ID: first.runningFileSetID()}); err == nil {
 			t.Errorf("a witness fetched %s", text)
 		}
 		if _, err := witness.Stage(api.StageRequest{}); err == nil {
@@ -198,7 +198,7 @@ func TestUpkeepRepairsAndPrunes(t *testing.T) {
 		late.start()
 		c.settle()
 		n.prepare(1001) // compared, but never pushed
-		running := filepath.Join(config.PushedFilesDir(n.file), n.runningFiles())
+		running := filepath.Join(config.PushedFilesDir(n.file), n.runningFileSetID())
 		err := errors.Join(os.WriteFile(filepath.Join(running, "aliases"), []byte("edited"), 0o600), os.WriteFile(filepath.Join(running, "stray"), nil, 0o600))
 		if err != nil {
 			t.Fatal(err)
@@ -230,7 +230,7 @@ func TestFilesAreRefusedBeforeTheUpgradeIsFinished(t *testing.T) {
 		n := c.nodes[0]
 		text := n.prepare(1)
 		c.mu.Lock()
-		n.m.Level = filesFormatVersion - 1
+		n.m.FormatVersion = filesFormatVersion - 1
 		c.mu.Unlock()
 		if _, err := n.Push(t.Context(), api.PushRequest{Text: text}); err == nil || !strings.Contains(err.Error(), "upgrade finish") {
 			t.Errorf("Push() = %v, want advice to finish the upgrade", err)

@@ -83,7 +83,7 @@ func nodeText(name string) string {
 func newFakeCluster(t *testing.T, size int) *fakeCluster { return startFakeCluster(t, size, false) }
 
 func startFakeCluster(t *testing.T, size int, gated bool) *fakeCluster {
-	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, Level: workingCopyFormatVersion}, contents: map[uint64][]byte{}}
+	c := &fakeCluster{t: t, gated: gated, m: control.Map{Version: 1, FormatVersion: workingCopyFormatVersion}, contents: map[uint64][]byte{}}
 	for i := range size {
 		n := &fakeNode{c: c, name: fmt.Sprint("n", i+1), file: filepath.Join(t.TempDir(), "quorumta.yaml"), m: c.m, changed: make(chan struct{})}
 		n.writeFile(n.ownText() + sharedText(0))
@@ -183,7 +183,7 @@ func (n *fakeNode) reload(ctx context.Context) error {
 	}
 	n.step()
 	digest, err := n.load(nil)
-	n.Runs(digest, nil)
+	n.RecordLoaded(digest, nil)
 	return err
 }
 
@@ -205,15 +205,15 @@ func (n *fakeNode) start() {
 	g, digest, err := n.loadAtStart()
 	if err == nil {
 		n.Manager, err = Open(Options{
-			Gate: g, Node: n, Witness: n.witness, File: n.file, Data: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
-			Log:        slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{Level: slog.LevelError})),
-			Mode:       func() Mode { m, _ := n.mode.Load().(Mode); return m },
-			Check:      func(context.Context, Candidate) Findings { n.step(); return Findings{} },
-			Reloadable: func(key string) bool { return key == "limits.received" },
+			Validator: g, Node: n, Witness: n.witness, File: n.file, DataDir: filepath.Dir(n.file), Reload: n.reload, Now: n.c.now,
+			Log:          slog.New(slog.NewTextHandler(&n.log, &slog.HandlerOptions{Level: slog.LevelError})),
+			Mode:         func() Mode { m, _ := n.mode.Load().(Mode); return m },
+			Check:        func(context.Context, Candidate) Findings { n.step(); return Findings{} },
+			IsReloadable: func(key string) bool { return key == "limits.received" },
 			Preview: func(context.Context, []byte) (*api.Preview, float64, error) {
 				return &api.Preview{}, 0, nil
 			},
-			RolledBack: func(context.Context, uint64, string) {},
+			OnRollback: func(context.Context, uint64, string) {},
 		}, digest)
 	}
 	if err != nil {
@@ -249,7 +249,7 @@ func (n *fakeNode) loadAtStart() (g Validator, digest string, err error) {
 	if err != nil {
 		return nil, "", fmt.Errorf("%s does not start: %w", n.name, err)
 	}
-	n.gate.Started(s, slog.New(slog.DiscardHandler))
+	n.gate.RecordStart(s, slog.New(slog.DiscardHandler))
 	return gatedNode{n.gate, n}, s.File.Digest(), n.install(s.File)
 }
 

@@ -25,15 +25,15 @@ func addForceReasons(n *api.NodePushResult, reasons []string, force bool) {
 	}
 }
 
-// guard adds the notes and objections of the checks that concern the whole cluster to out, the result of validation.
-func (r *Manager) guard(ctx context.Context, h *history, q *api.PushRequest, shared config.Part, out *api.PushResponse) {
-	reasons := r.staleBase(ctx, h, q, shared)
+// runClusterChecks adds the notes and objections of the checks that concern the whole cluster to out, the result of validation.
+func (r *Manager) runClusterChecks(ctx context.Context, h *history, q *api.PushRequest, shared config.Part, out *api.PushResponse) {
+	reasons := r.staleBaseReasons(ctx, h, q, shared)
 	if _, err := r.inspect(shared); err == nil { // validation reports the error
-		notes, more := r.guardUsers(ctx, h, q, shared)
+		notes, more := r.checkUserChanges(ctx, h, q, shared)
 		out.Notes = append(out.Notes, notes...)
 		reasons = append(reasons, more...)
 	}
-	if q.Own && !q.Partial && q.ConfirmSeconds == 0 && h.onTrial() && shared.Digest != h.newest.Label {
+	if q.FromNodeDirectory && !q.Partial && q.ConfirmSeconds == 0 && h.isOnTrial() && shared.Digest != h.newest.Label {
 		out.Notes = append(out.Notes, fmt.Sprintf("This change ends the trial of configuration %d. The settings of that trial that are still in the files become permanent.", h.newest.Number))
 	}
 	if len(out.Nodes) > 0 {
@@ -42,15 +42,15 @@ func (r *Manager) guard(ctx context.Context, h *history, q *api.PushRequest, sha
 	}
 }
 
-// staleBase returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
-func (r *Manager) staleBase(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) []string {
-	bases := strings.Fields(q.Bases)
+// staleBaseReasons returns a reason to refuse a push from a directory that lacks the cluster's latest changes, or nil.
+func (r *Manager) staleBaseReasons(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) []string {
+	bases := strings.Fields(q.BaseDigests)
 	last := r.lastApplied()
-	caughtUp := last.is(h.newest) && !r.isRestored(h, last)
+	caughtUp := last.matches(h.newest) && !r.isRestored(h, last)
 	switch {
 	case h.newest.Number == 0, shared.Digest == h.newest.Label, slices.Contains(bases, h.newest.Label):
 		return nil
-	case len(bases) == 0 && (!q.Own || caughtUp), caughtUp && slices.Contains(bases, r.runningDigest()):
+	case len(bases) == 0 && (!q.FromNodeDirectory || caughtUp), caughtUp && slices.Contains(bases, r.runningDigest()):
 		return nil
 	}
 	var missed []string
@@ -61,15 +61,15 @@ func (r *Manager) staleBase(ctx context.Context, h *history, q *api.PushRequest,
 		missed = append(missed, fmt.Sprintf("%d by %s (%s)", x.Number, authorName(x), cmp.Or(r.summarize(ctx, h, x), "changes unknown")))
 	}
 	advice := "export the configuration again and repeat your edit"
-	if q.Own {
+	if q.FromNodeDirectory {
 		advice = "run quorumta apply --discard and repeat your edit; if the node cannot switch, see why in quorumta cluster status"
 	}
 	return []string{fmt.Sprintf("the directory is out of date, and would undo configuration %s; %s", abbreviate(missed), advice)}
 }
 
-// replacedSections returns a reason to refuse a version that begins to share sections in which this node's own
+// replacedSectionReasons returns a reason to refuse a version that begins to share sections in which this node's own
 // settings differ, or nil.
-func (r *Manager) replacedSections(own, current, shared config.Part, next *config.File) []string {
+func (r *Manager) replacedSectionReasons(nodePart, current, shared config.Part, next *config.File) []string {
 	if len(next.SharedSections) == 0 {
 		return nil
 	}
@@ -77,20 +77,20 @@ func (r *Manager) replacedSections(own, current, shared config.Part, next *confi
 	if err != nil {
 		return nil // the file has an unfinished edit, which will be saved
 	}
-	changed, _, err := compile.Changes(own.Text, shared.Text)
+	changed, _, err := compile.ChangedSettings(nodePart.Text, shared.Text)
 	if err != nil {
 		return []string{"cannot compare the shared sections with this node's own: " + err.Error()}
 	}
-	changed = slices.DeleteFunc(changed, func(s compile.Setting) bool { return !next.Shares(s.Section()) || f.Shares(s.Section()) })
+	changed = slices.DeleteFunc(changed, func(s compile.Setting) bool { return !next.SharesSection(s.Section()) || f.SharesSection(s.Section()) })
 	if len(changed) == 0 {
 		return nil
 	}
-	return []string{"sharing these settings changes them on this node: " + abbreviate(compile.Places(changed))}
+	return []string{"sharing these settings changes them on this node: " + abbreviate(compile.SettingLocations(changed))}
 }
 
-// unknownNodes returns a note for each name in listeners[].nodes that is not a member's. f may be nil.
-func (r *Manager) unknownNodes(f *config.File) (notes []string) {
-	if f == nil || !f.Shares("listeners") {
+// unknownNodeNotes returns a note for each name in listeners[].nodes that is not a member's. f may be nil.
+func (r *Manager) unknownNodeNotes(f *config.File) (notes []string) {
+	if f == nil || !f.SharesSection("listeners") {
 		return nil
 	}
 	for _, l := range f.Listeners {
@@ -103,24 +103,24 @@ func (r *Manager) unknownNodes(f *config.File) (notes []string) {
 
 // findHazards adds to out what makes a valid version dangerous for this node. The version has been merged with own
 // into the file at r.pushedPath. current is the shared part of the node's file.
-func (r *Manager) findHazards(out *checkResponse, own, current, shared config.Part, strict bool) error {
+func (r *Manager) findHazards(out *checkResponse, nodePart, current, shared config.Part, strict bool) error {
 	next, err := r.inspect(shared)
 	if err != nil || r.o.Witness {
 		return err
 	}
-	if r.unpacks() {
+	if r.usesWorkingCopy() {
 		if err := r.directory.CheckUnpack(next); err != nil {
-			out.Said = append(out.Said, err.Error())
-			out.Wrong = strict // otherwise the node reads the stored files and raises an alert
+			out.Output = append(out.Output, err.Error())
+			out.Invalid = strict // otherwise the node reads the stored files and raises an alert
 		}
 	}
-	out.Hazards = r.replacedSections(own, current, shared, next)
+	out.Hazards = r.replacedSectionReasons(nodePart, current, shared, next)
 	text, _ := r.RunningText() // without it, previous stays nil
 	if state := r.directory.State(); state != nil && state.Text != "" {
 		text = []byte(state.Text) // a reload may already have activated the change
 	}
 	var previous *config.File
-	if version, err := config.ParseCached(r.o.Memo, text); err == nil && version.Files != "" {
+	if version, err := config.ParseCached(r.o.Memo, text); err == nil && version.FileSetID != "" {
 		if previous, err = r.inspect(version); err != nil {
 			return err
 		}

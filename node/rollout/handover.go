@@ -18,7 +18,7 @@ func (r *Manager) LoadedText(digest string) ([]byte, error) {
 	if r.running.Text == nil || r.running.Digest != digest {
 		return nil, errors.New("the configuration file changed while it was being loaded; reload the node")
 	}
-	text, _ := config.MergeParts(r.loadedOwn, r.running, restoredSource)
+	text, _ := config.MergeParts(r.loadedNodePart, r.running, restoredSource)
 	return text, nil
 }
 
@@ -26,8 +26,8 @@ func (r *Manager) LoadedText(digest string) ([]byte, error) {
 // if no stored version is in effect, this node's running configuration. Edits that have not been loaded are left out.
 func (r *Manager) TextForJoin(ctx context.Context) ([]byte, error) {
 	h := r.history()
-	version := r.current(h)
-	if version.Number != 0 && h.onTrial() { // the current version may still be rolled back
+	version := r.prescribedConfig(h)
+	if version.Number != 0 && h.isOnTrial() { // the current version may still be rolled back
 		version = h.trial.item
 	}
 	return r.textOf(ctx, version)
@@ -38,7 +38,7 @@ func (r *Manager) TextForJoin(ctx context.Context) ([]byte, error) {
 func (r *Manager) StoreForJoin(ctx context.Context) error {
 	m := r.o.Node.Map()
 	h := r.history()
-	if len(m.Members) != 1 || m.Level < workingCopyFormatVersion || r.mode() == ModeFiles || h.onTrial() || (r.mode() == ModePush && r.Prescribed()) {
+	if len(m.Members) != 1 || m.FormatVersion < workingCopyFormatVersion || r.mode() == ModeFiles || h.isOnTrial() || (r.mode() == ModePush && r.IsManagedByPush()) {
 		return nil
 	}
 	if r.fileDiffersFromRunning() {
@@ -53,17 +53,17 @@ func (r *Manager) StoreForJoin(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = dir.Close() }()
-	if len(store.ReferencedFiles(dir.Config())) == 0 && !r.Prescribed() {
+	if len(store.ReferencedFiles(dir.Config())) == 0 && !r.IsManagedByPush() {
 		return nil
 	}
-	id, err := r.files.AddDirectory(dir, r.files.Key(dir.Config().PushedFiles))
+	id, err := r.files.AddDirectory(dir, r.files.ChecksumKey(dir.Config().PushedFiles))
 	if err != nil {
 		return err
 	}
-	if id == r.runningFiles() && r.Prescribed() && !r.Differs() {
+	if id == r.runningFileSetID() && r.IsManagedByPush() && !r.DiffersFromLatest() {
 		return nil
 	}
-	done, err := r.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(text), id), By: r.o.Node.Name(), After: &h.newest.Number})
+	done, err := r.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(text), id), By: r.o.Node.Name(), ExpectedNumber: &h.newest.Number})
 	if err != nil {
 		return err
 	}

@@ -36,16 +36,16 @@ type trialLabel struct {
 	// Digest identifies the pushed configuration. After is the number of its predecessor, or 0.
 	Digest string `json:"digest"`
 	After  uint64 `json:"after"`
-	// Since is the time of the push and Until the confirmation deadline, in Unix seconds.
-	Since int64 `json:"since"`
-	Until int64 `json:"until"`
-	// Most holds the failure rates above which it is rolled back immediately. Most.Refused is for older
-	// versions, which count all rejections. MostCaused limits the rejections that the configuration causes.
-	Most       api.FailureRatios `json:"most"`
-	MostCaused float64           `json:"most_caused,omitempty"`
-	State      string            `json:"state,omitempty"`
-	// Why is the reason for the rollback.
-	Why string `json:"why,omitempty"`
+	// SinceUnix is the time of the push and UntilUnix the confirmation deadline, in Unix seconds.
+	SinceUnix int64 `json:"since"`
+	UntilUnix int64 `json:"until"`
+	// MaxFailureRates holds the failure rates above which it is rolled back immediately. Most.Refused is for older
+	// versions, which count all rejections. MaxAttributedRate limits the rejections that the configuration causes.
+	MaxFailureRates   api.FailureRatios `json:"most"`
+	MaxAttributedRate float64           `json:"most_caused,omitempty"`
+	State             string            `json:"state,omitempty"`
+	// Reason is the reason for the rollback.
+	Reason string `json:"why,omitempty"`
 }
 
 // trial is a push that needs or needed confirmation.
@@ -57,15 +57,15 @@ type trial struct {
 
 // limits returns the failure rates above which the configuration is rolled back immediately.
 func (t *trial) limits() api.FailureRatios {
-	if t.MostCaused == 0 { // an older version started the trial
-		return t.Most
+	if t.MaxAttributedRate == 0 { // an older version started the trial
+		return t.MaxFailureRates
 	}
-	return api.FailureRatios{Refused: t.MostCaused, Undelivered: t.Most.Undelivered}
+	return api.FailureRatios{Rejected: t.MaxAttributedRate, Undelivered: t.MaxFailureRates.Undelivered}
 }
 
 // toAPI converts the trial to its API form.
 func (t *trial) toAPI() *api.UnconfirmedPush {
-	return &api.UnconfirmedPush{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.Until, 0)}, Limits: t.limits(), RollbackReason: t.Why}
+	return &api.UnconfirmedPush{Number: t.pushed.Number, Until: api.Time{Time: time.Unix(t.UntilUnix, 0)}, Limits: t.limits(), RollbackReason: t.Reason}
 }
 
 // history is the configuration history in one version of the cluster map.
@@ -100,10 +100,10 @@ func historyOf(m control.Map) *history {
 		}
 		h.last = x
 	}
-	mark := m.Newest(outdatedItem)
+	mark := m.NewestItem(outdatedItem)
 	h.outdated = mark.Number > h.newest.Number && mark.Label == h.newest.Label
 	t := &h.trial
-	if t.item = m.Newest(trialItem); t.item.Number == 0 || json.Unmarshal([]byte(t.item.Label), &t.trialLabel) != nil {
+	if t.item = m.NewestItem(trialItem); t.item.Number == 0 || json.Unmarshal([]byte(t.item.Label), &t.trialLabel) != nil {
 		t.trialLabel = trialLabel{}
 		return h
 	}
@@ -141,18 +141,18 @@ func (h *history) find(number uint64) (control.Item, error) {
 	return control.Item{}, fmt.Errorf("configuration %d does not exist; run quorumta cluster config list to see the retained configurations", number)
 }
 
-// unconfirmed reports whether x was pushed on trial and has not been confirmed.
-func (h *history) unconfirmed(x control.Item) bool {
+// isUnconfirmed reports whether x was pushed on trial and has not been confirmed.
+func (h *history) isUnconfirmed(x control.Item) bool {
 	return x.Number != 0 && x.Number == h.trial.pushed.Number && h.trial.State != stateConfirmed
 }
 
-// onTrial reports whether the newest configuration is unconfirmed.
-func (h *history) onTrial() bool { return h.unconfirmed(h.newest) }
+// isOnTrial reports whether the newest configuration is unconfirmed.
+func (h *history) isOnTrial() bool { return h.isUnconfirmed(h.newest) }
 
 // awaitsConfirmation reports whether the newest configuration is on trial and can still be confirmed. Only then
 // may a node run an unconfirmed configuration.
 func (h *history) awaitsConfirmation(now time.Time) bool {
-	return h.onTrial() && h.trial.State == stateUnconfirmed && now.Unix() < h.trial.Until
+	return h.isOnTrial() && h.trial.State == stateUnconfirmed && now.Unix() < h.trial.UntilUnix
 }
 
 // rollbackNoticeTTL is how long the status reports a rollback.
@@ -163,7 +163,7 @@ func (r *Manager) Unconfirmed() *api.UnconfirmedPush {
 	h := r.history()
 	t := &h.trial
 	justRolledBack := t.pushed.Number != 0 && h.endsWithTrialRollback() && r.o.Now().Sub(time.Unix(h.newest.At, 0)) < rollbackNoticeTTL
-	if !h.onTrial() && !justRolledBack {
+	if !h.isOnTrial() && !justRolledBack {
 		return nil
 	}
 	return t.toAPI()

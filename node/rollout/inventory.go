@@ -61,15 +61,15 @@ type InventoryFile struct {
 type Inventory []InventoryFile
 
 // ListInventory returns the inventory of f, which has these needs, without checksums.
-func ListInventory(f *config.File, needs []config.FileRef) Inventory {
+func ListInventory(f *config.File, refs []config.FileRef) Inventory {
 	own := f.Files()
-	for _, n := range needs {
+	for _, n := range refs {
 		if !isSharedFileRef(n) {
 			own = append(own, n.Path)
 		}
 	}
 	all := Inventory{}
-	for _, n := range needs {
+	for _, n := range refs {
 		if isSharedFileRef(n) && isLocalInput(f, n) {
 			all = append(all, inventoryFilesOf(f, n, own)...)
 		}
@@ -79,7 +79,7 @@ func ListInventory(f *config.File, needs []config.FileRef) Inventory {
 
 // isSharedFileRef reports whether all nodes that have a need should have the same files for it.
 func isSharedFileRef(n config.FileRef) bool {
-	return !n.Own && n.Key != "include" && (!n.Local || n.Key == "api.keys" || n.Key == "web.passwords")
+	return !n.IsNodeIdentity && n.Key != "include" && (!n.NodeSpecific || n.Key == "api.keys" || n.Key == "web.passwords")
 }
 
 // isLocalInput reports whether n is a file or directory that an administrator must install on the node.
@@ -88,7 +88,7 @@ func isLocalInput(f *config.File, n config.FileRef) bool {
 	switch {
 	case n.Kind != schema.File && n.Kind != schema.Directory, strings.HasPrefix(n.Path, filepath.Join(dir, pushedDir)+"/"):
 		return false
-	case n.Written == "." && strings.Trim(n.Pattern, "*") == "": // any of the node's own files would match
+	case n.ConfiguredPath == "." && strings.Trim(n.Pattern, "*") == "": // any of the node's own files would match
 		return false
 	}
 	return true
@@ -101,10 +101,10 @@ var perNodeSuffixes = []string{".tls.cert", ".tls.key", "token_file", ".sql.dsn"
 // inventoryFilesOf returns the files for a need, or one entry that says why there are none. A directory's files omit the
 // paths in own.
 func inventoryFilesOf(f *config.File, n config.FileRef, own []string) (all []InventoryFile) {
-	x := InventoryFile{Name: filepath.Join(n.Written, n.Pattern), Required: isRequired(f, n), Local: n.Local, path: n.Path, secret: n.Secret, versioned: n.Pushed}
-	x.NotPushed = !n.Pushable() || !filepath.IsLocal(n.Written)
+	x := InventoryFile{Name: filepath.Join(n.ConfiguredPath, n.Pattern), Required: isRequired(f, n), Local: n.NodeSpecific, path: n.Path, secret: n.Secret, versioned: n.Pushed}
+	x.NotPushed = !n.IsPushable() || !filepath.IsLocal(n.ConfiguredPath)
 	x.perNode = slices.ContainsFunc(perNodeSuffixes, func(s string) bool { return strings.HasSuffix(n.Key, s) })
-	if x.Source = x.Name; n.Local {
+	if x.Source = x.Name; n.NodeSpecific {
 		x.Source = n.Key
 	}
 	if n.Kind == schema.File {
@@ -117,7 +117,7 @@ func inventoryFilesOf(f *config.File, n config.FileRef, own []string) (all []Inv
 		// Editors and Kubernetes leave hidden entries in directories.
 		if !slices.Contains(own, path) && !strings.Contains("/"+name, "/.") {
 			file := x
-			file.Name, file.path = filepath.Join(n.Written, name), path
+			file.Name, file.path = filepath.Join(n.ConfiguredPath, name), path
 			all = append(all, file)
 		}
 	}
@@ -160,8 +160,8 @@ func fileStateOf(path string) FileState {
 }
 
 // missingRequiredFiles returns the paths of the files that f, which has these needs, requires but this machine lacks.
-func missingRequiredFiles(f *config.File, needs []config.FileRef) (paths []string) {
-	for _, x := range ListInventory(f, needs) {
+func missingRequiredFiles(f *config.File, refs []config.FileRef) (paths []string) {
+	for _, x := range ListInventory(f, refs) {
 		if x.versioned || !x.Required || x.State != FileMissing {
 			continue
 		}
@@ -171,8 +171,8 @@ func missingRequiredFiles(f *config.File, needs []config.FileRef) (paths []strin
 			paths = append(paths, x.path)
 		}
 	}
-	for _, n := range needs {
-		if !isSharedFileRef(n) && !n.Own && !n.Optional && isLocalInput(f, n) && fileStateOf(n.Path) == FileMissing {
+	for _, n := range refs {
+		if !isSharedFileRef(n) && !n.IsNodeIdentity && !n.Optional && isLocalInput(f, n) && fileStateOf(n.Path) == FileMissing {
 			paths = append(paths, n.Path)
 		}
 	}

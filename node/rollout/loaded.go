@@ -23,8 +23,8 @@ type loadedFiles struct {
 
 // loadedFile is the state of one file. settings is set if it is the configuration file or an included one.
 type loadedFile struct {
-	stamp    fileutil.Stamp
-	settings bool
+	stamp        fileutil.Stamp
+	isConfigFile bool
 }
 
 // recordFiles remembers the state of the files of the configuration that has just been loaded.
@@ -54,18 +54,18 @@ func stampFiles(f *config.File) map[string]loadedFile {
 	for _, path := range f.Files() {
 		add(path, strings.TrimPrefix(path, dir+"/"), true)
 	}
-	for _, n := range f.Needs() {
+	for _, n := range f.FileRefs() {
 		isLive := strings.HasSuffix(n.Key, ".dsn") || strings.HasSuffix(n.Key, "].folder")
-		if n.Key == "include" || isLive || (n.Local && !n.Pushable()) || (n.Kind == schema.Directory && (n.Written == "." || !n.Pushable())) {
+		if n.Key == "include" || isLive || (n.NodeSpecific && !n.IsPushable()) || (n.Kind == schema.Directory && (n.ConfiguredPath == "." || !n.IsPushable())) {
 			continue
 		}
-		if !filepath.IsAbs(n.Written) {
-			n.Path = filepath.Join(dir, n.Written) // the node may read a copy
+		if !filepath.IsAbs(n.ConfiguredPath) {
+			n.Path = filepath.Join(dir, n.ConfiguredPath) // the node may read a copy
 		}
 		paths, _ := n.Files() // validation reports the error
 		for _, path := range paths {
 			name := path
-			if n.Pushable() {
+			if n.IsPushable() {
 				name = strings.TrimPrefix(path, dir+"/")
 			}
 			add(path, name, false)
@@ -90,7 +90,7 @@ func (r *Manager) findEdits() edits {
 	}
 	found := edits{}
 	for name, file := range loaded {
-		if stamp, _ := fileutil.ReadStamp(r.locate(name)); stamp != file.stamp {
+		if stamp, _ := fileutil.ReadStamp(r.absolutePath(name)); stamp != file.stamp {
 			found[name] = file
 		}
 	}
@@ -99,18 +99,18 @@ func (r *Manager) findEdits() edits {
 	if err != nil {
 		return found // the main file or an included one is among them
 	}
-	read := r.o.Loaded().Needs()
+	read := r.o.Loaded().FileRefs()
 	for name, file := range stampFiles(f) {
 		_, known := loaded[name]
-		if !known && (file.settings || slices.ContainsFunc(read, func(n config.FileRef) bool { return n.Covers(name) })) {
+		if !known && (file.isConfigFile || slices.ContainsFunc(read, func(n config.FileRef) bool { return n.Covers(name) })) {
 			found[name] = file
 		}
 	}
 	return found
 }
 
-// locate returns the absolute path of a file that loadedFiles names.
-func (r *Manager) locate(name string) string {
+// absolutePath returns the absolute path of a file that loadedFiles names.
+func (r *Manager) absolutePath(name string) string {
 	if filepath.IsAbs(name) {
 		return name
 	}

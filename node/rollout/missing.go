@@ -57,13 +57,13 @@ type restorePlan struct {
 func planRestore(f *config.File, items []control.Item, contents [][]byte) (restorePlan, error) {
 	h, mode := historyOf(control.Map{Items: items}), Mode(f.Cluster.ManagedBy)
 	x := h.newest
-	if h.onTrial() {
+	if h.isOnTrial() {
 		x = h.trial.item // the last confirmed configuration
 	}
 	if x.Number == 0 || mode == ModeFiles {
 		return restorePlan{}, nil
 	}
-	edited := mode == ModeUnset && !h.onTrial() && editedAfterPush(f.Path(), f.Digest(), h)
+	edited := mode == ModeUnset && !h.isOnTrial() && editedAfterPush(f.Path(), f.Digest(), h)
 	if f.Digest() != x.Label && (h.outdated || edited) {
 		return restorePlan{Outdated: true}, nil
 	}
@@ -85,9 +85,9 @@ func loadRestored(f *config.File, shared config.Part) (*config.File, error) {
 		return nil, err
 	}
 	merged, first := config.MergeParts(node, shared, restoredSource)
-	restored, err := config.LoadText(merged, f.Path(), config.Options{Node: f.Node, Stored: true, Memo: f.Memo()})
+	restored, err := config.LoadText(merged, f.Path(), config.Options{Node: f.Node, ReadFromStore: true, Memo: f.Memo()})
 	if err != nil {
-		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node.Beside(shared)))
+		return nil, fmt.Errorf("the pushed configuration in the backup cannot be loaded on this machine: %s", remapPositions(err.Error(), f.Path(), f.Path(), first, node.CombinedWith(shared)))
 	}
 	return restored, nil
 }
@@ -100,7 +100,7 @@ func InstallRestored(f *config.File, items []control.Item, contents [][]byte) (b
 		return false, err
 	}
 	directory := store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path())))
-	return true, directory.Install(store.InstallOptions{Shared: *plan.Shared, Source: restoredSource})
+	return true, directory.Install(store.InstallOptions{Shared: *plan.Shared, Provenance: restoredSource})
 }
 
 // CheckRestore returns an error if this machine lacks files that the restored node needs: those of its own
@@ -128,4 +128,4 @@ func CheckRestore(f *config.File, items []control.Item, contents [][]byte, progr
 }
 
 // AbsentFiles returns the paths of the files that a configuration requires but this machine lacks.
-func AbsentFiles(f *config.File) []string { return missingRequiredFiles(f, compile.Needs(f)) }
+func AbsentFiles(f *config.File) []string { return missingRequiredFiles(f, compile.FileRefs(f)) }

@@ -39,7 +39,7 @@ const (
 
 // mode returns the node's current mode.
 func (r *Manager) mode() Mode {
-	if r.restricted() {
+	if r.isRestrictedWitness() {
 		return ModeFiles
 	}
 	return r.configuredMode()
@@ -61,24 +61,24 @@ func (r *Manager) refuseInFileMode() error {
 	return fmt.Errorf("%s is managed by its files (cluster.managed_by: files), so it refuses pushes and rollbacks; change the files and reload, or remove that key on every node", r.o.Node.Name())
 }
 
-// current returns the stored configuration that the node should run, or the zero value if its file decides.
-func (r *Manager) current(h *history) control.Item {
+// prescribedConfig returns the stored configuration that the node should run, or the zero value if its file decides.
+func (r *Manager) prescribedConfig(h *history) control.Item {
 	if h.outdated || r.mode() == ModeFiles {
 		return control.Item{}
 	}
 	return h.newest
 }
 
-// Prescribed reports whether the node should run a pushed configuration.
-func (r *Manager) Prescribed() bool { return r.current(r.history()).Number != 0 }
+// IsManagedByPush reports whether the node should run a pushed configuration.
+func (r *Manager) IsManagedByPush() bool { return r.prescribedConfig(r.history()).Number != 0 }
 
-// Outdated reports whether the nodes' files have replaced the latest push.
-func (r *Manager) Outdated() bool { return r.history().outdated }
+// IsOutdated reports whether the nodes' files have replaced the latest push.
+func (r *Manager) IsOutdated() bool { return r.history().outdated }
 
 // CheckReload returns an error if an administrator may not reload a file with this mode and digest.
 func (r *Manager) CheckReload(mode Mode, digest string) error {
 	h := r.history()
-	if mode != ModePush || r.restricted() || h.newest.Number == 0 || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
+	if mode != ModePush || r.isRestrictedWitness() || h.newest.Number == 0 || h.outdated || digest == h.newest.Label || digest == r.runningDigest() {
 		return nil
 	}
 	return fmt.Errorf("the cluster-wide settings differ from configuration %d, and this node is managed by pushes (cluster.managed_by: push); run quorumta apply, or set cluster.managed_by: files on every node", h.newest.Number)
@@ -91,7 +91,7 @@ func (r *Manager) followFiles(h *history) error {
 			return err
 		}
 	}
-	if h.newest.Number == 0 || r.lastApplied().is(h.newest) {
+	if h.newest.Number == 0 || r.lastApplied().matches(h.newest) {
 		return nil
 	}
 	return r.skip(h.newest)
@@ -105,30 +105,30 @@ func (r *Manager) skip(x control.Item) error {
 	return r.recordApplied(appliedRecord{Number: x.Number, Hash: x.Hash, Digest: x.Label, Skipped: true})
 }
 
-// is reports whether the record is that of x.
-func (a appliedRecord) is(x control.Item) bool {
+// matches reports whether the record is that of x.
+func (a appliedRecord) matches(x control.Item) bool {
 	return a.Number == x.Number && string(a.Hash) == string(x.Hash)
 }
 
 // shouldApply reports whether the node must apply the newest configuration now. If the node's file is newer, it
 // skips that configuration.
 func (r *Manager) shouldApply(ctx context.Context, h *history, last appliedRecord, synced bool) (bool, error) {
-	x, runs := h.newest, r.runningDigest()
+	x, runningDigest := h.newest, r.runningDigest()
 	switch {
 	case synced && !h.outdated && !r.switching.Load() && r.isRestoredUnedited(h, last):
 		r.logRestored(h)
 		return true, nil
-	case last.is(x):
-		return r.mode() == ModePush && synced && !h.outdated && runs != x.Label, nil
-	case h.onTrial(), runs == x.Label:
+	case last.matches(x):
+		return r.mode() == ModePush && synced && !h.outdated && runningDigest != x.Label, nil
+	case h.isOnTrial(), runningDigest == x.Label:
 		return true, nil
-	case !synced && (h.outdated || runs != last.Digest): // only the cluster knows whether the file is newer
+	case !synced && (h.outdated || runningDigest != last.Digest): // only the cluster knows whether the file is newer
 		return false, nil
 	case h.outdated:
 		return false, r.skip(x)
-	case r.mode() == ModePush, runs == last.Digest, x.Number != r.newestAtStart:
+	case r.mode() == ModePush, runningDigest == last.Digest, x.Number != r.newestAtStart:
 		return true, nil
-	case last.Number == 0 && editedAfterPush(r.o.File, runs, h), r.replacedOnMembers(ctx, x, runs):
+	case last.Number == 0 && editedAfterPush(r.o.File, runningDigest, h), r.replacedOnMembers(ctx, x, runningDigest):
 		return false, r.skip(x)
 	}
 	return true, ctx.Err()
@@ -156,9 +156,9 @@ func (r *Manager) replacedOnMembers(ctx context.Context, x control.Item, digest 
 	// An older version does not report what it has replaced. It has replaced x if it still runs this node's
 	// configuration after it has had the time to apply x.
 	for range 2 {
-		states, full := r.survey(ctx)
-		if isMajority(states, full, func(s stateResponse) bool { return s.replaced(x) }) ||
-			slices.ContainsFunc(states, func(s stateResponse) bool { return s.replaced(x) && s.Digest == digest }) {
+		states, fullNodeCount := r.queryMemberStates(ctx)
+		if isMajority(states, fullNodeCount, func(s stateResponse) bool { return s.hasReplaced(x) }) ||
+			slices.ContainsFunc(states, func(s stateResponse) bool { return s.hasReplaced(x) && s.Digest == digest }) {
 			return true
 		}
 		if !slices.ContainsFunc(states, func(s stateResponse) bool { return s.Replaced == nil && s.Digest == digest && s.Error == "" }) {
@@ -173,8 +173,8 @@ func (r *Manager) replacedOnMembers(ctx context.Context, x control.Item, digest 
 	return true
 }
 
-// replaced reports whether the member has replaced x by its file.
-func (s stateResponse) replaced(x control.Item) bool {
+// hasReplaced reports whether the member has replaced x by its file.
+func (s stateResponse) hasReplaced(x control.Item) bool {
 	return s.Replaced != nil && *s.Replaced == x.Number
 }
 
@@ -186,12 +186,12 @@ func (r *Manager) serveState(context.Context, struct{}) (stateResponse, error) {
 	s.Switching = r.switching.Load()
 	s.Applying = r.applying.Load()
 	s.Applied = last.Digest
-	if !s.Switching && r.isUnfinished() {
+	if !s.Switching && r.needsUnpack() {
 		s.Stuck = s.Error != ""
 		s.Switching = !s.Stuck
 	}
 	s.Replaced = new(uint64(0))
-	if last.is(h.newest) && s.Digest != h.newest.Label && (h.outdated || r.keepsFile(h, last)) {
+	if last.matches(h.newest) && s.Digest != h.newest.Label && (h.outdated || r.keepsFile(h, last)) {
 		s.Replaced = &last.Number
 	}
 	return s, nil
@@ -203,8 +203,8 @@ func (r *Manager) keepsFile(h *history, last appliedRecord) bool {
 	return mode == ModeFiles || (mode == ModeUnset && !r.isRestoredUnedited(h, last))
 }
 
-// survey returns the states of the full nodes that respond, and the number of full nodes.
-func (r *Manager) survey(ctx context.Context) (states []stateResponse, full int) {
+// queryMemberStates returns the states of the full nodes that respond, and the number of full nodes.
+func (r *Manager) queryMemberStates(ctx context.Context) (states []stateResponse, fullNodeCount int) {
 	var nodes []string
 	for _, n := range r.o.Node.Nodes() {
 		if !n.Witness {
@@ -220,14 +220,14 @@ func (r *Manager) survey(ctx context.Context) (states []stateResponse, full int)
 }
 
 // isMajority reports whether more than half of the full nodes match.
-func isMajority(states []stateResponse, full int, matches func(stateResponse) bool) bool {
+func isMajority(states []stateResponse, fullNodeCount int, matches func(stateResponse) bool) bool {
 	count := 0
 	for _, s := range states {
 		if matches(s) {
 			count++
 		}
 	}
-	return 2*count > full
+	return 2*count > fullNodeCount
 }
 
 // watchOutdated keeps outdatedItem up to date until ctx ends. Each value from reconciled triggers a check.
@@ -248,19 +248,19 @@ func (r *Manager) watchOutdated(ctx context.Context, reconciled <-chan struct{})
 // updateOutdated marks the newest configuration as outdated if most full nodes have replaced it, and removes the
 // mark if most run it again. Only a node that disagrees with the mark asks the others.
 func (r *Manager) updateOutdated(ctx context.Context) error {
-	h, before := r.history(), r.o.Node.Map().Newest(outdatedItem)
+	h, before := r.history(), r.o.Node.Map().NewestItem(outdatedItem)
 	x, mark := h.newest, control.Item{Name: outdatedItem, Label: h.newest.Label, By: r.o.Node.Name()}
-	disagrees := func(s stateResponse) bool { return s.replaced(x) }
+	disagrees := func(s stateResponse) bool { return s.hasReplaced(x) }
 	if h.outdated {
 		mark.Label, disagrees = "", func(s stateResponse) bool { return s.Digest == x.Label }
 	}
-	if x.Number == 0 || h.onTrial() || r.restricted() {
+	if x.Number == 0 || h.isOnTrial() || r.isRestrictedWitness() {
 		return nil
 	}
 	if own, _ := r.serveState(ctx, struct{}{}); !disagrees(own) {
 		return nil
 	}
-	if states, full := r.survey(ctx); !isMajority(states, full, disagrees) || r.history().newest.Number != x.Number {
+	if states, fullNodeCount := r.queryMemberStates(ctx); !isMajority(states, fullNodeCount, disagrees) || r.history().newest.Number != x.Number {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)

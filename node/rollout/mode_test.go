@@ -108,7 +108,7 @@ func TestOutdatedPushStaysUnused(t *testing.T) {
 		down.crash()
 		first.mustPush(sharedText(1), 0)
 		first.edit(2)
-		if first.Outdated() || !first.Differs() {
+		if first.IsOutdated() || !first.DiffersFromLatest() {
 			t.Error("one edited node made the push outdated")
 		}
 		c.nodes[1].edit(2)
@@ -116,8 +116,8 @@ func TestOutdatedPushStaysUnused(t *testing.T) {
 		down.start()
 		c.settle()
 		expectRuns(t, 2, c.nodes...)
-		if shown, err := first.Show(t.Context(), 0); err != nil || shown.Text != sharedText(2) || !first.Outdated() || first.Differs() {
-			t.Errorf("Show() = %+v, %v, Outdated() = %v; want the files to be the reference", shown, err, first.Outdated())
+		if shown, err := first.Show(t.Context(), 0); err != nil || shown.Text != sharedText(2) || !first.IsOutdated() || first.DiffersFromLatest() {
+			t.Errorf("Show() = %+v, %v, Outdated() = %v; want the files to be the reference", shown, err, first.IsOutdated())
 		}
 		first.mustPush(sharedText(3), 5)
 		time.Sleep(6 * time.Second)

@@ -303,7 +303,7 @@ func (s *scenario) replace(n *fakeNode) {
 	err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700))
 	if err == nil {
 		n.writeFile(n.ownText() + string(shared.Text))
-		err = store.NewFileSets(config.PushedFilesDir(n.file)).Fetch(s.t.Context(), shared.Files, store.Peers{Names: []string{member.name}, Call: member.Call})
+		err = store.NewFileSets(config.PushedFilesDir(n.file)).Fetch(s.t.Context(), shared.FileSetID, store.Peers{Names: []string{member.name}, Call: member.Call})
 	}
 	if err != nil {
 		s.t.Fatal(err)

@@ -56,11 +56,11 @@ type DriftOptions struct {
 	Node DriftCluster
 	// Config returns the running configuration.
 	Config func() *config.File
-	// Needs returns the files that a configuration and its tables refer to.
-	Needs func(*config.File) []config.FileRef
-	// Pushed reports whether a push prescribes the cluster-wide settings. Otherwise they are compared like a file.
-	Pushed func() bool
-	Meter  metric.Meter
+	// FileRefs returns the files that a configuration and its tables refer to.
+	FileRefs func(*config.File) []config.FileRef
+	// IsManagedByPush reports whether a push prescribes the cluster-wide settings. Otherwise they are compared like a file.
+	IsManagedByPush func() bool
+	Meter           metric.Meter
 }
 
 // DriftMonitor compares this node's files with those of the other full nodes. It is safe for concurrent use.
@@ -75,8 +75,8 @@ type DriftMonitor struct {
 
 // fileScan caches what is expensive to find out about the files of a configuration.
 type fileScan struct {
-	config *config.File
-	needs  []config.FileRef
+	config   *config.File
+	fileRefs []config.FileRef
 	// tables holds the stamps of the files from which needs may have been read.
 	tables map[string]fileutil.Stamp
 	hashes map[string]fileHash
@@ -190,17 +190,17 @@ func (m *DriftMonitor) inventory(ctx context.Context, key string) (Inventory, er
 		return nil, ctx.Err()
 	}
 	f, before := m.o.Config(), m.cache.Load()
-	now := &fileScan{config: f, needs: before.needs, tables: stampTables(before.needs), hashes: map[string]fileHash{}}
+	now := &fileScan{config: f, fileRefs: before.fileRefs, tables: stampTables(before.fileRefs), hashes: map[string]fileHash{}}
 	if f != before.config || !maps.Equal(now.tables, before.tables) {
-		now.needs = m.o.Needs(f)
-		now.tables = stampTables(now.needs)
+		now.fileRefs = m.o.FileRefs(f)
+		now.tables = stampTables(now.fileRefs)
 	}
 	sum := func(hash []byte) string {
 		h := hmac.New(sha256.New, []byte(key))
 		_, _ = h.Write(hash) // a hash never fails
 		return hex.EncodeToString(h.Sum(nil)[:16])
 	}
-	all := ListInventory(f, now.needs)
+	all := ListInventory(f, now.fileRefs)
 	for i := range all {
 		x := &all[i]
 		if x.State != FilePresent || x.NoMatch || x.perNode {
@@ -216,16 +216,16 @@ func (m *DriftMonitor) inventory(ctx context.Context, key string) (Inventory, er
 		}
 	}
 	m.cache.Store(now)
-	if name := filepath.Base(f.Path()); !m.o.Pushed() && !f.Cluster.IsDistinct(name) {
+	if name := filepath.Base(f.Path()); !m.o.IsManagedByPush() && !f.Cluster.IsDistinct(name) {
 		all = append(all, InventoryFile{Name: name, Source: settingsSource, Local: true, Sum: sum([]byte(f.Digest()))})
 	}
 	return all, nil
 }
 
 // stampTables returns the stamps of the single files among needs.
-func stampTables(needs []config.FileRef) map[string]fileutil.Stamp {
+func stampTables(refs []config.FileRef) map[string]fileutil.Stamp {
 	stamps := map[string]fileutil.Stamp{}
-	for _, n := range needs {
+	for _, n := range refs {
 		if n.Kind == schema.File {
 			stamps[n.Path], _ = fileutil.ReadStamp(n.Path) // zero for a missing file
 		}

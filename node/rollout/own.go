@@ -19,7 +19,7 @@ var identityKeys = []string{
 // isNodeSpecific reports whether a push leaves out key, which may be nested.
 func isNodeSpecific(key string) bool {
 	section, _, _ := strings.Cut(key, ".")
-	return config.Schema().IsLocal(section)
+	return config.Schema().IsNodeSpecific(section)
 }
 
 // ownSettings returns the node-specific settings that the node runs. While one of them waits for a restart, it
@@ -27,7 +27,7 @@ func isNodeSpecific(key string) bool {
 func (r *Manager) ownSettings() config.Part {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.started
+	return r.startedNodePart
 }
 
 // ignoredSettings returns the settings in the node-specific part of a pushed file that its author may expect the
@@ -37,7 +37,7 @@ func (r *Manager) ignoredSettings(node config.Part) ([]compile.Setting, error) {
 	if err != nil {
 		return nil, err
 	}
-	present, _, err := compile.Changes(nil, node.Text)
+	present, _, err := compile.ChangedSettings(nil, node.Text)
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (r *Manager) ignoredSettings(node config.Part) ([]compile.Setting, error) {
 		local = slices.DeleteFunc(local, func(s compile.Setting) bool { return !has(present, s.Section()) })
 	}
 	if has(local, "node") && r.namesOtherNode(node) {
-		local = slices.DeleteFunc(local, func(s compile.Setting) bool { return slices.ContainsFunc(identityKeys, s.Within) })
+		local = slices.DeleteFunc(local, func(s compile.Setting) bool { return slices.ContainsFunc(identityKeys, s.IsWithin) })
 	}
 	return local, nil
 }
@@ -57,14 +57,14 @@ func (r *Manager) ignoredSettings(node config.Part) ([]compile.Setting, error) {
 // value of each key, or the earlier one if the key waits for a restart.
 func (r *Manager) differencesFromRunning(node config.Part) ([]compile.Setting, error) {
 	r.mu.Lock()
-	started, loaded, restart := r.started, r.loadedOwn, r.restart
+	started, loaded, restart := r.startedNodePart, r.loadedNodePart, r.restartKeys
 	r.mu.Unlock()
-	fromStarted, _, err := compile.Changes(started.Text, node.Text)
+	fromStarted, _, err := compile.ChangedSettings(started.Text, node.Text)
 	if err != nil {
 		return nil, err
 	}
-	fromLoaded, _, err := compile.Changes(loaded.Text, node.Text)
-	waits := func(s compile.Setting) bool { return slices.ContainsFunc(restart, s.Within) }
+	fromLoaded, _, err := compile.ChangedSettings(loaded.Text, node.Text)
+	waits := func(s compile.Setting) bool { return slices.ContainsFunc(restart, s.IsWithin) }
 	return append(slices.DeleteFunc(fromLoaded, waits), slices.DeleteFunc(fromStarted, func(s compile.Setting) bool { return !waits(s) })...), err
 }
 

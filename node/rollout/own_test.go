@@ -32,13 +32,13 @@ func TestIgnoredSettingsAreThoseThatDifferFromRunning(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := newFakeCluster(t, 1).nodes[0]
 			n.writeFile(x.reloaded + sharedText(0))
-			n.Runs(n.runningDigest(), strings.Fields(x.restart))
+			n.RecordLoaded(n.runningDigest(), strings.Fields(x.restart))
 			node, _, err := config.SplitText([]byte(x.pushed))
 			if err != nil {
 				t.Fatal(err)
 			}
 			ignored, err := n.ignoredSettings(node)
-			if got := compile.Places(ignored); err != nil || !slices.Equal(got, strings.Fields(x.want)) {
+			if got := compile.SettingLocations(ignored); err != nil || !slices.Equal(got, strings.Fields(x.want)) {
 				t.Errorf("%s: ignoredSettings() = %q, %v; want %q", x.name, got, err, x.want)
 			}
 			if own := n.ownSettings().Text; x.restart == "keep.free_disk" && !strings.Contains(string(own), "sub") {

@@ -22,8 +22,8 @@ type Proposal struct {
 	Local []compile.Setting
 
 	text []byte
-	// runs is the digest that the nodes with Current report.
-	runs string
+	// runningDigest is the digest that the nodes with Current report.
+	runningDigest string
 }
 
 // Propose compares the text of this node's configuration with the current one, without loading either.
@@ -33,37 +33,37 @@ func (r *Manager) Propose(ctx context.Context, text []byte) (*Proposal, error) {
 		return nil, err
 	}
 	h := r.history()
-	p := &Proposal{Version: r.current(h).Number, text: text}
+	p := &Proposal{Version: r.prescribedConfig(h).Number, text: text}
 	if p.Current, err = r.currentVersion(ctx, h); err != nil {
 		return nil, err
 	}
-	p.runs = p.Current.Digest
-	if p.Version == 0 && shared.Files != "" {
+	p.runningDigest = p.Current.Digest
+	if p.Version == 0 && shared.FileSetID != "" {
 		b, err := r.findBaseline(ctx, shared)
 		if err != nil {
 			return nil, err
 		}
 		p.Current = b.Part
-		p.runs = b.runs
+		p.runningDigest = b.runningDigest
 	}
-	if h.onTrial() {
+	if h.isOnTrial() {
 		p.Version = 0
 		if n := len(h.configs); n > 1 {
 			p.Version = h.configs[n-2].Number
 		}
 	}
-	p.SameSettings = p.Current.Settings == shared.Settings
+	p.SameSettings = p.Current.SettingsDigest == shared.SettingsDigest
 	if loaded, _ := r.loadedParts(); len(node.Text) > 0 {
-		if p.Local, _, err = compile.Changes(loaded.Text, node.Text); err != nil {
+		if p.Local, _, err = compile.ChangedSettings(loaded.Text, node.Text); err != nil {
 			return nil, err
 		}
 	}
-	return p, r.fetchFiles(ctx, p.Current.Files)
+	return p, r.fetchFiles(ctx, p.Current.FileSetID)
 }
 
 // otherFullNodes returns the names of the other full nodes that are alive and receive pushes.
 func (r *Manager) otherFullNodes() (names []string) {
-	for _, n := range r.recipients() {
+	for _, n := range r.pushTargets() {
 		if n.Alive && n.Name != r.o.Node.Name() && r.isFullNode(n.Name) {
 			names = append(names, n.Name)
 		}
@@ -74,7 +74,7 @@ func (r *Manager) otherFullNodes() (names []string) {
 // DifferingNodes returns the other full nodes that report within the timeout that they do not run p.Current.
 func (r *Manager) DifferingNodes(ctx context.Context, p *Proposal, timeout time.Duration) (names []string) {
 	for _, result := range methodState.CallAll(ctx, r.o.Node.Call, r.otherFullNodes(), timeout, struct{}{}) {
-		if result.Err == nil && result.Response.Digest != p.runs {
+		if result.Err == nil && result.Response.Digest != p.runningDigest {
 			names = append(names, result.Node)
 		}
 	}

@@ -37,9 +37,9 @@ type (
 		Proposed bool `json:"proposed,omitempty"`
 	}
 	checkResponse struct {
-		Said  []string `json:"said"`
-		Wrong bool     `json:"wrong"`
-		Stops string   `json:"stops,omitempty"`
+		Output       []string `json:"said"`
+		Invalid      bool     `json:"wrong"`
+		NoMailReason string   `json:"stops,omitempty"`
 		// Files is omitted by older versions.
 		Files Inventory `json:"files,omitempty"`
 		// Hazards lists the reasons why the configuration needs force.
@@ -69,18 +69,18 @@ func (r *Manager) state() stateResponse {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := stateResponse{Digest: r.running.Digest}
-	if r.failed != nil {
-		s.Error = r.failed.Error()
+	if r.applyErr != nil {
+		s.Error = r.applyErr.Error()
 	}
 	return s
 }
 
-// Own returns this node's configuration state for the cluster status.
-func (r *Manager) Own() *api.Configuration {
+// LocalStatus returns this node's configuration state for the cluster status.
+func (r *Manager) LocalStatus() *api.Configuration {
 	s, unread := r.state(), r.fileDiffersFromRunning()
-	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error, ManagedBy: string(r.configuredMode()), NoPushes: r.restricted()}
+	c := &api.Configuration{Digest: s.Digest, ReloadPending: unread, Error: s.Error, ManagedBy: string(r.configuredMode()), NoPushes: r.isRestrictedWitness()}
 	edits := r.Edits()
-	c.Edits = api.NewEdits(edits.Unapplied(), edits.Saved, edits.Ignored)
+	c.Edits = api.NewEdits(edits.EditedNames(), edits.Saved, edits.Ignored)
 	c.OutOfDate = r.isOutOfDate()
 	for _, x := range r.history().configs {
 		if x.Label == s.Digest {
@@ -89,7 +89,7 @@ func (r *Manager) Own() *api.Configuration {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	c.Restart = r.restart
+	c.Restart = r.restartKeys
 	return c
 }
 
@@ -99,16 +99,16 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 	if err := r.refuseInFileMode(); err != nil {
 		return nil, err
 	}
-	if q.Discard && !q.Check {
+	if q.Discard && !q.CheckOnly {
 		return r.discardEdits(ctx)
 	}
-	if !q.Check {
+	if !q.CheckOnly {
 		if err := r.syncMap(ctx); err != nil {
 			return nil, err
 		}
 	}
 	h := r.history()
-	if q.After != nil && *q.After != h.newest.Number {
+	if q.ExpectedNumber != nil && *q.ExpectedNumber != h.newest.Number {
 		return nil, errConcurrentPush
 	}
 	node, shared, err := r.requestedConfig(ctx, h, &q)
@@ -116,29 +116,29 @@ func (r *Manager) Push(ctx context.Context, q api.PushRequest) (*api.PushRespons
 		shared, err = r.keepUsers(ctx, h, shared)
 	}
 	if err == nil {
-		err = r.admitFiles(shared)
+		err = r.checkFilesPushable(shared)
 	}
 	if err != nil {
 		return nil, err
 	}
-	isApply := q.Own && q.Interactive
+	isApply := q.FromNodeDirectory && q.Interactive
 	request := checkRequest{Text: shared.Text, Strict: isApply, Proposed: q.Number == 0}
-	if q.Own && (!q.Partial || h.newest.Number == 0) { // a standalone node reloads all its files
+	if q.FromNodeDirectory && (!q.Partial || h.newest.Number == 0) { // a standalone node reloads all its files
 		request.Author = r.o.Node.Name()
 	}
 	nodes, defects := r.checkOnMembers(ctx, request, q.Force)
 	out := &api.PushResponse{Nodes: nodes}
 	reportNewDefects(&q, defects, out)
-	if out.Notes, err = r.omissions(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
+	if out.Notes, err = r.unappliedChangeNotes(node, shared, pushKind{reloads: isApply, trial: q.ConfirmSeconds > 0}); err != nil {
 		return nil, err
 	}
-	r.guard(ctx, h, &q, shared, out)
+	r.runClusterChecks(ctx, h, &q, shared, out)
 	var edited edits
 	if isApply && (!q.Partial || h.newest.Number == 0) {
 		edited = r.findEdits()
 		out.Edited = edited.names()
 	}
-	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.Check || n.StopsMail != "" && !q.Force }) {
+	if slices.ContainsFunc(out.Nodes, func(n api.NodePushResult) bool { return n.Invalid || q.CheckOnly || n.StopsMail != "" && !q.Force }) {
 		return out, nil
 	}
 	if err := r.requireStored(shared, out.Nodes); err != nil && q.Number == 0 { // a majority already has an earlier version
@@ -165,7 +165,7 @@ func (r *Manager) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 	if err != nil {
 		return node, shared, err
 	}
-	if (h.unconfirmed(x) || r.failedEarlierTrial(h, x)) && !q.Force {
+	if (h.isUnconfirmed(x) || r.failedEarlierTrial(h, x)) && !q.Force {
 		return node, shared, fmt.Errorf("configuration %d was never confirmed; choose another number from quorumta cluster config list, or use --force", x.Number)
 	}
 	shared, err = r.loadItem(ctx, x)
@@ -175,33 +175,33 @@ func (r *Manager) requestedConfig(ctx context.Context, h *history, q *api.PushRe
 // failedEarlierTrial reports whether x was rolled back while on trial. The history describes only the latest
 // trial, but the rollback of a trial is stored under a name that ends with that of a node, and any other under that of a user.
 func (r *Manager) failedEarlierTrial(h *history, x control.Item) bool {
-	by := api.RolledBackBy(h.successor(x.Number).By)
-	return by != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Name == by || strings.HasSuffix(by, viaNode+n.Name) })
+	actor := api.RolledBackBy(h.successor(x.Number).By)
+	return actor != "" && slices.ContainsFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return n.Name == actor || strings.HasSuffix(actor, viaNode+n.Name) })
 }
 
 // commit makes shared the newest configuration, and describes it in out. before is the number of the newest one
 // when the push began, and edited holds the local edits that it applies.
-func (r *Manager) commit(ctx context.Context, before uint64, q *api.PushRequest, shared config.Part, edited edits, out *api.PushResponse) (err error) {
+func (r *Manager) commit(ctx context.Context, previousNumber uint64, q *api.PushRequest, shared config.Part, edited edits, out *api.PushResponse) (err error) {
 	if err := r.syncMap(ctx); err != nil { // validation can take minutes
 		return err
 	}
 	h, x := r.history(), control.Item{Name: configItem, Label: shared.Digest, By: q.By}
 	if q.Number != 0 {
-		x.By = api.RollbackAuthor(q.By, before)
+		x.By = api.RollbackAuthor(q.By, previousNumber)
 	}
 	switch open := h.awaitsConfirmation(r.o.Now()); {
-	case h.newest.Number != before:
+	case h.newest.Number != previousNumber:
 		return control.ErrVersionConflict
-	case !h.onTrial(), open && x.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
+	case !h.isOnTrial(), open && x.Label == h.newest.Label: // there is no trial, or this push repeats the configuration on trial
 	case open && q.ConfirmSeconds > 0, q.Partial: // a partial change is built on the configuration on trial
-		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", before)
+		return fmt.Errorf("configuration %d is still awaiting confirmation; first run quorumta cluster config confirm or quorumta cluster config rollback", previousNumber)
 	default:
 		if h, err = r.endTrial(ctx, h, q.By+" replaced it"); err != nil {
 			return err
 		}
 	}
-	if x.Label == h.newest.Label && (q.Partial || (!h.outdated && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.onTrial()))) {
-		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == before
+	if x.Label == h.newest.Label && (q.Partial || (!h.outdated && (r.reapplyOnMembers(ctx, x.Label, out.Nodes) || h.isOnTrial()))) {
+		out.Pushed, out.Unchanged = toAPIPushed(h.newest), h.newest.Number == previousNumber
 		return nil
 	}
 	var b baseline
@@ -218,7 +218,7 @@ func (r *Manager) commit(ctx context.Context, before uint64, q *api.PushRequest,
 	if q.ConfirmSeconds > 0 {
 		err = r.pushOnTrial(ctx, h, q, x, shared)
 	} else {
-		err = r.pushAsGood(ctx, h, x, shared)
+		err = r.pushWithoutTrial(ctx, h, x, shared)
 	}
 	if err != nil {
 		return err
@@ -227,13 +227,13 @@ func (r *Manager) commit(ctx context.Context, before uint64, q *api.PushRequest,
 		return fmt.Errorf("the configuration was stored, but this node cannot tell whether the members have applied it: %w", err)
 	}
 	out.Pushed = toAPIPushed(r.history().successor(h.last.Number))
-	out.Previous = r.current(h).Number
-	out.Irreversible = r.irreversible(ctx, edited, r.current(h), b, shared)
+	out.Previous = r.prescribedConfig(h).Number
+	out.Irreversible = r.irreversibleEdits(ctx, edited, r.prescribedConfig(h), b, shared)
 	return nil
 }
 
-// pushAsGood stores the configuration x without a trial.
-func (r *Manager) pushAsGood(ctx context.Context, h *history, x control.Item, shared config.Part) error {
+// pushWithoutTrial stores the configuration x without a trial.
+func (r *Manager) pushWithoutTrial(ctx context.Context, h *history, x control.Item, shared config.Part) error {
 	if t := h.trial; t.State == stateUnconfirmed && t.Digest == x.Label { // left by a failed push, and would claim this one
 		t.State = stateConfirmed
 		if err := r.storeTrial(ctx, t.trialLabel, x.By, []byte(stateConfirmed), t.item); err != nil {
@@ -253,7 +253,7 @@ func (r *Manager) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 		if n.Down {
 			continue
 		}
-		if _, err := methodReapply.Call(ctx, r.untilDown(r.o.Node.Call), n.Name, struct{}{}); !errors.Is(err, rpc.ErrNoMethod) {
+		if _, err := methodReapply.Call(ctx, r.failWhenDown(r.o.Node.Call), n.Name, struct{}{}); !errors.Is(err, rpc.ErrNoMethod) {
 			continue // awaitApplied reports other failures
 		}
 		if s, err := methodState.Call(ctx, r.o.Node.Call, n.Name, struct{}{}); err == nil && s.Digest != digest {
@@ -268,7 +268,7 @@ func (r *Manager) reapplyOnMembers(ctx context.Context, digest string, nodes []a
 func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool) ([]api.NodePushResult, []Defects) {
 	var live []string
 	nodes := []api.NodePushResult{}
-	members := r.recipients()
+	members := r.pushTargets()
 	for _, x := range members {
 		nodes = append(nodes, api.NodePushResult{Name: x.Name, Down: !x.Alive})
 		if x.Alive {
@@ -277,7 +277,7 @@ func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool
 	}
 	inventories := make([]Inventory, len(nodes))
 	defects := make([]Defects, len(nodes))
-	for _, result := range methodCheck.CallAll(ctx, r.untilDown(r.o.Node.Call), live, checkTimeout, q) {
+	for _, result := range methodCheck.CallAll(ctx, r.failWhenDown(r.o.Node.Call), live, checkTimeout, q) {
 		i := slices.IndexFunc(nodes, func(n api.NodePushResult) bool { return n.Name == result.Node })
 		n := &nodes[i]
 		c := result.Response
@@ -289,7 +289,7 @@ func (r *Manager) checkOnMembers(ctx context.Context, q checkRequest, force bool
 		case err != nil:
 			n.Invalid, n.Error = true, err.Error()
 		default:
-			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Said, c.Wrong, c.Stops, c.Files
+			n.Output, n.Invalid, n.StopsMail, inventories[i] = c.Output, c.Invalid, c.NoMailReason, c.Files
 			addForceReasons(n, c.Hazards, force)
 			defects[i] = c.Defects
 		}

@@ -194,7 +194,7 @@ func TestTrialIsRecognizedAfterRestore(t *testing.T) {
 		{Name: trialItem, Number: 3, Label: `{"digest":"new","after":900}`},
 		{Name: configItem, Number: 4, Label: "new"},
 	}
-	if h := (&Manager{o: Options{Node: n}}).history(); !h.onTrial() {
+	if h := (&Manager{o: Options{Node: n}}).history(); !h.isOnTrial() {
 		t.Errorf("history = %+v, want configuration 4 on trial", h)
 	}
 }
@@ -229,11 +229,11 @@ func TestPushAfterAnotherIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newFakeCluster(t, 3)
 		first := c.nodes[0].mustPush(sharedText(1), 0).Pushed.Number
-		if _, err := c.nodes[1].Push(t.Context(), api.PushRequest{Text: sharedText(2), After: new(uint64(0))}); !errors.Is(err, errConcurrentPush) {
+		if _, err := c.nodes[1].Push(t.Context(), api.PushRequest{Text: sharedText(2), ExpectedNumber: new(uint64(0))}); !errors.Is(err, errConcurrentPush) {
 			t.Errorf("Push() on an outdated basis = %v, want it rejected", err)
 		}
 		expectRuns(t, 1, c.nodes...)
-		if _, err := c.nodes[1].Push(t.Context(), api.PushRequest{Text: sharedText(2), After: &first}); err != nil {
+		if _, err := c.nodes[1].Push(t.Context(), api.PushRequest{Text: sharedText(2), ExpectedNumber: &first}); err != nil {
 			t.Fatal(err)
 		}
 		expectRuns(t, 2, c.nodes...)

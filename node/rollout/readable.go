@@ -13,8 +13,8 @@ import (
 // checkReadable returns an error if the digests in h are still encrypted. A full node that lacks their key gets them
 // from another node, shortly after the map.
 func (r *Manager) checkReadable(h *history) error {
-	for _, x := range []control.Item{h.newest, h.trial.item, r.o.Node.Map().Newest(outdatedItem)} {
-		if x.Unreadable() && !r.restricted() {
+	for _, x := range []control.Item{h.newest, h.trial.item, r.o.Node.Map().NewestItem(outdatedItem)} {
+		if x.IsMetadataEncrypted() && !r.isRestrictedWitness() {
 			return errutil.Mark(fmt.Errorf("cannot read the stored configurations: %w", &encryption.MissingKeyError{ID: x.Key}), cluster.ErrNoContent)
 		}
 	}

@@ -26,12 +26,12 @@ type Validator interface {
 }
 
 // isRejected reports whether the configuration file has an edit that must not take effect.
-func (r *Manager) isRejected() bool { return r.o.Gate != nil && r.o.Gate.RejectsSettings() }
+func (r *Manager) isRejected() bool { return r.o.Validator != nil && r.o.Validator.RejectsSettings() }
 
 // readLoaded returns the parts of the configuration that the node has just loaded.
 func (r *Manager) readLoaded() (own, shared config.Part, err error) {
-	if r.o.Gate != nil {
-		if text := r.o.Gate.Substitute(); text != nil {
+	if r.o.Validator != nil {
+		if text := r.o.Validator.Substitute(); text != nil {
 			return config.SplitCached(r.o.Memo, r.o.File, text)
 		}
 	}
@@ -42,7 +42,7 @@ func (r *Manager) readLoaded() (own, shared config.Part, err error) {
 func (r *Manager) loadedParts() (own, shared config.Part) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.loadedOwn, r.running
+	return r.loadedNodePart, r.running
 }
 
 // readAccepted returns the parts of the file or, if that is rejected, those of the running configuration.
@@ -58,7 +58,7 @@ func (r *Manager) readAccepted() (own, shared config.Part, err error) {
 func (r *Manager) canKeepEdits(version config.Part) bool {
 	state := r.directory.State()
 	_, running := r.loadedParts()
-	if r.o.Gate == nil || state == nil || state.Settings != version.Settings || version.Files == "" || running.Files == "" {
+	if r.o.Validator == nil || state == nil || state.Settings != version.SettingsDigest || version.FileSetID == "" || running.FileSetID == "" {
 		return false
 	}
 	text, err := textfile.Read(r.o.File)
@@ -66,22 +66,22 @@ func (r *Manager) canKeepEdits(version config.Part) bool {
 		return false
 	}
 	_, edited, err := config.SplitCached(r.o.Memo, r.o.File, text)
-	return err != nil || edited.Settings != version.Settings
+	return err != nil || edited.SettingsDigest != version.SettingsDigest
 }
 
 // installFilesLocked installs a version with KeepEdits. The node goes on with its running settings.
 func (r *Manager) installFilesLocked(ctx context.Context, v store.InstallOptions) error {
 	own, running := r.loadedParts()
-	shared, err := config.ParseCached(r.o.Memo, []byte(store.WithFileSetID(string(running.Text), v.Shared.Files)))
+	shared, err := config.ParseCached(r.o.Memo, []byte(store.WithFileSetID(string(running.Text), v.Shared.FileSetID)))
 	if err != nil {
 		return err
 	}
 	if shared.Digest == v.Shared.Digest {
 		shared = v.Shared
 	}
-	text, _ := config.MergeParts(own, shared, v.Source)
-	v.Own = own
-	v.Reload = func() error { return r.o.Gate.Load(ctx, text) }
+	text, _ := config.MergeParts(own, shared, v.Provenance)
+	v.NodePart = own
+	v.Reload = func() error { return r.o.Validator.Load(ctx, text) }
 	return r.directory.Install(v)
 }
 
@@ -101,14 +101,14 @@ func (r *Manager) installOverRejectedLocked(ctx context.Context, v store.Install
 		}
 		edited = own
 	}
-	text, _ := config.MergeParts(own, v.Shared, v.Source)
+	text, _ := config.MergeParts(own, v.Shared, v.Provenance)
 	reloaded := false
 	v.Reload = func() error {
 		reloaded = true
-		if edited.Beside(v.Shared).Digest == own.Beside(v.Shared).Digest {
+		if edited.CombinedWith(v.Shared).Digest == own.CombinedWith(v.Shared).Digest {
 			return r.o.Reload(ctx)
 		}
-		err := r.o.Gate.Load(ctx, text)
+		err := r.o.Validator.Load(ctx, text)
 		if err != nil && r.o.Reload(ctx) == nil {
 			return nil
 		}
@@ -122,12 +122,12 @@ func (r *Manager) installOverRejectedLocked(ctx context.Context, v store.Install
 
 // discardRejected replaces the rejected files with their last accepted versions, and reports whether there were any.
 func (r *Manager) discardRejected(ctx context.Context) (bool, error) {
-	if r.o.Gate == nil {
+	if r.o.Validator == nil {
 		return false, nil
 	}
-	r.writing.Lock()
-	defer r.writing.Unlock()
-	changed, err := r.o.Gate.Discard(r.directory.Restore)
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	changed, err := r.o.Validator.Discard(r.directory.Restore)
 	if changed && !r.fileDiffersFromRunning() {
 		err = errors.Join(err, r.o.Reload(ctx))
 	}

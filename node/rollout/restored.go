@@ -12,12 +12,12 @@ import (
 // isRestored reports whether the directory predates the newest configuration, although last says that the node has
 // installed that.
 func (r *Manager) isRestored(h *history, last appliedRecord) bool {
-	if h.newest.Number == 0 || !last.is(h.newest) || last.Skipped {
+	if h.newest.Number == 0 || !last.matches(h.newest) || last.Skipped {
 		return false
 	}
 	state := r.directory.State()
 	if state == nil { // the copy may be older than the first version
-		return last.Original != "" && r.runningFiles() == "" && r.runningDigest() != last.Digest
+		return last.Original != "" && r.runningFileSetID() == "" && r.runningDigest() != last.Digest
 	}
 	// resumeSwitch records edited settings under the source of the version that they are based on.
 	return state.Digest != last.Digest && !slices.Contains(state.Sources, provenance(h.newest))
@@ -33,12 +33,12 @@ func (r *Manager) isRestoredUnedited(h *history, last appliedRecord) bool {
 	switch {
 	case state == nil:
 		return r.runningDigest() == last.Original && r.directory.Matches(last.Original, last.originalFiles())
-	case state.Files == "" && last.SettingsOnly: // neither version has files
+	case state.UnpackedSetID == "" && last.SettingsOnly: // neither version has files
 		return r.directory.Matches(state.Digest, nil)
-	case state.Files == "":
+	case state.UnpackedSetID == "":
 		return r.directory.Matches(state.Digest, last.originalFiles())
 	}
-	m, err := r.files.Manifest(state.Files)
+	m, err := r.files.Manifest(state.UnpackedSetID)
 	return err == nil && r.directory.Matches(state.Digest, m)
 }
 

@@ -77,19 +77,19 @@ func TestRestoredDirectory(t *testing.T) {
 				c.settle()
 				c.settle()
 				expectRuns(t, x.want, restored...)
-				if other.Outdated() {
+				if other.IsOutdated() {
 					t.Error("the restore made the push outdated")
 				}
 				if x.mode == ModeFiles {
 					return
 				}
 				n := restored[0]
-				if warnings := strings.Join(n.Own().Warnings(), "\n"); strings.Contains(warnings, "out of date") != (x.edit != nil) || strings.Contains(warnings, "apply on") {
+				if warnings := strings.Join(n.LocalStatus().Warnings(), "\n"); strings.Contains(warnings, "out of date") != (x.edit != nil) || strings.Contains(warnings, "apply on") {
 					t.Errorf("the status says %q, want advice to discard the directory only after an edit", warnings)
 				}
-				q := api.PushRequest{Text: n.prepare(4), Own: true, By: "ann"}
+				q := api.PushRequest{Text: n.prepare(4), FromNodeDirectory: true, By: "ann"}
 				if state := n.directory.State(); state != nil {
-					q.Bases = state.Digest
+					q.BaseDigests = state.Digest
 				}
 				done, err := n.Push(t.Context(), q)
 				if err != nil {
@@ -157,7 +157,7 @@ func TestRestoredDirectoryWithoutItsStoredFilesIsKept(t *testing.T) {
 		restore := n.snapshot()
 		other.mustPush(other.prepare(2), 0)
 		restore()
-		stored, _ := filepath.Glob(filepath.Join(config.PushedFilesDir(n.file), n.directory.State().Files+"*"))
+		stored, _ := filepath.Glob(filepath.Join(config.PushedFilesDir(n.file), n.directory.State().UnpackedSetID+"*"))
 		for _, path := range stored {
 			if err := os.RemoveAll(path); err != nil {
 				t.Fatal(err)

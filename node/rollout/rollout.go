@@ -48,11 +48,11 @@ const (
 	startupPeriod = 30 * time.Second
 )
 
-// Options configures a Manager. All fields are required, except Loaded, AcceptedCopy, Gate, Inventory, Hazards, Mode, Blocked, Unreachable and the last two.
+// Options configures a Manager. All fields are required, except Loaded, AcceptedCopy, Validator, Inventory, Hazards, Mode, CountBlocked, CountUnreachable and the last two.
 type Options struct {
 	Node Cluster
-	// File is the configuration file, and Data the data directory.
-	File, Data string
+	// File is the configuration file, and DataDir the data directory.
+	File, DataDir string
 	// Witness is set if the node must not store pushed files.
 	Witness bool
 	// Check validates a file as the check command does.
@@ -64,28 +64,28 @@ type Options struct {
 	Hazards func(previous *config.File, path string) []string
 	// Reload reloads the file. After an error the node keeps the old configuration.
 	Reload func(ctx context.Context) error
-	// Gate is the node's validation of its own files.
-	Gate Validator
+	// Validator is the node's validation of its own files.
+	Validator Validator
 	// Loaded returns the configuration that the node has loaded last. AcceptedCopy, which it requires, returns the last
 	// accepted content of the file at an absolute path.
 	Loaded       func() *config.File
 	AcceptedCopy func(path string) ([]byte, error)
 	// Mode returns the mode in the configuration that the node has loaded last.
 	Mode func() Mode
-	// Reloadable reports whether a reload applies a change to a key.
-	Reloadable func(key string) bool
+	// IsReloadable reports whether a reload applies a change to a key.
+	IsReloadable func(key string) bool
 	// Preview replays recent mail through a shared configuration. newlyRejected is the share of the accepted
 	// recipients that it would reject.
 	Preview func(ctx context.Context, text []byte) (f *api.Preview, newlyRejected float64, err error)
 	// Attribute compiles the running and the last confirmed configuration, to find the cause of failures.
 	Attribute func(confirmed []byte) (Attribution, error)
-	// Blocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
+	// CountBlocked returns how many deliveries on this node wait for those of the hosts that are reachable, but began
 	// to refuse sessions after the given time.
-	Blocked func(hosts []string, since time.Time) int
-	// Unreachable is like Blocked, for hosts that do not accept connections or do not complete a session.
-	Unreachable func(hosts []string, since time.Time) int
-	// RolledBack is called on an automatic rollback.
-	RolledBack func(ctx context.Context, number uint64, reason string)
+	CountBlocked func(hosts []string, since time.Time) int
+	// CountUnreachable is like CountBlocked, for hosts that do not accept connections or do not complete a session.
+	CountUnreachable func(hosts []string, since time.Time) int
+	// OnRollback is called on an automatic rollback.
+	OnRollback func(ctx context.Context, number uint64, reason string)
 	Now        func() time.Time
 	Log        *slog.Logger
 	// Memo, if set, shares parsed files with the node.
@@ -94,21 +94,21 @@ type Options struct {
 
 // Findings are the result of validating a file.
 type Findings struct {
-	// Said is the output of the check command.
-	Said string
-	// Wrong is set if the file has errors.
-	Wrong bool
-	// Stops explains why the file would stop all mail that currently flows, or is "".
-	Stops string
-	// Defects holds the harmful findings that Said omits because they are new.
+	// Output is the output of the check command.
+	Output string
+	// Invalid is set if the file has errors.
+	Invalid bool
+	// NoMailReason explains why the file would stop all mail that currently flows, or is "".
+	NoMailReason string
+	// Defects holds the harmful findings that Output omits because they are new.
 	Defects Defects
 }
 
 // Manager is one node's part in configuration pushes. It is safe for concurrent use.
 type Manager struct {
-	o       Options
-	writing sync.Mutex // held while the file or a temporary copy is written
-	counts  trialCounter
+	o            Options
+	writeMu      sync.Mutex // held while the file or a temporary copy is written
+	trialCounter trialCounter
 	// files holds the pushed files. filesOfItems caches their ID, a string, by the number of the stored configuration.
 	files        *store.FileSets
 	filesOfItems sync.Map
@@ -134,14 +134,14 @@ type Manager struct {
 	trialNumber    uint64
 	trialConfirmed []byte
 
-	mu          sync.Mutex  // guards the rest
-	running     config.Part // has only a digest if the file changed while it was loaded
-	started     config.Part // the node-specific part, as of the last load that left none of it for a restart
-	loadedOwn   config.Part // the node-specific part, as of the last load
-	restart     []string    // changed keys that need a restart
-	failed      error       // why the newest push could not be applied
-	file        fileStamp
-	loadedFiles loadedFiles
+	mu              sync.Mutex  // guards the rest
+	running         config.Part // has only a digest if the file changed while it was loaded
+	startedNodePart config.Part // the node-specific part, as of the last load that left none of it for a restart
+	loadedNodePart  config.Part // the node-specific part, as of the last load
+	restartKeys     []string    // changed keys that need a restart
+	applyErr        error       // why the newest push could not be applied
+	file            fileStamp
+	loadedFiles     loadedFiles
 }
 
 // Open returns a Manager and registers its RPCs. digest identifies the loaded configuration.
@@ -162,7 +162,7 @@ func (r *Manager) readStarted(digest string) error {
 	if err != nil {
 		return err
 	}
-	if r.started, r.loadedOwn = node, node; shared.Digest == digest {
+	if r.startedNodePart, r.loadedNodePart = node, node; shared.Digest == digest {
 		r.running = shared
 	} else if f, _ := readFallback(r.o.File); f != nil && f.confirmed.Digest == digest { // Run reports an error
 		r.running = f.confirmed
@@ -177,15 +177,15 @@ func (r *Manager) register() {
 	store.MethodFetchFile.Handle(rpc.RegistryFor(r.o.Node), r.serveFiles)
 	methodCheck.Handle(rpc.RegistryFor(r.o.Node), r.checkLocally)
 	methodState.Handle(rpc.RegistryFor(r.o.Node), r.serveState)
-	methodCounts.Handle(rpc.RegistryFor(r.o.Node), r.counts.recent)
+	methodCounts.Handle(rpc.RegistryFor(r.o.Node), r.trialCounter.recent)
 	methodVersion.Handle(rpc.RegistryFor(r.o.Node), r.serveVersion)
 	methodReapply.Handle(rpc.RegistryFor(r.o.Node), r.serveReapply)
 	methodSnapshot.Handle(rpc.RegistryFor(r.o.Node), r.serveSnapshot)
 }
 
-// Runs records the digest of the configuration that has just been loaded from the file, and the changed keys
+// RecordLoaded records the digest of the configuration that has just been loaded from the file, and the changed keys
 // that need a restart.
-func (r *Manager) Runs(digest string, restart []string) {
+func (r *Manager) RecordLoaded(digest string, restartKeys []string) {
 	r.recordFiles()
 	node, shared, err := r.readLoaded()
 	if err != nil || shared.Digest != digest {
@@ -193,10 +193,10 @@ func (r *Manager) Runs(digest string, restart []string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.running, r.restart = shared, restart
+	r.running, r.restartKeys = shared, restartKeys
 	if err == nil {
-		if r.loadedOwn = node; !slices.ContainsFunc(restart, isNodeSpecific) {
-			r.started = node
+		if r.loadedNodePart = node; !slices.ContainsFunc(restartKeys, isNodeSpecific) {
+			r.startedNodePart = node
 		}
 	}
 	notify(r.reloaded)
@@ -216,16 +216,16 @@ func (r *Manager) CaughtUp() bool { return r.caughtUp.Load() || r.mode() == Mode
 // that happens only if an older version applied it, which leaves no fallback file.
 func (r *Manager) RunsUnconfirmed() bool {
 	h := r.history()
-	return h.onTrial() && r.runningDigest() == h.trial.Digest && r.mode() != ModeFiles
+	return h.isOnTrial() && r.runningDigest() == h.trial.Digest && r.mode() != ModeFiles
 }
 
 // Run applies pushed configurations and performs rollbacks until ctx ends.
 func (r *Manager) Run(ctx context.Context) error {
 	var all sync.WaitGroup
 	defer all.Wait()
-	defer r.counts.stop()
+	defer r.trialCounter.stop()
 	all.Go(func() { r.watchTrials(ctx) })
-	all.Go(func() { r.keepFiles(ctx) })
+	all.Go(func() { r.runFileMaintenance(ctx) })
 	syncing, reconciled := make(chan struct{}), make(chan struct{}, 1)
 	all.Go(func() { r.watchOutdated(ctx, reconciled) })
 	all.Go(func() {
@@ -250,7 +250,7 @@ func (r *Manager) Run(ctx context.Context) error {
 		if !starting {
 			r.recordFailure(h.newest.Number, err)
 		}
-		r.monitor(ctx, h, open && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
+		r.updateTrialMonitor(ctx, h, open && r.trialNumber == h.newest.Number && r.runningDigest() == h.trial.Digest)
 		if unsynced == nil && !starting && (open || !r.RunsUnconfirmed()) {
 			r.caughtUp.Store(true)
 		}
@@ -264,7 +264,7 @@ func (r *Manager) Run(ctx context.Context) error {
 			pause, force = minBackoff, false
 		}
 		if open {
-			deadline = time.After(time.Unix(h.trial.Until, 0).Sub(r.o.Now()))
+			deadline = time.After(time.Unix(h.trial.UntilUnix, 0).Sub(r.o.Now()))
 		}
 		select {
 		case <-changed:
@@ -284,13 +284,13 @@ func (r *Manager) Run(ctx context.Context) error {
 // recordFailure stores the result of an attempt to apply a configuration, and logs a new error.
 func (r *Manager) recordFailure(number uint64, err error) {
 	r.mu.Lock()
-	repeated := r.failed != nil && err != nil && r.failed.Error() == err.Error()
-	r.failed = err
+	repeated := r.applyErr != nil && err != nil && r.applyErr.Error() == err.Error()
+	r.applyErr = err
 	r.mu.Unlock()
 	if err == nil || repeated {
 		return
 	}
-	if r.restricted() {
+	if r.isRestrictedWitness() {
 		r.o.Log.Error("failed to remove the secrets from this witness's configuration file; retrying", "error", err)
 	} else {
 		r.o.Log.Error("failed to apply the pushed configuration; keeping the current one and retrying", "number", number, "error", err)
@@ -300,7 +300,7 @@ func (r *Manager) recordFailure(number uint64, err error) {
 // reconcile makes the node run the configuration that h prescribes. synced means that h is not older than this
 // process, and open that the newest configuration awaits confirmation. force overwrites manual edits.
 func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force bool) error {
-	if r.restricted() {
+	if r.isRestrictedWitness() {
 		return errors.Join(r.followFiles(h), r.dropSecrets(ctx))
 	}
 	if err := r.checkReadable(h); err != nil {
@@ -310,19 +310,19 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 		return r.followFiles(h)
 	}
 	stuck := false // a later good configuration must get through even if the fallback no longer loads
-	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || h.onTrial() && !open {
-		err := r.leaveTrial(ctx)
-		if stuck = err != nil; stuck && (!synced || h.newest.Number == 0 || h.onTrial()) {
+	if r.trialNumber == 0 || r.trialNumber != h.newest.Number || h.isOnTrial() && !open {
+		err := r.restoreFallback(ctx)
+		if stuck = err != nil; stuck && (!synced || h.newest.Number == 0 || h.isOnTrial()) {
 			return err
 		}
 	}
 	last := r.lastApplied()
 	switch {
-	case h.newest.Number == 0, h.onTrial() && !(open && synced):
+	case h.newest.Number == 0, h.isOnTrial() && !(open && synced):
 		return nil
 	case !synced && h.newest.Number <= last.Number: // the stored map may be older than the file
 		return nil
-	case h.onTrial() && r.trialNumber != h.newest.Number:
+	case h.isOnTrial() && r.trialNumber != h.newest.Number:
 		if err := r.saveFallback(ctx, &h.trial); err != nil {
 			return err
 		}
@@ -332,12 +332,12 @@ func (r *Manager) reconcile(ctx context.Context, h *history, synced, open, force
 		due, err = r.shouldApply(ctx, h, last, synced)
 	}
 	if due && err == nil {
-		err = r.apply(ctx, h.newest, last, force || stuck || h.onTrial())
+		err = r.apply(ctx, h.newest, last, force || stuck || h.isOnTrial())
 	}
 	if err != nil {
 		return err
 	}
-	if stuck || !h.onTrial() && r.trialNumber != 0 {
+	if stuck || !h.isOnTrial() && r.trialNumber != 0 {
 		return r.removeFallback()
 	}
 	return nil
@@ -368,13 +368,13 @@ func (r *Manager) apply(ctx context.Context, x control.Item, last appliedRecord,
 		return err
 	}
 	r.summarize(ctx, r.history(), x)
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	keep := !overwrite && shared.Digest != last.Digest && r.canKeepEdits(shared)
-	err = r.installLocked(ctx, store.InstallOptions{Shared: shared, Source: provenance(x), Applied: last.Digest, KeepEdits: keep})
+	err = r.installLocked(ctx, store.InstallOptions{Shared: shared, Provenance: provenance(x), AppliedDigest: last.Digest, KeepEdits: keep})
 	if err == nil {
 		record := appliedRecord{
-			Number: x.Number, Hash: x.Hash, Digest: shared.Digest, SettingsOnly: shared.Files == "",
+			Number: x.Number, Hash: x.Hash, Digest: shared.Digest, SettingsOnly: shared.FileSetID == "",
 			Original: last.Original, OriginalFiles: last.OriginalFiles,
 		}
 		r.addOriginal(&record)
@@ -390,7 +390,7 @@ func (r *Manager) apply(ctx context.Context, x control.Item, last appliedRecord,
 func (r *Manager) recordApplied(a appliedRecord) error {
 	text, err := json.Marshal(a)
 	if err == nil {
-		err = fileutil.ReplaceAtomically(filepath.Join(r.o.Data, appliedFile), text)
+		err = fileutil.ReplaceAtomically(filepath.Join(r.o.DataDir, appliedFile), text)
 	}
 	if err != nil {
 		return fmt.Errorf("cannot record which configuration the node has applied: %w", err)
@@ -411,7 +411,7 @@ func authorName(x control.Item) string {
 // lastApplied reads appliedFile. If it is missing or unreadable it returns the zero value, so the newest push
 // is applied again.
 func (r *Manager) lastApplied() (t appliedRecord) {
-	text, err := os.ReadFile(filepath.Join(r.o.Data, appliedFile))
+	text, err := os.ReadFile(filepath.Join(r.o.DataDir, appliedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return t
 	}
@@ -425,9 +425,9 @@ func (r *Manager) lastApplied() (t appliedRecord) {
 	return t
 }
 
-// Differs reports whether the running configuration differs from the latest push, which the node should run.
-func (r *Manager) Differs() bool {
-	newest := r.current(r.history())
+// DiffersFromLatest reports whether the running configuration differs from the latest push, which the node should run.
+func (r *Manager) DiffersFromLatest() bool {
+	newest := r.prescribedConfig(r.history())
 	return newest.Number != 0 && newest.Label != r.runningDigest()
 }
 

@@ -43,27 +43,27 @@ func (r *Manager) changesBetween(ctx context.Context, x, y control.Item) ([]stri
 	if err != nil {
 		return nil, err
 	}
-	changed, _, err := compile.Changes(before.Text, after.Text)
+	changed, _, err := compile.ChangedSettings(before.Text, after.Text)
 	if err != nil || r.o.Witness {
-		return compile.Places(changed), err
+		return compile.SettingLocations(changed), err
 	}
 	var names []string
-	for _, place := range compile.Places(changed) {
+	for _, place := range compile.SettingLocations(changed) {
 		entry := strings.SplitAfter(place, "]")[0] // a list entry stands for all its keys
 		if entry != config.PushedFilesKey {
 			names = append(names, entry)
 		}
 	}
 	names = slices.Compact(names)
-	old, err := r.files.Manifest(before.Files)
+	old, err := r.files.Manifest(before.FileSetID)
 	if err != nil {
 		return nil, err
 	}
-	fresh, err := r.files.Manifest(after.Files)
+	updated, err := r.files.Manifest(after.FileSetID)
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range store.ChangedFiles(old, fresh) {
+	for _, name := range store.ChangedFiles(old, updated) {
 		names = append(names, "file "+name)
 	}
 	return names, nil
@@ -86,8 +86,8 @@ const (
 	maxSmallTextBytes    = 100_000
 )
 
-// retention returns how many configurations to retain when one with this content is added.
-func (r *Manager) retention(content []byte) int {
+// retainCount returns how many configurations to retain when one with this content is added.
+func (r *Manager) retainCount(content []byte) int {
 	var total int64
 	seen := map[string]bool{}
 	for _, x := range r.history().configs {

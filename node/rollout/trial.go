@@ -26,21 +26,21 @@ const (
 )
 
 // storeTrial replaces the item before with one for the label. It fails if another node replaced it first.
-func (r *Manager) storeTrial(ctx context.Context, l trialLabel, by string, content []byte, before control.Item) error {
+func (r *Manager) storeTrial(ctx context.Context, l trialLabel, actor string, content []byte, before control.Item) error {
 	label, err := json.Marshal(l)
 	if err != nil {
 		return err
 	}
-	return r.o.Node.Keep(ctx, control.Item{Name: trialItem, Label: string(label), By: by}, content, before.Number, 1)
+	return r.o.Node.Keep(ctx, control.Item{Name: trialItem, Label: string(label), By: actor}, content, before.Number, 1)
 }
 
 // pushOnTrial stores a trial, and then the configuration x that it describes. No other trial may be running.
 func (r *Manager) pushOnTrial(ctx context.Context, h *history, q *api.PushRequest, x control.Item, shared config.Part) error {
-	if t := &h.trial; t.After == h.last.Number && t.State == stateUnconfirmed && t.Digest != x.Label && r.o.Now().Unix() < t.Since+maxTrialSetupSeconds {
+	if t := &h.trial; t.After == h.last.Number && t.State == stateUnconfirmed && t.Digest != x.Label && r.o.Now().Unix() < t.SinceUnix+maxTrialSetupSeconds {
 		// Replacing that trial would leave its configuration without a rollback.
 		return fmt.Errorf("another push with --confirm is in progress or has just failed; try again in %d seconds", maxTrialSetupSeconds)
 	}
-	confirmed, err := r.textOf(ctx, r.current(h))
+	confirmed, err := r.textOf(ctx, r.prescribedConfig(h))
 	if err == nil {
 		confirmed, err = compress(confirmed)
 	}
@@ -55,9 +55,9 @@ func (r *Manager) pushOnTrial(ctx context.Context, h *history, q *api.PushReques
 	defer cancel()
 	now := r.o.Now().Unix()
 	l := trialLabel{
-		Digest: x.Label, After: h.last.Number, Since: now, Until: now + q.ConfirmSeconds, MostCaused: maxFailureRate(0, newlyRejected),
-		Most: api.FailureRatios{
-			Refused:     maxFailureRate(predicted.Before.Refused, predicted.After.Refused),
+		Digest: x.Label, After: h.last.Number, SinceUnix: now, UntilUnix: now + q.ConfirmSeconds, MaxAttributedRate: maxFailureRate(0, newlyRejected),
+		MaxFailureRates: api.FailureRatios{
+			Rejected:    maxFailureRate(predicted.Before.Rejected, predicted.After.Rejected),
 			Undelivered: maxFailureRate(predicted.Before.Undelivered, predicted.After.Undelivered),
 		},
 	}
@@ -86,9 +86,9 @@ func (r *Manager) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	switch u := r.Unconfirmed(); {
 	case u != nil && u.RollbackReason != "":
 		return nil, fmt.Errorf("configuration %d has already been rolled back: %s", u.Number, u.RollbackReason)
-	case !h.onTrial() && q.Ensure && !q.Rollback && h.newest.Number != 0 && (q.Number == 0 || q.Number == h.newest.Number):
+	case !h.isOnTrial() && q.Ensure && !q.Rollback && h.newest.Number != 0 && (q.Number == 0 || q.Number == h.newest.Number):
 		return &api.UnconfirmedPush{Number: h.newest.Number, Unchanged: true}, nil
-	case !h.onTrial():
+	case !h.isOnTrial():
 		return nil, errors.New("no configuration is awaiting confirmation")
 	case q.Number != 0 && q.Number != t.pushed.Number:
 		return nil, fmt.Errorf("configuration %d is awaiting confirmation, not %d; review it with quorumta cluster config show", t.pushed.Number, q.Number)
@@ -97,8 +97,8 @@ func (r *Manager) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 	}
 	var err error
 	if q.Rollback {
-		t.Why = q.By + " requested it"
-		err = r.rejectTrial(ctx, t, q.By+viaNode+r.o.Node.Name(), t.Why)
+		t.Reason = q.By + " requested it"
+		err = r.rejectTrial(ctx, t, q.By+viaNode+r.o.Node.Name(), t.Reason)
 	} else {
 		t.State = stateConfirmed
 		err = r.storeTrial(ctx, t.trialLabel, q.By, []byte(stateConfirmed), t.item)
@@ -116,13 +116,13 @@ func (r *Manager) Confirm(ctx context.Context, q api.ConfirmRequest) (*api.Uncon
 const viaNode = " via "
 
 // rejectTrial records in the cluster that a trial must be rolled back. by ends with this node's name.
-func (r *Manager) rejectTrial(ctx context.Context, t trial, by, reason string) error {
+func (r *Manager) rejectTrial(ctx context.Context, t trial, actor, reason string) error {
 	confirmed, err := r.o.Node.Content(ctx, t.item)
 	if err != nil {
 		return err
 	}
-	t.State, t.Why = stateRejected, reason
-	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(by, t.pushed.Number), confirmed, t.item)
+	t.State, t.Reason = stateRejected, reason
+	return r.storeTrial(ctx, t.trialLabel, api.RollbackAuthor(actor, t.pushed.Number), confirmed, t.item)
 }
 
 // pushLastGood completes the rollback of a rejected trial.
@@ -136,7 +136,7 @@ func (r *Manager) pushLastGood(ctx context.Context, t trial) error {
 
 // endTrial rolls back the configuration on trial, and returns the resulting history.
 func (r *Manager) endTrial(ctx context.Context, h *history, reason string) (*history, error) {
-	for number := h.newest.Number; h.onTrial() && h.newest.Number == number; h = r.history() {
+	for number := h.newest.Number; h.isOnTrial() && h.newest.Number == number; h = r.history() {
 		var err error
 		if h.trial.State == stateUnconfirmed {
 			err = r.rejectTrial(ctx, h.trial, r.o.Node.Name(), reason)
@@ -150,7 +150,7 @@ func (r *Manager) endTrial(ctx context.Context, h *history, reason string) (*his
 			return nil, err
 		}
 	}
-	if h.onTrial() {
+	if h.isOnTrial() {
 		return nil, control.ErrVersionConflict
 	}
 	return h, nil
@@ -161,9 +161,9 @@ func (r *Manager) watchTrials(ctx context.Context) {
 	logged := ""
 	for ctx.Err() == nil {
 		changed := r.o.Node.MapChanged()
-		var again <-chan time.Time
-		if h := r.history(); h.onTrial() && !r.restricted() {
-			again = time.After(watchInterval)
+		var retry <-chan time.Time
+		if h := r.history(); h.isOnTrial() && !r.isRestrictedWitness() {
+			retry = time.After(watchInterval)
 			err := r.stepRollback(ctx, h)
 			if err != nil && !errors.Is(err, control.ErrVersionConflict) && ctx.Err() == nil && err.Error() != logged {
 				logged = err.Error()
@@ -172,7 +172,7 @@ func (r *Manager) watchTrials(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-		case <-again:
+		case <-retry:
 		case <-ctx.Done():
 		}
 	}
@@ -198,7 +198,7 @@ func (r *Manager) stepRollback(ctx context.Context, h *history) error {
 	err := r.rejectTrial(ctx, t, r.o.Node.Name(), reason)
 	if err == nil {
 		r.o.Log.Warn("rolling back configuration", "number", t.pushed.Number, "why", reason)
-		r.o.RolledBack(ctx, t.pushed.Number, reason)
+		r.o.OnRollback(ctx, t.pushed.Number, reason)
 	}
 	return err
 }

@@ -36,7 +36,7 @@ type userChange struct {
 
 // credentialsOf returns the credentials in the files of a version.
 func (r *Manager) credentialsOf(ctx context.Context, shared config.Part) (credentialFiles, error) {
-	if err := r.fetchFiles(ctx, shared.Files); err != nil {
+	if err := r.fetchFiles(ctx, shared.FileSetID); err != nil {
 		return nil, err
 	}
 	f, err := r.inspect(shared)
@@ -48,7 +48,7 @@ func (r *Manager) credentialsOf(ctx context.Context, shared config.Part) (creden
 
 // currentVersion returns the newest stored version or, if the node's file decides, the one that it runs.
 func (r *Manager) currentVersion(ctx context.Context, h *history) (config.Part, error) {
-	text, err := r.textOf(ctx, r.current(h))
+	text, err := r.textOf(ctx, r.prescribedConfig(h))
 	if err != nil {
 		return config.Part{}, err
 	}
@@ -67,8 +67,8 @@ func (r *Manager) compareUsers(ctx context.Context, h *history, shared config.Pa
 	if c.after, err = r.credentialsOf(ctx, shared); err != nil {
 		return c, err
 	}
-	c.key = r.files.Key(cmp.Or(current.Files, shared.Files))
-	c.item = r.o.Node.Map().Newest(revokedItem)
+	c.key = r.files.ChecksumKey(cmp.Or(current.FileSetID, shared.FileSetID))
+	c.item = r.o.Node.Map().NewestItem(revokedItem)
 	if c.item.Number == 0 {
 		return c, nil
 	}
@@ -77,10 +77,10 @@ func (r *Manager) compareUsers(ctx context.Context, h *history, shared config.Pa
 	return c, err
 }
 
-// guardUsers names the users that a valid version changes, and returns the reasons to refuse it.
-func (r *Manager) guardUsers(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) (notes, reasons []string) {
+// checkUserChanges names the users that a valid version changes, and returns the reasons to refuse it.
+func (r *Manager) checkUserChanges(ctx context.Context, h *history, q *api.PushRequest, shared config.Part) (notes, reasons []string) {
 	if r.o.Witness {
-		if shared.Files != r.runningFiles() && r.o.Node.Map().Newest(revokedItem).Number != 0 {
+		if shared.FileSetID != r.runningFileSetID() && r.o.Node.Map().NewestItem(revokedItem).Number != 0 {
 			reasons = append(reasons, "a witness cannot tell whether this configuration restores removed users; run the command on a full node")
 		}
 		return nil, reasons
@@ -97,7 +97,7 @@ func (r *Manager) guardUsers(ctx context.Context, h *history, q *api.PushRequest
 	if len(revived) > 0 {
 		reasons = append(reasons, "this configuration restores the revoked credentials of "+listUsers(revived)+"; --keep-users keeps the current ones")
 	}
-	if q.Own && !r.unpacks() && r.runningFiles() != "" && len(c.before.Accounts().Without(c.after.Accounts())) > 0 {
+	if q.FromNodeDirectory && !r.usesWorkingCopy() && r.runningFileSetID() != "" && len(c.before.WithoutSecrets().Without(c.after.WithoutSecrets())) > 0 {
 		reasons = append(reasons, "the node's directory lacks users that the cluster has, and may be out of date; --keep-users keeps them")
 	}
 	return describeCredentialChanges(c.before, c.after), reasons
@@ -105,19 +105,19 @@ func (r *Manager) guardUsers(ctx context.Context, h *history, q *api.PushRequest
 
 // RevokedUsers returns the users whose credentials in the files of f have been revoked, as far as this node knows.
 func (r *Manager) RevokedUsers(f *config.File) (users []string) {
-	item := r.o.Node.Map().Newest(revokedItem)
+	item := r.o.Node.Map().NewestItem(revokedItem)
 	if item.Number == 0 || r.o.Witness || f.PushedFiles == "" {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
 	defer cancel()
 	content, err := r.o.Node.Content(ctx, item)
-	files, also := readCredentials(f)
-	if err != nil || also != nil {
+	files, secondErr := readCredentials(f)
+	if err != nil || secondErr != nil {
 		return nil // holding the files back would also hold back the removal of a user
 	}
 	revoked := slices.Sorted(strings.FieldsSeq(string(content)))
-	key := r.files.Key(f.PushedFiles)
+	key := r.files.ChecksumKey(f.PushedFiles)
 	for _, x := range files.Without(nil) {
 		if _, found := slices.BinarySearch(revoked, x.Fingerprint(key)); found {
 			users = append(users, x.User)
@@ -128,7 +128,7 @@ func (r *Manager) RevokedUsers(f *config.File) (users []string) {
 
 // recordRevocations stores the credentials that a version removes from its files, together with all earlier ones of
 // the same users. This precedes the commit: a record has no effect while its credential is still in use.
-func (r *Manager) recordRevocations(ctx context.Context, h *history, by string, shared config.Part) error {
+func (r *Manager) recordRevocations(ctx context.Context, h *history, actor string, shared config.Part) error {
 	c, err := r.compareUsers(ctx, h, shared)
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (r *Manager) recordRevocations(ctx context.Context, h *history, by string, 
 	accounts := map[credential]bool{}
 	fresh := map[string]bool{}
 	for _, x := range c.before.Without(c.after) {
-		accounts[x.Account()] = true
+		accounts[x.WithoutSecret()] = true
 		fresh[x.Fingerprint(c.key)] = true
 	}
 	if len(fresh) == 0 {
@@ -153,7 +153,7 @@ func (r *Manager) recordRevocations(ctx context.Context, h *history, by string, 
 		}
 		earlier, _ := r.credentialsOf(ctx, version) // a version without its files cannot return
 		for _, x := range earlier.Without(c.after) {
-			if accounts[x.Account()] {
+			if accounts[x.WithoutSecret()] {
 				fresh[x.Fingerprint(c.key)] = true
 			}
 		}
@@ -161,7 +161,7 @@ func (r *Manager) recordRevocations(ctx context.Context, h *history, by string, 
 	all := slices.DeleteFunc(c.revoked, func(fingerprint string) bool { return fresh[fingerprint] })
 	all = append(all, slices.Sorted(maps.Keys(fresh))...)
 	content := strings.Join(all[max(0, len(all)-maxRevoked):], "\n")
-	return r.o.Node.Keep(ctx, control.Item{Name: revokedItem, By: by}, []byte(content), c.item.Number, 1)
+	return r.o.Node.Keep(ctx, control.Item{Name: revokedItem, By: actor}, []byte(content), c.item.Number, 1)
 }
 
 // keepUsers returns a version like shared, but with the current content of its files of credentials.
@@ -170,8 +170,8 @@ func (r *Manager) keepUsers(ctx context.Context, h *history, shared config.Part)
 	if err != nil {
 		return shared, err
 	}
-	id := r.directory.State().SetOf(shared.Digest, shared.Files)
-	if r.o.Witness || id == "" || current.Files == "" {
+	id := r.directory.State().FileSetID(shared.Digest, shared.FileSetID)
+	if r.o.Witness || id == "" || current.FileSetID == "" {
 		return shared, errors.New("--keep-users needs a full node, and configurations that were stored with their files")
 	}
 	c, err := r.compareUsers(ctx, h, shared)
@@ -186,7 +186,7 @@ func (r *Manager) keepUsers(ctx context.Context, h *history, shared config.Part)
 	m.Files = slices.Clone(m.Files)
 	merged, err := r.files.Add(&m, func(name string) (io.ReadCloser, error) {
 		if _, hasUsers := c.before[name]; hasUsers {
-			return r.files.Open(current.Files, name)
+			return r.files.Open(current.FileSetID, name)
 		}
 		return r.files.Open(id, name)
 	})

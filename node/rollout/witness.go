@@ -16,11 +16,11 @@ import (
 // With encryption on, a witness cannot read the stored configurations and takes no part in pushes (PROTOCOL 68). It
 // runs its own file.
 
-// restricted reports whether this node is such a witness.
-func (r *Manager) restricted() bool { return r.o.Witness && r.o.Node.Map().Encrypted() }
+// isRestrictedWitness reports whether this node is such a witness.
+func (r *Manager) isRestrictedWitness() bool { return r.o.Witness && r.o.Node.Map().Encrypted() }
 
-// recipients returns the members that take part in a push.
-func (r *Manager) recipients() []health.NodeStatus {
+// pushTargets returns the members that take part in a push.
+func (r *Manager) pushTargets() []health.NodeStatus {
 	m := r.o.Node.Map()
 	return slices.DeleteFunc(r.o.Node.Nodes(), func(n health.NodeStatus) bool { return m.Restricted(n.Name) })
 }
@@ -28,8 +28,8 @@ func (r *Manager) recipients() []health.NodeStatus {
 // dropSecrets removes the secrets that earlier pushes, or the join, have left in a restricted witness's file and
 // in the saved copy. It never changes files that an administrator manages.
 func (r *Manager) dropSecrets(ctx context.Context) error {
-	r.writing.Lock()
-	defer r.writing.Unlock()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
 	node, shared, err := config.ReadParts(r.o.File)
 	if err != nil {
 		return err
@@ -40,7 +40,7 @@ func (r *Manager) dropSecrets(ctx context.Context) error {
 	}
 	if r.configuredMode() == ModeFiles {
 		if len(secrets) > 0 {
-			return fmt.Errorf("%s contains %s; a witness needs no settings for mail, so remove them from %s", secrets[0].Key, secrets[0].What, r.o.File)
+			return fmt.Errorf("%s contains %s; a witness needs no settings for mail, so remove them from %s", secrets[0].Key, secrets[0].Description, r.o.File)
 		}
 		return nil
 	}

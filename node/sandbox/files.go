@@ -21,12 +21,12 @@ import (
 
 // testedUser is a user whose access is tested.
 type testedUser struct {
-	runas.Owner
+	runas.User
 	name string
-	// anyone is set if the user stands for every local recipient.
-	anyone bool
-	// config is the path of the configuration, which a remedy may edit.
-	config string
+	// isAnyRecipient is set if the user stands for every local recipient.
+	isAnyRecipient bool
+	// configPath is the path of the configuration, which a remedy may edit.
+	configPath string
 }
 
 // maxFiles limits the unreadable files that are reported for one directory.
@@ -34,9 +34,9 @@ const maxFiles = 20
 
 // unusablePaths returns a message, with the remedy, for each file, socket or program in needs that runAs cannot use.
 // It ignores paths under skipped. fatal reports whether any is a file or a socket.
-func unusablePaths(f *config.File, needs []config.FileRef, runAs testedUser, skipped ...string) (lines []string, fatal bool) {
-	runAs.config = f.Path()
-	for _, n := range append([]config.FileRef{{Path: f.Path(), Kind: schema.File}}, needs...) {
+func unusablePaths(f *config.File, refs []config.FileRef, runAs testedUser, skipped ...string) (lines []string, fatal bool) {
+	runAs.configPath = f.Path()
+	for _, n := range append([]config.FileRef{{Path: f.Path(), Kind: schema.File}}, refs...) {
 		if slices.ContainsFunc(skipped, func(dir string) bool { return strings.HasPrefix(n.Path, dir+"/") }) {
 			continue
 		}
@@ -73,9 +73,9 @@ func commandUser(f *config.File, n config.FileRef, node testedUser) testedUser {
 		if t.Pipe.Account != "" {
 			spec = "nobody" // it stands for any recipient
 		}
-		if o, err := runas.Lookup(spec); spec != "" && err == nil {
+		if o, err := runas.LookupUser(spec); spec != "" && err == nil {
 			name, _, _ := strings.Cut(spec, ":")
-			return testedUser{Owner: o, name: name, anyone: t.Pipe.Account != ""}
+			return testedUser{User: o, name: name, isAnyRecipient: t.Pipe.Account != ""}
 		}
 	}
 	return node
@@ -90,7 +90,7 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 	}
 	real := resolveSymlinks(path)
 	commands := a.traverseCommands(path)
-	denied := isDenied(real, a.Owner, func(fd int) error {
+	denied := isDenied(real, a.User, func(fd int) error {
 		f, err := os.Open("/proc/self/fd/" + strconv.Itoa(fd))
 		if err == nil {
 			err = f.Close()
@@ -98,8 +98,8 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 		return err
 	})
 	if denied {
-		command := a.openCommand(real, 0o040, "rX")
-		if of, err := runas.Of(real); secret && err == nil && of.UID() != 0 {
+		command := a.grantCommand(real, 0o040, "rX")
+		if of, err := runas.FileOwner(real); secret && err == nil && of.UID() != 0 {
 			command = "" // a secret that a group can read must belong to root, and its owner may still need it
 		}
 		commands = slices.Compact(append(commands, command))
@@ -117,15 +117,15 @@ func (a testedUser) checkReadable(path string, secret bool) []string {
 // copyRemedy ends the message about a path that cannot be opened to the user without closing it to someone else. It
 // has commands only for a file that the configuration names literally.
 func (a testedUser) copyRemedy(path string, info fs.FileInfo) string {
-	target := filepath.Join(filepath.Dir(a.config), filepath.Base(path)+".copy")
-	text, _ := os.ReadFile(a.config) // without it, there are no commands
+	target := filepath.Join(filepath.Dir(a.configPath), filepath.Base(path)+".copy")
+	text, _ := os.ReadFile(a.configPath) // without it, there are no commands
 	pattern := regexp.MustCompile(regexp.QuoteMeta(path) + `([\s"',}\]]|$)`)
 	named := len(pattern.FindAll(text, -1))
 	if _, err := os.Lstat(target); err == nil || info.IsDir() || !sedSafe.MatchString(path+target) || named == 0 || named != strings.Count(string(text), path) {
 		return "; another account needs it as it is, so configure a copy that belongs to root and that the group " + a.group() + " can read"
 	}
 	return fmt.Sprintf(" (another account needs it, so use a copy, and renew that when the file changes): install -m 640 -o root -g %s %s %s && sed -i --follow-symlinks 's|%s|%[3]s%[5]s",
-		a.group(), path, target, strings.ReplaceAll(path, ".", `\.`), sedTarget(a.config))
+		a.group(), path, target, strings.ReplaceAll(path, ".", `\.`), sedTarget(a.configPath))
 }
 
 // sedSafe matches paths in which only the dot is special to sed or a shell.
@@ -144,11 +144,11 @@ func RetargetRemedies(messages, temporary, source string) string {
 func (a testedUser) checkSocket(path string) []string {
 	real := resolveSymlinks(path)
 	var commands []string
-	for _, dir := range a.closedParents(path) {
-		commands = append(commands, a.joinCommand(dir, 0o010))
+	for _, dir := range a.inaccessibleParents(path) {
+		commands = append(commands, a.addToGroupCommand(dir, 0o010))
 	}
-	if a.lacks(real, unix.W_OK) {
-		commands = append(commands, a.joinCommand(real, 0o020))
+	if a.isDenied(real, unix.W_OK) {
+		commands = append(commands, a.addToGroupCommand(real, 0o020))
 	}
 	if commands == nil {
 		return nil
@@ -167,15 +167,15 @@ func (a testedUser) checkProgram(path string, node testedUser) []string {
 		return nil
 	}
 	commands := a.traverseCommands(path)
-	needsCopy := a.anyone || commands != nil && a.UID() != node.UID()
-	if real := resolveSymlinks(path); a.lacks(real, unix.X_OK) {
-		commands = append(commands, a.openCommand(real, 0o010, "rx"))
+	needsCopy := a.isAnyRecipient || commands != nil && a.UID() != node.UID()
+	if real := resolveSymlinks(path); a.isDenied(real, unix.X_OK) {
+		commands = append(commands, a.grantCommand(real, 0o010, "rx"))
 	}
 	if commands == nil {
 		return nil
 	}
 	name, remedy := a.name+", the user that it is started as", ": "+strings.Join(commands, " && ")
-	if a.anyone {
+	if a.isAnyRecipient {
 		name = "every recipient, as whom it is started"
 	}
 	if needsCopy || slices.Contains(commands, "") {
@@ -216,11 +216,11 @@ func parentDirs(path string) (dirs []string) {
 	return dirs
 }
 
-// closedParents returns the parents of path that the user cannot enter. It tests each separately, since an
+// inaccessibleParents returns the parents of path that the user cannot enter. It tests each separately, since an
 // inaccessible one hides the rest.
-func (a testedUser) closedParents(path string) []string {
+func (a testedUser) inaccessibleParents(path string) []string {
 	return slices.DeleteFunc(parentDirs(path), func(dir string) bool {
-		return !isDenied(dir, a.Owner, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) })
+		return !isDenied(dir, a.User, func(fd int) error { return unix.Fstatat(fd, ".", new(unix.Stat_t), 0) })
 	})
 }
 
@@ -228,28 +228,28 @@ func (a testedUser) closedParents(path string) []string {
 // a directory to everyone, because it may be all that protects the other files in it. A command is ""
 // if there is no safe one.
 func (a testedUser) traverseCommands(path string) (commands []string) {
-	for _, dir := range a.closedParents(path) {
-		commands = append(commands, a.openCommand(dir, 0o010, "x"))
+	for _, dir := range a.inaccessibleParents(path) {
+		commands = append(commands, a.grantCommand(dir, 0o010, "x"))
 	}
 	return slices.Compact(commands)
 }
 
-// openCommand returns the command that gives the user the permissions for path, but no new permission to write. If
-// another group has access, which it must keep, that is the result of joinCommand for the bit.
-func (a testedUser) openCommand(path string, bit fs.FileMode, permissions string) string {
+// grantCommand returns the command that gives the user the permissions for path, but no new permission to write. If
+// another group has access, which it must keep, that is the result of addToGroupCommand for the bit.
+func (a testedUser) grantCommand(path string, bit fs.FileMode, permissions string) string {
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o070 != 0 {
-		if of, err := runas.Of(path); err == nil && of.GID() != 0 && of.GID() != a.GID() {
-			return a.joinCommand(path, bit)
+		if of, err := runas.FileOwner(path); err == nil && of.GID() != 0 && of.GID() != a.GID() {
+			return a.addToGroupCommand(path, bit)
 		}
 	}
 	return "chgrp " + a.group() + " " + shellQuote(path) + " && chmod g+" + permissions + ",g-w " + shellQuote(path)
 }
 
-// joinCommand returns the command that adds the user to the group of path. It returns "" if that group is root or
+// addToGroupCommand returns the command that adds the user to the group of path. It returns "" if that group is root or
 // lacks the permission, or if the user is configured with a group and therefore has no others.
-func (a testedUser) joinCommand(path string, permission fs.FileMode) string {
+func (a testedUser) addToGroupCommand(path string, permission fs.FileMode) string {
 	if info, err := os.Stat(path); err == nil && info.Mode().Perm()&permission != 0 && !strings.Contains(a.Name, ":") {
-		if of, err := runas.Of(path); err == nil && of.GID() != 0 {
+		if of, err := runas.FileOwner(path); err == nil && of.GID() != 0 {
 			if g, err := user.LookupGroupId(strconv.Itoa(of.GID())); err == nil {
 				return "usermod -aG " + shellQuote(g.Name) + " " + shellQuote(a.name)
 			}
@@ -258,13 +258,13 @@ func (a testedUser) joinCommand(path string, permission fs.FileMode) string {
 	return ""
 }
 
-// lacks reports whether the user is denied an access(2) mode on path itself, whatever its parents allow.
-func (a testedUser) lacks(path string, mode uint32) bool {
-	return isDenied(path, a.Owner, func(fd int) error { return unix.Faccessat2(fd, "", mode, unix.AT_EMPTY_PATH|unix.AT_EACCESS) })
+// isDenied reports whether the user is denied an access(2) mode on path itself, whatever its parents allow.
+func (a testedUser) isDenied(path string, mode uint32) bool {
+	return isDenied(path, a.User, func(fd int) error { return unix.Faccessat2(fd, "", mode, unix.AT_EMPTY_PATH|unix.AT_EACCESS) })
 }
 
 // isDenied reports whether try, run as runAs on a descriptor for path, fails with a permission error.
-func isDenied(path string, runAs runas.Owner, try func(fd int) error) bool {
+func isDenied(path string, runAs runas.User, try func(fd int) error) bool {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false

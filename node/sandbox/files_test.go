@@ -27,11 +27,11 @@ func TestAdviceOpensALinkedKeyOnlyToTheNode(t *testing.T) {
 	}
 	run("mkdir -m 700 live archive; install -m 600 /dev/null archive/key; install -m 644 /dev/null archive/other; ln -s ../archive/key live/key; install -m 700 /bin/true deliver")
 	lookup := func(name string) testedUser {
-		o, err := runas.Lookup(testenv.RequireUser(t, "base-passwd", name).Username)
+		o, err := runas.LookupUser(testenv.RequireUser(t, "base-passwd", name).Username)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return testedUser{Owner: o, name: name}
+		return testedUser{User: o, name: name}
 	}
 	node, other := lookup("daemon"), lookup("nobody")
 	_, commands, _ := strings.Cut(strings.Join(node.checkReadable(dir+"/live/key", true), ""), ": ")
@@ -45,7 +45,7 @@ func TestAdviceOpensALinkedKeyOnlyToTheNode(t *testing.T) {
 	if err := read(other, "/archive/other"); !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("after %s, another user's read = %v, want it denied", commands, err)
 	}
-	other.anyone = true
+	other.isAnyRecipient = true
 	if got := other.checkProgram(dir+"/deliver", node); len(got) != 1 || strings.Contains(got[0], "chgrp") {
 		t.Errorf("advice for a program of all recipients = %q, want no single group", got)
 	}
@@ -64,11 +64,11 @@ func TestAdviceKeepsTheAccessOfOthers(t *testing.T) {
 	}
 	run(`install -m 640 -g mail /dev/null shared; install -m 600 -o mail /dev/null key; echo "key: $PWD/key" >config`)
 	advice := func(spec, name string) string {
-		o, err := runas.Lookup(spec)
+		o, err := runas.LookupUser(spec)
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, commands, _ := strings.Cut(strings.Join(testedUser{Owner: o, name: "daemon", config: dir + "/config"}.checkReadable(dir+name, true), ""), ": ")
+		_, commands, _ := strings.Cut(strings.Join(testedUser{User: o, name: "daemon", configPath: dir + "/config"}.checkReadable(dir+name, true), ""), ": ")
 		return commands
 	}
 	if got := advice("daemon", "/shared"); got != "usermod -aG mail daemon" {

@@ -28,26 +28,26 @@ import (
 const checkTimeout = 5 * time.Minute
 
 // UnusablePaths returns messages about the paths that the node cannot use, with their remedies. needs is the result of
-// compile.Needs. fatal means that the node would not start, or could not reach a service.
-func UnusablePaths(ctx context.Context, f *config.File, needs []config.FileRef) (closed []string, fatal bool) {
-	needs = slices.Concat(needs, f.IndirectNeeds())
-	closed, fatal = deniedToNodeUser(ctx, f, needs)
+// compile.FileRefs. fatal means that the node would not start, or could not reach a service.
+func UnusablePaths(ctx context.Context, f *config.File, refs []config.FileRef) (messages []string, fatal bool) {
+	refs = slices.Concat(refs, f.IndirectFileRefs())
+	messages, fatal = deniedToNodeUser(ctx, f, refs)
 	if sandbox, ok := installedUnit(f.Path()); ok {
-		for _, b := range sandbox.Blocked(needs) {
-			closed = append(closed, b.Path+" "+b.Reason)
+		for _, b := range sandbox.BlockedPaths(refs) {
+			messages = append(messages, b.Path+" "+b.Reason)
 			fatal = fatal || b.stopsMail()
 		}
 	}
-	return closed, fatal
+	return messages, fatal
 }
 
 // BlockedPaths returns the fatal findings of UnusablePaths that concern the systemd unit. It calls needs only if there is one.
-func BlockedPaths(f *config.File, needs func(*config.File) []config.FileRef) []BlockedPath {
+func BlockedPaths(f *config.File, refs func(*config.File) []config.FileRef) []BlockedPath {
 	sandbox, ok := installedUnit(f.Path())
 	if !ok {
 		return nil
 	}
-	return slices.DeleteFunc(sandbox.Blocked(slices.Concat(needs(f), f.IndirectNeeds())), func(b BlockedPath) bool { return !b.stopsMail() })
+	return slices.DeleteFunc(sandbox.BlockedPaths(slices.Concat(refs(f), f.IndirectFileRefs())), func(b BlockedPath) bool { return !b.stopsMail() })
 }
 
 // stopsMail reports whether the node cannot do without the path.
@@ -58,22 +58,22 @@ func (b BlockedPath) stopsMail() bool {
 
 // DeniedPaths returns messages about the needs that the node's user lacks the permissions for. Unlike UnusablePaths, it does not
 // consider the systemd unit.
-func DeniedPaths(f *config.File, needs []config.FileRef) []string {
+func DeniedPaths(f *config.File, refs []config.FileRef) []string {
 	runAs, name, ok := nodeUser(f)
 	if !ok {
 		return nil
 	}
 	var skipped []string
-	if dir := filepath.Dir(f.Path()); hasNotStartedAs(dir, f.Data, runAs) {
-		skipped = []string{dir, f.Data}
+	if dir := filepath.Dir(f.Path()); hasNotStartedAs(dir, f.DataDir, runAs) {
+		skipped = []string{dir, f.DataDir}
 	}
-	closed, _ := unusablePaths(f, needs, testedUser{Owner: runAs, name: name}, skipped...)
-	return closed
+	messages, _ := unusablePaths(f, refs, testedUser{User: runAs, name: name}, skipped...)
+	return messages
 }
 
 // deniedToNodeUser is like UnusablePaths, but tests only the permissions of the node's user. Before the first start it ignores
 // the files that init wrote, which that start gives to the user. It returns nothing if the node runs as root.
-func deniedToNodeUser(ctx context.Context, f *config.File, needs []config.FileRef) (closed []string, fatal bool) {
+func deniedToNodeUser(ctx context.Context, f *config.File, refs []config.FileRef) (messages []string, fatal bool) {
 	runAs, name, ok := nodeUser(f)
 	if !ok {
 		return nil, false
@@ -82,52 +82,52 @@ func deniedToNodeUser(ctx context.Context, f *config.File, needs []config.FileRe
 	if err != nil {
 		return nil, false
 	}
-	if hasNotStartedAs(dir, f.Data, runAs) {
-		return unusablePaths(f, needs, testedUser{Owner: runAs, name: name}, dir, f.Data)
+	if hasNotStartedAs(dir, f.DataDir, runAs) {
+		return unusablePaths(f, refs, testedUser{User: runAs, name: name}, dir, f.DataDir)
 	}
-	closed, _ = unusablePaths(f, needs, testedUser{Owner: runAs, name: name})
-	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(needs), func(n config.FileRef) bool { return n.Kind != schema.Socket }), testedUser{Owner: runAs, name: name})
+	messages, _ = unusablePaths(f, refs, testedUser{User: runAs, name: name})
+	_, fatal = unusablePaths(f, slices.DeleteFunc(slices.Clone(refs), func(n config.FileRef) bool { return n.Kind != schema.Socket }), testedUser{User: runAs, name: name})
 	output, err := runCheckAs(ctx, f, runAs)
 	if err != nil {
 		output += err.Error()
 	}
-	known := strings.Join(closed, "\n")
+	known := strings.Join(messages, "\n")
 	for line := range strings.Lines(output) {
 		if before, _, denied := strings.Cut(line, ": permission denied"); denied && !strings.Contains(known, before[strings.LastIndexByte(before, ' ')+1:]+" cannot be read") {
-			closed = append(closed, strings.TrimSpace(line)+": the node runs as user "+name)
+			messages = append(messages, strings.TrimSpace(line)+": the node runs as user "+name)
 		}
 	}
-	return closed, fatal || err != nil && len(closed) > 0
+	return messages, fatal || err != nil && len(messages) > 0
 }
 
 // hasNotStartedAs reports whether the node has yet to start as runAs. The first-start file stays in the data
 // directory, so there it counts only until runAs owns that directory.
-func hasNotStartedAs(dir, data string, runAs runas.Owner) bool {
+func hasNotStartedAs(dir, data string, runAs runas.User) bool {
 	if _, err := os.Stat(filepath.Join(dir, setup.FirstStartFile)); err == nil {
 		return true
 	}
 	if _, err := os.Stat(filepath.Join(data, setup.FirstStartFile)); err != nil {
 		return false
 	}
-	of, err := runas.Of(data)
+	of, err := runas.FileOwner(data)
 	return err == nil && of.UID() != runAs.UID()
 }
 
 // nodeUser returns the node's user: the configured one, or else the owner of the data directory, since systemd
 // may start the node as that user. ok is false if that is root, or if the caller is not root.
-func nodeUser(f *config.File) (runAs runas.Owner, name string, ok bool) {
+func nodeUser(f *config.File) (runAs runas.User, name string, ok bool) {
 	name, _, _ = strings.Cut(f.User, ":")
 	if name == "" {
-		of, err := runas.Of(f.Data)
+		of, err := runas.FileOwner(f.DataDir)
 		if errors.Is(err, fs.ErrNotExist) {
-			of, err = runas.Of(filepath.Dir(f.Data)) // the user who will create it
+			of, err = runas.FileOwner(filepath.Dir(f.DataDir)) // the user who will create it
 		}
 		if err != nil {
 			return runAs, "", false
 		}
 		name = strconv.Itoa(of.UID())
 	}
-	runAs, err := runas.Lookup(cmp.Or(f.User, name))
+	runAs, err := runas.LookupUser(cmp.Or(f.User, name))
 	if err != nil || runAs.UID() == 0 || os.Geteuid() != 0 {
 		return runAs, "", false // compile.Check reports unknown users
 	}
@@ -139,7 +139,7 @@ func nodeUser(f *config.File) (runAs runas.Owner, name string, ok bool) {
 
 // runCheckAs runs this binary's check command as runAs and returns its standard error. That runs the key command, so
 // it does nothing if that command must not get the rights of runAs.
-func runCheckAs(ctx context.Context, f *config.File, runAs runas.Owner) (output string, err error) {
+func runCheckAs(ctx context.Context, f *config.File, runAs runas.User) (output string, err error) {
 	if line := f.Encryption.KeyCommand; len(line) > 0 {
 		if allowed, err := CommandAccount(f, line); err != nil || !allowed.Is(runAs) {
 			return "", nil
@@ -155,12 +155,12 @@ func runCheckAs(ctx context.Context, f *config.File, runAs runas.Owner) (output 
 	}
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	var complaints bytes.Buffer
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, "check", "--force", "--node", f.Node, "--config", path)
-	cmd.Stderr, cmd.WaitDelay = &complaints, time.Second
+	cmd.Stderr, cmd.WaitDelay = &stderr, time.Second
 	if err := runAs.Start(cmd, false); err != nil {
 		return "", err
 	}
 	err = cmd.Wait()
-	return complaints.String(), err
+	return stderr.String(), err
 }

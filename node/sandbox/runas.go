@@ -20,21 +20,21 @@ import (
 // CommandAccount returns the account that runs a command of f. That is the node's user, unless this process is root and
 // another account can modify f, or a file on the command line that root would run. Then the command gets only the rights
 // of that account, or is refused if there may be several.
-func CommandAccount(f *config.File, line []string) (runas.Owner, error) {
+func CommandAccount(f *config.File, argv []string) (runas.User, error) {
 	if os.Geteuid() != 0 {
-		return runas.Current(), nil
+		return runas.CurrentUser(), nil
 	}
-	configured, err := runas.Lookup(f.User)
+	configured, err := runas.LookupUser(f.User)
 	if err != nil {
-		return runas.Owner{}, err
+		return runas.User{}, err
 	}
 	paths := append(f.Files(), f.Path())
 	if configured.UID() == 0 {
-		paths = append(paths, commandFiles(line)...)
+		paths = append(paths, commandFiles(argv)...)
 	}
 	writers, err := findWriters(paths)
 	if err != nil {
-		return runas.Owner{}, fmt.Errorf("cannot find out who can modify the command: %w", err)
+		return runas.User{}, fmt.Errorf("cannot find out who can modify the command: %w", err)
 	}
 	if len(writers) == 0 {
 		return configured, nil
@@ -44,22 +44,22 @@ func CommandAccount(f *config.File, line []string) (runas.Owner, error) {
 	if i := slices.IndexFunc(writers, func(w pathWriter) bool { return w.kind == oneUser }); i >= 0 {
 		name = strconv.Itoa(writers[i].id)
 	}
-	account, err := runas.Lookup(name)
+	account, err := runas.LookupUser(name)
 	for _, w := range writers {
 		if err != nil || account.UID() == 0 || !w.includes(account) {
-			return runas.Owner{}, fmt.Errorf("root does not run this command, because %s; make that path writable only by root or by the node's user", w)
+			return runas.User{}, fmt.Errorf("root does not run this command, because %s; make that path writable only by root or by the node's user", w)
 		}
 	}
 	return account, nil
 }
 
 // commandFiles returns the program of a command line, and the arguments that name regular files, which may be scripts.
-func commandFiles(line []string) (paths []string) {
-	program, err := exec.LookPath(line[0])
+func commandFiles(argv []string) (paths []string) {
+	program, err := exec.LookPath(argv[0])
 	if err != nil {
-		program = line[0] // it could be created before it is run
+		program = argv[0] // it could be created before it is run
 	}
-	for _, arg := range line[1:] {
+	for _, arg := range argv[1:] {
 		path := filepath.Join("/", arg) // commands run in the root directory
 		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 			paths = append(paths, path)

@@ -106,13 +106,13 @@ type BlockedPath struct {
 	Reason string
 }
 
-// Blocked returns the needs that the sandbox hides or makes read-only, each path once.
-func (s Unit) Blocked(needs []config.FileRef) (all []BlockedPath) {
-	for _, n := range needs {
-		reason := s.obstacle(resolveSymlinks(n.Path), writtenDir(n))
+// BlockedPaths returns the needs that the sandbox hides or makes read-only, each path once.
+func (s Unit) BlockedPaths(refs []config.FileRef) (all []BlockedPath) {
+	for _, n := range refs {
+		reason := s.blockReason(resolveSymlinks(n.Path), writtenDir(n))
 		for _, dir := range parentDirs(n.Path) { // a symbolic link can be hidden, too
 			if reason == "" && resolveSymlinks(n.Path) != n.Path && !IsBelow(resolveSymlinks(n.Path), dir) {
-				reason = s.obstacle(dir, "")
+				reason = s.blockReason(dir, "")
 			}
 		}
 		if reason != "" && !slices.ContainsFunc(all, func(b BlockedPath) bool { return b.Path == n.Path }) {
@@ -133,9 +133,9 @@ func writtenDir(n config.FileRef) string {
 	return resolveSymlinks(n.Path)
 }
 
-// obstacle returns what keeps the node from reading path or, if dir is not empty, from writing it there, and the
+// blockReason returns what keeps the node from reading path or, if dir is not empty, from writing it there, and the
 // remedy. It returns "" if nothing does.
-func (s Unit) obstacle(path, dir string) string {
+func (s Unit) blockReason(path, dir string) string {
 	const remedy = `; use another path, or run "systemctl edit quorumta" and under [Service] set `
 	write, allow := dir != "", "ReadWritePaths=-"+dir // without the dash, a missing path keeps the service from starting
 	if _, err := os.Stat(dir); err != nil {

@@ -39,7 +39,7 @@ func TestSandboxFollowsTheUnitAndItsDropIns(t *testing.T) {
 	expect := func(s Unit, want string) {
 		t.Helper()
 		var got []string
-		for _, b := range s.Blocked([]config.FileRef{
+		for _, b := range s.BlockedPaths([]config.FileRef{
 			{Path: "/etc/postfix/access", Kind: schema.File}, {Path: "/home/ann/.forward", Kind: schema.File}, {Path: "/tmp/milter", Kind: schema.Socket},
 			{Path: "/var/mail", Kind: schema.Output}, {Path: "/var/vmail", Kind: schema.Output}, {Path: "/var/lib/quorumta/data", Kind: schema.Output},
 		}) {
@@ -62,7 +62,7 @@ func TestSandboxFollowsTheUnitAndItsDropIns(t *testing.T) {
 // The advice for a socket or a log names its directory, in a form with which the service starts even if that is missing.
 func TestSandboxAdviceNamesADirectory(t *testing.T) {
 	for key, want := range map[string]string{"log.to": "=-/srv/missing,", "listeners[0].address": "=-/srv/missing,", "data": "=-/srv/missing/x,"} {
-		got := PackagedUnit().Blocked([]config.FileRef{{Key: key, Path: "/srv/missing/x", Kind: schema.Output}})
+		got := PackagedUnit().BlockedPaths([]config.FileRef{{Key: key, Path: "/srv/missing/x", Kind: schema.Output}})
 		if len(got) != 1 || !strings.Contains(got[0].Reason, "ReadWritePaths"+want) {
 			t.Errorf("%s: %+v, want ReadWritePaths%s", key, got, want)
 		}
@@ -74,7 +74,7 @@ func TestSandboxHidesALink(t *testing.T) {
 	if err := os.Symlink("/etc/passwd", dir+"/link"); err != nil {
 		t.Fatal(err)
 	}
-	if got := (Unit{"InaccessiblePaths": {dir}}).Blocked([]config.FileRef{{Path: dir + "/link", Kind: schema.File}}); len(got) != 1 {
+	if got := (Unit{"InaccessiblePaths": {dir}}).BlockedPaths([]config.FileRef{{Path: dir + "/link", Kind: schema.File}}); len(got) != 1 {
 		t.Errorf("blocked: %v, want the link", got)
 	}
 }

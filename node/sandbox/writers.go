@@ -33,7 +33,7 @@ type pathWriter struct {
 }
 
 // includes reports whether an account is in the set.
-func (w pathWriter) includes(account runas.Owner) bool {
+func (w pathWriter) includes(account runas.User) bool {
 	switch w.kind {
 	case oneUser:
 		return account.UID() == w.id

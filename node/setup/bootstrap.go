@@ -29,7 +29,7 @@ var ErrBootstrapped = errors.New("the node has bootstrapped its cluster")
 func Bootstrap(f *config.File, absent []string) (changed bool, err error) {
 	dir := filepath.Dir(f.Path())
 	if _, err := os.Stat(filepath.Join(dir, FirstStartFile)); err != nil && existingData(f) != "" {
-		dir = f.Data // the node has started, or was restored
+		dir = f.DataDir // the node has started, or was restored
 	}
 	first, err := bootstrapFile(f, dir, absent)
 	if err != nil {
@@ -52,13 +52,13 @@ func Bootstrap(f *config.File, absent []string) (changed bool, err error) {
 // bootstrapFile checks that the node may bootstrap, and returns its new first-start file.
 func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, error) {
 	if existingData(f) != "" {
-		id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node, Witness: f.Cluster.Witness})
+		id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node, Witness: f.Cluster.Witness})
 		if err != nil {
 			return FirstStart{}, err
 		}
 		if id.Admitted() {
-			err := fmt.Errorf("%s already belongs to a cluster: start the node with quorumta serve", f.Data)
-			if first, _ := ReadFirstStart(f.Data, f.Node); first.Cluster != "" && !first.Joining && id.Obsolete().Cause == "" {
+			err := fmt.Errorf("%s already belongs to a cluster: start the node with quorumta serve", f.DataDir)
+			if first, _ := ReadFirstStart(f.DataDir, f.Node); first.Cluster != "" && !first.Joining && id.Obsolete().Cause == "" {
 				if first.Absent = absent; len(absent) == 0 || first.checkAbsent() == nil {
 					err = errutil.Mark(err, ErrBootstrapped)
 				}
@@ -74,7 +74,7 @@ func bootstrapFile(f *config.File, dir string, absent []string) (FirstStart, err
 		return first, fmt.Errorf("%s is a member of an existing cluster and cannot bootstrap a new one: "+
 			"if it has lost its data, run quorumta cluster join", f.Node)
 	case first.Cluster == "" && existingData(f) != "":
-		return first, fmt.Errorf("%s is not empty: start the node with quorumta serve, or move the data away", f.Data)
+		return first, fmt.Errorf("%s is not empty: start the node with quorumta serve, or move the data away", f.DataDir)
 	case first.Cluster == "":
 		first = FirstStart{Cluster: randomHex(16), Node: f.Node, Incarnations: map[string]string{f.Node: NewIncarnation()}}
 	}
@@ -105,9 +105,9 @@ func chownToNode(f *config.File, path string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	account, err := runas.Of(filepath.Dir(f.Path()))
+	account, err := runas.FileOwner(filepath.Dir(f.Path()))
 	if f.User != "" {
-		account, err = runas.Lookup(f.User)
+		account, err = runas.LookupUser(f.User)
 	}
 	if err == nil {
 		err = account.ChownEntries(filepath.Dir(path), filepath.Base(path))

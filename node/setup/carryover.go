@@ -46,12 +46,12 @@ func EncodeItems(m control.Map, content func(control.Item) ([]byte, error)) (str
 		if x.Name == carryoverDoneItem {
 			continue
 		}
-		held, err := content(x)
+		itemContent, err := content(x)
 		if err != nil {
 			return "", fmt.Errorf("cannot read the cluster's stored configurations and certificates: %w", err)
 		}
-		x.Key, _ = encryption.SealingKeyID(held) // the item may have been encrypted again since m
-		all = append(all, savedItem{x, held})
+		x.Key, _ = encryption.SealingKeyID(itemContent) // the item may have been encrypted again since m
+		all = append(all, savedItem{x, itemContent})
 	}
 	if len(all) == 0 {
 		return "", nil
@@ -87,8 +87,8 @@ func DecryptItems(text string, ring *encryption.Ring) (string, error) {
 	all := []savedItem{}
 	for i, x := range items {
 		content, err := x.Decrypt(ring, contents[i])
-		x = x.Reveal(ring)
-		if errors.Is(err, encryption.ErrNoKey) || (err == nil && x.Unreadable()) {
+		x = x.DecryptMetadata(ring)
+		if errors.Is(err, encryption.ErrNoKey) || (err == nil && x.IsMetadataEncrypted()) {
 			continue
 		}
 		if err != nil {
@@ -136,12 +136,12 @@ type Carryover struct {
 }
 
 // NewCarryover returns the Carryover for a node and its data directory.
-func NewCarryover(node *cluster.Node, data string, log *slog.Logger) *Carryover {
-	return &Carryover{node: node, path: filepath.Join(data, carryoverFile), log: log, done: make(chan struct{})}
+func NewCarryover(node *cluster.Node, dataDir string, log *slog.Logger) *Carryover {
+	return &Carryover{node: node, path: filepath.Join(dataDir, carryoverFile), log: log, done: make(chan struct{})}
 }
 
-// Then wraps run so that it starts only after the carryover is complete.
-func (t *Carryover) Then(run func(context.Context) error) func(context.Context) error {
+// RunAfter wraps run so that it starts only after the carryover is complete.
+func (t *Carryover) RunAfter(run func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		select {
 		case <-t.done:
@@ -172,16 +172,16 @@ func (t *Carryover) Run(ctx context.Context) error {
 	for {
 		changed := t.node.MapChanged()
 		m := t.node.Map()
-		if m.Newest(carryoverDoneItem).Number != 0 {
+		if m.NewestItem(carryoverDoneItem).Number != 0 {
 			break
 		}
 		if t.node.Leader(0) == t.node.Name() {
 			ring := t.node.Keys().Ring()
 			for i := range all {
-				all[i].Item = all[i].Item.Reveal(ring)
+				all[i].Item = all[i].Item.DecryptMetadata(ring)
 			}
-			x, content, before, retain := nextItem(m.Reveal(ring), all)
-			err := t.node.Keep(ctx, x, content, before, retain)
+			x, content, previousNumber, retain := nextItem(m.DecryptItemMetadata(ring), all)
+			err := t.node.Keep(ctx, x, content, previousNumber, retain)
 			if err == nil && x.Name != carryoverDoneItem {
 				t.log.Info("restored the previous cluster's configurations and certificates", "what", x.Name)
 			} else if err != nil && lastLogged != err.Error() && ctx.Err() == nil {
@@ -205,7 +205,7 @@ func (t *Carryover) Run(ctx context.Context) error {
 
 // nextItem returns the next item to store, the number of the item that it replaces, and how many to retain. It
 // skips names under which the cluster has since stored something else. The marker comes last.
-func nextItem(m control.Map, all []savedItem) (x control.Item, content []byte, before uint64, retain int) {
+func nextItem(m control.Map, all []savedItem) (x control.Item, content []byte, previousNumber uint64, retain int) {
 	has := map[string][]control.Item{}
 	for _, y := range m.Items {
 		has[y.Name] = append(has[y.Name], y)
@@ -224,13 +224,13 @@ func nextItem(m control.Map, all []savedItem) (x control.Item, content []byte, b
 		}
 		switch {
 		case i < len(stored):
-			other[name] = !p.Item.Unreadable() && string(stored[i].Hash) != string(p.Item.Hash)
+			other[name] = !p.Item.IsMetadataEncrypted() && string(stored[i].Hash) != string(p.Item.Hash)
 		case x.Name == "":
-			x, content, before = p.Item, p.Content, m.Newest(name).Number
+			x, content, previousNumber = p.Item, p.Content, m.NewestItem(name).Number
 		}
 	}
 	if x.Name == "" {
 		return control.Item{Name: carryoverDoneItem}, nil, 0, 1
 	}
-	return x, content, before, count[x.Name]
+	return x, content, previousNumber, count[x.Name]
 }

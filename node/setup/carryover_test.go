@@ -13,7 +13,7 @@ import (
 // labels of the map's items.
 func restoreAll(t *testing.T, m control.Map, all []savedItem) (stored []string) {
 	t.Helper()
-	for index := uint64(100); m.Newest(carryoverDoneItem).Number == 0; index++ {
+	for index := uint64(100); m.NewestItem(carryoverDoneItem).Number == 0; index++ {
 		x, content, before, retain := nextItem(m, all)
 		events, err := m.StoreItem(x, content, before, retain, time.Unix(1_800_000_000, 0))
 		if err == nil {
@@ -30,11 +30,11 @@ func restoreAll(t *testing.T, m control.Map, all []savedItem) (stored []string) 
 }
 
 func TestItemsAreRestoredInOrder(t *testing.T) {
-	first := control.Map{Version: 1, Level: control.CertifiedLevel, Members: []control.Member{{Name: "n1"}}}
+	first := control.Map{Version: 1, FormatVersion: control.CertificatesVersion, Members: []control.Member{{Name: "n1"}}}
 	held := map[uint64][]byte{}
 	for i, text := range []string{"configuration 1", "acme/account a", "configuration 2", "configuration 3"} {
 		name, label, _ := strings.Cut(text, " ")
-		events, err := first.StoreItem(control.Item{Name: name, Label: label}, []byte(text), first.Newest(name).Number, 10, time.Unix(1_700_000_000, 0))
+		events, err := first.StoreItem(control.Item{Name: name, Label: label}, []byte(text), first.NewestItem(name).Number, 10, time.Unix(1_700_000_000, 0))
 		if err == nil {
 			first, err = first.Apply(uint64(i+10), control.Change{Base: first.Version, Events: events})
 		}
@@ -48,7 +48,7 @@ func TestItemsAreRestoredInOrder(t *testing.T) {
 		all = append(all, savedItem{x, held[x.Number]})
 	}
 	want := []string{"configuration1", "acme/accounta", "configuration2", "configuration3", carryoverDoneItem}
-	fresh := control.Map{Version: 1, Level: control.CertifiedLevel, Members: []control.Member{{Name: "n1"}}}
+	fresh := control.Map{Version: 1, FormatVersion: control.CertificatesVersion, Members: []control.Member{{Name: "n1"}}}
 	if got := restoreAll(t, fresh, all); !slices.Equal(got, want) {
 		t.Errorf("restored items = %v, want %v", got, want)
 	}

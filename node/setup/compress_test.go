@@ -15,12 +15,12 @@ func TestJoinWithLargeSettings(t *testing.T) {
 	}
 	for shared, want := range map[string]string{domains.String(): domains.String(), noise.String(): ""} {
 		c := newFakeCluster(t)
-		c.registrar.Pattern = func() (*ConfigTemplate, error) { return &ConfigTemplate{Shared: shared}, nil }
+		c.registrar.Template = func() (*ConfigTemplate, error) { return &ConfigTemplate{Shared: shared}, nil }
 		answer, err := c.apply(c.applicant("n2"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := answer.Pattern.Shared; got != want {
+		if got := answer.Template.Shared; got != want {
 			t.Errorf("received %d of %d bytes, want %d", len(got), len(shared), len(want))
 		}
 	}

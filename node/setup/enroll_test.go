@@ -46,18 +46,18 @@ type fakeCluster struct {
 
 var errToken = errors.New("the token is unknown, used or expired: draw a new one with quorumta cluster token")
 
-// ClusterID implements Roster.
+// ClusterID implements Membership.
 func (c *fakeCluster) ClusterID() string { return "c1" }
 
-// Members implements Roster.
+// Members implements Membership.
 func (c *fakeCluster) Members() map[string]string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.members)
 }
 
-// Redeem implements Roster.
-func (c *fakeCluster) Redeem(ctx context.Context, secret []byte, m JoiningMember) error {
+// RedeemToken implements Membership.
+func (c *fakeCluster) RedeemToken(ctx context.Context, secret []byte, m JoiningMember) error {
 	if string(secret) != string(c.token.Secret[:]) || c.spent {
 		return errToken
 	}
@@ -65,7 +65,7 @@ func (c *fakeCluster) Redeem(ctx context.Context, secret []byte, m JoiningMember
 	return c.Join(ctx, m)
 }
 
-// Join implements Roster.
+// Join implements Membership.
 func (c *fakeCluster) Join(_ context.Context, m JoiningMember) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,10 +79,10 @@ func newFakeCluster(t *testing.T) *fakeCluster {
 	c := &fakeCluster{t: t, dir: t.TempDir(), members: map[string]string{"n1": "127.0.0.1:7901"}}
 	c.ca, c.token = c.authority("ca")
 	c.registrar = &JoinServer{
-		Roster: c, Signer: func() (*pki.Authority, error) { return c.ca, nil }, Roots: func() *x509.CertPool { return wire.Pool([][]byte{c.ca.DER()}) },
-		Admits:  func(cert control.Certificate) bool { return c.earlier == "" || cert.Incarnation != c.earlier },
-		Pattern: func() (*ConfigTemplate, error) { return &ConfigTemplate{Domain: "example.com"}, nil },
-		Log:     slog.New(slog.DiscardHandler), Now: time.Now,
+		Membership: c, Signer: func() (*pki.Authority, error) { return c.ca, nil }, Roots: func() *x509.CertPool { return wire.NewCertPool([][]byte{c.ca.DER()}) },
+		IsCurrentMember: func(cert control.Certificate) bool { return c.earlier == "" || cert.Incarnation != c.earlier },
+		Template:        func() (*ConfigTemplate, error) { return &ConfigTemplate{Domain: "example.com"}, nil },
+		Log:             slog.New(slog.DiscardHandler), Now: time.Now,
 	}
 	if err := c.ca.Issue(c.dir, control.Certificate{Name: "n1"}, []string{"n1", "127.0.0.1"}, time.Now()); err != nil {
 		t.Fatal(err)
@@ -111,7 +111,7 @@ func (c *fakeCluster) applicant(name string) *joinClient {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return &joinClient{Member: JoiningMember{Name: name, Incarnation: "i-" + name, Address: ":7904", Level: 1}, Key: key, CA: c.token.CA, Secret: slices.Clone(c.token.Secret[:])}
+	return &joinClient{Member: JoiningMember{Name: name, Incarnation: "i-" + name, Address: ":7904", FormatVersion: 1}, Key: key, CA: c.token.CA, Secret: slices.Clone(c.token.Secret[:])}
 }
 
 // open serves the cluster port of n1 until the test ends.
@@ -160,7 +160,7 @@ func (n *listening) Listen(address string) (net.Listener, error) {
 func (c *fakeCluster) apply(a *joinClient) (*joinResponse, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), 10*time.Second)
 	defer cancel()
-	return a.Apply(ctx, c.address)
+	return a.Join(ctx, c.address)
 }
 
 func TestTokenRoundTrips(t *testing.T) {
@@ -184,10 +184,10 @@ func TestTokenAdmitsExactlyOneNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if a.Name != "n2" || !a.Witness || a.Cluster != "c1" || a.Members["n2"] != "127.0.0.1:7904" || a.Pattern.Domain != "example.com" {
+	if a.Name != "n2" || !a.Witness || a.Cluster != "c1" || a.Members["n2"] != "127.0.0.1:7904" || a.Template.Domain != "example.com" {
 		t.Errorf("answer = %+v, want witness n2 in cluster c1", a)
 	}
-	if len(c.joined) != 1 || c.joined[0].Incarnation != "i-" || c.joined[0].Level != 1 {
+	if len(c.joined) != 1 || c.joined[0].Incarnation != "i-" || c.joined[0].FormatVersion != 1 {
 		t.Errorf("joined = %+v, want one member with the applicant's incarnation and format version", c.joined)
 	}
 	block, _ := pem.Decode([]byte(a.Certificate))
@@ -279,7 +279,7 @@ func TestWipedNodeRejoinsWithCertificate(t *testing.T) {
 	if err != nil || resp.Cluster != "c1" || resp.Certificate != "" || resp.Members["n3"] == "" {
 		t.Errorf("apply() = %+v, %v; want cluster c1 with n3 and no new certificate", resp, err)
 	}
-	if m := c.joined[0]; m.Certified != "first" || m.Issued == 0 {
+	if m := c.joined[0]; m.CertIncarnation != "first" || m.CertIssuedUnix == 0 {
 		t.Errorf("joined member = %+v, want the existing certificate recorded", m)
 	}
 	a.Renew = true

@@ -42,7 +42,7 @@ func (p Plan) Verify() error {
 		first = ca
 	}
 	admin := filepath.Join(p.Dir, "admin")
-	if _, err := textfile.KeyPair(filepath.Join(admin, "admin.pem"), filepath.Join(admin, "admin.key")); err != nil {
+	if _, err := textfile.LoadKeyPair(filepath.Join(admin, "admin.pem"), filepath.Join(admin, "admin.key")); err != nil {
 		return incompleteSetupError(err)
 	}
 	return nil
@@ -153,7 +153,7 @@ func (d *differences) compareCertificate(f *config.File, requested *MailCertific
 		return
 	}
 	for _, name := range requested.Names {
-		if pair, err := textfile.KeyPair(f.TLS.Cert, f.TLS.Key); err != nil || pair.Leaf.VerifyHostname(name) != nil {
+		if pair, err := textfile.LoadKeyPair(f.TLS.Cert, f.TLS.Key); err != nil || pair.Leaf.VerifyHostname(name) != nil {
 			*d = append(*d, fmt.Errorf("  tls.cert is not valid for %s", name))
 		}
 	}
@@ -206,13 +206,13 @@ func loadWithKeys(path string) (f *config.File, ca []byte, err error) {
 		return nil, nil, incompleteSetupError(err)
 	}
 	own := f.Cluster.TLS
-	pair, keyErr := textfile.KeyPair(own.Cert, own.Key)
-	roots, rootsErr := textfile.Roots(own.CA)
+	pair, keyErr := textfile.LoadKeyPair(own.Cert, own.Key)
+	roots, rootsErr := textfile.LoadRoots(own.CA)
 	if err = errors.Join(keyErr, rootsErr); err == nil { // the node renews an expired certificate
 		_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}, CurrentTime: pair.Leaf.NotAfter})
 	}
 	if err == nil && f.TLS.Cert != "" {
-		_, err = textfile.KeyPair(f.TLS.Cert, f.TLS.Key)
+		_, err = textfile.LoadKeyPair(f.TLS.Cert, f.TLS.Key)
 	}
 	if err == nil {
 		ca, err = pki.ReadCertificate(own.CA)
@@ -272,7 +272,7 @@ func readMembership(f *config.File) (*Admission, control.Map, error) {
 		}
 		return &Admission{Node: f.Node, Incarnation: first.Incarnations[f.Node], Cluster: first.Cluster, Config: f.Path(), Members: first.Members}, m, nil
 	}
-	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node, Witness: f.Cluster.Witness})
+	id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node, Witness: f.Cluster.Witness})
 	if err != nil {
 		return nil, m, err
 	}
@@ -281,11 +281,11 @@ func readMembership(f *config.File) (*Admission, control.Map, error) {
 		m, err = control.DecodeMap(text)
 	}
 	if err != nil {
-		return nil, m, fmt.Errorf("cannot read the cluster map in %s: %w", f.Data, err)
+		return nil, m, fmt.Errorf("cannot read the cluster map in %s: %w", f.DataDir, err)
 	}
 	self, listed := m.Member(f.Node)
 	if id.Obsolete().Cause != "" || self.Leaving || id.Admitted() && (!listed || self.Incarnation != id.Incarnation()) {
-		return nil, m, fmt.Errorf("%s shows that %s has been removed from its cluster or replaced; move the node's files aside and join with a new token", f.Data, f.Node)
+		return nil, m, fmt.Errorf("%s shows that %s has been removed from its cluster or replaced; move the node's files aside and join with a new token", f.DataDir, f.Node)
 	}
 	a := &Admission{Node: f.Node, Incarnation: id.Incarnation(), Cluster: id.Cluster(), Config: f.Path(), Members: maps.Clone(f.Cluster.Members)}
 	if listed {
@@ -298,5 +298,5 @@ func readMembership(f *config.File) (*Admission, control.Map, error) {
 	if err != nil {
 		return nil, m, err
 	}
-	return a, m, CheckDataCA(f.Data, sha256.Sum256(ca))
+	return a, m, CheckDataCA(f.DataDir, sha256.Sum256(ca))
 }

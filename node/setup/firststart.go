@@ -103,7 +103,7 @@ func LoadFirstStart(f *config.File, dir string) (FirstStart, error) {
 	if err != nil || first.Cluster != "" {
 		return first, err
 	}
-	if first, err = ReadFirstStart(f.Data, f.Node); err != nil {
+	if first, err = ReadFirstStart(f.DataDir, f.Node); err != nil {
 		return FirstStart{}, nil // opening the identity reports another node's directory
 	}
 	first.Cluster = ""
@@ -124,8 +124,8 @@ func FirstStartClusterID(s FirstStart, f *config.File) string {
 
 // MoveFirstStart moves the first-start file from dir into the data directory. From then on the identity there
 // is authoritative, and a lost data directory is not mistaken for a new one.
-func MoveFirstStart(dir, data string) error {
-	from, to := filepath.Join(dir, FirstStartFile), filepath.Join(data, FirstStartFile)
+func MoveFirstStart(dir, dataDir string) error {
+	from, to := filepath.Join(dir, FirstStartFile), filepath.Join(dataDir, FirstStartFile)
 	err := os.Rename(from, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -135,7 +135,7 @@ func MoveFirstStart(dir, data string) error {
 			return nil
 		}
 	}
-	if err = errors.Join(err, fileutil.SyncDir(data), fileutil.SyncDir(dir)); err != nil {
+	if err = errors.Join(err, fileutil.SyncDir(dataDir), fileutil.SyncDir(dir)); err != nil {
 		return fmt.Errorf("cannot save first-start.json to disk: %w", err)
 	}
 	return nil

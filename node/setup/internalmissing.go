@@ -39,7 +39,7 @@ var errMissingFiles = errors.New("files that this machine lacks")
 
 // MissingFilesError returns the error of a command that has stopped because this machine lacks the files at paths, or
 // nil if there are none. what names the configuration that needs them.
-func MissingFilesError(what string, paths []string) error {
+func MissingFilesError(subject string, paths []string) error {
 	if paths = slices.Compact(slices.Sorted(slices.Values(paths))); len(paths) == 0 {
 		return nil
 	}
@@ -47,5 +47,5 @@ func MissingFilesError(what string, paths []string) error {
 	if len(paths) > maxNamedMissingFiles {
 		list += fmt.Sprintf(" and %d more", len(paths)-maxNamedMissingFiles)
 	}
-	return fmt.Errorf("nothing was changed, because %s needs %w: %s; install them and run the command again, or use --ignore-missing-files and install them before you start the node", what, errMissingFiles, list)
+	return fmt.Errorf("nothing was changed, because %s needs %w: %s; install them and run the command again, or use --ignore-missing-files and install them before you start the node", subject, errMissingFiles, list)
 }

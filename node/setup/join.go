@@ -45,10 +45,10 @@ type JoinOptions struct {
 	// Home holds the directories of a packaged installation. If it is zero, data and sockets go next to the
 	// configuration.
 	Home InstallDirs
-	// Version and Level are the binary's version and format version.
-	Version string
-	Level   int
-	Now     time.Time
+	// Version and FormatVersion are the binary's version and format version.
+	Version       string
+	FormatVersion int
+	Now           time.Time
 	// RequireFiles makes Join fail without using the token if this machine lacks files that the configuration
 	// needs. Relative paths start at FilesDir or, if that is "", at the node's directory.
 	RequireFiles bool
@@ -78,7 +78,7 @@ func (n JoinOptions) Join(ctx context.Context) (*Admission, error) {
 	a := joinClient{
 		Member: JoiningMember{
 			Name: n.Name, Incarnation: NewIncarnation(), Address: net.JoinHostPort(n.Host, strconv.Itoa(n.Port)),
-			Version: n.Version, Level: n.Level, Zone: n.Zone, Witness: n.Witness,
+			Version: n.Version, FormatVersion: n.FormatVersion, Zone: n.Zone, Witness: n.Witness,
 		},
 		Key: key, CA: n.Token.CA, Secret: n.Token.Secret[:], WantsCAKey: n.WantsCAKey,
 	}
@@ -88,12 +88,12 @@ func (n JoinOptions) Join(ctx context.Context) (*Admission, error) {
 	if n.Members != nil {
 		a.CheckMembers = n.Members.CheckMembers
 	}
-	resp, err := a.Apply(ctx, n.Cluster)
+	resp, err := a.Join(ctx, n.Cluster)
 	if err != nil {
 		return nil, err
 	}
 	path, err := admittedNode{
-		Home: n.Home, Dir: n.Dir, Hostname: n.Hostname, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Answer: resp, Now: n.Now,
+		Home: n.Home, Dir: n.Dir, Hostname: n.Hostname, Address: a.Member.Address, Zone: n.Zone, Witness: n.Witness, Incarnation: a.Member.Incarnation, Key: key, Response: resp, Now: n.Now,
 		Certificate: n.Certificate,
 	}.write()
 	if err != nil {
@@ -135,18 +135,18 @@ type admittedNode struct {
 	Incarnation string
 	Key         crypto.Signer
 	Certificate *MailCertificate
-	Answer      *joinResponse
+	Response    *joinResponse
 	Now         time.Time
 }
 
 // write creates the node's directory and returns the path of its configuration.
 func (j admittedNode) write() (config string, err error) {
-	dir, mode := joinDir(j.Dir, j.Answer.Name), fs.FileMode(0o755)
+	dir, mode := joinDir(j.Dir, j.Response.Name), fs.FileMode(0o755)
 	if info, err := os.Stat(dir); err == nil { // it holds the files that the configuration needs
 		mode = info.Mode().Perm()
 	}
-	if j.Witness && !j.Answer.Witness {
-		return "", fmt.Errorf("this node was added as a full node because the other member is too old to support witnesses; run quorumta cluster remove %s, finish upgrading the cluster, then try again", j.Answer.Name)
+	if j.Witness && !j.Response.Witness {
+		return "", fmt.Errorf("this node was added as a full node because the other member is too old to support witnesses; run quorumta cluster remove %s, finish upgrading the cluster, then try again", j.Response.Name)
 	}
 	n, err := j.planNode()
 	if err != nil {
@@ -156,7 +156,7 @@ func (j admittedNode) write() (config string, err error) {
 	if err := errors.Join(os.MkdirAll(j.Dir, 0o755), os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700)); err != nil {
 		return "", fmt.Errorf("cannot create the node's directory: %w", err)
 	}
-	for name, text := range map[string]string{"ca.pem": j.Answer.CA, n.Name + ".pem": j.Answer.Certificate} {
+	for name, text := range map[string]string{"ca.pem": j.Response.CA, n.Name + ".pem": j.Response.Certificate} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644); err != nil {
 			return "", fmt.Errorf("cannot write %s: %w", name, err)
 		}
@@ -164,16 +164,16 @@ func (j admittedNode) write() (config string, err error) {
 	if err := pki.WriteKey(filepath.Join(dir, n.Name+".key"), j.Key); err != nil {
 		return "", err
 	}
-	if j.Answer.CAKey != "" {
-		if err := fileutil.ReplaceAtomically(filepath.Join(dir, "ca.key"), []byte(j.Answer.CAKey)); err != nil {
+	if j.Response.CAKey != "" {
+		if err := fileutil.ReplaceAtomically(filepath.Join(dir, "ca.key"), []byte(j.Response.CAKey)); err != nil {
 			return "", fmt.Errorf("cannot write ca.key: %w", err)
 		}
 	}
 	hostname := cmp.Or(j.Hostname, n.Name)
-	if domain := j.Answer.Pattern.Domain; domain != "" && !strings.Contains(hostname, ".") {
+	if domain := j.Response.Template.Domain; domain != "" && !strings.Contains(hostname, ".") {
 		hostname += "." + domain
 	}
-	floating := slices.Sorted(maps.Keys(j.Answer.FloatingAddresses))
+	floating := slices.Sorted(maps.Keys(j.Response.FloatingAddresses))
 	if err := j.Certificate.write(dir, append([]string{hostname, n.Host}, floating...), j.Now); err != nil {
 		return "", err
 	}
@@ -181,11 +181,11 @@ func (j admittedNode) write() (config string, err error) {
 	if err := j.writeConfig(n, hostname, config); err != nil {
 		return "", err
 	}
-	if err := errors.Join(restrictMode(config, fs.FileMode(j.Answer.Pattern.Mode)), os.Chmod(dir, mode)); err != nil {
+	if err := errors.Join(restrictMode(config, fs.FileMode(j.Response.Template.Mode)), os.Chmod(dir, mode)); err != nil {
 		return "", fmt.Errorf("cannot set the permissions of the configuration file: %w", err)
 	}
 	first := FirstStart{
-		Cluster: j.Answer.Cluster, Node: n.Name, Joining: true, Members: j.Answer.Members,
+		Cluster: j.Response.Cluster, Node: n.Name, Joining: true, Members: j.Response.Members,
 		Incarnations: map[string]string{n.Name: j.Incarnation},
 	}
 	return config, first.Write(dir)
@@ -231,7 +231,7 @@ func (j admittedNode) planNode() (Node, error) {
 	if err != nil {
 		return Node{}, fmt.Errorf("invalid node port: %w", err)
 	}
-	n := Node{Name: j.Answer.Name, Host: host, Cluster: port, SMTP: 25, Admin: port + 80, Metrics: 9125}
+	n := Node{Name: j.Response.Name, Host: host, Cluster: port, SMTP: 25, Admin: port + 80, Metrics: 9125}
 	if isLoopback(host) {
 		n.SMTP, n.Admin, n.Metrics = port+100, port+200, port+300
 	}
@@ -240,19 +240,19 @@ func (j admittedNode) planNode() (Node, error) {
 
 // writeConfig renders the node's configuration from the pattern that the cluster sent.
 func (j admittedNode) writeConfig(n Node, hostname, path string) error {
-	p := j.Answer.Pattern
-	page := nodeSettings{
+	p := j.Response.Template
+	settings := nodeSettings{
 		Name: n.Name, Hostname: hostname, Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: j.Zone, Acknowledge: p.Acknowledge, ManagedBy: p.ManagedBy, Heartbeat: p.Heartbeat, LogKeep: p.LogKeep,
-		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: j.Answer.CAKey == "", Witness: j.Witness,
+		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics, Guest: j.Response.CAKey == "", Witness: j.Witness,
 	}
 	var err error
-	if page.TLS, err = j.copyTLS(n, filepath.Dir(path)); err != nil {
+	if settings.TLS, err = j.copyTLS(n, filepath.Dir(path)); err != nil {
 		return err
 	}
-	j.Home.setPaths(&page)
-	moveDataOutOfEtc(&page, j.Dir)
-	for _, name := range slices.Sorted(maps.Keys(j.Answer.Members)) {
-		page.Members = append(page.Members, templateMember{name, j.Answer.Members[name]})
+	j.Home.setPaths(&settings)
+	moveDataOutOfEtc(&settings, j.Dir)
+	for _, name := range slices.Sorted(maps.Keys(j.Response.Members)) {
+		settings.Members = append(settings.Members, templateMember{name, j.Response.Members[name]})
 	}
 	var listeners []ListenerTemplate
 	if j.Witness {
@@ -266,14 +266,14 @@ func (j admittedNode) writeConfig(n Node, hostname, path string) error {
 	if err != nil {
 		return err
 	}
-	services := slices.DeleteFunc(slices.Clone(p.Services), func(s ServiceTemplate) bool { return shared.Shares(s.Key) })
+	services := slices.DeleteFunc(slices.Clone(p.Services), func(s ServiceTemplate) bool { return shared.SharesSection(s.Key) })
 	for i := range services {
 		s := &services[i]
 		if s.Listen != "" {
 			s.Listen = n.listenerAddress(s.Listen, len(listeners)+i)
 		}
 	}
-	return render(path, "joined.yaml.tmpl", map[string]any{"Head": page, "Listeners": listeners, "SharesListeners": shared.Shares("listeners"), "Services": services, "Encryption": p.Encryption, "Shared": p.Shared})
+	return render(path, "joined.yaml.tmpl", map[string]any{"Head": settings, "Listeners": listeners, "SharesListeners": shared.SharesSection("listeners"), "Services": services, "Encryption": p.Encryption, "Shared": p.Shared})
 }
 
 // listenerAddress adapts the address of another member's listener i for this node.

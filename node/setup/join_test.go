@@ -22,7 +22,7 @@ func admitted(t *testing.T, p Plan, address string) admittedNode {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shared, err := f.Shared()
+	shared, err := f.MarshalShared()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,12 +44,12 @@ func admitted(t *testing.T, p Plan, address string) admittedNode {
 	}
 	return admittedNode{
 		Dir: p.Dir, Address: address, Zone: "ber", Incarnation: NewIncarnation(), Key: key, Now: time.Now(),
-		Answer: &joinResponse{
+		Response: &joinResponse{
 			Cluster: "c1", Name: "n4", CA: string(ca.PEM()), Certificate: string(cert), Members: members,
-			Pattern: &ConfigTemplate{
+			Template: &ConfigTemplate{
 				Domain: "example.com", Heartbeat: "2s", LogKeep: "2GB", Shared: string(shared),
 				Listeners: []ListenerTemplate{{Name: "mx", Address: f.Listeners[0].Address, TLS: "offer", Extensions: f.Listeners[0].Extensions}, {Name: "sub", Address: ":587", TLS: "require", More: ListenerSettings(&value.Listener{
-					Banner: "${hostname} \"here\"", Limits: value.ListenerLimits{Message: 5_000_000}, TLS: &value.ListenerTLS{Mode: "require", Min: "1.3"},
+					Banner: "${hostname} \"here\"", Limits: value.ListenerLimits{MessageSize: 5_000_000}, TLS: &value.ListenerTLS{Mode: "require", MinVersion: "1.3"},
 					Priority: "loopback", FutureRelease: &value.FutureRelease{From: "loopback", Max: value.Duration(30 * 24 * time.Hour)},
 					Submission: &value.Submission{Domain: "apps.example", HideClient: true, HeadersRemove: []string{"X-*"}},
 				})}, {Name: "local", Address: "/run/quorumta/smtp"}},
@@ -80,12 +80,12 @@ func TestJoinedNodeInheritsClusterSettings(t *testing.T) {
 		if net := f.Listeners[0].Extensions["DSN"]; net == "" || f.Nets[net] == nil {
 			t.Errorf("%s: DSN is offered to %q, want a defined network", address, net)
 		}
-		if l := f.Listeners[1]; l.TLSMode() != "require" || l.TLS.Min != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.Message != 5_000_000 {
+		if l := f.Listeners[1]; l.TLSMode() != "require" || l.TLS.MinVersion != "1.3" || l.Banner != `${hostname} "here"` || l.Limits.MessageSize != 5_000_000 {
 			t.Errorf("listener 1 = %+v, want the member's TLS, banner and size settings", l)
 		} else if s := l.Submission; s == nil || s.Domain != "apps.example" || !s.HideClient || l.Priority != "loopback" || time.Duration(l.FutureRelease.Max) != 720*time.Hour {
 			t.Errorf("submission, priority, release = %+v, %q, %+v; want the member's settings", s, l.Priority, l.FutureRelease)
 		}
-		if l := f.Listeners[2]; !l.Local() {
+		if l := f.Listeners[2]; !l.IsUnixSocket() {
 			t.Errorf("listener 2 = %+v, want a local listener", l)
 		}
 		if f.Node != "n4" || f.Hostname != "n4.example.com" || time.Duration(f.Cluster.Heartbeat) != 2*time.Second || f.Cluster.LogKeep != 2e9 || f.Cluster.Zone != "ber" || len(f.Cluster.Members) != 4 {
@@ -122,13 +122,13 @@ func TestJoinedNodeInheritsAcknowledgeSetting(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := admitted(t, p, "10.0.0.4:7900")
-		j.Zone, j.Answer.Pattern.Acknowledge = zone, "zones"
+		j.Zone, j.Response.Template.Acknowledge = zone, "zones"
 		path, err := j.write()
 		if err != nil {
 			t.Fatal(err)
 		}
 		f, err := config.Load(path, "")
-		if want == "" && (err != nil || !f.Cluster.AcrossZones()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if want == "" && (err != nil || !f.Cluster.AcknowledgesAcrossZones()) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
 			t.Errorf("Load() in zone %q = %v, want error text %q", zone, err, want)
 		}
 	}
@@ -143,7 +143,7 @@ func TestWitnessJoinRequiresWitnessSupport(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := admitted(t, p, "10.0.0.4:7900")
-		j.Witness, j.Answer.Witness = true, known
+		j.Witness, j.Response.Witness = true, known
 		path, err := j.write()
 		if known != (err == nil) {
 			t.Fatalf("with witness support %v, write() = %v; want success only with support", known, err)
@@ -162,7 +162,7 @@ func TestJoinedConfigurationKeepsFileMode(t *testing.T) {
 			t.Fatal(err)
 		}
 		j := admitted(t, p, "10.0.0.4:7900")
-		j.Answer.Pattern.Mode = mode
+		j.Response.Template.Mode = mode
 		path, err := j.write()
 		if err != nil {
 			t.Fatal(err)
@@ -184,7 +184,7 @@ func TestOversizedConfigurationIsReportedMissing(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := admitted(t, p, "10.0.0.4:7900")
-	j.Answer.Pattern.Shared = ""
+	j.Response.Template.Shared = ""
 	path, err := j.write()
 	if err != nil {
 		t.Fatal(err)

@@ -48,9 +48,9 @@ func (n joinNetwork) Dial(ctx context.Context, address string) (net.Conn, error)
 	return n.DialContext(ctx, "tcp", address)
 }
 
-// Apply asks the member at address to admit the applicant. A rejection is a *wire.JoinError, whose text says
+// Join asks the member at address to admit the applicant. A rejection is a *wire.JoinError, whose text says
 // what to do.
-func (a *joinClient) Apply(ctx context.Context, address string) (*joinResponse, error) {
+func (a *joinClient) Join(ctx context.Context, address string) (*joinResponse, error) {
 	if err := a.completeAddress(ctx, address); err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (a *joinClient) sendOnce(ctx context.Context, address string, request joinR
 	if err := json.Unmarshal(body, &resp); err != nil {
 		return nil, fmt.Errorf("cannot parse the cluster's response: %w", err)
 	}
-	if err := resp.Pattern.decompress(); err != nil {
+	if err := resp.Template.decompress(); err != nil {
 		return nil, fmt.Errorf("cannot decompress the cluster's settings: %w", err)
 	}
 	return &resp, nil

@@ -25,7 +25,7 @@ import (
 // MERGED(enroll) implements the protocol by which a node joins a running cluster.
 //
 // The joining node generates a key and an incarnation, and sends one Request to the cluster port of any
-// member, which returns one Answer (package cluster/wire carries both). The node authenticates with a
+// member, which returns one Response (package cluster/wire carries both). The node authenticates with a
 // single-use token or with the certificate of an earlier incarnation. It authenticates the member by the
 // cluster CA, whose SHA-256 comes from the token or from its own files, and sends nothing before the member
 // has presented a certificate from that CA.
@@ -36,32 +36,32 @@ type Membership interface {
 	ClusterID() string
 	// Members maps the members' names to their addresses.
 	Members() map[string]string
-	// Redeem atomically and durably consumes a token and admits the member.
-	Redeem(ctx context.Context, secret []byte, m JoiningMember) error
+	// RedeemToken atomically and durably consumes a token and admits the member.
+	RedeemToken(ctx context.Context, secret []byte, m JoiningMember) error
 	// Join admits an authenticated member. It fails if the name's current incarnation is alive.
 	Join(ctx context.Context, m JoiningMember) error
 }
 
 // JoinServer handles join requests on one member.
 type JoinServer struct {
-	Roster Membership
+	Membership Membership
 	// Signer returns the cluster CA, or pki.ErrNoCAKey if this member cannot sign.
 	Signer func() (*pki.Authority, error)
 	// Signers returns the responsive members that hold the CA key. It may be nil.
 	Signers func(context.Context) []string
 	// Roots returns the trusted CAs.
 	Roots func() *x509.CertPool
-	// Admits reports whether a certificate belongs to the current member of that name.
-	Admits func(control.Certificate) bool
-	// Pattern returns the configuration template for new nodes.
-	Pattern func() (*ConfigTemplate, error)
+	// IsCurrentMember reports whether a certificate belongs to the current member of that name.
+	IsCurrentMember func(control.Certificate) bool
+	// Template returns the configuration template for new nodes.
+	Template func() (*ConfigTemplate, error)
 	// Restrict removes from the template what a witness must not get. It may be nil.
 	Restrict func(*ConfigTemplate) error
 	// HasToken reports whether a token is valid, without consuming it. Files returns the names of the local files
 	// that a node needs; a new one also copies node-specific settings. Both may be nil.
 	HasToken func(ctx context.Context, secret []byte) bool
 	Files    func(isNew, witness bool) []string
-	// Prepare, if set, is called for a new node with a valid token, before Files and Pattern. Its work must continue
+	// Prepare, if set, is called for a new node with a valid token, before Files and Template. Its work must continue
 	// after the context has ended.
 	Prepare func(context.Context) error
 	// SingleCopy, if set, returns joinResponse.SingleCopy for a node that has been admitted.
@@ -70,9 +70,9 @@ type JoinServer struct {
 	FloatingAddresses func() map[string]int
 	// ClientCAs, if set, returns joinResponse.ClientCAs. It requires HasToken.
 	ClientCAs func() []byte
-	// Joined, if set, is told of each node that is admitted, and of the credential that it has presented.
-	Joined func(m JoiningMember, credential string)
-	Log    *slog.Logger
+	// OnJoined, if set, is told of each node that is admitted, and of the credential that it has presented.
+	OnJoined func(m JoiningMember, credential string)
+	Log      *slog.Logger
 	// Now is the clock for certificates.
 	Now func() time.Time
 }
@@ -122,20 +122,20 @@ func (reg *JoinServer) processRequest(ctx context.Context, body []byte) (*joinRe
 	if err != nil {
 		return nil, joinError{err.Error()}
 	}
-	if err := reg.validateApplicant(&r, key); err != nil {
+	if err := reg.validateRequest(&r, key); err != nil {
 		return nil, err
 	}
 	if reg.asksForClientCAs(ctx, r) {
 		return reg.clientCAPart(*r.ClientCAOffset), nil
 	}
 	if len(r.Certificate) == 0 && reg.Prepare != nil && reg.HasToken(ctx, r.Secret) {
-		waiting, cancel := context.WithTimeout(ctx, prepareWait)
+		prepareCtx, cancel := context.WithTimeout(ctx, prepareWait)
 		defer cancel()
-		if err := reg.Prepare(waiting); err != nil {
+		if err := reg.Prepare(prepareCtx); err != nil {
 			switch {
-			case waiting.Err() != nil && r.Polls:
+			case prepareCtx.Err() != nil && r.Polls:
 				return &joinResponse{Pending: true}, nil
-			case waiting.Err() != nil:
+			case prepareCtx.Err() != nil:
 				return nil, newJoinError("this member is still storing its configuration; try again; the token is still valid")
 			default:
 				return nil, newJoinError("%v; the token is still valid", err)
@@ -145,32 +145,32 @@ func (reg *JoinServer) processRequest(ctx context.Context, body []byte) (*joinRe
 	if isNew := len(r.Certificate) == 0; r.Preflight && reg.Files != nil && (!isNew || reg.HasToken(ctx, r.Secret)) {
 		resp := preflightResponse(r.Member.Name, reg.Files(isNew, r.Member.Witness))
 		if isNew {
-			resp.Members = maps.Clone(reg.Roster.Members())
+			resp.Members = maps.Clone(reg.Membership.Members())
 			delete(resp.Members, r.Member.Name) // the node that the applicant replaces
 		}
 		return resp, nil
 	}
-	resp := &joinResponse{Cluster: reg.Roster.ClusterID(), Name: r.Member.Name, Witness: r.Member.Witness}
+	resp := &joinResponse{Cluster: reg.Membership.ClusterID(), Name: r.Member.Name, Witness: r.Member.Witness}
 	if len(r.Certificate) > 0 && !r.Renew {
-		err = asJoinError(reg.Roster.Join(ctx, r.Member))
+		err = asJoinError(reg.Membership.Join(ctx, r.Member))
 	} else {
 		err = reg.signAndAdmit(ctx, r, key, resp)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if reg.Joined != nil {
+	if reg.OnJoined != nil {
 		credential := "join token"
 		if len(r.Certificate) > 0 {
 			credential = "certificate " + r.Member.Name
 		}
-		reg.Joined(r.Member, credential)
+		reg.OnJoined(r.Member, credential)
 	}
 	resp.SingleCopy = reg.SingleCopy != nil && reg.SingleCopy(r.Member)
 	if reg.FloatingAddresses != nil && !r.Member.Witness {
 		resp.FloatingAddresses = reg.FloatingAddresses()
 	}
-	resp.Members = maps.Clone(reg.Roster.Members())
+	resp.Members = maps.Clone(reg.Membership.Members())
 	resp.Members[r.Member.Name] = r.Member.Address
 	reg.Log.Info("a node has joined", "member", r.Member.Name, "incarnation", r.Member.Incarnation, "address", r.Member.Address)
 	return resp, nil
@@ -188,9 +188,9 @@ func preflightResponse(name string, files []string) *joinResponse {
 	return &joinResponse{Name: name, Preflight: true, Files: files}
 }
 
-// validateApplicant checks the joining node's address, name and credentials, and assigns a name if it has
+// validateRequest checks the joining node's address, name and credentials, and assigns a name if it has
 // none.
-func (reg *JoinServer) validateApplicant(r *joinRequest, key crypto.PublicKey) error {
+func (reg *JoinServer) validateRequest(r *joinRequest, key crypto.PublicKey) error {
 	m := &r.Member
 	if host, port, err := net.SplitHostPort(m.Address); err != nil || host == "" || port == "0" {
 		return newJoinError("invalid node address %q: expected host:port", m.Address)
@@ -206,7 +206,7 @@ func (reg *JoinServer) validateApplicant(r *joinRequest, key crypto.PublicKey) e
 		return newJoinError("the join request has neither a token nor a certificate")
 	}
 	if m.Name == "" {
-		m.Name = firstFreeName(reg.Roster.Members())
+		m.Name = firstFreeName(reg.Membership.Members())
 	}
 	if !config.IsNodeName(m.Name) || m.Name == control.FirstAdministrator {
 		return newJoinError("invalid node name %q: use letters, digits, - and _ (%q is reserved)", m.Name, control.FirstAdministrator)
@@ -216,10 +216,10 @@ func (reg *JoinServer) validateApplicant(r *joinRequest, key crypto.PublicKey) e
 
 // conflictingName returns the member other than own, or the administrator, whose name equals host. A
 // certificate for that host could impersonate it.
-func (reg *JoinServer) conflictingName(host, own string) string {
+func (reg *JoinServer) conflictingName(host, self string) string {
 	host = strings.ToLower(strings.TrimRight(host, "."))
-	for _, name := range append(slices.Sorted(maps.Keys(reg.Roster.Members())), control.FirstAdministrator) {
-		if name != own && strings.ToLower(name) == host {
+	for _, name := range append(slices.Sorted(maps.Keys(reg.Membership.Members())), control.FirstAdministrator) {
+		if name != self && strings.ToLower(name) == host {
 			return name
 		}
 	}
@@ -245,14 +245,14 @@ func (reg *JoinServer) verifyCertificate(r *joinRequest, key crypto.PublicKey) e
 	if cert.Subject.CommonName != r.Member.Name || r.Member.Name == control.FirstAdministrator {
 		return newJoinError("the certificate belongs to %q, not to %q: use the node's own certificate", cert.Subject.CommonName, r.Member.Name)
 	}
-	if _, has := reg.Roster.Members()[r.Member.Name]; !has {
+	if _, has := reg.Membership.Members()[r.Member.Name]; !has {
 		return newJoinError("%q is not a member: a new or removed node must join with a token (quorumta cluster token)", r.Member.Name)
 	}
 	subject := control.ReadCertificate(cert)
-	if !reg.Admits(subject) {
+	if !reg.IsCurrentMember(subject) {
 		return newJoinError("the certificate belongs to an earlier member named %q: join with a token (quorumta cluster token)", r.Member.Name)
 	}
-	r.Member.Certified, r.Member.Issued = subject.Incarnation, subject.Issued
+	r.Member.CertIncarnation, r.Member.CertIssuedUnix = subject.Incarnation, subject.Issued
 	return nil
 }
 
@@ -261,7 +261,7 @@ func (reg *JoinServer) verifyCertificate(r *joinRequest, key crypto.PublicKey) e
 func (reg *JoinServer) signAndAdmit(ctx context.Context, r joinRequest, key crypto.PublicKey, resp *joinResponse) error {
 	ca, err := reg.Signer()
 	if errors.Is(err, pki.ErrNoCAKey) {
-		return reg.redirect(ctx)
+		return reg.noCAKeyError(ctx)
 	}
 	if err != nil {
 		reg.Log.Error("cannot sign the certificate of a joining node", "error", err)
@@ -274,23 +274,23 @@ func (reg *JoinServer) signAndAdmit(ctx context.Context, r joinRequest, key cryp
 		return err
 	}
 	if len(r.Certificate) == 0 {
-		r.Member.Certified, r.Member.Issued = subject.Incarnation, now.Unix()
+		r.Member.CertIncarnation, r.Member.CertIssuedUnix = subject.Incarnation, now.Unix()
 	} // otherwise the old certificate stays valid until the new one is used, since the answer may be lost
-	if resp.Pattern, err = reg.Pattern(); err != nil {
+	if resp.Template, err = reg.Template(); err != nil {
 		return err
 	}
 	if r.Member.Witness && reg.Restrict != nil { // the cluster does not admit a witness's certificate as a full node
-		if err := reg.Restrict(resp.Pattern); err != nil {
+		if err := reg.Restrict(resp.Template); err != nil {
 			return err
 		}
 	}
-	if reg.ClientCAs != nil && resp.Pattern.TLS.Clients != "" {
-		resp.Pattern.TLS.ClientCASum = clientCAChecksum(reg.ClientCAs())
+	if reg.ClientCAs != nil && resp.Template.TLS.Clients != "" {
+		resp.Template.TLS.ClientCASum = clientCAChecksum(reg.ClientCAs())
 	}
-	resp.Pattern.compress()
+	resp.Template.compress()
 	resp.Certificate, resp.CA = string(cert), string(ca.PEM())
 	if len(r.Certificate) > 0 {
-		return asJoinError(reg.Roster.Join(ctx, r.Member))
+		return asJoinError(reg.Membership.Join(ctx, r.Member))
 	}
 	if r.WantsCAKey && !r.Member.Witness {
 		caKey, err := ca.KeyPEM()
@@ -299,16 +299,16 @@ func (reg *JoinServer) signAndAdmit(ctx context.Context, r joinRequest, key cryp
 		}
 		resp.CAKey = string(caKey) // the answer is sent only if the token is valid
 	}
-	return asJoinError(reg.Roster.Redeem(ctx, r.Secret, r.Member))
+	return asJoinError(reg.Membership.RedeemToken(ctx, r.Secret, r.Member))
 }
 
-// redirect returns the refusal of a member without the CA key, which says where to join instead.
-func (reg *JoinServer) redirect(ctx context.Context) error {
+// noCAKeyError returns the refusal of a member without the CA key, which says where to join instead.
+func (reg *JoinServer) noCAKeyError(ctx context.Context) error {
 	if reg.Signers == nil {
 		return newJoinError("%s: join through another member; the token is still valid", noCAKeyMessage)
 	}
 	if names := reg.Signers(ctx); len(names) > 0 {
-		return newJoinError("%s: use --join %s (%s); the token is still valid", noCAKeyMessage, reg.Roster.Members()[names[0]], names[0])
+		return newJoinError("%s: use --join %s (%s); the token is still valid", noCAKeyMessage, reg.Membership.Members()[names[0]], names[0])
 	}
 	return newJoinError("%s, and no other running member has one. Copy ca.key to a member, set cluster.tls.ca_key and restart it. "+
 		"If the key is lost, remove the dead nodes (quorumta cluster remove NODE), create a new CA (quorumta cluster certificate rotate), "+

@@ -33,7 +33,7 @@ func (j admittedNode) copyTLS(n Node, dir string) (entries []string, err error) 
 	if clients != "" {
 		entries = append(entries, "clients: "+strconv.Quote(clients))
 	}
-	p := j.Answer.Pattern
+	p := j.Response.Template
 	if p.TLS.AllowServerAuth {
 		entries = append(entries, "allow_server_auth: true")
 	}
@@ -56,18 +56,18 @@ func (j admittedNode) copyTLS(n Node, dir string) (entries []string, err error) 
 // installClientCAs returns the node's tls.clients, or "" if it has received no CAs. A file outside the member's directory,
 // such as the system's bundle, is updated by other means, so the node uses its own if it has one.
 func (j admittedNode) installClientCAs(dir string) (string, error) {
-	name := j.Answer.Pattern.TLS.Clients
-	content := j.Answer.ClientCAs
+	name := j.Response.Template.TLS.Clients
+	content := j.Response.ClientCAs
 	switch {
 	case filepath.IsAbs(name) && isPublicCAFile(name):
 		return name, nil
 	case len(content) == 0:
 		return "", nil
-	case name == "ca.pem" && string(content) == j.Answer.CA:
+	case name == "ca.pem" && string(content) == j.Response.CA:
 		return name, nil
 	}
 	top, _, _ := strings.Cut(name, "/")
-	if !filepath.IsLocal(name) || store.IsReservedPath(configFile, name) || top == "ca.key" || top == "admin" || slices.Contains(joinedFiles(j.Answer.Name), top) {
+	if !filepath.IsLocal(name) || store.IsReservedPath(configFile, name) || top == "ca.key" || top == "admin" || slices.Contains(joinedFiles(j.Response.Name), top) {
 		name = clientCAFile
 	}
 	path := filepath.Join(dir, name)
@@ -80,7 +80,7 @@ func isPublicCAFile(path string) bool {
 	if err != nil || info.Mode().Perm()&0o004 == 0 {
 		return false
 	}
-	_, err = textfile.Roots(path)
+	_, err = textfile.LoadRoots(path)
 	return err == nil
 }
 

@@ -38,17 +38,17 @@ func TestJoinedNodeAnswersChallengesOnItsOwnAddress(t *testing.T) {
 	const acme = "acme: {directory: 'https://ca.example/', terms: accepted, certificates: [{name: public, names: [mx.example.com]}]}\n"
 	for _, c := range []struct {
 		address      string
-		member, want value.Challenges
+		member, want value.ChallengeListeners
 	}{
-		{"10.0.0.4:7900", value.Challenges{}, value.Challenges{HTTP: ":80"}},
-		{"10.0.0.4:7900", value.Challenges{TLS: ":443"}, value.Challenges{TLS: ":443"}},
-		{"10.0.0.4:7900", value.Challenges{HTTP: "10.0.0.1:8080", TLS: "10.0.0.1:443"}, value.Challenges{HTTP: "10.0.0.4:8080", TLS: "10.0.0.4:443"}},
-		{"127.0.0.4:7900", value.Challenges{HTTP: "127.0.0.1:5002"}, value.Challenges{HTTP: "127.0.0.4:5002"}},
-		{"127.0.0.1:7904", value.Challenges{HTTP: "127.0.0.1:5002", TLS: ":443"}, value.Challenges{}},
+		{"10.0.0.4:7900", value.ChallengeListeners{}, value.ChallengeListeners{HTTP: ":80"}},
+		{"10.0.0.4:7900", value.ChallengeListeners{TLS: ":443"}, value.ChallengeListeners{TLS: ":443"}},
+		{"10.0.0.4:7900", value.ChallengeListeners{HTTP: "10.0.0.1:8080", TLS: "10.0.0.1:443"}, value.ChallengeListeners{HTTP: "10.0.0.4:8080", TLS: "10.0.0.4:443"}},
+		{"127.0.0.4:7900", value.ChallengeListeners{HTTP: "127.0.0.1:5002"}, value.ChallengeListeners{HTTP: "127.0.0.4:5002"}},
+		{"127.0.0.1:7904", value.ChallengeListeners{HTTP: "127.0.0.1:5002", TLS: ":443"}, value.ChallengeListeners{}},
 	} {
 		f := joinWith(t, c.address, func(j *admittedNode) {
-			j.Answer.Pattern.Shared += acme
-			j.Answer.Pattern.TLS.ACME = c.member
+			j.Response.Template.Shared += acme
+			j.Response.Template.TLS.ACME = c.member
 		})
 		if f.TLS.ACME != c.want {
 			t.Errorf("at %s, with the member's %+v: tls.acme = %+v, want %+v", c.address, c.member, f.TLS.ACME, c.want)
@@ -72,14 +72,14 @@ func TestJoinedNodeInstallsClientCAs(t *testing.T) {
 		"n4.pem":            "/n4/" + clientCAFile,
 	} {
 		f := joinWith(t, "10.0.0.4:7900", func(j *admittedNode) {
-			j.Answer.Pattern.TLS = TLSTemplate{Clients: name, AllowServerAuth: true}
-			j.Answer.ClientCAs = ca
+			j.Response.Template.TLS = TLSTemplate{Clients: name, AllowServerAuth: true}
+			j.Response.ClientCAs = ca
 		})
 		if content, _ := os.ReadFile(f.TLS.Clients); !strings.HasSuffix(f.TLS.Clients, want) || !bytes.Equal(content, ca) || !f.TLS.AllowServerAuth {
 			t.Errorf("for %s: tls = %+v, want allow_server_auth and the CA in %s", name, f.TLS, want)
 		}
 	}
-	f := joinWith(t, "10.0.0.4:7900", func(j *admittedNode) { j.Answer.Pattern.TLS.Clients = "clients.pem" })
+	f := joinWith(t, "10.0.0.4:7900", func(j *admittedNode) { j.Response.Template.TLS.Clients = "clients.pem" })
 	if f.TLS.Clients != "" {
 		t.Errorf("without the file, tls.clients = %s; want none, so that the node starts", f.TLS.Clients)
 	}
@@ -87,10 +87,10 @@ func TestJoinedNodeInstallsClientCAs(t *testing.T) {
 
 func TestJoinedNodeCertificateCoversTheFloatingAddress(t *testing.T) {
 	f := joinWith(t, "10.0.0.4:7900", func(j *admittedNode) {
-		j.Answer.FloatingAddresses = map[string]int{"10.0.0.10": 7}
+		j.Response.FloatingAddresses = map[string]int{"10.0.0.10": 7}
 		j.Certificate = &MailCertificate{Names: []string{"10.0.0.10", "relay.example.com"}}
 	})
-	pair, err := textfile.KeyPair(f.TLS.Cert, f.TLS.Key)
+	pair, err := textfile.LoadKeyPair(f.TLS.Cert, f.TLS.Key)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,10 @@ import (
 
 // ListenerSettings returns the settings of l for ListenerTemplate.More. The values are JSON, which is valid YAML.
 func ListenerSettings(l *value.Listener) map[string]string {
-	more := map[string]string{}
+	settings := map[string]string{}
 	set := func(key string, value any, is bool) {
 		if text, err := json.Marshal(value); is && err == nil {
-			more[key] = string(text)
+			settings[key] = string(text)
 		}
 	}
 	set("banner", l.Banner, l.Banner != "")
@@ -26,10 +26,10 @@ func ListenerSettings(l *value.Listener) map[string]string {
 	set("reverse_dns", l.ReverseDNS, l.ReverseDNS != nil)
 	set("once", l.Deduplicate, l.Deduplicate != "") // the legacy name of deduplicate: the joining node may run an older version
 	set("mode", l.Mode, l.Mode != "")
-	if t := l.TLS; t != nil && (t.Min != "" || len(t.Ciphers) > 0) {
+	if t := l.TLS; t != nil && (t.MinVersion != "" || len(t.Ciphers) > 0) {
 		section := map[string]any{"mode": l.TLSMode()}
-		if t.Min != "" {
-			section["min"] = t.Min
+		if t.MinVersion != "" {
+			section["min"] = t.MinVersion
 		}
 		if len(t.Ciphers) > 0 {
 			section["ciphers"] = t.Ciphers
@@ -37,7 +37,7 @@ func ListenerSettings(l *value.Listener) map[string]string {
 		set("tls", section, true)
 	}
 	limits := map[string]int{}
-	for key, n := range map[string]int{"message": int(l.Limits.Message), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
+	for key, n := range map[string]int{"message": int(l.Limits.MessageSize), "recipients": l.Limits.Recipients, "per_client": l.Limits.PerClient} {
 		if n > 0 {
 			limits[key] = n
 		}
@@ -53,7 +53,7 @@ func ListenerSettings(l *value.Listener) map[string]string {
 	if s := l.Submission; s != nil {
 		set("submission", submissionSection(s), true)
 	}
-	return more
+	return settings
 }
 
 // formatSeconds formats d as whole seconds, such as "90s".

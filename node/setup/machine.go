@@ -27,10 +27,10 @@ type Machine struct {
 type InstallDirs struct{ State, Run string }
 
 // setPaths sets the data and socket paths in page, unless h is zero.
-func (h InstallDirs) setPaths(page *nodeSettings) {
+func (h InstallDirs) setPaths(settings *nodeSettings) {
 	if h.State != "" {
-		page.Data = filepath.Join(h.State, "data")
-		page.Socket, page.Queue = filepath.Join(h.Run, "admin.sock"), filepath.Join(h.Run, "queue")
+		settings.Data = filepath.Join(h.State, "data")
+		settings.Socket, settings.Queue = filepath.Join(h.Run, "admin.sock"), filepath.Join(h.Run, "queue")
 	}
 }
 
@@ -42,9 +42,9 @@ const (
 
 // moveDataOutOfEtc gives a node whose directory is below /etc a data directory under StateDir, unless it has
 // one. /etc is for configuration, and tools such as etckeeper would copy the queue.
-func moveDataOutOfEtc(page *nodeSettings, dir string) {
-	if abs, err := filepath.Abs(dir); err == nil && page.Data == "" && strings.HasPrefix(abs+"/", "/etc/") {
-		page.Data = filepath.Join(StateDir, page.Name)
+func moveDataOutOfEtc(settings *nodeSettings, dir string) {
+	if abs, err := filepath.Abs(dir); err == nil && settings.Data == "" && strings.HasPrefix(abs+"/", "/etc/") {
+		settings.Data = filepath.Join(StateDir, settings.Name)
 	}
 }
 
@@ -108,11 +108,11 @@ func (m Machine) Write() (config string, err error) {
 		}
 		m.Aliases = strings.TrimSuffix(SharedAliasesFile+", "+m.Aliases, ", ")
 	}
-	page := m.nodeSettings(n)
-	page.Hostname, page.User = m.Hostname, m.User
-	m.setPaths(&page)
+	settings := m.nodeSettings(n)
+	settings.Hostname, settings.User = m.Hostname, m.User
+	m.setPaths(&settings)
 	return config, render(config, "machine.yaml.tmpl", map[string]any{
-		"Head": page, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),
+		"Head": settings, "Machine": m, "Open": len(m.Trust) > 0 || !isLoopback(n.Host),
 		"Plan": m.Plan, "Submission": fmt.Sprint(":", submissionPort), "Relaying": []string{"loopback", "trusted"}, "Lookups": m.lookups(true),
 		"Trusted": withLoopback(m.Trust), "Repairs": true, "Channels": m.alertChannels(),
 	})

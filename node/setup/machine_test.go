@@ -52,8 +52,8 @@ func TestMachineConfigurationLoads(t *testing.T) {
 					t.Errorf("alias files = %v, want an existing %s, then %s", got, shared, aliases)
 				}
 			}
-			if f.Hostname != m.Hostname || f.User != m.User || f.Data != filepath.Join(m.State, "data") {
-				t.Errorf("hostname, user, data = %s, %s, %s; want those of the Machine", f.Hostname, f.User, f.Data)
+			if f.Hostname != m.Hostname || f.User != m.User || f.DataDir != filepath.Join(m.State, "data") {
+				t.Errorf("hostname, user, data = %s, %s, %s; want those of the Machine", f.Hostname, f.User, f.DataDir)
 			}
 			if _, err := m.Write(); !errors.Is(err, ErrExists) {
 				t.Errorf("second Write() = %v, want ErrExists", err)

@@ -17,8 +17,8 @@ import (
 const CAFingerprintFile = "ca.sha256"
 
 // CheckDataCA fails if the data directory is known to belong to a cluster with another CA.
-func CheckDataCA(data string, ca [32]byte) error {
-	path := filepath.Join(data, CAFingerprintFile)
+func CheckDataCA(dataDir string, ca [32]byte) error {
+	path := filepath.Join(dataDir, CAFingerprintFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -30,21 +30,21 @@ func CheckDataCA(data string, ca [32]byte) error {
 		return nil
 	}
 	return fmt.Errorf("%s belongs to another cluster: its CA does not match cluster.tls.ca. Mount this node's own disk, or move the data aside and run quorumta cluster join. "+
-		"If you replaced the CA on purpose, remove %s", data, path)
+		"If you replaced the CA on purpose, remove %s", dataDir, path)
 }
 
 // RecordDataCA records the CA of a data directory unless one is already recorded.
-func RecordDataCA(data string, ca [32]byte) error {
-	path := filepath.Join(data, CAFingerprintFile)
+func RecordDataCA(dataDir string, ca [32]byte) error {
+	path := filepath.Join(dataDir, CAFingerprintFile)
 	if _, err := os.Stat(path); err == nil {
 		return nil
 	}
-	return ReplaceDataCA(data, ca)
+	return ReplaceDataCA(dataDir, ca)
 }
 
 // ReplaceDataCA overwrites the recorded CA of a data directory.
-func ReplaceDataCA(data string, ca [32]byte) error {
-	path := filepath.Join(data, CAFingerprintFile)
+func ReplaceDataCA(dataDir string, ca [32]byte) error {
+	path := filepath.Join(dataDir, CAFingerprintFile)
 	if err := fileutil.ReplaceAtomically(path, []byte(hex.EncodeToString(ca[:])+"\n")); err != nil {
 		return fmt.Errorf("cannot write the CA fingerprint to the data directory: %w", err)
 	}

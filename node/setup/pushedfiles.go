@@ -34,7 +34,7 @@ const (
 
 // LacksPushedFiles reports whether a node needs pushed files that are missing or have been modified.
 func LacksPushedFiles(f *config.File) bool {
-	return !f.Cluster.Witness && errors.Is(configstore.NewFileSets(config.PushedFilesDir(f.Path())).Verify(f.StoredFiles()), configstore.ErrIncomplete)
+	return !f.Cluster.Witness && errors.Is(configstore.NewFileSets(config.PushedFilesDir(f.Path())).Verify(f.StoredSetID()), configstore.ErrIncomplete)
 }
 
 // LoadWithoutPushedFiles is like config.Load, for a command that prepares a node. If the node lacks its pushed
@@ -106,7 +106,7 @@ func clientOptions(f *config.File) (o wire.Options, err error) {
 	maps.Copy(o.Members, first.Members)
 	o.Self, o.Cluster = f.Node+"/"+first.Incarnations[f.Node], FirstStartClusterID(first, f)
 	if o.Cluster == "" { // the node has started before
-		id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+		id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node})
 		if err != nil {
 			return o, err
 		}
@@ -118,14 +118,14 @@ func clientOptions(f *config.File) (o wire.Options, err error) {
 		}
 	}
 	own := f.Cluster.TLS
-	cert, err := textfile.KeyPair(own.Cert, own.Key)
+	cert, err := textfile.LoadKeyPair(own.Cert, own.Key)
 	if err != nil {
 		return o, fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
-	if ring, _ := pki.OpenKeyring(f.Data, own.CA, own.CAKey); ring != nil {
-		cert = *ring.InPlaceOf(&cert)
+	if ring, _ := pki.OpenKeyring(f.DataDir, own.CA, own.CAKey); ring != nil {
+		cert = *ring.EffectiveCertificate(&cert)
 	}
-	roots, err := textfile.Roots(own.CA)
+	roots, err := textfile.LoadRoots(own.CA)
 	o.TLS = &tls.Config{
 		MinVersion: tls.VersionTLS13, RootCAs: roots, ClientCAs: roots,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil },

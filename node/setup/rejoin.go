@@ -21,18 +21,18 @@ import (
 // Rejoin readmits a node that has its certificate but lost its data, as a new incarnation that starts empty
 // and catches up. It tries each configured member. If the node has been readmitted but not started, it returns
 // the same result, so an interrupted command can be repeated.
-func Rejoin(ctx context.Context, f *config.File, version string, level int) (*Admission, error) {
-	return rejoin(ctx, f, version, level, false, nil)
+func Rejoin(ctx context.Context, f *config.File, version string, formatVersion int) (*Admission, error) {
+	return rejoin(ctx, f, version, formatVersion, false, nil)
 }
 
 // RejoinIfComplete is like Rejoin, but changes nothing if this machine lacks files: those at the paths in absent,
 // which its own configuration needs, or any that the admitting member uses.
-func RejoinIfComplete(ctx context.Context, f *config.File, version string, level int, absent []string) (*Admission, error) {
-	return rejoin(ctx, f, version, level, true, absent)
+func RejoinIfComplete(ctx context.Context, f *config.File, version string, formatVersion int, absent []string) (*Admission, error) {
+	return rejoin(ctx, f, version, formatVersion, true, absent)
 }
 
 // rejoin implements Rejoin and RejoinIfComplete.
-func rejoin(ctx context.Context, f *config.File, version string, level int, requireFiles bool, absent []string) (*Admission, error) {
+func rejoin(ctx context.Context, f *config.File, version string, formatVersion int, requireFiles bool, absent []string) (*Admission, error) {
 	dir := filepath.Dir(f.Path())
 	if before, err := ReadFirstStart(dir, f.Node); err == nil && before.Joining && existingData(f) == "" {
 		return &Admission{
@@ -42,7 +42,7 @@ func rejoin(ctx context.Context, f *config.File, version string, level int, requ
 	if err := requireEmptyNode(f, dir); err != nil {
 		return nil, err
 	}
-	pair, err := textfile.KeyPair(f.Cluster.TLS.Cert, f.Cluster.TLS.Key)
+	pair, err := textfile.LoadKeyPair(f.Cluster.TLS.Cert, f.Cluster.TLS.Key)
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
@@ -56,7 +56,7 @@ func rejoin(ctx context.Context, f *config.File, version string, level int, requ
 	}
 	a := joinClient{
 		Member: JoiningMember{
-			Name: f.Node, Incarnation: NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version, Level: level, Zone: f.Cluster.Zone, Witness: f.Cluster.Witness,
+			Name: f.Node, Incarnation: NewIncarnation(), Address: f.Cluster.Members[f.Node], Version: version, FormatVersion: formatVersion, Zone: f.Cluster.Zone, Witness: f.Cluster.Witness,
 		},
 		Key: key, CA: sha256.Sum256(ca), Certificate: pair.Certificate[0],
 	}
@@ -121,7 +121,7 @@ func requireEmptyNode(f *config.File, dir string) error {
 	}
 	if existingData(f) != "" {
 		return fmt.Errorf("%s contains a node's data, so the node does not need to rejoin: run quorumta serve. "+
-			"If the data is damaged or belongs to another node, move it aside and run this command again; once the node runs, quorumta queue import adds the mail in it", f.Data)
+			"If the data is damaged or belongs to another node, move it aside and run this command again; once the node runs, quorumta queue import adds the mail in it", f.DataDir)
 	}
 	return nil
 }
@@ -129,7 +129,7 @@ func requireEmptyNode(f *config.File, dir string) error {
 // existingData returns the name of one store entry in the data directory, or "" if there is no data.
 func existingData(f *config.File) string {
 	for _, name := range []string{"id", "log", "state"} {
-		if _, err := os.Stat(filepath.Join(f.Data, name)); err == nil {
+		if _, err := os.Stat(filepath.Join(f.DataDir, name)); err == nil {
 			return name
 		}
 	}
@@ -143,7 +143,7 @@ func joinThroughAnyMember(ctx context.Context, a joinClient, members map[string]
 		if name == a.Member.Name {
 			continue
 		}
-		resp, err := a.Apply(ctx, members[name])
+		resp, err := a.Join(ctx, members[name])
 		if err == nil || errors.Is(err, errMissingFiles) {
 			return resp, err
 		}

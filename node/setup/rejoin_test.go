@@ -39,7 +39,7 @@ func TestInterruptedRejoinCanBeRepeated(t *testing.T) {
 	if err != nil || a.Cluster != "c" || a.Incarnation != "i" || len(a.Members) != 3 {
 		t.Errorf("Rejoin() = %+v, %v; want cluster c, incarnation i, 3 members", a, err)
 	}
-	if err := os.MkdirAll(filepath.Join(f.Data, "log"), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(f.DataDir, "log"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	refused("a node with data")

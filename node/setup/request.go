@@ -19,18 +19,18 @@ type JoiningMember struct {
 	Incarnation string `json:"incarnation"`
 	// Address is host:port of its cluster port.
 	Address string `json:"address"`
-	// Version is the binary's version, and Level the newest format version that it supports.
-	Version string `json:"version"`
-	Level   int    `json:"level"`
+	// Version is the binary's version, and FormatVersion the newest format version that it supports.
+	Version       string `json:"version"`
+	FormatVersion int    `json:"level"`
 	// Zone is optional.
 	Zone string `json:"zone,omitempty"`
 	// Witness requests admission as a witness.
 	Witness bool `json:"witness,omitempty"`
 
-	// Certified and Issued are the incarnation and issue time (Unix seconds) of the node's certificate. The
+	// CertIncarnation and CertIssuedUnix are the incarnation and issue time (Unix seconds) of the node's certificate. The
 	// admitting member sets them.
-	Certified string `json:"-"`
-	Issued    int64  `json:"-"`
+	CertIncarnation string `json:"-"`
+	CertIssuedUnix  int64  `json:"-"`
 }
 
 // joinRequest is a join request. It carries a token or a certificate.
@@ -76,8 +76,8 @@ type joinResponse struct {
 	FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
 	// Members maps all members, including the new one, to their addresses.
 	Members map[string]string `json:"members,omitempty"`
-	// Pattern is the template for the node's configuration.
-	Pattern *ConfigTemplate `json:"pattern,omitempty"`
+	// Template is the template for the node's configuration.
+	Template *ConfigTemplate `json:"pattern,omitempty"`
 	// Preflight means that the node has not been admitted. Only Name, Files and, for a token, the other Members are set
 	// then.
 	Preflight bool `json:"preflight,omitempty"`
@@ -86,7 +86,7 @@ type joinResponse struct {
 	// Files names the local files that the member's configuration uses, as that has them.
 	Files []string `json:"files,omitempty"`
 	// ClientCAs is the content of the member's tls.clients. It can exceed the size of an answer, so it travels in parts
-	// before the node is admitted, and joinClient.Apply assembles them.
+	// before the node is admitted, and joinClient.Join assembles them.
 	ClientCAs []byte `json:"client_cas,omitempty"`
 }
 

@@ -31,7 +31,7 @@ func ServiceTemplates(f *config.File, text []byte) (all []ServiceTemplate, err e
 	}
 	keys := config.Schema()
 	for _, name := range []string{"web", "view", "api"} {
-		section, s := sections[name], ServiceTemplate{Key: keys.Standard("", name), More: map[string]string{}}
+		section, s := sections[name], ServiceTemplate{Key: keys.StandardName("", name), More: map[string]string{}}
 		if s.Listen = map[string]string{"web": f.Web.Listen, "api": f.API.Listen}[s.Key]; s.Listen != "" && section.Kind == yaml.MappingNode {
 			s.copySettings(f, &section)
 			all = append(all, s)
@@ -45,7 +45,7 @@ func (s *ServiceTemplate) copySettings(f *config.File, section *yaml.Node) {
 	for i := 0; i+1 < len(section.Content); i += 2 {
 		name, value := section.Content[i].Value, section.Content[i+1]
 		key := s.Key + "." + name
-		needsLocalFile := slices.ContainsFunc(f.Needs(), func(n config.FileRef) bool {
+		needsLocalFile := slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
 			return !n.Pushed && strings.HasPrefix(n.Key+".", key+".")
 		})
 		if name == "listen" {

@@ -177,12 +177,12 @@ func (p Plan) writeAdmin(ca *pki.Authority) error {
 
 // writeConfig renders the configuration of node n to path.
 func (p Plan) writeConfig(n Node, path string) error {
-	page := p.nodeSettings(n)
+	settings := p.nodeSettings(n)
 	if n.OwnHost && !isLoopback(n.Host) { // the directory will become /etc/quorumta on that host
-		InstallDirs{State: StateDir, Run: RunDir}.setPaths(&page)
-		page.User = p.ServiceUser
+		InstallDirs{State: StateDir, Run: RunDir}.setPaths(&settings)
+		settings.User = p.ServiceUser
 	}
-	moveDataOutOfEtc(&page, p.Dir)
+	moveDataOutOfEtc(&settings, p.Dir)
 	loopback, submission := isLoopback(n.Host), submissionPort
 	if !n.OwnHost {
 		submission = n.SMTP + 1000 // as for the second listener of a node that joins
@@ -200,7 +200,7 @@ func (p Plan) writeConfig(n Node, path string) error {
 		trusted = withLoopback(trusted)
 	}
 	return render(path, "quorumta.yaml.tmpl", map[string]any{
-		"Head": page, "Plan": p, "Loopback": loopback, "SMTP": n.listenAddress(n.SMTP), "Submission": n.listenAddress(submission),
+		"Head": settings, "Plan": p, "Loopback": loopback, "SMTP": n.listenAddress(n.SMTP), "Submission": n.listenAddress(submission),
 		"Relaying": relaying, "Lookups": p.lookups(p.Mailboxes), "Trusted": trusted, "Repairs": usesTrusted, "Channels": p.alertChannels(),
 	})
 }
@@ -233,24 +233,24 @@ func (p Plan) lookups(mailboxes bool) (entries []string) {
 
 // nodeSettings returns the template data that is specific to node n.
 func (p Plan) nodeSettings(n Node) nodeSettings {
-	page := nodeSettings{
+	settings := nodeSettings{
 		Name: n.Name, Hostname: p.hostname(n), Listen: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Cluster)), Zone: n.Zone,
 		Admin: net.JoinHostPort(n.bindHost(), strconv.Itoa(n.Admin)), Metrics: n.Metrics,
 	}
 	for _, m := range p.Nodes {
-		page.Members = append(page.Members, templateMember{m.Name, m.Address()})
+		settings.Members = append(settings.Members, templateMember{m.Name, m.Address()})
 	}
 	if p.Signed {
-		page.TLS = []string{defaultChallenges}
+		settings.TLS = []string{defaultChallenges}
 	}
-	page.SharesSections = n.OwnHost && !isLoopback(n.Host)
+	settings.SharesSections = n.OwnHost && !isLoopback(n.Host)
 	if p.Web {
-		page.Web = n.webSection()
+		settings.Web = n.webSection()
 	}
 	if p.replicas() != defaultReplicas {
-		page.Replicas = p.replicas()
+		settings.Replicas = p.replicas()
 	}
-	return page
+	return settings
 }
 
 // defaultReplicas is the replica count of a configuration that sets none.

@@ -184,7 +184,7 @@ func TestGeneratedRouterIgnoresInternalAddresses(t *testing.T) {
 			"127.0.0.1": true, "::1": true, "10.1.2.3": true, "172.31.0.1": true, "192.168.1.1": true, "169.254.169.254": true, "::ffff:10.0.0.1": true,
 			"fe80::1": true, "fd12::1": true, "100.64.0.1": true, "0.0.0.0": true, "172.32.0.1": false, "198.51.100.1": false, "2001:db8::1": false,
 		} {
-			if got := f.Env().In(netip.MustParseAddr(addr), r.IgnoreTargetHosts[0]); got != want {
+			if got := f.Env().InNetwork(netip.MustParseAddr(addr), r.IgnoreTargetHosts[0]); got != want {
 				t.Errorf("%s is ignored: %t, want %t", addr, got, want)
 			}
 		}
@@ -276,8 +276,8 @@ func TestQueueIsNotInEtc(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if want = cmp.Or(want, filepath.Join(p.Dir, "n1", "data")); f.Data != want {
-			t.Errorf("the node on %s keeps its queue in %s, want %s", host, f.Data, want)
+		if want = cmp.Or(want, filepath.Join(p.Dir, "n1", "data")); f.DataDir != want {
+			t.Errorf("the node on %s keeps its queue in %s, want %s", host, f.DataDir, want)
 		}
 	}
 	for dir, want := range map[string]string{"/etc/quorumta": "/var/lib/quorumta/n2", "/etc": "/var/lib/quorumta/n2", "/etcetera": "", "/srv/etc/q": ""} {

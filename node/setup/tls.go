@@ -16,8 +16,8 @@ type TLSTemplate struct {
 	// Clients is the path of tls.clients. It is relative if the file is in the member's directory.
 	Clients string `json:"clients,omitempty"`
 	// AllowServerAuth and ACME are the keys of the same names.
-	AllowServerAuth bool             `json:"allow_server_auth,omitempty"`
-	ACME            value.Challenges `json:"acme,omitzero"`
+	AllowServerAuth bool                     `json:"allow_server_auth,omitempty"`
+	ACME            value.ChallengeListeners `json:"acme,omitzero"`
 	// ClientCASum is the checksum of joinResponse.ClientCAs. The JoinServer sets it.
 	ClientCASum string `json:"client_ca_sum,omitempty"`
 }
@@ -54,7 +54,7 @@ func (a *joinClient) joinWithClientCAs(ctx context.Context, address string) (*jo
 		more = len(resp.ClientCAs) == clientCAPartBytes
 	}
 	resp, err := a.send(ctx, address, joinRequest{})
-	if err == nil && resp.Pattern != nil && resp.Pattern.TLS.ClientCASum == clientCAChecksum(content) {
+	if err == nil && resp.Template != nil && resp.Template.TLS.ClientCASum == clientCAChecksum(content) {
 		resp.ClientCAs = content
 	}
 	return resp, err

@@ -12,7 +12,7 @@ import (
 func (c *fakeCluster) offerClientCAs(content func() []byte) {
 	c.registrar.HasToken = func(_ context.Context, secret []byte) bool { return bytes.Equal(secret, c.token.Secret[:]) }
 	c.registrar.Files = func(bool, bool) []string { return nil }
-	c.registrar.Pattern = func() (*ConfigTemplate, error) { return &ConfigTemplate{TLS: TLSTemplate{Clients: "clients.pem"}}, nil }
+	c.registrar.Template = func() (*ConfigTemplate, error) { return &ConfigTemplate{TLS: TLSTemplate{Clients: "clients.pem"}}, nil }
 	c.registrar.ClientCAs = content
 }
 

@@ -51,7 +51,7 @@ func Play(ctx context.Context, o smtp.Options, c Client, in *bufio.Reader, out i
 			return err
 		}
 		o.Listeners[0].TLS = smtp.TLSImplicit
-		o.Listeners[0].Config = &tls.Config{Certificates: []tls.Certificate{certificate}}
+		o.Listeners[0].TLSConfig = &tls.Config{Certificates: []tls.Certificate{certificate}}
 		p.conn = tls.Client(clientConn, &tls.Config{InsecureSkipVerify: true}) // our own in-memory server
 	}
 	if c.Login != "" {
@@ -153,14 +153,14 @@ func (anyPasswordLogins) Check(_ context.Context, _ []string, name, _ string) (s
 	return strings.ToLower(name), nil
 }
 
-// Certified implements smtp.Logins.
-func (anyPasswordLogins) Certified([]string, string) string { return "" }
+// LoginByCertificate implements smtp.Logins.
+func (anyPasswordLogins) LoginByCertificate([]string, string) string { return "" }
 
-// Holds implements smtp.Logins.
-func (anyPasswordLogins) Holds(context.Context, []string, string, time.Time) bool { return true }
+// IsStillValid implements smtp.Logins.
+func (anyPasswordLogins) IsStillValid(context.Context, []string, string, time.Time) bool { return true }
 
-// Names implements smtp.Logins.
-func (anyPasswordLogins) Names([]string, string, []string) []string { return nil }
+// AccountNames implements smtp.Logins.
+func (anyPasswordLogins) AccountNames([]string, string, []string) []string { return nil }
 
 // LoginOrigin implements smtp.Logins.
 func (anyPasswordLogins) LoginOrigin([]string, string) string { return "" }

@@ -28,14 +28,14 @@ type store struct {
 	out io.Writer
 }
 
-// Await implements smtp.Store.
-func (*store) Await(context.Context) error { return nil }
+// AwaitReady implements smtp.Store.
+func (*store) AwaitReady(context.Context) error { return nil }
 
-// MayWish implements smtp.Store.
-func (*store) MayWish() bool { return true }
+// SupportsExtendedParameters implements smtp.Store.
+func (*store) SupportsExtendedParameters() bool { return true }
 
-// MayEditHeader implements smtp.Store.
-func (*store) MayEditHeader() error { return nil }
+// CheckHeaderEdits implements smtp.Store.
+func (*store) CheckHeaderEdits() error { return nil }
 
 // trialID is the queue ID of every test message.
 const trialID mail.MessageID = "00000000000000000000"
@@ -64,12 +64,12 @@ func (*upload) Abort() {}
 func (u *upload) Commit(s intake.Submission) (mail.MessageID, error) {
 	printf := func(format string, a ...any) { _, _ = fmt.Fprintf(u.out, "  "+format+"\n", a...) }
 	printf("accepted: from <%s>, %d bytes, by %s", s.Envelope.From, u.content.Len(), strings.Join(event.RuleNames(s.Rules), ", "))
-	if !s.Assigned.IsZero() {
-		printf("application %s", s.Assigned)
+	if !s.AssignedApplication.IsZero() {
+		printf("application %s", s.AssignedApplication)
 	}
 	for i, r := range s.Envelope.Recipients {
 		printf("to <%s>", r.Address)
-		for _, t := range s.Treatments {
+		for _, t := range s.PolicyActions {
 			if !appliesTo(t.Recipients, uint32(i)) {
 				continue
 			}
@@ -93,11 +93,11 @@ func (u *upload) Commit(s intake.Submission) (mail.MessageID, error) {
 		}
 	}
 	for _, e := range s.Header {
-		if e.Was != "" {
-			printf("header removed: %s", unfold(e.Was))
+		if e.RemovePrefix != "" {
+			printf("header removed: %s", unfold(e.RemovePrefix))
 		}
-		if e.Put != "" {
-			printf("header added: %s", unfold(e.Put))
+		if e.Insert != "" {
+			printf("header added: %s", unfold(e.Insert))
 		}
 	}
 	return trialID, nil

@@ -71,7 +71,7 @@ func PolicyAttributes(f *policy.Input) []PolicyAttribute {
 		{"stress", ""},
 		{"sasl_method", c.Mechanism},
 		{"sasl_username", f.Login},
-		{"sasl_sender", c.Author},
+		{"sasl_sender", c.AuthParameter},
 		{"ccert_subject", f.Certificate},
 		{"ccert_issuer", c.Issuer},
 		{"ccert_fingerprint", c.Fingerprint},
@@ -88,8 +88,8 @@ func PolicyAttributes(f *policy.Input) []PolicyAttribute {
 // verifiedClientName returns the client's forward-confirmed reverse DNS name, or "unknown".
 func verifiedClientName(f *policy.Input) string {
 	name := f.ClientName
-	if name == "" && f.Name != nil {
-		name, _ = f.Name()
+	if name == "" && f.LookupClientName != nil {
+		name, _ = f.LookupClientName()
 	}
 	if name == "" {
 		return "unknown"

@@ -17,8 +17,8 @@ type Configured struct {
 	// If selects the mail that the filter sees. Nil selects all. A message with several recipients is scanned
 	// if the condition is true for one of them, and the filter is not told about the others.
 	If *policy.Condition
-	// ByRcpt reports that If depends on the recipient.
-	ByRcpt bool
+	// PerRecipient reports that If depends on the recipient.
+	PerRecipient bool
 	// FailOpen lets mail pass unfiltered if the filter fails. Otherwise the mail is deferred.
 	FailOpen bool
 	// Modifies reports that the filter may modify messages. It sees the modifications of earlier filters.
@@ -36,8 +36,8 @@ type Configured struct {
 type Chain []Configured
 
 // applies evaluates the filter's condition. With FailOpen, an error counts as false.
-func (n *Configured) applies(facts *policy.Input) (bool, error) {
-	matched, err := n.If.Eval(facts)
+func (n *Configured) applies(input *policy.Input) (bool, error) {
+	matched, err := n.If.Eval(input)
 	if err != nil && !n.FailOpen {
 		return false, fmt.Errorf("filter %s: %w", n.Name, err)
 	}
@@ -46,52 +46,52 @@ func (n *Configured) applies(facts *policy.Input) (bool, error) {
 
 // Rcpt passes a new recipient to each RcptFilter and returns the first rejection or deferral. m.Visit must be
 // set. An error is a temporary failure.
-func (c Chain) Rcpt(ctx context.Context, m *Mail, facts *policy.Input, to mail.Recipient) (policy.Decision, error) {
-	return c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
+func (c Chain) Rcpt(ctx context.Context, m *Mail, input *policy.Input, to mail.Recipient) (policy.Decision, error) {
+	return c.callRcptFilters(ctx, m, input, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Rcpt(ctx, m, to) })
 }
 
-// Refused notifies each RcptFilter of a recipient that was rejected elsewhere.
-func (c Chain) Refused(ctx context.Context, m *Mail, facts *policy.Input, to mail.Recipient, reply mail.Reply) error {
-	_, err := c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
-		return none, f.Refused(ctx, m, to, reply)
+// NotifyRejected notifies each RcptFilter of a recipient that was rejected elsewhere.
+func (c Chain) NotifyRejected(ctx context.Context, m *Mail, input *policy.Input, to mail.Recipient, reply mail.Reply) error {
+	_, err := c.callRcptFilters(ctx, m, input, func(f RcptFilter, m *Mail) (none policy.Decision, err error) {
+		return none, f.NotifyRejected(ctx, m, to, reply)
 	})
 	return err
 }
 
-// Unknown passes an unknown SMTP command to each RcptFilter. The results are as for Rcpt.
-func (c Chain) Unknown(ctx context.Context, m *Mail, facts *policy.Input, command string) (policy.Decision, error) {
-	return c.callRcptFilters(ctx, m, facts, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.Unknown(ctx, m, command) })
+// UnknownCommand passes an unknown SMTP command to each RcptFilter. The results are as for Rcpt.
+func (c Chain) UnknownCommand(ctx context.Context, m *Mail, input *policy.Input, command string) (policy.Decision, error) {
+	return c.callRcptFilters(ctx, m, input, func(f RcptFilter, m *Mail) (policy.Decision, error) { return f.UnknownCommand(ctx, m, command) })
 }
 
 // callRcptFilters calls each applicable RcptFilter in order, until one rejects, defers or fails without FailOpen.
-func (c Chain) callRcptFilters(ctx context.Context, m *Mail, facts *policy.Input, call func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
+func (c Chain) callRcptFilters(ctx context.Context, m *Mail, input *policy.Input, call func(RcptFilter, *Mail) (policy.Decision, error)) (none policy.Decision, err error) {
 	for i := range c {
 		n := &c[i]
 		f, ok := n.Filter.(RcptFilter)
 		if !ok {
 			continue
 		}
-		applies, err := n.applies(facts)
+		applies, err := n.applies(input)
 		if err != nil {
 			return none, err
 		}
 		if !applies {
 			continue
 		}
-		skipped, err := n.excludedRecipients(m, facts)
+		skipped, err := n.excludedRecipients(m, input)
 		if err != nil {
 			return none, err
 		}
 		start := time.Now()
 		d, err := call(f, m.withoutRecipients(skipped))
-		n.traceCall(ctx, "envelope", start, d.Do, err)
+		n.traceCall(ctx, "envelope", start, d.Verdict, err)
 		if err != nil {
 			n.meter.count(outcomeError)
 		}
 		switch {
 		case err != nil && !n.FailOpen:
 			return none, wrapFilterError(ctx, n.Name, err)
-		case err == nil && (d.Do == policy.Reject || d.Do == policy.Defer):
+		case err == nil && (d.Verdict == policy.Reject || d.Verdict == policy.Defer):
 			d.Rule = n.Name
 			n.meter.count(outcomeRcptRefused)
 			return d, nil
@@ -102,32 +102,32 @@ func (c Chain) callRcptFilters(ctx context.Context, m *Mail, facts *policy.Input
 
 // Begin prepares to scan a message with the filters whose condition is true. The scans are canceled with ctx,
 // and the caller must close them. An error is a temporary failure.
-func (c Chain) Begin(ctx context.Context, m *Mail, facts *policy.Input) (*Scans, error) {
+func (c Chain) Begin(ctx context.Context, m *Mail, input *policy.Input) (*Scans, error) {
 	l := &Scans{ctx: ctx, mail: m}
 	for i := range c {
 		n := &c[i]
-		skipped, err := n.excludedRecipients(m, facts)
+		skipped, err := n.excludedRecipients(m, input)
 		applies := len(skipped) < len(m.Envelope.Recipients)
-		if err == nil && !n.ByRcpt {
-			applies, err = n.applies(facts)
+		if err == nil && !n.PerRecipient {
+			applies, err = n.applies(input)
 		}
 		if err != nil {
 			return nil, err
 		}
 		if applies {
-			l.all = append(l.all, &activeFilter{Configured: n, excluded: skipped})
+			l.filters = append(l.filters, &activeFilter{Configured: n, excluded: skipped})
 		}
 	}
 	return l, nil
 }
 
-// excludedRecipients returns the recipients for which the filter's condition is false, or nil unless ByRcpt is
+// excludedRecipients returns the recipients for which the filter's condition is false, or nil unless PerRecipient is
 // set.
-func (n *Configured) excludedRecipients(m *Mail, facts *policy.Input) (skipped []mail.Address, err error) {
-	if !n.ByRcpt {
+func (n *Configured) excludedRecipients(m *Mail, input *policy.Input) (skipped []mail.Address, err error) {
+	if !n.PerRecipient {
 		return nil, nil
 	}
-	one := *facts
+	one := *input
 	for _, r := range m.Envelope.Recipients {
 		one.Rcpt = r.Address
 		applies, err := n.applies(&one)

@@ -81,8 +81,8 @@ func TestFilterAffectsOnlyItsRecipients(t *testing.T) {
 		to    []mail.Recipient
 		calls int
 	}{{[]mail.Recipient{one}, 0}, {[]mail.Recipient{other}, 1}, {[]mail.Recipient{one, other}, 1}} {
-		f := &fakeFilter{finding: Finding{Decision: policy.Decision{Do: policy.Discard}}}
-		l, err := Chain{{Name: "b", Modifies: true, If: theirs, ByRcpt: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Input{})
+		f := &fakeFilter{finding: Finding{Decision: policy.Decision{Verdict: policy.Discard}}}
+		l, err := Chain{{Name: "b", Modifies: true, If: theirs, PerRecipient: true, Filter: f}}.Begin(t.Context(), &Mail{Envelope: mail.Envelope{Recipients: c.to}}, &policy.Input{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,8 +90,8 @@ func TestFilterAffectsOnlyItsRecipients(t *testing.T) {
 		if err != nil || len(f.seen) != c.calls || c.calls > 0 && (len(f.mail.Envelope.Recipients) != 1 || f.mail.Envelope.Recipients[0] != other) {
 			t.Errorf("recipients %v: the filter saw %q, error %v; want %d scans, for its own recipient only", c.to, f.seen, err, c.calls)
 		}
-		if gone := found.All.RemoveRcpt; (found.All.Decision.Do == policy.Discard) != (len(c.to) == 1 && c.calls == 1) || (len(gone) == 1) != (len(c.to) == 2) {
-			t.Errorf("recipients %v: All = %+v, want the discard to affect only the filter's recipient", c.to, found.All)
+		if gone := found.Combined.RemoveRcpt; (found.Combined.Decision.Verdict == policy.Discard) != (len(c.to) == 1 && c.calls == 1) || (len(gone) == 1) != (len(c.to) == 2) {
+			t.Errorf("recipients %v: All = %+v, want the discard to affect only the filter's recipient", c.to, found.Combined)
 		}
 	}
 }
@@ -102,11 +102,11 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			other := address("c@a.example")
 			first := &fakeFilter{finding: Finding{
-				Edits:  []Edit{{Do: EditAdd, Name: "X-New", Value: " 2"}, {Do: EditReplace, At: 1, Name: "X-Old"}},
+				Edits:  []Edit{{Kind: EditAdd, Name: "X-New", Value: " 2"}, {Kind: EditReplace, Index: 1, Name: "X-Old"}},
 				Sender: &other, AddRcpt: []mail.Address{other}, RemoveRcpt: []mail.Address{address("a@a.example")},
 				Body: func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("other\r\n")), nil },
 			}}
-			second := &fakeFilter{finding: Finding{Edits: []Edit{{Do: EditReplace, At: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
+			second := &fakeFilter{finding: Finding{Edits: []Edit{{Kind: EditReplace, Index: 1, Name: "x-new", Value: "3"}}, RemoveRcpt: []mail.Address{other}, AddRcpt: []mail.Address{address("a@a.example")}}}
 			scanner := &fakeFilter{finding: Finding{Score: 4.5, Found: "X"}}
 			found, err := show(t, Chain{{Name: "one", Modifies: true, Filter: first}, {Name: "scan", Filter: scanner}, {Name: "two", Modifies: true, Filter: second}}, content)
 			if err != nil {
@@ -121,7 +121,7 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 			if e := second.mail.Envelope; e.From != other || len(e.Recipients) != 2 || e.Recipients[1].Address != other {
 				t.Errorf("the second milter got the envelope %v, want the first one's changes", e)
 			}
-			if found.By["scan"].Score != 4.5 || len(found.All.Edits) != 3 || len(found.All.AddRcpt) != 0 || len(found.All.RemoveRcpt) != 1 {
+			if found.ByFilter["scan"].Score != 4.5 || len(found.Combined.Edits) != 3 || len(found.Combined.AddRcpt) != 0 || len(found.Combined.RemoveRcpt) != 1 {
 				t.Errorf("Finish() = %+v, want score 4.5, 3 edits, no added and 1 removed recipient", found)
 			}
 		})
@@ -131,7 +131,7 @@ func TestMiltersSeeEarlierModifications(t *testing.T) {
 // A held message can still be rejected.
 func TestFinalVerdictStopsTheChain(t *testing.T) {
 	returning := func(v policy.Verdict) *fakeFilter {
-		return &fakeFilter{finding: Finding{Found: string(v), Decision: policy.Decision{Do: v}}}
+		return &fakeFilter{finding: Finding{Found: string(v), Decision: policy.Decision{Verdict: v}}}
 	}
 	for _, c := range []struct {
 		returning []policy.Verdict
@@ -151,8 +151,8 @@ func TestFinalVerdictStopsTheChain(t *testing.T) {
 			chain = append(chain, Configured{Name: string(rune('a' + i)), Modifies: true, Filter: all[i]})
 		}
 		found, err := show(t, chain, small)
-		if err != nil || found.All.Decision.Do != c.want || found.All.Decision.Rule != c.rule {
-			t.Errorf("verdicts %q: Decision = %+v, %v; want %q from rule %q", c.returning, found.All.Decision, err, c.want, c.rule)
+		if err != nil || found.Combined.Decision.Verdict != c.want || found.Combined.Decision.Rule != c.rule {
+			t.Errorf("verdicts %q: Decision = %+v, %v; want %q from rule %q", c.returning, found.Combined.Decision, err, c.want, c.rule)
 		}
 		seen := 0
 		for _, f := range all {
@@ -189,7 +189,7 @@ func TestFailedScanIsRetriedOnce(t *testing.T) {
 				t.Errorf("%s: %d scans, want %d", name, len(f.seen), c.scans)
 			case !skip && !errors.Is(err, c.want), skip && err != nil:
 				t.Errorf("%s, skip %t: error = %v, want %v unless skipped", name, skip, err, c.want)
-			case err == nil && (found.By["x"].Found == "X") != (c.want == nil), skip && !errors.Is(found.Skipped["x"], c.want):
+			case err == nil && (found.ByFilter["x"].Found == "X") != (c.want == nil), skip && !errors.Is(found.Skipped["x"], c.want):
 				t.Errorf("%s, skip %t: Finish() = %+v, want a finding only on success and skipped errors in Passed", name, skip, found)
 			}
 		}
@@ -208,7 +208,7 @@ func TestOversizedAndUnselectedMailIsNotScanned(t *testing.T) {
 	other, large := &fakeFilter{}, &fakeFilter{finding: Finding{Found: "X"}}
 	content := small + strings.Repeat("a", 100_000)
 	found, err := show(t, Chain{{Name: "other", If: inside, Filter: other}, {Name: "large", MaxSize: 80_000, Filter: large}}, content)
-	if err != nil || len(found.By) != 0 || len(found.Skipped) != 0 {
+	if err != nil || len(found.ByFilter) != 0 || len(found.Skipped) != 0 {
 		t.Errorf("Finish() = %+v, %v; want no findings", found, err)
 	}
 	if len(other.seen) != 0 || len(large.seen) != 1 || len(large.seen[0]) > 80_000 {

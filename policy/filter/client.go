@@ -42,14 +42,14 @@ type PolicyClient struct {
 	mu sync.Mutex
 	// idle holds the idle connections by server, most recently used last.
 	idle map[string][]*policyConn
-	// failed holds the time of each server's last failure, until it responds again.
-	failed map[string]time.Time
+	// failedAt holds the time of each server's last failure, until it responds again.
+	failedAt map[string]time.Time
 }
 
 // NewPolicyClient returns a PolicyClient with no connections.
 func NewPolicyClient() *PolicyClient {
 	var d net.Dialer
-	return &PolicyClient{dial: d.DialContext, now: time.Now, idle: map[string][]*policyConn{}, failed: map[string]time.Time{}}
+	return &PolicyClient{dial: d.DialContext, now: time.Now, idle: map[string][]*policyConn{}, failedAt: map[string]time.Time{}}
 }
 
 // Close closes the connections that are idle.
@@ -67,8 +67,8 @@ func (c *PolicyClient) Close() {
 // policyConn is a connection to a service.
 type policyConn struct {
 	net.Conn
-	r    *bufio.Reader
-	used time.Time
+	r          *bufio.Reader
+	lastUsedAt time.Time
 }
 
 // Query tries the servers, separated by spaces or commas, and returns the action from the first that responds.
@@ -103,7 +103,7 @@ func (c *PolicyClient) orderServers(servers []string) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	inBackoff := func(server string) int {
-		if at, ok := c.failed[server]; ok && c.now().Sub(at) < policyFailureBackoff {
+		if at, ok := c.failedAt[server]; ok && c.now().Sub(at) < policyFailureBackoff {
 			return 1
 		}
 		return 0
@@ -117,9 +117,9 @@ func (c *PolicyClient) recordResult(server string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
-		delete(c.failed, server)
+		delete(c.failedAt, server)
 	} else {
-		c.failed[server] = c.now()
+		c.failedAt[server] = c.now()
 	}
 }
 
@@ -157,7 +157,7 @@ func (c *PolicyClient) takeIdle(server string) *policyConn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	list := c.idle[server]
-	for len(list) > 0 && c.now().Sub(list[0].used) > policyIdleTimeout {
+	for len(list) > 0 && c.now().Sub(list[0].lastUsedAt) > policyIdleTimeout {
 		_ = list[0].Close()
 		list = list[1:]
 	}
@@ -167,16 +167,16 @@ func (c *PolicyClient) takeIdle(server string) *policyConn {
 	}
 	x := list[len(list)-1]
 	c.idle[server] = list[:len(list)-1]
-	if !x.isQuiet() {
+	if !x.isReusable() {
 		_ = x.Close()
 		return nil
 	}
 	return x
 }
 
-// isQuiet reports whether the connection is open and has no unsolicited data, which would be mistaken for the
+// isReusable reports whether the connection is open and has no unsolicited data, which would be mistaken for the
 // response about the next client.
-func (c *policyConn) isQuiet() bool {
+func (c *policyConn) isReusable() bool {
 	socket, ok := c.Conn.(syscall.Conn)
 	if c.r.Buffered() > 0 || !ok {
 		return false
@@ -200,7 +200,7 @@ func (c *PolicyClient) putIdle(server string, x *policyConn) {
 		_ = x.Close()
 		return
 	}
-	x.used = c.now()
+	x.lastUsedAt = c.now()
 	c.idle[server] = append(c.idle[server], x)
 }
 
@@ -228,9 +228,9 @@ func (c *policyConn) query(ctx context.Context, attributes []PolicyAttribute) (s
 // readReply reads attributes up to an empty line, and returns the action.
 func (c *policyConn) readReply() (string, error) {
 	action, found := "", false
-	for left := maxPolicyResponseBytes; ; {
+	for remainingBytes := maxPolicyResponseBytes; ; {
 		line, err := c.r.ReadSlice('\n')
-		if left -= len(line); left < 0 || errors.Is(err, bufio.ErrBufferFull) {
+		if remainingBytes -= len(line); remainingBytes < 0 || errors.Is(err, bufio.ErrBufferFull) {
 			return "", errors.New("the policy service's response is too long")
 		}
 		if errors.Is(err, io.EOF) {

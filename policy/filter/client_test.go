@@ -205,7 +205,7 @@ func TestAttributesMatchPostfixInEachStage(t *testing.T) {
 	f := &policy.Input{
 		ClientIP: netip.MustParseAddr("::ffff:192.0.2.1"), Helo: "client.example", Login: "ann", Size: 500, Recipients: 2,
 		Fields: policy.Fields{
-			Queries: policy.NewQueryCache(t.Context(), time.Second, nil), Name: func() (string, error) { return "mx.example", nil },
+			Queries: policy.NewQueryCache(t.Context(), time.Second, nil), LookupClientName: func() (string, error) { return "mx.example", nil },
 			Connection: func() policy.Connection {
 				return policy.Connection{Port: 4711, Server: netip.MustParseAddrPort("192.0.2.9:25"), TLS: "TLSv1.3", Cipher: "TLS_AES_128_GCM_SHA256", Mechanism: "PLAIN"}
 			},

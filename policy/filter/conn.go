@@ -13,19 +13,19 @@ import (
 
 // Conn is a connection to a filter server, for use by one goroutine. The filter's timeout limits the total
 // time spent in Read and Write since Begin, so time spent waiting for the client does not count. The user must
-// report the outcome with Succeed, Fail or Close.
+// report the outcome with RecordSuccess, Fail or Close.
 type Conn struct {
-	conn     net.Conn
-	server   *server
-	ctx      context.Context
-	unbind   func() bool
-	left     time.Duration
-	reported bool
+	conn            net.Conn
+	server          *server
+	ctx             context.Context
+	unbind          func() bool
+	timeLeft        time.Duration
+	outcomeRecorded bool
 }
 
 // Begin starts a new exchange: it resets the timeout, and closes the connection when ctx ends.
 func (c *Conn) Begin(ctx context.Context) {
-	c.left, c.reported = c.server.owner.o.Timeout, false
+	c.timeLeft, c.outcomeRecorded = c.server.owner.o.Timeout, false
 	c.BindContext(ctx)
 }
 
@@ -37,7 +37,7 @@ func (c *Conn) BindContext(ctx context.Context) {
 }
 
 // ResetTimeout restarts the timeout, for a server that has reported progress.
-func (c *Conn) ResetTimeout() { c.left = c.server.owner.o.Timeout }
+func (c *Conn) ResetTimeout() { c.timeLeft = c.server.owner.o.Timeout }
 
 // UnbindContext lets the connection outlive its context, until the next Begin.
 func (c *Conn) UnbindContext() {
@@ -54,16 +54,16 @@ func (c *Conn) Read(p []byte) (int, error) { return c.timedIO(c.conn.Read, p) }
 func (c *Conn) Write(p []byte) (int, error) { return c.timedIO(c.conn.Write, p) }
 
 // timedIO runs a read or write within the remaining timeout, and deducts the time spent.
-func (c *Conn) timedIO(do func([]byte) (int, error), p []byte) (int, error) {
+func (c *Conn) timedIO(op func([]byte) (int, error), p []byte) (int, error) {
 	start := time.Now()
-	if c.left <= 0 {
+	if c.timeLeft <= 0 {
 		return 0, c.wrapError(os.ErrDeadlineExceeded)
 	}
-	if err := c.conn.SetDeadline(start.Add(c.left)); err != nil {
+	if err := c.conn.SetDeadline(start.Add(c.timeLeft)); err != nil {
 		return 0, c.wrapError(err)
 	}
-	n, err := do(p)
-	c.left -= time.Since(start)
+	n, err := op(p)
+	c.timeLeft -= time.Since(start)
 	if err != nil {
 		err = c.wrapError(err)
 	}
@@ -100,18 +100,18 @@ func (c *Conn) ProtocolError(response string) error {
 	return fmt.Errorf("%s: %w: %.*s", c.server.address, errProtocol, maxQuoted, mail.Printable(response))
 }
 
-// Succeed records that the server handled the request. The connection stays open.
-func (c *Conn) Succeed() {
-	if !c.reported {
-		c.reported = true
+// RecordSuccess records that the server handled the request. The connection stays open.
+func (c *Conn) RecordSuccess() {
+	if !c.outcomeRecorded {
+		c.outcomeRecorded = true
 		c.server.recordSuccess()
 	}
 }
 
 // Fail closes the connection and returns err. It records a failure of the server unless the context has ended.
 func (c *Conn) Fail(err error) error {
-	if !c.reported && c.ctx.Err() == nil {
-		c.reported = true
+	if !c.outcomeRecorded && c.ctx.Err() == nil {
+		c.outcomeRecorded = true
 		c.server.recordFailure(err, false)
 	}
 	_ = c.Close()
@@ -120,8 +120,8 @@ func (c *Conn) Fail(err error) error {
 
 // Close closes the connection without recording a success or a failure.
 func (c *Conn) Close() error {
-	if !c.reported {
-		c.reported = true
+	if !c.outcomeRecorded {
+		c.outcomeRecorded = true
 		c.server.release()
 	}
 	c.UnbindContext()
@@ -130,6 +130,6 @@ func (c *Conn) Close() error {
 
 // drop closes the connection without changing the server's state at all.
 func (c *Conn) drop() {
-	c.reported = true
+	c.outcomeRecorded = true
 	_ = c.Close()
 }

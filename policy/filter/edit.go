@@ -13,7 +13,7 @@ type EditKind uint8
 const (
 	// EditAdd appends a field.
 	EditAdd EditKind = iota + 1
-	// EditInsert inserts a field at index At of the outgoing header, in which our own Received field is at 0.
+	// EditInsert inserts a field at index Index of the outgoing header, in which our own Received field is at 0.
 	EditInsert
 	// EditReplace replaces the At-th field with the given name, counting from 1, or removes it if the value is "".
 	// If there are fewer such fields, it appends the field.
@@ -22,13 +22,13 @@ const (
 
 // Edit is one modification of a header.
 type Edit struct {
-	Do   EditKind
-	At   int
-	Name string
+	Kind  EditKind
+	Index int
+	Name  string
 	// Value is the exact text after the colon. It must not be altered, because it may be signed.
 	Value string
 	// MaxFieldSize is the size in octets of the longest field that the filter could see. Longer fields do not count
-	// toward At. 0 means no limit.
+	// toward Index. 0 means no limit.
 	MaxFieldSize int
 }
 
@@ -47,8 +47,8 @@ func ApplyEdits(h header.Header, edits []Edit) (changed header.Header, above int
 			continue
 		}
 		field := header.NewRawField(e.Name, e.Value)
-		if e.Do == EditInsert {
-			at := e.At
+		if e.Kind == EditInsert {
+			at := e.Index
 			if at <= above {
 				above++
 			} else {
@@ -58,11 +58,11 @@ func ApplyEdits(h header.Header, edits []Edit) (changed header.Header, above int
 			continue
 		}
 		at := len(h)
-		if e.Do == EditReplace {
+		if e.Kind == EditReplace {
 			at = findEditTarget(h, &e)
 		}
 		switch {
-		case at == len(h) && (e.Do == EditAdd || e.Value != ""):
+		case at == len(h) && (e.Kind == EditAdd || e.Value != ""):
 			h = append(h, field)
 		case at < len(h) && e.Value == "":
 			h = slices.Delete(h, at, at+1)
@@ -91,7 +91,7 @@ func indexAfterVisible(h header.Header, n, limit int) int {
 
 // findEditTarget returns the index of the field that e refers to, or len(h) if there is none.
 func findEditTarget(h header.Header, e *Edit) int {
-	nth := e.At
+	nth := e.Index
 	for i, f := range h {
 		if f.Is(e.Name) && IsVisible(f, e.MaxFieldSize) {
 			if nth--; nth <= 0 {

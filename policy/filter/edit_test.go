@@ -10,7 +10,7 @@ import (
 // Insert indexes count our own Received field. Other edits do not.
 func TestApplyPositionsFields(t *testing.T) {
 	h := header.Header{"A: 1\r\n", "no field\r\n", "B: 2\r\n", "A: 3\r\n"}
-	insert := func(at int) Edit { return Edit{Do: EditInsert, At: at, Name: "X", Value: " x"} }
+	insert := func(at int) Edit { return Edit{Kind: EditInsert, Index: at, Name: "X", Value: " x"} }
 	for want, edits := range map[string][]Edit{
 		"X|A: 1|no field|B: 2|A: 3":     {insert(1)},
 		"X^A: 1|no field|B: 2|A: 3":     {insert(0)},
@@ -18,10 +18,10 @@ func TestApplyPositionsFields(t *testing.T) {
 		"A: 1|no field|B: 2|A: 3|X":     {insert(4)},
 		"A: 1|no field|B: 2|A: 3|X|X":   {insert(9), insert(9)},
 		"X|X^X|A: 1|no field|B: 2|A: 3": {insert(0), insert(1), insert(3)},
-		"A: 1|no field|B: 2|A: 4":       {{Do: EditReplace, At: 2, Name: "A", Value: " 4"}},
-		"no field|B: 2|A: 3":            {{Do: EditReplace, Name: "A"}},
-		"A: 1|no field|B: 2|A: 3|A: 4":  {{Do: EditReplace, At: 3, Name: "A", Value: " 4"}, {Do: EditReplace, At: 4, Name: "A"}},
-		"^A: 1|no field|B: 2|A: 3":      {insert(0), {Do: EditReplace, At: 1, Name: "X"}},
+		"A: 1|no field|B: 2|A: 4":       {{Kind: EditReplace, Index: 2, Name: "A", Value: " 4"}},
+		"no field|B: 2|A: 3":            {{Kind: EditReplace, Name: "A"}},
+		"A: 1|no field|B: 2|A: 3|A: 4":  {{Kind: EditReplace, Index: 3, Name: "A", Value: " 4"}, {Kind: EditReplace, Index: 4, Name: "A"}},
+		"^A: 1|no field|B: 2|A: 3":      {insert(0), {Kind: EditReplace, Index: 1, Name: "X"}},
 	} {
 		got, above := ApplyEdits(h, edits)
 		var lines []string

@@ -41,8 +41,8 @@ type Mail struct {
 	Envelope mail.Envelope
 	// ID uniquely identifies the transaction in the log, until the message has an ID.
 	ID string
-	// Author is the AUTH parameter of MAIL, or "".
-	Author string
+	// AuthParameter is the AUTH parameter of MAIL, or "".
+	AuthParameter string
 	// Size is the content size in octets if the content is complete when the scan begins, and otherwise 0. The
 	// chain sets it.
 	Size int64
@@ -63,10 +63,10 @@ type RcptFilter interface {
 	Filter
 	// Rcpt checks a new recipient, which is not in m.Envelope yet.
 	Rcpt(ctx context.Context, m *Mail, to mail.Recipient) (policy.Decision, error)
-	// Refused reports a recipient that was rejected elsewhere with the given reply.
-	Refused(ctx context.Context, m *Mail, to mail.Recipient, reply mail.Reply) error
-	// Unknown checks an unknown SMTP command.
-	Unknown(ctx context.Context, m *Mail, command string) (policy.Decision, error)
+	// NotifyRejected reports a recipient that was rejected elsewhere with the given reply.
+	NotifyRejected(ctx context.Context, m *Mail, to mail.Recipient, reply mail.Reply) error
+	// UnknownCommand checks an unknown SMTP command.
+	UnknownCommand(ctx context.Context, m *Mail, command string) (policy.Decision, error)
 }
 
 // Scan is one filter's work on one message, for use by one goroutine. The filter's timeout limits the total
@@ -94,7 +94,7 @@ type Finding struct {
 	Sender *mail.Address
 	// AddRcpt and RemoveRcpt list the recipients to add to and remove from the envelope.
 	AddRcpt, RemoveRcpt []mail.Address
-	known               map[mail.Address]bool // true if in AddRcpt, false if in RemoveRcpt
+	isAddedByAddress    map[mail.Address]bool // true if in AddRcpt, false if in RemoveRcpt
 	// Parameters holds the MAIL parameters for Sender and the RCPT parameters for addresses in AddRcpt, in
 	// SMTP syntax: "NOTIFY=NEVER".
 	Parameters struct {

@@ -21,9 +21,9 @@ func (f *Finding) AddRecipient(a mail.Address) {
 	switch {
 	case known && !added:
 		f.RemoveRcpt = slices.DeleteFunc(f.RemoveRcpt, func(b mail.Address) bool { return a == b })
-		delete(f.known, a) // an original recipient keeps its DSN parameters
+		delete(f.isAddedByAddress, a) // an original recipient keeps its DSN parameters
 	case !known:
-		f.AddRcpt, f.known[a] = append(f.AddRcpt, a), true
+		f.AddRcpt, f.isAddedByAddress[a] = append(f.AddRcpt, a), true
 	}
 }
 
@@ -42,22 +42,22 @@ func (f *Finding) RemoveRecipient(a mail.Address) {
 		f.AddRcpt = slices.DeleteFunc(f.AddRcpt, func(b mail.Address) bool { return a == b })
 	}
 	if added || !known {
-		f.RemoveRcpt, f.known[a] = append(f.RemoveRcpt, a), false
+		f.RemoveRcpt, f.isAddedByAddress[a] = append(f.RemoveRcpt, a), false
 	}
 }
 
 // recipientChange reports whether a is in AddRcpt, and whether it is in either AddRcpt or RemoveRcpt.
 func (f *Finding) recipientChange(a mail.Address) (added, known bool) {
-	if len(f.known) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.known == nil {
-		f.known = map[mail.Address]bool{}
+	if len(f.isAddedByAddress) != len(f.AddRcpt)+len(f.RemoveRcpt) || f.isAddedByAddress == nil {
+		f.isAddedByAddress = map[mail.Address]bool{}
 		for _, b := range f.AddRcpt {
-			f.known[b] = true
+			f.isAddedByAddress[b] = true
 		}
 		for _, b := range f.RemoveRcpt {
-			f.known[b] = false
+			f.isAddedByAddress[b] = false
 		}
 	}
-	added, known = f.known[a]
+	added, known = f.isAddedByAddress[a]
 	return added, known
 }
 
@@ -80,7 +80,7 @@ func (f *Finding) merge(name string, next Finding) {
 	if next.Body != nil {
 		f.Body = next.Body
 	}
-	if next.Decision.Do != "" && (f.Decision.Do == "" || next.Decision.Do != policy.Hold) {
+	if next.Decision.Verdict != "" && (f.Decision.Verdict == "" || next.Decision.Verdict != policy.Hold) {
 		f.Decision, f.Found = next.Decision, next.Found
 		f.Decision.Rule = name
 	}
@@ -116,21 +116,21 @@ func (f *Finding) applyToContent(content func() (io.Reader, error)) func() (io.R
 		if err != nil || len(edits) == 0 && body == nil {
 			return r, err
 		}
-		backoff := bufio.NewReader(r)
-		h, err := header.Read(backoff, maxHeaderBytes)
+		buffered := bufio.NewReader(r)
+		h, err := header.Read(buffered, maxHeaderBytes)
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the message header: %w", err)
 		}
 		h, _ = ApplyEdits(h, edits)
 		head := bytes.NewReader(h.Bytes())
 		if body == nil {
-			return io.MultiReader(head, backoff), nil
+			return io.MultiReader(head, buffered), nil
 		}
-		other, err := body()
+		newBody, err := body()
 		if err != nil {
 			return nil, fmt.Errorf("cannot read the replacement message body from a filter: %w", err)
 		}
-		return io.MultiReader(head, &autoCloser{other}), nil
+		return io.MultiReader(head, &autoCloser{newBody}), nil
 	}
 }
 

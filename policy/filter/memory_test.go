@@ -44,7 +44,7 @@ func TestLargeMessagesAreStreamed(t *testing.T) {
 	piece := []byte(strings.Repeat("a line of a text\r\n", 1600))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	l, err := chain.Begin(t.Context(), filtertest.Mail(), &policy.Input{})
+	l, err := chain.Begin(t.Context(), filtertest.SampleMail(), &policy.Input{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestLargeMessagesAreStreamed(t *testing.T) {
 	}
 	found, err := l.Finish(t.Context(), nil)
 	runtime.ReadMemStats(&after)
-	if err != nil || found.By["spam"].Score != 1 || <-seen < size || <-seen < size {
+	if err != nil || found.ByFilter["spam"].Score != 1 || <-seen < size || <-seen < size {
 		t.Fatalf("Finish() = %+v, %v; want score 1, with the whole message sent to both servers", found, err)
 	}
 	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 6<<20 {

@@ -61,7 +61,7 @@ func (ms *Meters) Watch(c Chain) {
 func (ms *Meters) Chain() Chain { return *ms.current.Load() }
 
 // observeAvailability reports to the gauge whether each server of the current chain is down.
-func (ms *Meters) observeAvailability(_ context.Context, to metric.Int64Observer) error {
+func (ms *Meters) observeAvailability(_ context.Context, observer metric.Int64Observer) error {
 	c := ms.current.Load()
 	if c == nil {
 		return nil
@@ -76,7 +76,7 @@ func (ms *Meters) observeAvailability(_ context.Context, to metric.Int64Observer
 			if down {
 				n = 1
 			}
-			to.Observe(n, metric.WithAttributes(attribute.String("filter", (*c)[i].Name), attribute.String("server", address)))
+			observer.Observe(n, metric.WithAttributes(attribute.String("filter", (*c)[i].Name), attribute.String("server", address)))
 		}
 	}
 	return nil
@@ -98,7 +98,7 @@ func (m *meter) count(outcome string) {
 
 // countResult records the outcome of a scan and the time since began, in the metrics and the trace.
 func (a *activeFilter) countResult(ctx context.Context, start time.Time, f *Finding) {
-	a.traceCall(ctx, "content", start, f.Decision.Do, a.err)
+	a.traceCall(ctx, "content", start, f.Decision.Verdict, a.err)
 	switch {
 	case a.meter == nil || errors.Is(a.err, context.Canceled):
 		return // metrics are disabled, or the result is not needed
@@ -107,8 +107,8 @@ func (a *activeFilter) countResult(ctx context.Context, start time.Time, f *Find
 	case a.tooLarge:
 		a.meter.count(outcomeTooLarge)
 		return
-	case f.Decision.Do != "":
-		a.meter.count(string(f.Decision.Do))
+	case f.Decision.Verdict != "":
+		a.meter.count(string(f.Decision.Verdict))
 	default:
 		a.meter.count(outcomeNone)
 	}

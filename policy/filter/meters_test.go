@@ -30,7 +30,7 @@ func TestMeters(t *testing.T) {
 	}
 	chain := Chain{
 		{Name: "spam", FailOpen: true, MaxSize: 5000, Filter: &fakeFilter{fails: []error{errors.New("broken"), errors.New("broken")}}},
-		{Name: "look", Modifies: true, Filter: served{&fakeFilter{finding: Finding{Decision: policy.Decision{Do: policy.Hold}}},
+		{Name: "look", Modifies: true, Filter: served{&fakeFilter{finding: Finding{Decision: policy.Decision{Verdict: policy.Hold}}},
 			NewServers(ServersOptions{Addresses: []string{"a:1", "b:1"}, Log: slog.New(slog.DiscardHandler)})}},
 	}
 	m.Watch(chain)
@@ -71,7 +71,7 @@ func TestMeters(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	chain[1].Filter.(served).servers.all[1].dead = true
+	chain[1].Filter.(served).servers.servers[1].isDown = true
 	v := read()
 	for name, want := range map[string]string{"spam error": "1", "spam none": "1", "spam too_large": "1", "spam": "2", "look hold": "3", "look": "3", "a:1": "0", "b:1": "1"} {
 		if v[name] != want {

@@ -14,7 +14,7 @@ func (n *Configured) Probe(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	servers := withServers.Servers().all
+	servers := withServers.Servers().servers
 	results := make(chan error)
 	for _, s := range servers {
 		go func() { results <- s.probe(ctx) }()
@@ -41,12 +41,12 @@ func (s *server) probe(ctx context.Context) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.scanErr != nil && time.Since(s.last) < maxBackoff {
+	if s.scanErr != nil && time.Since(s.lastFailedAt) < maxBackoff {
 		return s.scanErr
 	}
-	if s.dead {
-		s.dead = false
-		s.failed = 0
+	if s.isDown {
+		s.isDown = false
+		s.failures = 0
 	}
 	return nil
 }

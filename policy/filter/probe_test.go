@@ -28,7 +28,7 @@ func TestProbeFailsIfOnlyPingsWork(t *testing.T) {
 	h.pongs.Store(true)
 	f := filter.Configured{Filter: scanner.NewClamd(filtertest.Options(t, 100*time.Millisecond, filtertest.Listen(t, h.serve)))}
 	for range 5 {
-		if _, err := filtertest.Show(t, f.Filter, filtertest.Mail(), strings.NewReader(message)); err == nil {
+		if _, err := filtertest.Scan(t, f.Filter, filtertest.SampleMail(), strings.NewReader(message)); err == nil {
 			t.Fatal("the scan succeeded")
 		}
 	}

@@ -18,9 +18,9 @@ const maxBufferedBytes = 64 << 10
 
 // Scans runs the filters of a chain on one message. It belongs to one goroutine.
 type Scans struct {
-	ctx  context.Context
-	mail *Mail
-	all  []*activeFilter
+	ctx     context.Context
+	mail    *Mail
+	filters []*activeFilter
 	// buffered buffers the content until the scans begin.
 	buffered []byte
 	started  bool
@@ -43,12 +43,12 @@ type activeFilter struct {
 
 // Findings holds the results of a chain for one message.
 type Findings struct {
-	// By holds the results by filter name. Filters that did not run or were skipped after a failure have no
+	// ByFilter holds the results by filter name. Filters that did not run or were skipped after a failure have no
 	// entry.
-	By map[string]Finding
-	// All combines the milters' results: the last sender and body, all edits in order, and the verdict. Its
+	ByFilter map[string]Finding
+	// Combined combines the milters' results: the last sender and body, all edits in order, and the verdict. Its
 	// Decision names the filter as the rule.
-	All Finding
+	Combined Finding
 	// Skipped holds the error of each filter that failed and was skipped.
 	Skipped map[string]error
 }
@@ -57,7 +57,7 @@ type Findings struct {
 func (s *Scans) Write(p []byte) (int, error) {
 	s.size += int64(len(p))
 	switch {
-	case len(s.all) == 0:
+	case len(s.filters) == 0:
 		return len(p), nil
 	case !s.started && len(s.buffered)+len(p) <= maxBufferedBytes:
 		s.buffered = append(s.buffered, p...)
@@ -83,8 +83,8 @@ func (s *Scans) Write(p []byte) (int, error) {
 // streamingFilters returns the filters that see the content as it arrives: all scanners, and the first filter
 // that may modify it.
 func (s *Scans) streamingFilters() []*activeFilter {
-	subset, changed := make([]*activeFilter, 0, len(s.all)), false
-	for _, x := range s.all {
+	subset, changed := make([]*activeFilter, 0, len(s.filters)), false
+	for _, x := range s.filters {
 		if !x.Modifies || !changed {
 			subset = append(subset, x)
 		}
@@ -105,9 +105,9 @@ func (s *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 		defer mu.Unlock()
 		return content()
 	}
-	found := make([]Finding, len(s.all))
+	found := make([]Finding, len(s.filters))
 	var scanners sync.WaitGroup
-	for i, x := range s.all {
+	for i, x := range s.filters {
 		if !x.Modifies {
 			scanners.Go(func() {
 				start := time.Now()
@@ -116,16 +116,16 @@ func (s *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 			})
 		}
 	}
-	out := &Findings{By: map[string]Finding{}, Skipped: map[string]error{}}
+	out := &Findings{ByFilter: map[string]Finding{}, Skipped: map[string]error{}}
 	decided := s.runModifiers(ctx, reopen, found, out)
 	if decided {
 		cancel() // the scanners' results are not needed
 	}
 	scanners.Wait()
-	for i, x := range s.all {
+	for i, x := range s.filters {
 		switch {
 		case x.err == nil && x.scan != nil:
-			out.By[x.Name] = found[i]
+			out.ByFilter[x.Name] = found[i]
 		case decided && errors.Is(x.err, context.Canceled): // canceled above, so not a failure
 		case x.err != nil && x.FailOpen:
 			out.Skipped[x.Name] = x.err
@@ -140,7 +140,7 @@ func (s *Scans) Finish(ctx context.Context, content func() (io.Reader, error)) (
 // deferred or discarded it.
 func (s *Scans) runModifiers(ctx context.Context, content func() (io.Reader, error), found []Finding, out *Findings) bool {
 	first := true
-	for i, x := range s.all {
+	for i, x := range s.filters {
 		if !x.Modifies {
 			continue
 		}
@@ -148,7 +148,7 @@ func (s *Scans) runModifiers(ctx context.Context, content func() (io.Reader, err
 		if first {
 			found[i] = x.finish(ctx, s, content)
 		} else {
-			found[i] = x.scanWhole(ctx, s, out.All.applyToMail(s.mail), out.All.applyToContent(content))
+			found[i] = x.scanWhole(ctx, s, out.Combined.applyToMail(s.mail), out.Combined.applyToContent(content))
 		}
 		first = false
 		x.countResult(ctx, start, &found[i])
@@ -156,8 +156,8 @@ func (s *Scans) runModifiers(ctx context.Context, content func() (io.Reader, err
 			return false
 		}
 		x.limitDiscard(&found[i])
-		out.All.merge(x.Name, found[i])
-		switch out.All.Decision.Do {
+		out.Combined.merge(x.Name, found[i])
+		switch out.Combined.Decision.Verdict {
 		case policy.Reject, policy.Defer, policy.Discard:
 			return true
 		}
@@ -167,7 +167,7 @@ func (s *Scans) runModifiers(ctx context.Context, content func() (io.Reader, err
 
 // Close aborts unfinished scans and releases replacement bodies.
 func (s *Scans) Close() error {
-	for _, x := range s.all {
+	for _, x := range s.filters {
 		x.close()
 	}
 	return nil
@@ -184,7 +184,7 @@ func (a *activeFilter) begin(ctx context.Context, m *Mail) {
 // limitDiscard turns a discard into the removal of the filter's own recipients, if the message also has
 // others.
 func (a *activeFilter) limitDiscard(f *Finding) {
-	if f.Decision.Do != policy.Discard || len(a.excluded) == 0 {
+	if f.Decision.Verdict != policy.Discard || len(a.excluded) == 0 {
 		return
 	}
 	f.Decision = policy.Decision{}
@@ -263,14 +263,14 @@ var errScanEnded = errors.New("the filter has finished and needs no more of the 
 
 // scanWriter writes to an activeFilter until it fails or its size limit is exceeded.
 type scanWriter struct {
-	to   *activeFilter
-	size int64
+	filter *activeFilter
+	size   int64
 }
 
 // Write implements io.Writer.
 func (w *scanWriter) Write(p []byte) (int, error) {
 	w.size += int64(len(p))
-	if w.to.write(w.size, p); w.to.err != nil || w.to.tooLarge {
+	if w.filter.write(w.size, p); w.filter.err != nil || w.filter.tooLarge {
 		return 0, errScanEnded
 	}
 	return len(p), nil

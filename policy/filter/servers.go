@@ -56,7 +56,7 @@ type ServersOptions struct {
 // for it.
 type Servers struct {
 	o           ServersOptions
-	all         []*server
+	servers     []*server
 	systemRoots textfile.SystemRoots
 }
 
@@ -66,19 +66,19 @@ type server struct {
 	address string
 
 	mu sync.Mutex
-	// failed counts consecutive failures, and last is the time of the latest. No mail is sent to a dead
+	// failures counts consecutive failures, and last is the time of the latest. No mail is sent to a dead
 	// server.
-	failed int
-	last   time.Time
-	dead   bool
-	// relapses counts how often the server was marked dead since its last success. From the second time it
+	failures     int
+	lastFailedAt time.Time
+	isDown       bool
+	// timesMarkedDown counts how often the server was marked dead since its last success. From the second time it
 	// gets one message at a time, and probing reports that it has one.
-	relapses int
-	probing  bool
+	timesMarkedDown int
+	probing         bool
 	// scanErr is set if failed scans, rather than a failed connection, last marked the server dead.
 	scanErr error
-	// lastNeeded is when mail last needed the server.
-	lastNeeded time.Time
+	// lastNeededAt is when mail last needed the server.
+	lastNeededAt time.Time
 }
 
 // NewServers returns the Servers for o, without connecting to any.
@@ -89,7 +89,7 @@ func NewServers(o ServersOptions) *Servers {
 	}
 	s := &Servers{o: o}
 	for _, a := range o.Addresses {
-		s.all = append(s.all, &server{owner: s, address: a})
+		s.servers = append(s.servers, &server{owner: s, address: a})
 	}
 	return s
 }
@@ -99,7 +99,7 @@ func NewServers(o ServersOptions) *Servers {
 func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 	var reason []string
 	for _, failed := range []bool{false, true} {
-		for _, x := range s.all {
+		for _, x := range s.servers {
 			if !x.tryAcquire(failed) {
 				continue
 			}
@@ -124,9 +124,9 @@ func (s *Servers) Dial(ctx context.Context) (*Conn, error) {
 // Down yields each server's address and whether it is down.
 func (s *Servers) Down() iter.Seq2[string, bool] {
 	return func(yield func(string, bool) bool) {
-		for _, x := range s.all {
+		for _, x := range s.servers {
 			x.mu.Lock()
-			down := x.dead
+			down := x.isDown
 			x.mu.Unlock()
 			if !yield(x.address, down) {
 				return
@@ -140,11 +140,11 @@ func (s *Servers) Down() iter.Seq2[string, bool] {
 func (s *server) tryAcquire(failed bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastNeeded = time.Now()
-	if s.dead || s.probing || (s.failed > 0 && time.Since(s.last) < avoidPeriod) != failed {
+	s.lastNeededAt = time.Now()
+	if s.isDown || s.probing || (s.failures > 0 && time.Since(s.lastFailedAt) < avoidPeriod) != failed {
 		return false
 	}
-	s.probing = s.relapses > 1
+	s.probing = s.timesMarkedDown > 1
 	return true
 }
 
@@ -189,7 +189,7 @@ func (s *server) release() {
 func (s *server) recordSuccess() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failed, s.relapses, s.probing = 0, 0, false
+	s.failures, s.timesMarkedDown, s.probing = 0, 0, false
 	s.scanErr = nil
 }
 
@@ -198,18 +198,18 @@ func (s *server) recordSuccess() {
 func (s *server) recordFailure(reason error, down bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.probing, s.last = false, time.Now()
-	if s.failed++; s.dead || !down && s.failed < maxFailures && s.relapses < 2 {
+	s.probing, s.lastFailedAt = false, time.Now()
+	if s.failures++; s.isDown || !down && s.failures < maxFailures && s.timesMarkedDown < 2 {
 		return
 	}
-	s.dead = true
-	s.relapses++
+	s.isDown = true
+	s.timesMarkedDown++
 	s.scanErr = nil
 	if !down {
 		s.scanErr = reason
 	}
 	s.owner.o.Log.Warn("filter server is unavailable", "filter", s.owner.o.Name, "server", s.address, "error", reason)
-	go s.probeUntilRecovered(s.relapses)
+	go s.probeUntilRecovered(s.timesMarkedDown)
 }
 
 // probeUntilRecovered pings a dead server with backoff until it responds or no mail needs it anymore. In both
@@ -224,9 +224,9 @@ func (s *server) probeUntilRecovered(relapses int) {
 		backoff = min(max(2*backoff, minBackoff), maxBackoff)
 		err := s.ping(context.Background())
 		s.mu.Lock()
-		unwanted := time.Since(s.lastNeeded) > demandWindow
+		unwanted := time.Since(s.lastNeededAt) > demandWindow
 		if err == nil || unwanted {
-			s.dead, s.failed = false, 0
+			s.isDown, s.failures = false, 0
 		}
 		s.mu.Unlock()
 		if err == nil {

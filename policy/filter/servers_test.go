@@ -44,7 +44,7 @@ func TestHangingServerIsSkippedUntilItRecovers(t *testing.T) {
 	h.hangs.Store(true)
 	f := scanner.NewClamd(filtertest.Options(t, 100*time.Millisecond, filtertest.Listen(t, h.serve)))
 	show := func() error {
-		_, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(message))
+		_, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(message))
 		return err
 	}
 	var err error
@@ -79,7 +79,7 @@ func TestFailoverToNextServer(t *testing.T) {
 	gone := filtertest.Listen(t, func(net.Conn) {})
 	for range 3 {
 		f := scanner.NewClamd(filtertest.Options(t, time.Minute, testenv.ReserveAddress(t).String(), gone, filtertest.Listen(t, second.serve)))
-		if _, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(message)); err != nil {
+		if _, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(message)); err != nil {
 			t.Error(err)
 		}
 	}

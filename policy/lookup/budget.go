@@ -20,8 +20,8 @@ type Budget struct {
 // NewBudget returns a Budget of this many queries.
 func NewBudget(queries int) *Budget { return &Budget{limit: int64(queries)} }
 
-// Withheld returns the number of queries that have failed because the budget was spent.
-func (b *Budget) Withheld() int64 {
+// DeniedQueries returns the number of queries that have failed because the budget was spent.
+func (b *Budget) DeniedQueries() int64 {
 	if b == nil {
 		return 0
 	}
@@ -48,7 +48,7 @@ type budgetedSource struct {
 // Lookup implements Source.
 func (s budgetedSource) Lookup(ctx context.Context, key string) ([]string, error) {
 	if s.budget.requested.Add(1) > s.budget.limit {
-		return nil, MarkQueryError(errBudgetSpent) // a backoff would hide later queries from Withheld
+		return nil, MarkQueryError(errBudgetSpent) // a backoff would hide later queries from DeniedQueries
 	}
 	return s.Source.Lookup(ctx, key)
 }

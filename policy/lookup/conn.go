@@ -40,7 +40,7 @@ func (c *ldapConn) close() {
 }
 
 // parseServerURL returns the scheme of an LDAP URL, and the network and address to dial.
-func parseServerURL(server string) (scheme, network, at string, err error) {
+func parseServerURL(server string) (scheme, network, address string, err error) {
 	if rest, ok := strings.CutPrefix(server, "ldapi://"); ok {
 		// The escaped socket path takes the place of the host. An unescaped path is accepted too.
 		path := rest
@@ -67,7 +67,7 @@ func parseServerURL(server string) (scheme, network, at string, err error) {
 }
 
 // dial connects to a server and binds as name with the configured password. If name is "", it stays anonymous.
-func (s *LDAPSource) dial(ctx context.Context, server, name string) (*ldapConn, error) {
+func (s *LDAPSource) dial(ctx context.Context, server, bindDN string) (*ldapConn, error) {
 	scheme, network, at, err := parseServerURL(server)
 	if err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func (s *LDAPSource) dial(ctx context.Context, server, name string) (*ldapConn, 
 		c.Conn = ldap.NewConn(raw, false)
 	}
 	c.Start()
-	if err := s.startSession(ctx, c, config, startTLS, name); err != nil {
+	if err := s.startSession(ctx, c, config, startTLS, bindDN); err != nil {
 		c.close()
 		return nil, explainTimeout(ctx, err)
 	}
@@ -107,12 +107,12 @@ func (s *LDAPSource) dial(ctx context.Context, server, name string) (*ldapConn, 
 
 // tlsConfig returns the TLS configuration for the server at the given address, with the current CA
 // certificates.
-func (s *LDAPSource) tlsConfig(at string) (*tls.Config, error) {
+func (s *LDAPSource) tlsConfig(address string) (*tls.Config, error) {
 	config := s.o.TLS.Clone()
 	if config == nil {
 		config = &tls.Config{}
 	}
-	if host, _, err := net.SplitHostPort(at); err == nil && config.ServerName == "" {
+	if host, _, err := net.SplitHostPort(address); err == nil && config.ServerName == "" {
 		config.ServerName = host
 	}
 	roots, err := s.roots.current()
@@ -123,16 +123,16 @@ func (s *LDAPSource) tlsConfig(at string) (*tls.Config, error) {
 }
 
 // startSession runs STARTTLS if startTLS is set, and binds as name unless that is "".
-func (s *LDAPSource) startSession(ctx context.Context, c *ldapConn, config *tls.Config, startTLS bool, name string) error {
+func (s *LDAPSource) startSession(ctx context.Context, c *ldapConn, config *tls.Config, startTLS bool, bindDN string) error {
 	c.SetTimeout(timeLeft(ctx))
 	if startTLS {
 		if err := c.StartTLS(config); err != nil {
 			return fmt.Errorf("STARTTLS failed: %w", err)
 		}
 	}
-	if name != "" {
-		if err := c.Bind(name, s.o.Password); err != nil {
-			return fmt.Errorf("cannot bind as %s: %w", name, err)
+	if bindDN != "" {
+		if err := c.Bind(bindDN, s.o.Password); err != nil {
+			return fmt.Errorf("cannot bind as %s: %w", bindDN, err)
 		}
 	}
 	return nil
@@ -298,8 +298,8 @@ func (c *ldapConn) attributeValues(ctx context.Context, entry *ldap.Entry, name 
 	for from := 0; ; {
 		next := 0
 		for _, a := range entry.Attributes {
-			begins, follows, ok := matchAttribute(a.Name, name)
-			if !ok || begins != from {
+			rangeStart, nextRangeStart, ok := matchAttribute(a.Name, name)
+			if !ok || rangeStart != from {
 				continue
 			}
 			for _, v := range a.Values {
@@ -307,7 +307,7 @@ func (c *ldapConn) attributeValues(ctx context.Context, entry *ldap.Entry, name 
 					values = append(values, v)
 				}
 			}
-			next = max(next, follows)
+			next = max(next, nextRangeStart)
 		}
 		if next <= from || len(values) > maxLDAPValues {
 			return values, nil
@@ -329,7 +329,7 @@ func (c *ldapConn) attributeValues(ctx context.Context, entry *ldap.Entry, name 
 // matchAttribute reports whether name is the wanted attribute, possibly with additional options (RFC 4512,
 // section 2.5). With a range option, begins is the index of its first value, and follows the start of the next
 // range, or 0 if there is none.
-func matchAttribute(name, wanted string) (begins, follows int, ok bool) {
+func matchAttribute(name, wanted string) (rangeStart, nextRangeStart int, ok bool) {
 	base, options, _ := strings.Cut(strings.ToLower(name), ";")
 	want, needed, _ := strings.Cut(strings.ToLower(wanted), ";")
 	if base != want {
@@ -344,10 +344,10 @@ func matchAttribute(name, wanted string) (begins, follows int, ok bool) {
 	if _, text, found := strings.Cut(options, ";range="); found {
 		text, _, _ = strings.Cut(text, ";")
 		first, last, _ := strings.Cut(text, "-")
-		begins, _ = strconv.Atoi(first)
+		rangeStart, _ = strconv.Atoi(first)
 		if end, err := strconv.Atoi(last); err == nil {
-			follows = end + 1
+			nextRangeStart = end + 1
 		}
 	}
-	return begins, follows, true
+	return rangeStart, nextRangeStart, true
 }

@@ -197,11 +197,11 @@ func (s *LDAPSource) runWithFailover(ctx context.Context, q ldapOperation) ([]st
 }
 
 // attemptDelay returns how long to wait before the next attempt, given the number of attempts that remain.
-func attemptDelay(ctx context.Context, more int) time.Duration {
+func attemptDelay(ctx context.Context, remainingAttempts int) time.Duration {
 	deadline, _ := ctx.Deadline()
 	left := time.Until(deadline)
-	if more == 0 {
+	if remainingAttempts == 0 {
 		return max(left, 0) + time.Second // ctx ends first
 	}
-	return min(hedgeDelay, left/time.Duration(more+1))
+	return min(hedgeDelay, left/time.Duration(remainingAttempts+1))
 }

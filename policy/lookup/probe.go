@@ -18,6 +18,6 @@ func (t *Table) Probe(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.failures = 0
-	t.until = time.Time{}
+	t.backoffUntil = time.Time{}
 	return nil
 }

@@ -35,7 +35,7 @@ func (r *rootCAs) current() (*x509.CertPool, error) {
 	}
 	var pool *x509.CertPool
 	if err == nil {
-		pool, err = textfile.Roots(r.path)
+		pool, err = textfile.LoadRoots(r.path)
 	}
 	switch {
 	case err == nil:

@@ -15,8 +15,8 @@ type ldapServer struct {
 	idle  chan *ldapConn
 
 	mu sync.Mutex
-	// failed is the time of the last failure, or zero if the server has responded since.
-	failed time.Time
+	// failedAt is the time of the last failure, or zero if the server has responded since.
+	failedAt time.Time
 }
 
 // avoidPeriod is how long a server is tried last after a failure.
@@ -30,14 +30,14 @@ func newLDAPServer(url string, connections int) *ldapServer {
 func (s *ldapServer) setFailed(failed time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.failed = failed
+	s.failedAt = failed
 }
 
 // failedRecently reports whether the server failed within avoidPeriod.
 func (s *ldapServer) failedRecently(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.failed.IsZero() && now.Sub(s.failed) < avoidPeriod
+	return !s.failedAt.IsZero() && now.Sub(s.failedAt) < avoidPeriod
 }
 
 // putIdle adds a connection to the pool, or closes it if the pool is full.
@@ -64,9 +64,9 @@ func (s *ldapServer) closeIdle() {
 // ldapAttempt is one try of an operation on a server.
 type ldapAttempt struct {
 	*ldapServer
-	// open allows an idle connection to be reused. It may be dead, because firewalls drop connections
+	// mayReuse allows an idle connection to be reused. It may be dead, because firewalls drop connections
 	// silently.
-	open bool
+	mayReuse bool
 }
 
 // planAttempts returns the attempts in order: first the healthy servers, then again with new connections those
@@ -91,7 +91,7 @@ func (s *LDAPSource) planAttempts(now time.Time) []ldapAttempt {
 // required a new connection.
 func (a ldapAttempt) markSlow() {
 	a.closeIdle()
-	if !a.open {
+	if !a.mayReuse {
 		a.setFailed(time.Now())
 	}
 }
@@ -125,8 +125,8 @@ func (a ldapAttempt) runSearch(ctx context.Context, s *LDAPSource, filter string
 		return nil, err
 	}
 	defer release()
-	for open := a.open; ; open = false {
-		c, reused, err := a.connection(ctx, s, open)
+	for mayReuse := a.mayReuse; ; mayReuse = false {
+		c, reused, err := a.connection(ctx, s, mayReuse)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", a.url, err)
 		}
@@ -143,8 +143,8 @@ func (a ldapAttempt) runSearch(ctx context.Context, s *LDAPSource, filter string
 }
 
 // connection returns an idle connection if open is true and there is one, and otherwise a new one.
-func (a ldapAttempt) connection(ctx context.Context, s *LDAPSource, open bool) (c *ldapConn, reused bool, err error) {
-	for open {
+func (a ldapAttempt) connection(ctx context.Context, s *LDAPSource, mayReuse bool) (c *ldapConn, reused bool, err error) {
+	for mayReuse {
 		select {
 		case c := <-a.idle:
 			if c.IsClosing() {
@@ -152,7 +152,7 @@ func (a ldapAttempt) connection(ctx context.Context, s *LDAPSource, open bool) (
 			}
 			return c, true, nil
 		default:
-			open = false
+			mayReuse = false
 		}
 	}
 	c, err = s.dial(ctx, a.url, s.o.BindDN)

@@ -70,17 +70,17 @@ type Table struct {
 
 	mu    sync.Mutex
 	cache map[string]cacheEntry
-	// values is the total number of values in the cache.
-	values int
+	// cachedValues is the total number of values in the cache.
+	cachedValues int
 	// failures counts consecutive failures, until is the end of the backoff, and lastErr is the latest error.
-	failures int
-	until    time.Time
-	lastErr  error
+	failures     int
+	backoffUntil time.Time
+	lastErr      error
 }
 
 type cacheEntry struct {
-	values []string
-	until  time.Time
+	values    []string
+	expiresAt time.Time
 }
 
 // NewTable returns a Table with an empty cache.
@@ -131,7 +131,7 @@ func (t *Table) lookupKey(ctx context.Context, key string) ([]string, error) {
 	t.mu.Lock()
 	a, ok := t.cache[key]
 	t.mu.Unlock()
-	if ok && t.o.Now().Before(a.until) {
+	if ok && t.o.Now().Before(a.expiresAt) {
 		t.count(ctx, "kept")
 		return a.values, nil
 	}
@@ -182,12 +182,12 @@ func (t *Table) query(ctx context.Context, key string) ([]string, error) {
 		t.recordFailureLocked(err)
 		return nil, err
 	}
-	t.failures, t.until = 0, time.Time{}
-	keep := t.o.CacheTTL
+	t.failures, t.backoffUntil = 0, time.Time{}
+	ttl := t.o.CacheTTL
 	if len(values) == 0 {
-		keep = t.o.NegativeTTL
+		ttl = t.o.NegativeTTL
 	}
-	t.cacheLocked(key, cacheEntry{values, t.o.Now().Add(keep)})
+	t.cacheLocked(key, cacheEntry{values, t.o.Now().Add(ttl)})
 	return values, nil
 }
 
@@ -200,10 +200,10 @@ func (t *Table) checkBackoff() error {
 	switch {
 	case t.failures < maxFailures:
 		return nil
-	case now.Before(t.until):
+	case now.Before(t.backoffUntil):
 		return fmt.Errorf("backing off after %d consecutive failures; last error: %w", t.failures, t.lastErr)
 	}
-	t.until = now.Add(t.o.Timeout) // this query is the probe
+	t.backoffUntil = now.Add(t.o.Timeout) // this query is the probe
 	return nil
 }
 
@@ -220,21 +220,21 @@ func (t *Table) recordFailureLocked(err error) {
 		if n := t.failures - maxFailures; n < 5 {
 			backoff = min(maxBackoff, minBackoff<<n)
 		}
-		t.until = t.o.Now().Add(backoff)
+		t.backoffUntil = t.o.Now().Add(backoff)
 	}
 }
 
 // cacheLocked caches a result. If the cache is full, it evicts expired entries and then arbitrary ones.
 func (t *Table) cacheLocked(key string, a cacheEntry) {
 	now := t.o.Now()
-	if !a.until.After(now) {
+	if !a.expiresAt.After(now) {
 		return
 	}
 	t.evictLocked(key)
-	full := func() bool { return len(t.cache) >= maxCachedKeys || t.values+len(a.values) > maxCachedValues }
+	full := func() bool { return len(t.cache) >= maxCachedKeys || t.cachedValues+len(a.values) > maxCachedValues }
 	if full() {
 		for old, x := range t.cache {
-			if !x.until.After(now) {
+			if !x.expiresAt.After(now) {
 				t.evictLocked(old)
 			}
 		}
@@ -246,12 +246,12 @@ func (t *Table) cacheLocked(key string, a cacheEntry) {
 		}
 	}
 	t.cache[key] = a
-	t.values += len(a.values)
+	t.cachedValues += len(a.values)
 }
 
 // evictLocked removes key from the cache.
 func (t *Table) evictLocked(key string) {
-	t.values -= len(t.cache[key].values)
+	t.cachedValues -= len(t.cache[key].values)
 	delete(t.cache, key)
 }
 

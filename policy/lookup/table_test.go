@@ -186,7 +186,7 @@ func TestCacheLimitsKeys(t *testing.T) {
 		table := NewTable(Options{Source: &fakeSource{}, NegativeTTL: time.Hour})
 		table.mu.Lock()
 		for i := range maxCachedKeys + 100 {
-			table.cacheLocked(fmt.Sprint(i), cacheEntry{until: time.Now().Add(time.Hour)})
+			table.cacheLocked(fmt.Sprint(i), cacheEntry{expiresAt: time.Now().Add(time.Hour)})
 		}
 		n := len(table.cache)
 		table.mu.Unlock()
@@ -208,8 +208,8 @@ func TestCacheLimitsValues(t *testing.T) {
 				t.Errorf("Find(%s) = %d values, %v; want all values", key, len(values), err)
 			}
 		}
-		if len(table.cache) != 2 || table.values != maxCachedValues*4/5 || b.queryCount() != 4 {
-			t.Errorf("the cache has %d keys with %d values after %d queries, want 2 with %d after 4", len(table.cache), table.values, b.queryCount(), maxCachedValues*4/5)
+		if len(table.cache) != 2 || table.cachedValues != maxCachedValues*4/5 || b.queryCount() != 4 {
+			t.Errorf("the cache has %d keys with %d values after %d queries, want 2 with %d after 4", len(table.cache), table.cachedValues, b.queryCount(), maxCachedValues*4/5)
 		}
 	})
 }

@@ -37,12 +37,12 @@ const (
 	Suppress         Action = "suppress"
 )
 
-// Slows reports whether the action reduces the sending rate to the destination.
-func (a Action) Slows() bool { return a == Slow || a == Pause }
+// ReducesRate reports whether the action reduces the sending rate to the destination.
+func (a Action) ReducesRate() bool { return a == Slow || a == Pause }
 
-// SparesOtherHosts reports whether the destination's other hosts are skipped, because they would give the same
+// SkipsOtherHosts reports whether the destination's other hosts are skipped, because they would give the same
 // reply.
-func (a Action) SparesOtherHosts() bool { return a.Slows() || a == FewerConnections || a == Wait }
+func (a Action) SkipsOtherHosts() bool { return a.ReducesRate() || a == FewerConnections || a == Wait }
 
 // Meanings lists all meanings with their default scopes and actions.
 var Meanings = []struct {
@@ -91,7 +91,7 @@ func (a Action) forReplyClass(permanent bool) Action {
 	switch {
 	case !permanent && (a == GiveUp || a == Suppress):
 		return Retry
-	case permanent && a != Suppress && a != OtherAddress && !a.Slows():
+	case permanent && a != Suppress && a != OtherAddress && !a.ReducesRate():
 		return GiveUp
 	}
 	return a
@@ -115,9 +115,9 @@ func defaultAction(m Meaning, s Scope) Action {
 			continue
 		}
 		switch {
-		case !s.Narrow() || x.Scope.Narrow():
+		case !s.IsNarrow() || x.Scope.IsNarrow():
 			return x.Action
-		case x.Action.SparesOtherHosts():
+		case x.Action.SkipsOtherHosts():
 			return Wait
 		default:
 			return Retry

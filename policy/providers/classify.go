@@ -25,8 +25,8 @@ const (
 // scopeNames lists the values that a rule's scope may have.
 var scopeNames = []string{"recipient", "message", "sender", "connection", "account", "ip"}
 
-// Narrow reports whether replies of this scope say nothing about other mail for the same destination.
-func (s Scope) Narrow() bool { return s == ScopeRecipient || s == ScopeMessage || s == ScopeSender }
+// IsNarrow reports whether replies of this scope say nothing about other mail for the same destination.
+func (s Scope) IsNarrow() bool { return s == ScopeRecipient || s == ScopeMessage || s == ScopeSender }
 
 // Stage is the point in an SMTP session at which a reply arrived.
 type Stage uint8
@@ -59,7 +59,7 @@ type Source struct {
 // act on it. The zero Class stands for a positive reply or none.
 type Class struct {
 	// Rule is the rule that matched, or nil. It must not be modified.
-	Rule *Row `json:"Rule"`
+	Rule *Rule `json:"Rule"`
 	// Meaning and Action are "" if the reply is not recognized.
 	Meaning Meaning `json:"Meaning"`
 	Scope   Scope   `json:"Scope"`
@@ -70,30 +70,30 @@ type Class struct {
 	Custom bool `json:"Custom"`
 }
 
-// Limit reports whether the reply is about a limit on all of our mail to the destination. The message itself is
+// IsDestinationLimit reports whether the reply is about a limit on all of our mail to the destination. The message itself is
 // acceptable, and can be sent as soon as the limit allows.
-func (c Class) Limit() bool {
-	return c.Temporary && !c.Scope.Narrow() && c.Action != Wait && c.Action != Retry &&
+func (c Class) IsDestinationLimit() bool {
+	return c.Temporary && !c.Scope.IsNarrow() && c.Action != Wait && c.Action != Retry &&
 		slices.Contains([]Meaning{TooFast, Quota, TooManyConnections, TooManyMessages}, c.Meaning)
 }
 
-// Blames reports whether the host objects to us or to the content of our mail, as opposed to a problem with
+// BlamesUs reports whether the host objects to us or to the content of our mail, as opposed to a problem with
 // one address or with the host.
-func (c Class) Blames() bool {
+func (c Class) BlamesUs() bool {
 	return c.Scope != ScopeRecipient && c.Scope != ScopeSender && slices.Contains([]Meaning{TooFast, Reputation, Listed, Policy}, c.Meaning)
 }
 
-// FaultsSubmitter reports whether the reply counts against the submitter of the message: it is about the
+// BlamesSubmitter reports whether the reply counts against the submitter of the message: it is about the
 // message or one of its addresses, and reports neither a sending limit nor a problem of the host. That is
 // assumed of a failure without a reply.
-func (c Class) FaultsSubmitter() bool {
+func (c Class) BlamesSubmitter() bool {
 	switch c.Meaning {
 	case TooFast, Quota, TooManyRecipients, Later:
 		return false
 	case Trouble:
 		return c.Scope == ScopeRecipient
 	}
-	return c.Scope == "" || c.Scope.Narrow()
+	return c.Scope == "" || c.Scope.IsNarrow()
 }
 
 // RejectsRecipient reports whether the reply is recognized as being about the recipient, so that it would be the
@@ -107,8 +107,8 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 		return Class{}
 	}
 	c := Class{Scope: ScopeRecipient, Temporary: r.Transient()}
-	if row := t.findRow(from, r); row != nil {
-		c.Rule = &row.Row
+	if row := t.findRule(from, r); row != nil {
+		c.Rule = &row.Rule
 		c.Custom = row.custom
 		c.Meaning, c.Scope, c.Action = c.Rule.Meaning, c.Rule.Scope, c.Rule.Action
 		c.Temporary = c.Temporary || c.Rule.Temporary && c.Action != GiveUp && c.Action != Suppress
@@ -123,12 +123,12 @@ func (t *Table) Classify(from Source, r mail.Reply) Class {
 	return c
 }
 
-// findRow returns the first rule that matches r, or nil.
-func (t *Table) findRow(from Source, r mail.Reply) *compiledRow {
+// findRule returns the first rule that matches r, or nil.
+func (t *Table) findRule(from Source, r mail.Reply) *compiledRule {
 	line := Normalize(r)
 	var missed *regexp.Regexp // consecutive rules can share a costly pattern
-	for i := range t.rows {
-		c := &t.rows[i]
+	for i := range t.rules {
+		c := &t.rules[i]
 		// At a host where we have no account, a quota is the recipient's.
 		if (c.Provider != "" && c.Provider != from.Provider) || (c.Meaning == Quota && !from.Relay) || c.match == missed {
 			continue
@@ -152,7 +152,7 @@ func (t *Table) meaningOfCode(stage Stage, r mail.Reply) Meaning {
 		return MailboxFull
 	case detail == "5.3", detail == "" && stage == AtRcpt && (r.Code == 452 || r.Code == 552):
 		return TooManyRecipients
-	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rows, func(c compiledRow) bool { return c.Meaning == NoSuchAddress }):
+	case r.Enhanced == "5.1.1" && !slices.ContainsFunc(t.rules, func(c compiledRule) bool { return c.Meaning == NoSuchAddress }):
 		// If there are such rules, they have found that the text contradicts the code.
 		if !contradictsMissingMailbox.MatchString(Normalize(r)) {
 			return NoSuchAddress
@@ -212,7 +212,7 @@ func namesAddress(r mail.Reply, address string) bool {
 // NamesOnlySender reports whether the reply contains the sender's address but not the recipient's. Hosts that
 // verify the sender often reject it in reply to RCPT, in the words that they use for a missing recipient.
 func NamesOnlySender(r mail.Reply, sender, rcpt mail.Address) bool {
-	names := func(a mail.Address) bool { return namesAddress(r, a.String()) || namesAddress(r, a.InASCII().String()) }
+	names := func(a mail.Address) bool { return namesAddress(r, a.String()) || namesAddress(r, a.ToASCII().String()) }
 	return names(sender) && !names(rcpt)
 }
 

@@ -93,9 +93,9 @@ func TestScopes(t *testing.T) {
 }
 
 func TestBuiltInRulesStayWithinTheirScope(t *testing.T) {
-	for _, r := range table(t, Settings{}).Rows() {
+	for _, r := range table(t, Settings{}).Rules() {
 		wide := r.Action != Retry && r.Action != Wait && r.Action != GiveUp && r.Action != Suppress
-		if wide && r.Scope.Narrow() || r.Action == Suppress && r.Scope != ScopeRecipient || r.Action == OtherAddress && r.Scope != ScopeIP {
+		if wide && r.Scope.IsNarrow() || r.Action == Suppress && r.Scope != ScopeRecipient || r.Action == OtherAddress && r.Scope != ScopeIP {
 			t.Errorf("rule %s has the action %s in scope %s", r.Name, r.Action, r.Scope)
 		}
 	}
@@ -108,9 +108,9 @@ func TestSettingsChangeScopeAndPermanence(t *testing.T) {
 		do        Action
 		temporary bool
 	}{
-		{Settings{Replies: []Row{{Name: "rate", Scope: ScopeSender}}}, "450 rate limit exceeded", Wait, true},
-		{Settings{Replies: []Row{{Name: "mine", Match: "E17", Meaning: Quota, Temporary: true}}}, "550 E17", Slow, true},
-		{Settings{Replies: []Row{{Name: "account-quota", Action: GiveUp}}}, "550 daily quota exceeded", GiveUp, false},
+		{Settings{Replies: []Rule{{Name: "rate", Scope: ScopeSender}}}, "450 rate limit exceeded", Wait, true},
+		{Settings{Replies: []Rule{{Name: "mine", Match: "E17", Meaning: Quota, Temporary: true}}}, "550 E17", Slow, true},
+		{Settings{Replies: []Rule{{Name: "account-quota", Action: GiveUp}}}, "550 daily quota exceeded", GiveUp, false},
 		{Settings{Use: "none"}, "550 5.1.1 no", Suppress, false},
 	} {
 		reply, _ := ParseReply(c.reply)
@@ -152,7 +152,7 @@ func TestProviderRepliesKeepTheirScope(t *testing.T) {
 // next upstream.
 func TestSuppressionNeedsEvidence(t *testing.T) {
 	all := table(t, Settings{})
-	for _, r := range all.Rows() {
+	for _, r := range all.Rules() {
 		if r.Action == Suppress && !strings.Contains(r.Unless, notMailbox) {
 			t.Errorf("rule %s suppresses recipients, but its \"unless\" lacks notMailbox", r.Name)
 		}

@@ -11,7 +11,7 @@ func checkScope(t *testing.T, all *Table, from Source, stages []Stage, scope Sco
 	for line := range strings.Lines(replies) {
 		reply, _ := ParseReply(line)
 		for _, from.Stage = range stages {
-			if got := all.Classify(from, reply); got.Scope != scope || got.Temporary != temporary || got.Limit() == scope.Narrow() {
+			if got := all.Classify(from, reply); got.Scope != scope || got.Temporary != temporary || got.IsDestinationLimit() == scope.IsNarrow() {
 				t.Errorf("Classify(%+v, %s) = %+v by rule %q, want scope %s and temporary %t", from, reply, got, ruleName(got), scope, temporary)
 			}
 		}
@@ -96,6 +96,6 @@ func TestBareRateLimitDependsOnStage(t *testing.T) {
 }
 
 func TestLoginLeavesOperatorRulesAlone(t *testing.T) {
-	all := table(t, Settings{Replies: []Row{{Name: "mine", Match: "quota", Meaning: Quota, Scope: ScopeSender}, {Name: "sender-rate", Action: GiveUp}}})
+	all := table(t, Settings{Replies: []Rule{{Name: "mine", Match: "quota", Meaning: Quota, Scope: ScopeSender}, {Name: "sender-rate", Action: GiveUp}}})
 	checkScope(t, all, loggedIn, inTransaction, ScopeSender, false, "550 User a@b.example has used its daily quota\n550 Sender rate limit exceeded")
 }

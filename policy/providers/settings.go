@@ -18,14 +18,14 @@ import (
 //go:embed table.yaml
 var tableFile string
 
-// builtIn returns table.yaml with its concepts expanded.
-func builtIn() []byte { return []byte(expandConcepts(tableFile)) }
+// builtInYAML returns table.yaml with its concepts expanded.
+func builtInYAML() []byte { return []byte(expandConcepts(tableFile)) }
 
 // Settings is the known_sites section of the configuration. table.yaml has the same format.
 type Settings struct {
 	Use       string     `yaml:"use" json:"use,omitempty" type:"keyword" default:"all" zero:"unset" show:"shown" doc:"Which built-in [provider profiles and reply rules](#provider-profiles) apply: ~all~, ~general~ (only the reply rules that are not specific to a provider) or ~none~"`
 	Providers []Provider `yaml:"providers" json:"providers" doc:"Adds a provider profile, or overrides individual settings of the built-in profile with the same name"`
-	Replies   []Row      `yaml:"replies" json:"replies" doc:"Adds a reply rule ahead of the [built-in rules](#reply-rules), or overrides individual settings of the built-in rule with the same name"`
+	Replies   []Rule     `yaml:"replies" json:"replies" doc:"Adds a reply rule ahead of the [built-in rules](#reply-rules), or overrides individual settings of the built-in rule with the same name"`
 
 	CircuitBreaker string `yaml:"circuit_breaker" json:"circuit_breaker,omitempty" type:"keyword" default:"on" zero:"unset" show:"shown" doc:"With ~on~, mail waits if a next hop that a router names [refuses this node](delivery.md#circuit-breaker) or rejects every recipient. With ~off~, such 5xx replies bounce the mail, and deferrals are not retried early"`
 }
@@ -47,7 +47,7 @@ func Default() *Table { return defaultTable() }
 // New builds the table for the given settings. It must not be used if any faults are returned.
 func New(s Settings) (*Table, []SettingsError) {
 	var base Settings
-	if err := yaml.Unmarshal(builtIn(), &base); err != nil {
+	if err := yaml.Unmarshal(builtInYAML(), &base); err != nil {
 		panic("providers: table.yaml: " + err.Error())
 	}
 	b := builder{patterns: map[string]*regexp.Regexp{}}
@@ -63,7 +63,7 @@ func New(s Settings) (*Table, []SettingsError) {
 		base.Replies[i].Off = s.Use == "none"
 	}
 	b.addProviders(base.Providers, s.Providers)
-	b.addRows(base.Replies, s.Replies)
+	b.addRules(base.Replies, s.Replies)
 	return &b.table, b.errs
 }
 
@@ -132,60 +132,60 @@ func (b *builder) normalizeDomains(path string, names []string) (domains []strin
 }
 
 // withOverrides returns p with the fields that are set in by, and with by's Off.
-func (p Provider) withOverrides(by Provider) Provider {
-	if len(by.Hosts) > 0 {
-		p.Hosts = by.Hosts
+func (p Provider) withOverrides(overrides Provider) Provider {
+	if len(overrides.Hosts) > 0 {
+		p.Hosts = overrides.Hosts
 	}
-	if len(by.Sources) > 0 {
-		p.Sources = by.Sources
+	if len(overrides.Sources) > 0 {
+		p.Sources = overrides.Sources
 	}
-	p.Connections, p.GrowsTo = cmp.Or(by.Connections, p.Connections), cmp.Or(by.GrowsTo, p.GrowsTo)
-	p.MessagesPerMinute = cmp.Or(by.MessagesPerMinute, p.MessagesPerMinute)
-	p.MessagesPerConnection = cmp.Or(by.MessagesPerConnection, p.MessagesPerConnection)
-	p.Off = by.Off
+	p.Connections, p.GrowsTo = cmp.Or(overrides.Connections, p.Connections), cmp.Or(overrides.GrowsTo, p.GrowsTo)
+	p.MessagesPerMinute = cmp.Or(overrides.MessagesPerMinute, p.MessagesPerMinute)
+	p.MessagesPerConnection = cmp.Or(overrides.MessagesPerConnection, p.MessagesPerConnection)
+	p.Off = overrides.Off
 	return p
 }
 
-// addRows merges changes into the built-in reply rules and adds all to the table. It omits the unchanged rules
+// addRules merges changes into the built-in reply rules and adds all to the table. It omits the unchanged rules
 // of disabled providers.
-func (b *builder) addRows(base, changes []Row) {
+func (b *builder) addRules(base, changes []Rule) {
 	seen, paths := map[string]bool{}, map[string]string{}
 	for i, r := range changes {
 		path := fmt.Sprintf("replies[%d]", i)
 		b.checkName(path, r.Name, seen)
-		at := slices.IndexFunc(base, func(x Row) bool { return x.Name == r.Name })
+		at := slices.IndexFunc(base, func(x Rule) bool { return x.Name == r.Name })
 		switch {
 		case at >= 0:
 			base[at], paths[r.Name] = base[at].withOverrides(r), path
 		case r.Match == "" || r.Meaning == "":
 			b.addError(path, "unknown reply rule "+r.Name+"; a new rule requires \"match\" and \"means\"", "run \"quorumta site known\" to list the built-in names")
 		default:
-			b.addRow(path, r, true)
+			b.addRule(path, r, true)
 		}
 	}
 	for _, r := range base {
 		off := func(p Provider) bool { return p.Name == r.Provider && p.Off }
 		if path := paths[r.Name]; path != "" || !slices.ContainsFunc(b.table.providers, off) {
-			b.addRow(cmp.Or(path, r.Name), r, path != "")
+			b.addRule(cmp.Or(path, r.Name), r, path != "")
 		}
 	}
 }
 
 // withOverrides returns r with the fields that are set in by, and with by's Off. A new meaning resets the
 // scope, the action and Temporary.
-func (r Row) withOverrides(by Row) Row {
-	if by.Meaning != "" && by.Meaning != r.Meaning {
-		r.Meaning, r.Scope, r.Action, r.Temporary = by.Meaning, "", "", false
+func (r Rule) withOverrides(overrides Rule) Rule {
+	if overrides.Meaning != "" && overrides.Meaning != r.Meaning {
+		r.Meaning, r.Scope, r.Action, r.Temporary = overrides.Meaning, "", "", false
 	}
-	r.Scope, r.Temporary = cmp.Or(by.Scope, r.Scope), by.Temporary || r.Temporary
-	r.Provider, r.Action, r.Note = cmp.Or(by.Provider, r.Provider), cmp.Or(by.Action, r.Action), cmp.Or(by.Note, r.Note)
-	r.Match, r.Also, r.Unless = cmp.Or(by.Match, r.Match), cmp.Or(by.Also, r.Also), cmp.Or(by.Unless, r.Unless)
-	r.Off = by.Off
+	r.Scope, r.Temporary = cmp.Or(overrides.Scope, r.Scope), overrides.Temporary || r.Temporary
+	r.Provider, r.Action, r.Note = cmp.Or(overrides.Provider, r.Provider), cmp.Or(overrides.Action, r.Action), cmp.Or(overrides.Note, r.Note)
+	r.Match, r.Also, r.Unless = cmp.Or(overrides.Match, r.Match), cmp.Or(overrides.Also, r.Also), cmp.Or(overrides.Unless, r.Unless)
+	r.Off = overrides.Off
 	return r
 }
 
-// addRow validates and compiles a reply rule and adds it to the table, unless it is disabled.
-func (b *builder) addRow(path string, r Row, custom bool) {
+// addRule validates and compiles a reply rule and adds it to the table, unless it is disabled.
+func (b *builder) addRule(path string, r Rule, custom bool) {
 	if r.Off {
 		return
 	}
@@ -205,7 +205,7 @@ func (b *builder) addRow(path string, r Row, custom bool) {
 	b.checkChoice(path+".scope", string(r.Scope), scopeNames)
 	r.Scope = cmp.Or(r.Scope, defaultScope(r.Meaning))
 	r.Action = cmp.Or(r.Action, defaultAction(r.Meaning, r.Scope))
-	b.table.rows = append(b.table.rows, compiledRow{
+	b.table.rules = append(b.table.rules, compiledRule{
 		r, b.compilePattern(path+".match", r.Match), b.compilePattern(path+".also", r.Also), b.compilePattern(path+".unless", r.Unless), custom,
 	})
 }

@@ -23,8 +23,8 @@ type Provider struct {
 	Off                   bool     `yaml:"off" json:"off,omitempty" doc:"Disables this provider's limits and reply rules"`
 }
 
-// Row is a rule that classifies replies.
-type Row struct {
+// Rule is a rule that classifies replies.
+type Rule struct {
 	Name      string  `yaml:"name" json:"name" type:"name" required:"true" show:"shown" doc:"Name of the reply rule to add or override"`
 	Provider  string  `yaml:"provider" json:"provider,omitempty" type:"name" unset:"any host" show:"shown" doc:"Restricts the reply rule to this provider's hosts"`
 	Match     string  `yaml:"match" json:"match" type:"regular expression" unset:"required for a new rule" show:"shown" doc:"Case-insensitive pattern matched against the SMTP reply, after it is joined into one line and each email address is replaced by ~@~"`
@@ -41,29 +41,29 @@ type Row struct {
 // Table holds the providers and the compiled reply rules.
 type Table struct {
 	providers  []Provider
-	rows       []compiledRow
+	rules      []compiledRule
 	breakerOff bool
 }
 
-// compiledRow is a Row with its patterns. also and unless may be nil.
-type compiledRow struct {
-	Row
+// compiledRule is a Rule with its patterns. also and unless may be nil.
+type compiledRule struct {
+	Rule
 	match, also, unless *regexp.Regexp
 	// custom is set if the administrator has added or changed the rule.
 	custom bool
 }
 
-// CircuitBreaker reports whether mail waits when a configured next hop refuses this node.
-func (t *Table) CircuitBreaker() bool { return !t.breakerOff }
+// CircuitBreakerEnabled reports whether mail waits when a configured next hop refuses this node.
+func (t *Table) CircuitBreakerEnabled() bool { return !t.breakerOff }
 
 // Providers returns all providers, including disabled ones.
 func (t *Table) Providers() []Provider { return slices.Clone(t.providers) }
 
-// Rows returns the reply rules in the order in which they are tried.
-func (t *Table) Rows() []Row {
-	rows := make([]Row, len(t.rows))
-	for i := range t.rows {
-		rows[i] = t.rows[i].Row
+// Rules returns the reply rules in the order in which they are tried.
+func (t *Table) Rules() []Rule {
+	rows := make([]Rule, len(t.rules))
+	for i := range t.rules {
+		rows[i] = t.rules[i].Rule
 	}
 	return rows
 }
@@ -96,13 +96,13 @@ var (
 // maxLineBytes is how much of a reply is matched.
 const maxLineBytes = 1000
 
-// codes matches the reply code and the optional enhanced code.
-var codes = lazyregexp.New(`^([2-5]\d\d)(?:[ -]+|$)(?:([245]\.\d{1,3}\.\d{1,3})(?: |$))?`)
+// replyCodesPattern matches the reply code and the optional enhanced code.
+var replyCodesPattern = lazyregexp.New(`^([2-5]\d\d)(?:[ -]+|$)(?:([245]\.\d{1,3}\.\d{1,3})(?: |$))?`)
 
 // ParseReply parses a reply as logs and DSNs show it. It returns false if line does not start with a code.
 func ParseReply(line string) (mail.Reply, bool) {
 	line = strings.TrimSpace(line)
-	m := codes.FindStringSubmatch(line)
+	m := replyCodesPattern.FindStringSubmatch(line)
 	if m == nil {
 		return mail.Reply{}, false
 	}

@@ -33,7 +33,7 @@ func match(t *testing.T, table *Table, host, line string) Class {
 // The file passes the validation for operators' settings, and each provider has limits and sources.
 func TestBuiltInTableIsValid(t *testing.T) {
 	var s Settings
-	d := yaml.NewDecoder(bytes.NewReader(builtIn()))
+	d := yaml.NewDecoder(bytes.NewReader(builtInYAML()))
 	d.KnownFields(true)
 	if err := d.Decode(&s); err != nil {
 		t.Fatal(err)
@@ -121,7 +121,7 @@ func TestActionsForGenericReplies(t *testing.T) {
 
 func TestOnlyReplyCodeDecidesFailure(t *testing.T) {
 	for _, a := range Actions {
-		all := table(t, Settings{Replies: []Row{{Name: "all", Match: ".", Meaning: Policy, Action: a.Name}}})
+		all := table(t, Settings{Replies: []Rule{{Name: "all", Match: ".", Meaning: Policy, Action: a.Name}}})
 		if do := match(t, all, "mx.example", "450 no").Action; do == GiveUp || do == Suppress {
 			t.Errorf("action %s becomes %s after a temporary reply, want one that does not fail the recipient", a.Name, do)
 		}
@@ -166,10 +166,10 @@ func TestSettingsOverrideBuiltInTable(t *testing.T) {
 		want     Action
 	}{
 		"as it comes":     {Settings{}, Pause},
-		"another action":  {Settings{Replies: []Row{{Name: "gmail-address-rate", Action: Wait}}}, Wait},
-		"another meaning": {Settings{Replies: []Row{{Name: "gmail-address-rate", Meaning: "trouble"}}}, Retry},
-		"a new row":       {Settings{Replies: []Row{{Name: "mine", Match: "UNUSUAL", Meaning: "busy"}}}, FewerOrNextHost},
-		"a row is off":    {Settings{Replies: []Row{{Name: "gmail-address-rate", Off: true}}}, Slow},
+		"another action":  {Settings{Replies: []Rule{{Name: "gmail-address-rate", Action: Wait}}}, Wait},
+		"another meaning": {Settings{Replies: []Rule{{Name: "gmail-address-rate", Meaning: "trouble"}}}, Retry},
+		"a new row":       {Settings{Replies: []Rule{{Name: "mine", Match: "UNUSUAL", Meaning: "busy"}}}, FewerOrNextHost},
+		"a row is off":    {Settings{Replies: []Rule{{Name: "gmail-address-rate", Off: true}}}, Slow},
 		"provider is off": {Settings{Providers: []Provider{{Name: "gmail", Off: true}}}, Slow},
 		"a new provider":  {Settings{Providers: []Provider{{Name: "mine", Hosts: []string{"*.L.google.com."}}}}, Slow},
 		"general":         {Settings{Use: "general"}, Slow},
@@ -193,12 +193,12 @@ func TestSettingsErrorsHavePaths(t *testing.T) {
 		"providers[0].name":     {Providers: []Provider{{Name: "a/b", Hosts: []string{"a.example"}}}},
 		"providers[0].hosts[0]": {Providers: []Provider{{Name: "a", Hosts: []string{"a b"}}}},
 		"providers[1].name":     {Providers: []Provider{{Name: "gmail"}, {Name: "gmail"}}},
-		"replies[0]":            {Replies: []Row{{Name: "gmail-rat", Action: Wait}}},
-		"replies[0].match":      {Replies: []Row{{Name: "rate", Match: "("}}},
-		"replies[0].do":         {Replies: []Row{{Name: "rate", Action: "drop"}}},
-		"replies[0].scope":      {Replies: []Row{{Name: "rate", Scope: "world"}}},
-		"replies[0].means":      {Replies: []Row{{Name: "a", Match: "a", Meaning: "fast"}}},
-		"replies[0].provider":   {Replies: []Row{{Name: "a", Match: "a", Meaning: TooFast, Provider: "google"}}},
+		"replies[0]":            {Replies: []Rule{{Name: "gmail-rat", Action: Wait}}},
+		"replies[0].match":      {Replies: []Rule{{Name: "rate", Match: "("}}},
+		"replies[0].do":         {Replies: []Rule{{Name: "rate", Action: "drop"}}},
+		"replies[0].scope":      {Replies: []Rule{{Name: "rate", Scope: "world"}}},
+		"replies[0].means":      {Replies: []Rule{{Name: "a", Match: "a", Meaning: "fast"}}},
+		"replies[0].provider":   {Replies: []Rule{{Name: "a", Match: "a", Meaning: TooFast, Provider: "google"}}},
 	} {
 		if _, errs := New(s); len(errs) != 1 || errs[0].Path != path {
 			t.Errorf("New() with an invalid %s = %+v, want one fault at that path", path, errs)

@@ -69,8 +69,8 @@ type Edit struct {
 	// If, unless nil, selects the messages.
 	If *policy.Condition
 	// Match is not empty. Text refers to the groups of its first pattern.
-	Match []Pattern
-	Do    Action
+	Match  []Pattern
+	Action Action
 	// Text is the new field, as "Name: value".
 	Text string
 	// Transports restricts the edit to mail sent through these transports. Nil means all mail.
@@ -135,14 +135,14 @@ func (e *Edit) matches(text string) bool {
 // apply returns the fields that take the place of a matching field. The sender controls the groups, so a result
 // that is not a field leaves the message unchanged instead of deferring it.
 func (e *Edit) apply(field header.Field, text string, utf8 bool) header.Header {
-	if e.Do == Remove {
+	if e.Action == Remove {
 		return nil
 	}
 	added, valid := e.newField(text, utf8)
 	switch {
-	case e.Do == Keep || !valid:
+	case e.Action == Keep || !valid:
 		return header.Header{field}
-	case e.Do == Prepend:
+	case e.Action == Prepend:
 		return header.Header{added, field}
 	}
 	return header.Header{added}
@@ -169,7 +169,7 @@ func (e *Edit) newField(text string, utf8 bool) (header.Field, bool) {
 	}
 	field := header.NewRawField(name, value)
 	for line := range strings.Lines(string(field)) {
-		if len(line) > maxLine {
+		if len(line) > maxLineBytes {
 			return field.Folded(), true
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 func TestFirstMatchingEditChangesAField(t *testing.T) {
 	edit := func(do Action, text string, patterns ...string) Edit {
-		e := Edit{Name: string(do), Do: do, Text: text}
+		e := Edit{Name: string(do), Action: do, Text: text}
 		for _, source := range patterns {
 			p, err := ParsePattern(source)
 			if err != nil {

@@ -8,8 +8,8 @@ import (
 // Change is a rule's change to an envelope address.
 type Change struct {
 	Rule string
-	// Sender is set if the address is the sender, and not the recipient.
-	Sender        bool
+	// IsSender is set if the address is the sender, and not the recipient.
+	IsSender      bool
 	Before, After mail.Address
 }
 

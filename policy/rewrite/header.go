@@ -37,30 +37,30 @@ var rarePlaces = map[string]Place{
 	"mail-followup-to": MailFollowupTo, "return-path": ReturnPath, "apparently-to": ApparentlyTo,
 }
 
-// Header rewrites the addresses in h, and returns the result and the names of the rules that changed it. If
+// RewriteHeader rewrites the addresses in h, and returns the result and the names of the rules that changed it. If
 // none did, it returns h itself. Groups, comments, display names and all other bytes that are not rewritten
 // are preserved. The error is an *Error.
-func (rules Rules) Header(f *policy.Input, h header.Header, utf8 bool) (header.Header, []string, error) {
+func (rules Rules) RewriteHeader(f *policy.Input, h header.Header, utf8 bool) (header.Header, []string, error) {
 	var names []string
 	out := h
 	for i, field := range h {
 		in := placeOf(field)
-		if in == 0 || !rules.In(in) {
+		if in == 0 || !rules.AppliesTo(in) {
 			continue
 		}
-		e := editor{rules: rules, facts: f, in: in, utf8: utf8}
+		e := editor{rules: rules, input: f, place: in, utf8: utf8}
 		changed, err := e.rewriteField(field)
 		if err != nil {
 			return h, nil, err
 		}
-		if len(e.by) == 0 {
+		if len(e.appliedRules) == 0 {
 			continue
 		}
 		if len(names) == 0 {
 			out = slices.Clone(h)
 		}
 		out[i] = changed
-		for _, name := range e.by {
+		for _, name := range e.appliedRules {
 			if !slices.Contains(names, name) {
 				names = append(names, name)
 			}
@@ -72,14 +72,14 @@ func (rules Rules) Header(f *policy.Input, h header.Header, utf8 bool) (header.H
 // editor rewrites one field.
 type editor struct {
 	rules Rules
-	facts *policy.Input
-	in    Place
+	input *policy.Input
+	place Place
 	utf8  bool
-	// by lists the rules that changed something.
-	by []string
+	// appliedRules lists the rules that changed something.
+	appliedRules []string
 	// out is the new field so far, and copied is the number of bytes consumed from the old one.
-	out    strings.Builder
-	copied int
+	out           strings.Builder
+	consumedBytes int
 }
 
 // rewriteField returns f with its addresses rewritten.
@@ -93,7 +93,7 @@ func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 			continue
 		}
 		found = true
-		steps, err := e.rules.Rewrite(e.facts, a, e.in, e.utf8)
+		steps, err := e.rules.Rewrite(e.input, a, e.place, e.utf8)
 		if err != nil {
 			return f, err
 		}
@@ -104,7 +104,7 @@ func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 				phrase = s.Phrase
 			}
 			if s.Phrase != nil || s.Address != now {
-				e.by, changed = append(e.by, s.Rule), true
+				e.appliedRules, changed = append(e.appliedRules, s.Rule), true
 			}
 			now, a = s.Address, s.Address
 		}
@@ -112,17 +112,17 @@ func (e *editor) rewriteField(f header.Field) (header.Field, error) {
 			e.replace(string(f), before, m, a, phrase)
 		}
 	}
-	if !found && e.in == From {
+	if !found && e.place == From {
 		return e.supplyAuthor(f)
 	}
-	e.out.WriteString(string(f)[e.copied:])
+	e.out.WriteString(string(f)[e.consumedBytes:])
 	return header.Field(e.out.String()), nil
 }
 
 // supplyAuthor returns the From field f, which has no valid address, with the one that a rule supplies. Its text
 // becomes the display name.
 func (e *editor) supplyAuthor(f header.Field) (header.Field, error) {
-	steps, err := e.rules.Supply(e.facts, From, e.utf8)
+	steps, err := e.rules.Supply(e.input, From, e.utf8)
 	if err != nil {
 		return f, err
 	}
@@ -133,7 +133,7 @@ func (e *editor) supplyAuthor(f header.Field) (header.Field, error) {
 			name = *s.Phrase
 		}
 		if s.Phrase != nil || s.Address != author {
-			e.by = append(e.by, s.Rule)
+			e.appliedRules = append(e.appliedRules, s.Rule)
 		}
 		author = s.Address
 	}
@@ -143,8 +143,8 @@ func (e *editor) supplyAuthor(f header.Field) (header.Field, error) {
 	return header.NewField(f.Name(), header.FormatMailbox(name, author)).Folded(), nil
 }
 
-// maxLine is the line length limit without CRLF (RFC 5322, section 2.1.1).
-const maxLine = 998
+// maxLineBytes is the line length limit without CRLF (RFC 5322, section 2.1.1).
+const maxLineBytes = 998
 
 // replace replaces the address of mailbox m with a, or the whole mailbox if phrase is not nil. If the line
 // would become too long, it is folded before the mailbox.
@@ -157,14 +157,14 @@ func (e *editor) replace(f string, before int, m header.Mailbox, a mail.Address,
 			text = strings.TrimSuffix(named, "<x@x>") + "<" + text + ">"
 		}
 	}
-	e.out.WriteString(f[e.copied : before+m.Start])
+	e.out.WriteString(f[e.consumedBytes : before+m.Start])
 	line := e.out.String() // the output so far
 	line = line[strings.LastIndexByte(line, '\n')+1:]
 	rest, _, _ := strings.Cut(f[end:before+m.End], "\r\n")
-	if len(text) > end-start && len(line)+start-(before+m.Start)+len(text)+len(rest) > maxLine-1 && strings.Trim(line, " \t") != "" {
+	if len(text) > end-start && len(line)+start-(before+m.Start)+len(text)+len(rest) > maxLineBytes-1 && strings.Trim(line, " \t") != "" {
 		e.out.WriteString("\r\n\t")
 	}
 	e.out.WriteString(f[before+m.Start : start])
 	e.out.WriteString(text)
-	e.copied = end
+	e.consumedBytes = end
 }

@@ -41,15 +41,15 @@ const (
 	AllHeaders  = Headers | RareHeaders
 )
 
-// Named is a place with its name in the configuration.
-type Named struct {
+// NamedPlace is a place with its name in the configuration.
+type NamedPlace struct {
 	Name  string
 	Place Place
 }
 
 // Places returns each individual place with its name.
-func Places() []Named {
-	return []Named{
+func Places() []NamedPlace {
+	return []NamedPlace{
 		{"from", From}, {"sender", Sender}, {"reply_to", ReplyTo}, {"to", To}, {"cc", Cc}, {"bcc", Bcc},
 		{"envelope_from", EnvelopeFrom}, {"envelope_to", EnvelopeTo}, {"smtp", SMTP},
 		{"errors_to", ErrorsTo}, {"disposition_notification_to", DispositionNotificationTo}, {"return_receipt_to", ReturnReceiptTo},
@@ -86,10 +86,10 @@ type Rule struct {
 	// If is the condition under which the rule applies.
 	If *policy.AddressCondition
 	// To computes the new address. If it is nil or returns "", the address is unchanged.
-	To *policy.AddressText
-	In Place
-	// Whole means that the result of To includes a display name, which replaces the one in the header.
-	Whole bool
+	To     *policy.AddressText
+	Places Place
+	// IncludesDisplayName means that the result of To includes a display name, which replaces the one in the header.
+	IncludesDisplayName bool
 	// Repeat applies the rule to its own result while it matches, up to ten more times.
 	Repeat bool
 	// Stop skips the remaining rules if this one matched.
@@ -102,10 +102,10 @@ type Rule struct {
 // Rules is a list of rules that apply in order. A nil list changes nothing.
 type Rules []Rule
 
-// In reports whether any rule that is not tied to a transport applies to one of the places.
-func (rules Rules) In(p Place) bool {
+// AppliesTo reports whether any rule that is not tied to a transport applies to one of the places.
+func (rules Rules) AppliesTo(p Place) bool {
 	for i := range rules {
-		if rules[i].In&p != 0 && rules[i].Transports == nil {
+		if rules[i].Places&p != 0 && rules[i].Transports == nil {
 			return true
 		}
 	}
@@ -173,7 +173,7 @@ func (rules Rules) run(f *policy.Input, a mail.Address, in Place, utf8 bool) ([]
 			continue
 		}
 		matchedAny := false
-		for n := 0; r.In&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || a.IsNull() && !r.needsAddress()); n++ {
+		for n := 0; r.Places&in != 0 && n <= maxRepeats && (!now.Address.IsNull() || a.IsNull() && !r.needsAddress()); n++ {
 			step, ok, err := r.apply(&now, in, utf8)
 			if err != nil {
 				return nil, &Error{Rule: r.Name, Address: now.Address, Err: err}
@@ -208,7 +208,7 @@ func (r *Rule) apply(f *policy.AddressInput, in Place, utf8 bool) (Step, bool, e
 	if err != nil || !matched || r.To == nil {
 		return step, matched, err
 	}
-	text, err := r.To.Marked(f)
+	text, err := r.To.EvalMarked(f)
 	text = strings.TrimSpace(text)
 	switch {
 	case err != nil || text == "":
@@ -216,7 +216,7 @@ func (r *Rule) apply(f *policy.AddressInput, in Place, utf8 bool) (Step, bool, e
 	case text == "<>" && in == EnvelopeFrom:
 		step.Address = mail.Address{}
 		return step, true, nil
-	case r.Whole:
+	case r.IncludesDisplayName:
 		step.Address, step.Phrase, err = parseMailbox(text)
 	case text[0] == '@': // keep the local-part, as in canonical(5)
 		step.Address, err = parseResult("x" + text)
@@ -271,14 +271,14 @@ func parseMailbox(text string) (mail.Address, *string, error) {
 // toASCII converts the domain to ASCII for a message without SMTPUTF8. It fails if the local-part is not
 // ASCII.
 func toASCII(a mail.Address) (mail.Address, error) {
-	if a.ASCII() {
+	if a.IsASCII() {
 		return a, nil
 	}
 	domain, err := a.HostName()
 	if err != nil {
 		return a, err
 	}
-	if a.Domain = domain; !a.ASCII() {
+	if a.Domain = domain; !a.IsASCII() {
 		return a, errors.New("the address requires SMTPUTF8, but the message was sent without it")
 	}
 	return a, nil

@@ -18,7 +18,7 @@ func rule(t testing.TB, name, condition, to string, in ...string) Rule {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := Rule{Name: name, In: ParsePlaces(in)}
+	r := Rule{Name: name, Places: ParsePlaces(in)}
 	if r.If, err = env.AddressCondition(condition); err != nil {
 		t.Fatalf("compile the condition of %s: %v", name, err)
 	}
@@ -35,7 +35,7 @@ func (r Rule) with(change func(*Rule)) Rule {
 	return r
 }
 
-func whole(r *Rule)  { r.Whole = true }
+func whole(r *Rule)  { r.IncludesDisplayName = true }
 func repeat(r *Rule) { r.Repeat = true }
 func stop(r *Rule)   { r.Stop = true }
 
@@ -154,7 +154,7 @@ func TestHeader(t *testing.T) {
 		{"To: " + long + "a@old.example\r\n", "To: " + long + "a@new.example\r\n", "canonical"},
 	} {
 		before := header.Header{"Received: x\r\n", header.Field(c.before), "X: a@old.example\r\n"}
-		after, by, err := testRules(t).Header(&facts, before, false)
+		after, by, err := testRules(t).RewriteHeader(&facts, before, false)
 		if err != nil {
 			t.Fatalf("Header(%s): %v", c.before, err)
 		}
@@ -166,14 +166,14 @@ func TestHeader(t *testing.T) {
 		}
 	}
 	for _, f := range []header.Field{"From: ü <a@idn.example>\r\n", "From: ü <a@münchen.example>\r\n"} {
-		after, _, err := testRules(t).Header(&facts, header.Header{f}, true)
+		after, _, err := testRules(t).RewriteHeader(&facts, header.Header{f}, true)
 		if err != nil || after[0] != "From: ü <a@münchen.example>\r\n" {
 			t.Errorf("Header() with SMTPUTF8 = %q, %v; want the domain in UTF-8", after, err)
 		}
 	}
 	broken := append(testRules(t), rule(t, "broken", `address.domain == "new.example"`, `address.local`))
 	h := header.Header{"From: b@corp.example\r\n", "To: a@old.example\r\n"}
-	if after, _, err := broken.Header(&facts, h, false); err == nil || !strings.Contains(err.Error(), "rewrite rule broken, a@new.example") || after[1] != h[1] {
+	if after, _, err := broken.RewriteHeader(&facts, h, false); err == nil || !strings.Contains(err.Error(), "rewrite rule broken, a@new.example") || after[1] != h[1] {
 		t.Errorf("Header() = %v, %v; want the original header and an error that names the rule", after, err)
 	}
 }
@@ -181,13 +181,13 @@ func TestHeader(t *testing.T) {
 func TestLongLinesAreFoldedBetweenMailboxes(t *testing.T) {
 	rules := Rules{rule(t, "longer", `address.domain == "o.example"`, `address.local + "@very.much.longer.example"`)}
 	f := header.Field("To: a: " + strings.Repeat("B <b@o.example>,", 60) + "c@o.example;\r\n")
-	after, _, err := rules.Header(&facts, header.Header{f}, false)
+	after, _, err := rules.RewriteHeader(&facts, header.Header{f}, false)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.SplitSeq(string(after[0]), "\r\n") {
-		if len(line) > maxLine || strings.TrimSpace(line) == "" && line != "" {
-			t.Errorf("a line has %d octets, want a non-blank line of at most %d", len(line), maxLine)
+		if len(line) > maxLineBytes || strings.TrimSpace(line) == "" && line != "" {
+			t.Errorf("a line has %d octets, want a non-blank line of at most %d", len(line), maxLineBytes)
 		}
 	}
 	if got := strings.Count(string(after[0]), "@very.much.longer.example"); got != 61 || len(header.Mailboxes(after[0].Value())) != 61 {
@@ -213,7 +213,7 @@ func FuzzHeader(f *testing.F) {
 		if err != nil {
 			t.Skip()
 		}
-		after, by, err := rules.Header(&facts, before, true)
+		after, by, err := rules.RewriteHeader(&facts, before, true)
 		if err != nil {
 			t.Skip() // a result that is too long defers the message
 		}
@@ -258,7 +258,7 @@ func FuzzHeader(f *testing.F) {
 func TestRareHeadersAreRewrittenOnlyIfListed(t *testing.T) {
 	for _, name := range []string{"Errors-To", "Disposition-Notification-To", "Return-Receipt-To", "Mail-Followup-To", "Return-Path", "Apparently-To"} {
 		for in, want := range map[string]string{"headers": "<ann@old.example>", strings.ReplaceAll(strings.ToLower(name), "-", "_"): "<ann@new.example>"} {
-			got, _, err := Rules{rule(t, "all", "true", `"@new.example"`, in)}.Header(&policy.Input{}, header.Header{header.NewField(name, "<ann@old.example>")}, false)
+			got, _, err := Rules{rule(t, "all", "true", `"@new.example"`, in)}.RewriteHeader(&policy.Input{}, header.Header{header.NewField(name, "<ann@old.example>")}, false)
 			if err != nil || got.Get(name).Text() != want {
 				t.Errorf("in %s: %q, %v; want %s", in, got, err, want)
 			}

@@ -39,7 +39,7 @@ func TestReloadAcceptsValidChangesOnly(t *testing.T) {
 		if got := lookupText(t, f, "ann", false); got != want {
 			t.Errorf("%s: got %s, want %s", step, got, want)
 		}
-		if fresh := f.Fresh(); fresh != (problem == "") {
+		if fresh := f.IsCurrent(); fresh != (problem == "") {
 			t.Errorf("%s: Fresh() = %t, want the opposite", step, fresh)
 		}
 	}
@@ -152,7 +152,7 @@ func TestDomains(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "people/corp.example", "ann a\nbob@corp.example b\n@corp.example rest\n")
 	write(t, dir, "people/xn--bcher-kva.example", "ann c\n")
-	d, err := OpenDomains(filepath.Join(dir, "people", Domain), Options{})
+	d, err := OpenDomains(filepath.Join(dir, "people", DomainPlaceholder), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,14 +191,14 @@ func TestDomains(t *testing.T) {
 	if err := poll(d); err == nil || !strings.Contains(err.Error(), "all per-domain files have disappeared") {
 		t.Errorf("Poll() = %v, want an error that all files have disappeared", err)
 	}
-	s(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errLost(d.path).Error()})
+	s(map[string]string{"ann@corp.example": "new", "ann@other.example": "error: " + errAllFilesMissing(d.path).Error()})
 }
 
 func TestBrokenFileAffectsOnlyItsDomain(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "a.example", "ann x\n\"bob\n")
 	write(t, dir, "b.example", "\"bob\n")
-	d, err := OpenDomains(filepath.Join(dir, Domain), Options{})
+	d, err := OpenDomains(filepath.Join(dir, DomainPlaceholder), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -219,7 +219,7 @@ func TestBrokenFileAffectsOnlyItsDomain(t *testing.T) {
 
 func TestLeastRecentlyUsedFilesAreEvicted(t *testing.T) {
 	dir := t.TempDir()
-	d, err := OpenDomains(filepath.Join(dir, Domain), Options{})
+	d, err := OpenDomains(filepath.Join(dir, DomainPlaceholder), Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

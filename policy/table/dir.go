@@ -69,11 +69,11 @@ func isSafeName(name string) bool {
 
 // isAbsent reports whether err means that the file does not or cannot exist.
 func isAbsent(err error) bool {
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNoFile) || errors.Is(err, syscall.ENOTDIR) ||
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, errNotRegularFile) || errors.Is(err, syscall.ENOTDIR) ||
 		errors.Is(err, syscall.ENAMETOOLONG) || errors.Is(err, syscall.EINVAL)
 }
 
-var errNoFile = errors.New("not a regular file")
+var errNotRegularFile = errors.New("not a regular file")
 
 // firstLine returns the first line of a file, or the name of a directory.
 func (d *Dir) firstLine(name string) (string, error) {
@@ -87,7 +87,7 @@ func (d *Dir) firstLine(name string) (string, error) {
 		return filepath.Base(name), nil
 	}
 	if err != nil || !info.Mode().IsRegular() {
-		return "", errors.Join(errNoFile, err)
+		return "", errors.Join(errNotRegularFile, err)
 	}
 	text, err := bufio.NewReaderSize(io.LimitReader(file, maxLineBytes), 512).ReadBytes('\n')
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -99,12 +99,12 @@ func (d *Dir) firstLine(name string) (string, error) {
 // Poll implements Table. It does nothing, because each lookup reads the directory.
 func (d *Dir) Poll() error { return nil }
 
-// Fresh implements Table. It reports whether the path still refers to the open directory.
-func (d *Dir) Fresh() bool {
+// IsCurrent implements Table. It reports whether the path still refers to the open directory.
+func (d *Dir) IsCurrent() bool {
 	opened, err := d.root.Stat(".")
 	current, statErr := os.Stat(d.path)
 	return err == nil && statErr == nil && os.SameFile(opened, current)
 }
 
-// Waits implements Table.
-func (d *Dir) Waits() bool { return true }
+// MayBlock implements Table.
+func (d *Dir) MayBlock() bool { return true }

@@ -17,8 +17,8 @@ import (
 	"quorumta/internal/lazyregexp"
 )
 
-// Domain is the placeholder in a file path for the domain of the key.
-const Domain = "${domain}"
+// DomainPlaceholder is the placeholder in a file path for the domain of the key.
+const DomainPlaceholder = "${domain}"
 
 const (
 	// maxCachedFiles and maxCachedBytes limit the number and total size of the files that a Domains keeps in
@@ -45,7 +45,7 @@ type Domains struct {
 // cachedFile is a loaded file and the time of its last lookup.
 type cachedFile struct {
 	*File
-	at time.Time
+	lastUsedAt time.Time
 }
 
 // brokenFile holds the stamp and the errors of a file that could not be loaded.
@@ -57,28 +57,28 @@ type brokenFile struct {
 // domainName matches the domains that may be substituted into a path.
 var domainName = lazyregexp.New(`^[a-z0-9_]([a-z0-9_.-]{0,251}[a-z0-9_])?$`)
 
-// OpenDomains opens a table whose path contains Domain, and loads the existing files. An invalid file affects
+// OpenDomains opens a table whose path contains DomainPlaceholder, and loads the existing files. An invalid file affects
 // only its own domain. The error is a LineErrors.
 func OpenDomains(path string, o Options) (*Domains, error) {
-	o.Locals = true
+	o.BareLocalParts = true
 	d := &Domains{path: path, o: o, files: map[string]*cachedFile{}, broken: map[string]brokenFile{}}
-	if _, err := os.Stat(filepath.Dir(path[:strings.Index(path, Domain)] + "x")); err != nil {
+	if _, err := os.Stat(filepath.Dir(path[:strings.Index(path, DomainPlaceholder)] + "x")); err != nil {
 		return nil, LineErrors{{File: path, Message: "cannot read the per-domain files: their directory does not exist"}}
 	}
 	for _, path := range d.listFiles() {
-		_, _ = d.open(path)
+		_, _ = d.loadAndCache(path)
 	}
 	return d, nil
 }
 
-// open loads a file and caches it, or records it as broken.
-func (d *Domains) open(path string) (*File, error) {
+// loadAndCache loads a file and caches it, or records it as broken.
+func (d *Domains) loadAndCache(path string) (*File, error) {
 	f, err := Open(path, d.o)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	delete(d.broken, path)
 	if err != nil {
-		if s, missing := (&File{path: path}).stat(); missing == nil && len(d.broken) < maxBrokenFiles {
+		if s, statErr := (&File{path: path}).stat(); statErr == nil && len(d.broken) < maxBrokenFiles {
 			d.broken[path] = brokenFile{s, ErrorsOf(err)}
 		}
 		return nil, err
@@ -128,7 +128,7 @@ func (d *Domains) retryBroken() {
 	d.mu.Unlock()
 	for path, b := range files {
 		if s, err := (&File{path: path}).stat(); err != nil || s != b.stamp {
-			_, _ = d.open(path)
+			_, _ = d.loadAndCache(path)
 		}
 	}
 }
@@ -151,8 +151,8 @@ func ErrorsOf(err error) LineErrors {
 // listFiles returns the paths of up to maxCachedFiles existing per-domain files.
 func (d *Domains) listFiles() []string {
 	escaped := regexp.MustCompile(`[*?\[\\]`).ReplaceAllString(d.path, `\$0`)
-	found, _ := filepath.Glob(strings.ReplaceAll(escaped, Domain, "*")) // the pattern is always valid
-	before, after, _ := strings.Cut(d.path, Domain)
+	found, _ := filepath.Glob(strings.ReplaceAll(escaped, DomainPlaceholder, "*")) // the pattern is always valid
+	before, after, _ := strings.Cut(d.path, DomainPlaceholder)
 	found = slices.DeleteFunc(found, func(path string) bool {
 		middle := strings.TrimSuffix(strings.TrimPrefix(path, before), after)
 		return d.pathFor(middle) != path
@@ -165,7 +165,7 @@ func (d *Domains) pathFor(domain string) string {
 	if !domainName.MatchString(domain) || strings.Contains(domain, "..") {
 		return ""
 	}
-	return strings.ReplaceAll(d.path, Domain, domain)
+	return strings.ReplaceAll(d.path, DomainPlaceholder, domain)
 }
 
 // Lookup implements Table.
@@ -187,7 +187,7 @@ func (d *Domains) Lookup(q Query) (Result, bool, error) {
 func (d *Domains) loadFile(path string) (*File, error) {
 	d.mu.Lock()
 	if u := d.files[path]; u != nil {
-		u.at = time.Now()
+		u.lastUsedAt = time.Now()
 		d.mu.Unlock()
 		return u.File, nil
 	}
@@ -195,11 +195,11 @@ func (d *Domains) loadFile(path string) (*File, error) {
 	d.mu.Unlock()
 	if _, err := os.Stat(path); isAbsent(err) {
 		if allMissing {
-			return nil, errLost(d.path)
+			return nil, errAllFilesMissing(d.path)
 		}
 		return nil, nil
 	}
-	return d.open(path)
+	return d.loadAndCache(path)
 }
 
 // cacheLocked caches a file, and evicts the least recently used ones if a limit is exceeded.
@@ -218,7 +218,9 @@ func (d *Domains) cacheLocked(path string, f *File) {
 			old = append(old, other)
 		}
 	}
-	slices.SortFunc(old, func(a, b string) int { return cmp.Compare(d.files[a].at.UnixNano(), d.files[b].at.UnixNano()) })
+	slices.SortFunc(old, func(a, b string) int {
+		return cmp.Compare(d.files[a].lastUsedAt.UnixNano(), d.files[b].lastUsedAt.UnixNano())
+	})
 	for _, other := range old {
 		if len(d.files) <= maxCachedFiles*9/10 && size <= maxCachedBytes*9/10 {
 			return
@@ -228,8 +230,8 @@ func (d *Domains) cacheLocked(path string, f *File) {
 	}
 }
 
-// errLost returns the error for the disappearance of all per-domain files.
-func errLost(path string) error {
+// errAllFilesMissing returns the error for the disappearance of all per-domain files.
+func errAllFilesMissing(path string) error {
 	return LineError{File: path, Message: "all per-domain files have disappeared; the entries already loaded remain in use"}
 }
 
@@ -249,15 +251,15 @@ func (d *Domains) Poll() error {
 			missing[path] = true
 		}
 	}
-	if allMissing, wasMissing := d.updateLost(len(files) > 0 && len(missing) == len(files)); allMissing {
+	if allMissing, wasMissing := d.updateAllMissing(len(files) > 0 && len(missing) == len(files)); allMissing {
 		if wasMissing {
 			return nil
 		}
-		return errLost(d.path)
+		return errAllFilesMissing(d.path)
 	}
 	var all LineErrors
 	for path, f := range files {
-		if missing[path] && f.pending.Size == -1 { // missing in two consecutive polls
+		if missing[path] && f.pendingStamp.Size == -1 { // missing in two consecutive polls
 			d.mu.Lock()
 			delete(d.files, path)
 			d.mu.Unlock()
@@ -271,9 +273,9 @@ func (d *Domains) Poll() error {
 	return nil
 }
 
-// updateLost records whether all files have disappeared, and returns the new and the previous state. known
+// updateAllMissing records whether all files have disappeared, and returns the new and the previous state. known
 // reports that all cached files are missing.
-func (d *Domains) updateLost(known bool) (allMissing, wasMissing bool) {
+func (d *Domains) updateAllMissing(known bool) (allMissing, wasMissing bool) {
 	allMissing = known && len(d.listFiles()) == 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -281,17 +283,17 @@ func (d *Domains) updateLost(known bool) (allMissing, wasMissing bool) {
 	return allMissing, wasMissing
 }
 
-// Fresh implements Table.
-func (d *Domains) Fresh() bool {
+// IsCurrent implements Table.
+func (d *Domains) IsCurrent() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, u := range d.files {
-		if !u.Fresh() {
+		if !u.IsCurrent() {
 			return false
 		}
 	}
 	return true
 }
 
-// Waits implements Table. A lookup may have to load a file.
-func (d *Domains) Waits() bool { return true }
+// MayBlock implements Table. A lookup may have to load a file.
+func (d *Domains) MayBlock() bool { return true }

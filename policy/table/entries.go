@@ -59,12 +59,12 @@ type entries struct {
 	slots  []slot
 	count  int
 	shapes Shapes
-	// untagged reports that there are keys without a tag, which also apply to the table's tag.
-	untagged bool
+	// hasUntagged reports that there are keys without a tag, which also apply to the table's tag.
+	hasUntagged bool
 }
 
 // slot holds part of a key's hash and the entry's offset plus one. The zero slot is free.
-type slot struct{ hash, at uint32 }
+type slot struct{ hash, offsetPlusOne uint32 }
 
 // untaggedPrefix is prepended to keys without a tag, so that tagged keys take precedence.
 const untaggedPrefix = 0
@@ -77,7 +77,7 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 	lineOf := lineFinder(text)
 	var buf, other [256]byte
 	for at := 0; ; {
-		begin, entry, after, ok := nextEntry(text, at, o.Single)
+		begin, entry, after, ok := nextEntry(text, at, o.SingleLine)
 		if !ok {
 			return e
 		}
@@ -85,18 +85,18 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 		if o.Form == Nets && isComment(entry) {
 			continue
 		}
-		if o.Single {
+		if o.SingleLine {
 			entry = bytes.TrimLeft(entry, " \t")
 		} else if entry[0] == ' ' || entry[0] == '\t' {
-			errs.addSkipped(lineOf(begin), entry, errContinues)
+			errs.addSkipped(lineOf(begin), entry, errOrphanContinuation)
 			continue
 		}
 		raw, value, err := splitEntry(entry, o.Tag)
 		if err == nil {
 			err = cmp.Or(checkSeparator(entry, raw, value, o), validateKey(raw, o.Form))
 		}
-		if err == nil && o.Single && raw[0] == '!' {
-			err = errExcludes
+		if err == nil && o.SingleLine && raw[0] == '!' {
+			err = errNegatedEntry
 		}
 		if err != nil {
 			errs.addSkipped(lineOf(begin), entry, err)
@@ -107,7 +107,7 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 		} else if part := ignoredPart(raw, value, o); part.reason != "" {
 			warnings.addIneffective(lineOf(begin), entry, part)
 		}
-		if !o.Single && isQuotedCell(entry, value) {
+		if !o.SingleLine && isQuotedCell(entry, value) {
 			warnings.addIneffective(lineOf(begin), raw, ineffective{reason: "the quotes are part of the value; remove them if a spreadsheet added them"})
 		}
 		key, ok := e.indexKey(buf[:0], raw)
@@ -118,7 +118,7 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 		if !duplicate && indexed != nil {
 			indexed(key, begin)
 		}
-		if duplicate && !o.Single {
+		if duplicate && !o.SingleLine {
 			reason := fmt.Sprintf("duplicate key %s is ignored: the entry on line %d takes precedence; keep only one", abbreviateKey(raw), lineOf(first))
 			warnings.addIneffective(lineOf(begin), entry, ineffective{reason, e.differsFrom(first, string(value))})
 		}
@@ -126,11 +126,11 @@ func parseEntries(text []byte, o Options, errs, warnings *errorCollector, indexe
 }
 
 var (
-	errKey       = errors.New("the line has no key before the colon")
-	errContinues = errors.New("the line starts with whitespace, but there is no previous entry to continue")
-	errNotUTF8   = errors.New("the key is not valid UTF-8: save the file as UTF-8")
-	errExcludes  = errors.New("a list cannot contain entries negated with !; negate the rule's condition instead, as in !(… in lists.NAME)")
-	errMarkup    = errors.New("the line contains HTML, not a table entry")
+	errMissingKey         = errors.New("the line has no key before the colon")
+	errOrphanContinuation = errors.New("the line starts with whitespace, but there is no previous entry to continue")
+	errNotUTF8            = errors.New("the key is not valid UTF-8: save the file as UTF-8")
+	errNegatedEntry       = errors.New("a list cannot contain entries negated with !; negate the rule's condition instead, as in !(… in lists.NAME)")
+	errMarkup             = errors.New("the line contains HTML, not a table entry")
 )
 
 // markup matches the start of an HTML tag. A key can start with < only if it contains an @.
@@ -140,7 +140,7 @@ var markup = regexp.MustCompile(`^</?[A-Za-z!][^@]*$`)
 func validateKey(key []byte, form Form) error {
 	switch {
 	case len(bytes.TrimSpace(key)) == 0:
-		return errKey
+		return errMissingKey
 	case form == Nets:
 		_, err := ParseNetwork(string(key))
 		return err
@@ -166,16 +166,16 @@ func wrongFormHint(key []byte) string {
 
 // indexKey appends the normalized form of an entry's key, without the table's tag, to to. It returns false if
 // the entry does not apply, such as one with another tag.
-func (e *entries) indexKey(to, raw []byte) ([]byte, bool) {
+func (e *entries) indexKey(dst, raw []byte) ([]byte, bool) {
 	if e.o.Form == Nets {
 		p, err := ParseNetwork(string(raw))
-		return appendNetworkKey(to, p), err == nil
+		return appendNetworkKey(dst, p), err == nil
 	}
 	if e.o.Tag == "" {
-		return normalizeKey(to, raw), true
+		return normalizeKey(dst, raw), true
 	}
 	if hasPrefixFold(raw, e.o.Tag) {
-		return normalizeKey(to, raw[len(e.o.Tag):]), true
+		return normalizeKey(dst, raw[len(e.o.Tag):]), true
 	}
 	if !allowsUntagged(e.o.Tag) {
 		return nil, false
@@ -185,7 +185,7 @@ func (e *entries) indexKey(to, raw []byte) ([]byte, bool) {
 			return nil, false
 		}
 	}
-	return normalizeKey(append(to, untaggedPrefix), raw), true
+	return normalizeKey(append(dst, untaggedPrefix), raw), true
 }
 
 // allowsUntagged reports whether Sendmail falls back to an untagged key for this tag.
@@ -195,16 +195,16 @@ func allowsUntagged(tag string) bool {
 
 // insert indexes the entry at the given offset. For a duplicate key, it keeps the first entry and returns its
 // offset.
-func (e *entries) insert(key []byte, at int, buf []byte) (first int, duplicate bool) {
+func (e *entries) insert(key []byte, offset int, buf []byte) (first int, duplicate bool) {
 	hash := maphash.Bytes(e.seed, key)
 	i, first, found := e.probe(key, hash, buf)
 	if found {
 		return first, true
 	}
-	e.slots[i] = slot{uint32(hash >> 32), uint32(at) + 1}
+	e.slots[i] = slot{uint32(hash >> 32), uint32(offset) + 1}
 	e.count++
 	if key[0] == untaggedPrefix && e.o.Tag != "" {
-		e.untagged = true
+		e.hasUntagged = true
 		key = key[1:]
 	}
 	e.shapes |= ShapeOf(key)
@@ -212,31 +212,31 @@ func (e *entries) insert(key []byte, at int, buf []byte) (first int, duplicate b
 }
 
 // probe returns the slot of key and its entry's offset, or else the free slot where it belongs.
-func (e *entries) probe(key []byte, hash uint64, buf []byte) (i uint64, at int, found bool) {
+func (e *entries) probe(key []byte, hash uint64, buf []byte) (i uint64, offset int, found bool) {
 	mask := uint64(len(e.slots) - 1)
-	for i = hash & mask; e.slots[i].at != 0; i = (i + 1) & mask {
+	for i = hash & mask; e.slots[i].offsetPlusOne != 0; i = (i + 1) & mask {
 		if e.slots[i].hash != uint32(hash>>32) {
 			continue
 		}
-		at = int(e.slots[i].at) - 1
-		_, entry, _, _ := nextEntry(e.text, at, true) // the key is on the first line
+		offset = int(e.slots[i].offsetPlusOne) - 1
+		_, entry, _, _ := nextEntry(e.text, offset, true) // the key is on the first line
 		raw, _, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
 		if k, _ := e.indexKey(buf, raw); bytes.Equal(k, key) {
-			return i, at, true
+			return i, offset, true
 		}
 	}
 	return i, 0, false
 }
 
 // locate returns the offset of the entry for key, unless skip, which may be nil, selects its value.
-func (e *entries) locate(key, buf []byte, skip func(string) bool) (at int, found bool) {
-	_, at, found = e.probe(key, maphash.Bytes(e.seed, key), buf)
-	return at, found && (skip == nil || !skip(e.valueAt(at)))
+func (e *entries) locate(key, buf []byte, skip func(string) bool) (offset int, found bool) {
+	_, offset, found = e.probe(key, maphash.Bytes(e.seed, key), buf)
+	return offset, found && (skip == nil || !skip(e.valueAt(offset)))
 }
 
 // valueAt returns the value of the entry at the given offset.
-func (e *entries) valueAt(at int) string {
-	_, entry, _, _ := nextEntry(e.text, at, e.o.Single)
+func (e *entries) valueAt(offset int) string {
+	_, entry, _, _ := nextEntry(e.text, offset, e.o.SingleLine)
 	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), e.o.Tag)
 	return string(text)
 }
@@ -251,23 +251,23 @@ func (e *entries) size() int { return e.count }
 type search struct {
 	table *entries
 	skip  func(string) bool
-	// at is the offset of the matching entry, and by is its key if explain is set.
-	at      int
-	explain bool
-	by      []byte
+	// matchOffset is the offset of the matching entry, and by is its key if explain is set.
+	matchOffset int
+	explain     bool
+	matchKey    []byte
 }
 
 // try reports whether key has an entry, and records its position.
 func (s *search) try(key []byte) (found bool) {
 	var other, free [256]byte
 	e := s.table
-	s.at, found = e.locate(key, other[:0], s.skip)
-	if !found && e.untagged {
+	s.matchOffset, found = e.locate(key, other[:0], s.skip)
+	if !found && e.hasUntagged {
 		bare := append(append(free[:0], 0), key...)
-		s.at, found = e.locate(bare, other[:0], s.skip)
+		s.matchOffset, found = e.locate(bare, other[:0], s.skip)
 	}
 	if found && s.explain {
-		s.by = bytes.Clone(key)
+		s.matchKey = bytes.Clone(key)
 	}
 	return found
 }
@@ -278,8 +278,8 @@ func (e *entries) lookUp(q Query) (a Result, ok bool) {
 	s := search{table: e, skip: q.Skip, explain: q.Explain}
 	key := normalizeKey(buf[:0], []byte(q.Key))
 	switch {
-	case q.Fallbacks && e.o.Find != nil:
-		for one := range FallbackKeys(q.Key, e.o.Find) {
+	case q.Fallbacks && e.o.FallbackForms != nil:
+		for one := range FallbackKeys(q.Key, e.o.FallbackForms) {
 			if ok = s.try([]byte(one)); ok {
 				break
 			}
@@ -287,17 +287,17 @@ func (e *entries) lookUp(q Query) (a Result, ok bool) {
 	case q.Fallbacks:
 		ok = e.tryFallbacks(key, &s)
 	default:
-		ok = s.try(key) || e.o.Locals && e.tryLocalPart(key, &s)
+		ok = s.try(key) || e.o.BareLocalParts && e.tryLocalPart(key, &s)
 	}
 	if !ok {
 		return a, false
 	}
-	a.Text = e.valueAt(s.at)
+	a.Text = e.valueAt(s.matchOffset)
 	if strings.EqualFold(e.o.Tag, "From:") && strings.EqualFold(a.Text, "RELAY") {
 		a.Text = "OK" // senders can be forged, so Sendmail accepts the mail but does not permit relaying
 	}
 	if q.Explain {
-		a.Key, a.Line = string(s.by), lineAt(e.text, s.at)
+		a.Key, a.Line = string(s.matchKey), lineAt(e.text, s.matchOffset)
 	}
 	return a, true
 }
@@ -322,7 +322,7 @@ func (e *entries) contains(text string) bool {
 }
 
 // lineAt returns the line number of an offset, counting from 1.
-func lineAt(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n")) + 1 }
+func lineAt(text []byte, offset int) int { return bytes.Count(text[:offset], []byte("\n")) + 1 }
 
 // lineFinder returns a function like lineAt for many offsets. It indexes the lines when it is first called.
 func lineFinder(text []byte) func(at int) int {
@@ -341,11 +341,11 @@ func lineFinder(text []byte) func(at int) int {
 }
 
 // differsFrom reports whether the entry at an offset has another value than the given one.
-func (e *entries) differsFrom(at int, value string) bool {
+func (e *entries) differsFrom(offset int, value string) bool {
 	if e.o.Form == Nets {
-		return stripComment(e.valueAt(at)) != stripComment(value)
+		return stripComment(e.valueAt(offset)) != stripComment(value)
 	}
-	return e.valueAt(at) != value
+	return e.valueAt(offset) != value
 }
 
 // abbreviateKey shortens a key for an error message.

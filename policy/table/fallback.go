@@ -42,7 +42,7 @@ func (e *entries) tryAddressFallbacks(key []byte, at int, s *search) bool {
 	if detailed && e.hasShape(AddressShape) && s.try(append(append(buf[:0], plain...), key[at:]...)) {
 		return true
 	}
-	if e.o.Locals && (s.try(local) || detailed && s.try(plain)) {
+	if e.o.BareLocalParts && (s.try(local) || detailed && s.try(plain)) {
 		return true
 	}
 	if e.hasShape(AtDomainShape) && s.try(key[at:]) || e.hasShape(NameShape) && s.try(domain) || e.tryParentDomains(domain, s) {

@@ -25,10 +25,10 @@ type File struct {
 
 	// These belong to the goroutine that calls Poll. pending is the stamp of a change that must stay stable
 	// for rounds more polls. rejected is the stamp of a rejected version.
-	pending, rejected fileutil.Stamp
-	rounds            int
-	// held is set if Options.Admit has rejected that version, and so may still admit it.
-	held bool
+	pendingStamp, rejectedStamp fileutil.Stamp
+	rounds                      int
+	// admitRejected is set if Options.Admit has rejected that version, and so may still admit it.
+	admitRejected bool
 }
 
 // version is one loaded version of a file.
@@ -78,11 +78,11 @@ func (f *File) Lookup(q Query) (Result, bool, error) {
 	return a, ok, nil
 }
 
-// Waits implements Table. Lookups are served from memory.
-func (f *File) Waits() bool { return false }
+// MayBlock implements Table. Lookups are served from memory.
+func (f *File) MayBlock() bool { return false }
 
-// Fresh implements Table.
-func (f *File) Fresh() bool {
+// IsCurrent implements Table.
+func (f *File) IsCurrent() bool {
 	s, err := f.stat()
 	return err == nil && s == f.current.Load().stamp
 }
@@ -97,12 +97,12 @@ func (f *File) Poll() error {
 	}
 	switch {
 	case s == now.stamp:
-		f.pending, f.rejected = fileutil.Stamp{}, fileutil.Stamp{}
+		f.pendingStamp, f.rejectedStamp = fileutil.Stamp{}, fileutil.Stamp{}
 		return nil
-	case s == f.rejected && (!f.held || f.o.Admit(f.path) != nil):
+	case s == f.rejectedStamp && (!f.admitRejected || f.o.Admit(f.path) != nil):
 		return nil
-	case s != f.pending:
-		f.pending, f.rounds = s, 1
+	case s != f.pendingStamp:
+		f.pendingStamp, f.rounds = s, 1
 		if s.Inode == now.stamp.Inode {
 			f.rounds = 2
 		}
@@ -111,25 +111,25 @@ func (f *File) Poll() error {
 	if f.rounds--; f.rounds > 0 {
 		return nil
 	}
-	f.held = false
+	f.admitRejected = false
 	if err == nil {
 		err = f.reload(now, s)
 	}
 	if errors.Is(err, memo.ErrChanging) {
-		f.pending = fileutil.Stamp{}
+		f.pendingStamp = fileutil.Stamp{}
 		return nil
 	}
 	if err != nil {
-		f.rejected = s
+		f.rejectedStamp = s
 	}
 	return err
 }
 
 // reload replaces the current version with the one that has the stamp s, unless that is rejected.
-func (f *File) reload(now *version, s fileutil.Stamp) error {
+func (f *File) reload(current *version, s fileutil.Stamp) error {
 	if f.o.Admit != nil {
 		if err := f.o.Admit(f.path); err != nil {
-			f.held = true
+			f.admitRejected = true
 			return LineError{File: f.path, Message: err.Error()}
 		}
 	}
@@ -140,11 +140,11 @@ func (f *File) reload(now *version, s fileutil.Stamp) error {
 	if v.stamp != s {
 		return memo.ErrChanging
 	}
-	if reason := cmp.Or(v.summary.Damage(now.summary), v.summary.Unfinished(now.summary)); reason != "" && f.o.Admit == nil {
+	if reason := cmp.Or(v.summary.DamageReason(current.summary), v.summary.UnfinishedReason(current.summary)); reason != "" && f.o.Admit == nil {
 		return LineError{File: f.path, Message: "the file " + reason}
 	}
 	f.current.Store(v)
-	f.rejected = fileutil.Stamp{}
+	f.rejectedStamp = fileutil.Stamp{}
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (f *File) read() (*version, error) {
 	if err != nil {
 		return nil, err
 	}
-	form := format{f.o.Form, f.o.Tag, f.o.Single}
+	form := format{f.o.Form, f.o.Tag, f.o.SingleLine}
 	p, digest, err := memo.LoadFile(f.o.Memo, f.path, form, form.parseFile)
 	if err != nil && !errors.Is(err, memo.ErrChanging) {
 		return nil, f.readError(err)
@@ -181,16 +181,16 @@ func warnAboutEncoding(text []byte, errs, warnings *errorCollector) {
 }
 
 // checkIsText returns errors if the file as a whole is not a table, but a web page or binary data.
-func checkIsText(text []byte) (no LineErrors) {
+func checkIsText(text []byte) (errs LineErrors) {
 	if textfile.IsErrorPage(text) {
 		return LineErrors{{Line: 1, Message: "the file contains a web page or an HTTP error instead of a table: check the job that downloads it"}}
 	}
 	if bytes.IndexByte(text, 0) >= 0 {
 		for _, x := range textfile.EncodingErrors(text, "") {
-			no = append(no, LineError{Line: x.Line, Message: x.Message})
+			errs = append(errs, LineError{Line: x.Line, Message: x.Message})
 		}
 	}
-	return no
+	return errs
 }
 
 // stat returns the file's stamp. It fails unless the file is regular and within the size limit.

@@ -37,7 +37,7 @@ func TestLaterFailsUntilFileExists(t *testing.T) {
 	if err := os.WriteFile(path, []byte("a b\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if l.Fresh() {
+	if l.IsCurrent() {
 		t.Error("Fresh() = true after the file appeared, want false")
 	}
 	if err := l.Poll(); err != nil {
@@ -53,7 +53,7 @@ func TestFindUsesOnlyConfiguredForms(t *testing.T) {
 	if err := os.WriteFile(path, []byte("corp.example domain\n@post.example all\n.shop.example below\nann one\n* rest\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, err := Open(path, Options{Find: []string{"address", "@domain"}})
+	f, err := Open(path, Options{FallbackForms: []string{"address", "@domain"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,14 +39,14 @@ func ignoredPart(key, value []byte, o Options) ineffective {
 		return ineffective{ignoredColumn(string(first), string(columns)+" "+string(value)), true}
 	}
 	switch {
-	case o.Single && o.Form == Keys && attachedComment.Match(key):
+	case o.SingleLine && o.Form == Keys && attachedComment.Match(key):
 		return explain(true, "the # is part of the entry %s: put a space before a comment")
-	case o.Single && urlScheme.Match(key) && bytes.HasPrefix(value, []byte("//")):
+	case o.SingleLine && urlScheme.Match(key) && bytes.HasPrefix(value, []byte("//")):
 		return explain(true, "only %s is listed: write the host name instead of a URL")
-	case len(value) == 0, !o.Single && o.Form != Nets && !isIPAddress(key):
+	case len(value) == 0, !o.SingleLine && o.Form != Nets && !isIPAddress(key):
 	case (o.Form == Nets || isIPAddress(key)) && restOfNetwork.Match(value):
 		return explain(true, "only %s is the key, and the netmask or range after it does not apply: write a network as one word, such as 192.0.2.0/24")
-	case o.Single && !isComment(value) && !placeholder.Match(value):
+	case o.SingleLine && !isComment(value) && !placeholder.Match(value):
 		return explain(hasSecondEntry(value, o.Form),
 			"only %s is listed, and the rest of the line is ignored: write one entry per line, quote an entry that contains spaces or colons, and start a comment with #")
 	}

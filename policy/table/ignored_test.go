@@ -9,16 +9,16 @@ func TestIgnoredPartOfALineIsReported(t *testing.T) {
 		reported, quiet []string
 	}{
 		{
-			Options{Form: Nets, Single: true}, "10.9.0.1",
+			Options{Form: Nets, SingleLine: true}, "10.9.0.1",
 			[]string{
 				"192.0.2.0 255.255.255.0", "192.0.2.0 /24", "192.0.2.0\t24", "192.0.2.1 - 192.0.2.20", "192.0.2.1 192.0.2.9", "192.0.2.1:25", "192.0.2.1 REJECT",
 				"2001:db8:: /32", "fe80::1%eth0", "192.0.2.0,24", "192.0.2.1,office,192.0.2.2",
 			},
 			[]string{"192.0.2.0/24 # office", "192.0.2.0/24 ; SBL1", "192.0.2.0/24 OK", "192.0.2.0/24,US,US-CA,Los Angeles,90001", "192.0.2.1,,,,"},
 		},
-		{Options{Form: Nets, Single: true}, "!10.9.0.1", []string{"192.0.2.0 255.255.255.0", "!192.0.2.1 192.0.2.2"}, []string{"192.0.2.0/24 # office"}},
+		{Options{Form: Nets, SingleLine: true}, "!10.9.0.1", []string{"192.0.2.0 255.255.255.0", "!192.0.2.1 192.0.2.2"}, []string{"192.0.2.0/24 # office"}},
 		{
-			Options{Single: true}, "a.example",
+			Options{SingleLine: true}, "a.example",
 			[]string{"Ann Miller <ann@b.example>", "Ann\tann@b.example", "b.example c.example", "mailto:ann@b.example", "ann@b.example Ann", "b.example#old", "http://b.example/"},
 			[]string{"b.example # ours", "b.example RELAY", "b.example:", `"Ann Miller"`, "a.b#c@b.example", "<ann@b.example>"},
 		},
@@ -48,7 +48,7 @@ func TestUnreachableNetworkInAFileWithConditionsIsReported(t *testing.T) {
 		{"if 10.0.0.128/25\n10.0.0.0/24\nendif\n!10.0.0.7\n10.0.0.8\n", 0, 0},
 	} {
 		for single, want := range map[bool]int{true: c.inSet, false: c.inMap} {
-			if warnings := open(t, c.text, Options{Form: Nets, Single: single}).Warnings(); len(warnings) != want {
+			if warnings := open(t, c.text, Options{Form: Nets, SingleLine: single}).Warnings(); len(warnings) != want {
 				t.Errorf("%q as a set (%v) gives the warnings %v, want %d", c.text, single, warnings, want)
 			}
 		}

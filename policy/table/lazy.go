@@ -59,14 +59,14 @@ func (l *Lazy) Skipped() LineErrors {
 	return nil
 }
 
-// Fresh implements Table.
-func (l *Lazy) Fresh() bool {
+// IsCurrent implements Table.
+func (l *Lazy) IsCurrent() bool {
 	if f := l.file.Load(); f != nil {
-		return f.Fresh()
+		return f.IsCurrent()
 	}
 	_, err := os.Stat(l.path)
 	return isAbsent(err)
 }
 
-// Waits implements Table.
-func (l *Lazy) Waits() bool { return false }
+// MayBlock implements Table.
+func (l *Lazy) MayBlock() bool { return false }

@@ -10,17 +10,17 @@ import (
 // nextEntry returns the first entry at or after offset at, and the offset after it. Continuation lines are
 // joined unless single is true. ok is false at the end of text. A continuation line with no preceding entry is
 // returned with its leading white space.
-func nextEntry(text []byte, at int, single bool) (begin int, entry []byte, after int, ok bool) {
-	for begin = at; ; begin = after {
+func nextEntry(text []byte, offset int, singleLine bool) (begin int, entry []byte, nextOffset int, ok bool) {
+	for begin = offset; ; begin = nextOffset {
 		if begin >= len(text) {
 			return begin, nil, begin, false
 		}
-		if entry, after = readLine(text, begin); !isBlank(entry) {
+		if entry, nextOffset = readLine(text, begin); !isBlank(entry) {
 			break
 		}
 	}
-	for joined := false; !single; joined = true {
-		more, end := continuation(text, after)
+	for joined := false; !singleLine; joined = true {
+		more, end := readContinuation(text, nextOffset)
 		if more == nil {
 			break
 		}
@@ -28,38 +28,38 @@ func nextEntry(text []byte, at int, single bool) (begin int, entry []byte, after
 			entry = bytes.Clone(entry)
 		}
 		entry = append(append(entry, ' '), more...)
-		after = end
+		nextOffset = end
 	}
-	return begin, entry, after, true
+	return begin, entry, nextOffset, true
 }
 
-// continuation returns the next line that is not blank or a comment, if it starts with white space.
-func continuation(text []byte, at int) (more []byte, after int) {
-	for at < len(text) {
-		if c := text[at]; c != ' ' && c != '\t' && c != '#' && c != '\r' && c != '\n' {
-			return nil, at
+// readContinuation returns the next line that is not blank or a comment, if it starts with white space.
+func readContinuation(text []byte, offset int) (more []byte, nextOffset int) {
+	for offset < len(text) {
+		if c := text[offset]; c != ' ' && c != '\t' && c != '#' && c != '\r' && c != '\n' {
+			return nil, offset
 		}
-		more, after = readLine(text, at)
+		more, nextOffset = readLine(text, offset)
 		if !isBlank(more) {
 			if more[0] != ' ' && more[0] != '\t' {
-				return nil, at
+				return nil, offset
 			}
-			return bytes.TrimSpace(more), after
+			return bytes.TrimSpace(more), nextOffset
 		}
-		at = after
+		offset = nextOffset
 	}
-	return nil, at
+	return nil, offset
 }
 
 // readLine returns the line at the given offset without trailing white space, and the offset of the next line.
-func readLine(text []byte, at int) (l []byte, after int) {
-	end := bytes.IndexByte(text[at:], '\n')
+func readLine(text []byte, offset int) (l []byte, nextOffset int) {
+	end := bytes.IndexByte(text[offset:], '\n')
 	if end < 0 {
-		l, after = text[at:], len(text)
+		l, nextOffset = text[offset:], len(text)
 	} else {
-		l, after = text[at:at+end], at+end+1
+		l, nextOffset = text[offset:offset+end], offset+end+1
 	}
-	return bytes.TrimRight(l, " \t\r"), after
+	return bytes.TrimRight(l, " \t\r"), nextOffset
 }
 
 // isBlank reports whether a line is empty or a comment.
@@ -68,7 +68,7 @@ func isBlank(l []byte) bool {
 	return len(l) == 0 || l[0] == '#'
 }
 
-var errQuote = errors.New("the closing quote is missing")
+var errUnclosedQuote = errors.New("the closing quote is missing")
 
 // splitEntry splits an entry into its key and value. tag is the table's key prefix, if it has one.
 func splitEntry(entry []byte, tag string) (key, text []byte, err error) {
@@ -76,7 +76,7 @@ func splitEntry(entry []byte, tag string) (key, text []byte, err error) {
 	if entry[0] == '"' {
 		inside, after, ok := cutQuoted(entry)
 		if !ok {
-			return nil, nil, errQuote
+			return nil, nil, errUnclosedQuote
 		}
 		if len(after) == 0 || after[0] != '@' {
 			return inside, trimSeparator(after), nil

@@ -19,7 +19,7 @@ type nets struct {
 // parseNets parses a file of networks. A file with conditions or negations is evaluated line by line.
 func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 	if hasConditions(text) {
-		rs := parseRules(text, o.Single, errs, func(pattern, _ string) (matcher, error) {
+		rs := parseRules(text, o.SingleLine, errs, func(pattern, _ string) (matcher, error) {
 			if err := checkSeparator([]byte(pattern), []byte(pattern), nil, o); err != nil {
 				return nil, err
 			}
@@ -31,7 +31,7 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 				warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), part)
 			}
 		}
-		rs.reportShadowed(o.Single, warnings)
+		rs.reportShadowed(o.SingleLine, warnings)
 		return rs
 	}
 	var seen4, seen6 [129]bool
@@ -43,7 +43,7 @@ func parseNets(text []byte, o Options, errs, warnings *errorCollector) content {
 		} else {
 			seen6[p.Bits()] = true
 		}
-		if len(first) < maxShadowCheck && !o.Single { // order does not matter in a set
+		if len(first) < maxShadowCheck && !o.SingleLine { // order does not matter in a set
 			first = append(first, networkEntry{p, at})
 		}
 	})}
@@ -76,7 +76,7 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 		r := &rs[i]
 		blockEnd = max(blockEnd, r.end)
 		m, ok := r.matcher.(networkMatcher)
-		if !ok || r.end > 0 || (r.not && !isSet) {
+		if !ok || r.end > 0 || (r.negated && !isSet) {
 			continue
 		}
 		first := r
@@ -85,7 +85,7 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 				first = x
 			}
 		}
-		if first != r && (!isSet || first.not != r.not) {
+		if first != r && (!isSet || first.negated != r.negated) {
 			differs := isSet || stripComment(first.literal) != stripComment(r.literal)
 			warnings.addIneffective(r.line, []byte(r.source+" "+r.literal), ineffective{fmt.Sprintf(shadowedFormat, r.source, first.source, first.line), differs})
 		}
@@ -98,12 +98,12 @@ func (rs rules) reportShadowed(isSet bool, warnings *errorCollector) {
 // networkEntry is the network of an entry, and the entry's offset.
 type networkEntry struct {
 	network netip.Prefix
-	at      int
+	offset  int
 }
 
 // keyAt returns the key, as written, of the entry at the given offset.
-func (n *nets) keyAt(at int) string {
-	_, entry, _, _ := nextEntry(n.text, at, true)
+func (n *nets) keyAt(offset int) string {
+	_, entry, _, _ := nextEntry(n.text, offset, true)
 	raw, _, _ := splitEntry(bytes.TrimLeft(entry, " \t"), "")
 	return string(raw)
 }
@@ -112,7 +112,7 @@ func (n *nets) keyAt(at int) string {
 func (n *nets) reportShadowed(networks []networkEntry, warnings *errorCollector) {
 	lineOf := lineFinder(n.text)
 	for _, x := range networks {
-		at := x.at
+		at := x.offset
 		if first, ok := n.find(x.network.Addr(), x.network.Bits()-1, nil); ok && first < at {
 			reason := fmt.Sprintf(shadowedFormat, n.keyAt(at), n.keyAt(first), lineOf(first))
 			warnings.addIneffective(lineOf(at), []byte(n.keyAt(at)+" "+n.valueAt(at)), ineffective{reason, n.differsFrom(first, n.valueAt(at))})
@@ -152,7 +152,7 @@ func (n *nets) lookUp(q Query) (Result, bool) {
 	if !ok {
 		return Result{}, false
 	}
-	_, entry, _, _ := nextEntry(n.text, at, n.o.Single)
+	_, entry, _, _ := nextEntry(n.text, at, n.o.SingleLine)
 	_, text, _ := splitEntry(bytes.TrimLeft(entry, " \t"), "")
 	out := Result{Text: stripComment(string(text))}
 	if q.Explain {
@@ -176,9 +176,9 @@ func isComment(text []byte) bool {
 }
 
 // appendNetworkKey appends the binary hash key of a network to to.
-func appendNetworkKey(to []byte, p netip.Prefix) []byte {
+func appendNetworkKey(dst []byte, p netip.Prefix) []byte {
 	b := p.Addr().As16()
-	return append(append(to, b[:]...), uint8(p.Bits()), uint8(p.Addr().BitLen()))
+	return append(append(dst, b[:]...), uint8(p.Bits()), uint8(p.Addr().BitLen()))
 }
 
 // networkOfKey is the inverse of appendNetworkKey.

@@ -17,54 +17,54 @@ const nullKey = "<>"
 // normalizeKey appends the canonical form of key to to: lowercase, without quotes around the local-part, and
 // with the domain in ASCII without trailing dots. "*.example.com" becomes ".example.com", "*@example.com"
 // becomes "@example.com", and "." becomes "*", as in a mailertable.
-func normalizeKey(to, key []byte) []byte {
+func normalizeKey(dst, key []byte) []byte {
 	key = bytes.TrimSpace(key)
 	if n := len(key); n > 2 && key[0] == '<' && key[n-1] == '>' {
 		key = key[1 : n-1]
 	}
 	switch {
 	case len(key) == 0:
-		return append(to, nullKey...)
+		return append(dst, nullKey...)
 	case len(key) == 1 && key[0] == '.':
-		return append(to, '*')
+		return append(dst, '*')
 	case len(key) > 1 && key[0] == '*' && (key[1] == '.' || key[1] == '@'):
 		key = key[1:]
 	case key[0] == '"':
 		key = unquoteLocalPart(key)
 	}
-	begin, colons := len(to), 0
+	begin, colons := len(dst), 0
 	for _, c := range key {
 		switch {
 		case c >= utf8.RuneSelf:
-			return normalizeUnicodeKey(to[:begin], key)
+			return normalizeUnicodeKey(dst[:begin], key)
 		case c >= 'A' && c <= 'Z':
 			c += 'a' - 'A'
 		case c == ':':
 			colons++
 		}
-		to = append(to, c)
+		dst = append(dst, c)
 	}
 	if colons >= 2 {
-		if a, ok := parseIPv6(to[begin:]); ok {
-			return a.AppendTo(to[:begin])
+		if a, ok := parseIPv6(dst[begin:]); ok {
+			return a.AppendTo(dst[:begin])
 		}
 	}
-	for len(to) > begin+1 && to[len(to)-1] == '.' {
-		to = to[:len(to)-1]
+	for len(dst) > begin+1 && dst[len(dst)-1] == '.' {
+		dst = dst[:len(dst)-1]
 	}
-	return to
+	return dst
 }
 
 // normalizeUnicodeKey is normalizeKey for keys with non-ASCII characters.
-func normalizeUnicodeKey(to, key []byte) []byte {
+func normalizeUnicodeKey(dst, key []byte) []byte {
 	at := bytes.LastIndexByte(key, '@')
 	local, domain := key[:at+1], key[at+1:]
-	to = append(to, strings.ToLower(norm.NFC.String(string(local)))...)
+	dst = append(dst, strings.ToLower(norm.NFC.String(string(local)))...)
 	name, below := bytes.CutPrefix(domain, []byte("."))
 	if below {
-		to = append(to, '.')
+		dst = append(dst, '.')
 	}
-	return append(to, mail.Fold(string(name))...)
+	return append(dst, mail.Fold(string(name))...)
 }
 
 // unquoteLocalPart removes the quotes around an address's local-part. Other keys are unchanged.

@@ -30,12 +30,12 @@ type Options struct {
 	Tag string
 	// Subdomains makes a domain also match its subdomains.
 	Subdomains bool
-	// Find lists the fallback key forms to try, as defined by FallbackKeys. Nil selects the order of tryFallbacks.
-	Find []string
-	// Locals makes the bare local-part of an address a key too.
-	Locals bool
-	// Single makes each line an entry, even if it starts with white space.
-	Single bool
+	// FallbackForms lists the fallback key forms to try, as defined by FallbackKeys. Nil selects the order of tryFallbacks.
+	FallbackForms []string
+	// BareLocalParts makes the bare local-part of an address a key too.
+	BareLocalParts bool
+	// SingleLine makes each line an entry, even if it starts with white space.
+	SingleLine bool
 	// Admit returns an error if Poll must not load the changed file at path. If it is nil, Poll compares the Summary
 	// with that of the loaded version.
 	Admit func(path string) error
@@ -65,9 +65,9 @@ func parse(text []byte, o Options, unlimited bool) (c content, errs, warnings er
 	return c, errs, warnings
 }
 
-// Pairs builds a table from text such as "a.example=mail.a.example b.example=…". A colon may replace the
+// ParsePairs builds a table from text such as "a.example=mail.a.example b.example=…". A colon may replace the
 // equals sign.
-func Pairs(text string, o Options) (Table, error) {
+func ParsePairs(text string, o Options) (Table, error) {
 	var b strings.Builder
 	var errs errorCollector
 	n := 0
@@ -87,7 +87,7 @@ func Pairs(text string, o Options) (Table, error) {
 	if len(errs.list) > 0 {
 		return nil, errs.forFile("pairs")
 	}
-	return constant{c, warnings.forFile("")}, nil
+	return staticTable{c, warnings.forFile("")}, nil
 }
 
 // quoteKey quotes a key, so that none of its characters is parsed as a separator or a comment.
@@ -95,24 +95,24 @@ func quoteKey(key string) string {
 	return `"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(key) + `"`
 }
 
-// constant is a table without a file.
-type constant struct {
+// staticTable is a table without a file.
+type staticTable struct {
 	content
-	dead LineErrors
+	ineffective LineErrors
 }
 
 // Lookup implements Table.
-func (c constant) Lookup(q Query) (Result, bool, error) {
+func (c staticTable) Lookup(q Query) (Result, bool, error) {
 	a, ok := c.lookUp(q)
 	a.File, a.Line = "", 0
 	return a, ok, nil
 }
 
 // Poll implements Table. The table never changes.
-func (constant) Poll() error { return nil }
+func (staticTable) Poll() error { return nil }
 
-// Fresh implements Table.
-func (constant) Fresh() bool { return true }
+// IsCurrent implements Table.
+func (staticTable) IsCurrent() bool { return true }
 
-// Waits implements Table.
-func (constant) Waits() bool { return false }
+// MayBlock implements Table.
+func (staticTable) MayBlock() bool { return false }

@@ -32,7 +32,7 @@ func (f format) parseFile(raw []byte) *parsedFile {
 		return &parsedFile{errs: errorCollector{list: errs}}
 	}
 	text = textfile.NormalizeSpaces(text)
-	c, errs, warnings := parse(text, Options{Form: f.form, Tag: f.tag, Single: f.single}, false)
+	c, errs, warnings := parse(text, Options{Form: f.form, Tag: f.tag, SingleLine: f.single}, false)
 	if errs.count() > 0 && c.size() == 0 {
 		return &parsedFile{errs: errs}
 	}
@@ -60,14 +60,14 @@ func Derive[K comparable, V any](t Table, key K, compute func(file Table) V) ite
 		subdomains, locals bool
 	}
 	return func(yield func(string, V) bool) {
-		if _, ok := t.(constant); ok {
+		if _, ok := t.(staticTable); ok {
 			yield("", compute(t))
 		}
 		for _, f := range filesOf(t) {
 			v := f.current.Load()
 			frozen := &File{path: f.path, o: f.o} // Poll may replace the version of f
 			frozen.current.Store(v)
-			result := memo.Derive(&v.parsed.derived, keyWithOptions{key, f.o.Subdomains, f.o.Locals}, func() V { return compute(frozen) })
+			result := memo.Derive(&v.parsed.derived, keyWithOptions{key, f.o.Subdomains, f.o.BareLocalParts}, func() V { return compute(frozen) })
 			if !yield(f.path, result) {
 				return
 			}
@@ -77,7 +77,7 @@ func Derive[K comparable, V any](t Table, key K, compute func(file Table) V) ite
 
 // Fingerprint returns a text that identifies the loaded content of a table. It reports false if lookups read files.
 func Fingerprint(t Table) (text string, ok bool) {
-	if t.Waits() {
+	if t.MayBlock() {
 		return "", false
 	}
 	for _, f := range filesOf(t) {
@@ -86,10 +86,10 @@ func Fingerprint(t Table) (text string, ok bool) {
 	return text, true
 }
 
-// IsUnchanged is like Table.Fresh, but also compares the content. It thus notices an edit that has preserved a file's size
+// IsUnchanged is like Table.IsCurrent, but also compares the content. It thus notices an edit that has preserved a file's size
 // and modification time.
 func IsUnchanged(t Table) bool {
-	if !t.Fresh() {
+	if !t.IsCurrent() {
 		return false
 	}
 	for _, f := range filesOf(t) {

@@ -13,11 +13,11 @@ type rules []rule
 
 type rule struct {
 	matcher
-	// not negates the match.
-	not     bool
+	// negated negates the match.
+	negated bool
 	source  string
 	line    int
-	text    []piece
+	text    []valuePart
 	literal string // the value, if it needs no expansion
 	// end is the index after the matching endif for an if, and otherwise 0.
 	end int
@@ -31,8 +31,8 @@ type matcher interface {
 	groups() int
 }
 
-// piece is a part of a value: literal text, or a reference to a capture group.
-type piece struct {
+// valuePart is a part of a value: literal text, or a reference to a capture group.
+type valuePart struct {
 	text  string
 	group int
 }
@@ -50,18 +50,18 @@ func hasConditions(text []byte) bool {
 
 // parseRules parses a file of ordered rules, using compile to build each matcher. If single is true, each line
 // is an entry, even if it starts with white space.
-func parseRules(text []byte, single bool, errs *errorCollector, compile func(pattern, flags string) (matcher, error)) rules {
+func parseRules(text []byte, singleLine bool, errs *errorCollector, compile func(pattern, flags string) (matcher, error)) rules {
 	var rs rules
 	var open []int
 	number, counted := 1, 0
 	for at := 0; ; {
-		begin, entry, after, ok := nextEntry(text, at, single)
+		begin, entry, after, ok := nextEntry(text, at, singleLine)
 		if !ok {
 			break
 		}
 		number += bytes.Count(text[counted:begin], []byte("\n"))
 		at, counted = after, begin
-		if single {
+		if singleLine {
 			entry = bytes.TrimLeft(entry, " \t")
 		}
 		if isComment(entry) {
@@ -70,7 +70,7 @@ func parseRules(text []byte, single bool, errs *errorCollector, compile func(pat
 		l := string(entry)
 		if strings.EqualFold(l, "endif") {
 			if len(open) == 0 {
-				errs.addSkipped(number, entry, errEndif)
+				errs.addSkipped(number, entry, errUnmatchedEndif)
 				continue
 			}
 			rs[open[len(open)-1]].end = len(rs)
@@ -83,7 +83,7 @@ func parseRules(text []byte, single bool, errs *errorCollector, compile func(pat
 			if r.end == 0 {
 				continue
 			}
-			r.matcher, r.not = neverMatcher{}, false // the block of an invalid if never applies
+			r.matcher, r.negated = neverMatcher{}, false // the block of an invalid if never applies
 		}
 		if r.line = number; r.end > 0 {
 			open = append(open, len(rs))
@@ -92,14 +92,14 @@ func parseRules(text []byte, single bool, errs *errorCollector, compile func(pat
 	}
 	for _, i := range open {
 		rs[i].end = len(rs)
-		errs.addSkipped(rs[i].line, []byte("if "), errIf)
+		errs.addSkipped(rs[i].line, []byte("if "), errUnmatchedIf)
 	}
 	return rs
 }
 
 var (
-	errEndif = errors.New("\"endif\" has no matching \"if\"")
-	errIf    = errors.New("\"if\" has no matching \"endif\", so it applies to the rest of the file")
+	errUnmatchedEndif = errors.New("\"endif\" has no matching \"if\"")
+	errUnmatchedIf    = errors.New("\"if\" has no matching \"endif\", so it applies to the rest of the file")
 )
 
 // neverMatcher matches no key.
@@ -112,13 +112,13 @@ func (neverMatcher) groups() int { return 0 }
 // parseRule parses one line. For an if, it sets end to a nonzero placeholder.
 func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (r rule, err error) {
 	if l[0] == ' ' || l[0] == '\t' {
-		return r, errContinues
+		return r, errOrphanContinuation
 	}
 	if len(l) > 3 && strings.EqualFold(l[:2], "if") && (l[2] == ' ' || l[2] == '\t') {
 		r.end, l = 1, strings.TrimLeft(l[3:], " \t")
 	}
 	if rest, ok := strings.CutPrefix(l, "!"); ok {
-		r.not, l = true, strings.TrimLeft(rest, " \t")
+		r.negated, l = true, strings.TrimLeft(rest, " \t")
 	}
 	pattern, flags, text, err := cutPattern(l)
 	if err != nil {
@@ -138,7 +138,7 @@ func parseRule(l string, compile func(pattern, flags string) (matcher, error)) (
 		r.literal = text
 		return r, nil
 	}
-	r.text, err = parseReplacement(text, r.matcher.groups(), r.not)
+	r.text, err = parseReplacement(text, r.matcher.groups(), r.negated)
 	return r, err
 }
 
@@ -172,7 +172,7 @@ func cutPattern(l string) (pattern, flags, text string, err error) {
 }
 
 // parseReplacement splits a value at its group references $1, ${1} or $(1). $$ is a literal $.
-func parseReplacement(text string, groups int, not bool) (all []piece, err error) {
+func parseReplacement(text string, groups int, negated bool) (all []valuePart, err error) {
 	plain := ""
 	for text != "" {
 		before, rest, found := strings.Cut(text, "$")
@@ -194,15 +194,15 @@ func parseReplacement(text string, groups int, not bool) (all []piece, err error
 		switch {
 		case err != nil || group < 1:
 			return nil, errors.New("$ in the result must be followed by a group number, as in $1 or ${1}; write $$ for a literal dollar sign")
-		case not:
+		case negated:
 			return nil, errors.New("a negated pattern captures no groups, so $" + name + " cannot be used")
 		case group > groups:
 			return nil, fmt.Errorf("$%s refers to a group that does not exist: the pattern has %d groups", name, groups)
 		}
-		all = append(all, piece{text: plain}, piece{group: group})
+		all = append(all, valuePart{text: plain}, valuePart{group: group})
 		plain = ""
 	}
-	return append(all, piece{text: plain}), nil
+	return append(all, valuePart{text: plain}), nil
 }
 
 func (rs rules) size() int { return len(rs) }
@@ -213,9 +213,9 @@ func (rs rules) lookUp(q Query) (Result, bool) {
 		r := &rs[i]
 		groups, ok := r.match(q.Key)
 		switch {
-		case ok == r.not && r.end > 0:
+		case ok == r.negated && r.end > 0:
 			i = r.end
-		case ok == r.not || r.end > 0:
+		case ok == r.negated || r.end > 0:
 			i++
 		default:
 			a := Result{Text: r.literal}
@@ -242,10 +242,10 @@ func (rs rules) contains(key string) bool {
 		r := &rs[i]
 		_, matches := r.match(key)
 		switch {
-		case r.end > 0 && matches == r.not:
+		case r.end > 0 && matches == r.negated:
 			i = r.end
 		case r.end == 0 && matches:
-			return !r.not
+			return !r.negated
 		default:
 			i++
 		}
@@ -255,7 +255,7 @@ func (rs rules) contains(key string) bool {
 
 // expandReplacement builds a value from its pieces and the submatches, applying mark to each submatch if it is
 // not nil.
-func expandReplacement(text []piece, groups []string, mark func(string) string) string {
+func expandReplacement(text []valuePart, groups []string, mark func(string) string) string {
 	var b strings.Builder
 	for _, p := range text {
 		switch {

@@ -7,24 +7,24 @@ import (
 
 // Spreadsheets save columns separated by commas or semicolons. Such a line would be a key that never matches.
 var (
-	errColumns = errors.New("separate the key from its value with whitespace, not a comma or semicolon; quote a key that contains either character")
-	errSeveral = errors.New("write one entry per line, without commas or semicolons; quote an entry that contains either character")
+	errColumns        = errors.New("separate the key from its value with whitespace, not a comma or semicolon; quote a key that contains either character")
+	errSeveralEntries = errors.New("write one entry per line, without commas or semicolons; quote an entry that contains either character")
 )
 
 // checkSeparator returns an error if an entry appears to have columns separated by commas or semicolons. key and
 // value are the results of splitEntry.
 func checkSeparator(entry, key, value []byte, o Options) error {
-	if o.Form == Nets && o.Single {
+	if o.Form == Nets && o.SingleLine {
 		if hasSecondNetwork(entry) {
-			return errSeveral
+			return errSeveralEntries
 		}
 		return nil
 	}
 	if !hasColumns(entry, key, value, o) {
 		return nil
 	}
-	if o.Single {
-		return errSeveral
+	if o.SingleLine {
+		return errSeveralEntries
 	}
 	return errColumns
 }
@@ -34,7 +34,7 @@ func hasColumns(entry, key, value []byte, o Options) bool {
 	if entry[0] == '"' {
 		inside, after, _ := cutQuoted(entry)
 		if len(after) == 0 { // a spreadsheet quotes a whole line if that is one cell
-			return !o.Single && bytes.ContainsAny(inside, ",;\t")
+			return !o.SingleLine && bytes.ContainsAny(inside, ",;\t")
 		}
 		key, _, _ = bytes.Cut(after, []byte(" "))
 		key, _, _ = bytes.Cut(key, []byte("\t"))
@@ -45,7 +45,7 @@ func hasColumns(entry, key, value []byte, o Options) bool {
 		return bytes.IndexByte(key[:at], '=') < 0 && key[0] != '/'
 	}
 	// In lists and network tables, a semicolon after white space starts a comment.
-	return len(value) > 0 && (value[0] == ',' || value[0] == ';' && !o.Single && o.Form != Nets)
+	return len(value) > 0 && (value[0] == ',' || value[0] == ';' && !o.SingleLine && o.Form != Nets)
 }
 
 // hasSecondNetwork reports whether another network follows the first in a line of a network list. Other

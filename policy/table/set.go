@@ -2,11 +2,11 @@ package table
 
 import "net/netip"
 
-// Set is a set of networks from a file, given by the first word of each line.
-type Set struct{ *File }
+// NetSet is a set of networks from a file, given by the first word of each line.
+type NetSet struct{ *File }
 
 // Contains reports whether an address is in one of the networks.
-func (s Set) Contains(a netip.Addr) bool {
+func (s NetSet) Contains(a netip.Addr) bool {
 	switch c := s.current.Load().content.(type) {
 	case *nets:
 		_, found := c.find(a, 128, nil)
@@ -17,11 +17,11 @@ func (s Set) Contains(a netip.Addr) bool {
 	return false
 }
 
-// Names is a set of strings from a file. A domain with a leading dot matches its subdomains.
-type Names struct{ *File }
+// NameSet is a set of strings from a file. A domain with a leading dot matches its subdomains.
+type NameSet struct{ *File }
 
 // Contains reports whether text is in the set.
-func (n Names) Contains(text string) bool {
+func (n NameSet) Contains(text string) bool {
 	e, ok := n.current.Load().content.(*entries)
 	return ok && e.contains(text)
 }

@@ -39,11 +39,11 @@ func IsCutOff(text, previous []byte) bool {
 	return found && len(last) > 0
 }
 
-// Damage returns why the file must not replace its previous version, or "". The text follows the file's name.
-func (s Summary) Damage(previous Summary) string {
+// DamageReason returns why the file must not replace its previous version, or "". The text follows the file's name.
+func (s Summary) DamageReason(previous Summary) string {
 	switch {
 	case s.Blank && previous.Entries > 0:
-		return emptied(previous) + "; if that is intended, leave a comment in it"
+		return describeEmptied(previous) + "; if that is intended, leave a comment in it"
 	case s.isMostlyInvalid(previous) && !previous.isMostlyInvalid(previous):
 		return fmt.Sprintf("is mostly invalid: %d valid entries and %d invalid lines (the loaded version has %d entries)", s.Entries, s.InvalidLines, previous.Entries)
 	case s.Unterminated && s.Bytes < previous.Bytes && (s.CutOff || s.InvalidLines > previous.InvalidLines):
@@ -52,12 +52,12 @@ func (s Summary) Damage(previous Summary) string {
 	return ""
 }
 
-// Unfinished is like Damage for a valid file that its writer may not have completed. Such a file is loaded only on
+// UnfinishedReason is like DamageReason for a valid file that its writer may not have completed. Such a file is loaded only on
 // request.
-func (s Summary) Unfinished(previous Summary) string {
+func (s Summary) UnfinishedReason(previous Summary) string {
 	switch {
 	case s.Entries == 0 && previous.Entries > 0:
-		return emptied(previous)
+		return describeEmptied(previous)
 	case s.Unterminated && !previous.Unterminated:
 		return "does not end with a newline, so it may be only partly written"
 	}
@@ -69,7 +69,7 @@ func (s Summary) isMostlyInvalid(previous Summary) bool {
 	return s.InvalidLines > s.Entries && s.Entries*10 < max(s.InvalidLines, previous.Entries)
 }
 
-// emptied describes the loss of all entries.
-func emptied(previous Summary) string {
+// describeEmptied describes the loss of all entries.
+func describeEmptied(previous Summary) string {
 	return fmt.Sprintf("is now empty, but the loaded version has %d entries", previous.Entries)
 }

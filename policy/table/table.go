@@ -44,11 +44,11 @@ type Table interface {
 	// Poll polls for changes and reloads the table. One goroutine calls it about twice a second. The error is
 	// a LineError or LineErrors, and leaves the table unchanged. A loaded file reports each error once.
 	Poll() error
-	// Fresh reports whether the loaded table matches its files. If not, reopening it picks up their current
+	// IsCurrent reports whether the loaded table matches its files. If not, reopening it picks up their current
 	// state.
-	Fresh() bool
-	// Waits reports whether a lookup may block on disk I/O.
-	Waits() bool
+	IsCurrent() bool
+	// MayBlock reports whether a lookup may block on disk I/O.
+	MayBlock() bool
 }
 
 // LineError is an error in a table file.
@@ -92,10 +92,10 @@ const maxErrors = 20
 
 // errorCollector collects the errors of one file.
 type errorCollector struct {
-	list LineErrors
-	more int
-	// rejects reports that one of the omitted lines appears to reject mail.
-	rejects bool
+	list    LineErrors
+	omitted int
+	// omittedRejects reports that one of the omitted lines appears to reject mail.
+	omittedRejects bool
 	// unlimited lifts the limit of maxErrors.
 	unlimited bool
 }
@@ -106,14 +106,14 @@ func (f *errorCollector) isFull() bool { return len(f.list) == maxErrors && !f.u
 // addIneffective records a valid line that has no effect, or only counts it if the list is full.
 func (f *errorCollector) addIneffective(line int, entry []byte, x ineffective) {
 	if f.isFull() {
-		f.more++
+		f.omitted++
 		return
 	}
-	f.list = append(f.list, LineError{Line: line, Message: x.reason, Harmful: x.harmful, Entry: identify(entry)})
+	f.list = append(f.list, LineError{Line: line, Message: x.reason, Harmful: x.harmful, Entry: lineIdentity(entry)})
 }
 
-// identify returns the LineError.Entry for the text of a line. Its spacing and a comment at its end do not count.
-func identify(text []byte) string {
+// lineIdentity returns the LineError.Entry for the text of a line. Its spacing and a comment at its end do not count.
+func lineIdentity(text []byte) string {
 	entry, _, _ := strings.Cut(strings.Join(strings.Fields(string(text)), " "), " #")
 	return entry
 }
@@ -121,7 +121,7 @@ func identify(text []byte) string {
 // add records an error on a line, or only counts it if the list is full.
 func (f *errorCollector) add(line int, format string, args ...any) {
 	if f.isFull() {
-		f.more++
+		f.omitted++
 		return
 	}
 	f.list = append(f.list, LineError{Line: line, Message: fmt.Sprintf(format, args...)})
@@ -134,22 +134,22 @@ var rejectPattern = lazyregexp.New(`(?i)^\s*(?:!|if\s)|[\s:,;"](?:error:|(?:reje
 func (f *errorCollector) addSkipped(line int, text []byte, err error) {
 	rejects := rejectPattern.Match(text[:min(len(text), 1000)])
 	if f.isFull() {
-		f.more++
-		f.rejects = f.rejects || rejects
+		f.omitted++
+		f.omittedRejects = f.omittedRejects || rejects
 		return
 	}
-	f.list = append(f.list, LineError{Line: line, Message: err.Error(), Rejects: rejects, Harmful: true, Entry: identify(text)})
+	f.list = append(f.list, LineError{Line: line, Message: err.Error(), Rejects: rejects, Harmful: true, Entry: lineIdentity(text)})
 }
 
 // count returns the number of errors, including omitted ones.
-func (f *errorCollector) count() int { return len(f.list) + f.more }
+func (f *errorCollector) count() int { return len(f.list) + f.omitted }
 
 // forFile returns the errors sorted by line, with File set to path.
 func (f *errorCollector) forFile(path string) LineErrors {
 	all := slices.Clone(f.list)
 	slices.SortStableFunc(all, func(a, b LineError) int { return a.Line - b.Line })
-	if f.more > 0 {
-		all = append(all, LineError{Message: fmt.Sprintf("%d more lines have errors", f.more), Rejects: f.rejects})
+	if f.omitted > 0 {
+		all = append(all, LineError{Message: fmt.Sprintf("%d more lines have errors", f.omitted), Rejects: f.omittedRejects})
 	}
 	for i := range all {
 		all[i].File = path

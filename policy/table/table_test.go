@@ -65,7 +65,7 @@ func TestMostSpecificEntryWins(t *testing.T) {
 		"domains in ASCII": {text: "xn--bcher-kva.example a\n@Käse.example b\n", want: map[string]string{"Bücher.example": "a", "x@xn--kse-qla.example": "b"}},
 		"names below":      {text: "corp.example a\nlab.corp.example b\n", o: Options{Subdomains: true}, want: map[string]string{"x.corp.example": "a", "x@y.lab.corp.example": "b", "corp.example": "a", "example": "-"}},
 		"Exim's stars":     {text: "*.corp.example: a\n*@far.example: b\n", want: map[string]string{"x.corp.example": "a", "corp.example": "-", "x@far.example": "b"}},
-		"local-parts":      {text: "ann a\n", o: Options{Locals: true}, want: map[string]string{"ann@corp.example": "a", "ann+x@corp.example": "a", "bob@corp.example": "-"}},
+		"local-parts":      {text: "ann a\n", o: Options{BareLocalParts: true}, want: map[string]string{"ann@corp.example": "a", "ann+x@corp.example": "a", "bob@corp.example": "-"}},
 		"Sendmail's access": {
 			text: "Connect:127.0.3 REJECT\nFrom:pills.test ERROR:5.7.1:550 No pills\nTo:partner.test RELAY\nspam.test REJECT\nfriend.test RELAY\nFrom:known.test RELAY\nGreetPause:127.0.3 1000\n",
 			o:    Options{Tag: "from:"},
@@ -145,7 +145,7 @@ func TestNets(t *testing.T) {
 			t.Errorf("%q: got %q, want %q", key, got, want)
 		}
 	}
-	set := Set{open(t, "10.1.0.0/16  office\n  10.2.0.0/16\n2001:db8::/32\n192.0.2.1\n", Options{Form: Nets, Single: true})}
+	set := NetSet{open(t, "10.1.0.0/16  office\n  10.2.0.0/16\n2001:db8::/32\n192.0.2.1\n", Options{Form: Nets, SingleLine: true})}
 	for key, want := range map[string]bool{"10.1.1.1": true, "10.2.1.1": true, "10.3.1.1": false, "192.0.2.1": true, "::ffff:10.1.1.1": true, "2001:db8::7": true} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
 			t.Errorf("Contains(%s) = %t, want %t", key, got, want)
@@ -154,7 +154,7 @@ func TestNets(t *testing.T) {
 }
 
 func TestSetExcludesNegatedNetworks(t *testing.T) {
-	set := Set{open(t, "!10.1.2.3\n10.1.0.0/16\n!192.0.2.0/24\nif 2001:db8::/32\n!2001:db8:1::/48\n2001:db8::/32\nendif\n", Options{Form: Nets, Single: true})}
+	set := NetSet{open(t, "!10.1.2.3\n10.1.0.0/16\n!192.0.2.0/24\nif 2001:db8::/32\n!2001:db8:1::/48\n2001:db8::/32\nendif\n", Options{Form: Nets, SingleLine: true})}
 	for key, want := range map[string]bool{"10.1.2.3": false, "10.1.2.4": true, "192.0.2.1": false, "198.51.100.1": false, "2001:db8:1::1": false, "2001:db8:2::1": true, "2001:db9::1": false} {
 		if got := set.Contains(netip.MustParseAddr(key)); got != want {
 			t.Errorf("Contains(%s) = %t, want %t", key, got, want)
@@ -163,7 +163,7 @@ func TestSetExcludesNegatedNetworks(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	names := Names{open(t, "corp.example  head office\n .lab.example\n*.shop.example:\n@far.example\nann@other.example\n", Options{Single: true})}
+	names := NameSet{open(t, "corp.example  head office\n .lab.example\n*.shop.example:\n@far.example\nann@other.example\n", Options{SingleLine: true})}
 	for key, want := range map[string]bool{
 		"Corp.Example.": true, "x.corp.example": false, "x.lab.example": true, "lab.example": false, "a.b.shop.example": true, "far.example": true,
 		"ann@other.example": true, "bob@other.example": false, "": false,
@@ -234,19 +234,19 @@ func TestInvalidLinesAreSkipped(t *testing.T) {
 			},
 		},
 		"a set of networks": {
-			"10.1.0.0/16 # office\n10.2.0.1/16\n\u00a010.3.0.0/16\u00a0x\n", "2-", Options{Form: Nets, Single: true},
+			"10.1.0.0/16 # office\n10.2.0.1/16\n\u00a010.3.0.0/16\u00a0x\n", "2-", Options{Form: Nets, SingleLine: true},
 			map[string]string{"10.1.1.1": "", "10.3.1.1": "x", "10.2.0.1": "-"},
 		},
 		"a list of a provider": {
-			"# ip_prefix,alpha2code,region,city,postal_code\n10.1.0.0/16,US,US-CA,Los Angeles,\n2001:db8::/32,CH,,,\n10.2.0.7,,,,\n", "", Options{Form: Nets, Single: true},
+			"# ip_prefix,alpha2code,region,city,postal_code\n10.1.0.0/16,US,US-CA,Los Angeles,\n2001:db8::/32,CH,,,\n10.2.0.7,,,,\n", "", Options{Form: Nets, SingleLine: true},
 			map[string]string{"10.1.1.1": "Angeles,", "2001:db8::1": "", "10.2.0.7": "", "10.3.0.1": "-"},
 		},
 		"networks with texts behind commas": {"10.1.0.0/16,REJECT\n10.2.0.0/16 REJECT\n", "1!", Options{Form: Nets}, map[string]string{"10.1.1.1": "-", "10.2.0.1": "REJECT"}},
 		"a set with exclusions": {
-			"10.1.0.0/16\n!10.2.0.1/16\n  10.3.0.0/16\n", "2!", Options{Form: Nets, Single: true}, map[string]string{"10.1.1.1": "", "10.3.1.1": "", "10.2.0.1": "-"},
+			"10.1.0.0/16\n!10.2.0.1/16\n  10.3.0.0/16\n", "2!", Options{Form: Nets, SingleLine: true}, map[string]string{"10.1.1.1": "", "10.3.1.1": "", "10.2.0.1": "-"},
 		},
 		"a list of names": {
-			"a.example\n!b.example\n", "2!", Options{Single: true}, map[string]string{"a.example": "", "b.example": "-"},
+			"a.example\n!b.example\n", "2!", Options{SingleLine: true}, map[string]string{"a.example": "", "b.example": "-"},
 		},
 		"keys": {
 			"ann\u00a0a\n\ufeffbob\u2003 b\n<p class=\"x\">\nm\xfcller REJECT\n\"eve REJECT\n<> null\n<dan@corp.example> d\nlast l\xe4ter\n",
@@ -299,11 +299,11 @@ endif
 }
 
 func TestPairs(t *testing.T) {
-	_, err := Pairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y :=z", Options{})
+	_, err := ParsePairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y :=z", Options{})
 	if err == nil || strings.Contains(err.Error(), "password") || !strings.Contains(err.Error(), "item 4 is not a key=value pair") {
 		t.Errorf("Pairs() error = %v, want one about item 4 without the password", err)
 	}
-	table, err := Pairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y", Options{})
+	table, err := ParsePairs("news.example=bulk.provider.test:2587  job:job=password\n#x=y", Options{})
 	if err != nil {
 		t.Fatal(err)
 	}

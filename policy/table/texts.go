@@ -8,19 +8,19 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// Texts calls visit with the line number and the value of each entry that a lookup can return unchanged, until
+// VisitValues calls visit with the line number and the value of each entry that a lookup can return unchanged, until
 // visit returns false.
-func (f *File) Texts(visit func(line int, text string) bool) {
-	visitTexts(f.current.Load().content, func(r Result) bool { return visit(r.Line, r.Text) })
+func (f *File) VisitValues(visit func(line int, text string) bool) {
+	visitValues(f.current.Load().content, func(r Result) bool { return visit(r.Line, r.Text) })
 }
 
-// Values yields the values that File.Texts visits, with their keys, for any table that is held in memory. For pairs, File is ""
+// Values yields the values that File.VisitValues visits, with their keys, for any table that is held in memory. For pairs, File is ""
 // and each pair counts as a line.
 func Values(t Table) iter.Seq[Result] {
 	return func(yield func(Result) bool) {
 		more := true
 		for path, c := range contents(t) {
-			visitTexts(c, func(r Result) bool {
+			visitValues(c, func(r Result) bool {
 				r.File = path
 				more = yield(r)
 				return more
@@ -68,7 +68,7 @@ func NormalizeKey(key string) string {
 // contents yields the path and the content of each loaded file of a table. The path of pairs is "".
 func contents(t Table) iter.Seq2[string, content] {
 	return func(yield func(string, content) bool) {
-		if c, ok := t.(constant); ok {
+		if c, ok := t.(staticTable); ok {
 			yield("", c.content)
 		}
 		for _, f := range filesOf(t) {
@@ -98,8 +98,8 @@ func filesOf(t Table) []*File {
 // a part of it. For pairs, File is "" and each pair counts as a line.
 func Problems(t Table) (skipped, ineffective LineErrors) {
 	switch t := t.(type) {
-	case constant:
-		return nil, t.dead
+	case staticTable:
+		return nil, t.ineffective
 	case *Domains:
 		skipped = t.brokenFiles()
 	}
@@ -114,7 +114,7 @@ func Problems(t Table) (skipped, ineffective LineErrors) {
 
 // allProblems returns the errors and the warnings without truncating them. o must have the file's format.
 func (p *parsedFile) allProblems(o Options) (errs, warnings errorCollector) {
-	if p.errs.more+p.warnings.more == 0 {
+	if p.errs.omitted+p.warnings.omitted == 0 {
 		return p.errs, p.warnings
 	}
 	type key struct{}
@@ -126,13 +126,13 @@ func (p *parsedFile) allProblems(o Options) (errs, warnings errorCollector) {
 	return both[0], both[1]
 }
 
-// visitTexts implements File.Texts.
-func visitTexts(c content, visit func(Result) bool) {
+// visitValues implements File.VisitValues.
+func visitValues(c content, visit func(Result) bool) {
 	switch c := c.(type) {
 	case *entries:
-		c.visitTexts(visit)
+		c.visitValues(visit)
 	case *nets:
-		c.visitTexts(func(r Result) bool {
+		c.visitValues(func(r Result) bool {
 			r.Text = stripComment(r.Text)
 			return visit(r)
 		})
@@ -145,8 +145,8 @@ func visitTexts(c content, visit func(Result) bool) {
 	}
 }
 
-// visitTexts implements File.Texts for a hash table.
-func (e *entries) visitTexts(visit func(Result) bool) {
+// visitValues implements File.VisitValues for a hash table.
+func (e *entries) visitValues(visit func(Result) bool) {
 	for x := range e.all {
 		if !visit(Result{Key: string(x.key), Text: string(x.value), Line: x.line}) {
 			return
@@ -165,13 +165,13 @@ func (e *entries) all(yield func(rawEntry) bool) {
 	var buf [256]byte
 	line, counted := 1, 0
 	for at := 0; ; {
-		begin, entry, after, ok := nextEntry(e.text, at, e.o.Single)
+		begin, entry, after, ok := nextEntry(e.text, at, e.o.SingleLine)
 		if !ok {
 			return
 		}
 		line += bytes.Count(e.text[counted:begin], []byte("\n"))
 		at, counted = after, begin
-		if e.o.Single {
+		if e.o.SingleLine {
 			entry = bytes.TrimLeft(entry, " \t")
 		}
 		key, value, err := splitEntry(entry, e.o.Tag)
@@ -208,7 +208,7 @@ func ScanLoaded(t Table, visit func(key, value string)) {
 // scanText implements Scan for the text of a file.
 func scanText(text []byte, o Options, visit func(key, value string)) {
 	for at := 0; ; {
-		_, entry, after, ok := nextEntry(text, at, o.Single)
+		_, entry, after, ok := nextEntry(text, at, o.SingleLine)
 		if !ok {
 			return
 		}

@@ -31,8 +31,8 @@ const VarsVariable = "vars"
 // Optimizer rewrites a checked expression to mark variables wherever they become part of the result. Variables
 // that are only compared, searched or counted are left alone.
 type Optimizer struct {
-	// Address reports whether the named variable holds a complete mail address.
-	Address func(name string) bool
+	// IsAddress reports whether the named variable holds a complete mail address.
+	IsAddress func(name string) bool
 }
 
 // Optimize implements cel.ASTOptimizer.
@@ -49,58 +49,58 @@ type markingWalker struct {
 
 // markValue rewrites an expression that becomes part of the result. local lists the variables of the enclosing
 // macros, whose values are already marked.
-func (w markingWalker) markValue(e ast.Expr, local []string) {
+func (w markingWalker) markValue(e ast.Expr, localNames []string) {
 	switch e.Kind() {
 	case ast.LiteralKind: // written by the administrator, so trusted
 	case ast.IdentKind:
-		w.markVariable(e, local)
+		w.markVariable(e, localNames)
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			w.markValue(element, local)
+			w.markValue(element, localNames)
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			w.unmarkLocals(entry.AsMapEntry().Key(), local)
-			w.markValue(entry.AsMapEntry().Value(), local)
+			w.unmarkLocals(entry.AsMapEntry().Key(), localNames)
+			w.markValue(entry.AsMapEntry().Value(), localNames)
 		}
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
-		inner := append(slices.Clone(local), c.IterVar(), c.AccuVar())
+		inner := append(slices.Clone(localNames), c.IterVar(), c.AccuVar())
 		if c.HasIterVar2() {
 			inner = append(inner, c.IterVar2())
 		}
-		w.markValue(c.IterRange(), local)
-		w.markValue(c.AccuInit(), local)
+		w.markValue(c.IterRange(), localNames)
+		w.markValue(c.AccuInit(), localNames)
 		w.unmarkLocals(c.LoopCondition(), inner)
 		w.markValue(c.LoopStep(), inner)
 		w.markValue(c.Result(), inner)
 	case ast.CallKind:
-		w.markCall(e, local)
+		w.markCall(e, localNames)
 	case ast.SelectKind:
-		if IsVars(e.AsSelect().Operand(), local) && !e.AsSelect().IsTestOnly() {
+		if IsVars(e.AsSelect().Operand(), localNames) && !e.AsSelect().IsTestOnly() {
 			e.AsSelect().Operand().SetKindCase(w.ctx.NewIdent(MarkedVarsVariable))
 			return
 		}
-		w.markWhole(e, local)
+		w.markWhole(e, localNames)
 	default:
-		w.markWhole(e, local)
+		w.markWhole(e, localNames)
 	}
 }
 
 // IsVars reports whether e refers to vars, and not to a macro variable of that name.
-func IsVars(e ast.Expr, local []string) bool {
-	return e.Kind() == ast.IdentKind && e.AsIdent() == VarsVariable && !slices.Contains(local, VarsVariable)
+func IsVars(e ast.Expr, localNames []string) bool {
+	return e.Kind() == ast.IdentKind && e.AsIdent() == VarsVariable && !slices.Contains(localNames, VarsVariable)
 }
 
 // markVariable marks the value of a variable, unless it is trusted or already marked.
-func (w markingWalker) markVariable(e ast.Expr, local []string) {
+func (w markingWalker) markVariable(e ast.Expr, localNames []string) {
 	name := e.AsIdent()
 	switch {
-	case slices.Contains(local, name): // already marked
+	case slices.Contains(localNames, name): // already marked
 	case name == "hostname" || name == "zone" || strings.HasPrefix(name, "env."): // set by the administrator
 	case name == "rcpt.data":
 		e.SetKindCase(w.ctx.NewIdent(MarkedDataVariable))
-	case w.Address(name):
+	case w.IsAddress(name):
 		WrapInCall(w.ctx, markAddressFunction, e)
 	default:
 		WrapInCall(w.ctx, markFunction, e)
@@ -123,31 +123,31 @@ var markerAware = []string{"replace", replaceMatchesFunction, "split", "trim", "
 
 // markCall rewrites a call that becomes part of the result. If the function is not in propagatedArgs, its
 // whole result is marked.
-func (w markingWalker) markCall(e ast.Expr, local []string) {
+func (w markingWalker) markCall(e ast.Expr, localNames []string) {
 	call := e.AsCall()
 	of, ok := propagatedArgs[call.FunctionName()]
 	if !ok {
-		w.markWhole(e, local)
+		w.markWhole(e, localNames)
 		return
 	}
 	args := call.Args()
 	if call.IsMemberFunction() {
 		args = append([]ast.Expr{call.Target()}, args...)
 	}
-	if call.FunctionName() == operators.Index && IsVars(args[0], local) {
+	if call.FunctionName() == operators.Index && IsVars(args[0], localNames) {
 		args[0].SetKindCase(w.ctx.NewIdent(MarkedVarsVariable))
-		w.unmarkLocals(args[1], local)
+		w.unmarkLocals(args[1], localNames)
 		return
 	}
-	if call.FunctionName() == operators.Index && args[0].Kind() == ast.IdentKind && !slices.Contains(local, args[0].AsIdent()) {
-		w.markWhole(e, local) // a header field
+	if call.FunctionName() == operators.Index && args[0].Kind() == ast.IdentKind && !slices.Contains(localNames, args[0].AsIdent()) {
+		w.markWhole(e, localNames) // a header field
 		return
 	}
 	for i, arg := range args {
 		if slices.Contains(of, i) {
-			w.markValue(arg, local)
+			w.markValue(arg, localNames)
 		} else {
-			w.unmarkLocals(arg, local)
+			w.unmarkLocals(arg, localNames)
 		}
 	}
 	if slices.Contains(markerAware, call.FunctionName()) {
@@ -157,44 +157,44 @@ func (w markingWalker) markCall(e ast.Expr, local []string) {
 
 // markWhole marks the entire result of e, for cases in which trusted and untrusted parts cannot be
 // distinguished.
-func (w markingWalker) markWhole(e ast.Expr, local []string) {
-	w.unmarkLocals(e, local)
+func (w markingWalker) markWhole(e ast.Expr, localNames []string) {
+	w.unmarkLocals(e, localNames)
 	WrapInCall(w.ctx, markFunction, e)
 }
 
 // unmarkLocals rewrites an expression that only inspects values to see the macro variables without markers.
-func (w markingWalker) unmarkLocals(e ast.Expr, local []string) {
-	if len(local) == 0 {
+func (w markingWalker) unmarkLocals(e ast.Expr, localNames []string) {
+	if len(localNames) == 0 {
 		return
 	}
 	switch e.Kind() {
 	case ast.IdentKind:
-		if slices.Contains(local, e.AsIdent()) {
+		if slices.Contains(localNames, e.AsIdent()) {
 			WrapInCall(w.ctx, unmarkFunction, e)
 		}
 	case ast.SelectKind:
-		w.unmarkLocals(e.AsSelect().Operand(), local)
+		w.unmarkLocals(e.AsSelect().Operand(), localNames)
 	case ast.CallKind:
 		if e.AsCall().IsMemberFunction() {
-			w.unmarkLocals(e.AsCall().Target(), local)
+			w.unmarkLocals(e.AsCall().Target(), localNames)
 		}
 		for _, arg := range e.AsCall().Args() {
-			w.unmarkLocals(arg, local)
+			w.unmarkLocals(arg, localNames)
 		}
 	case ast.ListKind:
 		for _, element := range e.AsList().Elements() {
-			w.unmarkLocals(element, local)
+			w.unmarkLocals(element, localNames)
 		}
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
-			w.unmarkLocals(entry.AsMapEntry().Key(), local)
-			w.unmarkLocals(entry.AsMapEntry().Value(), local)
+			w.unmarkLocals(entry.AsMapEntry().Key(), localNames)
+			w.unmarkLocals(entry.AsMapEntry().Value(), localNames)
 		}
 	case ast.ComprehensionKind:
 		c := e.AsComprehension()
-		w.unmarkLocals(c.IterRange(), local)
-		w.unmarkLocals(c.AccuInit(), local)
-		inner := slices.DeleteFunc(slices.Clone(local), func(name string) bool {
+		w.unmarkLocals(c.IterRange(), localNames)
+		w.unmarkLocals(c.AccuInit(), localNames)
+		inner := slices.DeleteFunc(slices.Clone(localNames), func(name string) bool {
 			return name == c.IterVar() || name == c.AccuVar() || c.HasIterVar2() && name == c.IterVar2()
 		})
 		w.unmarkLocals(c.LoopCondition(), inner)

@@ -78,7 +78,7 @@ func (p *patternCache) get(pattern string) (*regexp.Regexp, error) {
 }
 
 // replaceMatches replaces each match in text with by, expanding $0 to $9 and $$.
-func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, error) {
+func replaceMatches(text string, pattern *regexp.Regexp, replacement string) (string, error) {
 	plain := Unmark(text)
 	matches := pattern.FindAllStringSubmatchIndex(plain, -1)
 	if matches == nil {
@@ -89,16 +89,16 @@ func replaceMatches(text string, pattern *regexp.Regexp, by string) (string, err
 	last := 0
 	for _, m := range matches {
 		b.WriteString(text[at[last]:at[m[0]]])
-		for i := 0; i < len(by); i++ {
+		for i := 0; i < len(replacement); i++ {
 			switch {
-			case by[i] != '$' || i+1 == len(by):
-				b.WriteByte(by[i])
-			case by[i+1] == '$':
+			case replacement[i] != '$' || i+1 == len(replacement):
+				b.WriteByte(replacement[i])
+			case replacement[i+1] == '$':
 				i++
 				b.WriteByte('$')
-			case by[i+1] >= '0' && by[i+1] <= '9':
+			case replacement[i+1] >= '0' && replacement[i+1] <= '9':
 				i++
-				if g := 2 * int(by[i]-'0'); g+1 < len(m) && m[g] >= 0 {
+				if g := 2 * int(replacement[i]-'0'); g+1 < len(m) && m[g] >= 0 {
 					b.WriteString(text[at[m[g]]:at[m[g+1]]])
 				}
 			default:

@@ -42,9 +42,9 @@ func replaceText(text, substr, by string, n int) string {
 }
 
 // splitText is like strings.SplitN, but ignores markers when searching and preserves them in the result.
-func splitText(text, by string, n int) []string {
-	if n == 0 || by == "" { // no search is needed
-		return strings.SplitN(text, by, n)
+func splitText(text, separator string, n int) []string {
+	if n == 0 || separator == "" { // no search is needed
+		return strings.SplitN(text, separator, n)
 	}
 	if n > 0 {
 		n--
@@ -52,7 +52,7 @@ func splitText(text, by string, n int) []string {
 	marked := []rune(text)
 	var parts []string
 	last := 0
-	for _, match := range findRanges([]rune(Unmark(text)), []rune(by), n) {
+	for _, match := range findRanges([]rune(Unmark(text)), []rune(separator), n) {
 		parts = append(parts, string(marked[last:match[0]]))
 		last = match[1]
 	}

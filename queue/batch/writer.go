@@ -65,9 +65,9 @@ type Verdict struct {
 	Err    error
 }
 
-// Definite reports whether the result is final. It is not after an error, or if the group was committed in a
+// IsDefinite reports whether the result is final. It is not after an error, or if the group was committed in a
 // later term than intended; the group may then be proposed again.
-func (v Verdict) Definite() bool { return v.Err == nil && v.Result != state.WrongTerm }
+func (v Verdict) IsDefinite() bool { return v.Err == nil && v.Result != state.WrongTerm }
 
 // NotProposed reports whether nothing was proposed.
 func (v Verdict) NotProposed() bool { return errors.Is(v.Err, ErrNotProposed) }
@@ -83,8 +83,8 @@ func (v Verdict) Error() error {
 // PendingGroup is a group that waits for an entry. Settled is called once with the verdict, from any goroutine, and
 // must not block.
 type PendingGroup struct {
-	Group   event.Group
-	Settled func(Verdict)
+	Group     event.Group
+	OnVerdict func(Verdict)
 	// Span is the proposer's trace context, or zero.
 	Span trace.SpanContext
 }
@@ -96,34 +96,34 @@ type Writer struct {
 	spawn       func(func()) bool
 	commit      func([]PendingGroup) // see office/commit.go
 
-	mu        sync.Mutex
-	waiting   []PendingGroup
-	bytes     int       // estimated size of the waiting groups
-	since     time.Time // when the current batch started to wait
-	writing   int       // entries in flight
-	lastStart time.Time // when the newest entry started
+	mu           sync.Mutex
+	waiting      []PendingGroup
+	waitingBytes int       // estimated size of the waiting groups
+	waitingSince time.Time // when the current batch started to wait
+	inFlight     int       // entries in flight
+	lastStart    time.Time // when the newest entry started
 	// timer starts an entry at due. due is zero while the timer is stopped.
-	timer  *time.Timer
-	due    time.Time
-	closed bool
+	timer      *time.Timer
+	timerDueAt time.Time
+	closed     bool
 }
 
 // New returns a Writer. It calls commit from up to maxInFlight goroutines, or more while roundTrip is at least PipelineRoundTrip.
-// commit must write its groups as one entry and call each one's Settled; it may do so after returning, so that
+// commit must write its groups as one entry and call each one's OnVerdict; it may do so after returning, so that
 // other entries are not delayed. Groups keep their order within an entry, but concurrent entries may be
 // reordered. spawn starts a goroutine, or returns false during shutdown.
-func New(atOnce int, roundTrip func() time.Duration, spawn func(func()) bool, commit func([]PendingGroup)) *Writer {
-	return &Writer{maxInFlight: atOnce, roundTrip: roundTrip, spawn: spawn, commit: commit}
+func New(maxInFlight int, roundTrip func() time.Duration, spawn func(func()) bool, commit func([]PendingGroup)) *Writer {
+	return &Writer{maxInFlight: maxInFlight, roundTrip: roundTrip, spawn: spawn, commit: commit}
 }
 
 // Add queues a group for the log. settled is called with the verdict, possibly before Add returns.
-func (w *Writer) Add(g event.Group, settled func(Verdict)) {
-	if err := w.Enqueue(PendingGroup{Group: g, Settled: settled}); err != nil {
-		settled(Verdict{Err: err})
+func (w *Writer) Add(g event.Group, onVerdict func(Verdict)) {
+	if err := w.Enqueue(PendingGroup{Group: g, OnVerdict: onVerdict}); err != nil {
+		onVerdict(Verdict{Err: err})
 	}
 }
 
-// Enqueue is like Add, but returns an error instead of calling Settled if the group cannot be queued.
+// Enqueue is like Add, but returns an error instead of calling OnVerdict if the group cannot be queued.
 func (w *Writer) Enqueue(g PendingGroup) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -137,17 +137,17 @@ func (w *Writer) Enqueue(g PendingGroup) error {
 		groups = groups / 4 * 3
 		heavy = heavy / 4 * 3
 	}
-	if len(w.waiting) >= groups || w.bytes+bytes > heavy {
+	if len(w.waiting) >= groups || w.waitingBytes+bytes > heavy {
 		return ErrBusy
 	}
 	if len(w.waiting) == 0 {
-		w.since = time.Now()
+		w.waitingSince = time.Now()
 	}
 	w.waiting = append(w.waiting, g)
-	w.bytes += bytes
+	w.waitingBytes += bytes
 	if !w.startLocked() {
 		w.waiting = w.waiting[:len(w.waiting)-1]
-		w.bytes -= bytes
+		w.waitingBytes -= bytes
 		return ErrNoLeader
 	}
 	return nil
@@ -161,49 +161,51 @@ func (w *Writer) startLocked() bool {
 	if rtt >= PipelineRoundTrip {
 		maxInFlight = max(maxInFlight, maxPipelined)
 	}
-	if w.writing > 0 && (w.writing >= maxInFlight || (rtt < PipelineRoundTrip && !w.fullLocked())) {
+	if w.inFlight > 0 && (w.inFlight >= maxInFlight || (rtt < PipelineRoundTrip && !w.isFullLocked())) {
 		return true
 	}
-	if delay := w.delayLocked(w.writing, rtt); delay > 0 {
+	if delay := w.delayLocked(w.inFlight, rtt); delay > 0 {
 		w.armTimerLocked(delay)
 		return true
 	}
 	if !w.spawn(w.writeLoop) {
 		return false
 	}
-	w.writing++
+	w.inFlight++
 	return true
 }
 
-// fullLocked reports whether enough groups are waiting to fill an entry.
-func (w *Writer) fullLocked() bool { return len(w.waiting) >= MaxGroups || w.bytes >= maxEntryBytes/2 }
+// isFullLocked reports whether enough groups are waiting to fill an entry.
+func (w *Writer) isFullLocked() bool {
+	return len(w.waiting) >= MaxGroups || w.waitingBytes >= maxEntryBytes/2
+}
 
 // delayLocked returns how much longer the waiting groups should wait for others, given the number of other
 // entries in flight and the round-trip time.
 func (w *Writer) delayLocked(inFlight int, rtt time.Duration) time.Duration {
 	var delay time.Duration
-	if inFlight > 0 && rtt >= PipelineRoundTrip && !w.fullLocked() {
+	if inFlight > 0 && rtt >= PipelineRoundTrip && !w.isFullLocked() {
 		delay = rtt/entriesPerRoundTrip - time.Since(w.lastStart)
 	}
 	if (inFlight == 0 || rtt >= PipelineRoundTrip) && w.mayWaitLocked() {
-		delay = max(delay, maxBatchDelay-time.Since(w.since))
+		delay = max(delay, maxBatchDelay-time.Since(w.waitingSince))
 	}
 	return delay
 }
 
 // mayWaitLocked reports whether the batch is still small and recent, and contains no urgent group.
 func (w *Writer) mayWaitLocked() bool {
-	return len(w.waiting) < minBatchSize && time.Since(w.since) < maxBatchDelay &&
+	return len(w.waiting) < minBatchSize && time.Since(w.waitingSince) < maxBatchDelay &&
 		!slices.ContainsFunc(w.waiting, func(g PendingGroup) bool { return !mayWait(g.Group) })
 }
 
 // armTimerLocked schedules an entry to start after the delay, unless one is scheduled earlier.
 func (w *Writer) armTimerLocked(delay time.Duration) {
 	due := time.Now().Add(delay)
-	if !w.due.IsZero() && !due.Before(w.due) {
+	if !w.timerDueAt.IsZero() && !due.Before(w.timerDueAt) {
 		return
 	}
-	w.due = due
+	w.timerDueAt = due
 	if w.timer == nil {
 		w.timer = time.AfterFunc(delay, w.onTimer)
 		return
@@ -214,7 +216,7 @@ func (w *Writer) armTimerLocked(delay time.Duration) {
 // onTimer starts an entry when the batching delay has passed.
 func (w *Writer) onTimer() {
 	w.mu.Lock()
-	w.due = time.Time{}
+	w.timerDueAt = time.Time{}
 	ok := w.closed || len(w.waiting) == 0 || w.startLocked()
 	w.mu.Unlock()
 	if !ok {
@@ -243,9 +245,9 @@ func (w *Writer) nextBatch() []PendingGroup {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.waiting) > 0 {
-		if delay := w.delayLocked(w.writing-1, w.roundTrip()); delay > 0 {
+		if delay := w.delayLocked(w.inFlight-1, w.roundTrip()); delay > 0 {
 			w.armTimerLocked(delay)
-			w.writing--
+			w.inFlight--
 			return nil
 		}
 	}
@@ -259,31 +261,31 @@ func (w *Writer) nextBatch() []PendingGroup {
 		bytes += more
 		n++
 	}
-	w.bytes -= bytes
+	w.waitingBytes -= bytes
 	if n == 0 {
-		w.writing--
+		w.inFlight--
 		return nil
 	}
 	batch := w.waiting[:n:n]
 	w.lastStart = time.Now()
 	w.waiting = slices.Grow(w.waiting[n:], n) // the next batch is likely to be as large
-	w.since = w.lastStart
+	w.waitingSince = w.lastStart
 	return batch
 }
 
 // Close rejects all waiting and future groups with ErrNoLeader.
 func (w *Writer) Close() {
 	w.mu.Lock()
-	left := w.waiting
+	rejected := w.waiting
 	w.waiting = nil
-	w.bytes = 0
+	w.waitingBytes = 0
 	w.closed = true
 	if w.timer != nil {
 		w.timer.Stop()
 	}
 	w.mu.Unlock()
-	for _, w := range left {
-		w.Settled(Verdict{Err: ErrNoLeader})
+	for _, w := range rejected {
+		w.OnVerdict(Verdict{Err: ErrNoLeader})
 	}
 }
 

@@ -47,7 +47,7 @@ func (h *harness) commit(batch []PendingGroup) {
 	h.entries = append(h.entries, batch)
 	h.mu.Unlock()
 	for _, w := range batch {
-		w.Settled(Verdict{Result: state.Applied})
+		w.OnVerdict(Verdict{Result: state.Applied})
 	}
 }
 
@@ -57,7 +57,7 @@ func TestAnEntryIsBoundedAndKeepsTheOrder(t *testing.T) {
 	settled := 0
 	add := func(ev event.Event) {
 		l.Add(event.Group{ID: mail.MessageID(rune('a')), Events: []event.Event{ev}}, func(v Verdict) {
-			if !v.Definite() {
+			if !v.IsDefinite() {
 				t.Errorf("verdict = %+v, want a definite one", v)
 			}
 			settled++
@@ -97,7 +97,7 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 	var refused []Verdict
 	refuse := func(v Verdict) { refused = append(refused, v) }
 	for range maxWaiting + 2*MaxGroups {
-		if err := l.Enqueue(PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}); err != nil {
+		if err := l.Enqueue(PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, OnVerdict: func(Verdict) {}}); err != nil {
 			if !errors.Is(err, ErrBusy) {
 				t.Fatal(err)
 			}
@@ -120,11 +120,11 @@ func TestFullOrClosedWriterRejectsGroups(t *testing.T) {
 
 func TestLateAndUnknownVerdictsAreIndefinite(t *testing.T) {
 	late := Verdict{Result: state.WrongTerm}
-	if late.Definite() || late.NotProposed() || late.Error() == nil {
-		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error", late.Definite(), late.NotProposed(), late.Error())
+	if late.IsDefinite() || late.NotProposed() || late.Error() == nil {
+		t.Errorf("Late verdict: Definite() = %v, NotProposed() = %v, Error() = %v, want false, false and an error", late.IsDefinite(), late.NotProposed(), late.Error())
 	}
-	if v := (Verdict{Err: errors.New("x")}); v.Definite() || v.Error().Error() != "x" {
-		t.Errorf("verdict with an error: Definite() = %v, Error() = %v, want false and x", v.Definite(), v.Error())
+	if v := (Verdict{Err: errors.New("x")}); v.IsDefinite() || v.Error().Error() != "x" {
+		t.Errorf("verdict with an error: Definite() = %v, Error() = %v, want false and x", v.IsDefinite(), v.Error())
 	}
 }
 
@@ -135,10 +135,10 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 	h.occupy(l)
 	var mu sync.Mutex
 	settled := 0
-	ev := PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, Settled: func(Verdict) {}}
+	ev := PendingGroup{Group: event.Group{Events: []event.Event{&event.Released{}}}, OnVerdict: func(Verdict) {}}
 	part := PendingGroup{
 		Group: event.Group{ID: "a", Events: []event.Event{&event.BodyPart{Content: make([]byte, event.MaxPartBytes)}}},
-		Settled: func(Verdict) {
+		OnVerdict: func(Verdict) {
 			mu.Lock()
 			defer mu.Unlock()
 			settled++
@@ -166,8 +166,8 @@ func TestQueuedBytesAreLimited(t *testing.T) {
 		t.Error(err)
 	}
 	h.running.Wait()
-	if l.bytes != 0 {
-		t.Errorf("%d bytes are still queued, want 0", l.bytes)
+	if l.waitingBytes != 0 {
+		t.Errorf("%d bytes are still queued, want 0", l.waitingBytes)
 	}
 }
 
@@ -184,7 +184,7 @@ func TestOnlyFullEntriesAreProposedConcurrently(t *testing.T) {
 		inFlight := func() int {
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return l.writing
+			return l.inFlight
 		}
 		for range 20 {
 			add(&event.Released{})
@@ -261,7 +261,7 @@ func TestDelayedGroupsKeepWaitingAfterAnEntry(t *testing.T) {
 		outcome := add(&event.Delivered{})
 		h.gate <- struct{}{}
 		synctest.Wait()
-		if !first.Definite() || len(h.entries) != 1 || len(h.entries[0]) != 1 {
+		if !first.IsDefinite() || len(h.entries) != 1 || len(h.entries[0]) != 1 {
 			t.Fatalf("first verdict = %v with entries %v, want a definite verdict from one entry with one group", first, h.entries)
 		}
 		close(h.gate)
@@ -318,7 +318,7 @@ func TestEntriesArePipelinedAtHighLatency(t *testing.T) {
 			mu.Unlock()
 			time.Sleep(rtt)
 			for _, one := range batch {
-				one.Settled(Verdict{})
+				one.OnVerdict(Verdict{})
 			}
 		})
 		var longest time.Duration

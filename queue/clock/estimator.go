@@ -25,9 +25,9 @@ const (
 	Confirmed
 )
 
-// Guard compares a node's wall clock with its monotonic one and with the
+// Estimator compares a node's wall clock with its monotonic one and with the
 // clocks of the other members. Its methods are safe for concurrent use.
-type Guard struct {
+type Estimator struct {
 	mu           sync.Mutex
 	confidence   Confidence
 	singleNode   bool          // there were no other members at the last comparison
@@ -44,23 +44,23 @@ type Guard struct {
 
 // Tick records simultaneous readings of the wall clock and the monotonic clock. It returns how far the wall
 // clock has jumped since the last Tick, or 0 if that is within maxOffset.
-func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
+func (g *Estimator) Tick(wall time.Time, monotonic time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	jump := wall.Round(0).Sub(g.wall) - (steady - g.monotonic)
+	jump := wall.Round(0).Sub(g.wall) - (monotonic - g.monotonic)
 	if !g.ticked || jump.Abs() <= maxOffset {
 		jump = 0
 	}
 	g.wall = wall.Round(0)
-	g.monotonic = steady
+	g.monotonic = monotonic
 	g.ticked = true
 	if jump == 0 {
 		return 0
 	}
-	if !g.skewed && steady >= g.probationEnd {
+	if !g.skewed && monotonic >= g.probationEnd {
 		g.offset = 0 // any earlier jump has been corrected or accepted
 	}
-	g.probationEnd = steady + probation
+	g.probationEnd = monotonic + probation
 	g.offset -= jump
 	g.jumps++
 	if g.singleNode && g.offset.Abs() <= maxOffset { // the jump undid an earlier one
@@ -71,17 +71,17 @@ func (g *Guard) Tick(wall time.Time, steady time.Duration) time.Duration {
 
 // Offset returns the correction to add to this node's clock at the given monotonic reading. It is 0 while the
 // clock is trusted.
-func (g *Guard) Offset(steady time.Duration) time.Duration {
+func (g *Estimator) Offset(monotonic time.Duration) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.trustedLocked(steady) {
+	if g.isTrustedLocked(monotonic) {
 		return 0
 	}
 	return g.offset
 }
 
 // BeginCompare marks the start of a round of clock queries to the other members.
-func (g *Guard) BeginCompare() {
+func (g *Estimator) BeginCompare() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.jumpsAtQuery = g.jumps
@@ -90,7 +90,7 @@ func (g *Guard) BeginCompare() {
 // Compare updates the guard with how far the responding members' clocks are ahead of this one, and returns the
 // median. members includes this node. If there is no majority, or the clock has jumped since BeginCompare, it
 // changes nothing and returns the current offset.
-func (g *Guard) Compare(offsets []time.Duration, members int) time.Duration {
+func (g *Estimator) Compare(offsets []time.Duration, members int) time.Duration {
 	all := append(slices.Clone(offsets), 0)
 	median := medianOffset(all)
 	g.mu.Lock()
@@ -131,33 +131,33 @@ func medianOffset(all []time.Duration) time.Duration {
 	return upper
 }
 
-// Compared reports whether the clock has ever been compared with a majority of the members.
-func (g *Guard) Compared() bool { return g.Confidence() != Unchecked }
+// HasCompared reports whether the clock has ever been compared with a majority of the members.
+func (g *Estimator) HasCompared() bool { return g.Confidence() != Unchecked }
 
 // Confidence returns the result of the comparisons so far.
-func (g *Guard) Confidence() Confidence {
+func (g *Estimator) Confidence() Confidence {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.confidence
 }
 
 // needsComparison reports whether the time is unconfirmed, or no majority has responded since the last jump.
-func (g *Guard) needsComparison() bool {
+func (g *Estimator) needsComparison() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.confidence != Confirmed || g.jumpsAtCheck != g.jumps
 }
 
-// Trusted reports whether the clock may be used to expire mail at the given monotonic reading. It does not
+// IsTrusted reports whether the clock may be used to expire mail at the given monotonic reading. It does not
 // check whether a first comparison is still pending.
-func (g *Guard) Trusted(steady time.Duration) bool {
+func (g *Estimator) IsTrusted(monotonic time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.trustedLocked(steady)
+	return g.isTrustedLocked(monotonic)
 }
 
-// trustedLocked is Trusted for callers that hold g.mu.
-func (g *Guard) trustedLocked(steady time.Duration) bool {
+// isTrustedLocked is IsTrusted for callers that hold g.mu.
+func (g *Estimator) isTrustedLocked(monotonic time.Duration) bool {
 	// A node without peers follows a backward jump at once: it cannot make anything expire.
-	return !g.skewed && (steady >= g.probationEnd || (g.singleNode && g.offset > 0))
+	return !g.skewed && (monotonic >= g.probationEnd || (g.singleNode && g.offset > 0))
 }

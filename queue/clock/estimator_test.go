@@ -6,28 +6,28 @@ import (
 )
 
 func TestClockIsUntrustedAfterJumpUntilConfirmed(t *testing.T) {
-	var g Guard
+	var g Estimator
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	if g.Tick(now, 0) != 0 || !g.Trusted(0) {
+	if g.Tick(now, 0) != 0 || !g.IsTrusted(0) {
 		t.Fatal("the first reading was treated as a jump")
 	}
 	if jump := g.Tick(now.Add(time.Hour+10*time.Second), 10*time.Second); jump != time.Hour {
 		t.Fatalf("jump = %v, want 1h", jump)
 	}
-	if g.Trusted(11 * time.Second) {
+	if g.IsTrusted(11 * time.Second) {
 		t.Error("trusted right after a jump")
 	}
-	if g.Compare(nil, 1); g.Trusted(11 * time.Second) {
+	if g.Compare(nil, 1); g.IsTrusted(11 * time.Second) {
 		t.Error("Trusted() = true after a jump with no other clock to confirm it")
 	}
-	if !g.Trusted(11*time.Second + probation) {
+	if !g.IsTrusted(11*time.Second + probation) {
 		t.Error("Trusted() = false after the probation period")
 	}
-	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); g.Trusted(12 * time.Second) {
+	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); g.IsTrusted(12 * time.Second) {
 		t.Error("Trusted() = true from a comparison that began before the jump")
 	}
 	g.BeginCompare()
-	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); !g.Trusted(12 * time.Second) {
+	if g.Compare([]time.Duration{time.Second, 2 * time.Second}, 3); !g.IsTrusted(12 * time.Second) {
 		t.Error("distrusted although two others agree")
 	}
 }
@@ -49,9 +49,9 @@ func TestTheMedianOfAMajorityDecides(t *testing.T) {
 		{"the only other one that answers agrees", []time.Duration{time.Second}, 3, true},
 		{"no majority", []time.Duration{hour}, 5, true},
 	} {
-		var g Guard
+		var g Estimator
 		g.Compare(c.ahead, c.members)
-		if g.Trusted(0) != c.trusted {
+		if g.IsTrusted(0) != c.trusted {
 			t.Errorf("%s: Trusted() = %v, want %v", c.name, !c.trusted, c.trusted)
 		}
 	}
@@ -59,14 +59,14 @@ func TestTheMedianOfAMajorityDecides(t *testing.T) {
 
 // A single node has no offset from other nodes, whatever its clock did or former members reported.
 func TestANodeAloneHasNoOffset(t *testing.T) {
-	var g Guard
+	var g Estimator
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	g.Tick(now, 0)
-	if g.Compare([]time.Duration{time.Hour}, 2); g.Trusted(0) {
+	if g.Compare([]time.Duration{time.Hour}, 2); g.IsTrusted(0) {
 		t.Fatal("Trusted() = true while an hour behind the other node")
 	}
-	if offset := g.Compare(nil, 1); offset != 0 || !g.Trusted(0) {
-		t.Errorf("single node: Compare() = %v, Trusted() = %v, want 0 and true", offset, g.Trusted(0))
+	if offset := g.Compare(nil, 1); offset != 0 || !g.IsTrusted(0) {
+		t.Errorf("single node: Compare() = %v, Trusted() = %v, want 0 and true", offset, g.IsTrusted(0))
 	}
 	for i := range 3 {
 		steady := time.Duration(i+1) * time.Hour
@@ -84,7 +84,7 @@ func TestANodeAloneHasNoOffset(t *testing.T) {
 
 // A node adopts the time of a majority, but never that of a single other node.
 func TestOnlyAMajoritySetsTheTime(t *testing.T) {
-	var g Guard
+	var g Estimator
 	if g.Compare([]time.Duration{time.Hour}, 3); g.Offset(0) != 0 || g.Confidence() != Disputed {
 		t.Errorf("one against one: offset %v, confidence %d, want 0 and Disputed", g.Offset(0), g.Confidence())
 	}
@@ -99,7 +99,7 @@ func TestOnlyAMajoritySetsTheTime(t *testing.T) {
 // A single node follows a correction at once: a jump back, or one that undoes the jump before it.
 func TestASingleNodeFollowsACorrection(t *testing.T) {
 	for _, jumps := range [][]time.Duration{{-time.Hour}, {time.Hour, -time.Hour}, {-time.Hour, time.Hour}} {
-		var g Guard
+		var g Estimator
 		now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 		g.Tick(now, 0)
 		g.Compare(nil, 1)
@@ -107,7 +107,7 @@ func TestASingleNodeFollowsACorrection(t *testing.T) {
 			now = now.Add(jump)
 			g.Tick(now, time.Second)
 		}
-		if !g.Trusted(time.Second) || g.Offset(time.Second) != 0 {
+		if !g.IsTrusted(time.Second) || g.Offset(time.Second) != 0 {
 			t.Errorf("after jumps of %v: offset %v, want 0 and a trusted clock", jumps, g.Offset(time.Second))
 		}
 	}

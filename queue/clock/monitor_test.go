@@ -13,10 +13,10 @@ import (
 func TestAWatchDistrustsAClockThatTheOthersContradict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var off, observed atomic.Int64
-		w := NewWatch(Options{
-			Now:    time.Now,
-			Others: func() []string { return []string{"n2", "n3", "n4"} },
-			Ask: func(_ context.Context, node string) (time.Time, error) {
+		w := NewMonitor(Options{
+			Now:          time.Now,
+			OtherMembers: func() []string { return []string{"n2", "n3", "n4"} },
+			QueryTime: func(_ context.Context, node string) (time.Time, error) {
 				if node == "n4" {
 					return time.Time{}, errors.New("down")
 				}
@@ -38,8 +38,8 @@ func TestAWatchDistrustsAClockThatTheOthersContradict(t *testing.T) {
 			off.Store(int64(c.off))
 			time.Sleep(compareInterval + time.Millisecond) // virtual time
 			synctest.Wait()
-			if w.Trusted() != c.trusted || time.Duration(observed.Load()) != c.off {
-				t.Errorf("others ahead by %v: trusted %v, observed %v, want trusted %v and that offset", c.off, w.Trusted(), time.Duration(observed.Load()), c.trusted)
+			if w.IsTrusted() != c.trusted || time.Duration(observed.Load()) != c.off {
+				t.Errorf("others ahead by %v: trusted %v, observed %v, want trusted %v and that offset", c.off, w.IsTrusted(), time.Duration(observed.Load()), c.trusted)
 			}
 		}
 		cancel()
@@ -52,10 +52,10 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var up atomic.Bool
 		var off atomic.Int64
-		w := NewWatch(Options{
-			Now:    time.Now,
-			Others: func() []string { return []string{"n2", "n3"} },
-			Ask: func(ctx context.Context, node string) (time.Time, error) {
+		w := NewMonitor(Options{
+			Now:          time.Now,
+			OtherMembers: func() []string { return []string{"n2", "n3"} },
+			QueryTime: func(ctx context.Context, node string) (time.Time, error) {
 				if !up.Load() {
 					return time.Time{}, errors.New("down")
 				}
@@ -76,19 +76,19 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 		}()
 		time.Sleep(time.Minute) // virtual time: no node responds
 		synctest.Wait()         // a round starts at this very instant
-		if w.Trusted() {
+		if w.IsTrusted() {
 			t.Error("trusted without a comparison")
 		}
 		up.Store(true)
 		time.Sleep(retryInterval) // virtual time
 		synctest.Wait()
-		if !w.Trusted() {
+		if !w.IsTrusted() {
 			t.Error("Trusted() = false after a majority has responded")
 		}
 		cancel()
 		<-ended
-		alone := NewWatch(Options{Now: time.Now, Others: func() []string { return nil }, Log: slog.New(slog.DiscardHandler)})
-		if !alone.Trusted() {
+		alone := NewMonitor(Options{Now: time.Now, OtherMembers: func() []string { return nil }, Log: slog.New(slog.DiscardHandler)})
+		if !alone.IsTrusted() {
 			t.Error("Trusted() = false on a single node, want true")
 		}
 	})
@@ -99,10 +99,10 @@ func TestAClockIsComparedBeforeItIsTrusted(t *testing.T) {
 func TestJumpDuringComparisonIsDetected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var jumped atomic.Int64
-		w := NewWatch(Options{
-			Now:    func() time.Time { return time.Now().Add(time.Duration(jumped.Load())) },
-			Others: func() []string { return []string{"n2", "n3"} },
-			Ask: func(_ context.Context, node string) (time.Time, error) {
+		w := NewMonitor(Options{
+			Now:          func() time.Time { return time.Now().Add(time.Duration(jumped.Load())) },
+			OtherMembers: func() []string { return []string{"n2", "n3"} },
+			QueryTime: func(_ context.Context, node string) (time.Time, error) {
 				now := time.Now()
 				if node == "n3" { // slower than the other
 					time.Sleep(100 * time.Millisecond)
@@ -121,13 +121,13 @@ func TestJumpDuringComparisonIsDetected(t *testing.T) {
 		for moment := range 40 { // offsets within the comparison rounds
 			jumped.Store(0)
 			time.Sleep(3 * compareInterval)
-			if !w.Trusted() {
+			if !w.IsTrusted() {
 				t.Fatal("not trusted though all agree")
 			}
 			time.Sleep(compareInterval + time.Duration(moment)*5*time.Millisecond - 50*time.Millisecond)
 			jumped.Store(int64(6 * 24 * time.Hour))
 			for range 400 {
-				if w.Trusted() {
+				if w.IsTrusted() {
 					t.Fatalf("Trusted() = true with the clock %d days ahead", 6)
 				}
 				time.Sleep(10 * time.Millisecond)
@@ -143,10 +143,10 @@ func TestFailedComparisonAfterJumpIsRetriedSoon(t *testing.T) {
 		var partitioned atomic.Bool
 		var step atomic.Int64
 		now := func() time.Time { return time.Now().Add(time.Duration(step.Load())) }
-		w := NewWatch(Options{
-			Now:    now,
-			Others: func() []string { return []string{"n2", "n3"} },
-			Ask: func(context.Context, string) (time.Time, error) {
+		w := NewMonitor(Options{
+			Now:          now,
+			OtherMembers: func() []string { return []string{"n2", "n3"} },
+			QueryTime: func(context.Context, string) (time.Time, error) {
 				if partitioned.Load() {
 					return time.Time{}, errors.New("unreachable")
 				}
@@ -163,7 +163,7 @@ func TestFailedComparisonAfterJumpIsRetriedSoon(t *testing.T) {
 		synctest.Wait()
 		partitioned.Store(false)
 		time.Sleep(2 * retryInterval)
-		if got := w.Corrected(); !got.Equal(now()) {
+		if got := w.CorrectedTime(); !got.Equal(now()) {
 			t.Errorf("Corrected() = %v, want %v", got, now())
 		}
 	})

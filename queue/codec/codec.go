@@ -16,29 +16,29 @@ var ErrMalformed = errors.New("malformed queue data")
 // error.
 type Fields struct {
 	// b is the output so far, or the remaining input.
-	b       []byte
-	reading bool
-	err     error
-	// all is the whole input. b always extends to the same capacity, which gives its offset. text is a copy of
+	b        []byte
+	decoding bool
+	err      error
+	// input is the whole input. b always extends to the same capacity, which gives its offset. text is a copy of
 	// the input starting at offset from, which the decoded strings share.
-	all  []byte
-	text string
-	from int
-	// long lists the large values that Encode inserts at the end. If it is nil, all values are written to b.
-	long []piece
+	input      []byte
+	text       string
+	textOffset int
+	// largeValues lists the large values that Encode inserts at the end. If it is nil, all values are written to b.
+	largeValues []largeValue
 }
 
-// piece is a large value to insert before b[at].
-type piece struct {
-	at    int
-	value []byte
+// largeValue is a large value to insert before b[at].
+type largeValue struct {
+	offset int
+	value  []byte
 }
 
 // stringChunkBytes is how much input is converted to a string at a time: about the size of an envelope.
 const stringChunkBytes = 512
 
-// longBytes is the size from which Encode stores a value as a separate piece.
-const longBytes = 1 << 10
+// largeValueBytes is the size from which Encode stores a value as a separate piece.
+const largeValueBytes = 1 << 10
 
 // maxRetainedBytes is the largest buffer that Clear keeps for reuse.
 const maxRetainedBytes = 64 << 10
@@ -53,35 +53,35 @@ func Append[T any](b []byte, v *T, describe func(*Fields, *T)) []byte {
 // Encode returns the encoding of v in an exactly sized slice, copying large Bytes fields only once. sizeHint
 // estimates the size of everything else.
 func Encode[T any](v *T, sizeHint int, describe func(*Fields, *T)) []byte {
-	f := Fields{b: make([]byte, 0, sizeHint), long: []piece{}}
+	f := Fields{b: make([]byte, 0, sizeHint), largeValues: []largeValue{}}
 	describe(&f, v)
-	all := make([][]byte, 0, 2*len(f.long)+1)
+	all := make([][]byte, 0, 2*len(f.largeValues)+1)
 	from := 0
-	for _, p := range f.long {
-		all = append(all, f.b[from:p.at], p.value)
-		from = p.at
+	for _, p := range f.largeValues {
+		all = append(all, f.b[from:p.offset], p.value)
+		from = p.offset
 	}
 	return bytes.Join(append(all, f.b[from:]), nil)
 }
 
 // Decode decodes all of b into v, which must be zero. Only Bytes fields share memory with b. Errors wrap
-// ErrMalformed or the error passed to Refuse.
+// ErrMalformed or the error passed to Fail.
 func Decode[T any](b []byte, v *T, describe func(*Fields, *T)) error {
-	f := Fields{b: b, all: b, reading: true}
+	f := Fields{b: b, input: b, decoding: true}
 	describe(&f, v)
 	f.checkEnd()
 	return f.err
 }
 
-// Put appends the encoding of v to f's reusable buffer and returns it. The result is valid until Clear. A zero
-// Fields can be used for Put or for Get, but not for both.
-func Put[T any](f *Fields, v *T, describe func(*Fields, *T)) []byte {
+// EncodeWith appends the encoding of v to f's reusable buffer and returns it. The result is valid until Clear. A zero
+// Fields can be used for EncodeWith or for DecodeWith, but not for both.
+func EncodeWith[T any](f *Fields, v *T, describe func(*Fields, *T)) []byte {
 	start := len(f.b)
 	describe(f, v)
 	return f.b[start:len(f.b):len(f.b)]
 }
 
-// Clear resets the buffer of Put for reuse, or releases it if it is large.
+// Clear resets the buffer of EncodeWith for reuse, or releases it if it is large.
 func (f *Fields) Clear() {
 	if cap(f.b) > maxRetainedBytes {
 		f.b = nil
@@ -89,19 +89,19 @@ func (f *Fields) Clear() {
 	f.b = f.b[:0]
 }
 
-// Get is Decode with a reusable Fields, which avoids an allocation.
-func Get[T any](f *Fields, b []byte, v *T, describe func(*Fields, *T)) error {
-	*f = Fields{b: b, all: b, reading: true}
+// DecodeWith is Decode with a reusable Fields, which avoids an allocation.
+func DecodeWith[T any](f *Fields, b []byte, v *T, describe func(*Fields, *T)) error {
+	*f = Fields{b: b, input: b, decoding: true}
 	describe(f, v)
 	f.checkEnd()
 	return f.err
 }
 
-// Reading reports whether f is decoding rather than encoding.
-func (f *Fields) Reading() bool { return f.reading }
+// IsDecoding reports whether f is decoding rather than encoding.
+func (f *Fields) IsDecoding() bool { return f.decoding }
 
-// Next returns the number of the next field in the input, or 0 at the end.
-func (f *Fields) Next() protowire.Number {
+// NextNumber returns the number of the next field in the input, or 0 at the end.
+func (f *Fields) NextNumber() protowire.Number {
 	if f.err != nil || len(f.b) == 0 {
 		return 0
 	}
@@ -112,8 +112,8 @@ func (f *Fields) Next() protowire.Number {
 	return n
 }
 
-// Refuse stops decoding with an error. Only the first error is kept.
-func (f *Fields) Refuse(err error) {
+// Fail stops decoding with an error. Only the first error is kept.
+func (f *Fields) Fail(err error) {
 	if f.err == nil {
 		f.err = err
 	}
@@ -121,7 +121,7 @@ func (f *Fields) Refuse(err error) {
 
 // failMalformed stops decoding with an ErrMalformed about field n.
 func (f *Fields) failMalformed(n protowire.Number, problem string) {
-	f.Refuse(fmt.Errorf("%w: field %d %s", ErrMalformed, n, problem))
+	f.Fail(fmt.Errorf("%w: field %d %s", ErrMalformed, n, problem))
 }
 
 // checkEnd fails decoding if any input is left.
@@ -129,11 +129,11 @@ func (f *Fields) checkEnd() {
 	if f.err != nil || len(f.b) == 0 {
 		return
 	}
-	if n := f.Next(); n != 0 {
+	if n := f.NextNumber(); n != 0 {
 		f.failMalformed(n, "is unknown, repeated or out of order")
 		return
 	}
-	f.Refuse(fmt.Errorf("%w: a field tag is corrupt", ErrMalformed))
+	f.Fail(fmt.Errorf("%w: a field tag is corrupt", ErrMalformed))
 }
 
 // consumeTag consumes the tag of field n and returns true if that field comes next.
@@ -160,7 +160,7 @@ func (f *Fields) consumeTag(n protowire.Number, want protowire.Type) bool {
 
 // varint encodes or decodes a number and returns it. Zero is omitted.
 func (f *Fields) varint(n protowire.Number, v uint64) uint64 {
-	if !f.reading {
+	if !f.decoding {
 		if v != 0 {
 			f.b = protowire.AppendTag(f.b, n, protowire.VarintType)
 			f.b = protowire.AppendVarint(f.b, v)
@@ -210,13 +210,13 @@ func (f *Fields) readLengthPrefixed(n protowire.Number) []byte {
 
 // sharedString converts a slice of the input to a string that shares one allocation with its neighbors.
 func (f *Fields) sharedString(part []byte) string {
-	at := cap(f.all) - cap(part)
+	at := cap(f.input) - cap(part)
 	end := at + len(part)
-	if at < f.from || end > f.from+len(f.text) {
-		f.from = at
-		f.text = string(f.all[at:max(end, min(at+stringChunkBytes, len(f.all)))])
+	if at < f.textOffset || end > f.textOffset+len(f.text) {
+		f.textOffset = at
+		f.text = string(f.input[at:max(end, min(at+stringChunkBytes, len(f.input)))])
 	}
-	return f.text[at-f.from : end-f.from]
+	return f.text[at-f.textOffset : end-f.textOffset]
 }
 
 // beginField starts a field of unknown length and returns the offset of its value for endField. It reserves one
@@ -232,9 +232,9 @@ func (f *Fields) endField(start int) {
 	var length [10]byte
 	size := len(f.b) - start
 	long := 0
-	inside := len(f.long)
-	for ; inside > 0 && f.long[inside-1].at > start; inside-- {
-		long += len(f.long[inside-1].value)
+	inside := len(f.largeValues)
+	for ; inside > 0 && f.largeValues[inside-1].offset > start; inside-- {
+		long += len(f.largeValues[inside-1].value)
 	}
 	prefix := protowire.AppendVarint(length[:0], uint64(size+long))
 	f.b[start-1] = prefix[0]
@@ -242,8 +242,8 @@ func (f *Fields) endField(start int) {
 	if len(rest) == 0 {
 		return
 	}
-	for i := inside; i < len(f.long); i++ {
-		f.long[i].at += len(rest)
+	for i := inside; i < len(f.largeValues); i++ {
+		f.largeValues[i].offset += len(rest)
 	}
 	f.b = append(f.b, rest...)
 	copy(f.b[start+len(rest):], f.b[start:start+size])

@@ -48,8 +48,8 @@ func describeInner(f *Fields, v *inner) {
 
 func describe(f *Fields, v *everything) {
 	describeOptional(f, v)
-	if !f.Always(18, func(sub *Fields) { describeInner(sub, &v.Always) }) {
-		f.Refuse(errors.New("field 18 is missing"))
+	if !f.PresentMessage(18, func(sub *Fields) { describeInner(sub, &v.Always) }) {
+		f.Fail(errors.New("field 18 is missing"))
 	}
 }
 
@@ -154,7 +154,7 @@ func describeTree(f *Fields, v *tree) {
 // Long values are encoded exactly like short ones, into a buffer without spare capacity.
 func TestLongValuesAreWrittenAsShortOnes(t *testing.T) {
 	raw := rapid.Custom(func(t *rapid.T) []byte {
-		length := rapid.SampledFrom([]int{0, 1, longBytes - 1, longBytes, 1 << 14, 1 << 18}).Draw(t, "length")
+		length := rapid.SampledFrom([]int{0, 1, largeValueBytes - 1, largeValueBytes, 1 << 14, 1 << 18}).Draw(t, "length")
 		return bytes.Repeat([]byte{byte(length)}, length)
 	})
 	var grow func(t *rapid.T, depth int) tree
@@ -171,7 +171,7 @@ func TestLongValuesAreWrittenAsShortOnes(t *testing.T) {
 		if !bytes.Equal(got, Append(nil, &v, describeTree)) {
 			t.Fatal("Encode() and Append() produce different bytes")
 		}
-		if len(v.Raw) >= longBytes && cap(got) > len(got) {
+		if len(v.Raw) >= largeValueBytes && cap(got) > len(got) {
 			t.Fatalf("Encode() returned %d bytes with capacity %d, want no spare capacity", len(got), cap(got))
 		}
 	})
@@ -231,8 +231,8 @@ func TestMalformedInputIsRejected(t *testing.T) {
 func TestNextPeeksAtFieldNumber(t *testing.T) {
 	choose := func(f *Fields, v *inner) {
 		hasName := v.Name != ""
-		if f.Reading() {
-			hasName = f.Next() == 1
+		if f.IsDecoding() {
+			hasName = f.NextNumber() == 1
 		}
 		if hasName {
 			String(f, 1, &v.Name)

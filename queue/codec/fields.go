@@ -13,7 +13,7 @@ const maxMillis = 1<<48 - 1
 
 // assign stores a decoded value. Encoding must not write, because several goroutines may encode the same event.
 func assign[T any](f *Fields, v *T, decoded T) {
-	if f.reading {
+	if f.decoding {
 		*v = decoded
 	}
 }
@@ -52,7 +52,7 @@ func (f *Fields) Bool(n protowire.Number, v *bool) {
 
 // Fixed64 encodes or decodes field n as eight bytes, which suits random numbers.
 func (f *Fields) Fixed64(n protowire.Number, v *uint64) {
-	if !f.reading {
+	if !f.decoding {
 		if *v != 0 {
 			f.b = protowire.AppendTag(f.b, n, protowire.Fixed64Type)
 			f.b = protowire.AppendFixed64(f.b, *v)
@@ -76,7 +76,7 @@ func (f *Fields) Fixed64(n protowire.Number, v *uint64) {
 func (f *Fields) Time(n protowire.Number, v *time.Time) {
 	ms := uint64(min(max(v.UnixMilli(), 0), maxMillis))
 	ms = f.varint(n, ms)
-	if !f.reading || ms == 0 {
+	if !f.decoding || ms == 0 {
 		return
 	}
 	if ms > maxMillis {
@@ -93,14 +93,14 @@ func (f *Fields) Duration(n protowire.Number, v *time.Duration) {
 
 // Bytes encodes or decodes field n as a byte slice. A decoded slice shares memory with the input.
 func (f *Fields) Bytes(n protowire.Number, v *[]byte) {
-	if !f.reading {
+	if !f.decoding {
 		if len(*v) == 0 {
 			return
 		}
 		f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 		f.b = protowire.AppendVarint(f.b, uint64(len(*v)))
-		if f.long != nil && len(*v) >= longBytes {
-			f.long = append(f.long, piece{len(f.b), *v})
+		if f.largeValues != nil && len(*v) >= largeValueBytes {
+			f.largeValues = append(f.largeValues, largeValue{len(f.b), *v})
 			return
 		}
 		f.b = append(f.b, *v...)
@@ -126,7 +126,7 @@ func (f *Fields) readBytes(n protowire.Number) []byte {
 
 // Array encodes or decodes a fixed-length byte array, passed as a slice. An array of zeros is omitted.
 func (f *Fields) Array(n protowire.Number, array []byte) {
-	if !f.reading {
+	if !f.decoding {
 		if !allZero(array) {
 			f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 			f.b = protowire.AppendBytes(f.b, array)
@@ -155,7 +155,7 @@ func allZero(b []byte) bool {
 
 // Uint32s encodes or decodes field n as packed varints.
 func (f *Fields) Uint32s(n protowire.Number, v *[]uint32) {
-	if !f.reading {
+	if !f.decoding {
 		if len(*v) == 0 {
 			return
 		}
@@ -196,7 +196,7 @@ func countVarints(packed []byte) int {
 
 // String encodes or decodes field n as a string, which need not be UTF-8.
 func String[T ~string](f *Fields, n protowire.Number, v *T) {
-	if !f.reading {
+	if !f.decoding {
 		if len(*v) != 0 {
 			f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 			f.b = protowire.AppendString(f.b, string(*v))
@@ -210,7 +210,7 @@ func String[T ~string](f *Fields, n protowire.Number, v *T) {
 
 // Strings encodes or decodes a list of strings or byte slices, including empty ones. Decoding copies them.
 func Strings[T ~string | ~[]byte](f *Fields, n protowire.Number, v *[]T) {
-	if !f.reading {
+	if !f.decoding {
 		for _, s := range *v {
 			f.b = protowire.AppendTag(f.b, n, protowire.BytesType)
 			f.b = protowire.AppendVarint(f.b, uint64(len(s)))
@@ -231,7 +231,7 @@ func Strings[T ~string | ~[]byte](f *Fields, n protowire.Number, v *[]T) {
 // Enum encodes or decodes field n as a varint. Decoding rejects values above limit.
 func Enum[T ~uint8](f *Fields, n protowire.Number, v *T, limit T) {
 	x := f.varint(n, uint64(*v))
-	if f.reading && x > uint64(limit) {
+	if f.decoding && x > uint64(limit) {
 		f.failMalformed(n, "has an unknown value")
 		return
 	}
@@ -240,7 +240,7 @@ func Enum[T ~uint8](f *Fields, n protowire.Number, v *T, limit T) {
 
 // Message encodes or decodes a nested struct. An empty struct is omitted.
 func Message[T any](f *Fields, n protowire.Number, v *T, describe func(*Fields, *T)) {
-	if f.reading {
+	if f.decoding {
 		if !f.consumeTag(n, protowire.BytesType) {
 			return
 		}
@@ -261,10 +261,10 @@ func Message[T any](f *Fields, n protowire.Number, v *T, describe func(*Fields, 
 	f.endField(start)
 }
 
-// Always is like Message, but also writes an empty struct, for fields whose presence has meaning. It reports
+// PresentMessage is like Message, but also writes an empty struct, for fields whose presence has meaning. It reports
 // whether the field was present.
-func (f *Fields) Always(n protowire.Number, describe func(*Fields)) bool {
-	if f.reading {
+func (f *Fields) PresentMessage(n protowire.Number, describe func(*Fields)) bool {
+	if f.decoding {
 		if !f.consumeTag(n, protowire.BytesType) {
 			return false
 		}
@@ -279,7 +279,7 @@ func (f *Fields) Always(n protowire.Number, describe func(*Fields)) bool {
 
 // List encodes or decodes a list of structs, including empty ones.
 func List[T any](f *Fields, n protowire.Number, v *[]T, describe func(*Fields, *T)) {
-	if f.reading {
+	if f.decoding {
 		if count := f.countRepeated(n); count > 0 {
 			*v = make([]T, 0, count)
 		}
@@ -287,8 +287,8 @@ func List[T any](f *Fields, n protowire.Number, v *[]T, describe func(*Fields, *
 			body := f.readLengthPrefixed(n)
 			var zero T
 			*v = append(*v, zero)
-			one := &(*v)[len(*v)-1]
-			f.decodeNested(n, body, func(sub *Fields) { describe(sub, one) })
+			element := &(*v)[len(*v)-1]
+			f.decodeNested(n, body, func(sub *Fields) { describe(sub, element) })
 		}
 		return
 	}

@@ -38,8 +38,8 @@ type Hash struct {
 	checksum  *xxh3.Hasher
 }
 
-// New returns a Hash that uses the given hash function.
-func (d *Digests) New(algorithm event.Hash) *Hash {
+// NewHash returns a Hash that uses the given hash function.
+func (d *Digests) NewHash(algorithm event.Hash) *Hash {
 	if algorithm == event.BLAKE3 {
 		if h, ok := d.hashes.Get().(*Hash); ok {
 			return h
@@ -64,7 +64,7 @@ func (h *Hash) Write(b []byte) (int, error) {
 
 // Sum returns the digest and caches its checksum. The Hash must not be used afterward.
 func (h *Hash) Sum() event.Digest {
-	digest := event.Digest{Sum: Sum(h.sum.Sum(nil)), By: h.algorithm}
+	digest := event.Digest{Sum: Sum(h.sum.Sum(nil)), Algorithm: h.algorithm}
 	h.digests.cacheChecksum(digest, h.checksum.Sum64())
 	if h.algorithm == event.BLAKE3 {
 		h.sum.Reset()
@@ -75,50 +75,50 @@ func (h *Hash) Sum() event.Digest {
 }
 
 // cacheChecksum stores the XXH3 checksum for a digest.
-func (d *Digests) cacheChecksum(digest event.Digest, cheap uint64) {
+func (d *Digests) cacheChecksum(digest event.Digest, checksum uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.newer == nil || len(d.newer) >= maxCachedChecksums {
 		d.older = d.newer
 		d.newer = map[event.Digest]uint64{}
 	}
-	d.newer[digest] = cheap
+	d.newer[digest] = checksum
 }
 
 // cachedChecksum returns the XXH3 checksum for a digest, if it is cached.
-func (d *Digests) cachedChecksum(digest event.Digest) (cheap uint64, ok bool) {
+func (d *Digests) cachedChecksum(digest event.Digest) (checksum uint64, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	cheap, ok = d.newer[digest]
+	checksum, ok = d.newer[digest]
 	if !ok {
-		cheap, ok = d.older[digest]
+		checksum, ok = d.older[digest]
 	}
-	return cheap, ok
+	return checksum, ok
 }
 
-// Match reports whether content has the digest.
-func (d *Digests) Match(content []byte, digest event.Digest) bool {
-	if cheap, ok := d.cachedChecksum(digest); ok {
-		return xxh3.Hash(content) == cheap
+// Matches reports whether content has the digest.
+func (d *Digests) Matches(content []byte, digest event.Digest) bool {
+	if checksum, ok := d.cachedChecksum(digest); ok {
+		return xxh3.Hash(content) == checksum
 	}
-	h := newHasher(digest.By)
+	h := newHasher(digest.Algorithm)
 	_, _ = h.Write(content)
 	return Sum(h.Sum(nil)) == digest.Sum
 }
 
-// Reader returns a reader over the parts that load fetches. It returns the last part only if the whole content
+// NewReader returns a reader over the parts that load fetches. It returns the last part only if the whole content
 // matches the digest. Otherwise it calls repair with the running digests of the parts already returned; repair
 // returns the correct last part, or the error for Read.
-func (d *Digests) Reader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), repair func(sums []Sum) ([]byte, error)) io.ReadCloser {
-	r := &partsReader{want: digest.Sum, parts: parts, load: load, repair: repair}
-	if cheap, ok := d.cachedChecksum(digest); ok {
+func (d *Digests) NewReader(parts uint32, digest event.Digest, load func(n uint32) ([]byte, error), repair func(sums []Sum) ([]byte, error)) io.ReadCloser {
+	r := &partsReader{wantSum: digest.Sum, parts: parts, load: load, repair: repair}
+	if checksum, ok := d.cachedChecksum(digest); ok {
 		// The running sums are then checksums, not digests. After a mismatch repair cannot verify the parts
 		// already returned, so the whole content must be read again.
 		r.sum = xxh3.New()
-		r.want = Sum{}
-		binary.BigEndian.PutUint64(r.want[:], cheap)
+		r.wantSum = Sum{}
+		binary.BigEndian.PutUint64(r.wantSum[:], checksum)
 		return r
 	}
-	r.sum = newHasher(digest.By)
+	r.sum = newHasher(digest.Algorithm)
 	return r
 }

@@ -28,7 +28,7 @@ const chunkHeaderSize = event.ChunkOverhead - encryption.Overhead
 type Crypter struct{ compressor *compress.Compressor }
 
 // NewCrypter returns a Crypter.
-func NewCrypter() *Crypter { return &Crypter{compressor: compress.New()} }
+func NewCrypter() *Crypter { return &Crypter{compressor: compress.NewCompressor()} }
 
 // HasContent reports whether an event carries message content.
 func HasContent(ev event.Event) bool {
@@ -63,15 +63,15 @@ func (c *Crypter) Encrypt(key *encryption.Key, g event.Group, compress bool) eve
 
 // sealChunk returns the stored form of part n.
 func (c *Crypter) sealChunk(cipher encryption.Cipher, n uint32, part []byte, compress bool) []byte {
-	var unpackedSize uint32
+	var uncompressedSize uint32
 	if compress {
-		if packed, ok := c.compressor.Compress(make([]byte, 0, len(part)), part); ok {
-			unpackedSize = uint32(len(part))
-			part = packed
+		if compressed, ok := c.compressor.Compress(make([]byte, 0, len(part)), part); ok {
+			uncompressedSize = uint32(len(part))
+			part = compressed
 		}
 	}
-	chunk := binary.BigEndian.AppendUint32(make([]byte, 0, len(part)+event.ChunkOverhead), unpackedSize)
-	return cipher.Seal(chunk, part, chunkLabel(n, unpackedSize))
+	chunk := binary.BigEndian.AppendUint32(make([]byte, 0, len(part)+event.ChunkOverhead), uncompressedSize)
+	return cipher.Seal(chunk, part, chunkLabel(n, uncompressedSize))
 }
 
 // Decrypt returns the plaintext of part n of a message. key is the message's key, or nil if it is not encrypted.
@@ -83,12 +83,12 @@ func (c *Crypter) Decrypt(key *encryption.Key, id mail.MessageID, n uint32, stor
 	if len(stored) < chunkHeaderSize {
 		return nil, encryption.ErrCorrupt
 	}
-	unpackedSize := binary.BigEndian.Uint32(stored)
-	part, err := cipherFor(key, id).Open(stored[chunkHeaderSize:], chunkLabel(n, unpackedSize))
-	if err != nil || unpackedSize == 0 {
+	uncompressedSize := binary.BigEndian.Uint32(stored)
+	part, err := cipherFor(key, id).Open(stored[chunkHeaderSize:], chunkLabel(n, uncompressedSize))
+	if err != nil || uncompressedSize == 0 {
 		return part, err
 	}
-	part, err = c.compressor.Decompress(part, int(min(unpackedSize, event.MaxPartBytes)))
+	part, err = c.compressor.Decompress(part, int(min(uncompressedSize, event.MaxPartBytes)))
 	if err != nil {
 		return nil, errors.Join(encryption.ErrCorrupt, err)
 	}
@@ -99,11 +99,11 @@ func (c *Crypter) Decrypt(key *encryption.Key, id mail.MessageID, n uint32, stor
 // the message is not encrypted. It fails with encryption.ErrNoKey or encryption.ErrCorrupt, and then leaves a
 // unchanged. It modifies no memory that a copy of a shares.
 func DecryptPrivateFields(ring *encryption.Ring, a *event.Accepted) (*encryption.Key, error) {
-	if !a.Encrypted() {
+	if !a.IsEncrypted() {
 		return nil, nil
 	}
 	key, err := ring.Key(a.Encryption.Key)
-	if err == nil && a.Concealed() {
+	if err == nil && a.HasEncryptedPrivateFields() {
 		err = decryptPrivateFieldsWith(key, a)
 	}
 	if err != nil {
@@ -136,8 +136,8 @@ func cipherFor(key *encryption.Key, id mail.MessageID) encryption.Cipher {
 }
 
 // chunkLabel returns the authenticated label of part n.
-func chunkLabel(n, unpackedSize uint32) []byte {
-	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(append(make([]byte, 0, 9), 'c'), n), unpackedSize)
+func chunkLabel(n, uncompressedSize uint32) []byte {
+	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(append(make([]byte, 0, 9), 'c'), n), uncompressedSize)
 }
 
 // privateLabel returns the authenticated label of a message's private fields.

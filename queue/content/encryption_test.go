@@ -33,10 +33,10 @@ func testID(n byte) mail.MessageID {
 func privateMessage() *event.Accepted {
 	text := bytes.Repeat([]byte("a secret line\r\n"), 100)
 	return &event.Accepted{
-		ID: testID(1), Content: text, Size: int64(len(text)), Digest: event.Digest{Sum: [32]byte([]byte(strings.Repeat("secret..", 4))), By: event.BLAKE3},
-		Header: []mail.HeaderEdit{{Put: "Subject: secret\r\n"}}, Inputs: "h:Subject=secret",
-		Application: event.Application{Name: "shop", Said: event.DedupKey([]byte("secret..secret.."))},
-		Treatments:  []event.PolicyAction{{Hold: true}, {Handling: mail.Handling{Add: []string{"X-Was: secret"}}}},
+		ID: testID(1), Content: text, Size: int64(len(text)), Digest: event.Digest{Sum: [32]byte([]byte(strings.Repeat("secret..", 4))), Algorithm: event.BLAKE3},
+		Header: []mail.HeaderEdit{{Insert: "Subject: secret\r\n"}}, Inputs: "h:Subject=secret",
+		Application:   event.Application{Name: "shop", RequestHash: event.DedupKey([]byte("secret..secret.."))},
+		PolicyActions: []event.PolicyAction{{Hold: true}, {Handling: mail.Handling{Add: []string{"X-Was: secret"}}}},
 	}
 }
 
@@ -125,7 +125,7 @@ func TestStoredFormat(t *testing.T) {
 func TestEncryptionInFIPSOnlyMode(t *testing.T) {
 	if fips140.Enforced() {
 		TestEncryptionRoundTrip(t)
-		testRing(t).Newest().Blind(make([]byte, 32))
+		testRing(t).Newest().KeyedHash(make([]byte, 32))
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")

@@ -17,7 +17,7 @@ func TestPartsAreReadAsOne(t *testing.T) {
 	parts := []string{"one ", "two ", "three"}
 	whole := "one two three"
 	load := func(n uint32) ([]byte, error) { return []byte(parts[n]), nil }
-	r := new(Digests).Reader(3, sha(whole), load, nil)
+	r := new(Digests).NewReader(3, sha(whole), load, nil)
 	if err := iotest.TestReader(r, []byte(whole)); err != nil {
 		t.Error(err)
 	}
@@ -33,14 +33,14 @@ func TestCorruptContentFailsBeforeLastPart(t *testing.T) {
 	broken := errors.New("damaged")
 	load := func(uint32) ([]byte, error) { return []byte("x"), nil }
 	var sums []Sum
-	r := new(Digests).Reader(2, event.Digest{}, load, func(parts []Sum) ([]byte, error) { sums = parts; return nil, broken })
+	r := new(Digests).NewReader(2, event.Digest{}, load, func(parts []Sum) ([]byte, error) { sums = parts; return nil, broken })
 	if b, err := io.ReadAll(r); !errors.Is(err, broken) || string(b) != "x" {
 		t.Errorf("ReadAll() = %q, %v, want only the first part and the repair error", b, err)
 	}
 	if len(sums) != 1 || sums[0] != sha("x").Sum {
 		t.Errorf("the repair function got the sums %x, want that of the first part", sums)
 	}
-	lost := new(Digests).Reader(1, event.Digest{}, func(uint32) ([]byte, error) { return nil, broken }, nil)
+	lost := new(Digests).NewReader(1, event.Digest{}, func(uint32) ([]byte, error) { return nil, broken }, nil)
 	if _, err := io.ReadAll(lost); !errors.Is(err, broken) {
 		t.Errorf("ReadAll() = %v, want the load error", err)
 	}
@@ -48,7 +48,7 @@ func TestCorruptContentFailsBeforeLastPart(t *testing.T) {
 
 func TestLastPartCanBeRepaired(t *testing.T) {
 	load := func(n uint32) ([]byte, error) { return []byte{"ax"[n]}, nil }
-	r := new(Digests).Reader(2, sha("ab"), load, func([]Sum) ([]byte, error) { return []byte("b"), nil })
+	r := new(Digests).NewReader(2, sha("ab"), load, func([]Sum) ([]byte, error) { return []byte("b"), nil })
 	if b, err := io.ReadAll(r); err != nil || string(b) != "ab" {
 		t.Errorf("ReadAll() = %q, %v, want \"ab\"", b, err)
 	}
@@ -73,22 +73,22 @@ func TestVerify(t *testing.T) {
 func TestLocallyHashedContentUsesCachedChecksum(t *testing.T) {
 	for _, algorithm := range []event.Hash{event.SHA256, event.BLAKE3} {
 		var d Digests
-		d.New(algorithm).Sum() // leave a used hasher behind
-		h := d.New(algorithm)
+		d.NewHash(algorithm).Sum() // leave a used hasher behind
+		h := d.NewHash(algorithm)
 		for _, part := range []string{"o", "ne two"} {
 			if n, err := h.Write([]byte(part)); n != len(part) || err != nil {
 				t.Fatalf("Write() = %d, %v, want %d", n, err, len(part))
 			}
 		}
 		digest := h.Sum()
-		if digest.By != algorithm || !d.Match([]byte("one two"), digest) || d.Match([]byte("one too"), digest) ||
-			!new(Digests).Match([]byte("one two"), digest) {
+		if digest.Algorithm != algorithm || !d.Matches([]byte("one two"), digest) || d.Matches([]byte("one too"), digest) ||
+			!new(Digests).Matches([]byte("one two"), digest) {
 			t.Error("Match() gives the wrong result for the digest")
 		}
 		parts := []string{"one ", "two"}
 		load := func(n uint32) ([]byte, error) { return []byte(parts[n]), nil }
 		for _, d := range []*Digests{&d, new(Digests)} {
-			if err := iotest.TestReader(d.Reader(2, digest, load, nil), []byte("one two")); err != nil {
+			if err := iotest.TestReader(d.NewReader(2, digest, load, nil), []byte("one two")); err != nil {
 				t.Error(err)
 			}
 		}
@@ -99,7 +99,7 @@ func TestLocallyHashedContentUsesCachedChecksum(t *testing.T) {
 			t.Errorf("Verify() = %v for intact and %v for damaged parts, want true and false", ok, damaged)
 		}
 		broken := errors.New("damaged")
-		r := d.Reader(2, digest, load, func(sums []Sum) ([]byte, error) {
+		r := d.NewReader(2, digest, load, func(sums []Sum) ([]byte, error) {
 			if len(sums) != 1 || sums[0] == right[0] || sums[0] == wrong[0] {
 				t.Errorf("the repair function got the sums %x, want one that matches nothing", sums)
 			}
@@ -117,7 +117,7 @@ func TestKnownDigests(t *testing.T) {
 		event.SHA256: "ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad",
 		event.BLAKE3: "6437b3ac38465133ffb63b75273a8db548c558465d79db03fd359c6cd5bd9d85",
 	} {
-		h := new(Digests).New(algorithm)
+		h := new(Digests).NewHash(algorithm)
 		if _, err := h.Write([]byte("abc")); err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +138,7 @@ func TestOldChecksumsAreEvicted(t *testing.T) {
 	if n, ok := d.cachedChecksum(event.Digest{Sum: Sum{0, maxCachedChecksums >> 8}}); !ok || n != maxCachedChecksums {
 		t.Error("a recent checksum is not cached")
 	}
-	if !d.Match([]byte("x"), sha("x")) || d.Match([]byte("y"), sha("x")) {
+	if !d.Matches([]byte("x"), sha("x")) || d.Matches([]byte("y"), sha("x")) {
 		t.Error("Match() gives the wrong result for uncached content")
 	}
 }

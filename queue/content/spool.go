@@ -21,28 +21,28 @@ const maxIdleSpoolFiles = 64
 // SpoolPool creates spool files and reuses their inodes, because creating and deleting one took a millisecond on
 // ext4. It is safe for concurrent use.
 type SpoolPool struct {
-	dir  string
-	idle chan *tempfile.File // empty
-	free atomic.Int64        // bytes of memory that may still be held
+	dir             string
+	idle            chan *tempfile.File // empty
+	freeMemoryBytes atomic.Int64        // bytes of memory that may still be held
 }
 
 // NewSpoolPool returns a SpoolPool that uses dir, or the system's temporary directory if dir is "".
 func NewSpoolPool(dir string) *SpoolPool {
 	r := &SpoolPool{dir: dir, idle: make(chan *tempfile.File, maxIdleSpoolFiles)}
-	r.free.Store(MaxSpoolMemoryBytes)
+	r.freeMemoryBytes.Store(MaxSpoolMemoryBytes)
 	return r
 }
 
 // SpoolFile is spooled content, in memory and then encrypted on disk. It is not safe for concurrent use.
 type SpoolFile struct {
-	spool *SpoolPool
-	parts [][]byte       // before what is in f
-	held  int64          // bytes of memory
-	f     *tempfile.File // nil before it is needed
+	pool        *SpoolPool
+	parts       [][]byte       // before what is in f
+	memoryBytes int64          // bytes of memory
+	diskFile    *tempfile.File // nil before it is needed
 }
 
 // Create makes an empty file.
-func (r *SpoolPool) Create() *SpoolFile { return &SpoolFile{spool: r} }
+func (r *SpoolPool) Create() *SpoolFile { return &SpoolFile{pool: r} }
 
 // open returns an empty file.
 func (r *SpoolPool) open() (*tempfile.File, error) {
@@ -60,27 +60,27 @@ func (r *SpoolPool) open() (*tempfile.File, error) {
 
 // Add appends a part. Parts kept in memory are not copied and must not be modified.
 func (sf *SpoolFile) Add(part []byte) (err error) {
-	if sf.f == nil {
+	if sf.diskFile == nil {
 		n := int64(cap(part))
-		if sf.spool.free.Add(-n) >= 0 {
+		if sf.pool.freeMemoryBytes.Add(-n) >= 0 {
 			sf.parts = append(sf.parts, part)
-			sf.held += n
+			sf.memoryBytes += n
 			return nil
 		}
-		sf.spool.free.Add(n)
-		sf.f, err = sf.spool.open()
+		sf.pool.freeMemoryBytes.Add(n)
+		sf.diskFile, err = sf.pool.open()
 		if err != nil {
 			return err
 		}
 	}
-	if _, err := sf.f.Write(part); err != nil {
+	if _, err := sf.diskFile.Write(part); err != nil {
 		return fmt.Errorf("cannot write the spool file: %w", err)
 	}
 	return nil
 }
 
-// OnDisk reports whether new parts go to disk, in which case they are not retained.
-func (sf *SpoolFile) OnDisk() bool { return sf.f != nil }
+// IsOnDisk reports whether new parts go to disk, in which case they are not retained.
+func (sf *SpoolFile) IsOnDisk() bool { return sf.diskFile != nil }
 
 // Reader reads what has been added so far, from its start.
 func (sf *SpoolFile) Reader() io.Reader {
@@ -88,25 +88,25 @@ func (sf *SpoolFile) Reader() io.Reader {
 	for _, p := range sf.parts {
 		all = append(all, bytes.NewReader(p))
 	}
-	if sf.f != nil {
-		all = append(all, sf.f.Reader())
+	if sf.diskFile != nil {
+		all = append(all, sf.diskFile.Reader())
 	}
 	return io.MultiReader(all...)
 }
 
 // Close discards the content and releases its memory and file.
 func (sf *SpoolFile) Close() error {
-	sf.spool.free.Add(sf.held)
-	f := sf.f
+	sf.pool.freeMemoryBytes.Add(sf.memoryBytes)
+	f := sf.diskFile
 	sf.parts = nil
-	sf.held = 0
-	sf.f = nil
+	sf.memoryBytes = 0
+	sf.diskFile = nil
 	if f == nil {
 		return nil
 	}
 	if f.Reset() == nil {
 		select {
-		case sf.spool.idle <- f:
+		case sf.pool.idle <- f:
 			return nil
 		default:
 		}

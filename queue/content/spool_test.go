@@ -11,7 +11,7 @@ import (
 // full returns a SpoolPool without memory, so that everything goes to disk.
 func full(dir string) *SpoolPool {
 	r := NewSpoolPool(dir)
-	r.free.Store(0)
+	r.freeMemoryBytes.Store(0)
 	return r
 }
 
@@ -64,7 +64,7 @@ func TestMemoryIsBounded(t *testing.T) {
 		add(t, first, text)
 	}
 	add(t, second, half)
-	if first.f == nil || second.f == nil || len(first.parts) != 2 {
+	if first.diskFile == nil || second.diskFile == nil || len(first.parts) != 2 {
 		t.Errorf("%d parts are in memory, want 2, with the rest of both files on disk", len(first.parts))
 	}
 	if read(t, first) != half+"in memory"+half+"on disk" || read(t, second) != half {
@@ -75,8 +75,8 @@ func TestMemoryIsBounded(t *testing.T) {
 	}
 	third := r.Create()
 	add(t, third, half)
-	if text := read(t, third); text != half || third.f != nil {
-		t.Errorf("read %d bytes, on disk = %v, want the full content from memory", len(text), third.f != nil)
+	if text := read(t, third); text != half || third.diskFile != nil {
+		t.Errorf("read %d bytes, on disk = %v, want the full content from memory", len(text), third.diskFile != nil)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestReusedFileIsEmpty(t *testing.T) {
 	for range maxIdleSpoolFiles {
 		f := r.Create()
 		add(t, f, "x")
-		if n, err := f.f.ReadAt(make([]byte, 8), 0); err != io.EOF || n != 1 {
+		if n, err := f.diskFile.ReadAt(make([]byte, 8), 0); err != io.EOF || n != 1 {
 			t.Errorf("the reused file has %d bytes, error %v, want 1 byte", n, err)
 		}
 		if text := read(t, f); text != "x" {

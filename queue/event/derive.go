@@ -51,17 +51,17 @@ func (a *Accepted) Derive(derivation Derivation, draft Accepted) *Accepted {
 			draft.HeaderID = doubleBounceIDPrefix + strings.TrimPrefix(draft.HeaderID, "<")
 		}
 		draft.Cause = a.ID
-		draft.Assigned = a.Owner()
+		draft.AssignedApplication = a.Owner()
 	case AsJournal:
 		draft.Cause = a.ID
 		draft.Journal = true
 	case AsResend:
-		draft.Resent.Of = a.ID
-		draft.Resent.Named = a.AssignedName() != ""
+		draft.Resent.OriginalID = a.ID
+		draft.Resent.HasAssignedName = a.AssignedName() != ""
 		draft.Application = Application{Name: a.Application.Name, Tags: a.Application.Tags}
 		draft.OwnClient = a.OwnClient
 		draft.Due = a.NotBefore()
-		draft.Assigned = a.Owner()
+		draft.AssignedApplication = a.Owner()
 	}
 	return &draft
 }

@@ -12,7 +12,7 @@ func TestDerive(t *testing.T) {
 	origin.Envelope = mail.Envelope{From: mail.Address{Local: "ann", Domain: "a.example"}, RequireTLS: true}
 	for _, derivation := range []Derivation{AsDSN, AsJournal, AsResend} {
 		d := origin.Derive(derivation, Accepted{})
-		if !d.Envelope.RequireTLS || d.Cause+d.Resent.Of != origin.ID || d.Journal != (derivation == AsJournal) {
+		if !d.Envelope.RequireTLS || d.Cause+d.Resent.OriginalID != origin.ID || d.Journal != (derivation == AsJournal) {
 			t.Errorf("Derive(%d) = %+v, want RequireTLS, a link to the origin, and Journal only for a journal report", derivation, d)
 		}
 		if scheduled := d.NotBefore().Equal(origin.Due); scheduled != (derivation == AsResend) {

@@ -5,8 +5,8 @@ const hashVersion = 6
 
 // Digest is the hash of a message's content.
 type Digest struct {
-	Sum [32]byte `json:"Sum"`
-	By  Hash     `json:"By"`
+	Sum       [32]byte `json:"Sum"`
+	Algorithm Hash     `json:"By"`
 }
 
 // Hash identifies the hash function of a digest.
@@ -20,8 +20,8 @@ const (
 )
 
 // HashForVersion returns the hash function for new content at a format version.
-func HashForVersion(level int) Hash {
-	if level >= hashVersion {
+func HashForVersion(formatVersion int) Hash {
+	if formatVersion >= hashVersion {
 		return BLAKE3
 	}
 	return SHA256

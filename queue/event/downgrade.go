@@ -34,21 +34,21 @@ func (k ErrorKind) legacyKind() ErrorKind {
 // Downgrade returns the group downgraded to a format version, so that outcomes and expansions can be recorded
 // while older members remain. It removes newer fields, taint markers and error kinds. It does not modify the
 // events of g.
-func Downgrade(level int, g Group) Group {
-	if level >= RecipientsVersion {
+func Downgrade(formatVersion int, g Group) Group {
+	if formatVersion >= RecipientsVersion {
 		return g
 	}
 	g = withoutRecipientsFields(g)
-	if level >= failedMailVersion {
+	if formatVersion >= failedMailVersion {
 		return g
 	}
 	g = withoutFailedMailFields(g)
-	if level >= DeadLettersVersion {
+	if formatVersion >= DeadLettersVersion {
 		return g
 	}
 	g = withLinks(g, BounceLink{}, "")
 	g = withoutDelegations(g)
-	if level >= ApplicationsVersion {
+	if formatVersion >= ApplicationsVersion {
 		return g
 	}
 	events := slices.Clone(g.Events)
@@ -56,26 +56,26 @@ func Downgrade(level int, g Group) Group {
 		events[i] = withoutApplicationFields(ev)
 	}
 	g.Events = events
-	if level >= taintMarkersVersion {
+	if formatVersion >= taintMarkersVersion {
 		return g
 	}
 	for i, ev := range events {
 		switch e := ev.(type) {
 		case *Expanded:
-			plain := *e
-			plain.Handling.Data = mail.Untaint(e.Handling.Data)
-			plain.Handling.Vars = nil
-			events[i] = &plain
+			downgraded := *e
+			downgraded.Handling.Data = mail.Untaint(e.Handling.Data)
+			downgraded.Handling.Vars = nil
+			events[i] = &downgraded
 		case *Released: // older versions cannot hold single recipients
 			events[i] = &Released{By: e.By}
 		case *Removed: // older versions do not deduplicate
-			events[i] = &Removed{By: e.By, Why: e.Why}
+			events[i] = &Removed{By: e.By, Reason: e.Reason}
 		case *InDoubt: // without an attempt number it is rejected
-			plain := *e
-			plain.Recalled = false
-			events[i] = &plain
+			downgraded := *e
+			downgraded.Withdrawn = false
+			events[i] = &downgraded
 		}
-		if level < detailedErrorsVersion {
+		if formatVersion < detailedErrorsVersion {
 			events[i] = withLegacyErrorKind(events[i])
 		}
 	}
@@ -86,20 +86,20 @@ func Downgrade(level int, g Group) Group {
 func withoutApplicationFields(ev Event) Event {
 	switch e := ev.(type) {
 	case *Accepted:
-		if !e.Assigned.IsZero() || e.Application.Budgeted {
-			plain := *e
-			plain.Assigned = mail.Application{}
-			plain.Application.Budgeted = false
-			return &plain
+		if !e.AssignedApplication.IsZero() || e.Application.Budgeted {
+			downgraded := *e
+			downgraded.AssignedApplication = mail.Application{}
+			downgraded.Application.Budgeted = false
+			return &downgraded
 		}
 	case *Delivered:
 		if e.DKIM != "" {
 			return &Delivered{Recipients: e.Recipients, Attempt: e.Attempt}
 		}
 	case *EntrySet:
-		plain := *e
-		plain.Budget = BudgetShared
-		return &plain
+		downgraded := *e
+		downgraded.Budget = BudgetShared
+		return &downgraded
 	}
 	return ev
 }

@@ -44,13 +44,13 @@ func TestNewErrorKindsAreDowngraded(t *testing.T) {
 
 // The relay's own releases can be recorded at every format version.
 func TestReleasedAtOlderLevels(t *testing.T) {
-	own := &Released{By: "a", Own: true}
+	own := &Released{By: "a", KeepRecipientHolds: true}
 	for level := 1; level <= NewestVersion; level++ {
 		if RequiredVersion(own) > level {
 			t.Errorf("RequiredVersion(Released) is above format version %d", level)
 		}
 		e := Downgrade(level, Group{Events: []Event{own}}).Events[0].(*Released)
-		if e.By != "a" || e.Own != (level >= 7) {
+		if e.By != "a" || e.KeepRecipientHolds != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want Own only from version 7", level, e)
 		}
 	}
@@ -61,24 +61,24 @@ func TestReleasedAtOlderLevels(t *testing.T) {
 
 // A message that got 451 can be removed at every format version, and is marked as recalled from version 7.
 func TestRemovedAtOlderLevels(t *testing.T) {
-	recalled := &Removed{By: "a", Why: "b", Recalled: true}
+	recalled := &Removed{By: "a", Reason: "b", Withdrawn: true}
 	for level := 1; level <= NewestVersion; level++ {
 		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*Removed)
-		if RequiredVersion(recalled) > level || e.By != "a" || e.Why != "b" || e.Recalled != (level >= 7) {
+		if RequiredVersion(recalled) > level || e.By != "a" || e.Reason != "b" || e.Withdrawn != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want Recalled only from version 7", level, e)
 		}
 	}
-	if level := RequiredVersion(&Accepted{Key: DedupKey{1}}); level != 7 {
+	if level := RequiredVersion(&Accepted{DedupKey: DedupKey{1}}); level != 7 {
 		t.Errorf("RequiredVersion(Accepted with a key) = %d, want 7", level)
 	}
 }
 
 // Members that do not support InDoubt without an attempt get a form that they reject.
 func TestDoubtedAtOlderLevels(t *testing.T) {
-	recalled := &InDoubt{Recalled: true}
+	recalled := &InDoubt{Withdrawn: true}
 	for level := 1; level <= NewestVersion; level++ {
 		e := Downgrade(level, Group{Events: []Event{recalled}}).Events[0].(*InDoubt)
-		if RequiredVersion(recalled) > level || e.Number != 0 || e.Recalled != (level >= 7) {
+		if RequiredVersion(recalled) > level || e.Number != 0 || e.Withdrawn != (level >= 7) {
 			t.Errorf("Downgrade(%d) = %+v, want number 0, and Recalled only from version 7", level, e)
 		}
 	}
@@ -89,7 +89,7 @@ func TestDoubtedAtOlderLevels(t *testing.T) {
 func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 	marked := "team a" + string(mail.TaintBase+' ') + "b" + string(mail.TaintBase+',') + "c"
 	group := Group{ID: "0123456789abcdefghjk", Events: []Event{&Expanded{
-		Recipient: 1, Router: "lists", Into: []Child{{Item: "|x"}}, Handling: mail.Handling{Data: marked, Vars: mail.Vars{{Name: "a", Text: "b"}}},
+		Recipient: 1, Router: "lists", Children: []Child{{Item: "|x"}}, Handling: mail.Handling{Data: marked, Vars: mail.Vars{{Name: "a", Text: "b"}}},
 	}}}
 	for level := 1; level <= NewestVersion; level++ {
 		want := "team a b,c"
@@ -104,7 +104,7 @@ func TestTaintMarkersAreStrippedForOlderVersions(t *testing.T) {
 		if vars := len(e.Handling.Vars); (vars == 1) != (level >= 7) {
 			t.Errorf("format version %d: got %d variables, want 1 from version 7 and otherwise 0", level, vars)
 		}
-		if e.Handling.Data != want || e.Router != "lists" || len(e.Into) != 1 {
+		if e.Handling.Data != want || e.Router != "lists" || len(e.Children) != 1 {
 			t.Errorf("format version %d: Data = %q, want %q", level, e.Handling.Data, want)
 		}
 	}
@@ -124,7 +124,7 @@ func TestEventsRequiringFormatVersion8(t *testing.T) {
 
 // Events that version 8 members cannot apply require format version 9.
 func TestEventsRequiringFormatVersion9(t *testing.T) {
-	for _, e := range []Event{&Accepted{Keep: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: ResendOrigin{By: "lena"}, Journal: true}, &Discarded{}} {
+	for _, e := range []Event{&Accepted{RetainContent: true}, &Accepted{Inputs: "size=1"}, &Accepted{Resent: ResendOrigin{By: "lena"}, Journal: true}, &Discarded{}} {
 		if level := RequiredVersion(e); level != 9 {
 			t.Errorf("RequiredVersion(%+v) = %d, want 9", e, level)
 		}
@@ -167,7 +167,7 @@ func TestVersion11FieldsAreRemoved(t *testing.T) {
 				t.Errorf("RequiredVersion() of a rewrite = %d, want 12", RequiredVersion(n))
 			}
 			n.Replaces = ""
-			n.Written = time.Time{}
+			n.OriginalTime = time.Time{}
 		}
 		old := Encode(Entry{Term: e.Term, Groups: []Group{downgraded}})
 		if got, want := hex.EncodeToString(old), strings.TrimSpace(string(text)); got != want {
@@ -257,11 +257,11 @@ func TestVersion14FieldsAreRemovedOrRefused(t *testing.T) {
 			t.Errorf("RequiredVersion(%+v) = %d, want %d", e, level, RecipientsVersion)
 		}
 	}
-	release := Group{Events: []Event{&Released{By: "ann", Own: true, Why: "checked"}}}
-	if got := Downgrade(13, release).Events[0]; !reflect.DeepEqual(got, &Released{By: "ann", Own: true}) {
+	release := Group{Events: []Event{&Released{By: "ann", KeepRecipientHolds: true, Reason: "checked"}}}
+	if got := Downgrade(13, release).Events[0]; !reflect.DeepEqual(got, &Released{By: "ann", KeepRecipientHolds: true}) {
 		t.Errorf("Downgrade(13) = %+v, want a release without its reason", got)
 	}
-	dismissal := Group{Events: []Event{&Dismissed{By: "ann", Recorded: true, Why: "spam"}}}
+	dismissal := Group{Events: []Event{&Dismissed{By: "ann", Recorded: true, Reason: "spam"}}}
 	if got := Downgrade(13, dismissal).Events[0]; !reflect.DeepEqual(got, &Dismissed{By: "ann"}) {
 		t.Errorf("Downgrade(13) = %+v, want a dismissal without its record", got)
 	}

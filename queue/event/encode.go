@@ -45,39 +45,39 @@ func describeGroup(f *codec.Fields, g *Group) {
 
 // Describe encodes or decodes an event as a single field whose number is the event's kind.
 func Describe(f *codec.Fields, e *Event) {
-	if !f.Reading() {
-		f.Always(protowire.Number((*e).Kind()), (*e).fields)
+	if !f.IsDecoding() {
+		f.PresentMessage(protowire.Number((*e).Kind()), (*e).fields)
 		return
 	}
-	n := f.Next()
+	n := f.NextNumber()
 	if n <= 0 || int(n) >= len(kinds) || kinds[n].make == nil {
-		f.Refuse(fmt.Errorf("%w (event type %d)", ErrUnknownKind, n))
+		f.Fail(fmt.Errorf("%w (event type %d)", ErrUnknownKind, n))
 		return
 	}
 	*e = kinds[n].make()
-	f.Always(n, (*e).fields)
+	f.PresentMessage(n, (*e).fields)
 }
 
 // describeMessageID encodes or decodes a message ID. It rejects IDs that are not in canonical form.
 func describeMessageID(f *codec.Fields, n protowire.Number, id *mail.MessageID) {
 	codec.String(f, n, id)
-	if !f.Reading() || *id == "" {
+	if !f.IsDecoding() || *id == "" {
 		return
 	}
 	if canonical, err := mail.ParseMessageID(string(*id)); err != nil || canonical != *id {
-		f.Refuse(fmt.Errorf("%w: field %d is %w", codec.ErrMalformed, n, mail.ErrBadID))
+		f.Fail(fmt.Errorf("%w: field %d is %w", codec.ErrMalformed, n, mail.ErrBadID))
 	}
 }
 
 // describeMessageIDs is describeMessageID for a list.
 func describeMessageIDs(f *codec.Fields, n protowire.Number, ids *[]mail.MessageID) {
 	codec.Strings(f, n, ids)
-	if !f.Reading() {
+	if !f.IsDecoding() {
 		return
 	}
 	for _, id := range *ids {
 		if canonical, err := mail.ParseMessageID(string(id)); err != nil || canonical != id {
-			f.Refuse(fmt.Errorf("%w: field %d is %w", codec.ErrMalformed, n, mail.ErrBadID))
+			f.Fail(fmt.Errorf("%w: field %d is %w", codec.ErrMalformed, n, mail.ErrBadID))
 		}
 	}
 }

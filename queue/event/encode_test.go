@@ -439,8 +439,8 @@ func TestPriorities(t *testing.T) {
 	for p := mail.LowestPriority; p <= mail.HighestPriority; p++ {
 		e := full(KindAccepted)
 		a := e.Groups[0].Events[0].(*Accepted)
-		a.Header, a.Treatments, a.Key, a.Application, a.Digest.By, a.Envelope.Priority = nil, nil, DedupKey{}, Application{}, SHA256, p
-		a.JournalReport, a.Journal, a.Keep, a.Resent, a.Inputs, a.Encryption = "", false, false, ResendOrigin{}, "", Encryption{}
+		a.Header, a.PolicyActions, a.DedupKey, a.Application, a.Digest.Algorithm, a.Envelope.Priority = nil, nil, DedupKey{}, Application{}, SHA256, p
+		a.JournalReport, a.Journal, a.RetainContent, a.Resent, a.Inputs, a.Encryption = "", false, false, ResendOrigin{}, "", Encryption{}
 		a.Envelope.RequireTLS, a.Envelope.TLSOptional, a.Envelope.DeliverBy = false, false, mail.DeliverBy{}
 		got, err := Decode(Encode(e))
 		if err != nil || got.Groups[0].Events[0].(*Accepted).Envelope.Priority != p {
@@ -455,7 +455,7 @@ func TestPriorities(t *testing.T) {
 // Per-recipient policy actions require the same format version as header edits.
 func TestTreatmentsRequireFormatVersion7(t *testing.T) {
 	for want, a := range map[int]*Accepted{
-		1: {}, 6: {Digest: Digest{By: BLAKE3}}, 7: {Digest: Digest{By: BLAKE3}, Treatments: []PolicyAction{{Hold: true}}},
+		1: {}, 6: {Digest: Digest{Algorithm: BLAKE3}}, 7: {Digest: Digest{Algorithm: BLAKE3}, PolicyActions: []PolicyAction{{Hold: true}}},
 	} {
 		if got := RequiredVersion(a); got != want {
 			t.Errorf("RequiredVersion(%+v) = %d, want %d", a, got, want)

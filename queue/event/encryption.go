@@ -27,12 +27,12 @@ type Encryption struct {
 	Private []byte `json:"Private,omitzero"`
 }
 
-// Encrypted reports whether the message's content is stored encrypted.
-func (a *Accepted) Encrypted() bool { return a.Encryption.Key != 0 }
+// IsEncrypted reports whether the message's content is stored encrypted.
+func (a *Accepted) IsEncrypted() bool { return a.Encryption.Key != 0 }
 
-// Concealed reports whether the private fields are still encrypted. Such a message must not be sent, because it
+// HasEncryptedPrivateFields reports whether the private fields are still encrypted. Such a message must not be sent, because it
 // would lack its header edits.
-func (a *Accepted) Concealed() bool { return a.Encryption.Private != nil }
+func (a *Accepted) HasEncryptedPrivateFields() bool { return a.Encryption.Private != nil }
 
 // privateFields holds the fields of an Accepted that quote the content, or that could confirm a guess about it. No
 // event's effect on the state depends on them.
@@ -53,14 +53,14 @@ type addedFields struct {
 // TakePrivate clears the private fields and returns their encoding. It modifies no memory that a copy of the
 // event shares.
 func (a *Accepted) TakePrivate() []byte {
-	p := privateFields{digest: a.Digest, header: a.Header, inputs: a.Inputs, requestHash: a.Application.Said}
+	p := privateFields{digest: a.Digest, header: a.Header, inputs: a.Inputs, requestHash: a.Application.RequestHash}
 	a.Digest = Digest{}
 	a.Header = nil
 	a.Inputs = ""
-	a.Application.Said = DedupKey{}
-	a.Treatments = slices.Clone(a.Treatments)
-	for i := range a.Treatments {
-		if h := &a.Treatments[i].Handling; len(h.Add) > 0 {
+	a.Application.RequestHash = DedupKey{}
+	a.PolicyActions = slices.Clone(a.PolicyActions)
+	for i := range a.PolicyActions {
+		if h := &a.PolicyActions[i].Handling; len(h.Add) > 0 {
 			p.added = append(p.added, addedFields{uint32(i), h.Add})
 			h.Add = nil
 		}
@@ -74,7 +74,7 @@ func (a *Accepted) RestorePrivate(encoded []byte) error {
 	if err := codec.Decode(encoded, &p, describePrivate); err != nil {
 		return err
 	}
-	actions := slices.Clone(a.Treatments)
+	actions := slices.Clone(a.PolicyActions)
 	for _, x := range p.added {
 		if int(x.action) >= len(actions) {
 			return codec.ErrMalformed
@@ -84,8 +84,8 @@ func (a *Accepted) RestorePrivate(encoded []byte) error {
 	a.Digest = p.digest
 	a.Header = p.header
 	a.Inputs = p.inputs
-	a.Application.Said = p.requestHash
-	a.Treatments = actions
+	a.Application.RequestHash = p.requestHash
+	a.PolicyActions = actions
 	return nil
 }
 
@@ -106,7 +106,7 @@ func DescribeKeyID(f *codec.Fields, n protowire.Number, id *encryption.KeyID) {
 func describeEncryption(f *codec.Fields, e *Encryption) {
 	DescribeKeyID(f, 1, &e.Key)
 	f.Bytes(2, &e.Private)
-	if f.Reading() {
+	if f.IsDecoding() {
 		e.Private = bytes.Clone(e.Private) // a history record must not retain the entry's content
 	}
 }
@@ -114,7 +114,7 @@ func describeEncryption(f *codec.Fields, e *Encryption) {
 // describePrivate encodes or decodes the private fields.
 func describePrivate(f *codec.Fields, p *privateFields) {
 	f.Array(1, p.digest.Sum[:])
-	codec.Enum(f, 2, &p.digest.By, BLAKE3)
+	codec.Enum(f, 2, &p.digest.Algorithm, BLAKE3)
 	codec.List(f, 3, &p.header, describeHeaderEdit)
 	codec.String(f, 4, &p.inputs)
 	f.Array(5, p.requestHash[:])

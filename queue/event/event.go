@@ -157,10 +157,10 @@ type Accepted struct {
 	Due time.Time `json:"Due"`
 	// Header lists edits to apply to the header; the content is stored as received. (Level 7.)
 	Header []mail.HeaderEdit `json:"Header"`
-	// Treatments are the per-recipient policy actions; later ones add to earlier ones. (Level 7.)
-	Treatments []PolicyAction `json:"Treatments"`
-	// Key is the deduplication key, or zero if the message is not deduplicated. (Level 7.)
-	Key DedupKey `json:"Key"`
+	// PolicyActions are the per-recipient policy actions; later ones add to earlier ones. (Level 7.)
+	PolicyActions []PolicyAction `json:"Treatments"`
+	// DedupKey is the deduplication key, or zero if the message is not deduplicated. (Level 7.)
+	DedupKey DedupKey `json:"Key"`
 	// Application is set for mail submitted through the API. (Level 7.)
 	Application Application `json:"Application"`
 	// JournalReport is the ID of this message's journal report, whose Accepted is in the same group and has
@@ -168,16 +168,16 @@ type Accepted struct {
 	JournalReport mail.MessageID `json:"JournalReport"`
 	// Journal marks the journal report on Cause. It never expires. (Level 8.)
 	Journal bool `json:"Journal"`
-	// Keep retains the content after the message completes, until Discarded. (Level 9.)
-	Keep bool `json:"Keep"`
+	// RetainContent retains the content after the message completes, until Discarded. (Level 9.)
+	RetainContent bool `json:"Keep"`
 	// Resent is set if an operator created this message by resending a completed one. (Level 9.)
 	Resent ResendOrigin `json:"Resent"`
 	// Inputs holds the other policy variables that the rules saw, encoded as policy.RecordedInput. It is "" unless a
 	// client sent the message. (Level 9.)
 	Inputs string `json:"Inputs"`
-	// Assigned is the application that a rule named, or that a derived message inherits; otherwise it is zero.
+	// AssignedApplication is the application that a rule named, or that a derived message inherits; otherwise it is zero.
 	// Use Owner to find the application of any message. (Level 11.)
-	Assigned mail.Application `json:"Assigned"`
+	AssignedApplication mail.Application `json:"Assigned"`
 	// Encryption is set by the leader, as the event enters the log. (Level 11.)
 	Encryption Encryption `json:"Encryption,omitzero"`
 	// OwnClient is set if the client has logged in, the policy lets it relay, or a rule names its application by
@@ -198,21 +198,21 @@ type OmittedRecipient struct {
 
 // ResendOrigin records the original of a resent message, the operator and the reason.
 type ResendOrigin struct {
-	Of  mail.MessageID `json:"Of"`
-	By  string         `json:"By"`
-	Why string         `json:"Why"`
-	// Named is set if the original has an AssignedName, which the copy then has too. (Level 13.)
-	Named bool `json:"Named,omitzero"`
+	OriginalID mail.MessageID `json:"Of"`
+	By         string         `json:"By"`
+	Reason     string         `json:"Why"`
+	// HasAssignedName is set if the original has an AssignedName, which the copy then has too. (Level 13.)
+	HasAssignedName bool `json:"Named,omitzero"`
 }
 
 // Application describes the API client that submitted a message, and its metadata.
 type Application struct {
 	// Name is the owner of the API key. The message's events are listed under it.
 	Name string `json:"Name"`
-	// Said is a hash of the request. Reusing Accepted.Key for a different request is an error.
-	Said DedupKey `json:"Said"`
-	// Known is the minimum retention of the idempotency key.
-	Known time.Duration `json:"Known"`
+	// RequestHash is a hash of the request. Reusing Accepted.DedupKey for a different request is an error.
+	RequestHash DedupKey `json:"Said"`
+	// KeyRetention is the minimum retention of the idempotency key.
+	KeyRetention time.Duration `json:"Known"`
 	// Tags are labels that the application attached to the message.
 	Tags mail.Vars `json:"Tags"`
 	// Budgeted charges the idempotency key to the application's own budget. (Level 11.)
@@ -266,7 +266,7 @@ type Returned struct {
 	Number     uint32    `json:"Number"`
 	Recipients []uint32  `json:"Recipients"`
 	Due        time.Time `json:"Due"`
-	Why        string    `json:"Why"`
+	Reason     string    `json:"Why"`
 	// Late only records in the history that the attempt has not reached recipients that an operator removed during
 	// it. (Level 14.)
 	Late bool `json:"Late,omitzero"`
@@ -283,9 +283,9 @@ type InDoubt struct {
 	Due  time.Time
 	// Hold holds the message until an operator releases it.
 	Hold bool
-	// Recalled means that the message went out although its client received a temporary failure. There is no
+	// Withdrawn means that the message went out although its client received a temporary failure. There is no
 	// attempt number, and applying the event fills in Recipients. (Level 7.)
-	Recalled bool
+	Withdrawn bool
 }
 
 // Attempt describes a delivery attempt.
@@ -299,8 +299,8 @@ type Attempt struct {
 	IP        string     `json:"IP"`
 	TLS       string     `json:"TLS"` // version, cipher suite, and how the peer was verified
 	Reply     mail.Reply `json:"Reply"`
-	// Took is the time from the claim to the outcome.
-	Took time.Duration `json:"Took"`
+	// Duration is the time from the claim to the outcome.
+	Duration time.Duration `json:"Took"`
 }
 
 // ErrorKind classifies a failed attempt, for retry rules and host status tracking.
@@ -335,9 +335,9 @@ type Delivered struct {
 	// DKIM lists the signatures that this relay added, as "SELECTOR._domainkey.DOMAIN" separated by spaces, or is
 	// Unsigned. It is "" if the format version could not record them.
 	DKIM string `json:"DKIM"`
-	// Prevails also completes as delivered the recipients that an operator has removed or bounced since their claim,
+	// OverridesRemoval also completes as delivered the recipients that an operator has removed or bounced since their claim,
 	// even if the message has left the queue. (Level 14.)
-	Prevails bool `json:"Prevails,omitzero"`
+	OverridesRemoval bool `json:"Prevails,omitzero"`
 }
 
 // Unsigned is the value of Delivered.DKIM for a message that got no signature.
@@ -358,8 +358,8 @@ type Failed struct {
 	Recipients []uint32
 	Attempt    Attempt
 	Error      ErrorKind
-	// Notice names the bounces. (Level 12.)
-	Notice BounceLink
+	// BounceLink names the bounces. (Level 12.)
+	BounceLink BounceLink
 }
 
 // Expired fails recipients whose retry period is over.
@@ -367,8 +367,8 @@ type Expired struct {
 	Recipients []uint32
 	Attempt    Attempt
 	Error      ErrorKind
-	// Notice names the bounces. (Level 12.)
-	Notice BounceLink
+	// BounceLink names the bounces. (Level 12.)
+	BounceLink BounceLink
 }
 
 // Warned records a delay warning. The Accepted of its DSN is in the same group.
@@ -382,16 +382,16 @@ type Warned struct {
 // copy. (Level 3.)
 type Expanded struct {
 	Recipient uint32
-	Into      []Child
+	Children  []Child
 	Router    string
-	// Count is the expected number of recipients, or 0 for any. A mismatch means a concurrent expansion, and
+	// ExpectedCount is the expected number of recipients, or 0 for any. A mismatch means a concurrent expansion, and
 	// the event is rejected.
-	Count uint32
+	ExpectedCount uint32
 	// More keeps the recipient pending, because further Expanded events follow.
 	More bool
-	// Nobody confirms that Into is intentionally empty.
-	Nobody bool
-	// Handling applies to every child that is not Apart.
+	// IntentionallyEmpty confirms that Children is intentionally empty.
+	IntentionallyEmpty bool
+	// Handling applies to every child that is not SkipHandling.
 	Handling mail.Handling
 }
 
@@ -400,14 +400,14 @@ type Child struct {
 	mail.Recipient
 	// Item is an alias's "|command" or "/file" target, or "". If it is set, the address is the alias.
 	Item string
-	// Apart exempts this child from Expanded.Handling.
-	Apart bool
+	// SkipHandling exempts this child from Expanded.Handling.
+	SkipHandling bool
 }
 
 // Held prevents a message from being claimed.
 type Held struct {
-	By  string `json:"By"`
-	Why string `json:"Why"`
+	By     string `json:"By"`
+	Reason string `json:"Why"`
 	// Recipients, if set, holds only these. One that is in flight is held when its attempt ends. (Level 14.)
 	Recipients []uint32 `json:"Recipients,omitzero"`
 }
@@ -417,13 +417,13 @@ type Released struct {
 	By string `json:"By"`
 	// Recipients, if set, releases only these; a hold on the whole message remains. (Level 7.)
 	Recipients []uint32 `json:"Recipients"`
-	// Own leaves the recipients held that are held individually. (Level 7.)
-	Own bool `json:"Own"`
+	// KeepRecipientHolds leaves the recipients held that are held individually. (Level 7.)
+	KeepRecipientHolds bool `json:"Own"`
 	// Exempt also frees Recipients from a hold on the whole message, which passes to the other queued recipients.
 	// (Level 14.)
 	Exempt bool `json:"Exempt,omitzero"`
-	// Why is the operator's reason. (Level 14.)
-	Why string `json:"Why,omitzero"`
+	// Reason is the operator's reason. (Level 14.)
+	Reason string `json:"Why,omitzero"`
 }
 
 // Retried makes the pending recipients due. A held message stays held.
@@ -436,45 +436,45 @@ type Retried struct {
 
 // Removed deletes a message from the queue without a DSN.
 type Removed struct {
-	By  string
-	Why string
-	// Recalled means that the client received a temporary failure. The event is rejected if a resubmission has
+	By     string
+	Reason string
+	// Withdrawn means that the client received a temporary failure. The event is rejected if a resubmission has
 	// been acknowledged since. (Level 7.)
-	Recalled bool
+	Withdrawn bool
 	// MergedInto is the DSN that takes the place of this one. It may have been merged in turn. (Level 12.)
 	MergedInto mail.MessageID
 }
 
 // Bounced fails the queued recipients at an operator's request. The Accepted of the DSN is in the same group.
 type Bounced struct {
-	By  string `json:"By"`
-	Why string `json:"Why"`
-	// Notice names the bounces. (Level 12.)
-	Notice BounceLink `json:"Notice"`
+	By     string `json:"By"`
+	Reason string `json:"Why"`
+	// BounceLink names the bounces. (Level 12.)
+	BounceLink BounceLink `json:"Notice"`
 	// Recipients, if set, bounces only these. (Level 14.)
 	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // Rerouted overrides the routers with a list of hosts; an empty list ends the override. Why requires level 3.
 type Rerouted struct {
-	By    string   `json:"By"`
-	Hosts []string `json:"Hosts"`
-	Why   string   `json:"Why"`
+	By     string   `json:"By"`
+	Hosts  []string `json:"Hosts"`
+	Reason string   `json:"Why"`
 	// Recipients, if set, reroutes only these. (Level 14.)
 	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
 // Edited changes a message's recipients at an operator's request. (Level 3.)
 type Edited struct {
-	By  string `json:"By"`
-	Why string `json:"Why"`
+	By     string `json:"By"`
+	Reason string `json:"Why"`
 	// Drop lists queued recipients to remove without a DSN.
 	Drop []uint32 `json:"Drop"`
 	// Add lists the new recipients.
 	Add []Addition `json:"Add"`
-	// Count is the expected number of recipients. A mismatch means a concurrent change, and the event is
+	// ExpectedCount is the expected number of recipients. A mismatch means a concurrent change, and the event is
 	// rejected.
-	Count uint32 `json:"Count"`
+	ExpectedCount uint32 `json:"Count"`
 	// Removal marks the drops of "queue remove", which the history shows as removals. (Level 14.)
 	Removal bool `json:"Removal,omitzero"`
 }
@@ -482,9 +482,9 @@ type Edited struct {
 // Addition is a recipient that an operator adds.
 type Addition struct {
 	mail.Recipient
-	// Instead is 1 + the index of the recipient that this one replaces, or 0. Replacements for the same
+	// Replaces is 1 + the index of the recipient that this one replaces, or 0. Replacements for the same
 	// recipient are adjacent.
-	Instead uint32 `json:"Instead"`
+	Replaces uint32 `json:"Instead"`
 }
 
 // Pruned deletes the history of the messages that completed on one day.
@@ -526,8 +526,8 @@ type Suspended struct {
 // messages stay held. (Level 2.)
 type Resumed struct {
 	By string `json:"By"`
-	// Why is the operator's reason. (Level 14.)
-	Why string `json:"Why,omitzero"`
+	// Reason is the operator's reason. (Level 14.)
+	Reason string `json:"Why,omitzero"`
 }
 
 // MaxPartBytes is the maximum size of the Content of a BodyPart or an Accepted, before any encryption.

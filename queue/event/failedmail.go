@@ -3,7 +3,7 @@ package event
 import "slices"
 
 // failedMailVersion is the first format version that allows Discarded.Failed, and that stores Accepted.OwnClient,
-// ResendOrigin.Named and BounceLink.KeepFailed. Before it, Downgrade removes those three.
+// ResendOrigin.HasAssignedName and BounceLink.KeepFailed. Before it, Downgrade removes those three.
 const failedMailVersion = 13
 
 // WithKeepFailed returns the group with BounceLink.KeepFailed set to keep in each failure. It does not modify the events
@@ -11,16 +11,16 @@ const failedMailVersion = 13
 func WithKeepFailed(g Group, keep bool) Group {
 	cloned := false
 	for i, ev := range g.Events {
-		notice, failure := BounceLinkOf(ev)
-		if !failure || notice.KeepFailed == keep {
+		link, failure := BounceLinkOf(ev)
+		if !failure || link.KeepFailed == keep {
 			continue
 		}
 		if !cloned {
 			g.Events = slices.Clone(g.Events)
 			cloned = true
 		}
-		notice.KeepFailed = keep
-		g.Events[i] = withBounceLink(ev, notice)
+		link.KeepFailed = keep
+		g.Events[i] = withBounceLink(ev, link)
 	}
 	return g
 }
@@ -28,12 +28,12 @@ func WithKeepFailed(g Group, keep bool) Group {
 // withoutFailedMailFields returns g without the fields of failedMailVersion. It does not modify the events of g.
 func withoutFailedMailFields(g Group) Group {
 	for i, ev := range g.Events {
-		if a, ok := ev.(*Accepted); ok && (a.OwnClient || a.Resent.Named) {
-			plain := *a
-			plain.OwnClient = false
-			plain.Resent.Named = false
+		if a, ok := ev.(*Accepted); ok && (a.OwnClient || a.Resent.HasAssignedName) {
+			downgraded := *a
+			downgraded.OwnClient = false
+			downgraded.Resent.HasAssignedName = false
 			g.Events = slices.Clone(g.Events)
-			g.Events[i] = &plain
+			g.Events[i] = &downgraded
 		}
 	}
 	return WithKeepFailed(g, false)

@@ -8,9 +8,9 @@ type BounceReceived struct {
 	Recipient uint32
 	// Reply is the reason in the bounce. Its Code is 0 if the bounce quotes no SMTP reply.
 	Reply mail.Reply
-	// Final is the address that failed if the mail was forwarded, and otherwise "".
-	Final  string
-	Source FeedbackSource
+	// FinalAddress is the address that failed if the mail was forwarded, and otherwise "".
+	FinalAddress string
+	Source       FeedbackSource
 }
 
 // ComplaintReceived records that a provider reported the message as unwanted (RFC 5965). Like BounceReceived,

@@ -36,17 +36,17 @@ func (e *Accepted) fields(f *codec.Fields) {
 	describeMessageID(f, 12, &e.Cause)
 	f.Time(13, &e.Due)
 	f.Bytes(14, &e.Content)
-	codec.Enum(f, 15, &e.Digest.By, BLAKE3)
+	codec.Enum(f, 15, &e.Digest.Algorithm, BLAKE3)
 	codec.List(f, 16, &e.Header, describeHeaderEdit)
-	codec.List(f, 17, &e.Treatments, describePolicyAction)
-	f.Array(18, e.Key[:])
+	codec.List(f, 17, &e.PolicyActions, describePolicyAction)
+	f.Array(18, e.DedupKey[:])
 	codec.Message(f, 19, &e.Application, describeApplication)
 	describeMessageID(f, 20, &e.JournalReport)
 	f.Bool(21, &e.Journal)
-	f.Bool(22, &e.Keep)
+	f.Bool(22, &e.RetainContent)
 	codec.Message(f, 23, &e.Resent, describeResendOrigin)
 	codec.String(f, 24, &e.Inputs)
-	codec.Message(f, 25, &e.Assigned, describeOwner)
+	codec.Message(f, 25, &e.AssignedApplication, describeOwner)
 	codec.Message(f, 26, &e.Encryption, describeEncryption)
 	f.Bool(27, &e.OwnClient)
 	codec.List(f, 28, &e.Omitted, describeOmitted)
@@ -68,10 +68,10 @@ func describeOwner(f *codec.Fields, a *mail.Application) {
 
 // describeResendOrigin encodes or decodes a Resent.
 func describeResendOrigin(f *codec.Fields, r *ResendOrigin) {
-	describeMessageID(f, 1, &r.Of)
+	describeMessageID(f, 1, &r.OriginalID)
 	codec.String(f, 2, &r.By)
-	codec.String(f, 3, &r.Why)
-	f.Bool(4, &r.Named)
+	codec.String(f, 3, &r.Reason)
+	f.Bool(4, &r.HasAssignedName)
 }
 
 // fields encodes or decodes the event.
@@ -93,7 +93,7 @@ func (e *Returned) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Number)
 	f.Uint32s(2, &e.Recipients)
 	f.Time(3, &e.Due)
-	codec.String(f, 4, &e.Why)
+	codec.String(f, 4, &e.Reason)
 	f.Bool(5, &e.Late)
 }
 
@@ -105,7 +105,7 @@ func (e *InDoubt) fields(f *codec.Fields) {
 	f.Uint64(4, &e.Term)
 	f.Time(5, &e.Due)
 	f.Bool(6, &e.Hold)
-	f.Bool(7, &e.Recalled)
+	f.Bool(7, &e.Withdrawn)
 }
 
 // fields encodes or decodes the event.
@@ -113,7 +113,7 @@ func (e *Delivered) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.String(f, 3, &e.DKIM)
-	f.Bool(4, &e.Prevails)
+	f.Bool(4, &e.OverridesRemoval)
 }
 
 // fields encodes or decodes the event.
@@ -129,7 +129,7 @@ func (e *Failed) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
-	codec.Message(f, 4, &e.Notice, describeBounceLink)
+	codec.Message(f, 4, &e.BounceLink, describeBounceLink)
 }
 
 // fields encodes or decodes the event.
@@ -137,7 +137,7 @@ func (e *Expired) fields(f *codec.Fields) {
 	f.Uint32s(1, &e.Recipients)
 	codec.Message(f, 2, &e.Attempt, describeAttempt)
 	codec.Enum(f, 3, &e.Error, NewestError)
-	codec.Message(f, 4, &e.Notice, describeBounceLink)
+	codec.Message(f, 4, &e.BounceLink, describeBounceLink)
 }
 
 // fields encodes or decodes the event.
@@ -149,18 +149,18 @@ func (e *Warned) fields(f *codec.Fields) {
 // fields encodes or decodes the event.
 func (e *Expanded) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Recipient)
-	codec.List(f, 2, &e.Into, describeChild)
+	codec.List(f, 2, &e.Children, describeChild)
 	codec.String(f, 3, &e.Router)
-	f.Uint32(4, &e.Count)
+	f.Uint32(4, &e.ExpectedCount)
 	f.Bool(5, &e.More)
-	f.Bool(6, &e.Nobody)
+	f.Bool(6, &e.IntentionallyEmpty)
 	codec.Message(f, 7, &e.Handling, DescribeHandling)
 }
 
 // fields encodes or decodes the event.
 func (e *Held) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
-	codec.String(f, 2, &e.Why)
+	codec.String(f, 2, &e.Reason)
 	f.Uint32s(3, &e.Recipients)
 }
 
@@ -168,9 +168,9 @@ func (e *Held) fields(f *codec.Fields) {
 func (e *Released) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Uint32s(2, &e.Recipients)
-	f.Bool(3, &e.Own)
+	f.Bool(3, &e.KeepRecipientHolds)
 	f.Bool(4, &e.Exempt)
-	codec.String(f, 5, &e.Why)
+	codec.String(f, 5, &e.Reason)
 }
 
 // fields encodes or decodes the event.
@@ -183,16 +183,16 @@ func (e *Retried) fields(f *codec.Fields) {
 // fields encodes or decodes the event.
 func (e *Removed) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
-	codec.String(f, 2, &e.Why)
-	f.Bool(3, &e.Recalled)
+	codec.String(f, 2, &e.Reason)
+	f.Bool(3, &e.Withdrawn)
 	describeMessageID(f, 4, &e.MergedInto)
 }
 
 // fields encodes or decodes the event.
 func (e *Bounced) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
-	codec.String(f, 2, &e.Why)
-	codec.Message(f, 3, &e.Notice, describeBounceLink)
+	codec.String(f, 2, &e.Reason)
+	codec.Message(f, 3, &e.BounceLink, describeBounceLink)
 	f.Uint32s(4, &e.Recipients)
 }
 
@@ -200,7 +200,7 @@ func (e *Bounced) fields(f *codec.Fields) {
 func (e *Rerouted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	codec.Strings(f, 2, &e.Hosts)
-	codec.String(f, 3, &e.Why)
+	codec.String(f, 3, &e.Reason)
 	f.Uint32s(4, &e.Recipients)
 }
 
@@ -230,7 +230,7 @@ func (e *Suspended) fields(f *codec.Fields) {
 // fields encodes or decodes the event.
 func (e *Resumed) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
-	codec.String(f, 2, &e.Why)
+	codec.String(f, 2, &e.Reason)
 }
 
 // fields encodes or decodes the event.
@@ -239,10 +239,10 @@ func (e *EntrySet) fields(f *codec.Fields) {
 	codec.String(f, 2, &e.Value)
 	f.Time(3, &e.Until)
 	codec.String(f, 4, &e.By)
-	codec.String(f, 5, &e.Why)
+	codec.String(f, 5, &e.Reason)
 	codec.Enum(f, 6, &e.Budget, BudgetExempt)
 	codec.String(f, 7, &e.Replaces)
-	f.Time(8, &e.Written)
+	f.Time(8, &e.OriginalTime)
 }
 
 // fields encodes or decodes the event.
@@ -250,16 +250,16 @@ func (e *EntryDeleted) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.Key)
 	f.Time(2, &e.Until)
 	codec.String(f, 3, &e.By)
-	codec.String(f, 4, &e.Why)
+	codec.String(f, 4, &e.Reason)
 }
 
 // fields encodes or decodes the event.
 func (e *Edited) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
-	codec.String(f, 2, &e.Why)
+	codec.String(f, 2, &e.Reason)
 	f.Uint32s(3, &e.Drop)
 	codec.List(f, 4, &e.Add, describeAddition)
-	f.Uint32(5, &e.Count)
+	f.Uint32(5, &e.ExpectedCount)
 	f.Bool(6, &e.Removal)
 }
 
@@ -267,7 +267,7 @@ func (e *Edited) fields(f *codec.Fields) {
 func (e *BounceReceived) fields(f *codec.Fields) {
 	f.Uint32(1, &e.Recipient)
 	codec.Message(f, 2, &e.Reply, DescribeReply)
-	codec.String(f, 3, &e.Final)
+	codec.String(f, 3, &e.FinalAddress)
 	codec.Message(f, 4, &e.Source, describeFeedbackSource)
 }
 
@@ -309,10 +309,10 @@ func describeClient(f *codec.Fields, c *Client) {
 
 // describeHeaderEdit encodes or decodes a header edit.
 func describeHeaderEdit(f *codec.Fields, e *mail.HeaderEdit) {
-	f.Uint32(1, &e.At)
-	f.Uint32(2, &e.Cut)
-	codec.String(f, 3, &e.Was)
-	codec.String(f, 4, &e.Put)
+	f.Uint32(1, &e.Offset)
+	f.Uint32(2, &e.RemoveLength)
+	codec.String(f, 3, &e.RemovePrefix)
+	codec.String(f, 4, &e.Insert)
 }
 
 // describePolicyAction encodes or decodes a PolicyAction.
@@ -340,7 +340,7 @@ func describeAttempt(f *codec.Fields, a *Attempt) {
 	codec.String(f, 6, &a.IP)
 	codec.String(f, 7, &a.TLS)
 	codec.Message(f, 8, &a.Reply, DescribeReply)
-	f.Duration(9, &a.Took)
+	f.Duration(9, &a.Duration)
 }
 
 // DescribeReply encodes or decodes an SMTP reply.
@@ -378,7 +378,7 @@ func describePriority(f *codec.Fields, n protowire.Number, p *mail.Priority) {
 		x = byte(-2**p - 1)
 	}
 	codec.Enum(f, n, &x, byte(2*mail.HighestPriority))
-	if !f.Reading() {
+	if !f.IsDecoding() {
 		return
 	}
 	*p = mail.Priority(x / 2)
@@ -404,26 +404,26 @@ func describeForwardPath(f *codec.Fields, r *mail.Recipient) {
 func describeChild(f *codec.Fields, c *Child) {
 	describeForwardPath(f, &c.Recipient)
 	codec.String(f, 4, &c.Item)
-	f.Bool(5, &c.Apart)
+	f.Bool(5, &c.SkipHandling)
 	f.Bool(6, &c.Copy)
 }
 
 // describeAddition encodes or decodes an Addition.
 func describeAddition(f *codec.Fields, a *Addition) {
 	describeForwardPath(f, &a.Recipient)
-	f.Uint32(4, &a.Instead)
+	f.Uint32(4, &a.Replaces)
 	f.Bool(6, &a.Copy)
 }
 
 // DescribeHandling encodes or decodes the delivery settings from rules and routers.
 func DescribeHandling(f *codec.Fields, h *mail.Handling) {
-	set := h.Errors != nil
+	set := h.ErrorsTo != nil
 	f.Bool(1, &set)
-	if f.Reading() && set {
-		h.Errors = new(mail.Address)
+	if f.IsDecoding() && set {
+		h.ErrorsTo = new(mail.Address)
 	}
 	if set {
-		codec.Message(f, 2, h.Errors, describeAddress)
+		codec.Message(f, 2, h.ErrorsTo, describeAddress)
 	}
 	codec.Strings(f, 3, &h.Add)
 	codec.Strings(f, 4, &h.Remove)
@@ -434,8 +434,8 @@ func DescribeHandling(f *codec.Fields, h *mail.Handling) {
 // describeApplication encodes or decodes an Application.
 func describeApplication(f *codec.Fields, a *Application) {
 	codec.String(f, 1, &a.Name)
-	f.Array(2, a.Said[:])
-	f.Duration(3, &a.Known)
+	f.Array(2, a.RequestHash[:])
+	f.Duration(3, &a.KeyRetention)
 	codec.List(f, 4, (*[]mail.Var)(&a.Tags), describeVar)
 	f.Bool(5, &a.Budgeted)
 }

@@ -71,11 +71,11 @@ func (k Kind) String() string {
 //     the reason for a release and the outcome of an attempt whose recipients were removed.
 const NewestVersion = 14
 
-// ApplicationsVersion is the first format version that stores Accepted.Assigned, Application.Budgeted,
+// ApplicationsVersion is the first format version that stores Accepted.AssignedApplication, Application.Budgeted,
 // EntrySet.Budget and Delivered.DKIM. Before it, Downgrade removes them.
 const ApplicationsVersion = 11
 
-// RetainedContentVersion is the first format version that allows Accepted.Keep, Accepted.Resent, Accepted.Inputs and
+// RetainedContentVersion is the first format version that allows Accepted.RetainContent, Accepted.Resent, Accepted.Inputs and
 // Discarded.
 const RetainedContentVersion = 9
 
@@ -83,8 +83,8 @@ const RetainedContentVersion = 9
 // BounceReceived and ComplaintReceived.
 const journalVersion = 8
 
-// policyActionsVersion is the first format version that allows Accepted.Header, Accepted.Key,
-// Accepted.Application, Accepted.Treatments and Released.Recipients. An older member would stop at them, or
+// policyActionsVersion is the first format version that allows Accepted.Header, Accepted.DedupKey,
+// Accepted.Application, Accepted.PolicyActions and Released.Recipients. An older member would stop at them, or
 // send the message unedited or despite a hold.
 const policyActionsVersion = 7
 
@@ -116,15 +116,15 @@ func RequiredVersion(e Event) int {
 	}
 	if a, ok := e.(*Accepted); ok {
 		switch {
-		case a.Encrypted():
+		case a.IsEncrypted():
 			return EncryptionVersion
-		case a.Keep, a.Resent != (ResendOrigin{}), a.Inputs != "":
+		case a.RetainContent, a.Resent != (ResendOrigin{}), a.Inputs != "":
 			return RetainedContentVersion
 		case a.JournalReport != "", a.Journal:
 			return journalVersion
-		case len(a.Header)+len(a.Treatments) > 0, a.Key != (DedupKey{}), a.Application.Name != "":
+		case len(a.Header)+len(a.PolicyActions) > 0, a.DedupKey != (DedupKey{}), a.Application.Name != "":
 			return policyActionsVersion
-		case a.Digest.By != SHA256:
+		case a.Digest.Algorithm != SHA256:
 			return hashVersion
 		case hasExtendedParameters(&a.Envelope):
 			return 3
@@ -139,7 +139,7 @@ func RequiredVersion(e Event) int {
 	if d, ok := e.(*Discarded); ok && d.Failed {
 		return failedMailVersion
 	}
-	if r, ok := e.(*Rerouted); ok && r.Why != "" {
+	if r, ok := e.(*Rerouted); ok && r.Reason != "" {
 		return 3
 	}
 	if r, ok := e.(*Released); ok && len(r.Recipients) > 0 {

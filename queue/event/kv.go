@@ -11,15 +11,15 @@ type EntrySet struct {
 	Value string
 	// Until is the expiry time; zero means never.
 	Until time.Time
-	// By and Why are the operator and the reason; "" for entries that nodes write themselves.
-	By  string
-	Why string
+	// By and Reason are the operator and the reason; "" for entries that nodes write themselves.
+	By     string
+	Reason string
 	// Budget says which limits apply to the entry. (Level 11.)
 	Budget Budget
 	// Replaces, if not empty, makes the event rewrite an entry without changing its meaning. The event is stale
-	// unless the entry has this value and was written at Written, and the entry keeps that time. (Level 12.)
-	Replaces string
-	Written  time.Time
+	// unless the entry has this value and was written at OriginalTime, and the entry keeps that time. (Level 12.)
+	Replaces     string
+	OriginalTime time.Time
 }
 
 // rewriteVersion is the first format version that allows EntrySet.Replaces.
@@ -28,7 +28,7 @@ const rewriteVersion = 12
 // WrittenAt returns the time of the entry that the event stores if it is applied at the given time.
 func (e *EntrySet) WrittenAt(applied time.Time) time.Time {
 	if e.Replaces != "" {
-		return e.Written
+		return e.OriginalTime
 	}
 	return applied
 }
@@ -50,9 +50,9 @@ const (
 type EntryDeleted struct {
 	Key string
 	// Until is set if the entry is deleted because it expired. An entry with a different expiry time is kept.
-	Until time.Time
-	By    string
-	Why   string
+	Until  time.Time
+	By     string
+	Reason string
 }
 
 // Size limits of a shared key-value entry, in bytes.

@@ -10,11 +10,11 @@ const apiListener = "api"
 // belongs to the relay: journal reports, TLS reports, and DSNs that were created before format version 11.
 func (a *Accepted) Owner() mail.Application {
 	switch c := &a.Client; {
-	case !a.Assigned.IsZero():
-		return a.Assigned
+	case !a.AssignedApplication.IsZero():
+		return a.AssignedApplication
 	case a.Application.Name != "":
 		return mail.NamedApplication(a.Application.Name)
-	case a.Resent.Of != "" && c.Listener == apiListener && mail.ValidApplicationName(c.Login):
+	case a.Resent.OriginalID != "" && c.Listener == apiListener && mail.ValidApplicationName(c.Login):
 		// Before format version 11, a resent message kept the name of its API key only as the login.
 		return mail.NamedApplication(c.Login)
 	}
@@ -44,14 +44,14 @@ func (c *Client) Owner() mail.Application {
 // AssignedName returns the name that a policy rule gave to the message or to the original of a resent one, or "".
 // DSNs only inherit their owner, and have none.
 func (a *Accepted) AssignedName() string {
-	if a.Assigned.Kind != mail.KindNamed || a.Cause != "" || (a.Resent.Of != "" && !a.Resent.Named) {
+	if a.AssignedApplication.Kind != mail.KindNamed || a.Cause != "" || (a.Resent.OriginalID != "" && !a.Resent.HasAssignedName) {
 		return ""
 	}
-	return a.Assigned.Name
+	return a.AssignedApplication.Name
 }
 
-// VisibleTo reports whether the API keys with a name can see the message and its events: one of them submitted
+// IsVisibleTo reports whether the API keys with a name can see the message and its events: one of them submitted
 // it, or a rule gave it that name.
-func (a *Accepted) VisibleTo(name string) bool {
+func (a *Accepted) IsVisibleTo(name string) bool {
 	return name != "" && (a.Application.Name == name || a.AssignedName() == name)
 }

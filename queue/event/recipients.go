@@ -3,7 +3,7 @@ package event
 import "slices"
 
 // RecipientsVersion is the first format version that allows actions on single recipients and Returned.Late. Before
-// it, Downgrade removes mail.Recipient.Copy, Accepted.Omitted, Delivered.Prevails, Edited.Removal, the reason for a release
+// it, Downgrade removes mail.Recipient.Copy, Accepted.Omitted, Delivered.OverridesRemoval, Edited.Removal, the reason for a release
 // and the record of a dismissal.
 const RecipientsVersion = 14
 
@@ -42,9 +42,9 @@ func needsRecipientsVersion(ev Event) bool {
 // of g.
 func withoutRecipientsFields(g Group) Group {
 	for i, ev := range g.Events {
-		if plain := eventWithoutRecipientsFields(ev); plain != ev {
+		if downgraded := eventWithoutRecipientsFields(ev); downgraded != ev {
 			g.Events = slices.Clone(g.Events)
-			g.Events[i] = plain
+			g.Events[i] = downgraded
 		}
 	}
 	return g
@@ -55,44 +55,44 @@ func eventWithoutRecipientsFields(ev Event) Event {
 	switch e := ev.(type) {
 	case *Accepted:
 		if e.HasCopies() || len(e.Omitted) > 0 || e.MoreOmitted > 0 {
-			plain := *e
-			plain.Omitted = nil
-			plain.MoreOmitted = 0
-			plain.Envelope.Recipients = slices.Clone(e.Envelope.Recipients)
-			for i := range plain.Envelope.Recipients {
-				plain.Envelope.Recipients[i].Copy = false
+			downgraded := *e
+			downgraded.Omitted = nil
+			downgraded.MoreOmitted = 0
+			downgraded.Envelope.Recipients = slices.Clone(e.Envelope.Recipients)
+			for i := range downgraded.Envelope.Recipients {
+				downgraded.Envelope.Recipients[i].Copy = false
 			}
-			return &plain
+			return &downgraded
 		}
 	case *Expanded:
-		plain := *e
-		plain.Into = slices.Clone(e.Into)
-		for i := range plain.Into {
-			plain.Into[i].Copy = false
+		downgraded := *e
+		downgraded.Children = slices.Clone(e.Children)
+		for i := range downgraded.Children {
+			downgraded.Children[i].Copy = false
 		}
-		return &plain
+		return &downgraded
 	case *Edited:
-		plain := *e
-		plain.Removal = false
-		plain.Add = slices.Clone(e.Add)
-		for i := range plain.Add {
-			plain.Add[i].Copy = false
+		downgraded := *e
+		downgraded.Removal = false
+		downgraded.Add = slices.Clone(e.Add)
+		for i := range downgraded.Add {
+			downgraded.Add[i].Copy = false
 		}
-		return &plain
+		return &downgraded
 	case *Delivered:
-		if e.Prevails {
-			plain := *e
-			plain.Prevails = false
-			return &plain
+		if e.OverridesRemoval {
+			downgraded := *e
+			downgraded.OverridesRemoval = false
+			return &downgraded
 		}
 	case *Released:
-		if e.Why != "" {
-			plain := *e
-			plain.Why = ""
-			return &plain
+		if e.Reason != "" {
+			downgraded := *e
+			downgraded.Reason = ""
+			return &downgraded
 		}
 	case *Resumed:
-		if e.Why != "" {
+		if e.Reason != "" {
 			return &Resumed{By: e.By}
 		}
 	case *Dismissed:

@@ -28,11 +28,11 @@ func HostsWithTLSMode(hosts []string, mode string) []string {
 // CutTLSMode is the inverse of HostsWithTLSMode. It validates neither the hosts nor the mode.
 func CutTLSMode(entries []string) (hosts []string, mode string, err error) {
 	for i, entry := range entries {
-		host, own, _ := strings.Cut(entry, tlsModeSuffix)
-		if i > 0 && own != mode {
+		host, entryMode, _ := strings.Cut(entry, tlsModeSuffix)
+		if i > 0 && entryMode != mode {
 			return nil, "", errors.New("the hosts differ in their TLS modes; add the same " + tlsModeSuffix + "MODE to all of them, or to none")
 		}
-		mode = own
+		mode = entryMode
 		hosts = append(hosts, host)
 	}
 	return hosts, mode, nil

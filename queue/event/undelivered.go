@@ -9,7 +9,7 @@ import (
 )
 
 // DeadLettersVersion is the first format version that allows Resent, BounceCompleted and Dismissed, and that stores
-// a Notice and Removed.MergedInto. Before it, Downgrade removes those two.
+// a BounceLink and Removed.MergedInto. Before it, Downgrade removes those two.
 const DeadLettersVersion = 12
 
 // BounceLink links a failure to the bounces that report it, whose Accepted events are in the same group, and says
@@ -41,13 +41,13 @@ func (l IDList) IDs() []mail.MessageID {
 // Resent records that an operator has resent a message. It is the first event in the group that creates the
 // copy, and is added to the history of the original, so that neither can happen without the other. (Level 12.)
 type Resent struct {
-	// Of is the original, and As the copy, which is in the same shard.
-	Of, As mail.MessageID
+	// OriginalID is the original, and CopyID the copy, which is in the same shard.
+	OriginalID, CopyID mail.MessageID
 	// Recipients are the recipients of the original to which the copy goes.
 	Recipients []uint32
-	// Once rejects the group if an earlier Resent has one of the recipients.
-	Once    bool
-	By, Why string
+	// RejectIfResent rejects the group if an earlier Resent has one of the recipients.
+	RejectIfResent bool
+	By, Reason     string
 }
 
 // BounceCompleted records the result of a bounce for which the group's message is retained. Unless the bounce was
@@ -61,22 +61,22 @@ type BounceCompleted struct {
 type Dismissed struct {
 	// By is the operator, or "" if the message has expired or is evicted.
 	By string `json:"By"`
-	// Recorded adds the event, with Why, to the message's history. (Level 14.)
+	// Recorded adds the event, with Reason, to the message's history. (Level 14.)
 	Recorded bool   `json:"Recorded,omitzero"`
-	Why      string `json:"Why,omitzero"`
+	Reason   string `json:"Why,omitzero"`
 	// Recipients, if set, ends the retention only for these. (Level 14.)
 	Recipients []uint32 `json:"Recipients,omitzero"`
 }
 
-// BounceLinkOf returns the Notice of a Failed, Expired or Bounced event. It returns false for other events.
+// BounceLinkOf returns the BounceLink of a Failed, Expired or Bounced event. It returns false for other events.
 func BounceLinkOf(ev Event) (BounceLink, bool) {
 	switch e := ev.(type) {
 	case *Failed:
-		return e.Notice, true
+		return e.BounceLink, true
 	case *Expired:
-		return e.Notice, true
+		return e.BounceLink, true
 	case *Bounced:
-		return e.Notice, true
+		return e.BounceLink, true
 	}
 	return BounceLink{}, false
 }
@@ -84,26 +84,26 @@ func BounceLinkOf(ev Event) (BounceLink, bool) {
 // LinkReports returns an outcome's group with the IDs of its DSNs recorded in the events that cause them: in the
 // Notice of each failure, or in the Removed of a DSN that a merged one replaces. It does not modify the events of g.
 func LinkReports(g Group, retain bool) Group {
-	notice := BounceLink{Retain: retain}
+	link := BounceLink{Retain: retain}
 	for _, ev := range g.Events {
 		switch e := ev.(type) {
 		case *Accepted:
-			notice.Bounces += IDList(e.ID)
+			link.Bounces += IDList(e.ID)
 		case *Warned: // the DSN is a delay warning, and any failure in the group has none
 			return g
 		}
 	}
-	if notice.Bounces == "" {
+	if link.Bounces == "" {
 		return g
 	}
-	return withLinks(g, notice, notice.Bounces.IDs()[0])
+	return withLinks(g, link, link.Bounces.IDs()[0])
 }
 
-// withLinks returns the group with every Notice and Removed.MergedInto replaced.
-func withLinks(g Group, notice BounceLink, mergedInto mail.MessageID) Group {
+// withLinks returns the group with every BounceLink and Removed.MergedInto replaced.
+func withLinks(g Group, link BounceLink, mergedInto mail.MessageID) Group {
 	g.Events = slices.Clone(g.Events)
 	for i, ev := range g.Events {
-		g.Events[i] = withBounceLink(ev, notice)
+		g.Events[i] = withBounceLink(ev, link)
 		if e, ok := ev.(*Removed); ok {
 			linked := *e
 			linked.MergedInto = mergedInto
@@ -113,36 +113,36 @@ func withLinks(g Group, notice BounceLink, mergedInto mail.MessageID) Group {
 	return g
 }
 
-// withBounceLink returns a copy of a failure event with its Notice replaced. It returns other events unchanged.
-func withBounceLink(ev Event, notice BounceLink) Event {
+// withBounceLink returns a copy of a failure event with its BounceLink replaced. It returns other events unchanged.
+func withBounceLink(ev Event, link BounceLink) Event {
 	switch e := ev.(type) {
 	case *Failed:
 		linked := *e
-		linked.Notice = notice
+		linked.BounceLink = link
 		return &linked
 	case *Expired:
 		linked := *e
-		linked.Notice = notice
+		linked.BounceLink = link
 		return &linked
 	case *Bounced:
 		linked := *e
-		linked.Notice = notice
+		linked.BounceLink = link
 		return &linked
 	}
 	return ev
 }
 
-// describeBounceLink encodes or decodes a Notice.
+// describeBounceLink encodes or decodes a BounceLink.
 func describeBounceLink(f *codec.Fields, n *BounceLink) {
 	codec.String(f, 1, &n.Bounces)
 	f.Bool(2, &n.Retain)
 	f.Bool(3, &n.KeepFailed)
-	if !f.Reading() {
+	if !f.IsDecoding() {
 		return
 	}
 	for _, id := range n.Bounces.IDs() {
 		if canonical, err := mail.ParseMessageID(string(id)); err != nil || canonical != id {
-			f.Refuse(fmt.Errorf("%w: a bounce is %w", codec.ErrMalformed, mail.ErrBadID))
+			f.Fail(fmt.Errorf("%w: a bounce is %w", codec.ErrMalformed, mail.ErrBadID))
 		}
 	}
 }
@@ -152,12 +152,12 @@ func (*Resent) Kind() Kind { return KindResent }
 
 // fields encodes or decodes the event.
 func (e *Resent) fields(f *codec.Fields) {
-	describeMessageID(f, 1, &e.Of)
-	describeMessageID(f, 2, &e.As)
+	describeMessageID(f, 1, &e.OriginalID)
+	describeMessageID(f, 2, &e.CopyID)
 	f.Uint32s(3, &e.Recipients)
-	f.Bool(4, &e.Once)
+	f.Bool(4, &e.RejectIfResent)
 	codec.String(f, 5, &e.By)
-	codec.String(f, 6, &e.Why)
+	codec.String(f, 6, &e.Reason)
 }
 
 // Kind implements Event.
@@ -176,6 +176,6 @@ func (*Dismissed) Kind() Kind { return KindDismissed }
 func (e *Dismissed) fields(f *codec.Fields) {
 	codec.String(f, 1, &e.By)
 	f.Bool(2, &e.Recorded)
-	codec.String(f, 3, &e.Why)
+	codec.String(f, 3, &e.Reason)
 	f.Uint32s(4, &e.Recipients)
 }

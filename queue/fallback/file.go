@@ -77,16 +77,16 @@ type File struct {
 	history
 }
 
-// Paths returns the files of the messages in a data directory's fallback queue, oldest first.
-func Paths(disk vfs.FS, data string) (paths []string, err error) {
-	names, err := disk.List(disk.PathJoin(data, Dir))
+// ListFiles returns the files of the messages in a data directory's fallback queue, oldest first.
+func ListFiles(disk vfs.FS, dataDir string) (paths []string, err error) {
+	names, err := disk.List(disk.PathJoin(dataDir, Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot list the fallback queue: %w", err)
 	}
 	slices.Sort(names)
 	for _, name := range names {
 		if suffix := filepath.Ext(name); suffix == localSuffix || suffix == handoverSuffix {
-			paths = append(paths, disk.PathJoin(data, Dir, name))
+			paths = append(paths, disk.PathJoin(dataDir, Dir, name))
 		}
 	}
 	return paths, nil
@@ -139,7 +139,7 @@ func (f *File) LoadContent(a *event.Accepted, visit func(*event.BodyPart) error)
 	}
 	for n := range a.Parts {
 		part := &event.BodyPart{Submitter: a.Submitter, N: n, KeyID: a.Encryption.Key}
-		if a.Encrypted() {
+		if a.IsEncrypted() {
 			part.Size = uint32(min(a.Size-int64(n)*event.MaxPartBytes, event.MaxPartBytes))
 		}
 		part.Content, err = f.Part(a.ID, n)

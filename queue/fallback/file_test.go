@@ -47,7 +47,7 @@ func generateFile(t *testing.T, seed uint64) (f *File, acceptedSize int64, want 
 			continue
 		}
 		if random.IntN(5) == 0 {
-			add(&event.Expanded{Recipient: n, Into: []event.Child{{Recipient: to}, {Recipient: to}}, Count: uint32(len(want))})
+			add(&event.Expanded{Recipient: n, Children: []event.Child{{Recipient: to}, {Recipient: to}}, ExpectedCount: uint32(len(want))})
 			want[n].phase = state.Expanded
 			want = append(want, pending, pending)
 			continue
@@ -77,7 +77,7 @@ func applyHandover(t *testing.T, f *File) (got []fate) {
 	}
 	if m, queued := state.Load(&rows, g.ID); queued {
 		for _, r := range m.Recipients {
-			got = append(got, fate{r.Phase, r.Doubts > 0})
+			got = append(got, fate{r.Phase, r.InDoubtCount > 0})
 		}
 	}
 	return got

@@ -10,7 +10,7 @@ import (
 
 // tryHandOver hands a message over, and reports whether that has succeeded. The end of the period ends only the wait
 // for a turn: a large message can itself slow down the disks, and would otherwise never get through.
-func (q *Queue) tryHandOver(ctx context.Context, p *period, m *message) bool {
+func (q *Queue) tryHandOver(ctx context.Context, p *conditionPeriod, m *message) bool {
 	if m.shard.handovers.Acquire(p.ctx, 1) != nil {
 		return false
 	}

@@ -30,9 +30,9 @@ type history struct {
 // has the message, its outcomes and its journal report. Each DSN has a group of its own.
 func (h *history) Groups() []event.Group {
 	events := slices.Concat([]event.Event{new(*h.accepted)}, h.outcomes)
-	if doubted := h.inDoubt(); len(doubted) > 0 { // last, because the doubt may hold the message
-		claim := h.nextClaim(doubted)
-		events = append(events, claim, &event.InDoubt{Number: claim.Number, Recipients: doubted, By: claim.By})
+	if inDoubt := h.inDoubt(); len(inDoubt) > 0 { // last, because the doubt may hold the message
+		claim := h.nextClaim(inDoubt)
+		events = append(events, claim, &event.InDoubt{Number: claim.Number, Recipients: inDoubt, By: claim.By})
 	}
 	if h.journal != nil {
 		events = append(events, new(*h.journal))
@@ -56,9 +56,9 @@ func (h *history) apply(e event.Event, at time.Time) {
 			h.claimed[n] = true
 		}
 	case *event.Returned:
-		h.release(e.Recipients)
+		h.releaseClaims(e.Recipients)
 	case *event.Delivered:
-		h.release(e.Recipients)
+		h.releaseClaims(e.Recipients)
 		claim := h.nextClaim(e.Recipients)
 		h.attempts = claim.Number
 		delivered := *e
@@ -92,8 +92,8 @@ func encodedSize(events []event.Event) int {
 	return len(event.Encode(event.Entry{Groups: []event.Group{{Events: events}}}))
 }
 
-// release ends the claims on recipients.
-func (h *history) release(recipients []uint32) {
+// releaseClaims ends the claims on recipients.
+func (h *history) releaseClaims(recipients []uint32) {
 	for _, n := range recipients {
 		delete(h.claimed, n)
 	}
@@ -117,8 +117,8 @@ func (h *history) inDoubt() []uint32 {
 // The rows may be read concurrently.
 func (h *history) replay() (*state.Message, *state.MemoryRows) {
 	a := h.accepted
-	bare := &event.Accepted{ID: a.ID, Envelope: a.Envelope, Due: a.Due, Treatments: a.Treatments}
-	g := event.Group{ID: a.ID, At: h.acceptedAt, Events: slices.Concat([]event.Event{bare}, h.outcomes)}
+	withoutContent := &event.Accepted{ID: a.ID, Envelope: a.Envelope, Due: a.Due, PolicyActions: a.PolicyActions}
+	g := event.Group{ID: a.ID, At: h.acceptedAt, Events: slices.Concat([]event.Event{withoutContent}, h.outcomes)}
 	rows := new(state.MemoryRows)
 	state.Apply(rows, rows, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
 	rows.Scan(nil, nil, func(_, _ []byte) bool { return false }) // sorts the keys, so that later scans only read

@@ -21,8 +21,8 @@ func openWithMessages(t *testing.T, count int) (q *Queue, fileBytes int64) {
 		must(t, f.fs.Link(f.path, fmt.Sprint("data/", Dir, "/", i, localSuffix)))
 	}
 	q, err := Open(Options{
-		FS: f.fs, Data: "data", SpoolDir: t.TempDir(), Keys: encryption.FixedKeys{}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
-		Enabled: func() bool { return true }, Eligible: func() error { return nil },
+		FS: f.fs, DataDir: "data", SpoolDir: t.TempDir(), Keys: encryption.FixedKeys{}, Log: slog.New(slog.DiscardHandler), Meter: noop.Meter{},
+		Enabled: func() bool { return true }, CheckEligible: func() error { return nil },
 	})
 	must(t, err)
 	return q, f.size
@@ -86,8 +86,8 @@ func TestCapacityGrowsWithTheDisk(t *testing.T) {
 		for q.reserve(size) == nil {
 			disk.freeBytes -= size
 		}
-		if q.reserved != want {
-			t.Errorf("%d free bytes hold %d messages, want %d", freeBytes, q.reserved, want)
+		if q.reservedMessages != want {
+			t.Errorf("%d free bytes hold %d messages, want %d", freeBytes, q.reservedMessages, want)
 		}
 	}
 }

@@ -29,8 +29,8 @@ const (
 	FormatVersion = 13
 
 	maxMessages = 10_000
-	// baseBytes is how much the queue may hold even if that leaves the cluster too little disk space.
-	baseBytes = 1e9
+	// guaranteedBytes is how much the queue may hold even if that leaves the cluster too little disk space.
+	guaranteedBytes = 1e9
 	// maxHandovers limits the concurrent handovers to one shard.
 	maxHandovers = 16
 	// pollInterval is how often the state of the cluster is checked.
@@ -43,24 +43,24 @@ const (
 // Options configures a Queue. All fields are required, and the functions are called concurrently.
 type Options struct {
 	FS vfs.FS
-	// Data is the node's data directory, and SpoolDir buffers large messages while they are received.
-	Data, SpoolDir string
+	// DataDir is the node's data directory, and SpoolDir buffers large messages while they are received.
+	DataDir, SpoolDir string
 	// MinFreeBytes is the free disk space that the cluster needs to accept mail. This queue may use nine tenths of it.
 	MinFreeBytes uint64
 	Cluster      *queue.Queue
 	Keys         encryption.Keys
-	// Level returns the cluster's format version.
-	Level func() int
+	// FormatVersion returns the cluster's format version.
+	FormatVersion func() int
 	// Enabled reports whether any listener uses the fallback queue. If not, its mail is only handed over.
 	Enabled func() bool
-	// Eligible returns an error if the node must not handle mail on its own.
-	Eligible func() error
-	// InContact reports whether the node reaches a quorum and has the cluster's configuration.
-	InContact func() bool
-	// NotePrefixes selects the shared entries that delivery must obey after a restart without a quorum.
-	NotePrefixes []string
+	// CheckEligible returns an error if the node must not handle mail on its own.
+	CheckEligible func() error
+	// HasQuorum reports whether the node reaches a quorum and has the cluster's configuration.
+	HasQuorum func() bool
+	// EntryPrefixes selects the shared entries that delivery must obey after a restart without a quorum.
+	EntryPrefixes []string
 	// Deliver tries the recipients of a Run once. It reports whether it has expanded aliases instead.
-	Deliver func(context.Context, *Run) (expanded bool)
+	Deliver func(context.Context, *DeliveryRun) (expanded bool)
 	Log     *slog.Logger
 	Meter   metric.Meter
 }
@@ -77,17 +77,17 @@ type Queue struct {
 	shards map[uint16]*shard
 	// lastContact is when the node last reached a quorum. It is nil if that, and therefore the suspensions, are unknown.
 	lastContact atomic.Pointer[time.Time]
-	// saved is the content of the snapshot file, or nil. saveAfter delays the next write after a failure. Run owns both.
-	saved     *snapshot
-	saveAfter time.Time
+	// savedSnapshot is the content of the snapshot file, or nil. saveAfter delays the next write after a failure. Run owns both.
+	savedSnapshot *snapshot
+	saveAfter     time.Time
 
 	mu       sync.Mutex // guards the fields below
 	messages map[*message]bool
 	// unreadable lists the files that could not be loaded. They stay until an operator removes them.
 	unreadable []string
-	// reserved and reservedBytes cover the messages, including those that are being written.
-	reserved      int
-	reservedBytes int64
+	// reservedMessages and reservedBytes cover the messages, including those that are being written.
+	reservedMessages int
+	reservedBytes    int64
 	// storableAt is when updateStorage last succeeded, and storageErr is its latest result.
 	storableAt time.Time
 	storageErr error
@@ -95,7 +95,7 @@ type Queue struct {
 
 // shard is the state of the messages that are destined for one shard, so that they do not wait for another.
 type shard struct {
-	period    atomic.Pointer[period]
+	period    atomic.Pointer[conditionPeriod]
 	handovers *semaphore.Weighted
 }
 
@@ -113,21 +113,21 @@ type message struct {
 // conditions says what can be done with stored mail.
 type conditions struct{ mayHandOver, maySend bool }
 
-// period is a time in which the conditions do not change. ctx ends with it.
-type period struct {
+// conditionPeriod is a time in which the conditions do not change. ctx ends with it.
+type conditionPeriod struct {
 	conditions
-	ctx context.Context
-	end context.CancelFunc
+	ctx    context.Context
+	cancel context.CancelFunc
 }
 
 // Open loads the fallback queue of a data directory, and restores the saved shared entries. It creates no files.
 func Open(o Options) (*Queue, error) {
-	paths, err := Paths(o.FS, o.Data)
+	paths, err := ListFiles(o.FS, o.DataDir)
 	if err != nil {
 		return nil, err
 	}
 	q := &Queue{
-		o: o, dir: o.FS.PathJoin(o.Data, Dir), spool: content.NewSpoolPool(o.SpoolDir), crypter: content.NewCrypter(), storableAt: time.Now(),
+		o: o, dir: o.FS.PathJoin(o.DataDir, Dir), spool: content.NewSpoolPool(o.SpoolDir), crypter: content.NewCrypter(), storableAt: time.Now(),
 		shards: map[uint16]*shard{}, arrivals: make(chan *message, maxMessages+len(paths)), messages: map[*message]bool{},
 	}
 	for _, path := range paths {
@@ -137,7 +137,7 @@ func Open(o Options) (*Queue, error) {
 			q.unreadable = append(q.unreadable, path)
 			continue
 		}
-		q.reserved++
+		q.reservedMessages++
 		q.reservedBytes += f.size
 		q.add(f, f.size)
 	}
@@ -148,8 +148,8 @@ func Open(o Options) (*Queue, error) {
 
 // Run delivers the stored mail and hands it over until ctx ends.
 func (q *Queue) Run(ctx context.Context) error {
-	var serving sync.WaitGroup
-	defer serving.Wait()
+	var workers sync.WaitGroup
+	defer workers.Wait()
 	tick := timeutil.NewAlignedTicker(pollInterval)
 	defer tick.Stop()
 	storageTick := timeutil.NewAlignedTicker(storageInterval)
@@ -158,14 +158,14 @@ func (q *Queue) Run(ctx context.Context) error {
 		select {
 		case m := <-q.arrivals:
 			m.shard = q.updateShard(ctx, m.accepted.ID.Shard())
-			serving.Go(func() { q.serve(ctx, m) })
+			workers.Go(func() { q.serve(ctx, m) })
 		case <-tick.C:
 			q.updateSnapshot()
 			if q.Len() > 0 {
 				for id := range q.shards {
 					q.updateShard(ctx, id)
 				}
-				q.forgetRemoved()
+				q.pruneUnreadable()
 			}
 		case <-storageTick.C:
 			q.updateStorage()
@@ -176,10 +176,10 @@ func (q *Queue) Run(ctx context.Context) error {
 }
 
 // Ready returns nil if a message could be stored now, and otherwise intake.ErrUnavailable or intake.ErrDiskFull.
-func (q *Queue) Ready() error { return q.checkRoom(0) }
+func (q *Queue) Ready() error { return q.checkCapacity(0) }
 
-// checkRoom is Ready for a message of the given size.
-func (q *Queue) checkRoom(size int64) error {
+// checkCapacity is Ready for a message of the given size.
+func (q *Queue) checkCapacity(size int64) error {
 	err := q.reserve(size)
 	if err == nil {
 		q.unreserve(size)
@@ -221,10 +221,10 @@ func (q *Queue) checkUsable() error {
 	if !q.o.Enabled() {
 		return errors.New("no listener sets fallback_queue")
 	}
-	if err := q.o.Eligible(); err != nil {
+	if err := q.o.CheckEligible(); err != nil {
 		return err
 	}
-	if last := q.lastContact.Load(); last != nil && q.o.Cluster.Time().Sub(*last) > maxStaleness {
+	if last := q.lastContact.Load(); last != nil && q.o.Cluster.Now().Sub(*last) > maxStaleness {
 		return fmt.Errorf("this node has not reached a quorum since %s", last.UTC().Format(time.RFC3339))
 	}
 	_, err := q.o.Keys.Active()
@@ -236,7 +236,7 @@ func (q *Queue) reserve(size int64) error {
 	if err := q.checkUsable(); err != nil {
 		return errutil.Mark(fmt.Errorf("the fallback queue is unavailable: %w", err), intake.ErrUnavailable)
 	}
-	usage, err := q.o.FS.GetDiskUsage(q.o.Data)
+	usage, err := q.o.FS.GetDiskUsage(q.o.DataDir)
 	if err == nil && usage.AvailBytes < q.o.MinFreeBytes/10+uint64(size) {
 		return errutil.Mark(errors.New("the disk has no space for the fallback queue"), intake.ErrDiskFull)
 	}
@@ -245,10 +245,10 @@ func (q *Queue) reserve(size int64) error {
 	total := q.reservedBytes + size
 	// The handover writes the mail to the Raft log and to the shard's state.
 	fitsHandover := err == nil && usage.AvailBytes >= q.o.MinFreeBytes+uint64(size+2*total)
-	if q.reserved >= maxMessages || (total >= baseBytes && !fitsHandover) {
+	if q.reservedMessages >= maxMessages || (total >= guaranteedBytes && !fitsHandover) {
 		return errutil.Mark(errors.New("the fallback queue is full"), intake.ErrDiskFull)
 	}
-	q.reserved++
+	q.reservedMessages++
 	q.reservedBytes += size
 	return nil
 }
@@ -257,7 +257,7 @@ func (q *Queue) reserve(size int64) error {
 func (q *Queue) unreserve(size int64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.reserved--
+	q.reservedMessages--
 	q.reservedBytes -= size
 }
 
@@ -290,10 +290,10 @@ func (q *Queue) updateShard(ctx context.Context, id uint16) *shard {
 	if current := s.period.Load(); current != nil && current.conditions == now {
 		return s
 	}
-	next := &period{conditions: now}
-	next.ctx, next.end = context.WithCancel(ctx)
+	next := &conditionPeriod{conditions: now}
+	next.ctx, next.cancel = context.WithCancel(ctx)
 	if previous := s.period.Swap(next); previous != nil {
-		previous.end()
+		previous.cancel()
 	}
 	return s
 }
@@ -317,7 +317,7 @@ func (q *Queue) serve(ctx context.Context, m *message) {
 
 // createFile creates a file in the queue's directory, which it creates durably if necessary.
 func (q *Queue) createFile(path string) (vfs.File, error) {
-	if err := errors.Join(q.o.FS.MkdirAll(q.dir, 0o700), syncDir(q.o.FS, q.o.Data)); err != nil {
+	if err := errors.Join(q.o.FS.MkdirAll(q.dir, 0o700), syncDir(q.o.FS, q.o.DataDir)); err != nil {
 		return nil, err
 	}
 	return q.o.FS.Create(path, vfs.WriteCategoryUnspecified)
@@ -333,20 +333,20 @@ func (q *Queue) removeUnfinished() {
 	}
 }
 
-// forgetRemoved stops counting the unreadable files that no longer exist. Only Run changes that list.
-func (q *Queue) forgetRemoved() {
-	left := slices.DeleteFunc(slices.Clone(q.unreadable), func(path string) bool {
+// pruneUnreadable stops counting the unreadable files that no longer exist. Only Run changes that list.
+func (q *Queue) pruneUnreadable() {
+	remaining := slices.DeleteFunc(slices.Clone(q.unreadable), func(path string) bool {
 		_, err := q.o.FS.Stat(path)
 		return errors.Is(err, fs.ErrNotExist)
 	})
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.unreadable = left
+	q.unreadable = remaining
 }
 
 // oldestAge returns the age of the oldest message, or 0.
 func (q *Queue) oldestAge() (age time.Duration) {
-	now := q.o.Cluster.Time()
+	now := q.o.Cluster.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for m := range q.messages {

@@ -31,9 +31,9 @@ const (
 // errTooManyOutcomes means that the rest of a message's recipients must wait for the cluster.
 var errTooManyOutcomes = errors.New("the message has too many outcomes for the fallback queue")
 
-// Run is one pass of delivery over the due recipients of a message. Its methods are safe for concurrent use, and
+// DeliveryRun is one pass of delivery over the due recipients of a message. Its methods are safe for concurrent use, and
 // record nothing once Options.Deliver has returned.
-type Run struct {
+type DeliveryRun struct {
 	// Replica reads the message and its content.
 	Replica    *leader.Leader
 	Message    *state.Message
@@ -51,7 +51,7 @@ type Run struct {
 }
 
 // Claim durably records that the final dot is about to be sent to recipients. It fails once the run is canceled.
-func (r *Run) Claim(recipients []uint32) error {
+func (r *DeliveryRun) Claim(recipients []uint32) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.ctx.Err() != nil || r.stored == nil || !r.stored.isDeliverable() {
@@ -67,7 +67,7 @@ func (r *Run) Claim(recipients []uint32) error {
 }
 
 // Record durably stores Expanded or Delivered events, and their success DSN unless that is nil.
-func (r *Run) Record(events []event.Event, dsn *event.Accepted) error {
+func (r *DeliveryRun) Record(events []event.Event, dsn *event.Accepted) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
@@ -83,7 +83,7 @@ func (r *Run) Record(events []event.Event, dsn *event.Accepted) error {
 
 // Finish ends the attempt for recipients. Those in unsent certainly do not have the message, and those in rejected
 // are not tried again. Any other claimed recipient is in doubt, unless its delivery has been recorded.
-func (r *Run) Finish(recipients, unsent, rejected []uint32) {
+func (r *DeliveryRun) Finish(recipients, unsent, rejected []uint32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.stored == nil {
@@ -100,19 +100,19 @@ func (r *Run) Finish(recipients, unsent, rejected []uint32) {
 	}
 }
 
-// Sending reports whether a claimed attempt is in progress.
-func (r *Run) Sending() bool {
+// IsSending reports whether a claimed attempt is in progress.
+func (r *DeliveryRun) IsSending() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.sending) > 0
 }
 
 // completeDSN gives a DSN the fields that the queue sets.
-func (r *Run) completeDSN(dsn event.Accepted) *event.Accepted {
+func (r *DeliveryRun) completeDSN(dsn event.Accepted) *event.Accepted {
 	cause := &r.Message.Accepted
 	var random [5]byte
 	_, _ = rand.Read(random[:]) // never fails
-	dsn.ID = mail.NewMessageID(r.q.o.Cluster.Time(), cause.ID.Shard(), random)
+	dsn.ID = mail.NewMessageID(r.q.o.Cluster.Now(), cause.ID.Shard(), random)
 	dsn.Submitter = cause.Submitter
 	dsn.Size = int64(len(dsn.Content))
 	dsn.Digest = event.Digest{Sum: sha256.Sum256(dsn.Content)}
@@ -121,12 +121,12 @@ func (r *Run) completeDSN(dsn event.Accepted) *event.Accepted {
 }
 
 // appendLocked durably appends events to the file.
-func (r *Run) appendLocked(events ...event.Event) error {
+func (r *DeliveryRun) appendLocked(events ...event.Event) error {
 	return r.q.appendRecord(r.stored, r.q.newRecord(r.key, event.Group{ID: r.Message.Accepted.ID, Events: events}))
 }
 
 // end gives the message back to its goroutine.
-func (r *Run) end() {
+func (r *DeliveryRun) end() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.stored = nil
@@ -135,7 +135,7 @@ func (r *Run) end() {
 // runView is the state of a shard that holds only the message of a run. It reads the content from the file.
 type runView struct {
 	state.Reader
-	run *Run
+	run *DeliveryRun
 }
 
 // Get implements state.Reader. An attempt that outlives the run finds the message completed, so that it does not report
@@ -177,14 +177,14 @@ func (q *Queue) appendRecord(m *message, r record) error {
 
 // deliver tries the due recipients of a message once, after expanding its aliases.
 func (q *Queue) deliver(ctx context.Context, m *message) {
-	r := q.newRun(ctx, m)
+	r := q.newDeliveryRun(ctx, m)
 	if r == nil || m.crashes >= maxCrashes {
 		return
 	}
 	if !m.tried && q.appendRecord(m, record{kind: startRecord}) != nil {
 		return
 	}
-	for ; r != nil; r = q.newRun(ctx, m) {
+	for ; r != nil; r = q.newDeliveryRun(ctx, m) {
 		expanded := q.o.Deliver(ctx, r)
 		r.end()
 		if !expanded {
@@ -196,8 +196,8 @@ func (q *Queue) deliver(ctx context.Context, m *message) {
 	}
 }
 
-// newRun returns a run for the recipients that may be tried now, or nil if there are none.
-func (q *Queue) newRun(ctx context.Context, stored *message) *Run {
+// newDeliveryRun returns a run for the recipients that may be tried now, or nil if there are none.
+func (q *Queue) newDeliveryRun(ctx context.Context, stored *message) *DeliveryRun {
 	if ctx.Err() != nil || !stored.isDeliverable() || stored.accepted.Due.After(stored.acceptedAt) {
 		return nil
 	}
@@ -211,7 +211,7 @@ func (q *Queue) newRun(ctx context.Context, stored *message) *Run {
 		q.o.Log.Error("cannot deliver a message from the fallback queue", "id", m.Accepted.ID, "error", err)
 		return nil
 	}
-	r := &Run{Message: m, Recipients: due, q: q, ctx: ctx, key: key, stored: stored, sending: map[uint32]bool{}}
-	r.Replica = q.o.Cluster.FollowerOf(m.Accepted.ID.Shard(), runView{rows, r})
+	r := &DeliveryRun{Message: m, Recipients: due, q: q, ctx: ctx, key: key, stored: stored, sending: map[uint32]bool{}}
+	r.Replica = q.o.Cluster.ReadOnlyLeaderWithView(m.Accepted.ID.Shard(), runView{rows, r})
 	return r
 }

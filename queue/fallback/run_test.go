@@ -10,7 +10,7 @@ import (
 func TestEndedRunHasNoMessage(t *testing.T) {
 	f, _, _ := generateFile(t, 1)
 	m, rows := f.replay()
-	view := runView{rows, &Run{Message: m, stored: &message{File: f}}}
+	view := runView{rows, &DeliveryRun{Message: m, stored: &message{File: f}}}
 	if _, found := state.Load(view, f.accepted.ID); !found {
 		t.Fatal("the message is missing during its run")
 	}

@@ -21,8 +21,8 @@ const (
 // snapshot is what a node must know about the cluster after a restart without a quorum. Its replicas do not suffice,
 // because they lose their latest changes in a crash, and apply the log again only under a leader.
 type snapshot struct {
-	Contact time.Time     `json:"contact"`
-	Notes   []state.Entry `json:"notes"`
+	LastContact time.Time     `json:"contact"`
+	Entries     []state.Entry `json:"notes"`
 }
 
 // snapshotPath returns the path of the snapshot file.
@@ -42,9 +42,9 @@ func (q *Queue) loadSnapshot() {
 		q.o.Log.Warn("cannot read the saved suspensions; the fallback queue sends nothing until this node has reached a quorum", "error", err)
 		return
 	}
-	q.saved = &s
-	q.lastContact.Store(&s.Contact)
-	q.o.Cluster.RestoreNotes(s.Notes)
+	q.savedSnapshot = &s
+	q.lastContact.Store(&s.LastContact)
+	q.o.Cluster.RestoreEntries(s.Entries)
 }
 
 // updateSnapshot records any contact with a quorum, and keeps the snapshot file current or absent.
@@ -53,22 +53,22 @@ func (q *Queue) updateSnapshot() {
 		q.removeSnapshot()
 		return
 	}
-	if q.o.InContact() && q.o.Cluster.NotesKnown() {
-		q.lastContact.Store(new(q.o.Cluster.Time()))
+	if q.o.HasQuorum() && q.o.Cluster.EntriesLoaded() {
+		q.lastContact.Store(new(q.o.Cluster.Now()))
 	}
 	contact := q.lastContact.Load()
 	if contact == nil {
 		return
 	}
-	s := &snapshot{Contact: *contact}
-	for _, prefix := range q.o.NotePrefixes {
-		s.Notes = append(s.Notes, q.o.Cluster.Notes(prefix)...)
+	s := &snapshot{LastContact: *contact}
+	for _, prefix := range q.o.EntryPrefixes {
+		s.Entries = append(s.Entries, q.o.Cluster.ListEntries(prefix)...)
 	}
-	sameNotes := q.saved != nil && slices.Equal(s.Notes, q.saved.Notes)
-	if sameNotes && s.Contact.Sub(q.saved.Contact).Abs() < contactPrecision {
+	sameEntries := q.savedSnapshot != nil && slices.Equal(s.Entries, q.savedSnapshot.Entries)
+	if sameEntries && s.LastContact.Sub(q.savedSnapshot.LastContact).Abs() < contactPrecision {
 		return
 	}
-	if !q.trySaveSnapshot(s) && !sameNotes {
+	if !q.trySaveSnapshot(s) && !sameEntries {
 		q.removeSnapshot()
 	}
 }
@@ -83,7 +83,7 @@ func (q *Queue) trySaveSnapshot(s *snapshot) bool {
 		q.saveAfter = time.Now().Add(maxRetryDelay)
 		return false
 	}
-	q.saved = s
+	q.savedSnapshot = s
 	return true
 }
 
@@ -102,7 +102,7 @@ func (q *Queue) writeSnapshot(s *snapshot) error {
 
 // removeSnapshot deletes the snapshot file. After a failure, the next call tries again.
 func (q *Queue) removeSnapshot() {
-	if q.saved != nil && removeDurably(q.o.FS, q.snapshotPath()) == nil {
-		q.saved = nil
+	if q.savedSnapshot != nil && removeDurably(q.o.FS, q.snapshotPath()) == nil {
+		q.savedSnapshot = nil
 	}
 }

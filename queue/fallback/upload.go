@@ -105,21 +105,21 @@ func (u *Upload) tryCluster(step func() error) {
 		return
 	}
 	hasCopy := u.spoolErr == nil
-	if shard := u.cluster.Shard(); hasCopy && u.q.o.Cluster.StaysStalled(u.ctx, shard) && u.q.checkRoom(u.size) == nil {
+	if shard := u.cluster.Shard(); hasCopy && u.q.o.Cluster.StaysStalled(u.ctx, shard) && u.q.checkCapacity(u.size) == nil {
 		u.clusterErr = fmt.Errorf("%w: shard %d has stalled", intake.ErrUnavailable, shard)
 		return
 	}
 	size := u.size
 	timer := time.AfterFunc(clusterTimeout, func() {
-		if hasCopy && u.q.checkRoom(size) == nil {
-			u.q.o.Cluster.SuspectStall()
+		if hasCopy && u.q.checkCapacity(size) == nil {
+			u.q.o.Cluster.RecordSubmitTimeout()
 			u.cancel()
 		}
 	})
 	defer timer.Stop()
 	u.clusterErr = step()
 	if errors.Is(u.clusterErr, intake.ErrCommitUnknown) { // submit_wait may be shorter than clusterTimeout
-		u.q.o.Cluster.SuspectStall()
+		u.q.o.Cluster.RecordSubmitTimeout()
 	}
 }
 
@@ -168,8 +168,8 @@ func (u *Upload) writeFile(f *File, s intake.Submission) error {
 // newRecord returns the record for a group, whose content is encrypted unless key is nil. Until an upgrade is finished,
 // the node may return to an older binary, which cannot read a file that has newer fields.
 func (q *Queue) newRecord(key *encryption.Key, g event.Group) record {
-	g = event.Downgrade(max(q.o.Level(), FormatVersion), g)
-	g.At = q.o.Cluster.Time().UTC().Truncate(time.Millisecond)
+	g = event.Downgrade(max(q.o.FormatVersion(), FormatVersion), g)
+	g.At = q.o.Cluster.Now().UTC().Truncate(time.Millisecond)
 	if key != nil {
 		g = q.crypter.Encrypt(key, g, false)
 	}

@@ -21,15 +21,15 @@ func TestRecordsFollowTheFormatVersion(t *testing.T) {
 	blind := mail.Recipient{Copy: true}
 	g := event.Group{Events: []event.Event{
 		&event.Accepted{Envelope: mail.Envelope{Recipients: []mail.Recipient{blind}}, MoreOmitted: 1, OwnClient: true},
-		&event.Expanded{Into: []event.Child{{Recipient: blind}}},
+		&event.Expanded{Children: []event.Child{{Recipient: blind}}},
 	}}
 	for _, level := range []int{1, FormatVersion, event.RecipientsVersion} {
-		q.o.Level = func() int { return level }
+		q.o.FormatVersion = func() int { return level }
 		stored := q.newRecord(nil, g).group.Events
 		accepted := stored[0].(*event.Accepted)
 		expanded := stored[1].(*event.Expanded)
 		want := level == event.RecipientsVersion
-		if accepted.HasCopies() != want || (accepted.MoreOmitted > 0) != want || expanded.Into[0].Copy != want || !accepted.OwnClient {
+		if accepted.HasCopies() != want || (accepted.MoreOmitted > 0) != want || expanded.Children[0].Copy != want || !accepted.OwnClient {
 			t.Errorf("version %d stores %+v and %+v", level, accepted, expanded)
 		}
 	}

@@ -61,8 +61,8 @@ func (f *Feed[R]) Publish(records []R) {
 	}
 }
 
-// Skip makes all followers fail with ErrBehind, because a snapshot has bypassed the feed.
-func (f *Feed[R]) Skip() {
+// MarkOverrun makes all followers fail with ErrBehind, because a snapshot has bypassed the feed.
+func (f *Feed[R]) MarkOverrun() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.recent = nil
@@ -132,11 +132,11 @@ func (f *Follower[R]) Next(ctx context.Context) ([]R, error) {
 
 // Take returns the pending records without blocking, and reuses into as the next buffer. It fails as Next
 // does, but can continue after ErrBehind.
-func (f *Follower[R]) Take(into []R) ([]R, error) {
+func (f *Follower[R]) Take(buffer []R) ([]R, error) {
 	f.feed.mu.Lock()
 	defer f.feed.mu.Unlock()
 	records := f.pending
-	f.pending = into[:0]
+	f.pending = buffer[:0]
 	switch {
 	case f.overrun:
 		f.overrun = false

@@ -7,7 +7,7 @@ import (
 
 // A lookup stands in for the next one only briefly, and not after the shards have changed.
 func TestAbsenceOfKeyIsKnownBriefly(t *testing.T) {
-	f, now, shards := NamedFingerprint("shop", "k"), time.Now(), []uint16{1, 2}
+	f, now, shards := IdempotencyKeyFingerprint("shop", "k"), time.Now(), []uint16{1, 2}
 	if f.IsKnownAbsent(shards, now) || f.IsKnownAbsent(nil, now) {
 		t.Error("the key is known to be absent without a lookup")
 	}

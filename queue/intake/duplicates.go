@@ -15,14 +15,14 @@ type recipientKey struct {
 // dedupRecipients removes repeated recipients from an envelope, as Postfix and Exim do. Domains are
 // normalized, but local parts are case-sensitive (RFC 5321, section 2.4). Recipients with different NOTIFY
 // values are distinct. removed lists the removed indexes in ascending order.
-func dedupRecipients(e mail.Envelope) (left mail.Envelope, removed []uint32) {
+func dedupRecipients(e mail.Envelope) (deduplicated mail.Envelope, removed []uint32) {
 	if len(e.Recipients) < 2 {
 		return e, nil
 	}
 	known := make(map[recipientKey]bool, len(e.Recipients))
-	again := func(r mail.Recipient) bool {
+	isDuplicate := func(r mail.Recipient) bool {
 		a := r.Address
-		if !a.ASCII() {
+		if !a.IsASCII() {
 			if name, err := a.HostName(); err == nil {
 				a.Domain = name
 			}
@@ -36,7 +36,7 @@ func dedupRecipients(e mail.Envelope) (left mail.Envelope, removed []uint32) {
 	}
 	rest := e.Recipients
 	for i, r := range e.Recipients {
-		duplicate := again(r)
+		duplicate := isDuplicate(r)
 		if duplicate && removed == nil {
 			rest = slices.Clone(e.Recipients[:i]) // the caller's slice is not changed
 		}

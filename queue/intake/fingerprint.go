@@ -21,9 +21,9 @@ type Fingerprint struct {
 	ownerHash uint64
 	sum       hash.Hash // nil if key is already complete
 	key       event.DedupKey
-	// blinding, if set, keeps the stored hash from confirming a guess about encrypted content. A message that is
+	// blindingKey, if set, keeps the stored hash from confirming a guess about encrypted content. A message that is
 	// resubmitted after a key rotation is therefore not recognized.
-	blinding *encryption.Key
+	blindingKey *encryption.Key
 	// idempotencyKey marks an idempotency key. Only the owner shard may accept such a message, because the client
 	// relies on deduplication.
 	idempotencyKey bool
@@ -70,8 +70,8 @@ func RetryFingerprint(token string, recipients []mail.Address) *Fingerprint {
 	return f
 }
 
-// NamedFingerprint returns the fingerprint for a client's idempotency key. It ignores the content.
-func NamedFingerprint(submitter, key string) *Fingerprint {
+// IdempotencyKeyFingerprint returns the fingerprint for a client's idempotency key. It ignores the content.
+func IdempotencyKeyFingerprint(submitter, key string) *Fingerprint {
 	f := &Fingerprint{sum: sha256.New(), idempotencyKey: true}
 	f.add("key", submitter, key)
 	f.finish()
@@ -136,8 +136,8 @@ func (f *Fingerprint) Key() event.DedupKey {
 	switch {
 	case f == nil:
 		return event.DedupKey{}
-	case f.sum != nil && f.blinding != nil:
-		return event.DedupKey(f.blinding.Blind(f.sum.Sum(nil)))
+	case f.sum != nil && f.blindingKey != nil:
+		return event.DedupKey(f.blindingKey.KeyedHash(f.sum.Sum(nil)))
 	case f.sum != nil:
 		return event.DedupKey(f.sum.Sum(nil))
 	}

@@ -33,7 +33,7 @@ func TestFingerprints(t *testing.T) {
 	for desc, other := range map[string]*Fingerprint{
 		"login": keyed("bob", "x", "<1>", "text", "a", "b"), "sender": keyed("ann", "y", "<1>", "text", "a", "b"),
 		"id": keyed("ann", "x", "<2>", "text", "a", "b"), "content": keyed("ann", "x", "<1>", "Text", "a", "b"),
-		"recipients": keyed("ann", "x", "<1>", "text", "a"), "name": NamedFingerprint("ann", "x"), "nothing": nil,
+		"recipients": keyed("ann", "x", "<1>", "text", "a"), "name": IdempotencyKeyFingerprint("ann", "x"), "nothing": nil,
 	} {
 		if other.Key() == m.Key() {
 			t.Errorf("a different %s gives the same fingerprint", desc)
@@ -42,9 +42,9 @@ func TestFingerprints(t *testing.T) {
 	if keyed("ann", "x", "", "text", "a") != nil {
 		t.Error("a message without a Message-ID has a fingerprint")
 	}
-	named := NamedFingerprint("ann", "x")
+	named := IdempotencyKeyFingerprint("ann", "x")
 	_, _ = named.Write([]byte("text"))
-	if named.Key() != NamedFingerprint("ann", "x").Key() || named.Key() == NamedFingerprint("bob", "x").Key() || named.Key() == (event.DedupKey{}) {
+	if named.Key() != IdempotencyKeyFingerprint("ann", "x").Key() || named.Key() == IdempotencyKeyFingerprint("bob", "x").Key() || named.Key() == (event.DedupKey{}) {
 		t.Error("a named fingerprint must be nonzero and depend only on the client and key")
 	}
 }

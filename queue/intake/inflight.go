@@ -23,8 +23,8 @@ type inFlightLimiter struct {
 	shards map[uint16]*semaphore.Weighted
 }
 
-// capacity returns the shard's semaphore, which it creates if necessary.
-func (l *inFlightLimiter) capacity(shard uint16) *semaphore.Weighted {
+// semaphoreFor returns the shard's semaphore, which it creates if necessary.
+func (l *inFlightLimiter) semaphoreFor(shard uint16) *semaphore.Weighted {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.shards == nil {
@@ -40,7 +40,7 @@ func (l *inFlightLimiter) capacity(shard uint16) *semaphore.Weighted {
 
 // acquire waits for capacity to send bytes to the shard, and returns the function that releases it.
 func (l *inFlightLimiter) acquire(ctx context.Context, shard uint16, bytes int) (release func(), err error) {
-	sem := l.capacity(shard)
+	sem := l.semaphoreFor(shard)
 	if err := sem.Acquire(ctx, int64(bytes)); err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func (l *inFlightLimiter) acquireWithin(ctx context.Context, shard uint16, bytes
 	if bytes == 0 {
 		return func() {}, nil // its parts were already accounted for
 	}
-	if sem := l.capacity(shard); ctx.Err() == nil && sem.TryAcquire(int64(bytes)) { // the usual case needs no timer
+	if sem := l.semaphoreFor(shard); ctx.Err() == nil && sem.TryAcquire(int64(bytes)) { // the usual case needs no timer
 		return func() { sem.Release(int64(bytes)) }, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -17,66 +17,66 @@ import (
 	"quorumta/queue/event"
 )
 
-// Refusal is a reason why a message is not accepted. All of them produce a 4xx reply.
-type Refusal string
+// RejectionError is a reason why a message is not accepted. All of them produce a 4xx reply.
+type RejectionError string
 
 // Error implements error.
-func (r Refusal) Error() string { return string(r) }
+func (r RejectionError) Error() string { return string(r) }
 
 // The refusals.
 const (
 	// ErrUnavailable means that no shard accepts mail; nothing was proposed (451 4.3.0).
-	ErrUnavailable Refusal = "the queue is unavailable"
+	ErrUnavailable RejectionError = "the queue is unavailable"
 	// ErrDiskFull means that no shard has enough disk space (452 4.3.1).
-	ErrDiskFull Refusal = "no shard has enough free disk space to accept mail"
+	ErrDiskFull RejectionError = "no shard has enough free disk space to accept mail"
 	// ErrCommitUnknown means that the commit outcome is unknown, or the message was recorded as abandoned (451
 	// 4.3.0).
-	ErrCommitUnknown Refusal = "it is unknown whether the message was committed"
+	ErrCommitUnknown RejectionError = "it is unknown whether the message was committed"
 	// ErrPolicyActions means that the per-recipient policy actions cannot be stored (451 4.3.0).
-	ErrPolicyActions Refusal = "cannot store the policy actions for the recipients"
+	ErrPolicyActions RejectionError = "cannot store the policy actions for the recipients"
 	// ErrJournal means that a required journal report cannot be created (451 4.3.0).
-	ErrJournal Refusal = "cannot store the journal report"
+	ErrJournal RejectionError = "cannot store the journal report"
 )
 
 // Options configures an Intake. Every field is required, and the functions must be safe for concurrent use.
 type Options struct {
-	// Place chooses a shard that accepts mail, using those in avoid only as a last resort. It fails with
+	// ChooseShard chooses a shard that accepts mail, using those in avoid only as a last resort. It fails with
 	// ErrUnavailable or ErrDiskFull.
-	Place func(avoid map[uint16]bool) (uint16, error)
+	ChooseShard func(avoid map[uint16]bool) (uint16, error)
 	// Shards commits the events.
 	Shards batch.Shards
-	// Draw generates a message ID for the shard, and Submitter a unique submission identity.
-	Draw      func(shard uint16) mail.MessageID
-	Submitter func() event.Submitter
+	// NewID generates a message ID for the shard, and NewSubmitter a unique submission identity.
+	NewID        func(shard uint16) mail.MessageID
+	NewSubmitter func() event.Submitter
 	// Spawn starts a goroutine whose context ends with the queue, or returns false during shutdown.
-	Spawn   func(func(context.Context)) bool
-	Clients Clients
-	Homes   OwnerShards
-	// Digests caches checksums of received content. Level returns the permitted format version.
-	Digests *content.Digests
-	Level   func() int
+	Spawn       func(func(context.Context)) bool
+	Replies     ReplyTracker
+	OwnerShards OwnerShards
+	// Digests caches checksums of received content. FormatVersion returns the permitted format version.
+	Digests       *content.Digests
+	FormatVersion func() int
 	// ActiveKey returns the encryption key for new content, or nil. A nil function means that there is none.
 	ActiveKey func() (*encryption.Key, error)
 
-	SubmitWait    time.Duration
+	SubmitTimeout time.Duration
 	UploadTimeout time.Duration
 	// SpoolDir buffers large messages; "" means the system's temporary directory.
 	SpoolDir string
-	// KeepsContent reports whether the content of a new message is retained after its completion, if the format
+	// RetainsContent reports whether the content of a new message is retained after its completion, if the format
 	// version allows it. nil means never.
-	KeepsContent func() bool
-	Log          *slog.Logger
-	Tracer       trace.Tracer
-	Meter        metric.Meter
+	RetainsContent func() bool
+	Log            *slog.Logger
+	Tracer         trace.Tracer
+	Meter          metric.Meter
 }
 
-// Clients tracks the replies to this node's clients, so that a message is not sent while its client may
+// ReplyTracker tracks the replies to this node's clients, so that a message is not sent while its client may
 // resubmit it. unconfirmed.List implements it. It is safe for concurrent use.
-type Clients interface {
-	// Await is called before a message is proposed. Call decided once the reply is known.
-	Await(id mail.MessageID) (decided func())
-	// Keep is called, before decided, if the submission is given up while the commit outcome is unknown.
-	Keep(a *event.Accepted)
+type ReplyTracker interface {
+	// TrackPending is called before a message is proposed. Call decided once the reply is known.
+	TrackPending(id mail.MessageID) (decided func())
+	// WithholdUnconfirmed is called, before decided, if the submission is given up while the commit outcome is unknown.
+	WithholdUnconfirmed(a *event.Accepted)
 }
 
 // Intake accepts new messages into the queue.

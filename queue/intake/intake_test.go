@@ -39,7 +39,7 @@ func applied(uint16, event.Event) batch.Verdict { return batch.Verdict{Result: s
 func (s *shards) options(t *testing.T) Options {
 	var seq atomic.Uint64
 	return Options{
-		Place: func(avoid map[uint16]bool) (uint16, error) {
+		ChooseShard: func(avoid map[uint16]bool) (uint16, error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			for _, shard := range []uint16{1, 2} {
@@ -50,15 +50,15 @@ func (s *shards) options(t *testing.T) Options {
 			return 1, s.placed
 		},
 		Shards: s,
-		Draw: func(shard uint16) mail.MessageID {
+		NewID: func(shard uint16) mail.MessageID {
 			return mail.NewMessageID(time.Now(), shard, [5]byte{byte(seq.Add(1))})
 		},
-		Submitter:     func() event.Submitter { return event.Submitter{Seq: seq.Add(1)} },
+		NewSubmitter:  func() event.Submitter { return event.Submitter{Seq: seq.Add(1)} },
 		Spawn:         func(f func(context.Context)) bool { s.running.Go(func() { f(context.Background()) }); return true },
-		Clients:       unconfirmed.New(unconfirmed.Options{Spawn: func(func(context.Context)) bool { return false }}),
+		Replies:       unconfirmed.New(unconfirmed.Options{Spawn: func(func(context.Context)) bool { return false }}),
 		Digests:       new(content.Digests),
-		Level:         func() int { return event.NewestVersion },
-		SubmitWait:    30 * time.Second,
+		FormatVersion: func() int { return event.NewestVersion },
+		SubmitTimeout: 30 * time.Second,
 		UploadTimeout: time.Hour,
 		SpoolDir:      t.TempDir(),
 		Log:           slog.New(slog.DiscardHandler),
@@ -206,8 +206,8 @@ func TestWriteWaitsForTheShard(t *testing.T) {
 			write(t, u, 10*event.MaxPartBytes)
 		}()
 		synctest.Wait()
-		if n := s.count(event.KindBodyPart); n != window {
-			t.Errorf("%d parts in flight, want %d", n, window)
+		if n := s.count(event.KindBodyPart); n != maxPartsInFlight {
+			t.Errorf("%d parts in flight, want %d", n, maxPartsInFlight)
 		}
 		close(gate)
 		<-written

@@ -30,7 +30,7 @@ type Frame struct {
 
 // mayJournal returns ErrJournal until the cluster's format version allows journal reports.
 func (in *Intake) mayJournal() error {
-	if event.RequiredVersion(&event.Accepted{Journal: true}) > in.o.Level() {
+	if event.RequiredVersion(&event.Accepted{Journal: true}) > in.o.FormatVersion() {
 		return fmt.Errorf("%w: the cluster's format version does not support journaling yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrJournal)
 	}
 	return nil
@@ -61,26 +61,26 @@ func (u *Upload) propose(s Submission) error {
 
 // writeJournal writes the journal report for a into r and waits until its parts are committed. r has a
 // placement afterward, even on error.
-func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.Accepted, error) {
+func (u *Upload) writeJournal(reportUpload *Upload, a *event.Accepted, j *Journal) (*event.Accepted, error) {
 	var frame Frame
-	r.prefix = func(id mail.MessageID) []byte {
+	reportUpload.prefix = func(id mail.MessageID) []byte {
 		frame = j.Frame(id, a.ID)
 		return frame.Before
 	}
-	if err := r.startOnShard(u.placement.shard); err != nil {
+	if err := reportUpload.startOnShard(u.placement.shard); err != nil {
 		return nil, err
 	}
 	written, err := u.Content()
 	if err == nil {
 		message := header.ApplyEdits(io.MultiReader(bytes.NewReader(u.prefix(a.ID)), written), a.Header)
-		_, err = io.Copy(spoolWriter{r}, io.MultiReader(message, bytes.NewReader(frame.After)))
+		_, err = io.Copy(spoolWriter{reportUpload}, io.MultiReader(message, bytes.NewReader(frame.After)))
 	}
 	// The group may hold no more content than a single message (PROTOCOL 12).
-	if err == nil && r.placement.parts == 0 && len(a.Content)+len(r.placement.part) > event.MaxPartBytes {
-		err = r.flush()
+	if err == nil && reportUpload.placement.partCount == 0 && len(a.Content)+len(reportUpload.placement.pendingPart) > event.MaxPartBytes {
+		err = reportUpload.proposePart()
 	}
 	if err == nil {
-		err = r.commitParts()
+		err = reportUpload.commitParts()
 	}
 	switch {
 	case errors.Is(err, errTryOtherShard):
@@ -88,6 +88,6 @@ func (u *Upload) writeJournal(r *Upload, a *event.Accepted, j *Journal) (*event.
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrJournal, err)
 	}
-	report := r.buildAccepted(Submission{Envelope: j.Envelope, HeaderID: frame.HeaderID, Subject: j.Subject})
+	report := reportUpload.buildAccepted(Submission{Envelope: j.Envelope, HeaderID: frame.HeaderID, Subject: j.Subject})
 	return a.Derive(event.AsJournal, *report), nil
 }

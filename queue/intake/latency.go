@@ -7,9 +7,9 @@ import (
 
 // commitLatency is a moving average of how long clients wait for a commit. It is safe for concurrent use.
 type commitLatency struct {
-	mu   sync.Mutex
-	mean time.Duration
-	at   time.Time // of the last message
+	mu             sync.Mutex
+	mean           time.Duration
+	lastObservedAt time.Time // of the last message
 }
 
 const (
@@ -23,18 +23,18 @@ const (
 func (l *commitLatency) observe(now time.Time, elapsed time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.at) > idleReset {
+	if now.Sub(l.lastObservedAt) > idleReset {
 		l.mean = 0
 	}
 	l.mean += (elapsed - l.mean) / averageWindow
-	l.at = now
+	l.lastObservedAt = now
 }
 
 // current returns the average, or 0 if no mail has arrived recently.
 func (l *commitLatency) current(now time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if now.Sub(l.at) > idleReset {
+	if now.Sub(l.lastObservedAt) > idleReset {
 		return 0
 	}
 	return l.mean

@@ -9,7 +9,7 @@ import (
 )
 
 // OutageWaiter is a client that prefers a late reply to a refusal while no shard accepts mail. Its uploads only spool
-// their content meanwhile, and Commit waits for a shard for up to SubmitWait. It never waits while a shard could have
+// their content meanwhile, and Commit waits for a shard for up to SubmitTimeout. It never waits while a shard could have
 // accepted the message.
 type OutageWaiter interface {
 	// MayWait reports whether Wait would wait now. Its first call may take about two seconds.
@@ -33,9 +33,9 @@ func waiterFor(ctx context.Context, w OutageWaiter, err error) OutageWaiter {
 // errUnplaced is an errTryOtherShard: the content is only in the spool.
 var errUnplaced = fmt.Errorf("%w: no shard was available while the message was received", errTryOtherShard)
 
-// unplace continues the upload without a shard. The spool must have all of its content.
-func (u *Upload) unplace() {
-	p := &placement{size: u.spooled, commitErr: errUnplaced, unplaced: true}
+// continueWithoutShard continues the upload without a shard. The spool must have all of its content.
+func (u *Upload) continueWithoutShard() {
+	p := &placement{size: u.spooledBytes, commitErr: errUnplaced, unplaced: true}
 	p.ctx, p.cancel = context.WithCancel(u.ctx)
 	u.placement = p
 }
@@ -53,8 +53,8 @@ func (u *Upload) writeUnplaced(content []byte) error {
 // awaitShard lets the client of a complete message wait, and reports whether to look for a shard again.
 func (u *Upload) awaitShard(w OutageWaiter) bool {
 	start := time.Now()
-	deadline := u.completedAt.Add(u.intake.o.SubmitWait)
-	again := start.Before(deadline) && w.Wait(deadline)
+	deadline := u.completedAt.Add(u.intake.o.SubmitTimeout)
+	retry := start.Before(deadline) && w.Wait(deadline)
 	u.outageWait += time.Since(start)
-	return again
+	return retry
 }

@@ -12,9 +12,9 @@ import (
 // Size limits of a message's policy actions, in bytes. They are part of its event and of every response about
 // it.
 const (
-	maxVarName     = 64
-	maxVarText     = 4 << 10
-	maxActionBytes = 64 << 10
+	maxVarNameBytes = 64
+	maxVarTextBytes = 4 << 10
+	maxActionBytes  = 64 << 10
 	// actionOverhead is the size of a policy action without its strings, and indexBytes that of one recipient.
 	actionOverhead, indexBytes = 16, 2
 )
@@ -22,17 +22,17 @@ const (
 // actionMerger merges identical policy actions, which rules produce separately for each recipient.
 type actionMerger struct {
 	list []event.PolicyAction
-	// same maps an action to its newest entry. last holds 1 + the index of each recipient's newest
+	// indexByAction maps an action to its newest entry. last holds 1 + the index of each recipient's newest
 	// entry, and all the same for entries of all recipients.
-	same map[string]int
-	last []int
-	all  int
+	indexByAction        map[string]int
+	lastIndexByRecipient []int
+	lastIndexForAll      int
 }
 
 // compactActions merges the policy actions, drops empty ones and renumbers them for an envelope without the
 // recipients in removed. It returns ErrPolicyActions if they are invalid or too large.
 func compactActions(actions []event.PolicyAction, removed []uint32, recipients int) ([]event.PolicyAction, error) {
-	b := actionMerger{same: map[string]int{}, last: make([]int, recipients)}
+	b := actionMerger{indexByAction: map[string]int{}, lastIndexByRecipient: make([]int, recipients)}
 	for i := range actions {
 		t := actions[i]
 		if t.Handling.IsZero() && !t.Hold {
@@ -84,20 +84,20 @@ func renumber(list, removed []uint32) []uint32 {
 // actions.
 func (m *actionMerger) add(t event.PolicyAction) {
 	key := strconv.Quote(t.Rule) + strconv.FormatBool(t.Hold) + t.Handling.Key()
-	at, known := m.same[key]
-	since := func(n uint32) bool { return m.last[n] > at }
-	if known && len(t.Recipients) > 0 && m.all <= at && !slices.ContainsFunc(t.Recipients, since) {
+	at, known := m.indexByAction[key]
+	since := func(n uint32) bool { return m.lastIndexByRecipient[n] > at }
+	if known && len(t.Recipients) > 0 && m.lastIndexForAll <= at && !slices.ContainsFunc(t.Recipients, since) {
 		m.list[at].Recipients = append(m.list[at].Recipients, t.Recipients...)
 	} else {
 		at = len(m.list)
 		m.list = append(m.list, t)
-		m.same[key] = at
+		m.indexByAction[key] = at
 	}
 	if len(t.Recipients) == 0 {
-		m.all = at + 1
+		m.lastIndexForAll = at + 1
 	}
 	for _, n := range t.Recipients {
-		m.last[n] = at + 1
+		m.lastIndexByRecipient[n] = at + 1
 	}
 }
 
@@ -107,10 +107,10 @@ func actionSize(t *event.PolicyAction) (int, error) {
 	for _, v := range t.Handling.Vars {
 		text := len(mail.Untaint(v.Text)) // without taint markers
 		switch {
-		case len(v.Name) > maxVarName:
-			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrPolicyActions, t.Rule, len(v.Name), maxVarName)
-		case text > maxVarText:
-			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrPolicyActions, t.Rule, v.Name, text, maxVarText)
+		case len(v.Name) > maxVarNameBytes:
+			return 0, fmt.Errorf("%w: rule %s uses a variable name that is too long (%d bytes); the limit is %d", ErrPolicyActions, t.Rule, len(v.Name), maxVarNameBytes)
+		case text > maxVarTextBytes:
+			return 0, fmt.Errorf("%w: rule %s sets %s to a string of %d bytes, but the limit is %d", ErrPolicyActions, t.Rule, v.Name, text, maxVarTextBytes)
 		}
 		size += len(v.Name) + len(v.Text)
 	}
@@ -132,15 +132,15 @@ func (in *Intake) normalize(s Submission) (Submission, error) {
 	}
 	var removed []uint32
 	s.Envelope, removed = dedupRecipients(s.Envelope)
-	if len(s.Treatments) == 0 {
+	if len(s.PolicyActions) == 0 {
 		return s, nil
 	}
 	var err error
-	s.Treatments, err = compactActions(s.Treatments, removed, len(s.Envelope.Recipients))
+	s.PolicyActions, err = compactActions(s.PolicyActions, removed, len(s.Envelope.Recipients))
 	if err != nil {
 		return s, err
 	}
-	if event.RequiredVersion(&event.Accepted{Treatments: s.Treatments}) > in.o.Level() {
+	if event.RequiredVersion(&event.Accepted{PolicyActions: s.PolicyActions}) > in.o.FormatVersion() {
 		return s, fmt.Errorf("%w: the cluster's format version does not support them yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", ErrPolicyActions)
 	}
 	return s, nil

@@ -45,7 +45,7 @@ func TestTreatmentsAreCompacted(t *testing.T) {
 // Actions that are too large for the log, or not supported by all members, defer the message. Empty actions
 // are always accepted.
 func TestUnstorableTreatmentsAreRejected(t *testing.T) {
-	long := strings.Repeat("x", maxVarText)
+	long := strings.Repeat("x", maxVarTextBytes)
 	var many []event.PolicyAction
 	for i := range 16 {
 		many = append(many, event.PolicyAction{Rule: "r", Handling: sets("v", long[i:])})
@@ -63,10 +63,10 @@ func TestUnstorableTreatmentsAreRejected(t *testing.T) {
 	} {
 		s := &shards{verdict: applied}
 		o := s.options(t)
-		o.Level = func() int { return test.level }
+		o.FormatVersion = func() int { return test.level }
 		u := begin(t, o)
 		write(t, u, 1)
-		_, err := u.Commit(Submission{Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}, Treatments: test.actions})
+		_, err := u.Commit(Submission{Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)}, PolicyActions: test.actions})
 		if wantText == "" && err != nil || wantText != "" && (!errors.Is(err, ErrPolicyActions) || !strings.Contains(err.Error(), wantText)) {
 			t.Errorf("Commit() = %v, want ErrTreatments containing %q, or nil if that is empty", err, wantText)
 		}

@@ -12,22 +12,22 @@ import (
 
 // outage tracks a period in which no shard accepts mail. It is safe for concurrent use.
 type outage struct {
-	current atomic.Pointer[span] // nil: there is none
+	current atomic.Pointer[outagePeriod] // nil: there is none
 }
 
-type span struct{ since, last time.Time }
+type outagePeriod struct{ startedAt, lastSeenAt time.Time }
 
 // outageGap is the time without a submission after which a new outage starts.
 const outageGap = 10 * time.Second
 
 // extend records that no shard accepts mail at now, and returns the outage's duration.
 func (o *outage) extend(now time.Time) time.Duration {
-	s := span{since: now, last: now}
-	if known := o.current.Load(); known != nil && now.Sub(known.last) < outageGap {
-		s.since = known.since
+	s := outagePeriod{startedAt: now, lastSeenAt: now}
+	if period := o.current.Load(); period != nil && now.Sub(period.lastSeenAt) < outageGap {
+		s.startedAt = period.startedAt
 	}
 	o.current.Store(&s)
-	return now.Sub(s.since)
+	return now.Sub(s.startedAt)
 }
 
 // end records that a shard accepts mail again.
@@ -41,9 +41,9 @@ func (o *outage) end() {
 // lasted moveTimeout it fails immediately, so that clients can try another node. It returns ErrUnavailable or
 // ErrDiskFull.
 func (in *Intake) Ready(ctx context.Context) (shard uint16, err error) {
-	defer tracing.Waited(ctx, "queue.await_leader", time.Now())
+	defer tracing.RecordWait(ctx, "queue.await_leader", time.Now())
 	for {
-		shard, err = in.o.Place(nil)
+		shard, err = in.o.ChooseShard(nil)
 		if !errors.Is(err, ErrUnavailable) {
 			in.outage.end()
 			return shard, err

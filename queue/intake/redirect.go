@@ -18,7 +18,7 @@ func (in *Intake) SubmitTo(ctx context.Context, store func(event.Group) error, s
 	defer fail(nil)
 	redirected := &Intake{o: in.o, meters: in.meters, spool: in.spool}
 	redirected.o.Shards = &groupSink{Shards: in.o.Shards, store: store, fail: fail}
-	redirected.o.Place = func(map[uint16]bool) (uint16, error) { return shard, ctx.Err() }
+	redirected.o.ChooseShard = func(map[uint16]bool) (uint16, error) { return shard, ctx.Err() }
 	redirected.o.Spawn = func(func(context.Context)) bool { return false } // no shard has parts to abandon
 	u, err := redirected.Begin(ctx, nil, nil, prefix)
 	if err != nil {

@@ -20,19 +20,19 @@ func (u *Upload) Content() (io.Reader, error) {
 	case u.spool == nil:
 		return nil, errNotSpooled
 	}
-	rest := max(0, u.written()-u.spooled)
-	return io.MultiReader(u.spool.Reader(), bytes.NewReader(u.placement.part[int64(len(u.placement.part))-rest:])), nil
+	rest := max(0, u.writtenBytes()-u.spooledBytes)
+	return io.MultiReader(u.spool.Reader(), bytes.NewReader(u.placement.pendingPart[int64(len(u.placement.pendingPart))-rest:])), nil
 }
 
 // storedHeaderEdits converts the submission's header edits to offsets in the stored content, which starts with
 // the prefix.
 func storedHeaderEdits(prefix int64, s Submission) []mail.HeaderEdit {
 	var edits []mail.HeaderEdit
-	if s.Above != "" {
-		edits = append(edits, mail.HeaderEdit{Put: s.Above})
+	if s.FieldsAboveReceived != "" {
+		edits = append(edits, mail.HeaderEdit{Insert: s.FieldsAboveReceived})
 	}
 	for _, e := range s.Header { // s is unchanged, because the message may move to another shard
-		e.At += uint32(prefix)
+		e.Offset += uint32(prefix)
 		edits = append(edits, e)
 	}
 	return edits

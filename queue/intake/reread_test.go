@@ -65,12 +65,12 @@ func TestContentIsReadAgain(t *testing.T) {
 			}
 			written = append(written, more...)
 			check()
-			header := []mail.HeaderEdit{{At: 3, Cut: 2, Was: "X"}}
+			header := []mail.HeaderEdit{{Offset: 3, RemoveLength: 2, RemovePrefix: "X"}}
 			if _, err := u.Commit(Submission{Header: header}); err != nil {
 				t.Fatal(err)
 			}
 			a := s.events[len(s.events)-1].(*event.Accepted)
-			if len(a.Header) != 1 || a.Header[0].At != 3+uint32(len(a.ID)) || header[0].At != 3 {
+			if len(a.Header) != 1 || a.Header[0].Offset != 3+uint32(len(a.ID)) || header[0].Offset != 3 {
 				t.Errorf("header edits = %+v, want one, shifted by the length of the prefix", a.Header)
 			}
 			if _, err := u.Content(); !errors.Is(err, errFinished) {

@@ -20,13 +20,13 @@ const maxSuccessors = 16
 
 // OwnerShards locates the owner shards that deduplicate resubmitted messages. It is safe for concurrent use.
 type OwnerShards interface {
-	// Home returns the fingerprint's owner shard, or 0 if there is none. ready is false while that shard
+	// OwnerShard returns the fingerprint's owner shard, or 0 if there is none. ready is false while that shard
 	// awaits a leader. It does not block.
-	Home(f *Fingerprint) (shard uint16, ready bool)
-	// First asks the shard's leader for the message with the key, or "" if there is none.
-	First(ctx context.Context, shard uint16, key event.DedupKey) (mail.MessageID, error)
-	// Earlier looks for the message in the fingerprint's former owner shards, and returns "" if none has it.
-	Earlier(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error)
+	OwnerShard(f *Fingerprint) (shard uint16, ready bool)
+	// FindOriginal asks the shard's leader for the message with the key, or "" if there is none.
+	FindOriginal(ctx context.Context, shard uint16, key event.DedupKey) (mail.MessageID, error)
+	// FindInFormerOwners looks for the message in the fingerprint's former owner shards, and returns "" if none has it.
+	FindInFormerOwners(ctx context.Context, f *Fingerprint, owner uint16) (mail.MessageID, error)
 	// MayHaveFailed asks the shard's leader whether a recipient of the message has failed or was removed. It also
 	// returns true if the message has no history.
 	MayHaveFailed(ctx context.Context, id mail.MessageID) (bool, error)
@@ -40,12 +40,12 @@ func (in *Intake) ownerShard(f *Fingerprint) (shard uint16, ready bool) {
 	if f == nil || !in.canDeduplicate() {
 		return 0, false
 	}
-	return in.o.Homes.Home(f)
+	return in.o.OwnerShards.OwnerShard(f)
 }
 
 // canDeduplicate reports whether the cluster's format version allows deduplication keys.
 func (in *Intake) canDeduplicate() bool {
-	return event.RequiredVersion(&event.Accepted{Key: event.DedupKey{1}}) <= in.o.Level()
+	return event.RequiredVersion(&event.Accepted{DedupKey: event.DedupKey{1}}) <= in.o.FormatVersion()
 }
 
 // nextShard chooses the shard on which to retry the message. It waits for the owner shard, if there is one.
@@ -63,23 +63,23 @@ func (u *Upload) nextShard() (uint16, error) {
 		if shard == 0 {
 			break
 		}
-		if _, err := u.intake.o.Place(nil); err != nil {
+		if _, err := u.intake.o.ChooseShard(nil); err != nil {
 			return 0, err // no shard accepts mail
 		}
 		if !timeutil.Sleep(u.ctx, retryPause) {
 			return 0, u.ctx.Err()
 		}
 	}
-	shard, err := u.intake.o.Place(u.avoid)
+	shard, err := u.intake.o.ChooseShard(u.avoid)
 	if u.avoid[shard] && !u.unresponsive[u.placement.shard] {
 		// All have been tried. Those that rejected it quickly may have a leader by now.
-		shard, err = u.intake.o.Place(u.unresponsive)
+		shard, err = u.intake.o.ChooseShard(u.unresponsive)
 	}
 	return shard, err
 }
 
-// moveLimit returns how long to keep looking for a shard. It allows an owner shard time for a failover.
-func (u *Upload) moveLimit() time.Duration {
+// shardSearchTimeout returns how long to keep looking for a shard. It allows an owner shard time for a failover.
+func (u *Upload) shardSearchTimeout() time.Duration {
 	if _, ready := u.intake.ownerShard(u.fingerprint); ready {
 		return ownerTimeout
 	}
@@ -98,7 +98,7 @@ func (u *Upload) findInFormerOwners(retention time.Duration) (bool, error) {
 	}
 	ctx, cancel := context.WithTimeout(u.ctx, ownerTimeout)
 	defer cancel()
-	first, err := u.intake.o.Homes.Earlier(ctx, u.fingerprint, u.placement.shard)
+	first, err := u.intake.o.OwnerShards.FindInFormerOwners(ctx, u.fingerprint, u.placement.shard)
 	if err != nil {
 		return false, fmt.Errorf("%w: cannot check whether the message was already submitted: %w", ErrUnavailable, err)
 	}
@@ -115,7 +115,7 @@ func (u *Upload) findInFormerOwners(retention time.Duration) (bool, error) {
 // resolveDuplicate looks up the original ID of a resubmitted message and discards the upload. If the original has
 // failed, it changes the key and returns errTryOtherShard instead.
 func (u *Upload) resolveDuplicate(key event.DedupKey) error {
-	ctx, cancel := context.WithTimeout(u.ctx, u.intake.o.SubmitWait)
+	ctx, cancel := context.WithTimeout(u.ctx, u.intake.o.SubmitTimeout)
 	defer cancel()
 	for start := time.Now(); ; {
 		current, first, err := u.findOriginal(ctx, key)
@@ -143,11 +143,11 @@ func (u *Upload) resolveDuplicate(key event.DedupKey) error {
 // passes over messages that have failed, because a client that repeats one of them expects a new attempt.
 func (u *Upload) findOriginal(ctx context.Context, key event.DedupKey) (event.DedupKey, mail.MessageID, error) {
 	for range maxSuccessors {
-		first, err := u.intake.o.Homes.First(ctx, u.placement.shard, key)
+		first, err := u.intake.o.OwnerShards.FindOriginal(ctx, u.placement.shard, key)
 		if err != nil || first == "" || !u.fingerprint.inferred {
 			return key, first, err
 		}
-		failed, err := u.intake.o.Homes.MayHaveFailed(ctx, first)
+		failed, err := u.intake.o.OwnerShards.MayHaveFailed(ctx, first)
 		if err != nil || !failed {
 			return key, first, err
 		}

@@ -10,10 +10,10 @@ const slowRejection = 100 * time.Millisecond
 
 // shardSearch limits how long a complete upload looks for a shard that accepts it.
 type shardSearch struct {
-	startedAt    time.Time
-	submitWait   time.Duration
-	unresponsive time.Duration // time spent on unresponsive shards
-	abandoned    bool          // one shard has recorded the message as abandoned
+	startedAt        time.Time
+	submitTimeout    time.Duration
+	unresponsiveTime time.Duration // time spent on unresponsive shards
+	abandoned        bool          // one shard has recorded the message as abandoned
 }
 
 // shouldContinue reports whether to try another shard after a definite rejection. Time spent on unresponsive
@@ -21,16 +21,16 @@ type shardSearch struct {
 // them.
 func (s *shardSearch) shouldContinue(cause error, elapsed time.Duration) bool {
 	if errors.Is(cause, errAbandoned) {
-		again := !s.abandoned
+		retry := !s.abandoned
 		s.abandoned = true
-		return again
+		return retry
 	}
-	if errors.Is(cause, errBackpressure) && time.Since(s.startedAt) >= s.submitWait {
+	if errors.Is(cause, errBackpressure) && time.Since(s.startedAt) >= s.submitTimeout {
 		return false
 	}
 	if elapsed >= slowRejection {
-		s.unresponsive += elapsed
+		s.unresponsiveTime += elapsed
 	}
 	waited := time.Since(s.startedAt)
-	return waited-s.unresponsive <= moveTimeout && waited <= s.submitWait+moveTimeout
+	return waited-s.unresponsiveTime <= moveTimeout && waited <= s.submitTimeout+moveTimeout
 }

@@ -28,14 +28,14 @@ type Submission struct {
 	Rules    []string
 	// Cause is the message that a DSN is about, and otherwise "".
 	Cause mail.MessageID
-	// Release is the time of the first attempt; zero means immediately.
-	Release time.Time
-	// Header lists edits at offsets in the written content. It must be nil if Queue.MayEditHeader fails.
+	// ReleaseAt is the time of the first attempt; zero means immediately.
+	ReleaseAt time.Time
+	// Header lists edits at offsets in the written content. It must be nil if Queue.CheckHeaderEdits fails.
 	Header []mail.HeaderEdit
-	// Above holds complete fields to insert before our Received header. It has the same restriction as Header.
-	Above string
-	// Treatments are the per-recipient policy actions, by envelope index. Empty ones are not stored.
-	Treatments []event.PolicyAction
+	// FieldsAboveReceived holds complete fields to insert before our Received header. It has the same restriction as Header.
+	FieldsAboveReceived string
+	// PolicyActions are the per-recipient policy actions, by envelope index. Empty ones are not stored.
+	PolicyActions []event.PolicyAction
 	// Application identifies the API client. It has the same restriction as Header.
 	Application event.Application
 	// Journal is the message's journal report, or nil.
@@ -44,9 +44,9 @@ type Submission struct {
 	Resent event.ResendOrigin
 	// Inputs are the policy variables, recorded if the format version allows it.
 	Inputs string
-	// Assigned is the application that a rule named or that a resent message inherits, recorded if the format
+	// AssignedApplication is the application that a rule named or that a resent message inherits, recorded if the format
 	// version allows it.
-	Assigned mail.Application
+	AssignedApplication mail.Application
 	// OwnClient is event.Accepted.OwnClient, recorded if the format version allows it.
 	OwnClient bool
 	// Omitted and MoreOmitted are as in event.Accepted, and recorded if the format version allows it.
@@ -67,35 +67,35 @@ func (u *Upload) buildAccepted(s Submission) *event.Accepted {
 		Subject:   s.Subject,
 		Size:      p.size,
 		Digest:    p.digest.Sum(),
-		Parts:     p.parts,
+		Parts:     p.partCount,
 		Trace:     s.Trace,
 		Rules:     s.Rules,
 		Cause:     s.Cause,
-		Header:    storedHeaderEdits(p.head, s),
+		Header:    storedHeaderEdits(p.prefixBytes, s),
 	}
-	a.Treatments = s.Treatments
+	a.PolicyActions = s.PolicyActions
 	a.Application = s.Application
 	a.Resent = s.Resent
-	a.Assigned = s.Assigned
+	a.AssignedApplication = s.AssignedApplication
 	a.OwnClient = s.OwnClient
 	a.Omitted = s.Omitted
 	a.MoreOmitted = s.MoreOmitted
-	if u.intake.o.Level() >= event.RetainedContentVersion {
+	if u.intake.o.FormatVersion() >= event.RetainedContentVersion {
 		a.Inputs = s.Inputs
-		if keeps := u.intake.o.KeepsContent; keeps != nil {
-			a.Keep = keeps()
+		if keeps := u.intake.o.RetainsContent; keeps != nil {
+			a.RetainContent = keeps()
 		}
 		a.SetTraceState(trace.SpanContextFromContext(u.ctx).TraceState().String())
 	}
 	if u.fingerprint != nil && u.intake.canDeduplicate() {
-		a.Key = u.fingerprint.Key()
+		a.DedupKey = u.fingerprint.Key()
 		a.Application.Budgeted = a.Application.Name != ""
 	}
-	if !s.Release.IsZero() {
-		a.Due = s.Release.UTC().Truncate(time.Millisecond)
+	if !s.ReleaseAt.IsZero() {
+		a.Due = s.ReleaseAt.UTC().Truncate(time.Millisecond)
 	}
-	if p.parts == 0 {
-		a.Content = p.part
+	if p.partCount == 0 {
+		a.Content = p.pendingPart
 	}
 	return a
 }
@@ -110,31 +110,31 @@ func (in *Intake) proposeAccepted(ctx context.Context, a *event.Accepted, report
 		g.Events = append(g.Events, r)
 		size += len(r.Content)
 	}
-	waiting, cancel := context.WithTimeout(ctx, in.o.SubmitWait)
+	waitCtx, cancel := context.WithTimeout(ctx, in.o.SubmitTimeout)
 	defer cancel()
-	release, err := in.messageLimiter.acquireWithin(waiting, a.ID.Shard(), size, in.o.SubmitWait/2)
+	release, err := in.messageLimiter.acquireWithin(waitCtx, a.ID.Shard(), size, in.o.SubmitTimeout/2)
 	if err != nil {
 		return err
 	}
 	defer release()
-	defer in.o.Clients.Await(a.ID)()
-	unknown := false
+	defer in.o.Replies.TrackPending(a.ID)()
+	outcomeUnknown := false
 	for start := time.Now(); ; {
-		v := in.o.Shards.Propose(waiting, a.ID.Shard(), g)
+		v := in.o.Shards.Propose(waitCtx, a.ID.Shard(), g)
 		repeats := errors.Is(v.Err, batch.ErrDuplicatePending)
 		switch {
-		case v.Definite():
-			return in.handleAcceptResult(ctx, g, v.Result, unknown)
-		case !unknown && !repeats && (v.Err == nil || v.NotProposed()):
+		case v.IsDefinite():
+			return in.handleAcceptResult(ctx, g, v.Result, outcomeUnknown)
+		case !outcomeUnknown && !repeats && (v.Err == nil || v.NotProposed()):
 			return fmt.Errorf("%w: %w", errTryOtherShard, v.Error())
 		}
-		unknown = unknown || !repeats
+		outcomeUnknown = outcomeUnknown || !repeats
 		traceRetry(ctx, v.Error())
-		if timeutil.Sleep(waiting, retryDelay(start)) {
+		if timeutil.Sleep(waitCtx, retryDelay(start)) {
 			continue
 		}
 		err := errTryOtherShard
-		if unknown {
+		if outcomeUnknown {
 			err = in.abandon(ctx, g)
 		}
 		if repeats && errors.Is(err, errTryOtherShard) { // another shard would create a duplicate
@@ -152,7 +152,7 @@ func retryDelay(start time.Time) time.Duration {
 
 // handleAcceptResult converts the definite result of an Accepted to an error. unknown means that an earlier
 // try may still commit, so the message must be abandoned before it moves.
-func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.Result, unknown bool) error {
+func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state.Result, outcomeUnknown bool) error {
 	switch r {
 	case state.Applied, state.Duplicate:
 		return nil
@@ -161,7 +161,7 @@ func (in *Intake) handleAcceptResult(ctx context.Context, g event.Group, r state
 	case state.Abandoned:
 		return errAbandoned
 	case state.Conflict, state.MissingParts:
-		if unknown && r == state.MissingParts {
+		if outcomeUnknown && r == state.MissingParts {
 			return in.abandon(ctx, g)
 		}
 		return fmt.Errorf("%w: its queue ID is already in use, or part of its content is missing (result %q)", errTryOtherShard, r)
@@ -179,28 +179,28 @@ var errAbandoned = fmt.Errorf("%w: the submission was aborted because its commit
 // returns nil if the message was accepted, errAbandoned if not, and ErrCommitUnknown on timeout.
 func (in *Intake) abandon(ctx context.Context, g event.Group) error {
 	a := g.Events[0].(*event.Accepted)
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, in.o.SubmitWait))
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), min(abandonTimeout, in.o.SubmitTimeout))
 	defer cancel()
 	abandoned := &event.Abandoned{Submitter: a.Submitter}
 	for start := time.Now(); ; {
 		v := in.o.Shards.Propose(ctx, a.ID.Shard(), event.Group{ID: a.ID, Events: []event.Event{abandoned}})
-		if v.Definite() && v.Result.OK() {
+		if v.IsDefinite() && v.Result.OK() {
 			in.o.Log.Warn("abandoned", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP)
 			return errAbandoned
 		}
-		if v.Definite() { // refused: Accepted came first
+		if v.IsDefinite() { // refused: Accepted came first
 			v = in.o.Shards.Propose(ctx, a.ID.Shard(), g)
 			switch {
-			case v.Definite() && v.Result.OK():
+			case v.IsDefinite() && v.Result.OK():
 				return nil
-			case v.Definite() && v.Result == state.Abandoned: // withdrawn because no second zone stored it
+			case v.IsDefinite() && v.Result == state.Abandoned: // withdrawn because no second zone stored it
 				return errAbandoned
 			}
 		}
 		if !timeutil.Sleep(ctx, retryDelay(start)) {
 			in.meters.unconfirmed.Add(ctx, 1)
 			in.o.Log.Error("unsettled", "id", a.ID, "from", a.Envelope.From.String(), "client", a.Client.IP, "step", "withdrawing the message", "error", v.Err)
-			in.o.Clients.Keep(a)
+			in.o.Replies.WithholdUnconfirmed(a)
 			return ErrCommitUnknown
 		}
 	}

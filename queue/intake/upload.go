@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	// window is the number of parts in flight per upload. With the part being filled, that limits its memory
+	// maxPartsInFlight is the number of parts in flight per upload. With the part being filled, that limits its memory
 	// to 1 MiB.
-	window = 3
-	// largeThreshold is the size at which content gets a full part buffer, to avoid repeated copying.
-	largeThreshold = 64 << 10
+	maxPartsInFlight = 3
+	// largeContentBytes is the size at which content gets a full part buffer, to avoid repeated copying.
+	largeContentBytes = 64 << 10
 	// moveTimeout is how long an upload looks for a shard, excluding time spent on unresponsive ones. A leader
 	// that has just stepped down rejects immediately, so after fastRetries tries the upload pauses for
 	// retryPause between them.
@@ -51,9 +51,9 @@ type Upload struct {
 	unresponsive map[uint16]bool // those of them that were unresponsive
 	// spool holds the first spooled bytes of the content, for a retry on another shard. It is nil if spooling
 	// failed.
-	spool   *content.SpoolFile
-	spooled int64
-	err     error // what Write failed with, or errFinished
+	spool        *content.SpoolFile
+	spooledBytes int64
+	err          error // what Write failed with, or errFinished
 
 	fingerprint *Fingerprint
 	waiter      OutageWaiter // may be nil
@@ -68,17 +68,17 @@ type Upload struct {
 
 // placement is an upload's state on one shard.
 type placement struct {
-	shard     uint16
-	id        mail.MessageID
-	submitter event.Submitter
-	head      int64 // length of the prefix
-	digest    *content.Hash
-	size      int64     // with the prefix
-	part      []byte    // content that was not proposed yet
-	parts     uint32    // how many were proposed
-	touched   time.Time // when a part or Renewed was last proposed
-	discarded bool
-	unplaced  bool // there is no shard, and the content is only spooled
+	shard       uint16
+	id          mail.MessageID
+	submitter   event.Submitter
+	prefixBytes int64 // length of the prefix
+	digest      *content.Hash
+	size        int64     // with the prefix
+	pendingPart []byte    // content that was not proposed yet
+	partCount   uint32    // how many were proposed
+	renewedAt   time.Time // when a part or Renewed was last proposed
+	discarded   bool
+	unplaced    bool // there is no shard, and the content is only spooled
 
 	// These fields track the parts in flight.
 	ctx       context.Context // ends with the placement
@@ -102,7 +102,7 @@ func (in *Intake) Begin(ctx context.Context, f *Fingerprint, w OutageWaiter, pre
 		return nil, err
 	}
 	if f != nil && in.o.ActiveKey != nil {
-		f.blinding, err = in.o.ActiveKey()
+		f.blindingKey, err = in.o.ActiveKey()
 		if err != nil {
 			return nil, err
 		}
@@ -113,7 +113,7 @@ func (in *Intake) Begin(ctx context.Context, f *Fingerprint, w OutageWaiter, pre
 	u := &Upload{intake: in, prefix: prefix, avoid: map[uint16]bool{}, unresponsive: map[uint16]bool{}, startedAt: time.Now(), spool: in.spool.Create(), fingerprint: f, waiter: w}
 	u.ctx, u.cancel = context.WithCancel(ctx)
 	if unplaced {
-		u.unplace()
+		u.continueWithoutShard()
 		return u, nil
 	}
 	if err := u.startOnShard(shard); err != nil {
@@ -127,17 +127,17 @@ func (in *Intake) Begin(ctx context.Context, f *Fingerprint, w OutageWaiter, pre
 func (u *Upload) startOnShard(shard uint16) error {
 	p := &placement{
 		shard:     shard,
-		id:        u.intake.o.Draw(shard),
-		submitter: u.intake.o.Submitter(),
-		digest:    u.intake.o.Digests.New(event.HashForVersion(u.intake.o.Level())),
-		touched:   time.Now(),
-		slots:     make(chan struct{}, window),
+		id:        u.intake.o.NewID(shard),
+		submitter: u.intake.o.NewSubmitter(),
+		digest:    u.intake.o.Digests.NewHash(event.HashForVersion(u.intake.o.FormatVersion())),
+		renewedAt: time.Now(),
+		slots:     make(chan struct{}, maxPartsInFlight),
 	}
 	p.ctx, p.cancel = context.WithCancel(u.ctx)
 	u.placement = p
-	head := u.prefix(p.id)
-	p.head = int64(len(head))
-	return u.feed(head)
+	prefix := u.prefix(p.id)
+	p.prefixBytes = int64(len(prefix))
+	return u.appendToParts(prefix)
 }
 
 // Write appends content. Small messages stay in memory until Commit. Larger ones are proposed part by part,
@@ -159,36 +159,36 @@ func (u *Upload) Write(content []byte) (int, error) {
 
 // writePlaced appends content to the placement, and moves the message if its shard rejects a part.
 func (u *Upload) writePlaced(content []byte) error {
-	before := u.written()
-	err := u.feed(content)
+	before := u.writtenBytes()
+	err := u.appendToParts(content)
 	if !errors.Is(err, errTryOtherShard) {
 		return err
 	}
-	u.spoolTail(u.placement.part) // spool this before the content that was not fed
-	u.appendToSpool(bytes.Clone(content[u.written()-before:]))
-	return u.move(err)
+	u.spoolTail(u.placement.pendingPart) // spool this before the content that was not fed
+	u.appendToSpool(bytes.Clone(content[u.writtenBytes()-before:]))
+	return u.moveToOtherShard(err)
 }
 
 // Shard returns the shard that the message is currently destined for.
 func (u *Upload) Shard() uint16 { return u.placement.shard }
 
-// written returns the number of content bytes in the placement, excluding the prefix.
-func (u *Upload) written() int64 { return u.placement.size - u.placement.head }
+// writtenBytes returns the number of content bytes in the placement, excluding the prefix.
+func (u *Upload) writtenBytes() int64 { return u.placement.size - u.placement.prefixBytes }
 
 // spoolTail spools the content that is not spooled yet, from part, the last part. It reports whether the spool
 // references part, which must then not be modified.
 func (u *Upload) spoolTail(part []byte) (retained bool) {
-	more := u.written() - u.spooled
+	more := u.writtenBytes() - u.spooledBytes
 	if more <= 0 {
 		return false
 	}
 	u.appendToSpool(part[int64(len(part))-more:])
-	return u.spool != nil && !u.spool.OnDisk()
+	return u.spool != nil && !u.spool.IsOnDisk()
 }
 
 // appendToSpool appends content to the spool, and gives up spooling on error.
 func (u *Upload) appendToSpool(content []byte) {
-	u.spooled += int64(len(content))
+	u.spooledBytes += int64(len(content))
 	if u.spool == nil || len(content) == 0 {
 		return
 	}
@@ -200,41 +200,41 @@ func (u *Upload) appendToSpool(content []byte) {
 	}
 }
 
-// feed appends content to the placement and proposes each full part. It returns errTryOtherShard if the shard
+// appendToParts appends content to the placement and proposes each full part. It returns errTryOtherShard if the shard
 // rejects one.
-func (u *Upload) feed(content []byte) error {
+func (u *Upload) appendToParts(content []byte) error {
 	p := u.placement
 	p.digest.Write(content)
 	for len(content) > 0 {
-		if len(p.part) == event.MaxPartBytes {
-			if err := u.flush(); err != nil {
+		if len(p.pendingPart) == event.MaxPartBytes {
+			if err := u.proposePart(); err != nil {
 				return err
 			}
 		}
-		n := min(len(content), event.MaxPartBytes-len(p.part))
-		if more := len(p.part) + n; more > cap(p.part) && (p.parts > 0 || more > largeThreshold) {
-			p.part = append(u.intake.buffers.get(), p.part...)
+		n := min(len(content), event.MaxPartBytes-len(p.pendingPart))
+		if more := len(p.pendingPart) + n; more > cap(p.pendingPart) && (p.partCount > 0 || more > largeContentBytes) {
+			p.pendingPart = append(u.intake.buffers.get(), p.pendingPart...)
 		}
-		p.part = append(p.part, content[:n]...)
+		p.pendingPart = append(p.pendingPart, content[:n]...)
 		p.size += int64(n)
 		content = content[n:]
 	}
-	if p.parts > 0 && time.Since(p.touched) > u.intake.o.UploadTimeout/4 {
+	if p.partCount > 0 && time.Since(p.renewedAt) > u.intake.o.UploadTimeout/4 {
 		u.renew()
 	}
 	return nil
 }
 
-// flush proposes the current part, after waiting for capacity.
-func (u *Upload) flush() error {
-	defer tracing.Waited(u.ctx, "queue.write", time.Now())
+// proposePart proposes the current part, after waiting for capacity.
+func (u *Upload) proposePart() error {
+	defer tracing.RecordWait(u.ctx, "queue.write", time.Now())
 	p := u.placement
 	select {
 	case p.slots <- struct{}{}:
 	case <-u.ctx.Done():
 		return u.ctx.Err()
 	}
-	release, err := u.intake.partLimiter.acquire(u.ctx, p.shard, len(p.part))
+	release, err := u.intake.partLimiter.acquire(u.ctx, p.shard, len(p.pendingPart))
 	if err != nil {
 		return err
 	}
@@ -242,14 +242,14 @@ func (u *Upload) flush() error {
 		release()
 		return err
 	}
-	retained := u.spoolTail(p.part)
-	part := &event.BodyPart{Submitter: p.submitter, N: p.parts, Content: p.part}
-	p.parts++
-	p.touched = time.Now()
-	p.part = nil
+	retained := u.spoolTail(p.pendingPart)
+	part := &event.BodyPart{Submitter: p.submitter, N: p.partCount, Content: p.pendingPart}
+	p.partCount++
+	p.renewedAt = time.Now()
+	p.pendingPart = nil
 	p.running.Go(func() {
 		v := u.intake.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{part}})
-		if free := p.finishPart(part.Content, v, retained); free {
+		if reusable := p.finishPart(part.Content, v, retained); reusable {
 			u.intake.buffers.put([][]byte{part.Content})
 		}
 		release()
@@ -261,7 +261,7 @@ func (u *Upload) flush() error {
 // renew keeps the parts of a slow upload from being swept.
 func (u *Upload) renew() {
 	p := u.placement
-	p.touched = time.Now()
+	p.renewedAt = time.Now()
 	p.running.Go(func() {
 		renewed := &event.Renewed{Submitter: p.submitter}
 		u.intake.o.Shards.Propose(p.ctx, p.shard, event.Group{ID: p.id, Events: []event.Event{renewed}})
@@ -270,7 +270,7 @@ func (u *Upload) renew() {
 
 // finishPart records a part's verdict and reports whether its buffer can be reused. After an error it cannot,
 // because the log may still read it.
-func (p *placement) finishPart(part []byte, v batch.Verdict, retained bool) (free bool) {
+func (p *placement) finishPart(part []byte, v batch.Verdict, retained bool) (reusable bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if v.Err == nil && v.Result.OK() {
@@ -293,8 +293,8 @@ func (p *placement) failure() error {
 // commitParts proposes the last part and waits until all parts are committed.
 func (u *Upload) commitParts() error {
 	p := u.placement
-	if p.parts > 0 && len(p.part) > 0 {
-		if err := u.flush(); err != nil {
+	if p.partCount > 0 && len(p.pendingPart) > 0 {
+		if err := u.proposePart(); err != nil {
 			return err
 		}
 	}
@@ -302,10 +302,10 @@ func (u *Upload) commitParts() error {
 	return p.failure()
 }
 
-// move restarts the message on another shard. This is safe because parts alone do not create a message
+// moveToOtherShard restarts the message on another shard. This is safe because parts alone do not create a message
 // (PROTOCOL 11). If no shard is left and the client may wait, an incomplete message continues without one.
-func (u *Upload) move(cause error) error {
-	u.spoolTail(u.placement.part)
+func (u *Upload) moveToOtherShard(cause error) error {
+	u.spoolTail(u.placement.pendingPart)
 	start := time.Now().Add(-u.waited)
 	for wait := 10 * time.Millisecond; ; wait = min(2*wait, 100*time.Millisecond) {
 		u.avoid[u.placement.shard] = true
@@ -321,7 +321,7 @@ func (u *Upload) move(cause error) error {
 		if err == nil {
 			return nil
 		}
-		overdue := time.Since(start)-u.waited > u.moveLimit()
+		overdue := time.Since(start)-u.waited > u.shardSearchTimeout()
 		var waiter OutageWaiter
 		if overdue || errors.Is(err, ErrUnavailable) {
 			waiter = waiterFor(u.ctx, u.waiter, err)
@@ -331,7 +331,7 @@ func (u *Upload) move(cause error) error {
 			return u.ctx.Err()
 		case waiter != nil && u.completedAt.IsZero():
 			u.discard()
-			u.unplace()
+			u.continueWithoutShard()
 			return nil
 		case waiter != nil:
 			if !u.awaitShard(waiter) {
@@ -365,7 +365,7 @@ type spoolWriter struct{ u *Upload }
 
 // Write implements io.Writer.
 func (f spoolWriter) Write(b []byte) (int, error) {
-	if err := f.u.feed(b); err != nil {
+	if err := f.u.appendToParts(b); err != nil {
 		return 0, err
 	}
 	return len(b), nil
@@ -396,12 +396,12 @@ func (u *Upload) commit(s Submission) error {
 	if err != nil {
 		return err
 	}
-	if known, err := u.findInFormerOwners(s.Application.Known); known || err != nil {
+	if known, err := u.findInFormerOwners(s.Application.KeyRetention); known || err != nil {
 		return err
 	}
 	started := time.Now()
 	u.completedAt = started
-	search := shardSearch{startedAt: started, submitWait: u.intake.o.SubmitWait}
+	search := shardSearch{startedAt: started, submitTimeout: u.intake.o.SubmitTimeout}
 	for attempt := 1; ; attempt++ {
 		startedAt := time.Now()
 		err := u.commitParts()
@@ -420,7 +420,7 @@ func (u *Upload) commit(s Submission) error {
 		}
 		elapsed := time.Since(startedAt)
 		u.unresponsive[u.placement.shard] = elapsed >= slowRejection
-		search.unresponsive += u.waited
+		search.unresponsiveTime += u.waited
 		u.waited = 0
 		if !search.shouldContinue(err, elapsed) {
 			if w := waiterFor(u.ctx, u.waiter, err); w == nil || !u.awaitShard(w) {
@@ -430,7 +430,7 @@ func (u *Upload) commit(s Submission) error {
 		if attempt > fastRetries && !timeutil.Sleep(u.ctx, retryPause) {
 			return u.ctx.Err()
 		}
-		if err := u.move(err); err != nil {
+		if err := u.moveToOtherShard(err); err != nil {
 			return err
 		}
 	}
@@ -441,7 +441,7 @@ func (u *Upload) finalError(err error) error {
 	if errors.Is(err, errAbandoned) {
 		return errutil.Mark(errors.New("the submission was aborted because its commit could not be confirmed"), ErrCommitUnknown)
 	}
-	if _, now := u.intake.o.Place(nil); now != nil {
+	if _, now := u.intake.o.ChooseShard(nil); now != nil {
 		return now
 	}
 	return fmt.Errorf("%w: %w", ErrUnavailable, err)
@@ -475,18 +475,18 @@ func (u *Upload) discard() {
 	p := u.placement
 	p.cancel()
 	p.running.Wait()
-	if p.parts == 0 || p.discarded {
+	if p.partCount == 0 || p.discarded {
 		return
 	}
 	p.discarded = true
 	parent := context.WithoutCancel(u.ctx)
-	u.intake.o.Spawn(func(closing context.Context) {
+	u.intake.o.Spawn(func(cleanupCtx context.Context) {
 		ctx, cancel := context.WithTimeout(parent, abandonTimeout)
 		defer cancel()
 		abandoned := event.Group{ID: p.id, Events: []event.Event{&event.Abandoned{Submitter: p.submitter}}}
 		// It may share an entry with a part, and fail with it.
-		for wait := 20 * time.Millisecond; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).Definite(); wait *= 2 {
-			if ctx.Err() != nil || !timeutil.Sleep(closing, wait) {
+		for wait := 20 * time.Millisecond; !u.intake.o.Shards.Propose(ctx, p.shard, abandoned).IsDefinite(); wait *= 2 {
+			if ctx.Err() != nil || !timeutil.Sleep(cleanupCtx, wait) {
 				return
 			}
 		}

@@ -15,8 +15,8 @@ type Usage struct {
 	// Entries and Bytes cover all shards.
 	Entries int
 	Bytes   uint64
-	// Fullest is the most that one shard holds, in bytes. Limit applies to it.
-	Fullest uint64
+	// MaxShardBytes is the most that one shard holds, in bytes. Limit applies to it.
+	MaxShardBytes uint64
 }
 
 // Usage returns the usage of every class, each followed by the applications that have entries in it.
@@ -30,7 +30,7 @@ func (b *Store) Usage() []Usage {
 		for account, bytes := range s.usage {
 			u := all[account]
 			u.Bytes += bytes
-			u.Fullest = max(u.Fullest, bytes)
+			u.MaxShardBytes = max(u.MaxShardBytes, bytes)
 			for other, keys := range s.keys {
 				if other == account || (account.Application == "" && other.Class == account.Class) {
 					u.Entries += len(keys)
@@ -92,24 +92,24 @@ func (*budgetError) Unwrap() error { return ErrFull }
 // tooManyPendingLocked reports whether the key's account has maxLocalWrites pending writes of other keys. Each
 // account has its own limit, so that none can block another while a shard is unavailable.
 func (b *Store) tooManyPendingLocked(key string) bool {
-	if _, known := b.own[key]; known || len(b.own) < maxLocalWrites {
+	if _, known := b.localWrites[key]; known || len(b.localWrites) < maxLocalWrites {
 		return false
 	}
-	return b.pending[state.AccountOf(key)] >= maxLocalWrites
+	return b.pendingByAccount[state.AccountOf(key)] >= maxLocalWrites
 }
 
 // setLocalLocked stores a local write, replacing any other with the same key.
 func (b *Store) setLocalLocked(w *localWrite) {
-	if b.own[w.Key] == nil {
-		b.pending[state.AccountOf(w.Key)]++
+	if b.localWrites[w.Key] == nil {
+		b.pendingByAccount[state.AccountOf(w.Key)]++
 	}
-	b.own[w.Key] = w
+	b.localWrites[w.Key] = w
 }
 
 // dropLocalLocked removes the local write with the key, which must exist.
 func (b *Store) dropLocalLocked(key string) {
-	b.pending[state.AccountOf(key)]--
-	delete(b.own, key)
+	b.pendingByAccount[state.AccountOf(key)]--
+	delete(b.localWrites, key)
 }
 
 // set stores an entry in the cache, replacing any other with the same key.
@@ -121,7 +121,7 @@ func (s *shardCache) set(n state.Entry) {
 	}
 	s.entries[n.Key] = n
 	s.keys[account][n.Key] = struct{}{}
-	s.sum += hashEntry(n)
+	s.checksum += hashEntry(n)
 	s.usage.Charge(account, 0, n.Cost())
 }
 
@@ -134,7 +134,7 @@ func (s *shardCache) remove(key string) {
 	account := state.AccountOf(key)
 	delete(s.entries, key)
 	delete(s.keys[account], key)
-	s.sum -= hashEntry(old)
+	s.checksum -= hashEntry(old)
 	s.usage.Charge(account, old.Cost(), 0)
 }
 

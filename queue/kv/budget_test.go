@@ -18,10 +18,10 @@ import (
 func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
 	b := newBoard(&fakeCluster{onCall: func(string) {}})
 	pending := errors.New("not yet")
-	b.o.Known = func(event.Group) error { return pending }
+	b.o.CheckFormatVersion = func(event.Group) error { return pending }
 	put := func(key string, want error) {
 		t.Helper()
-		if err := b.Put(t.Context(), state.Entry{Key: key}); !errors.Is(err, want) {
+		if err := b.Set(t.Context(), state.Entry{Key: key}); !errors.Is(err, want) {
 			t.Fatalf("Put(%s) = %v, want %v", key, err, want)
 		}
 	}
@@ -39,7 +39,7 @@ func TestPendingWritesAreLimitedPerAccount(t *testing.T) {
 // storedShard is a local replica with the given rows.
 type storedShard struct{ rows *state.MemoryRows }
 
-func (storedShard) Here(uint16) bool { return true }
+func (storedShard) HasReplica(uint16) bool { return true }
 
 func (s storedShard) View(_ uint16, f func(state.Reader)) error {
 	f(s.rows)
@@ -87,7 +87,7 @@ func TestLargeShardIsFetchedInPages(t *testing.T) {
 	}
 	var entries []int
 	for _, u := range b.Usage() {
-		if u.Class == state.ClassSuppressions && u.Fullest > uint64(u.Entries)*event.MaxEntryValueBytes {
+		if u.Class == state.ClassSuppressions && u.MaxShardBytes > uint64(u.Entries)*event.MaxEntryValueBytes {
 			entries = append(entries, u.Entries)
 		}
 	}

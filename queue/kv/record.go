@@ -30,23 +30,23 @@ const (
 	maxLocalWrites = 1000
 )
 
-// Put stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
-// commit. It returns one of the errors above, or the error of Options.Known, which has the same effect as
+// Set stores an entry, replacing any with the same key, and sets its At. It waits up to ten seconds for the
+// commit. It returns one of the errors above, or the error of Options.CheckFormatVersion, which has the same effect as
 // ErrLocalOnly.
-func (b *Store) Put(ctx context.Context, n state.Entry) error {
-	if n.Key == "" || len(n.Key) > event.MaxEntryKeyBytes || len(n.Value) > event.MaxEntryValueBytes || len(n.By)+len(n.Why) > event.MaxEntryValueBytes {
+func (b *Store) Set(ctx context.Context, n state.Entry) error {
+	if n.Key == "" || len(n.Key) > event.MaxEntryKeyBytes || len(n.Value) > event.MaxEntryValueBytes || len(n.By)+len(n.Reason) > event.MaxEntryValueBytes {
 		return ErrTooLong
 	}
 	n.Until = n.Until.UTC().Truncate(time.Millisecond)
 	return b.write(ctx, &localWrite{Entry: n})
 }
 
-// Remove deletes the entry with the key, if any. It waits and fails as Put does.
-func (b *Store) Remove(ctx context.Context, key, by, reason string) error {
+// Delete deletes the entry with the key, if any. It waits and fails as Set does.
+func (b *Store) Delete(ctx context.Context, key, by, reason string) error {
 	if key == "" || len(key) > event.MaxEntryKeyBytes || len(by)+len(reason) > event.MaxEntryValueBytes {
 		return ErrTooLong
 	}
-	return b.write(ctx, &localWrite{Entry: state.Entry{Key: key, By: by, Why: reason}, deletes: true})
+	return b.write(ctx, &localWrite{Entry: state.Entry{Key: key, By: by, Reason: reason}, isDeletion: true})
 }
 
 // Rewrite tries once to store another encoding of an entry that the caller has read from a shard's state. It has no
@@ -54,48 +54,48 @@ func (b *Store) Remove(ctx context.Context, key, by, reason string) error {
 // supersede a write that is waiting on another node.
 func (b *Store) Rewrite(ctx context.Context, shard uint16, stored state.Entry, value string) {
 	e := &event.EntrySet{
-		Key: stored.Key, Value: value, Until: stored.Until, By: stored.By, Why: stored.Why,
-		Budget: event.BudgetExempt, Replaces: stored.Value, Written: stored.At,
+		Key: stored.Key, Value: value, Until: stored.Until, By: stored.By, Reason: stored.Reason,
+		Budget: event.BudgetExempt, Replaces: stored.Value, OriginalTime: stored.At,
 	}
-	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
+	g := event.Group{ID: b.o.NewID(shard), Events: []event.Event{e}}
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	if stored.Value != "" && b.o.Known(g) == nil {
+	if stored.Value != "" && b.o.CheckFormatVersion(g) == nil {
 		b.o.Shards.Propose(ctx, shard, g)
 	}
 }
 
 // write makes a change effective on this node immediately, and then commits it.
-func (b *Store) write(ctx context.Context, o *localWrite) error {
-	o.At = b.o.Clock.Now()
-	o.proposing = true
+func (b *Store) write(ctx context.Context, write *localWrite) error {
+	write.At = b.o.Clock.Now()
+	write.proposing = true
 	b.mu.Lock()
-	if b.tooManyPendingLocked(o.Key) {
+	if b.tooManyPendingLocked(write.Key) {
 		b.mu.Unlock()
 		return fmt.Errorf("%w: %d similar changes are waiting for a shard; try again later", ErrFull, maxLocalWrites)
 	}
-	b.setLocalLocked(o)
+	b.setLocalLocked(write)
 	b.signalChangeLocked()
 	b.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	return b.commitWrite(ctx, o)
+	return b.commitWrite(ctx, write)
 }
 
 // commitWrite proposes a local write and records the result. If the shard is full, the write is dropped.
-func (b *Store) commitWrite(ctx context.Context, o *localWrite) error {
-	err := b.propose(ctx, o)
+func (b *Store) commitWrite(ctx context.Context, write *localWrite) error {
+	err := b.propose(ctx, write)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	o.proposing = false
-	if b.own[o.Key] != o { // already applied, or superseded
+	write.proposing = false
+	if b.localWrites[write.Key] != write { // already applied, or superseded
 		return err
 	}
 	switch {
 	case err == nil:
-		o.committedAt = b.o.Clock.Now()
+		write.committedAt = b.o.Clock.Now()
 	case errors.Is(err, ErrFull):
-		b.dropLocalLocked(o.Key)
+		b.dropLocalLocked(write.Key)
 		b.signalChangeLocked()
 	}
 	return err
@@ -103,40 +103,40 @@ func (b *Store) commitWrite(ctx context.Context, o *localWrite) error {
 
 // event returns the Noted or Unnoted event for the write.
 func (w *localWrite) event() event.Event {
-	if w.deletes {
-		return &event.EntryDeleted{Key: w.Key, By: w.By, Why: w.Why}
+	if w.isDeletion {
+		return &event.EntryDeleted{Key: w.Key, By: w.By, Reason: w.Reason}
 	}
-	e := &event.EntrySet{Key: w.Key, Value: w.Value, Until: w.Until, By: w.By, Why: w.Why, Budget: event.BudgetOwn}
-	if w.moves { // otherwise a full budget would keep a shard from being retired
+	e := &event.EntrySet{Key: w.Key, Value: w.Value, Until: w.Until, By: w.By, Reason: w.Reason, Budget: event.BudgetOwn}
+	if w.isMove { // otherwise a full budget would keep a shard from being retired
 		e.Budget = event.BudgetExempt
 	}
 	return e
 }
 
 // propose retries a write until the owner shard gives a definite result or ctx ends.
-func (b *Store) propose(ctx context.Context, o *localWrite) error {
-	g := event.Group{Events: []event.Event{o.event()}}
-	if err := b.o.Known(g); err != nil {
+func (b *Store) propose(ctx context.Context, write *localWrite) error {
+	g := event.Group{Events: []event.Event{write.event()}}
+	if err := b.o.CheckFormatVersion(g); err != nil {
 		return err
 	}
-	unknown := false
+	outcomeUnknown := false
 	for wait := 20 * time.Millisecond; ; wait = min(2*wait, time.Second) {
-		shard, ok := ownerShard(b.o.Leaders.Shards(), o.Key)
+		shard, ok := ownerShard(b.o.Leaders.Shards(), write.Key)
 		if g.ID.Shard() != shard {
-			g.ID = b.o.Draw(shard)
-			unknown = false
+			g.ID = b.o.NewID(shard)
+			outcomeUnknown = false
 		}
 		if ok {
 			v := b.o.Shards.Propose(ctx, shard, g)
 			switch {
-			case !v.Definite():
-				unknown = unknown || !v.NotProposed()
-			case v.Result.OK(), v.Result == state.Stale, v.Result == state.Conflict && unknown:
+			case !v.IsDefinite():
+				outcomeUnknown = outcomeUnknown || !v.NotProposed()
+			case v.Result.OK(), v.Result == state.Stale, v.Result == state.Conflict && outcomeUnknown:
 				return nil
 			case v.Result == state.Full:
-				return b.fullError(shard, &o.Entry)
+				return b.fullError(shard, &write.Entry)
 			case v.Result == state.Conflict:
-				g.ID = b.o.Draw(shard)
+				g.ID = b.o.NewID(shard)
 			default:
 				return fmt.Errorf("%w (result %q)", ErrTooLong, v.Result)
 			}

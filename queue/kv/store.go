@@ -17,33 +17,33 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options configures a Store. Every field but Reported is required, and the functions must be safe for
+// Options configures a Store. Every field but LeaderChecksum is required, and the functions must be safe for
 // concurrent use.
 type Options struct {
 	Members  rpc.Members
 	Leaders  rpc.Leaders
 	Replicas Replicas
-	// Shards commits entries, and Draw generates an ID for a shard.
+	// Shards commits entries, and NewID generates an ID for a shard.
 	Shards batch.Shards
-	Draw   func(shard uint16) mail.MessageID
-	// Known fails if the format version does not allow a group's events.
-	Known func(event.Group) error
+	NewID  func(shard uint16) mail.MessageID
+	// CheckFormatVersion fails if the format version does not allow a group's events.
+	CheckFormatVersion func(event.Group) error
 	// Clock supplies the time. Expired entries are deleted only while it is trusted.
-	Clock *clock.Watch
-	// Reported returns the latest Checksum of a shard's leader, or 0 if it is unknown. Without one, the leader
+	Clock *clock.Monitor
+	// LeaderChecksum returns the latest Checksum of a shard's leader, or 0 if it is unknown. Without one, the leader
 	// is polled.
-	Reported func(shard uint16) uint64
+	LeaderChecksum func(shard uint16) uint64
 }
 
 // Replicas gives access to this node's replicas. It must be safe for concurrent use.
 type Replicas interface {
-	// Here reports whether this node has a replica of the shard.
-	Here(shard uint16) bool
+	// HasReplica reports whether this node has a replica of the shard.
+	HasReplica(shard uint16) bool
 	// View calls f with a snapshot of the local replica, or fails if there is none.
 	View(shard uint16, f func(state.Reader)) error
 }
 
-// Store is this node's view of all shared entries. It is safe for concurrent use, and only Put, Remove and Run
+// Store is this node's view of all shared entries. It is safe for concurrent use, and only Set, Delete and Run
 // block.
 type Store struct {
 	o      Options
@@ -52,10 +52,10 @@ type Store struct {
 	mu sync.Mutex // not held while o's functions are called
 	// shards caches the committed entries. own holds local writes that have not been seen applied, and takes
 	// precedence.
-	shards  map[uint16]*shardCache
-	own     map[string]*localWrite
-	pending map[state.EntryAccount]int // the number of writes in own
-	changed chan struct{}              // closed by each change
+	shards           map[uint16]*shardCache
+	localWrites      map[string]*localWrite
+	pendingByAccount map[state.EntryAccount]int // the number of writes in own
+	changed          chan struct{}              // closed by each change
 	// restored holds the entries from Restore that are still in effect.
 	restored map[string]state.Entry
 }
@@ -65,15 +65,15 @@ type shardCache struct {
 	// entries are as the shard stores them. timeline, which is one of them, converts their times.
 	entries  map[string]state.Entry
 	timeline state.Timeline
-	sum      uint64 // always checksum(entries)
+	checksum uint64 // always checksum(entries)
 	// keys and usage index the entries by account.
 	keys  map[state.EntryAccount]map[string]struct{}
 	usage state.EntryUsage
 	// loaded is set once all entries have been loaded. loading counts the loads in progress, and touched lists
 	// the keys applied meanwhile, which may be newer than the load.
-	loaded  bool
-	loading int
-	touched map[string]bool
+	loaded            bool
+	activeLoads       int
+	appliedDuringLoad map[string]bool
 	// current is set once the cache has matched the leader's state.
 	current bool
 }
@@ -81,9 +81,9 @@ type shardCache struct {
 // localWrite is a write or deletion made on this node.
 type localWrite struct {
 	state.Entry
-	deletes bool
-	// moves is set if the entry only changes its shard.
-	moves bool
+	isDeletion bool
+	// isMove is set if the entry only changes its shard.
+	isMove bool
 	// proposing is set while it is being proposed, and committedAt is when it was committed. It stays until this node
 	// sees it applied.
 	proposing   bool
@@ -93,8 +93,8 @@ type localWrite struct {
 // New returns an empty Store.
 func New(o Options) *Store {
 	return &Store{
-		o: o, reload: make(chan struct{}, 1), shards: map[uint16]*shardCache{}, own: map[string]*localWrite{},
-		pending: map[state.EntryAccount]int{}, changed: make(chan struct{}),
+		o: o, reload: make(chan struct{}, 1), shards: map[uint16]*shardCache{}, localWrites: map[string]*localWrite{},
+		pendingByAccount: map[state.EntryAccount]int{}, changed: make(chan struct{}),
 	}
 }
 
@@ -111,19 +111,19 @@ func (b *Store) List(prefix string) []state.Entry {
 	}
 	for _, s := range b.shards {
 		s.each(prefix, func(n state.Entry) {
-			n = s.timeline.Note(n)
+			n = s.timeline.ConvertEntry(n)
 			if found[n.Key].Key == "" || n.At.After(found[n.Key].At) {
 				found[n.Key] = n
 			}
 		})
 	}
-	for key, o := range b.own {
+	for key, o := range b.localWrites {
 		if strings.HasPrefix(key, prefix) {
 			found[key] = o.Entry
 		}
 	}
 	maps.DeleteFunc(found, func(key string, n state.Entry) bool {
-		return n.Expired(now) || (b.own[key] != nil && b.own[key].deletes)
+		return n.IsExpired(now) || (b.localWrites[key] != nil && b.localWrites[key].isDeletion)
 	})
 	return slices.SortedFunc(maps.Values(found), func(a, b state.Entry) int { return cmp.Compare(a.Key, b.Key) })
 }
@@ -138,11 +138,11 @@ func (b *Store) Get(key string) (state.Entry, bool) {
 		n = saved
 		ok = true
 	}
-	if o := b.own[key]; o != nil {
+	if o := b.localWrites[key]; o != nil {
 		n = o.Entry
-		ok = !o.deletes
+		ok = !o.isDeletion
 	}
-	return n, ok && !n.Expired(now)
+	return n, ok && !n.IsExpired(now)
 }
 
 // newestCommittedLocked returns the newest committed entry with the key. There can briefly be two when the
@@ -150,7 +150,7 @@ func (b *Store) Get(key string) (state.Entry, bool) {
 func (b *Store) newestCommittedLocked(key string) (newest state.Entry, ok bool) {
 	for _, s := range b.shards {
 		n, exists := s.entries[key]
-		n = s.timeline.Note(n)
+		n = s.timeline.ConvertEntry(n)
 		if exists && (!ok || n.At.After(newest.At)) {
 			newest = n
 			ok = true
@@ -172,8 +172,8 @@ func (b *Store) signalChangeLocked() {
 	b.changed = make(chan struct{})
 }
 
-// Loaded reports whether this node has loaded all entries that were committed when it started.
-func (b *Store) Loaded() bool {
+// IsLoaded reports whether this node has loaded all entries that were committed when it started.
+func (b *Store) IsLoaded() bool {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -189,29 +189,29 @@ func (b *Store) Loaded() bool {
 // unrelated events.
 func (b *Store) Apply(shard uint16, at time.Time, e event.Event) {
 	var n state.Entry
-	ends := false
+	isDeletion := false
 	switch e := e.(type) {
 	case *event.EntrySet:
-		n = state.Entry{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}
+		n = state.Entry{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Reason: e.Reason}
 	case *event.EntryDeleted:
 		n = state.Entry{Key: e.Key}
-		ends = true
+		isDeletion = true
 	default:
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)
-	if !s.loaded || s.loading > 0 {
-		s.touched[n.Key] = true
+	if !s.loaded || s.activeLoads > 0 {
+		s.appliedDuringLoad[n.Key] = true
 	}
-	if ends {
+	if isDeletion {
 		s.remove(n.Key)
 	} else {
 		s.set(n)
 	}
 	s.timeline = timelineIn(s.entries, shard)
-	if o := b.own[n.Key]; o != nil && o.isConfirmedBy(&n, ends) {
+	if o := b.localWrites[n.Key]; o != nil && o.isConfirmedBy(&n, isDeletion) {
 		b.dropLocalLocked(n.Key)
 	}
 	b.signalChangeLocked()
@@ -223,8 +223,8 @@ func timelineIn(entries map[string]state.Entry, shard uint16) state.Timeline {
 }
 
 // isConfirmedBy reports whether an applied write or deletion matches this local one.
-func (w *localWrite) isConfirmedBy(n *state.Entry, ends bool) bool {
-	return w.deletes == ends && w.Value == n.Value && (ends || w.Until.Equal(n.Until))
+func (w *localWrite) isConfirmedBy(n *state.Entry, isDeletion bool) bool {
+	return w.isDeletion == isDeletion && w.Value == n.Value && (isDeletion || w.Until.Equal(n.Until))
 }
 
 // cacheLocked returns the shard's cache, creating it if necessary.
@@ -232,7 +232,7 @@ func (b *Store) cacheLocked(shard uint16) *shardCache {
 	s := b.shards[shard]
 	if s == nil {
 		s = &shardCache{
-			entries: map[string]state.Entry{}, sum: checksum(nil), touched: map[string]bool{},
+			entries: map[string]state.Entry{}, checksum: checksum(nil), appliedDuringLoad: map[string]bool{},
 			keys: map[state.EntryAccount]map[string]struct{}{}, usage: state.EntryUsage{},
 		}
 		b.shards[shard] = s
@@ -245,7 +245,7 @@ func (b *Store) Invalidate(shard uint16) {
 	b.mu.Lock()
 	if s := b.shards[shard]; s != nil {
 		s.loaded = false
-		s.touched = map[string]bool{}
+		s.appliedDuringLoad = map[string]bool{}
 	}
 	b.mu.Unlock()
 	select {
@@ -260,45 +260,45 @@ func (b *Store) beginLoad(shard uint16) (end func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)
-	s.loading++
+	s.activeLoads++
 	return func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		s.loading--
+		s.activeLoads--
 		s.clearTouchedLocked()
 	}
 }
 
 // clearTouchedLocked clears the tracked keys if no load needs them.
 func (s *shardCache) clearTouchedLocked() {
-	if s.loaded && s.loading == 0 {
-		clear(s.touched)
+	if s.loaded && s.activeLoads == 0 {
+		clear(s.appliedDuringLoad)
 	}
 }
 
 // replaceEntries replaces a shard's cache with loaded entries, keeping those applied during the load.
-func (b *Store) replaceEntries(shard uint16, read map[string]state.Entry) {
+func (b *Store) replaceEntries(shard uint16, loaded map[string]state.Entry) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.cacheLocked(shard)
-	for key := range s.touched {
-		delete(read, key)
+	for key := range s.appliedDuringLoad {
+		delete(loaded, key)
 		if n, ok := s.entries[key]; ok {
-			read[key] = n
+			loaded[key] = n
 		}
 	}
-	same := maps.Equal(s.entries, read)
+	same := maps.Equal(s.entries, loaded)
 	for key := range s.entries {
-		if _, ok := read[key]; !ok {
+		if _, ok := loaded[key]; !ok {
 			s.remove(key)
 		}
 	}
-	for key, n := range read {
+	for key, n := range loaded {
 		if s.entries[key] != n {
 			s.set(n)
 		}
 	}
-	s.timeline = timelineIn(read, shard)
+	s.timeline = timelineIn(loaded, shard)
 	s.loaded = true
 	s.clearTouchedLocked()
 	if !same {
@@ -314,7 +314,7 @@ func ownerShard(shards []uint16, key string) (shard uint16, ok bool) {
 		h := fnv.New64a()
 		_, _ = h.Write([]byte{byte(id >> 8), byte(id)})
 		_, _ = h.Write([]byte(key))
-		if sum := mix(h.Sum64()); !ok || sum > highest {
+		if sum := mixBits(h.Sum64()); !ok || sum > highest {
 			shard = id
 			highest = sum
 			ok = true
@@ -323,8 +323,8 @@ func ownerShard(shards []uint16, key string) (shard uint16, ok bool) {
 	return shard, ok
 }
 
-// mix spreads what FNV leaves in the lower bits (the finalizer of MurmurHash3).
-func mix(h uint64) uint64 {
+// mixBits spreads what FNV leaves in the lower bits (the finalizer of MurmurHash3).
+func mixBits(h uint64) uint64 {
 	h ^= h >> 33
 	h *= 0xff51afd7ed558ccd
 	h ^= h >> 33

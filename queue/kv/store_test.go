@@ -27,7 +27,7 @@ type fakeCluster struct {
 func newBoard(a *fakeCluster) *Store {
 	now := func() time.Time { a.onCall("Clock"); return time.Now() }
 	none := func() []string { return nil }
-	watch := clock.NewWatch(clock.Options{Now: now, Others: none, Log: slog.New(slog.DiscardHandler)})
+	watch := clock.NewMonitor(clock.Options{Now: now, OtherMembers: none, Log: slog.New(slog.DiscardHandler)})
 	return New(Options{Members: a, Leaders: a, Replicas: a, Clock: watch})
 }
 
@@ -45,7 +45,7 @@ func (a *fakeCluster) Call(context.Context, string, string, []byte) ([]byte, err
 	return json.Marshal(a.call())
 }
 
-func (a *fakeCluster) Here(shard uint16) bool { a.onCall("Here"); return shard == a.here }
+func (a *fakeCluster) HasReplica(shard uint16) bool { a.onCall("Here"); return shard == a.here }
 
 func (a *fakeCluster) View(shard uint16, _ func(state.Reader)) error {
 	if a.onCall("View"); shard != a.here {
@@ -61,7 +61,7 @@ func TestFetchDoesNotOverwriteNewerChanges(t *testing.T) {
 		close(called)
 		<-responded
 		// The leader's earlier state: it has the deleted entry and lacks the new one.
-		return listResponse{Notes: []wireEntry{{Key: []byte("old"), Value: []byte("x")}}}
+		return listResponse{Entries: []wireEntry{{Key: []byte("old"), Value: []byte("x")}}}
 	}})
 	b.Apply(1, time.Now(), &event.EntrySet{Key: "old", Value: "x"})
 	b.replaceEntries(1, map[string]state.Entry{"old": {Key: "old", Value: "x"}})
@@ -89,8 +89,8 @@ func TestNewLeaderKeepsFoldedEntries(t *testing.T) {
 	b.replaceEntries(1, map[string]state.Entry{})
 	b.Apply(1, time.Now(), &event.EntrySet{Key: "new", Value: "y"})
 	b.refresh(t.Context())
-	if _, ok := b.Get("new"); !ok || !b.Loaded() {
-		t.Errorf("the entry was found: %t, Loaded() = %t; want both", ok, b.Loaded())
+	if _, ok := b.Get("new"); !ok || !b.IsLoaded() {
+		t.Errorf("the entry was found: %t, Loaded() = %t; want both", ok, b.IsLoaded())
 	}
 }
 
@@ -110,11 +110,11 @@ func TestDependenciesAreNotCalledUnderLock(t *testing.T) {
 		}
 		b.mu.Unlock()
 	}
-	b = newBoard(&fakeCluster{shards: []uint16{1, 2}, here: 1, onCall: query, call: func() listResponse { return listResponse{Same: true} }})
+	b = newBoard(&fakeCluster{shards: []uint16{1, 2}, here: 1, onCall: query, call: func() listResponse { return listResponse{Unchanged: true} }})
 	b.Apply(1, time.Now(), &event.EntrySet{Key: "key", Value: "x"})
 	for _, do := range []func(){
 		func() { b.refresh(t.Context()) }, func() { b.retryLocalWrites(t.Context()) }, func() { b.cleanUp(t.Context()) },
-		func() { b.List("") }, func() { b.Get("key") }, func() { b.Loaded() },
+		func() { b.List("") }, func() { b.Get("key") }, func() { b.IsLoaded() },
 	} {
 		do()
 	}
@@ -130,7 +130,7 @@ func TestOnlyChangedShardsAreFetched(t *testing.T) {
 	entries, fetches := []wireEntry(nil), 0
 	b := newBoard(&fakeCluster{shards: []uint16{1}, onCall: func(string) {}, call: func() listResponse {
 		fetches++
-		return listResponse{Same: entries == nil, Notes: entries}
+		return listResponse{Unchanged: entries == nil, Entries: entries}
 	}})
 	expect := func(want int, value string) {
 		t.Helper()
@@ -142,14 +142,14 @@ func TestOnlyChangedShardsAreFetched(t *testing.T) {
 			t.Errorf("got %q after %d fetches, want %q after %d", n.Value, fetches, value, want)
 		}
 	}
-	b.o.Reported = func(uint16) uint64 { return checksum(decodeEntries(entries)) }
+	b.o.LeaderChecksum = func(uint16) uint64 { return checksum(decodeEntries(entries)) }
 	expect(1, "")
 	entries = []wireEntry{{Key: []byte("key"), Value: []byte("x")}}
 	expect(1, "x")
 	expect(0, "x")
 	entries[0].Value = []byte("y")
 	expect(1, "y")
-	b.o.Reported = func(uint16) uint64 { return 0 }
+	b.o.LeaderChecksum = func(uint16) uint64 { return 0 }
 	expect(3, "y")
 }
 
@@ -170,7 +170,7 @@ func TestUnchangedShardIsNotScanned(t *testing.T) {
 	}
 	scans = 0
 	sum := checksum(map[string]state.Entry{"a": {Key: "a", Value: "y", At: now}})
-	if r, err := b.serveList(t.Context(), listRequest{Shard: 1, Sum: sum}); err != nil || !r.Same || scans != 0 {
+	if r, err := b.serveList(t.Context(), listRequest{Shard: 1, Checksum: sum}); err != nil || !r.Unchanged || scans != 0 {
 		t.Errorf("got %+v, %v after %d scans, want an unchanged shard without a scan", r, err, scans)
 	}
 }

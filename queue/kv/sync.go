@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	callNotes rpc.Method[listRequest, listResponse] = "queue.notes"
+	callListEntries rpc.Method[listRequest, listResponse] = "queue.notes"
 	// pollInterval is how often this node checks other shards and retries its own writes. cleanupInterval is how
 	// often a leader looks for expired or misplaced entries.
 	pollInterval        = 500 * time.Millisecond
@@ -31,8 +31,8 @@ const (
 
 // listRequest asks for a shard's entries. Sum is the checksum of the caller's copy.
 type listRequest struct {
-	Shard uint16 `json:"shard"`
-	Sum   uint64 `json:"sum"`
+	Shard    uint16 `json:"shard"`
+	Checksum uint64 `json:"sum"`
 	// Paged allows a partial response, and After is the last key of the previous one. Older versions have
 	// neither, and their shards fit in one response.
 	Paged bool   `json:"paged,omitempty"`
@@ -41,40 +41,40 @@ type listRequest struct {
 
 // listResponse has the shard's entries, unless the checksums match. More is set if it is a page and not the last.
 type listResponse struct {
-	Same  bool        `json:"same,omitempty"`
-	Notes []wireEntry `json:"notes,omitempty"`
-	More  bool        `json:"more,omitempty"`
+	Unchanged bool        `json:"same,omitempty"`
+	Entries   []wireEntry `json:"notes,omitempty"`
+	More      bool        `json:"more,omitempty"`
 }
 
 // wireEntry is an entry in a response. It uses bytes because JSON strings must be UTF-8. Times are milliseconds
 // since 1970, or 0.
 type wireEntry struct {
-	Key   []byte `json:"key"`
-	Value []byte `json:"value"`
-	By    []byte `json:"by,omitempty"`
-	Why   []byte `json:"why,omitempty"`
-	At    int64  `json:"at"`
-	Until int64  `json:"until,omitempty"`
+	Key    []byte `json:"key"`
+	Value  []byte `json:"value"`
+	By     []byte `json:"by,omitempty"`
+	Reason []byte `json:"why,omitempty"`
+	At     int64  `json:"at"`
+	Until  int64  `json:"until,omitempty"`
 }
 
 // Handlers returns the RPC handlers, by method name.
 func (b *Store) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
-	callNotes.Handle(handlers, b.serveList)
+	callListEntries.Handle(handlers, b.serveList)
 	return handlers
 }
 
 // serveList returns a shard's entries to another node, unless its copy is current.
 func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error) {
-	if b.o.Leaders.Led(q.Shard) && q.Sum != 0 && q.Sum == b.Checksum(q.Shard) {
-		return listResponse{Same: true}, nil
+	if b.o.Leaders.Led(q.Shard) && q.Checksum != 0 && q.Checksum == b.Checksum(q.Shard) {
+		return listResponse{Unchanged: true}, nil
 	}
 	local, err := b.readReplica(q.Shard)
 	if err != nil {
 		return listResponse{}, err
 	}
-	if checksum(local) == q.Sum {
-		return listResponse{Same: true}, nil
+	if checksum(local) == q.Checksum {
+		return listResponse{Unchanged: true}, nil
 	}
 	var a listResponse
 	var size uint64
@@ -88,11 +88,11 @@ func (b *Store) serveList(_ context.Context, q listRequest) (listResponse, error
 		}
 		n := local[key]
 		size += n.Cost()
-		c := wireEntry{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Why: []byte(n.Why), At: n.At.UnixMilli()}
+		c := wireEntry{Key: []byte(n.Key), Value: []byte(n.Value), By: []byte(n.By), Reason: []byte(n.Reason), At: n.At.UnixMilli()}
 		if !n.Until.IsZero() {
 			c.Until = n.Until.UnixMilli()
 		}
-		a.Notes = append(a.Notes, c)
+		a.Entries = append(a.Entries, c)
 	}
 	return a, nil
 }
@@ -119,7 +119,7 @@ func (b *Store) Run(ctx context.Context) {
 			lastCleanup = now
 			b.cleanUp(ctx)
 		}
-		if !b.Loaded() {
+		if !b.IsLoaded() {
 			timeutil.Sleep(ctx, initialPollInterval)
 			continue
 		}
@@ -135,11 +135,11 @@ func (b *Store) Run(ctx context.Context) {
 // no longer exist.
 func (b *Store) refresh(ctx context.Context) {
 	shards := b.o.Leaders.Shards()
-	known := map[uint16]bool{}
+	exists := map[uint16]bool{}
 	var queries sync.WaitGroup
 	for _, shard := range shards {
-		known[shard] = true
-		if !b.o.Replicas.Here(shard) {
+		exists[shard] = true
+		if !b.o.Replicas.HasReplica(shard) {
 			if !b.matchesLeader(shard) {
 				queries.Go(func() { b.fetch(ctx, shard) })
 			}
@@ -147,22 +147,22 @@ func (b *Store) refresh(ctx context.Context) {
 		}
 		isLeader := b.o.Leaders.Led(shard)
 		b.mu.Lock()
-		read := b.cacheLocked(shard).loaded
+		loaded := b.cacheLocked(shard).loaded
 		current := b.cacheLocked(shard).current
 		b.mu.Unlock()
 		// Once loaded, Apply keeps the cache current. A second load could miss an event that has been folded
 		// but not yet written.
-		if !read {
+		if !loaded {
 			end := b.beginLoad(shard)
 			all, err := b.readReplica(shard)
-			read = err == nil
-			if read {
+			loaded = err == nil
+			if loaded {
 				b.replaceEntries(shard, all)
 			}
 			end()
 		}
 		if isLeader {
-			b.markCurrent(shard, read && b.o.Leaders.Led(shard))
+			b.markCurrent(shard, loaded && b.o.Leaders.Led(shard))
 		} else if !current { // this replica may be behind
 			queries.Go(func() { b.fetch(ctx, shard) })
 		}
@@ -172,7 +172,7 @@ func (b *Store) refresh(ctx context.Context) {
 	defer b.mu.Unlock()
 	b.dropRestoredLocked(shards)
 	if len(shards) > 0 {
-		maps.DeleteFunc(b.shards, func(shard uint16, _ *shardCache) bool { return !known[shard] })
+		maps.DeleteFunc(b.shards, func(shard uint16, _ *shardCache) bool { return !exists[shard] })
 	}
 }
 
@@ -180,25 +180,25 @@ func (b *Store) refresh(ctx context.Context) {
 func (b *Store) fetch(ctx context.Context, shard uint16) {
 	defer b.beginLoad(shard)()
 	b.mu.Lock()
-	known := b.cacheLocked(shard).sum
+	cachedChecksum := b.cacheLocked(shard).checksum
 	b.mu.Unlock()
 	leader := b.o.Leaders.Leader(shard)
 	start := b.o.Clock.Now()
 	first, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	for _, node := range b.o.Members.Holders(shard) {
-		if node != leader && b.o.Replicas.Here(shard) {
+		if node != leader && b.o.Replicas.HasReplica(shard) {
 			continue // it may be further behind than this node
 		}
-		a, err := callNotes.Call(first, b.o.Members.Call, node, listRequest{Shard: shard, Sum: known, Paged: true})
+		a, err := callListEntries.Call(first, b.o.Members.Call, node, listRequest{Shard: shard, Checksum: cachedChecksum, Paged: true})
 		for err == nil && a.More {
 			err = b.fetchNextPage(ctx, node, shard, &a)
 		}
 		if err != nil {
 			continue
 		}
-		if !a.Same {
-			b.replaceEntries(shard, decodeEntries(a.Notes))
+		if !a.Unchanged {
+			b.replaceEntries(shard, decodeEntries(a.Entries))
 		}
 		if node == leader {
 			b.dropConfirmedWrites(shard, start)
@@ -210,13 +210,13 @@ func (b *Store) fetch(ctx context.Context, shard uint16) {
 
 // fetchNextPage appends the next page of a shard's entries to a. If they change between pages, the checksums
 // differ and the shard is fetched again.
-func (b *Store) fetchNextPage(ctx context.Context, node string, shard uint16, a *listResponse) error {
+func (b *Store) fetchNextPage(ctx context.Context, node string, shard uint16, response *listResponse) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	q := listRequest{Shard: shard, Paged: true, After: a.Notes[len(a.Notes)-1].Key}
-	next, err := callNotes.Call(ctx, b.o.Members.Call, node, q)
-	a.Notes = append(a.Notes, next.Notes...)
-	a.More = next.More
+	q := listRequest{Shard: shard, Paged: true, After: response.Entries[len(response.Entries)-1].Key}
+	next, err := callListEntries.Call(ctx, b.o.Members.Call, node, q)
+	response.Entries = append(response.Entries, next.Entries...)
+	response.More = next.More
 	return err
 }
 
@@ -233,7 +233,7 @@ func (b *Store) dropConfirmedWrites(shard uint16, polledAt time.Time) {
 	shards := b.o.Leaders.Shards()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for key, o := range b.own {
+	for key, o := range b.localWrites {
 		if at, _ := ownerShard(shards, key); at == shard && !o.committedAt.IsZero() && o.committedAt.Before(polledAt) {
 			b.dropLocalLocked(key)
 			b.signalChangeLocked()
@@ -245,7 +245,7 @@ func (b *Store) dropConfirmedWrites(shard uint16, polledAt time.Time) {
 func decodeEntries(list []wireEntry) map[string]state.Entry {
 	all := map[string]state.Entry{}
 	for _, c := range list {
-		n := state.Entry{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Why: string(c.Why), At: time.UnixMilli(c.At).UTC()}
+		n := state.Entry{Key: string(c.Key), Value: string(c.Value), By: string(c.By), Reason: string(c.Reason), At: time.UnixMilli(c.At).UTC()}
 		if c.Until != 0 {
 			n.Until = time.UnixMilli(c.Until).UTC()
 		}
@@ -260,14 +260,14 @@ func (b *Store) retryLocalWrites(ctx context.Context) {
 	now := b.o.Clock.Now()
 	var waiting []*localWrite
 	b.mu.Lock()
-	for key, o := range b.own {
-		o.followClock(now)
+	for key, o := range b.localWrites {
+		o.adjustToCorrectedClock(now)
 		newer, known := b.newestCommittedLocked(key)
 		if o.proposing {
 			continue
 		}
 		switch {
-		case o.Expired(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
+		case o.IsExpired(now), known && newer.At.After(o.At), !o.committedAt.IsZero() && now.Sub(o.committedAt) > cleanupInterval:
 			b.dropLocalLocked(key)
 			b.signalChangeLocked()
 		case o.committedAt.IsZero():
@@ -283,9 +283,9 @@ func (b *Store) retryLocalWrites(ctx context.Context) {
 	}
 }
 
-// followClock moves the times of a note back if it was written by a clock that has since been
+// adjustToCorrectedClock moves the times of a note back if it was written by a clock that has since been
 // corrected, so that it keeps its TTL.
-func (w *localWrite) followClock(now time.Time) {
+func (w *localWrite) adjustToCorrectedClock(now time.Time) {
 	ahead := w.At.Sub(now)
 	if w.proposing || ahead <= time.Minute {
 		return
@@ -312,14 +312,14 @@ func (b *Store) cleanUp(ctx context.Context) {
 		b.mu.Lock()
 		s := b.cacheLocked(shard)
 		for _, stored := range s.entries {
-			n := s.timeline.Note(stored)
+			n := s.timeline.ConvertEntry(stored)
 			at, _ := ownerShard(shards, n.Key)
 			if len(expired)+len(misplaced) >= maxCleanupBatch {
 				continue
 			}
 			switch {
-			case n.Expired(now):
-				if stored.Expired(s.timeline.Stamp(now)) { // the state checks this, by its timestamps
+			case n.IsExpired(now):
+				if stored.IsExpired(s.timeline.ToStamp(now)) { // the state checks this, by its timestamps
 					expired = append(expired, stored)
 				}
 			case at != shard && !strings.HasPrefix(n.Key, state.TimelinePrefix):
@@ -327,7 +327,7 @@ func (b *Store) cleanUp(ctx context.Context) {
 			}
 		}
 		b.mu.Unlock()
-		if b.o.Clock.Trusted() {
+		if b.o.Clock.IsTrusted() {
 			for _, n := range expired {
 				b.proposeDelete(ctx, shard, &event.EntryDeleted{Key: n.Key, Until: n.Until})
 			}
@@ -345,7 +345,7 @@ func (b *Store) moveToOwner(ctx context.Context, shard uint16, n state.Entry) {
 	b.mu.Unlock()
 	moved := newest != n
 	if !moved {
-		moved = b.propose(ctx, &localWrite{Entry: n, moves: true}) == nil
+		moved = b.propose(ctx, &localWrite{Entry: n, isMove: true}) == nil
 	}
 	if moved {
 		b.proposeDelete(ctx, shard, &event.EntryDeleted{Key: n.Key})
@@ -354,8 +354,8 @@ func (b *Store) moveToOwner(ctx context.Context, shard uint16, n state.Entry) {
 
 // proposeDelete tries once to delete an entry. On failure, tidy finds it again.
 func (b *Store) proposeDelete(ctx context.Context, shard uint16, e *event.EntryDeleted) {
-	g := event.Group{ID: b.o.Draw(shard), Events: []event.Event{e}}
-	if b.o.Known(g) == nil {
+	g := event.Group{ID: b.o.NewID(shard), Events: []event.Event{e}}
+	if b.o.CheckFormatVersion(g) == nil {
 		b.o.Shards.Propose(ctx, shard, g)
 	}
 }

@@ -36,30 +36,30 @@ func (a *arrivals) add(row state.DueRow) bool {
 }
 
 // take returns the messages added since the last call, and reuses into as the next buffer.
-func (a *arrivals) take(into []state.DueRow) []state.DueRow {
+func (a *arrivals) take(buffer []state.DueRow) []state.DueRow {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	rows := a.rows
-	a.rows = into[:0]
+	a.rows = buffer[:0]
 	return rows
 }
 
-// Arrived returns a channel that is signaled when Arrivals may have new messages. It must have only one
+// ArrivalSignal returns a channel that is signaled when TakeArrivals may have new messages. It must have only one
 // reader.
-func (l *Leader) Arrived() <-chan struct{} { return l.arrivals.signal }
+func (l *Leader) ArrivalSignal() <-chan struct{} { return l.arrivals.signal }
 
-// Arrivals returns the due index rows of the messages accepted since the last call. They are already
+// TakeArrivals returns the due index rows of the messages accepted since the last call. They are already
 // committed, and may have completed. Under heavy load some are omitted and must be found in the due index.
 // into, the result of an earlier call, is reused as a buffer.
-func (l *Leader) Arrivals(into []state.DueRow) []state.DueRow { return l.arrivals.take(into) }
+func (l *Leader) TakeArrivals(buffer []state.DueRow) []state.DueRow { return l.arrivals.take(buffer) }
 
-// Offer adds messages that were withheld on arrival to Arrivals. It also wakes the delivery scheduler to scan
+// Offer adds messages that were withheld on arrival to TakeArrivals. It also wakes the delivery scheduler to scan
 // for other mail that can now be sent.
 func (l *Leader) Offer(ids []mail.MessageID) {
 	now := l.Now()
 	for _, id := range ids {
-		m, open := l.Message(id)
-		if !open || m.Attempts > 0 {
+		m, queued := l.Message(id)
+		if !queued || m.Attempts > 0 {
 			continue
 		}
 		if report := m.Accepted.JournalReport; report != "" {

@@ -29,26 +29,26 @@ type AttemptRef struct {
 // AttemptsResponse is the response of the running process. Known has one item per attempt if the boot IDs match, and is
 // otherwise empty.
 type AttemptsResponse struct {
-	Boot  uint64          `json:"boot"`
-	Known []AttemptStatus `json:"known"`
+	Boot     uint64          `json:"boot"`
+	Statuses []AttemptStatus `json:"known"`
 }
 
-// Reply returns the status of the attempts in a new leader's request. boot is this process's boot ID. Attempts
+// Respond returns the status of the attempts in a new leader's request. boot is this process's boot ID. Attempts
 // reported as AttemptUnsent are revoked.
-func (t *AttemptTable) Reply(boot uint64, q AttemptsRequest) AttemptsResponse {
+func (t *AttemptTable) Respond(boot uint64, q AttemptsRequest) AttemptsResponse {
 	a := AttemptsResponse{Boot: boot}
 	if q.Boot != boot {
 		return a
 	}
-	for _, named := range q.Attempts {
-		a.Known = append(a.Known, t.Query(AttemptKey(named)))
+	for _, ref := range q.Attempts {
+		a.Statuses = append(a.Statuses, t.StatusForNewLeader(AttemptKey(ref)))
 	}
 	return a
 }
 
 // queryAttemptStatuses asks a process on another node for the status of its attempts. known is nil if the process has
 // exited; responded is false if the RPC failed.
-func queryAttemptStatuses(ctx context.Context, f rpc.CallFunc, p event.Process, q AttemptsRequest) (known []AttemptStatus, responded bool) {
+func queryAttemptStatuses(ctx context.Context, f rpc.CallFunc, p event.Process, q AttemptsRequest) (statuses []AttemptStatus, responded bool) {
 	a, err := AttemptsRPC.Call(ctx, f, p.Node, q)
 	if err != nil {
 		return nil, false
@@ -58,8 +58,8 @@ func queryAttemptStatuses(ctx context.Context, f rpc.CallFunc, p event.Process, 
 
 // statusesFor returns the attempt statuses for a request, or nil if the response came from another process.
 func (a AttemptsResponse) statusesFor(q AttemptsRequest) []AttemptStatus {
-	if a.Boot != q.Boot || len(a.Known) != len(q.Attempts) {
+	if a.Boot != q.Boot || len(a.Statuses) != len(q.Attempts) {
 		return nil
 	}
-	return a.Known
+	return a.Statuses
 }

@@ -34,48 +34,48 @@ type AttemptKey struct {
 
 // AttemptTable holds the claimed, unresolved attempts of one process. It is safe for concurrent use.
 type AttemptTable struct {
-	mu   sync.Mutex
-	open map[AttemptKey]*attemptState
+	mu       sync.Mutex
+	attempts map[AttemptKey]*attemptState
 }
 
 // attemptState is the state of one attempt.
 type attemptState struct {
-	left    []uint32 // recipients without a recorded outcome
-	dots    int      // final dots that may have been sent, one per host tried
-	revoked bool     // a new leader was told that no dot was sent
-	lost    bool     // the outcome was not recorded and will not be retried
+	unresolved []uint32 // recipients without a recorded outcome
+	dotsSent   int      // final dots that may have been sent, one per host tried
+	revoked    bool     // a new leader was told that no dot was sent
+	lost       bool     // the outcome was not recorded and will not be retried
 }
 
 // NewAttemptTable returns an empty table.
-func NewAttemptTable() *AttemptTable { return &AttemptTable{open: map[AttemptKey]*attemptState{}} }
+func NewAttemptTable() *AttemptTable { return &AttemptTable{attempts: map[AttemptKey]*attemptState{}} }
 
 // Begin adds an attempt whose claim is committed.
 func (t *AttemptTable) Begin(k AttemptKey, recipients []uint32) {
-	left := slices.Clone(recipients)
+	unresolved := slices.Clone(recipients)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.open[k] = &attemptState{left: left}
+	t.attempts[k] = &attemptState{unresolved: unresolved}
 }
 
-// Send records that the final dot is about to be sent. It returns false if the dot must not be sent, because
+// RecordFinalDot records that the final dot is about to be sent. It returns false if the dot must not be sent, because
 // the attempt is unknown or has been revoked.
-func (t *AttemptTable) Send(k AttemptKey) bool {
+func (t *AttemptTable) RecordFinalDot(k AttemptKey) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.open[k]
+	e := t.attempts[k]
 	if e == nil || e.revoked {
 		return false
 	}
-	e.dots++
+	e.dotsSent++
 	return true
 }
 
-// UndoSend undoes one Send whose dot was not sent after all. Dots sent to earlier hosts still count.
-func (t *AttemptTable) UndoSend(k AttemptKey) {
+// UndoFinalDot undoes one RecordFinalDot whose dot was not sent after all. Dots sent to earlier hosts still count.
+func (t *AttemptTable) UndoFinalDot(k AttemptKey) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if e := t.open[k]; e != nil && e.dots > 0 {
-		e.dots--
+	if e := t.attempts[k]; e != nil && e.dotsSent > 0 {
+		e.dotsSent--
 	}
 }
 
@@ -83,13 +83,13 @@ func (t *AttemptTable) UndoSend(k AttemptKey) {
 func (t *AttemptTable) End(k AttemptKey, recipients []uint32) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.open[k]
+	e := t.attempts[k]
 	if e == nil {
 		return
 	}
-	e.left = slices.DeleteFunc(e.left, func(n uint32) bool { return slices.Contains(recipients, n) })
-	if len(e.left) == 0 {
-		delete(t.open, k)
+	e.unresolved = slices.DeleteFunc(e.unresolved, func(n uint32) bool { return slices.Contains(recipients, n) })
+	if len(e.unresolved) == 0 {
+		delete(t.attempts, k)
 	}
 }
 
@@ -97,14 +97,14 @@ func (t *AttemptTable) End(k AttemptKey, recipients []uint32) {
 func (t *AttemptTable) MarkLost(k AttemptKey) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.open[k]
+	e := t.attempts[k]
 	if e == nil {
 		return
 	}
-	if e.dots > 0 {
+	if e.dotsSent > 0 {
 		e.lost = true
 	} else {
-		delete(t.open, k)
+		delete(t.attempts, k)
 	}
 }
 
@@ -112,22 +112,22 @@ func (t *AttemptTable) MarkLost(k AttemptKey) {
 func (t *AttemptTable) Has(k AttemptKey) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.open[k]
+	e := t.attempts[k]
 	return e != nil && !e.lost
 }
 
-// Query returns an attempt's status for a new leader. If that is AttemptUnsent, it revokes the attempt so that Send
+// StatusForNewLeader returns an attempt's status for a new leader. If that is AttemptUnsent, it revokes the attempt so that RecordFinalDot
 // fails.
-func (t *AttemptTable) Query(k AttemptKey) AttemptStatus {
+func (t *AttemptTable) StatusForNewLeader(k AttemptKey) AttemptStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	e := t.open[k]
+	e := t.attempts[k]
 	switch {
 	case e == nil:
 		return AttemptUnsent
 	case e.lost:
 		return AttemptLost
-	case e.dots > 0:
+	case e.dotsSent > 0:
 		return AttemptAwaitingOutcome
 	}
 	e.revoked = true
@@ -138,5 +138,5 @@ func (t *AttemptTable) Query(k AttemptKey) AttemptStatus {
 func (t *AttemptTable) Len() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.open)
+	return len(t.attempts)
 }

@@ -51,7 +51,7 @@ func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32, d event.Dele
 	if !l.hasLease() {
 		return nil, ErrLeadershipLost
 	}
-	if l.withheld(id) {
+	if l.isWithheld(id) {
 		return nil, ErrStale
 	}
 	return l.startClaim(id, recipients, d)
@@ -61,25 +61,25 @@ func (l *Leader) BeginClaim(id mail.MessageID, recipients []uint32, d event.Dele
 type PendingClaim struct {
 	claim Claim
 	// decided is set by whichever happens first: the caller gives up, or is granted the attempt.
-	decided atomic.Bool
-	settled chan batch.Verdict
-	// settledAt is the time of the verdict in Unix nanoseconds, or 0 before it.
-	settledAt atomic.Int64
-	// more is true if other recipients of the message are pending.
-	more bool
-	// known is true once err holds the result of Wait.
-	known bool
-	err   error
+	decided   atomic.Bool
+	verdictCh chan batch.Verdict
+	// verdictAtNanos is the time of the verdict in Unix nanoseconds, or 0 before it.
+	verdictAtNanos atomic.Int64
+	// hasOtherPending is true if other recipients of the message are pending.
+	hasOtherPending bool
+	// hasResult is true once err holds the result of Wait.
+	hasResult bool
+	err       error
 }
 
 // Wait blocks until the claim is committed, ctx ends or limit passes (0 means no limit). On success a quorum
 // has the claim on stable storage and this node has applied it. It can also return the errors of BeginClaim. If the
 // caller gives up, the recipients are returned to the queue as soon as the claim commits. Later calls return
 // the same result.
-func (c *PendingClaim) Wait(ctx context.Context, limit time.Duration) (Claim, error) {
-	if !c.known {
-		c.err = c.awaitVerdict(ctx, limit)
-		c.known = true
+func (c *PendingClaim) Wait(ctx context.Context, timeout time.Duration) (Claim, error) {
+	if !c.hasResult {
+		c.err = c.awaitVerdict(ctx, timeout)
+		c.hasResult = true
 	}
 	if c.err != nil {
 		return Claim{}, c.err
@@ -87,40 +87,40 @@ func (c *PendingClaim) Wait(ctx context.Context, limit time.Duration) (Claim, er
 	return c.claim, nil
 }
 
-// SettledAt returns when the claim was committed or refused, which may be long before Wait is called. It
+// VerdictTime returns when the claim was committed or refused, which may be long before Wait is called. It
 // returns the zero time if that has not happened.
-func (c *PendingClaim) SettledAt() time.Time {
-	if at := c.settledAt.Load(); at != 0 {
+func (c *PendingClaim) VerdictTime() time.Time {
+	if at := c.verdictAtNanos.Load(); at != 0 {
 		return time.Unix(0, at)
 	}
 	return time.Time{}
 }
 
 // awaitVerdict waits for the claim's verdict, or abandons the claim when ctx ends or limit passes.
-func (c *PendingClaim) awaitVerdict(ctx context.Context, limit time.Duration) error {
+func (c *PendingClaim) awaitVerdict(ctx context.Context, timeout time.Duration) error {
 	select {
-	case v := <-c.settled:
+	case v := <-c.verdictCh:
 		return claimError(v)
 	default:
 	}
-	var late <-chan time.Time
-	if limit > 0 {
-		timer := time.NewTimer(limit)
+	var timedOut <-chan time.Time
+	if timeout > 0 {
+		timer := time.NewTimer(timeout)
 		defer timer.Stop()
-		late = timer.C
+		timedOut = timer.C
 	}
 	cause := context.DeadlineExceeded
 	select {
-	case v := <-c.settled:
+	case v := <-c.verdictCh:
 		return claimError(v)
 	case <-ctx.Done():
 		cause = ctx.Err()
-	case <-late:
+	case <-timedOut:
 	}
 	if c.decided.CompareAndSwap(false, true) {
 		return fmt.Errorf("cannot start delivering %s: the queue could not record the attempt: %w", c.claim.ID, cause)
 	}
-	return claimError(<-c.settled)
+	return claimError(<-c.verdictCh)
 }
 
 // claimError converts the verdict on a claim to nil, ErrStale or ErrLeadershipLost.
@@ -138,19 +138,19 @@ func claimError(v batch.Verdict) error {
 
 // startClaim numbers a claim and passes it to the log writer, which calls finishClaim with the verdict.
 func (l *Leader) startClaim(id mail.MessageID, recipients []uint32, d event.Delegation) (*PendingClaim, error) {
-	c := &PendingClaim{settled: make(chan batch.Verdict, 1)}
+	c := &PendingClaim{verdictCh: make(chan batch.Verdict, 1)}
 	c.claim = Claim{ID: id, Recipients: slices.Clone(recipients)}
-	free := func() (f state.Claimable, ok bool) {
+	loadClaimable := func() (f state.Claimable, ok bool) {
 		l.view(func(r state.Reader) { f, ok = state.LoadClaimable(r, id, recipients) })
 		return f, ok
 	}
-	entered, err := l.overlay.enter(id, recipients, free, func(f state.Claimable, number uint32) error {
+	entered, err := l.proposedClaims.propose(id, recipients, loadClaimable, func(f state.Claimable, number uint32) error {
 		c.claim.Number = number
-		c.more = f.More
+		c.hasOtherPending = f.HasOtherPending
 		claimed := &event.Claimed{Number: number, Recipients: c.claim.Recipients, By: l.opt.Self, Delegation: d}
-		return l.log.Enqueue(batch.PendingGroup{
-			Group:   event.Downgrade(l.opt.Level(), event.Group{ID: id, Events: []event.Event{claimed}}),
-			Settled: func(v batch.Verdict) { l.finishClaim(c, v) },
+		return l.writer.Enqueue(batch.PendingGroup{
+			Group:     event.Downgrade(l.opt.FormatVersion(), event.Group{ID: id, Events: []event.Event{claimed}}),
+			OnVerdict: func(v batch.Verdict) { l.finishClaim(c, v) },
 		})
 	})
 	switch {
@@ -170,49 +170,49 @@ func (l *Leader) finishClaim(c *PendingClaim, v batch.Verdict) {
 	if wanted {
 		l.opt.Attempts.Begin(c.claim.Key(), c.claim.Recipients)
 	}
-	l.overlay.leave(c.claim.ID, c.claim.Recipients)
+	l.proposedClaims.remove(c.claim.ID, c.claim.Recipients)
 	if applied {
 		l.opt.Counters.Claims.Add(l.ctx, 1)
 	}
 	if applied && !wanted {
 		l.returnClaim(c.claim, "its claimant went away")
 	}
-	if !applied || c.more {
+	if !applied || c.hasOtherPending {
 		l.Wake() // the message is visible in the due index again
 	}
-	c.settledAt.Store(time.Now().UnixNano())
-	c.settled <- v
+	c.verdictAtNanos.Store(time.Now().UnixNano())
+	c.verdictCh <- v
 }
 
 // returnClaim proposes to make the recipients of an unused claim pending again.
 func (l *Leader) returnClaim(c Claim, cause string) {
-	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: cause}
-	l.log.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
+	returned := &event.Returned{Number: c.Number, Recipients: c.Recipients, Reason: cause}
+	l.writer.Add(event.Group{ID: c.ID, Events: []event.Event{returned}}, func(batch.Verdict) {})
 }
 
-// MaySend is the fencing check immediately before the final dot. It returns nil if the claim is current for
+// CheckFence is the fencing check immediately before the final dot. It returns nil if the claim is current for
 // all its recipients, the message is not held, its client was not told to retry, and the lease is valid. From
 // then on this process tells any new leader that the dot may have been sent. Otherwise it returns ErrStale or
 // ErrLeadershipLost. If the server rejected some recipients, pass only the others.
-func (l *Leader) MaySend(c Claim) error {
-	if l.opt.Unsettled.Has(c.ID) || !l.claimIsCurrent(c) {
+func (l *Leader) CheckFence(c Claim) error {
+	if l.opt.Withheld.Has(c.ID) || !l.isClaimCurrent(c) {
 		return ErrStale
 	}
-	if !l.opt.Attempts.Send(c.Key()) {
+	if !l.opt.Attempts.RecordFinalDot(c.Key()) {
 		return ErrStale
 	}
-	// The lease is checked last. A new leader that asked this process before Send was told
+	// The lease is checked last. A new leader that asked this process before RecordFinalDot was told
 	// "not sent", and the attempt is revoked; one that asks later is told "sent".
 	if !l.hasLease() {
-		l.opt.Attempts.UndoSend(c.Key())
+		l.opt.Attempts.UndoFinalDot(c.Key())
 		return ErrLeadershipLost
 	}
 	return nil
 }
 
-// claimIsCurrent reports whether, in the latest state, the claim is the current attempt of all its recipients
+// isClaimCurrent reports whether, in the latest state, the claim is the current attempt of all its recipients
 // and the message is neither held nor suspended.
-func (l *Leader) claimIsCurrent(c Claim) bool {
+func (l *Leader) isClaimCurrent(c Claim) bool {
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	return len(c.Recipients) > 0 && state.IsCurrentAttempt(v, c.ID, c.Number, c.Recipients)

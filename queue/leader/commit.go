@@ -23,9 +23,9 @@ import (
 var ErrTooNew = fmt.Errorf("%w: the cluster's format version does not support this operation yet; upgrade every node, then finish the upgrade with 'quorumta cluster upgrade finish'", batch.ErrNotProposed)
 
 // CheckFormatVersion returns ErrTooNew if an event in the group needs a format version above level.
-func CheckFormatVersion(level int, g event.Group) error {
+func CheckFormatVersion(formatVersion int, g event.Group) error {
 	for _, ev := range g.Events {
-		if event.RequiredVersion(ev) > level {
+		if event.RequiredVersion(ev) > formatVersion {
 			return ErrTooNew
 		}
 	}
@@ -40,8 +40,8 @@ func (l *Leader) Propose(ctx context.Context, groups []event.Group) []batch.Verd
 	for i, g := range groups {
 		waiting[i] = l.enqueue(ctx, g)
 	}
-	for i, settled := range waiting {
-		all[i] = awaitVerdict(ctx, settled)
+	for i, verdictCh := range waiting {
+		all[i] = awaitVerdict(ctx, verdictCh)
 	}
 	return all
 }
@@ -53,44 +53,44 @@ func (l *Leader) ProposeOne(ctx context.Context, g event.Group) batch.Verdict {
 
 // enqueue passes a group to the log writer and returns the channel that will receive its verdict.
 func (l *Leader) enqueue(ctx context.Context, g event.Group) <-chan batch.Verdict {
-	settled := make(chan batch.Verdict, 1)
-	level := l.opt.Level()
-	if err := CheckFormatVersion(level, g); err != nil {
-		settled <- batch.Verdict{Err: err}
-		return settled
+	verdictCh := make(chan batch.Verdict, 1)
+	formatVersion := l.opt.FormatVersion()
+	if err := CheckFormatVersion(formatVersion, g); err != nil {
+		verdictCh <- batch.Verdict{Err: err}
+		return verdictCh
 	}
-	if l.opt.Exclusive != nil && slices.ContainsFunc(g.Events, stopsDelivery) {
-		if err := l.opt.Exclusive(ctx, l.shard, l.term); err != nil {
-			settled <- batch.Verdict{Err: fmt.Errorf("%w: %w", batch.ErrNoLeader, err)}
-			return settled
+	if l.opt.AwaitExclusive != nil && slices.ContainsFunc(g.Events, stopsDelivery) {
+		if err := l.opt.AwaitExclusive(ctx, l.shard, l.term); err != nil {
+			verdictCh <- batch.Verdict{Err: fmt.Errorf("%w: %w", batch.ErrNoLeader, err)}
+			return verdictCh
 		}
 	}
-	if l.retriesScheduled(g) {
-		settled <- batch.Verdict{Result: state.Stale}
-		return settled
+	if l.isRetryOfScheduled(g) {
+		verdictCh <- batch.Verdict{Result: state.Stale}
+		return verdictCh
 	}
-	g, err := l.encrypt(level, g)
+	g, err := l.encrypt(formatVersion, g)
 	if err != nil {
-		settled <- batch.Verdict{Err: err}
-		return settled
+		verdictCh <- batch.Verdict{Err: err}
+		return verdictCh
 	}
 	w := batch.PendingGroup{
-		Group: event.Downgrade(level, l.adaptToImport(g)), Settled: func(v batch.Verdict) { settled <- v }, Span: trace.SpanContextFromContext(ctx),
+		Group: event.Downgrade(formatVersion, l.adaptToImport(g)), OnVerdict: func(v batch.Verdict) { verdictCh <- v }, Span: trace.SpanContextFromContext(ctx),
 	}
 	if l.opt.Admits != nil && !l.opt.Admits(w.Group) {
-		settled <- batch.Verdict{Result: state.Malformed}
-		return settled
+		verdictCh <- batch.Verdict{Result: state.Malformed}
+		return verdictCh
 	}
 	if l.opt.Zones != nil {
 		if first := l.findOriginal(w.Group); first != "" {
 			l.enqueueResubmission(w, first)
-			return settled
+			return verdictCh
 		}
 	}
-	if err := l.log.Enqueue(w); err != nil {
-		settled <- batch.Verdict{Err: err}
+	if err := l.writer.Enqueue(w); err != nil {
+		verdictCh <- batch.Verdict{Err: err}
 	}
-	return settled
+	return verdictCh
 }
 
 // stopsDelivery reports whether an event promises that mail is not sent. An earlier leader whose lease is
@@ -104,9 +104,9 @@ func stopsDelivery(ev event.Event) bool {
 }
 
 // awaitVerdict returns the verdict from settled, or one with an error if ctx ends first.
-func awaitVerdict(ctx context.Context, settled <-chan batch.Verdict) batch.Verdict {
+func awaitVerdict(ctx context.Context, verdictCh <-chan batch.Verdict) batch.Verdict {
 	select {
-	case v := <-settled:
+	case v := <-verdictCh:
 		return v
 	case <-ctx.Done():
 		return batch.Verdict{Err: fmt.Errorf("stopped waiting for the shard to commit the change: %w", ctx.Err())}
@@ -123,16 +123,16 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 		}
 	}
 	entry := event.Entry{Term: l.term, Groups: make([]event.Group, len(groups))}
-	stamp, timeline := l.stamp()
-	at := timeline.Wall(stamp)
-	if l.opt.Level() >= event.TotalsVersion {
+	stamp, timeline := l.nextTimestamp()
+	at := timeline.ToWall(stamp)
+	if l.opt.FormatVersion() >= event.TotalsVersion {
 		entry.Wall = at
 	}
 	for i, w := range groups {
-		entry.Groups[i] = timeline.Group(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
-		l.retried.recordProposal(w.Group, l.opt.Clock.Now())
+		entry.Groups[i] = timeline.StampGroup(w.Group, stamp, l.releaseTime(w.Group, at, timeline))
+		l.retries.recordProposal(w.Group, l.opt.Clock.Now())
 	}
-	ctx, cancel := context.WithTimeout(tracing.WithBatch(l.ctx, sampledSpans(groups)), l.opt.SubmitWait)
+	ctx, cancel := context.WithTimeout(tracing.WithBatch(l.ctx, sampledSpans(groups)), l.opt.SubmitTimeout)
 	results, err := l.opt.Shards.Commit(ctx, l.shard, l.term, event.Encode(entry))
 	cancel()
 	if err == nil && len(results) != len(groups) {
@@ -151,12 +151,12 @@ func (l *Leader) commit(groups []batch.PendingGroup) {
 				zoneWaiters = append(zoneWaiters, zoneWaiter{w, v, at})
 				continue
 			}
-			l.zoneWaits.leave(w.Group.ID)
+			l.zoneWaits.remove(w.Group.ID)
 		}
 		if err == nil {
 			due = l.announceArrivals(w.Group, at) || due
 		}
-		w.Settled(v)
+		w.OnVerdict(v)
 	}
 	l.awaitZones(zoneWaiters)
 	if due {
@@ -192,7 +192,7 @@ func sampledSpans(groups []batch.PendingGroup) []trace.SpanContext {
 	return slices.CompactFunc(append(messages, others...), trace.SpanContext.Equal)
 }
 
-// announceArrivals adds the group's new messages, accepted at the given time, to Arrivals. It reports whether
+// announceArrivals adds the group's new messages, accepted at the given time, to TakeArrivals. It reports whether
 // the group may have added other rows to the due index.
 func (l *Leader) announceArrivals(g event.Group, at time.Time) (others bool) {
 	for _, ev := range g.Events {
@@ -230,10 +230,10 @@ func (l *Leader) logApplied(g event.Group, r state.Result) {
 		switch ev := ev.(type) {
 		case *event.InDoubt:
 			recipients := l.recipientsInDoubt(g.ID, ev)
-			l.opt.Counters.Doubted.Add(l.ctx, int64(len(recipients)))
+			l.opt.Counters.InDoubt.Add(l.ctx, int64(len(recipients)))
 			log().Warn("in doubt", "recipients", recipients, "attempt", ev.Number, "claimed_by", ev.By.Node, "term", ev.Term, "held", ev.Hold)
 		case *event.Held:
-			log().Info("held", "by", ev.By, "why", ev.Why)
+			log().Info("held", "by", ev.By, "why", ev.Reason)
 			l.quarantine.add(g.ID, ev.By)
 		case *event.Released:
 			log().Info("released", "by", ev.By)
@@ -241,21 +241,21 @@ func (l *Leader) logApplied(g event.Group, r state.Result) {
 			log().Info("resumed", "by", ev.By)
 		case *event.EntrySet:
 			if ev.By != "" {
-				log().Info("noted", "key", ev.Key, "value", ev.Value, "until", ev.Until, "by", ev.By, "why", ev.Why)
+				log().Info("noted", "key", ev.Key, "value", ev.Value, "until", ev.Until, "by", ev.By, "why", ev.Reason)
 			}
 		case *event.EntryDeleted:
 			if ev.By != "" {
-				log().Info("unnoted", "key", ev.Key, "by", ev.By, "why", ev.Why)
+				log().Info("unnoted", "key", ev.Key, "by", ev.By, "why", ev.Reason)
 			}
 		case *event.Retried:
 			log().Info("retried", "by", ev.By)
-			l.retried.add(g.ID)
+			l.retries.add(g.ID)
 		case *event.Rerouted: // its recipients may be waiting for the old next hop
-			l.retried.add(g.ID)
+			l.retries.add(g.ID)
 		case *event.Removed:
-			log().Info("removed", "by", ev.By, "why", ev.Why)
+			log().Info("removed", "by", ev.By, "why", ev.Reason)
 		case *event.Edited:
-			log().Info("edited", "dropped", len(ev.Drop), "added", len(ev.Add), "by", ev.By, "why", ev.Why)
+			log().Info("edited", "dropped", len(ev.Drop), "added", len(ev.Add), "by", ev.By, "why", ev.Reason)
 		case *event.Swept:
 			log().Info("swept", "uploads", ev.IDs)
 		case *event.Pruned:
@@ -264,16 +264,16 @@ func (l *Leader) logApplied(g event.Group, r state.Result) {
 	}
 }
 
-// recipientsInDoubt returns the recipients of an applied Doubted event. With Recalled they are determined when
+// recipientsInDoubt returns the recipients of an applied InDoubt event. With Recalled they are determined when
 // the event is applied, so they are read from the history.
 func (l *Leader) recipientsInDoubt(id mail.MessageID, e *event.InDoubt) (recipients []uint32) {
-	if !e.Recalled {
+	if !e.Withdrawn {
 		return e.Recipients
 	}
 	l.view(func(r state.Reader) {
 		history, _ := state.History(r, id)
 		for _, record := range history {
-			if e, ok := record.Event.(*event.InDoubt); ok && e.Recalled {
+			if e, ok := record.Event.(*event.InDoubt); ok && e.Withdrawn {
 				recipients = e.Recipients
 			}
 		}

@@ -44,33 +44,33 @@ type partRef struct {
 	N  uint32         `json:"n"`
 }
 
-// Content loads a queued message and returns a reader for its content, as Open does, and the content's size.
+// Content loads a queued message and returns a reader for its content, as OpenContent does, and the content's size.
 func (l *Leader) Content(id mail.MessageID) (io.ReadCloser, int64, error) {
 	m, ok := l.Message(id)
 	if !ok {
 		return nil, 0, fmt.Errorf("%w: %s", ErrNotFound, id)
 	}
-	r, err := l.Open(&m.Accepted)
+	r, err := l.OpenContent(&m.Accepted)
 	return r, m.Accepted.Size, err
 }
 
-// Open returns a reader for the content of a queued message. The digest is verified before the first byte of a
+// OpenContent returns a reader for the content of a queued message. The digest is verified before the first byte of a
 // single-part message is returned, and otherwise before the last part. After a read error the final dot must
 // not be sent.
 //
 // Missing or corrupt content is fetched from another replica. If none has an intact copy, the message is held,
 // never bounced, and the error is ErrDamaged (PROTOCOL 13). After ErrLocalCopyDamaged, the next attempt reads the
 // intact copy. After encryption.ErrNoKey the message is intact, and must wait.
-func (l *Leader) Open(a *event.Accepted) (io.ReadCloser, error) {
-	if a.Encrypted() {
+func (l *Leader) OpenContent(a *event.Accepted) (io.ReadCloser, error) {
+	if a.IsEncrypted() {
 		return l.openEncrypted(a)
 	}
 	if a.Parts > 0 {
 		repair := func(partSums []content.Sum) ([]byte, error) { return l.repairLastPart(a, partSums) }
-		return l.opt.Digests.Reader(a.Parts, a.Digest, l.partLoader(a), repair), nil
+		return l.opt.Digests.NewReader(a.Parts, a.Digest, l.partLoader(a), repair), nil
 	}
-	whole := func(b []byte) bool { return l.opt.Digests.Match(b, a.Digest) }
-	b, ok := l.readPart(partRef{a.ID, 0}, whole)
+	matchesDigest := func(b []byte) bool { return l.opt.Digests.Matches(b, a.Digest) }
+	b, ok := l.readPart(partRef{a.ID, 0}, matchesDigest)
 	if !ok {
 		return nil, l.holdDamaged(a)
 	}
@@ -80,7 +80,7 @@ func (l *Leader) Open(a *event.Accepted) (io.ReadCloser, error) {
 // partLoader returns a function that loads one part of the message at a time, so that no store snapshot stays
 // open while a slow host receives it.
 func (l *Leader) partLoader(a *event.Accepted) func(uint32) ([]byte, error) {
-	source := l.intact.nodeFor(a.ID)
+	source := l.intactCopies.nodeFor(a.ID)
 	return func(n uint32) ([]byte, error) {
 		p := partRef{a.ID, n}
 		if source != "" {
@@ -105,7 +105,7 @@ func (l *Leader) repairLastPart(a *event.Accepted, partSums []content.Sum) ([]by
 		if !ok {
 			continue
 		}
-		l.intact.set(a.ID, node)
+		l.intactCopies.set(a.ID, node)
 		if slices.Equal(sums[:len(partSums)], partSums) {
 			return last, nil
 		}
@@ -146,7 +146,7 @@ func (l *Leader) readPart(p partRef, valid func([]byte) bool) ([]byte, bool) {
 	if found && valid(b) {
 		return b, true
 	}
-	if _, open := l.Message(p.ID); !open {
+	if _, queued := l.Message(p.ID); !queued {
 		return nil, false
 	}
 	b, found, stored := l.readStoredPart(p)
@@ -215,15 +215,15 @@ func ServeContent(view func(shard uint16, f func(state.Reader)) error, request [
 // holdDamaged holds a message whose content is unreadable and returns ErrDamaged, or returns ErrNotFound if it
 // has completed.
 func (l *Leader) holdDamaged(a *event.Accepted) error {
-	if _, open := l.Message(a.ID); !open {
+	if _, queued := l.Message(a.ID); !queued {
 		return fmt.Errorf("%w: %s has already left the queue", ErrNotFound, a.ID)
 	}
-	if l.IsFollower() { // only the leader's replica is known to be complete
+	if l.IsReadOnly() { // only the leader's replica is known to be complete
 		return fmt.Errorf("message %s: %w", a.ID, ErrLocalCopyDamaged)
 	}
 	l.opt.Counters.Damaged.Add(l.ctx, 1)
 	l.opt.Log.Error("message content is corrupt on every reachable replica; the message has been put on hold", "id", a.ID)
-	held := &event.Held{By: "quorumta", Why: "the stored content is damaged"}
-	l.log.Add(event.Group{ID: a.ID, Events: []event.Event{held}}, func(batch.Verdict) {})
+	held := &event.Held{By: "quorumta", Reason: "the stored content is damaged"}
+	l.writer.Add(event.Group{ID: a.ID, Events: []event.Event{held}}, func(batch.Verdict) {})
 	return fmt.Errorf("message %s: %w", a.ID, ErrDamaged)
 }

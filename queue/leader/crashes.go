@@ -37,7 +37,7 @@ const (
 
 // Suspicion returns how strongly m is suspected of causing crashes. For ordinary mail it reads nothing.
 func (l *Leader) Suspicion(m *state.Message) Suspicion {
-	interrupted := func(r state.Recipient) bool { return r.Doubts > 0 || r.Error == event.ErrorInternal }
+	interrupted := func(r state.Recipient) bool { return r.InDoubtCount > 0 || r.Error == event.ErrorInternal }
 	if !slices.ContainsFunc(m.Recipients, interrupted) {
 		return NotSuspect
 	}
@@ -54,7 +54,7 @@ func (l *Leader) Suspicion(m *state.Message) Suspicion {
 // without a claim in its own name. The recipients must be pending when the events are applied, so an event that
 // ends their claim must come first in the same group.
 func (l *Leader) CrashEvents(id mail.MessageID, recipients []uint32, p event.Process) []event.Event {
-	due, hold := l.judgeCrash(id, p)
+	due, hold := l.crashPenalty(id, p)
 	attempt := event.Attempt{Node: p.Node, Reply: mail.Reply{Text: fmt.Sprintf(crashReason, p.Boot)}}
 	events := []event.Event{&event.Deferred{Recipients: recipients, Attempt: attempt, Error: event.ErrorInternal, Due: due}}
 	if hold != nil {
@@ -63,7 +63,7 @@ func (l *Leader) CrashEvents(id mail.MessageID, recipients []uint32, p event.Pro
 	return events
 }
 
-// penalizeCrash delays or quarantines the messages that were in flight when p died. Each group holds the Doubted
+// penalizeCrash delays or quarantines the messages that were in flight when p died. Each group holds the InDoubt
 // event for one claim, and the groups of a message are adjacent.
 func (l *Leader) penalizeCrash(groups []event.Group, p event.Process) {
 	var due time.Time
@@ -71,7 +71,7 @@ func (l *Leader) penalizeCrash(groups []event.Group, p event.Process) {
 		g := &groups[i]
 		var hold *event.Held
 		if i == 0 || g.ID != groups[i-1].ID {
-			due, hold = l.judgeCrash(g.ID, p)
+			due, hold = l.crashPenalty(g.ID, p)
 		}
 		doubted := g.Events[0].(*event.InDoubt)
 		doubted.Due = due
@@ -82,16 +82,16 @@ func (l *Leader) penalizeCrash(groups []event.Group, p event.Process) {
 	}
 }
 
-// judgeCrash returns when a message is retried now that p has died while handling it, with zero meaning at once.
+// crashPenalty returns when a message is retried now that p has died while handling it, with zero meaning at once.
 // It also returns the event that quarantines the message, or nil.
-func (l *Leader) judgeCrash(id mail.MessageID, p event.Process) (due time.Time, hold *event.Held) {
+func (l *Leader) crashPenalty(id mail.MessageID, p event.Process) (due time.Time, hold *event.Held) {
 	crashed := l.crashedProcesses(id)
 	crashed[p] = true
 	if len(crashed) < suspectAfterCrashes {
 		return time.Time{}, nil
 	}
 	if m, ok := l.Message(id); ok && !m.Held && len(crashed) >= quarantineAfterCrashes {
-		hold = &event.Held{By: quarantineHolder, Why: fmt.Sprintf("%d processes crashed while they were delivering it", len(crashed))}
+		hold = &event.Held{By: quarantineHolder, Reason: fmt.Sprintf("%d processes crashed while they were delivering it", len(crashed))}
 	}
 	return l.Now().Add(crashDelay), hold
 }
@@ -120,7 +120,7 @@ func (l *Leader) crashedProcesses(id mail.MessageID) map[event.Process]bool {
 	return crashed
 }
 
-// isSelfReportedDoubt reports whether the Doubted event at the start of history comes from the process that made the attempt,
+// isSelfReportedDoubt reports whether the InDoubt event at the start of history comes from the process that made the attempt,
 // as in a clean shutdown. Only that process commits the attempt's details with it.
 func isSelfReportedDoubt(history []state.Record) bool {
 	if len(history) < 2 || !history[1].At.Equal(history[0].At) {

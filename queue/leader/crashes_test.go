@@ -58,7 +58,7 @@ func TestRepeatedCrashesQuarantineMessage(t *testing.T) {
 			expect("after a failover", id)
 			s.do(id, &event.Released{By: "op"})
 			expect("after a release")
-			s.leader.opt.HoldDoubts = true
+			s.leader.opt.HoldInDoubt = true
 			crash(s, id, 21)
 			expect("after one more crash", id)
 		})

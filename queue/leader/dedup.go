@@ -15,16 +15,16 @@ import (
 // therefore proposed only after another zone has the first message.
 
 // findOriginal returns the committed message that the group resubmits, or "".
-func (l *Leader) findOriginal(g event.Group) (first mail.MessageID) {
+func (l *Leader) findOriginal(g event.Group) (originalID mail.MessageID) {
 	key := dedupKey(g)
 	if key == (event.DedupKey{}) {
 		return ""
 	}
-	l.view(func(r state.Reader) { first = state.FindByDeduplicationKey(r, key) })
-	if first == g.ID {
+	l.view(func(r state.Reader) { originalID = state.FindByDeduplicationKey(r, key) })
+	if originalID == g.ID {
 		return "" // the same submission, proposed again
 	}
-	return first
+	return originalID
 }
 
 // dedupKey returns the deduplication key of the group's new message, or zero.
@@ -32,26 +32,26 @@ func dedupKey(g event.Group) event.DedupKey {
 	if !isNewMessage(g) {
 		return event.DedupKey{}
 	}
-	return g.Events[0].(*event.Accepted).Key
+	return g.Events[0].(*event.Accepted).DedupKey
 }
 
 // enqueueResubmission queues a resubmission for the log, in the background, once another zone has the first
 // message.
-func (l *Leader) enqueueResubmission(w batch.PendingGroup, first mail.MessageID) {
+func (l *Leader) enqueueResubmission(w batch.PendingGroup, originalID mail.MessageID) {
 	wait := func() {
 		ctx, cancel := context.WithTimeout(l.ctx, zoneTimeout)
 		defer cancel()
-		has, err := l.opt.Zones.AwaitZones(ctx, l.shard, l.term)
-		if err != nil || !has || l.zoneWaits.has(first) {
-			w.Settled(batch.Verdict{Err: batch.ErrDuplicatePending})
+		replicated, err := l.opt.Zones.AwaitZones(ctx, l.shard, l.term)
+		if err != nil || !replicated || l.zoneWaits.has(originalID) {
+			w.OnVerdict(batch.Verdict{Err: batch.ErrDuplicatePending})
 			return
 		}
-		if err := l.log.Enqueue(w); err != nil {
-			w.Settled(batch.Verdict{Err: err})
+		if err := l.writer.Enqueue(w); err != nil {
+			w.OnVerdict(batch.Verdict{Err: err})
 		}
 	}
 	if !l.opt.Spawn(wait) {
-		w.Settled(batch.Verdict{Err: batch.ErrNoLeader})
+		w.OnVerdict(batch.Verdict{Err: batch.ErrNoLeader})
 	}
 }
 
@@ -59,9 +59,9 @@ func (l *Leader) enqueueResubmission(w batch.PendingGroup, first mail.MessageID)
 // messages that are still waiting, and returns the other groups.
 func (l *Leader) registerZoneWaits(groups []batch.PendingGroup) []batch.PendingGroup {
 	return slices.DeleteFunc(groups, func(w batch.PendingGroup) bool {
-		repeats := isNewMessage(w.Group) && !l.zoneWaits.enter(w.Group.ID, dedupKey(w.Group))
+		repeats := isNewMessage(w.Group) && !l.zoneWaits.add(w.Group.ID, dedupKey(w.Group))
 		if repeats {
-			w.Settled(batch.Verdict{Err: batch.ErrDuplicatePending})
+			w.OnVerdict(batch.Verdict{Err: batch.ErrDuplicatePending})
 		}
 		return repeats
 	})

@@ -19,7 +19,7 @@ const minCompressRoundTrip = time.Millisecond
 
 // encrypt returns the group as it may enter the log. All content passes through here, whatever has produced it
 // (PROTOCOL 66). If this node lacks the active key, nothing is proposed.
-func (l *Leader) encrypt(level int, g event.Group) (event.Group, error) {
+func (l *Leader) encrypt(formatVersion int, g event.Group) (event.Group, error) {
 	if !slices.ContainsFunc(g.Events, content.HasContent) {
 		return g, nil
 	}
@@ -29,7 +29,7 @@ func (l *Leader) encrypt(level int, g event.Group) (event.Group, error) {
 		return g, fmt.Errorf("%w: %w", batch.ErrNotProposed, err)
 	case key == nil:
 		return g, nil
-	case level < event.EncryptionVersion:
+	case formatVersion < event.EncryptionVersion:
 		return g, ErrTooNew
 	}
 	compress := l.opt.SpansZones() || l.opt.Shards.RoundTrip(l.shard) >= minCompressRoundTrip
@@ -53,14 +53,14 @@ func (l *Leader) CheckActiveKey() error {
 // LacksKey reports whether the message is encrypted with a key that this node does not have. Such a message must
 // be left alone: it is neither damaged nor undeliverable.
 func (l *Leader) LacksKey(a *event.Accepted) bool {
-	if !a.Encrypted() {
+	if !a.IsEncrypted() {
 		return false
 	}
 	_, err := l.opt.keys().Ring().Key(a.Encryption.Key)
 	return err != nil
 }
 
-// openEncrypted implements Open for an encrypted message. Each part is authenticated before it is returned, and is
+// openEncrypted implements OpenContent for an encrypted message. Each part is authenticated before it is returned, and is
 // fetched from another replica if that fails.
 func (l *Leader) openEncrypted(a *event.Accepted) (io.ReadCloser, error) {
 	revealed := *a
@@ -70,7 +70,7 @@ func (l *Leader) openEncrypted(a *event.Accepted) (io.ReadCloser, error) {
 		return nil, l.holdDamaged(a)
 	case err != nil:
 		return nil, err
-	case a.Concealed(): // the caller has routed it without its header edits
+	case a.HasEncryptedPrivateFields(): // the caller has routed it without its header edits
 		return nil, fmt.Errorf("message %s must be read again: %w", a.ID, encryption.ErrNoKey)
 	}
 	load := func(n uint32) (part []byte, err error) {

@@ -9,9 +9,9 @@ import (
 	"quorumta/queue/state"
 )
 
-// Held returns the held messages among the next limit queued messages after an ID, in ID order. next is the ID
+// HeldMessages returns the held messages among the next limit queued messages after an ID, in ID order. next is the ID
 // to continue from, or "" at the end. It returns immediately if nothing is held.
-func (l *Leader) Held(after mail.MessageID, limit int) (held []state.HeldMessage, next mail.MessageID) {
+func (l *Leader) HeldMessages(after mail.MessageID, limit int) (held []state.HeldMessage, next mail.MessageID) {
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	if state.ReadCounts(v).Held == 0 {

@@ -17,7 +17,7 @@ type cacheAhead struct {
 	cached *state.MemoryRows
 }
 
-func (v cacheAhead) Recall(wanted ...[]byte) (rows [][]byte, ok bool) {
+func (v cacheAhead) GetCached(wanted ...[]byte) (rows [][]byte, ok bool) {
 	for _, key := range wanted {
 		if key[0] == keys.Content {
 			return nil, false
@@ -28,9 +28,9 @@ func (v cacheAhead) Recall(wanted ...[]byte) (rows [][]byte, ok bool) {
 	return rows, true
 }
 
-func (cacheAhead) Note(_, _ []byte, _ any) {}
+func (cacheAhead) SetDecoded(_, _ []byte, _ any) {}
 
-func (cacheAhead) Noted(_, _ []byte) any { return nil }
+func (cacheAhead) Decoded(_, _ []byte) any { return nil }
 
 func TestHelperLogsOnlyRealCorruption(t *testing.T) {
 	for _, replica := range []string{"behind", "missing", "damaged"} {
@@ -51,7 +51,7 @@ func TestHelperLogsOnlyRealCorruption(t *testing.T) {
 				Members: s, Digests: s.leader.opt.Digests, Log: slog.New(slog.NewTextHandler(&log, nil)),
 				View: func(shard uint16) View { return cacheAhead{s.view(shard), s.others["n2"]} },
 			}
-			r, err := NewReadOnly(t.Context(), o, 1, 1).Open(&m.Accepted)
+			r, err := NewReadOnly(t.Context(), o, 1, 1).OpenContent(&m.Accepted)
 			if err != nil {
 				t.Fatal(err)
 			}

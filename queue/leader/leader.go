@@ -19,7 +19,7 @@ import (
 	"quorumta/queue/state"
 )
 
-// Options holds the dependencies of a Leader. All fields except Exclusive, Admits, Zones and Tracer are required,
+// Options holds the dependencies of a Leader. All fields except AwaitExclusive, Admits, Zones and Tracer are required,
 // and the functions must be safe for concurrent use.
 type Options struct {
 	// Self identifies this process in claims.
@@ -28,20 +28,20 @@ type Options struct {
 	Shards  batch.Shards
 	Members rpc.Members
 	Leaders rpc.Leaders
-	// Exclusive waits until no leader before term can deliver the shard's mail.
-	Exclusive func(ctx context.Context, shard uint16, term uint64) error
+	// AwaitExclusive waits until no leader before term can deliver the shard's mail.
+	AwaitExclusive func(ctx context.Context, shard uint16, term uint64) error
 	// Admits reports whether a group may enter the log. If not, its result is state.Malformed.
 	Admits func(event.Group) bool
 	// View opens a view of the local replica, which is empty if there is none.
 	View func(shard uint16) View
 	// Spawn starts a goroutine, or returns false during shutdown.
-	Spawn     func(func()) bool
-	Unsettled WithheldMessages
+	Spawn    func(func()) bool
+	Withheld WithheldMessages
 	// Zones is nil if a quorum is enough to acknowledge new mail.
 	Zones Zones
-	// Level returns the format version that events may use.
-	Level    func() int
-	Attempts *AttemptTable
+	// FormatVersion returns the format version that events may use.
+	FormatVersion func() int
+	Attempts      *AttemptTable
 	// Digests caches checksums of content that this node received.
 	Digests *content.Digests
 	// Keys supplies the encryption keys; nil turns encryption off. Otherwise Crypter is required, and so is
@@ -50,17 +50,17 @@ type Options struct {
 	Crypter    *content.Crypter
 	SpansZones func() bool
 	// Clock supplies the time, and reports whether it is trusted.
-	Clock *clock.Watch
-	// SubmitWait, UploadTimeout and HoldDoubts are described in queue.Options.
-	SubmitWait, UploadTimeout time.Duration
-	HoldDoubts                bool
-	// KeepHistory returns the current retention of the history.
-	KeepHistory func() time.Duration
-	// KeepContent returns a shard's current retention for the content of completed messages.
-	KeepContent func(shard uint16) time.Duration
-	Counters    Counters
-	Log         *slog.Logger
-	Tracer      trace.Tracer
+	Clock *clock.Monitor
+	// SubmitTimeout, UploadTimeout and HoldInDoubt are described in queue.Options.
+	SubmitTimeout, UploadTimeout time.Duration
+	HoldInDoubt                  bool
+	// HistoryRetention returns the current retention of the history.
+	HistoryRetention func() time.Duration
+	// ContentRetention returns a shard's current retention for the content of completed messages.
+	ContentRetention func(shard uint16) time.Duration
+	Counters         Counters
+	Log              *slog.Logger
+	Tracer           trace.Tracer
 }
 
 // WithheldMessages is the set of messages that this process must not claim, because their clients are waiting for a
@@ -78,7 +78,7 @@ type View interface {
 
 // Counters holds the metrics that active leaders update.
 type Counters struct {
-	Claims, Doubted, Damaged metric.Int64Counter
+	Claims, InDoubt, Damaged metric.Int64Counter
 }
 
 // Leader is the shard's active leader: this node's leadership of one shard in one term. The shard's mail is
@@ -90,21 +90,21 @@ type Leader struct {
 	ctx    context.Context // canceled when the leadership ends
 	cancel context.CancelFunc
 
-	// log is the only path into the Raft log. Mail, claims and outcomes share it, which costs 20% less CPU
+	// writer is the only path into the Raft log. Mail, claims and outcomes share it, which costs 20% less CPU
 	// time per message than separate writers.
-	log *batch.Writer
+	writer *batch.Writer
 
 	clock shardClock
 
 	mu      sync.Mutex
 	changed chan struct{} // closed by Wake
 
-	arrivals  arrivals
-	retried   retryTracker
-	zoneWaits zoneWaitList
-	overlay   proposedClaimSet
-	settling  orphanResolution
-	intact    intactCopies
+	arrivals         arrivals
+	retries          retryTracker
+	zoneWaits        zoneWaitList
+	proposedClaims   proposedClaimSet
+	orphanResolution orphanResolution
+	intactCopies     intactCopies
 
 	quarantine quarantineSet
 }
@@ -113,17 +113,17 @@ type Leader struct {
 func New(opt *Options, shard uint16, term uint64) *Leader {
 	o := &Leader{opt: opt, shard: shard, term: term, changed: make(chan struct{})}
 	o.arrivals.signal = make(chan struct{}, 1)
-	o.retried.signal = make(chan struct{}, 1)
-	o.retried.operated = make(chan struct{}, 1)
+	o.retries.signal = make(chan struct{}, 1)
+	o.retries.operationSignal = make(chan struct{}, 1)
 	o.ctx, o.cancel = context.WithCancel(context.Background())
-	o.log = batch.New(8, func() time.Duration { return opt.Shards.RoundTrip(shard) }, opt.Spawn, o.commit)
+	o.writer = batch.New(8, func() time.Duration { return opt.Shards.RoundTrip(shard) }, opt.Spawn, o.commit)
 	return o
 }
 
 // End ends the leadership and rejects the groups that are waiting for an entry.
 func (l *Leader) End() {
 	l.cancel()
-	l.log.Close()
+	l.writer.Close()
 }
 
 // view calls f with a view of the shard's current state.
@@ -158,7 +158,7 @@ func (l *Leader) hasLease() bool {
 }
 
 // Changed returns a channel that is closed when the due index may have gained rows, or rows have become due
-// earlier. New messages that Arrivals returns do not count.
+// earlier. New messages that TakeArrivals returns do not count.
 func (l *Leader) Changed() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,12 +178,12 @@ func (l *Leader) Wake() {
 func (l *Leader) Due(after state.DueRow, until time.Time, limit int) []state.DueRow {
 	v := l.opt.View(l.shard)
 	defer v.Close()
-	var free []state.DueRow
-	for len(free) < limit {
+	var claimable []state.DueRow
+	for len(claimable) < limit {
 		rows := state.DueRows(v, after, until, limit)
 		for _, row := range rows {
-			if len(free) < limit && !l.unclaimable(row.ID) {
-				free = append(free, row)
+			if len(claimable) < limit && !l.isUnclaimable(row.ID) {
+				claimable = append(claimable, row)
 			}
 		}
 		if len(rows) < limit {
@@ -191,7 +191,7 @@ func (l *Leader) Due(after state.DueRow, until time.Time, limit int) []state.Due
 		}
 		after = rows[len(rows)-1]
 	}
-	return free
+	return claimable
 }
 
 // Message returns a queued message of the shard. Its private fields stay concealed if they cannot be decrypted.
@@ -199,7 +199,7 @@ func (l *Leader) Message(id mail.MessageID) (*state.Message, bool) {
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	m, ok := state.Load(v, id)
-	if ok && m.Accepted.Encrypted() {
+	if ok && m.Accepted.IsEncrypted() {
 		_, _ = content.DecryptPrivateFields(l.opt.keys().Ring(), &m.Accepted) // Open reports the error
 	}
 	return m, ok
@@ -216,7 +216,7 @@ func (l *Leader) IsUnchanged(m *state.Message, recipients []uint32) bool {
 // IsDeliverable reports whether a message that was loaded earlier is still deliverable to the recipients: it has not
 // been completed or held, they have not been rerouted, and it is not waiting for its cause.
 func (l *Leader) IsDeliverable(m *state.Message, recipients []uint32) bool {
-	if l.WaitsForCause(m) {
+	if l.IsReportOfWithheld(m) {
 		return false
 	}
 	v := l.opt.View(l.shard)
@@ -224,8 +224,8 @@ func (l *Leader) IsDeliverable(m *state.Message, recipients []uint32) bool {
 	return state.IsDeliverable(v, m, recipients)
 }
 
-// Rerouted returns those of the recipients that an operator has rerouted since the message was loaded.
-func (l *Leader) Rerouted(m *state.Message, recipients []uint32) []uint32 {
+// ReroutedRecipients returns those of the recipients that an operator has rerouted since the message was loaded.
+func (l *Leader) ReroutedRecipients(m *state.Message, recipients []uint32) []uint32 {
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	return state.ReroutedRecipients(v, m, recipients)
@@ -238,19 +238,19 @@ func (l *Leader) Phase(id mail.MessageID, n uint32) (state.Phase, bool) {
 	return state.PhaseOf(v, id, n)
 }
 
-// unclaimable reports whether the message is being claimed or is withheld from delivery.
-func (l *Leader) unclaimable(id mail.MessageID) bool {
-	return l.overlay.has(id) || l.withheld(id)
+// isUnclaimable reports whether the message is being claimed or is withheld from delivery.
+func (l *Leader) isUnclaimable(id mail.MessageID) bool {
+	return l.proposedClaims.has(id) || l.isWithheld(id)
 }
 
-// withheld reports whether the message must not be sent, because its client has received or may still receive
+// isWithheld reports whether the message must not be sent, because its client has received or may still receive
 // a temporary failure.
-func (l *Leader) withheld(id mail.MessageID) bool {
-	return l.opt.Unsettled.Has(id) || (l.opt.Zones != nil && l.zoneWaits.has(id))
+func (l *Leader) isWithheld(id mail.MessageID) bool {
+	return l.opt.Withheld.Has(id) || (l.opt.Zones != nil && l.zoneWaits.has(id))
 }
 
-// WaitsForCause reports whether m is the journal report of a withheld message. Both may still be withdrawn
+// IsReportOfWithheld reports whether m is the journal report of a withheld message. Both may still be withdrawn
 // (PROTOCOL 53).
-func (l *Leader) WaitsForCause(m *state.Message) bool {
-	return m.Accepted.Journal && l.withheld(m.Accepted.Cause)
+func (l *Leader) IsReportOfWithheld(m *state.Message) bool {
+	return m.Accepted.Journal && l.isWithheld(m.Accepted.Cause)
 }

@@ -46,14 +46,14 @@ func newShard(t *testing.T) *shard {
 	s.leader = New(&Options{
 		Self:   event.Process{Node: "n1", Boot: 1},
 		Shards: s, Members: s, Leaders: s, View: s.view,
-		Spawn:      func(f func()) bool { s.running.Go(f); return true },
-		Unsettled:  unconfirmed.New(unconfirmed.Options{}),
-		Level:      func() int { return event.NewestVersion },
-		Attempts:   NewAttemptTable(),
-		Digests:    new(content.Digests),
-		Clock:      clock.NewWatch(clock.Options{Now: time.Now, Others: s.uncompared, Log: slog.New(slog.DiscardHandler)}),
-		SubmitWait: time.Second, KeepHistory: func() time.Duration { return time.Hour }, UploadTimeout: time.Hour,
-		Counters: Counters{Claims: count, Doubted: count, Damaged: count},
+		Spawn:         func(f func()) bool { s.running.Go(f); return true },
+		Withheld:      unconfirmed.New(unconfirmed.Options{}),
+		FormatVersion: func() int { return event.NewestVersion },
+		Attempts:      NewAttemptTable(),
+		Digests:       new(content.Digests),
+		Clock:         clock.NewMonitor(clock.Options{Now: time.Now, OtherMembers: s.uncompared, Log: slog.New(slog.DiscardHandler)}),
+		SubmitTimeout: time.Second, HistoryRetention: func() time.Duration { return time.Hour }, UploadTimeout: time.Hour,
+		Counters: Counters{Claims: count, InDoubt: count, Damaged: count},
 		Log:      slog.New(slog.DiscardHandler),
 	}, 1, 1)
 	t.Cleanup(func() {
@@ -282,7 +282,7 @@ func TestFailedClaimLeavesNoState(t *testing.T) {
 	if err != nil || c.Number != 1 {
 		t.Errorf("Claim() = %+v, %v, want attempt number 1", c, err)
 	}
-	if err := s.leader.MaySend(c); err != nil {
+	if err := s.leader.CheckFence(c); err != nil {
 		t.Error(err)
 	}
 	s.leader.End()
@@ -295,11 +295,11 @@ func TestFailedClaimLeavesNoState(t *testing.T) {
 // newest entry instead.
 func TestUncomparedClockDoesNotSetShardTime(t *testing.T) {
 	s := newShard(t)
-	if !s.leader.writeTimeline(t.Context(), state.Timeline{}.Correct(time.Unix(1, 0), time.Unix(0, 0)), time.Now()) {
+	if !s.leader.writeTimeline(t.Context(), state.Timeline{}.WithCorrection(time.Unix(1, 0), time.Unix(0, 0)), time.Now()) {
 		t.Fatal("no entry was written")
 	}
 	options := *s.leader.opt
-	options.Clock = clock.NewWatch(clock.Options{Now: func() time.Time { return time.Now().Add(8 * time.Hour) }, Others: s.uncompared, Log: options.Log})
+	options.Clock = clock.NewMonitor(clock.Options{Now: func() time.Time { return time.Now().Add(8 * time.Hour) }, OtherMembers: s.uncompared, Log: options.Log})
 	next := New(&options, 1, 2)
 	defer next.End()
 	s.trusted = false
@@ -326,7 +326,7 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	s.do(g.ID, g.Events...)
 	c, err := s.leader.Claim(t.Context(), g.ID, []uint32{0, 1})
 	if err == nil {
-		err = s.leader.MaySend(c)
+		err = s.leader.CheckFence(c)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -335,10 +335,10 @@ func TestTheDotToAnEarlierHostWasSent(t *testing.T) {
 	s.leader.opt.Leaders = notLeader{s}
 	rest := c
 	rest.Recipients = []uint32{1}
-	if err := s.leader.MaySend(rest); !errors.Is(err, ErrLeadershipLost) {
+	if err := s.leader.CheckFence(rest); !errors.Is(err, ErrLeadershipLost) {
 		t.Errorf("MaySend() at the next hop = %v, want ErrLeadershipLost", err)
 	}
-	if k := s.leader.opt.Attempts.Query(c.Key()); k != AttemptAwaitingOutcome {
+	if k := s.leader.opt.Attempts.StatusForNewLeader(c.Key()); k != AttemptAwaitingOutcome {
 		t.Errorf("Query() = %v, want Waiting: otherwise a new leader would resend without recording a doubt", k)
 	}
 }
@@ -353,7 +353,7 @@ func TestAHeldMessageIsNotSent(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.do(g.ID, &event.Held{By: "op"})
-	if err := s.leader.MaySend(c); !errors.Is(err, ErrStale) {
+	if err := s.leader.CheckFence(c); !errors.Is(err, ErrStale) {
 		t.Errorf("MaySend() = %v, want ErrStale", err)
 	}
 }
@@ -361,7 +361,7 @@ func TestAHeldMessageIsNotSent(t *testing.T) {
 // A hold is not committed while an earlier leader may still send the message (PROTOCOL 25).
 func TestHoldWaitsForEarlierLeases(t *testing.T) {
 	s := newShard(t)
-	s.leader.opt.Exclusive = func(context.Context, uint16, uint64) error { return context.DeadlineExceeded }
+	s.leader.opt.AwaitExclusive = func(context.Context, uint16, uint64) error { return context.DeadlineExceeded }
 	v := s.leader.ProposeOne(t.Context(), event.Group{Events: []event.Event{&event.Held{By: "test"}}})
 	if !v.NotProposed() || len(s.kinds) != 0 {
 		t.Errorf("ProposeOne(Held) = %+v and committed %v, want nothing proposed", v, s.kinds)

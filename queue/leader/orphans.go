@@ -32,8 +32,8 @@ type orphanResolution struct {
 	exclusive bool
 }
 
-// settleLoop calls ResolveOrphanedClaims until ctx ends.
-func (l *Leader) settleLoop(ctx context.Context) {
+// resolveOrphansLoop calls ResolveOrphanedClaims until ctx ends.
+func (l *Leader) resolveOrphansLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if !timeutil.Sleep(ctx, l.ResolveOrphanedClaims(ctx)) {
 			return
@@ -48,7 +48,7 @@ func (l *Leader) settleLoop(ctx context.Context) {
 func (l *Leader) ResolveOrphanedClaims(ctx context.Context) time.Duration {
 	wait := idleInterval
 	for p, claims := range l.orphanedClaims() {
-		wait = min(wait, l.settleProcess(ctx, p, claims))
+		wait = min(wait, l.resolveProcessClaims(ctx, p, claims))
 	}
 	return wait
 }
@@ -56,49 +56,49 @@ func (l *Leader) ResolveOrphanedClaims(ctx context.Context) time.Duration {
 // orphanedClaims returns, by process, the claims of earlier terms and those of this term that this process is
 // not working on.
 func (l *Leader) orphanedClaims() map[event.Process][]state.Claim {
-	old := map[event.Process][]state.Claim{}
+	byProcess := map[event.Process][]state.Claim{}
 	l.view(func(r state.Reader) {
 		state.EachClaim(r, func(c state.Claim) bool {
 			ownTerm := c.Term >= l.term
-			if ownTerm && (l.overlay.has(c.ID) || l.opt.Attempts.Has(AttemptKey{ID: c.ID, Number: c.Number})) {
+			if ownTerm && (l.proposedClaims.has(c.ID) || l.opt.Attempts.Has(AttemptKey{ID: c.ID, Number: c.Number})) {
 				return true
 			}
-			old[c.By] = append(old[c.By], c)
+			byProcess[c.By] = append(byProcess[c.By], c)
 			return true
 		})
 	})
-	return old
+	return byProcess
 }
 
-// settleProcess asks a process about its claims and resolves those that it will not report itself. It returns
+// resolveProcessClaims asks a process about its claims and resolves those that it will not report itself. It returns
 // how long to wait before the next try.
-func (l *Leader) settleProcess(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
-	known, responded := l.queryProcess(ctx, p, claims)
+func (l *Leader) resolveProcessClaims(ctx context.Context, p event.Process, claims []state.Claim) time.Duration {
+	statuses, responded := l.queryProcess(ctx, p, claims)
 	if ctx.Err() != nil {
 		return 0
 	}
 	// While its lease is valid, an earlier leader can still begin an attempt whose claim it did not yet know to
 	// be committed. Its "not sent" is final only if the query was made after that lease had ended.
-	if slices.Contains(known, AttemptUnsent) && l.opt.Exclusive != nil && !l.settling.exclusive {
-		if l.opt.Exclusive(ctx, l.shard, l.term) != nil {
+	if slices.Contains(statuses, AttemptUnsent) && l.opt.AwaitExclusive != nil && !l.orphanResolution.exclusive {
+		if l.opt.AwaitExclusive(ctx, l.shard, l.term) != nil {
 			return retryInterval
 		}
-		l.settling.exclusive = true
-		return l.settleProcess(ctx, p, claims)
+		l.orphanResolution.exclusive = true
+		return l.resolveProcessClaims(ctx, p, claims)
 	}
-	if !responded && l.settling.unresponsiveFor(p) < maxUnresponsiveTime {
+	if !responded && l.orphanResolution.unresponsiveFor(p) < maxUnresponsiveTime {
 		return retryInterval
 	}
 	if responded {
-		delete(l.settling.unresponsiveSince, p)
+		delete(l.orphanResolution.unresponsiveSince, p)
 	}
 	wait := idleInterval
 	var groups []event.Group
 	var ended []state.Claim
 	for i, c := range claims {
 		k := AttemptLost
-		if known != nil {
-			k = known[i]
+		if statuses != nil {
+			k = statuses[i]
 		}
 		if k == AttemptAwaitingOutcome {
 			wait = pollInterval
@@ -107,12 +107,12 @@ func (l *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 		groups = append(groups, event.Group{ID: c.ID, Events: []event.Event{l.resolutionEvent(c, k)}})
 		ended = append(ended, c)
 	}
-	if known == nil {
+	if statuses == nil {
 		l.penalizeCrash(groups, p)
 	}
 	for chunk := range slices.Chunk(groups, batch.MaxGroups) {
 		for _, v := range l.proposeResolutions(ctx, chunk, ended) {
-			if !v.Definite() {
+			if !v.IsDefinite() {
 				wait = min(wait, retryInterval)
 			}
 		}
@@ -123,8 +123,8 @@ func (l *Leader) settleProcess(ctx context.Context, p event.Process, claims []st
 
 // unresponsiveFor returns how long a process has failed to respond. The first call starts the timer.
 func (s *orphanResolution) unresponsiveFor(p event.Process) time.Duration {
-	since, before := s.unresponsiveSince[p]
-	if before {
+	since, found := s.unresponsiveSince[p]
+	if found {
 		return time.Since(since)
 	}
 	if s.unresponsiveSince == nil {
@@ -135,25 +135,25 @@ func (s *orphanResolution) unresponsiveFor(p event.Process) time.Duration {
 }
 
 // resolutionEvent returns the event that ends an orphaned claim: Returned if no final dot was sent, and
-// otherwise Doubted.
-func (l *Leader) resolutionEvent(c state.Claim, k AttemptStatus) event.Event {
-	if k == AttemptUnsent {
-		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Why: "the leader changed before it was sent"}
+// otherwise InDoubt.
+func (l *Leader) resolutionEvent(c state.Claim, status AttemptStatus) event.Event {
+	if status == AttemptUnsent {
+		return &event.Returned{Number: c.Number, Recipients: c.Recipients, Reason: "the leader changed before it was sent"}
 	}
 	return &event.InDoubt{
-		Number: c.Number, Recipients: c.Recipients, By: c.By, Term: c.Term, Hold: l.opt.HoldDoubts,
+		Number: c.Number, Recipients: c.Recipients, By: c.By, Term: c.Term, Hold: l.opt.HoldInDoubt,
 	}
 }
 
 // queryProcess asks a process for the status of its claims. responded is false if its node does not respond;
 // known is nil if the process has exited.
-func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (known []AttemptStatus, responded bool) {
+func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []state.Claim) (statuses []AttemptStatus, responded bool) {
 	query := AttemptsRequest{Boot: p.Boot}
 	for _, c := range claims {
 		query.Attempts = append(query.Attempts, AttemptRef{ID: c.ID, Number: c.Number})
 	}
 	if p.Node == l.opt.Self.Node {
-		return l.opt.Attempts.Reply(l.opt.Self.Boot, query).Known, true
+		return l.opt.Attempts.Respond(l.opt.Self.Boot, query).Statuses, true
 	}
 	ctx, cancel := context.WithTimeout(ctx, attemptQueryTimeout)
 	defer cancel()
@@ -164,7 +164,7 @@ func (l *Leader) queryProcess(ctx context.Context, p event.Process, claims []sta
 func (l *Leader) Run(ctx context.Context) {
 	l.opt.Log.Info("became the active leader of the shard", "shard", l.shard, "term", l.term)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { l.settleLoop(ctx) })
+	tasks.Go(func() { l.resolveOrphansLoop(ctx) })
 	tasks.Go(func() { l.sweepLoop(ctx) })
 	tasks.Go(func() { l.saveTimeline(ctx) })
 	tasks.Go(func() { l.findQuarantined(ctx) })

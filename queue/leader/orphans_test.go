@@ -22,7 +22,7 @@ func (c claimant) Call(_ context.Context, _, _ string, request []byte) ([]byte, 
 	if err := json.Unmarshal(request, &ask); err != nil {
 		return nil, err
 	}
-	return json.Marshal(c.attempts.Reply(c.boot, ask))
+	return json.Marshal(c.attempts.Respond(c.boot, ask))
 }
 
 // A leader that was elected early can ask its predecessor about a claim before the predecessor has learned of
@@ -35,10 +35,10 @@ func TestClaimIsNotReturnedWhileItsLeaseMayBeValid(t *testing.T) {
 		s.do(g.ID, &event.Claimed{Number: 1, Recipients: []uint32{0}, By: event.Process{Node: "n2", Boot: old.boot}})
 		s.running.Wait()
 		s.leader.opt.Members = old
-		s.leader.opt.Exclusive = func(context.Context, uint16, uint64) error {
+		s.leader.opt.AwaitExclusive = func(context.Context, uint16, uint64) error {
 			if key := (AttemptKey{ID: g.ID, Number: 1}); sends { // just before the lease ends
 				old.attempts.Begin(key, []uint32{0})
-				old.attempts.Send(key)
+				old.attempts.RecordFinalDot(key)
 			}
 			return nil
 		}

@@ -38,7 +38,7 @@ func (l *Leader) Acceptance(id mail.MessageID) (*event.Accepted, time.Time, bool
 	v := l.opt.View(l.shard)
 	defer v.Close()
 	a, at, ok := state.Acceptance(v, id)
-	if ok && a.Encrypted() {
+	if ok && a.IsEncrypted() {
 		_, _ = content.DecryptPrivateFields(l.opt.keys().Ring(), a) // as in Message
 	}
 	return a, at, ok

@@ -17,9 +17,9 @@ type proposedClaimSet struct {
 
 // pendingClaims holds the proposed claims of one message.
 type pendingClaims struct {
-	claims     int
-	number     uint32 // the newest attempt number
-	recipients []uint32
+	count         int
+	newestAttempt uint32 // the newest attempt number
+	recipients    []uint32
 }
 
 // has reports whether the message has a proposed claim.
@@ -29,13 +29,13 @@ func (o *proposedClaimSet) has(id mail.MessageID) bool {
 	return o.pending[id] != nil
 }
 
-// enter numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
+// propose numbers a claim, calls propose and records the claim, all under the lock so that claims reach the log
 // in order. free checks the recipients in the latest state and must be fast. enter returns false if a
 // recipient cannot be claimed or propose fails.
-func (o *proposedClaimSet) enter(id mail.MessageID, recipients []uint32, free func() (state.Claimable, bool), propose func(f state.Claimable, number uint32) error) (bool, error) {
+func (o *proposedClaimSet) propose(id mail.MessageID, recipients []uint32, loadClaimable func() (state.Claimable, bool), propose func(f state.Claimable, number uint32) error) (bool, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	f, ok := free()
+	f, ok := loadClaimable()
 	if !ok {
 		return false, nil
 	}
@@ -45,7 +45,7 @@ func (o *proposedClaimSet) enter(id mail.MessageID, recipients []uint32, free fu
 		if slices.ContainsFunc(recipients, func(n uint32) bool { return slices.Contains(a.recipients, n) }) {
 			return false, nil
 		}
-		number = max(number, a.number+1)
+		number = max(number, a.newestAttempt+1)
 	}
 	if err := propose(f, number); err != nil {
 		return false, err
@@ -64,21 +64,21 @@ func (o *proposedClaimSet) addLocked(id mail.MessageID, number uint32, recipient
 		a = &pendingClaims{}
 		o.pending[id] = a
 	}
-	a.claims++
-	a.number = number
+	a.count++
+	a.newestAttempt = number
 	a.recipients = append(a.recipients, recipients...)
 }
 
-// leave removes a claim that has received its verdict.
-func (o *proposedClaimSet) leave(id mail.MessageID, recipients []uint32) {
+// remove removes a claim that has received its verdict.
+func (o *proposedClaimSet) remove(id mail.MessageID, recipients []uint32) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	a := o.pending[id]
 	if a == nil {
 		return
 	}
-	a.claims--
-	if a.claims == 0 {
+	a.count--
+	if a.count == 0 {
 		delete(o.pending, id)
 		return
 	}

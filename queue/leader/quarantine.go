@@ -69,7 +69,7 @@ func (l *Leader) findQuarantined(ctx context.Context) {
 	var after mail.MessageID
 	for {
 		var held []state.HeldMessage
-		held, after = l.Held(after, quarantinePageSize)
+		held, after = l.HeldMessages(after, quarantinePageSize)
 		for _, h := range held {
 			l.quarantine.add(h.Message.Accepted.ID, h.Message.HeldBy)
 		}

@@ -9,5 +9,5 @@ func NewReadOnly(ctx context.Context, opt *Options, shard uint16, term uint64) *
 	return &Leader{opt: opt, shard: shard, term: term, ctx: ctx}
 }
 
-// IsFollower reports whether l comes from NewReadOnly.
-func (l *Leader) IsFollower() bool { return l.log == nil }
+// IsReadOnly reports whether l comes from NewReadOnly.
+func (l *Leader) IsReadOnly() bool { return l.writer == nil }

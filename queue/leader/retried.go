@@ -21,8 +21,8 @@ const (
 // concurrent use.
 type retryTracker struct {
 	signal chan struct{} // signaled by add
-	// operated is signaled for other operator actions.
-	operated chan struct{}
+	// operationSignal is signaled for other operator actions.
+	operationSignal chan struct{}
 
 	mu    sync.Mutex
 	ids   []mail.MessageID
@@ -60,39 +60,39 @@ func (r *retryTracker) add(id mail.MessageID) {
 	}
 }
 
-// Retrying returns a channel that is signaled when Retried may have new messages. It must have only one
+// RetrySignal returns a channel that is signaled when TakeRetried may have new messages. It must have only one
 // reader.
-func (l *Leader) Retrying() <-chan struct{} { return l.retried.signal }
+func (l *Leader) RetrySignal() <-chan struct{} { return l.retries.signal }
 
-// Retried returns the messages that an operator has retried since the last call. They are already due. complete is
+// TakeRetried returns the messages that an operator has retried since the last call. They are already due. complete is
 // false if there may have been more than it can track.
-func (l *Leader) Retried() (ids []mail.MessageID, complete bool) {
-	l.retried.mu.Lock()
-	defer l.retried.mu.Unlock()
-	ids = l.retried.ids
-	l.retried.ids = nil
+func (l *Leader) TakeRetried() (ids []mail.MessageID, complete bool) {
+	l.retries.mu.Lock()
+	defer l.retries.mu.Unlock()
+	ids = l.retries.ids
+	l.retries.ids = nil
 	return ids, len(ids) < maxRetried
 }
 
 // WasRetried reports whether an operator has just retried the message, in which case it must be tried
 // regardless of its host's status.
 func (l *Leader) WasRetried(id mail.MessageID) bool {
-	l.retried.mu.Lock()
-	defer l.retried.mu.Unlock()
-	at, ok := l.retried.times[id]
+	l.retries.mu.Lock()
+	defer l.retries.mu.Unlock()
+	at, ok := l.retries.times[id]
 	return ok && l.opt.Clock.Now().Sub(at) < retryTrackingTTL
 }
 
 // OperatorChanges returns a channel that is signaled when a message is held, released, resumed, removed, bounced or
 // edited. It must have only one reader.
-func (l *Leader) OperatorChanges() <-chan struct{} { return l.retried.operated }
+func (l *Leader) OperatorChanges() <-chan struct{} { return l.retries.operationSignal }
 
 // signalOperation signals the OperatorChanges channel if the event is one of those actions.
 func (l *Leader) signalOperation(ev event.Event) {
 	switch ev.(type) {
 	case *event.Held, *event.Released, *event.Resumed, *event.Removed, *event.Bounced, *event.Edited:
 		select {
-		case l.retried.operated <- struct{}{}:
+		case l.retries.operationSignal <- struct{}{}:
 		default:
 		}
 	}

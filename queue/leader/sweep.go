@@ -22,16 +22,16 @@ const (
 // sweepLoop periodically deletes expired uploads, retained content and history until ctx ends. It deletes
 // nothing while the clock is untrusted.
 func (l *Leader) sweepLoop(ctx context.Context) {
-	every := min(l.opt.UploadTimeout/4, sweepInterval)
+	interval := min(l.opt.UploadTimeout/4, sweepInterval)
 	for {
 		// Read the time first, so that Trusted detects any jump that affected it.
-		if now := l.Now(); l.opt.Clock.Trusted() && l.hasLease() {
+		if now := l.Now(); l.opt.Clock.IsTrusted() && l.hasLease() {
 			for _, ev := range l.ExpiryEvents(now) {
-				l.log.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
+				l.writer.Add(event.Group{Events: []event.Event{ev}}, func(batch.Verdict) {})
 			}
 			l.discardExpiredContent(ctx, now)
 		}
-		if !timeutil.Sleep(ctx, every) {
+		if !timeutil.Sleep(ctx, interval) {
 			return
 		}
 	}
@@ -43,8 +43,8 @@ func (l *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 	for {
 		var before time.Time
 		l.view(func(r state.Reader) {
-			if timeline := state.TimelineOf(r); state.HasRetained(r, timeline.Stamp(now)) {
-				if end := timeline.Stamp(now.Add(-l.opt.KeepContent(l.shard))); state.HasRetained(r, end) {
+			if timeline := state.TimelineOf(r); state.HasRetained(r, timeline.ToStamp(now)) {
+				if end := timeline.ToStamp(now.Add(-l.opt.ContentRetention(l.shard))); state.HasRetained(r, end) {
 					before = end.UTC().Truncate(time.Millisecond)
 				}
 			}
@@ -53,7 +53,7 @@ func (l *Leader) discardExpiredContent(ctx context.Context, now time.Time) {
 			return
 		}
 		done := make(chan batch.Verdict, 1)
-		l.log.Add(event.Group{Events: []event.Event{&event.Discarded{Before: before}}}, func(v batch.Verdict) { done <- v })
+		l.writer.Add(event.Group{Events: []event.Event{&event.Discarded{Before: before}}}, func(v batch.Verdict) { done <- v })
 		select {
 		case v := <-done:
 			if v.Err != nil || v.Result != state.Applied {
@@ -71,7 +71,7 @@ func (l *Leader) ExpiryEvents(now time.Time) []event.Event {
 	l.view(func(r state.Reader) {
 		var ids []mail.MessageID
 		state.EachUpload(r, func(u state.Upload) bool {
-			if now.Sub(u.Renewed) > l.opt.UploadTimeout {
+			if now.Sub(u.RenewedAt) > l.opt.UploadTimeout {
 				ids = append(ids, u.ID)
 			}
 			return len(ids) < maxSwept
@@ -85,7 +85,7 @@ func (l *Leader) ExpiryEvents(now time.Time) []event.Event {
 		for _, d := range state.HistoryDays(r) {
 			end := time.Unix(0, 0).Add(time.Duration(d+1) * day)
 			// The state refuses to prune a day that ended less than an hour ago by its timestamps.
-			if now.Sub(timeline.Wall(end)) > l.opt.KeepHistory() && timeline.Stamp(now).Sub(end) > time.Hour {
+			if now.Sub(timeline.ToWall(end)) > l.opt.HistoryRetention() && timeline.ToStamp(now).Sub(end) > time.Hour {
 				events = append(events, &event.Pruned{Day: d})
 			}
 		}

@@ -30,28 +30,28 @@ const (
 
 // shardClock is the time of a shard as its leader keeps it (PROTOCOL 20).
 type shardClock struct {
-	// changed is the timeline once this leader has changed it, and nil before.
-	changed atomic.Pointer[state.Timeline]
+	// changedTimeline is the timeline once this leader has changed it, and nil before.
+	changedTimeline atomic.Pointer[state.Timeline]
 
 	mu       sync.Mutex // guards the rest
 	timeline state.Timeline
 	// unsaved is true if the timeline is not in the log yet.
 	unsaved bool
-	// last is the newest timestamp of an entry, or zero in a new shard.
-	last time.Time
-	// loaded is when the state was read, on the monotonic clock. resumed is the wall-clock time
+	// lastTimestamp is the newest timestamp of an entry, or zero in a new shard.
+	lastTimestamp time.Time
+	// loadedAt is when the state was read, on the monotonic clock. resumed is the wall-clock time
 	// of the newest entry at that moment.
-	loaded, resumed time.Time
-	// inherited is the wall-clock time of the newest entry of earlier leaders, or zero.
-	inherited time.Time
+	loadedAt, resumed time.Time
+	// inheritedWallTime is the wall-clock time of the newest entry of earlier leaders, or zero.
+	inheritedWallTime time.Time
 }
 
 // Now returns the shard's wall-clock time. All decisions about what is due must use it, because
 // it agrees with the times that are read from the state even if this node's clock is wrong. It
 // goes back when a clock that was ahead is corrected.
 func (l *Leader) Now() time.Time {
-	if l.IsFollower() {
-		return l.opt.Clock.Corrected()
+	if l.IsReadOnly() {
+		return l.opt.Clock.CorrectedTime()
 	}
 	l.clock.mu.Lock()
 	defer l.clock.mu.Unlock()
@@ -60,19 +60,19 @@ func (l *Leader) Now() time.Time {
 
 // Timeline returns the shard's timeline if this leader has changed it. It may be newer than the
 // one in the state.
-func (l *Leader) Timeline() *state.Timeline { return l.clock.changed.Load() }
+func (l *Leader) Timeline() *state.Timeline { return l.clock.changedTimeline.Load() }
 
-// stamp returns the timestamp of the next entry, which is never below that of an earlier one,
+// nextTimestamp returns the timestamp of the next entry, which is never below that of an earlier one,
 // and the timeline that it belongs to.
-func (l *Leader) stamp() (time.Time, state.Timeline) {
+func (l *Leader) nextTimestamp() (time.Time, state.Timeline) {
 	c := &l.clock
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := l.nowLocked()
-	if stamp := c.timeline.Stamp(now); stamp.After(c.last) {
-		c.last = stamp
+	if stamp := c.timeline.ToStamp(now); stamp.After(c.lastTimestamp) {
+		c.lastTimestamp = stamp
 	}
-	return c.last, c.timeline
+	return c.lastTimestamp, c.timeline
 }
 
 // releaseTime returns the release time of the message that a group defers, which must not be
@@ -92,19 +92,19 @@ func (l *Leader) releaseTime(g event.Group, now time.Time, timeline state.Timeli
 // necessary.
 func (l *Leader) nowLocked() time.Time {
 	c := &l.clock
-	if c.loaded.IsZero() {
+	if c.loadedAt.IsZero() {
 		l.view(func(r state.Reader) {
-			c.last = state.LastTimestamp(r)
+			c.lastTimestamp = state.LastTimestamp(r)
 			c.timeline = state.TimelineOf(r)
 		})
-		c.loaded = time.Now()
-		c.resumed = c.timeline.Wall(c.last)
-		c.inherited = c.resumed
+		c.loadedAt = time.Now()
+		c.resumed = c.timeline.ToWall(c.lastTimestamp)
+		c.inheritedWallTime = c.resumed
 	}
-	now, confidence := l.opt.Clock.Read()
+	now, confidence := l.opt.Clock.NowWithConfidence()
 	switch {
-	case c.last.IsZero():
-		c.loaded = time.Now()
+	case c.lastTimestamp.IsZero():
+		c.loadedAt = time.Now()
 		c.resumed = now
 		return now
 	case confidence == clock.Confirmed:
@@ -112,12 +112,12 @@ func (l *Leader) nowLocked() time.Time {
 	default:
 		// Nobody knows the time, so it continues from the newest entry. Before the first
 		// comparison, which takes only a moment, that entry may itself be from the future.
-		continued := c.resumed.Add(time.Since(c.loaded)).Truncate(time.Millisecond)
+		continued := c.resumed.Add(time.Since(c.loadedAt)).Truncate(time.Millisecond)
 		if confidence == clock.Disputed || continued.Before(now) {
 			now = continued
 		}
 	}
-	if newest := c.timeline.Wall(c.last); newest.After(now) && newest.Sub(now) <= maxSkew {
+	if newest := c.timeline.ToWall(c.lastTimestamp); newest.After(now) && newest.Sub(now) <= maxSkew {
 		return newest
 	}
 	return now
@@ -126,23 +126,23 @@ func (l *Leader) nowLocked() time.Time {
 // correctLocked changes the timeline if it contradicts the clock.
 func (l *Leader) correctLocked(now time.Time) {
 	c := &l.clock
-	idle := now.Sub(c.timeline.Wall(c.last))
-	switch _, step := c.timeline.Corrected(); {
+	idle := now.Sub(c.timeline.ToWall(c.lastTimestamp))
+	switch _, step := c.timeline.LastCorrection(); {
 	case idle < -maxSkew:
-		c.timeline = c.timeline.Correct(c.last, now)
-		c.last = c.timeline.Stamp(now)
+		c.timeline = c.timeline.WithCorrection(c.lastTimestamp, now)
+		c.lastTimestamp = c.timeline.ToStamp(now)
 		l.opt.Log.Warn("the shard's timestamps are in the future, because a clock was ahead or is now behind; "+
 			"delivery follows the current clock; check time synchronization", "shard", l.shard, "ahead", -idle)
-	case c.last.Before(c.timeline.End()) && idle >= step-step/10:
+	case c.lastTimestamp.Before(c.timeline.End()) && idle >= step-step/10:
 		// The clock has skipped about as far as it went back, so it was the clock that was behind.
 		// Without the correction, times can only become later, and nothing expires early.
-		c.timeline = c.timeline.Revoke()
+		c.timeline = c.timeline.WithoutLastCorrection()
 		l.opt.Log.Info("the clock agrees with the shard's timestamps again", "shard", l.shard)
 	default:
 		return
 	}
 	timeline := c.timeline
-	c.changed.Store(&timeline)
+	c.changedTimeline.Store(&timeline)
 	c.unsaved = true
 	l.Wake()
 }
@@ -156,8 +156,8 @@ func (l *Leader) saveTimeline(ctx context.Context) {
 		c.mu.Lock()
 		now := l.nowLocked()
 		timeline := c.timeline
-		_, step := timeline.Corrected()
-		idle := !c.last.IsZero() && c.last.Before(timeline.End()) && now.Sub(timeline.Wall(c.last)) >= min(step/4, maxIdleWhileCatchingUp)
+		_, step := timeline.LastCorrection()
+		idle := !c.lastTimestamp.IsZero() && c.lastTimestamp.Before(timeline.End()) && now.Sub(timeline.ToWall(c.lastTimestamp)) >= min(step/4, maxIdleWhileCatchingUp)
 		write := c.unsaved || idle
 		c.unsaved = false
 		c.mu.Unlock()
@@ -174,7 +174,7 @@ func (l *Leader) saveTimeline(ctx context.Context) {
 func (l *Leader) writeTimeline(ctx context.Context, timeline state.Timeline, now time.Time) bool {
 	var e event.Event = &event.EntryDeleted{Key: state.TimelineKey(l.shard)}
 	if value := timeline.Encode(); value != "" {
-		until := timeline.End().Add(l.opt.KeepHistory() + timelineRetention).Truncate(time.Millisecond)
+		until := timeline.End().Add(l.opt.HistoryRetention() + timelineRetention).Truncate(time.Millisecond)
 		e = &event.EntrySet{Key: state.TimelineKey(l.shard), Value: value, Until: until, Budget: event.BudgetOwn}
 	}
 	var random [5]byte

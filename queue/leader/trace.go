@@ -21,21 +21,21 @@ const TraceAge = 10 * time.Minute
 // acceptingSpan returns the context of the span that accepted m. It is invalid if there was none.
 func acceptingSpan(m *state.Message) trace.SpanContext {
 	t := m.Accepted.Trace
-	vendors, _ := trace.ParseTraceState(m.Accepted.TraceState()) // empty if it is invalid
+	traceState, _ := trace.ParseTraceState(m.Accepted.TraceState()) // empty if it is invalid
 	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: t.TraceID, SpanID: t.SpanID, TraceFlags: trace.TraceFlags(t.Flags), TraceState: vendors, Remote: true,
+		TraceID: t.TraceID, SpanID: t.SpanID, TraceFlags: trace.TraceFlags(t.Flags), TraceState: traceState, Remote: true,
 	})
 }
 
-// InTrace reports whether work on m still belongs to the trace that accepted it.
-func (l *Leader) InTrace(m *state.Message) bool {
+// IsInAcceptingTrace reports whether work on m still belongs to the trace that accepted it.
+func (l *Leader) IsInAcceptingTrace(m *state.Message) bool {
 	return m.Accepted.Trace.TraceID != [16]byte{} && l.Now().Sub(m.At) <= TraceAge
 }
 
 // StartSpan starts a span for work on m. A recent message continues the trace that accepted it. For an older
 // one the span links to that trace, and is a child of the span in ctx or else starts a new trace.
 func (l *Leader) StartSpan(ctx context.Context, tracer trace.Tracer, m *state.Message, name string, options ...trace.SpanStartOption) (context.Context, trace.Span) {
-	if accepting := acceptingSpan(m); l.InTrace(m) {
+	if accepting := acceptingSpan(m); l.IsInAcceptingTrace(m) {
 		ctx = trace.ContextWithSpanContext(ctx, accepting)
 	} else if accepting.IsValid() {
 		options = append(options, trace.WithLinks(trace.Link{SpanContext: accepting}))
@@ -68,7 +68,7 @@ func (l *Leader) DescribeSpan(span trace.Span, m *state.Message) {
 func (l *Leader) FailoverTime(m *state.Message) (at time.Time, ok bool) {
 	l.clock.mu.Lock()
 	defer l.clock.mu.Unlock()
-	return l.clock.loaded, !m.At.After(l.clock.inherited)
+	return l.clock.loadedAt, !m.At.After(l.clock.inheritedWallTime)
 }
 
 // proposeResolutions proposes groups that each end one of the orphaned claims. It adds a span to the trace of

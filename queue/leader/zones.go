@@ -48,13 +48,13 @@ type zoneWaitList struct {
 // times, and the first decision applies to all proposals.
 type zoneDecision struct {
 	key                   event.DedupKey
-	waiting               int // log entries that contain the message
+	entryCount            int // log entries that contain the message
 	accepted, withdrawing bool
 }
 
-// enter registers a new message before it is proposed. It returns false for a resubmission of a message that
+// add registers a new message before it is proposed. It returns false for a resubmission of a message that
 // is still waiting.
-func (z *zoneWaitList) enter(id mail.MessageID, key event.DedupKey) bool {
+func (z *zoneWaitList) add(id mail.MessageID, key event.DedupKey) bool {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if z.ids == nil {
@@ -75,17 +75,17 @@ func (z *zoneWaitList) enter(id mail.MessageID, key event.DedupKey) bool {
 			z.keys[key] = id
 		}
 	}
-	f.waiting++
+	f.entryCount++
 	return true
 }
 
-// leave undoes one successful call of enter.
-func (z *zoneWaitList) leave(id mail.MessageID) {
+// remove undoes one successful call of enter.
+func (z *zoneWaitList) remove(id mail.MessageID) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
 	if f := z.ids[id]; f != nil {
-		f.waiting--
-		if f.waiting == 0 {
+		f.entryCount--
+		if f.entryCount == 0 {
 			delete(z.ids, id)
 			if f.key != (event.DedupKey{}) {
 				delete(z.keys, f.key)
@@ -146,7 +146,7 @@ func (l *Leader) awaitZones(groups []zoneWaiter) {
 			l.notifySubmitters(groups, unknownVerdict("cannot confirm that the message was replicated to a second zone", err))
 			return
 		}
-		var left []zoneWaiter
+		var remaining []zoneWaiter
 		for _, w := range groups {
 			switch {
 			case l.zoneWaits.decide(w.Group.ID, confirmed || l.alreadyAttempted(w)):
@@ -154,10 +154,10 @@ func (l *Leader) awaitZones(groups []zoneWaiter) {
 			case w.verdict.Result == state.Resubmitted: // this submission was not stored
 				l.notifySubmitter(w, batch.Verdict{Err: batch.ErrDuplicatePending})
 			default:
-				left = append(left, w)
+				remaining = append(remaining, w)
 			}
 		}
-		l.withdraw(left)
+		l.withdraw(remaining)
 	}
 	if len(groups) > 0 && !l.opt.Spawn(wait) {
 		l.notifySubmitters(groups, batch.Verdict{Err: errors.New("the queue shut down before the message was replicated to a second zone")})
@@ -167,15 +167,15 @@ func (l *Leader) awaitZones(groups []zoneWaiter) {
 // alreadyAttempted reports whether a repeated proposal is for a message that has been tried or has completed.
 // A waiting message cannot be claimed, so it must have been accepted earlier without its submitter learning
 // that.
-func (l *Leader) alreadyAttempted(w zoneWaiter) (did bool) {
+func (l *Leader) alreadyAttempted(w zoneWaiter) (attempted bool) {
 	if w.verdict.Result != state.Duplicate {
 		return false
 	}
 	l.view(func(r state.Reader) {
-		m, open := state.Load(r, w.Group.ID)
-		did = (open && m.Attempts > 0) || (!open && !wasWithdrawn(r, w.Group.ID))
+		m, queued := state.Load(r, w.Group.ID)
+		attempted = (queued && m.Attempts > 0) || (!queued && !wasWithdrawn(r, w.Group.ID))
 	})
-	return did
+	return attempted
 }
 
 // notifySubmitters passes the same verdict to the submitters of all groups.
@@ -187,39 +187,39 @@ func (l *Leader) notifySubmitters(groups []zoneWaiter, v batch.Verdict) {
 
 // notifySubmitter passes the verdict to the group's submitter and wakes the delivery scheduler.
 func (l *Leader) notifySubmitter(w zoneWaiter, v batch.Verdict) {
-	l.zoneWaits.leave(w.Group.ID)
+	l.zoneWaits.remove(w.Group.ID)
 	if l.announceArrivals(w.Group, w.at) || v.Err != nil {
 		l.Wake()
 	}
-	w.Settled(v)
+	w.OnVerdict(v)
 }
 
 // withdraw removes messages that no other zone has, and reports them as Abandoned. A message stays if a
 // resubmission of it has been acknowledged; its outcome is then reported as unknown.
 func (l *Leader) withdraw(groups []zoneWaiter) {
 	reason := withdrawnReason
-	if l.opt.Level() < withdrawnVersion {
+	if l.opt.FormatVersion() < withdrawnVersion {
 		reason = legacyWithdrawnReason
 	}
 	for len(groups) > 0 {
 		removals := make([]event.Group, len(groups))
 		for i, w := range groups {
 			removals[i] = event.Group{ID: w.Group.ID, Events: []event.Event{&event.Removed{
-				By: "quorumta", Why: reason, Recalled: true,
+				By: "quorumta", Reason: reason, Withdrawn: true,
 			}}}
 		}
-		var left []zoneWaiter
+		var remaining []zoneWaiter
 		for i, v := range l.Propose(l.ctx, removals) {
 			switch {
-			case v.Definite() && l.wasWithdrawn(groups[i].Group.ID):
+			case v.IsDefinite() && l.wasWithdrawn(groups[i].Group.ID):
 				l.notifySubmitter(groups[i], batch.Verdict{Result: state.Abandoned})
-			case v.Definite() || l.ctx.Err() != nil:
+			case v.IsDefinite() || l.ctx.Err() != nil:
 				l.notifySubmitter(groups[i], unknownVerdict("the message did not reach a second zone and could not be withdrawn", v.Error()))
 			default:
-				left = append(left, groups[i])
+				remaining = append(remaining, groups[i])
 			}
 		}
-		groups = left
+		groups = remaining
 		timeutil.Sleep(l.ctx, withdrawPause)
 	}
 }
@@ -231,9 +231,9 @@ func unknownVerdict(msg string, err error) batch.Verdict {
 }
 
 // wasWithdrawn reports whether the history shows that the message was withdrawn.
-func (l *Leader) wasWithdrawn(id mail.MessageID) (is bool) {
-	l.view(func(r state.Reader) { is = wasWithdrawn(r, id) })
-	return is
+func (l *Leader) wasWithdrawn(id mail.MessageID) (withdrawn bool) {
+	l.view(func(r state.Reader) { withdrawn = wasWithdrawn(r, id) })
+	return withdrawn
 }
 
 // wasWithdrawn reports whether the message's history in r contains a withdrawal.
@@ -241,6 +241,6 @@ func wasWithdrawn(r state.Reader, id mail.MessageID) bool {
 	records, _ := state.History(r, id)
 	return slices.ContainsFunc(records, func(record state.Record) bool {
 		e, removed := record.Event.(*event.Removed)
-		return removed && (e.Recalled || (e.By == "quorumta" && e.Why == legacyWithdrawnReason))
+		return removed && (e.Withdrawn || (e.By == "quorumta" && e.Reason == legacyWithdrawnReason))
 	})
 }

@@ -20,8 +20,8 @@ func TestFirstZoneDecisionAppliesToAllEntries(t *testing.T) {
 	id := mail.MessageID("a")
 	for _, first := range []bool{true, false} {
 		var a zoneWaitList
-		a.enter(id, event.DedupKey{})
-		a.enter(id, event.DedupKey{})
+		a.add(id, event.DedupKey{})
+		a.add(id, event.DedupKey{})
 		if !a.has(id) || a.has("b") {
 			t.Error("has() is wrong: want true only for the entered message")
 		}
@@ -31,11 +31,11 @@ func TestFirstZoneDecisionAppliesToAllEntries(t *testing.T) {
 		if a.has(id) == first {
 			t.Errorf("accepted = %v, has() = %v, want opposite values", first, a.has(id))
 		}
-		a.leave(id)
+		a.remove(id)
 		if a.has(id) == first {
 			t.Error("has() changed while the second entry was pending")
 		}
-		a.leave(id)
+		a.remove(id)
 		if a.has(id) || len(a.ids) > 0 {
 			t.Error("the message is still blocked after both entries left")
 		}
@@ -62,7 +62,7 @@ func (z lateZone) AwaitZones(context.Context, uint16, uint64) (bool, error) {
 func TestWithdrawnMessageIsNotAcceptedLater(t *testing.T) {
 	for _, level := range []int{6, event.NewestVersion} {
 		s := newShard(t)
-		s.leader.opt.Level = func() int { return level }
+		s.leader.opt.FormatVersion = func() int { return level }
 		s.leader.opt.Zones = oneZone{}
 		id := mail.NewMessageID(time.Now(), 1, [5]byte{1})
 		g := event.Group{ID: id, Events: []event.Event{&event.Accepted{
@@ -108,7 +108,7 @@ func accepted(n byte) event.Group {
 	id := mail.NewMessageID(time.Now(), 1, [5]byte{n})
 	return event.Group{ID: id, Events: []event.Event{&event.Accepted{
 		ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Digest: event.Digest{Sum: sha256.Sum256([]byte("x"))}, Content: []byte("x"),
-		Submitter: event.Submitter{Seq: uint64(n)}, Key: event.DedupKey{1},
+		Submitter: event.Submitter{Seq: uint64(n)}, DedupKey: event.DedupKey{1},
 	}}}
 }
 

@@ -13,8 +13,8 @@ const MaxBacklogs = 16
 // Demand summarizes the mail that is waiting for a limit on one node. The zero value means that none is.
 type Demand struct {
 	Waiting bool
-	// Few is the number of waiting jobs if there are only a few, and otherwise 0.
-	Few int
+	// SmallJobCount is the number of waiting jobs if there are only a few, and otherwise 0.
+	SmallJobCount int
 	// Priority is the highest priority that is waiting. Brief is set if an application or sender of that
 	// priority has only a few messages, so that a short turn would serve it.
 	Priority mail.Priority
@@ -45,10 +45,10 @@ func (d Demand) Plus(other Demand) Demand {
 	case other.Priority == d.Priority:
 		d.Brief = d.Brief || other.Brief
 	}
-	if d.Few > 0 && other.Few > 0 {
-		d.Few += other.Few
+	if d.SmallJobCount > 0 && other.SmallJobCount > 0 {
+		d.SmallJobCount += other.SmallJobCount
 	} else {
-		d.Few = 0
+		d.SmallJobCount = 0
 	}
 	ours := d.backlogs()
 	theirs := other.backlogs()
@@ -79,7 +79,7 @@ func (d Demand) backlogs() []uint32 {
 // as having mail of the default priority.
 type demandReport struct {
 	Idle            bool          `json:"idle,omitempty"`
-	Few             int           `json:"few,omitempty"`
+	SmallJobCount   int           `json:"few,omitempty"`
 	Priority        mail.Priority `json:"priority,omitempty"`
 	Brief           bool          `json:"brief,omitempty"`
 	Backlogs        []uint32      `json:"backlogs,omitempty"`
@@ -88,5 +88,5 @@ type demandReport struct {
 
 // report returns d in the form that is sent to the leader.
 func (d Demand) report() demandReport {
-	return demandReport{Idle: !d.Waiting, Few: d.Few, Priority: d.Priority, Brief: d.Brief, Backlogs: d.backlogs(), BacklogPriority: d.BacklogPriority}
+	return demandReport{Idle: !d.Waiting, SmallJobCount: d.SmallJobCount, Priority: d.Priority, Brief: d.Brief, Backlogs: d.backlogs(), BacklogPriority: d.BacklogPriority}
 }

@@ -24,9 +24,9 @@ const (
 
 // These limits apply to holder.balance, and are in connection-seconds.
 const (
-	// holderLead is how much more another node must be owed before it takes over a connection for its backlog.
+	// incumbentAdvantage is how much more another node must be owed before it takes over a connection for its backlog.
 	// It makes such turns last seconds, because each costs a new connection.
-	holderLead = 2.0
+	incumbentAdvantage = 2.0
 	// maxBriefDebt is the debt above which brief mail gives a node no precedence.
 	maxBriefDebt = 3.0
 	// lowPriorityCredit is how much a node with less urgent mail must be owed to get a turn.
@@ -40,15 +40,15 @@ const noPriority = mail.LowestPriority - 1
 // epsilon absorbs rounding errors in shares.
 const epsilon = 1e-9
 
-// divide sets the target of each holder: the connections and the share of the rates that it should have now.
+// divideLimit sets the target of each holder: the connections and the share of the rates that it should have now.
 //
 // A node's entitlement is its weighted max-min fair share of the connections. It always has the whole part of
 // that, and takes turns at the connections that the fractions add up to.
-func divide(holders map[string]*holder, limit int, now time.Time) {
+func divideLimit(holders map[string]*holder, limit int, now time.Time) {
 	var wanting, rated []*holder
 	for _, h := range holders {
 		h.target = Grant{}
-		h.entitled = 0
+		h.entitlement = 0
 		if now.Sub(h.reportedAt) > staleAfter {
 			h.target = h.granted
 			limit -= h.connections()
@@ -57,7 +57,7 @@ func divide(holders map[string]*holder, limit int, now time.Time) {
 		if h.wanted > 0 {
 			wanting = append(wanting, h)
 		}
-		if h.rates {
+		if h.usesRates {
 			rated = append(rated, h)
 		}
 	}
@@ -65,7 +65,7 @@ func divide(holders map[string]*holder, limit int, now time.Time) {
 	if limit > 0 {
 		divideConnections(wanting, limit, scarce, now)
 	}
-	weights, _ := weigh(rated, true)
+	weights, _ := computeWeights(rated, true)
 	for i, h := range rated {
 		h.target.Share = weights[i]
 		if scarce { // a share is useless without a connection
@@ -77,35 +77,35 @@ func divide(holders map[string]*holder, limit int, now time.Time) {
 // divideConnections sets the holders' target connections. scarce means that there is not one for each.
 func divideConnections(wanting []*holder, limit int, scarce bool, now time.Time) {
 	// With enough connections, single messages do not move any: they get their turn within their node.
-	weights, top := weigh(wanting, scarce)
+	weights, topPriority := computeWeights(wanting, scarce)
 	saturated := isSaturated(wanting, limit)
 	for _, h := range wanting {
 		h.target.Contended = scarce || (saturated && len(h.demand.Backlogs) == 0)
 		h.usable = h.wanted
-		if saturated && (h.demand.Idle || h.demand.Few > 0) {
-			h.usable = min(h.wanted, h.active+h.demand.Few)
+		if saturated && (h.demand.Idle || h.demand.SmallJobCount > 0) {
+			h.usable = min(h.wanted, h.active+h.demand.SmallJobCount)
 		}
 	}
 	assignEntitlements(wanting, weights, limit)
 	var candidates []*holder
 	for _, h := range wanting {
-		h.target.Connections = int(h.entitled + epsilon)
+		h.target.Connections = int(h.entitlement + epsilon)
 		limit -= h.target.Connections
-		if h.entitled > float64(h.target.Connections)+epsilon {
+		if h.entitlement > float64(h.target.Connections)+epsilon {
 			candidates = append(candidates, h)
 		}
-		outranked := h.priority() < top && (scarce || !h.demand.Idle)
+		outranked := h.priority() < topPriority && (scarce || !h.demand.Idle)
 		if outranked && !h.outranked { // what it was owed earlier must not delay the urgent mail
-			h.balance = min(h.balance, 0)
+			h.balanceSeconds = min(h.balanceSeconds, 0)
 		}
 		h.outranked = outranked
 	}
-	slices.SortFunc(candidates, func(a, b *holder) int { return compareClaims(a, b, now) })
+	slices.SortFunc(candidates, func(a, b *holder) int { return compareTurnRanks(a, b, now) })
 	for i, h := range candidates {
 		if i < limit {
 			h.target.Connections++
 		} else if h.target.Connections == 0 && !h.outranked && (h.demand.Brief || h.priority() > 0) {
-			h.target.More = true // its turn is about to come
+			h.target.WillGrow = true // its turn is about to come
 		}
 	}
 }
@@ -122,12 +122,12 @@ func isSaturated(wanting []*holder, limit int) bool {
 	return backlog && wanted > limit
 }
 
-// weigh returns the holders' fractions of a limit, and the highest priority among them. Each application with a
+// computeWeights returns the holders' fractions of a limit, and the highest priority among them. Each application with a
 // backlog weighs the same, on however many nodes it has mail. Brief mail counts only if countBrief is set.
-func weigh(holders []*holder, countBrief bool) (weights []float64, top mail.Priority) {
-	top = noPriority
+func computeWeights(holders []*holder, countBrief bool) (weights []float64, topPriority mail.Priority) {
+	topPriority = noPriority
 	priorities := make([]mail.Priority, len(holders))
-	spread := map[uint32]int{}
+	nodesByApplication := map[uint32]int{}
 	for i, h := range holders {
 		switch {
 		case countBrief:
@@ -138,16 +138,16 @@ func weigh(holders []*holder, countBrief bool) (weights []float64, top mail.Prio
 			priorities[i] = math.MaxInt8 // its few messages are not held back, and hold nobody back
 			continue
 		}
-		top = max(top, priorities[i])
+		topPriority = max(topPriority, priorities[i])
 		for _, id := range h.demand.Backlogs {
-			spread[id]++
+			nodesByApplication[id]++
 		}
 	}
 	weights = make([]float64, len(holders))
 	var high, low float64
 	for i, h := range holders {
-		weights[i] = h.weight(spread, countBrief)
-		if priorities[i] < top {
+		weights[i] = h.weight(nodesByApplication, countBrief)
+		if priorities[i] < topPriority {
 			low += weights[i]
 		} else {
 			high += weights[i]
@@ -157,23 +157,23 @@ func weigh(holders []*holder, countBrief bool) (weights []float64, top mail.Prio
 		switch {
 		case low == 0:
 			weights[i] /= high
-		case priorities[i] < top:
+		case priorities[i] < topPriority:
 			weights[i] *= lowPriorityShare / low
 		default:
 			weights[i] *= (1 - lowPriorityShare) / high
 		}
 	}
-	return weights, top
+	return weights, topPriority
 }
 
 // weight returns how many applications the node stands for. spread counts the nodes on which each application has
 // a backlog.
-func (h *holder) weight(spread map[uint32]int, countBrief bool) (weight float64) {
+func (h *holder) weight(nodesByApplication map[uint32]int, countBrief bool) (weight float64) {
 	if len(h.demand.Backlogs) == 0 || (countBrief && h.demand.Brief) {
 		weight = 1
 	}
 	for _, id := range h.demand.Backlogs {
-		weight += 1 / float64(spread[id])
+		weight += 1 / float64(nodesByApplication[id])
 	}
 	return weight
 }
@@ -198,53 +198,53 @@ func assignEntitlements(holders []*holder, weights []float64, limit int) {
 	slices.SortFunc(order, func(a, b int) int { // the easiest to satisfy first
 		return cmp.Compare(float64(holders[a].usable)/weights[a], float64(holders[b].usable)/weights[b])
 	})
-	left := float64(limit)
+	remaining := float64(limit)
 	for _, i := range order {
 		h := holders[i]
-		h.entitled = min(float64(h.usable), left*weights[i]/total)
-		left -= h.entitled
+		h.entitlement = min(float64(h.usable), remaining*weights[i]/total)
+		remaining -= h.entitlement
 		total -= weights[i]
 	}
 }
 
-// claim ranks a node's reason for having one of the connections at which nodes take turns, weakest first.
-type claim int
+// turnRank ranks a node's reason for having one of the connections at which nodes take turns, weakest first.
+type turnRank int
 
 const (
-	claimOutranked claim = iota // another node has more urgent mail
-	claimBacklog
-	claimBrief   // it has brief mail and no other connection
-	claimOverdue // it is outranked, but is owed a turn
-	claimBegun   // its turn has just begun
+	rankOutranked turnRank = iota // another node has more urgent mail
+	rankBacklog
+	rankBrief     // it has brief mail and no other connection
+	rankOverdue   // it is outranked, but is owed a turn
+	rankTurnBegun // its turn has just begun
 )
 
 // hasTurn reports whether the node holds a connection beyond the whole part of its entitlement.
-func (h *holder) hasTurn() bool { return h.granted.Connections > int(h.entitled+epsilon) }
+func (h *holder) hasTurn() bool { return h.granted.Connections > int(h.entitlement+epsilon) }
 
-// claim returns the node's claim to a turn.
-func (h *holder) claim(now time.Time) claim {
-	brief := h.demand.Brief && h.entitled < 1 && !h.outranked && h.balance > -maxBriefDebt
-	switch held := now.Sub(h.changedAt); {
-	case h.hasTurn() && !h.demand.Idle && (held < minTurn || ((brief || (h.outranked && h.rates)) && held < briefTurn) || (h.active == 0 && !h.rates && held < startTimeout)):
-		return claimBegun
-	case h.outranked && !h.demand.Idle && h.balance >= lowPriorityCredit:
-		return claimOverdue
+// turnRank returns the node's claim to a turn.
+func (h *holder) turnRank(now time.Time) turnRank {
+	brief := h.demand.Brief && h.entitlement < 1 && !h.outranked && h.balanceSeconds > -maxBriefDebt
+	switch heldFor := now.Sub(h.changedAt); {
+	case h.hasTurn() && !h.demand.Idle && (heldFor < minTurn || ((brief || (h.outranked && h.usesRates)) && heldFor < briefTurn) || (h.active == 0 && !h.usesRates && heldFor < startTimeout)):
+		return rankTurnBegun
+	case h.outranked && !h.demand.Idle && h.balanceSeconds >= lowPriorityCredit:
+		return rankOverdue
 	case h.outranked:
-		return claimOutranked
+		return rankOutranked
 	case brief:
-		return claimBrief
+		return rankBrief
 	}
-	return claimBacklog
+	return rankBacklog
 }
 
-// compareClaims orders nodes by their claim to a turn, strongest first.
-func compareClaims(a, b *holder, now time.Time) int {
-	ca := a.claim(now)
-	cb := b.claim(now)
+// compareTurnRanks orders nodes by their claim to a turn, strongest first.
+func compareTurnRanks(a, b *holder, now time.Time) int {
+	ca := a.turnRank(now)
+	cb := b.turnRank(now)
 	switch {
 	case ca != cb:
 		return cmp.Compare(cb, ca)
-	case ca == claimBrief: // the node whose last turn is longest ago
+	case ca == rankBrief: // the node whose last turn is longest ago
 		return cmp.Or(a.lastTurn(now).Compare(b.lastTurn(now)), cmp.Compare(a.node, b.node))
 	}
 	return cmp.Or(cmp.Compare(b.effectiveBalance(), a.effectiveBalance()), cmp.Compare(a.node, b.node))
@@ -261,24 +261,24 @@ func (h *holder) lastTurn(now time.Time) time.Time {
 // effectiveBalance returns the node's balance, plus its lead if it has the turn.
 func (h *holder) effectiveBalance() float64 {
 	if h.hasTurn() {
-		return h.balance + holderLead
+		return h.balanceSeconds + incumbentAdvantage
 	}
-	return h.balance
+	return h.balanceSeconds
 }
 
-// settle adds to each balance what the node was entitled to during elapsed, less what it had.
-func settle(holders map[string]*holder, elapsed time.Duration) {
-	var entitled, had float64
+// updateBalances adds to each balance what the node was entitled to during elapsed, less what it had.
+func updateBalances(holders map[string]*holder, elapsed time.Duration) {
+	var entitled, used float64
 	for _, h := range holders {
-		if h.entitled > 0 {
-			entitled += h.entitled
-			had += float64(h.connections())
+		if h.entitlement > 0 {
+			entitled += h.entitlement
+			used += float64(h.connections())
 		}
 	}
 	for _, h := range holders {
-		if h.entitled > 0 {
-			owed := h.entitled*had/entitled - float64(h.connections())
-			h.balance = min(max(h.balance+owed*elapsed.Seconds(), -maxBalance), maxBalance)
+		if h.entitlement > 0 {
+			owed := h.entitlement*used/entitled - float64(h.connections())
+			h.balanceSeconds = min(max(h.balanceSeconds+owed*elapsed.Seconds(), -maxBalance), maxBalance)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 func TestAnyDemandsStayWithinLimitAndUseIt(t *testing.T) {
 	for seed := range uint64(200) {
 		random, now := rand.New(rand.NewPCG(seed, 1)), time.Now()
-		limit, reports := 1+random.IntN(8), make([]report, 2+random.IntN(5))
+		limit, reports := 1+random.IntN(8), make([]usageReport, 2+random.IntN(5))
 		l := ledger{complete: true, keys: map[string]map[string]*holder{}}
 		wanted, connections := 0, 0
 		for step := range 600 {
@@ -24,9 +24,9 @@ func TestAnyDemandsStayWithinLimitAndUseIt(t *testing.T) {
 				i = step % len(reports)
 			}
 			r := &reports[i]
-			r.Key, r.Limit, r.LeftMS = "site", limit, leaseDuration.Milliseconds()
+			r.Key, r.Limit, r.RemainingMillis = "site", limit, leaseDuration.Milliseconds()
 			if !settling && random.IntN(4) == 0 {
-				r.Wanted, r.Rates, r.Demand = random.IntN(limit+1), random.IntN(2) == 0, randomDemand(random)
+				r.Wanted, r.UsesRates, r.Demand = random.IntN(limit+1), random.IntN(2) == 0, randomDemand(random)
 			}
 			if !settling {
 				now = now.Add(time.Duration(random.IntN(50)) * time.Millisecond)
@@ -44,7 +44,7 @@ func TestAnyDemandsStayWithinLimitAndUseIt(t *testing.T) {
 			}
 		}
 		// A node without mail gets nothing while another has a backlog.
-		if connections != min(limit, wanted) && !slices.ContainsFunc(reports, func(r report) bool { return r.Demand.Idle }) {
+		if connections != min(limit, wanted) && !slices.ContainsFunc(reports, func(r usageReport) bool { return r.Demand.Idle }) {
 			t.Errorf("seed %d: %d connections are granted, with %d wanted and a limit of %d", seed, connections, wanted, limit)
 		}
 	}

@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// report is a node's statement to the leader about one key: its usage, its demand and its current lease.
-type report struct {
+// usageReport is a node's statement to the leader about one key: its usage, its demand and its current lease.
+type usageReport struct {
 	Key   string `json:"key"`
 	Limit int    `json:"limit,omitempty"`
-	// Active and Wanted are the node's current and desired number of connections. Rates is set if it is
+	// Active and Wanted are the node's current and desired number of connections. UsesRates is set if it is
 	// sending under a message or byte rate limit.
-	Active int  `json:"active,omitempty"`
-	Wanted int  `json:"wanted,omitempty"`
-	Rates  bool `json:"rates,omitempty"`
-	// Connections and Share are its current grant, which expires in LeftMS milliseconds.
-	Connections int     `json:"connections,omitempty"`
-	Share       float64 `json:"share,omitempty"`
-	LeftMS      int64   `json:"left_ms,omitempty"`
+	Active    int  `json:"active,omitempty"`
+	Wanted    int  `json:"wanted,omitempty"`
+	UsesRates bool `json:"rates,omitempty"`
+	// Connections and Share are its current grant, which expires in RemainingMillis milliseconds.
+	Connections     int     `json:"connections,omitempty"`
+	Share           float64 `json:"share,omitempty"`
+	RemainingMillis int64   `json:"left_ms,omitempty"`
 	// Demand describes the mail that is waiting.
 	Demand demandReport `json:"demand,omitzero"`
 }
@@ -36,34 +36,36 @@ type ledger struct {
 // holder is a node that holds part of a limit. A node may not know yet that its grant has shrunk, so the
 // larger of the granted and reported amounts counts.
 type holder struct {
-	node           string
-	granted, held  Grant
-	active, wanted int
-	rates          bool
-	demand         demandReport
+	node              string
+	granted, reported Grant
+	active, wanted    int
+	usesRates         bool
+	demand            demandReport
 	// reportedAt is the time of the last report, and until the end of the lease. recalled is set if the node has
 	// been asked to report since.
-	reportedAt, until time.Time
-	recalled          bool
+	reportedAt, leaseExpiry time.Time
+	reportRequested         bool
 
 	// target is what the node should have, once others have given it up. entitled is its fair number of
 	// connections, and outranked is set if another node has more urgent mail. usable is the part of wanted that
 	// it has mail for.
-	usable    int
-	target    Grant
-	entitled  float64
-	outranked bool
-	// balance is the connection time, in seconds, that the node is owed. changedAt is when its number of
+	usable      int
+	target      Grant
+	entitlement float64
+	outranked   bool
+	// balanceSeconds is the connection time, in seconds, that the node is owed. changedAt is when its number of
 	// connections last changed.
-	balance   float64
-	changedAt time.Time
+	balanceSeconds float64
+	changedAt      time.Time
 }
 
 // connections returns the number of connections that the node may be using.
-func (h *holder) connections() int { return max(h.granted.Connections, h.held.Connections, h.active) }
+func (h *holder) connections() int {
+	return max(h.granted.Connections, h.reported.Connections, h.active)
+}
 
 // share returns the share of the rates that the node may be using.
-func (h *holder) share() float64 { return max(h.granted.Share, h.held.Share) }
+func (h *holder) share() float64 { return max(h.granted.Share, h.reported.Share) }
 
 // ledgers holds the ledger of each shard that this node leads.
 type ledgers struct {
@@ -82,7 +84,7 @@ func (ls *ledgers) evictExpired(now time.Time) {
 	ls.evictedAt = now
 	for _, l := range ls.byShard {
 		for key, holders := range l.keys {
-			maps.DeleteFunc(holders, func(_ string, h *holder) bool { return now.After(h.until) })
+			maps.DeleteFunc(holders, func(_ string, h *holder) bool { return now.After(h.leaseExpiry) })
 			if len(holders) == 0 {
 				delete(l.keys, key)
 			}
@@ -91,7 +93,7 @@ func (ls *ledgers) evictExpired(now time.Time) {
 }
 
 // recordReport drops the key's expired holders, stores the node's report and returns its entry.
-func (l *ledger) recordReport(node string, r report, now time.Time) *holder {
+func (l *ledger) recordReport(node string, r usageReport, now time.Time) *holder {
 	holders := l.keys[r.Key]
 	if holders == nil {
 		holders = map[string]*holder{}
@@ -99,40 +101,40 @@ func (l *ledger) recordReport(node string, r report, now time.Time) *holder {
 	}
 	var lastReport time.Time
 	for name, h := range holders {
-		if now.After(h.until) {
+		if now.After(h.leaseExpiry) {
 			delete(holders, name)
 		} else if h.reportedAt.After(lastReport) {
 			lastReport = h.reportedAt
 		}
 	}
-	settle(holders, now.Sub(lastReport))
+	updateBalances(holders, now.Sub(lastReport))
 	h := holders[node]
 	if h == nil {
 		h = &holder{node: node, granted: Grant{Connections: r.Connections, Share: r.Share}}
 		holders[node] = h
 	}
-	h.held = Grant{Connections: r.Connections, Share: r.Share}
+	h.reported = Grant{Connections: r.Connections, Share: r.Share}
 	h.active = r.Active
 	h.wanted = r.Wanted
-	h.rates = r.Rates
+	h.usesRates = r.UsesRates
 	h.demand = r.Demand
 	h.reportedAt = now
-	h.recalled = false
-	if left := now.Add(time.Duration(r.LeftMS) * time.Millisecond); left.After(h.until) {
-		h.until = left
+	h.reportRequested = false
+	if left := now.Add(time.Duration(r.RemainingMillis) * time.Millisecond); left.After(h.leaseExpiry) {
+		h.leaseExpiry = left
 	}
 	return h
 }
 
 // grant records a report, and computes and records the node's new grant. nodes is the number of members. It also
 // returns the other nodes whose grants should change now.
-func (l *ledger) grant(node string, r report, nodes int, now time.Time) (g Grant, recall []string) {
+func (l *ledger) grant(node string, r usageReport, nodes int, now time.Time) (g Grant, nodesToPoll []string) {
 	h := l.recordReport(node, r, now)
 	holders := l.keys[r.Key]
-	g = h.held
+	g = h.reported
 	l.complete = l.complete || now.Sub(l.startedAt) > leaseDuration
 	if l.complete {
-		divide(holders, r.Limit, now)
+		divideLimit(holders, r.Limit, now)
 		g = h.available(holders, r.Limit)
 	}
 	if g.Connections != h.granted.Connections {
@@ -140,14 +142,14 @@ func (l *ledger) grant(node string, r report, nodes int, now time.Time) (g Grant
 	}
 	g.Nodes = nodes
 	h.granted = g
-	h.until = now.Add(leaseDuration)
+	h.leaseExpiry = now.Add(leaseDuration)
 	for name, other := range holders {
-		if l.complete && other != h && !other.recalled && other.available(holders, r.Limit).differs(other.granted) {
-			other.recalled = true
-			recall = append(recall, name)
+		if l.complete && other != h && !other.reportRequested && other.available(holders, r.Limit).differs(other.granted) {
+			other.reportRequested = true
+			nodesToPoll = append(nodesToPoll, name)
 		}
 	}
-	return g, recall
+	return g, nodesToPoll
 }
 
 // available returns the part of h's target that no other node may be using.
@@ -155,7 +157,7 @@ func (h *holder) available(holders map[string]*holder, limit int) Grant {
 	g := h.target
 	g.Connections = max(min(g.Connections, limit-sumOthers(holders, h, (*holder).connections)), 0)
 	g.Share = max(min(g.Share, 1-sumOthers(holders, h, (*holder).share)), 0)
-	g.More = g.More || g.Share < h.target.Share-epsilon
+	g.WillGrow = g.WillGrow || g.Share < h.target.Share-epsilon
 	return g
 }
 
@@ -165,11 +167,11 @@ func (g Grant) differs(other Grant) bool {
 }
 
 // sumOthers returns the sum of a quantity over all holders but one.
-func sumOthers[N int | float64](holders map[string]*holder, but *holder, of func(*holder) N) N {
+func sumOthers[N int | float64](holders map[string]*holder, except *holder, quantity func(*holder) N) N {
 	var total N
 	for _, h := range holders {
-		if h != but {
-			total += of(h)
+		if h != except {
+			total += quantity(h)
 		}
 	}
 	return total

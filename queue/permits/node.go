@@ -14,13 +14,13 @@ import (
 )
 
 const (
-	callGrant rpc.Method[grantRequest, grantResponse] = "queue.permits"
-	callHeld  rpc.Method[holdingsRequest, holdings]   = "queue.permits.held"
+	callGrant    rpc.Method[grantRequest, grantResponse]       = "queue.permits"
+	callHoldings rpc.Method[holdingsRequest, holdingsResponse] = "queue.permits.held"
 	// refreshInterval is how often the leaders are polled. A change in demand triggers an earlier poll, but
-	// polls are at least minRefreshGap apart, or minHurriedGap while a connection is changing hands.
-	refreshInterval = 250 * time.Millisecond
-	minRefreshGap   = 50 * time.Millisecond
-	minHurriedGap   = time.Millisecond
+	// polls are at least minRefreshGap apart, or minUrgentRefreshGap while a connection is changing hands.
+	refreshInterval     = 250 * time.Millisecond
+	minRefreshGap       = 50 * time.Millisecond
+	minUrgentRefreshGap = time.Millisecond
 	// maxKeys is the maximum number of keys in one request.
 	maxKeys = 2000
 )
@@ -41,17 +41,17 @@ type Options struct {
 // Node holds this node's permits, and divides the limits whose owner shard this node leads. Its methods are
 // safe for concurrent use.
 type Node struct {
-	o       Options
-	wakeup  chan struct{} // sent to by wake
-	hurried chan struct{} // sent to by hurry
-	granted chan struct{}
-	recalls chan string // sent to by recall
+	o              Options
+	wakeup         chan struct{} // sent to by wake
+	urgentWakeup   chan struct{} // sent to by hurry
+	granted        chan struct{}
+	reportRequests chan string // sent to by recall
 	ledgers
 
 	permitsMu sync.Mutex // guards the fields below, and is acquired before Permit.mu
-	// permits finds each permit for as long as anybody holds it. The others are deleted at the size pruneAt.
-	permits map[string]weak.Pointer[Permit]
-	pruneAt int
+	// permits finds each permit for as long as anybody holds it. The others are deleted at the size pruneAtCount.
+	permits      map[string]weak.Pointer[Permit]
+	pruneAtCount int
 	// polled lists the permits that have been used lately.
 	polled []*Permit
 	// terms holds the newest leader term seen for each shard.
@@ -61,20 +61,20 @@ type Node struct {
 // New returns a Node. It sends no requests until Run is called.
 func New(o Options) *Node {
 	return &Node{
-		o: o, wakeup: make(chan struct{}, 1), hurried: make(chan struct{}, 1), granted: make(chan struct{}, 1),
-		recalls: make(chan string, maxRecalls), ledgers: ledgers{byShard: map[uint16]*ledger{}},
+		o: o, wakeup: make(chan struct{}, 1), urgentWakeup: make(chan struct{}, 1), granted: make(chan struct{}, 1),
+		reportRequests: make(chan string, maxReportRequests), ledgers: ledgers{byShard: map[uint16]*ledger{}},
 		permits: map[string]weak.Pointer[Permit]{}, terms: map[uint16]uint64{},
 	}
 }
 
 // wake triggers an early refresh.
-func (nd *Node) wake() { notify(nd.wakeup) }
+func (nd *Node) wake() { trySignal(nd.wakeup) }
 
 // refreshNow triggers a refresh without the usual gap.
-func (nd *Node) refreshNow() { notify(nd.hurried) }
+func (nd *Node) refreshNow() { trySignal(nd.urgentWakeup) }
 
-// notify sends on a channel without blocking.
-func notify(ch chan struct{}) {
+// trySignal sends on a channel without blocking.
+func trySignal(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default:
@@ -90,7 +90,7 @@ func ownerShard(shards []uint16, key string) (uint16, bool) {
 	best := ""
 	found := uint16(0)
 	for _, id := range shards {
-		if p := rank(key, strconv.Itoa(int(id))); best == "" || p < best {
+		if p := rendezvousHash(key, strconv.Itoa(int(id))); best == "" || p < best {
 			best = p
 			found = id
 		}
@@ -98,8 +98,8 @@ func ownerShard(shards []uint16, key string) (uint16, bool) {
 	return found, best != ""
 }
 
-// rank returns a rendezvous hash that orders members or shards differently for each key.
-func rank(key, name string) string {
+// rendezvousHash returns a rendezvous hash that orders members or shards differently for each key.
+func rendezvousHash(key, name string) string {
 	h := fnv.New128a()
 	_, _ = h.Write([]byte(name + "\x00" + key))
 	return string(h.Sum(nil))
@@ -107,9 +107,9 @@ func rank(key, name string) string {
 
 // grantRequest carries a node's reports for the keys that one shard owns.
 type grantRequest struct {
-	Shard   uint16   `json:"shard"`
-	Node    string   `json:"node"`
-	Reports []report `json:"reports"`
+	Shard   uint16        `json:"shard"`
+	Node    string        `json:"node"`
+	Reports []usageReport `json:"reports"`
 }
 
 // grantResponse holds one grant per report, and the leader's term. It is empty if the node does not lead the
@@ -125,16 +125,16 @@ type holdingsRequest struct {
 	Term  uint64 `json:"term"`
 }
 
-// holdings is the response to a holdingsRequest.
-type holdings struct {
-	Reports []report `json:"reports"`
+// holdingsResponse is the response to a holdingsRequest.
+type holdingsResponse struct {
+	Reports []usageReport `json:"reports"`
 }
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
 func (nd *Node) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
-	callGrant.Handle(handlers, nd.serve)
-	callHeld.Handle(handlers, nd.serveHeld)
+	callGrant.Handle(handlers, nd.serveGrants)
+	callHoldings.Handle(handlers, nd.serveHoldings)
 	callChanged.Handle(handlers, nd.serveChanged)
 	return handlers
 }
@@ -143,7 +143,7 @@ func (nd *Node) Handlers() map[string]rpc.Handler {
 func (nd *Node) Run(ctx context.Context) {
 	var recalls sync.WaitGroup
 	defer recalls.Wait()
-	recalls.Go(func() { nd.sendRecalls(ctx) })
+	recalls.Go(func() { nd.sendReportRequests(ctx) })
 	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
@@ -158,7 +158,7 @@ func (nd *Node) awaitRefresh(ctx context.Context, tick <-chan time.Time) {
 	if nd.isIdle() { // no request was sent, so no gap is needed
 		select {
 		case <-ctx.Done():
-		case <-nd.hurried:
+		case <-nd.urgentWakeup:
 		case <-nd.wakeup:
 		case <-time.After(timeutil.UntilAlignedTick(refreshInterval)):
 		}
@@ -166,17 +166,17 @@ func (nd *Node) awaitRefresh(ctx context.Context, tick <-chan time.Time) {
 	}
 	select {
 	case <-ctx.Done():
-	case <-time.After(minHurriedGap):
+	case <-time.After(minUrgentRefreshGap):
 	}
 	select {
 	case <-ctx.Done():
-	case <-nd.hurried:
+	case <-nd.urgentWakeup:
 		return
-	case <-time.After(minRefreshGap - minHurriedGap):
+	case <-time.After(minRefreshGap - minUrgentRefreshGap):
 	}
 	select {
 	case <-ctx.Done():
-	case <-nd.hurried:
+	case <-nd.urgentWakeup:
 	case <-nd.wakeup:
 	case <-tick:
 	}
@@ -243,13 +243,13 @@ func (nd *Node) requestGrants(ctx context.Context, q grantRequest) (grantRespons
 	defer cancel()
 	leader := nd.o.Leaders.Leader(q.Shard)
 	if _, isLeader := nd.o.Leaders.Term(q.Shard); isLeader || leader == "" || leader == nd.o.Node {
-		return nd.serve(ctx, q)
+		return nd.serveGrants(ctx, q)
 	}
 	return callGrant.Call(ctx, nd.o.Members.Call, leader, q)
 }
 
-// serve computes a grant for each report. The response is empty unless this node leads the shard.
-func (nd *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error) {
+// serveGrants computes a grant for each report. The response is empty unless this node leads the shard.
+func (nd *Node) serveGrants(ctx context.Context, q grantRequest) (grantResponse, error) {
 	term, ok := nd.o.Leaders.Term(q.Shard)
 	if !ok {
 		return grantResponse{}, nil
@@ -259,16 +259,16 @@ func (nd *Node) serve(ctx context.Context, q grantRequest) (grantResponse, error
 	nodes := len(nd.o.Members.Others()) + 1
 	nd.ledgers.mu.Lock()
 	b := nd.ledgers.byShard[q.Shard]
-	var recall []string
+	var nodesToPoll []string
 	for i, r := range q.Reports {
 		g, others := b.grant(q.Node, r, nodes, nd.o.Now())
 		a.Grants[i] = g
-		recall = append(recall, others...)
+		nodesToPoll = append(nodesToPoll, others...)
 	}
 	nd.ledgers.mu.Unlock()
-	slices.Sort(recall)
-	for _, node := range slices.Compact(recall) {
-		nd.recall(node)
+	slices.Sort(nodesToPoll)
+	for _, node := range slices.Compact(nodesToPoll) {
+		nd.requestReport(node)
 	}
 	if now, ok := nd.o.Leaders.Term(q.Shard); !ok || now != term {
 		return grantResponse{}, nil // lost leadership in the meantime
@@ -290,9 +290,9 @@ func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 	nd.ledgers.mu.Unlock()
 
 	request := holdingsRequest{shard, term}
-	own, err := nd.serveHeld(ctx, request)
-	results := callHeld.CallAll(ctx, nd.o.Members.Call, nd.o.Members.Others(), leaseDuration, request)
-	results = append(results, rpc.Result[holdings]{Node: nd.o.Node, Response: own, Err: err})
+	own, err := nd.serveHoldings(ctx, request)
+	results := callHoldings.CallAll(ctx, nd.o.Members.Call, nd.o.Members.Others(), leaseDuration, request)
+	results = append(results, rpc.Result[holdingsResponse]{Node: nd.o.Node, Response: own, Err: err})
 	nd.ledgers.mu.Lock()
 	defer nd.ledgers.mu.Unlock()
 	settled := true
@@ -308,12 +308,12 @@ func (nd *Node) ensureLedger(ctx context.Context, shard uint16, term uint64) {
 	b.complete = b.complete || settled
 }
 
-// serveHeld returns this node's current grants to a new leader, and fences off earlier terms.
-func (nd *Node) serveHeld(_ context.Context, q holdingsRequest) (holdings, error) {
+// serveHoldings returns this node's current grants to a new leader, and fences off earlier terms.
+func (nd *Node) serveHoldings(_ context.Context, q holdingsRequest) (holdingsResponse, error) {
 	nd.permitsMu.Lock()
 	nd.terms[q.Shard] = max(nd.terms[q.Shard], q.Term)
 	nd.permitsMu.Unlock()
-	var all holdings
+	var all holdingsResponse
 	now := nd.o.Now()
 	shards := nd.o.Leaders.Shards()
 	for _, p := range nd.livePermits() {

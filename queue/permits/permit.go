@@ -32,8 +32,8 @@ type Grant struct {
 	Share float64 `json:"Share"`
 	// Nodes is the maximum number of nodes that share the rates.
 	Nodes int `json:"Nodes"`
-	// More is set if the grant is about to grow, once other nodes have given up theirs.
-	More bool `json:"More"`
+	// WillGrow is set if the grant is about to grow, once other nodes have given up theirs.
+	WillGrow bool `json:"More"`
 	// Contended is set if other nodes are waiting for any connection that this node can spare.
 	Contended bool `json:"Contended"`
 }
@@ -49,30 +49,30 @@ type Permit struct {
 	limit int
 	// active is the number of open connections. wanted is the number that the node asked for when it was last
 	// denied one, at the time denied. used is the time of the last call to Rates, and seen that of the last
-	// call to Rates or Connection.
-	active, wanted     int
-	denied, used, seen time.Time
-	// progressed is when a connection was last opened, closed or between two messages.
-	progressed time.Time
+	// call to Rates or MayOpenConnection.
+	active, wanted                    int
+	deniedAt, ratesUsedAt, lastUsedAt time.Time
+	// progressedAt is when a connection was last opened, closed or between two messages.
+	progressedAt time.Time
 	// demand describes the mail that is waiting, and hasDemand is set once SetDemand has been called.
 	demand    Demand
 	hasDemand bool
-	// recent is the demand that was reported at the time recentAt.
-	recent   Demand
-	recentAt time.Time
+	// recentDemand is the demand that was reported at the time recentAt.
+	recentDemand Demand
+	recentAt     time.Time
 	// callInterval is the longest recent gap between two calls. grewAt is when the grant last grew.
 	callInterval time.Duration
 	grewAt       time.Time
-	// held is the latest grant, and until is its expiry.
-	held  Grant
-	until time.Time
+	// grant is the latest grant, and until is its expiry.
+	grant       Grant
+	grantExpiry time.Time
 	// dormant is set while the permit is missing from Node.polled.
 	dormant bool
 }
 
-// Connection reports whether the node may open another connection. active and wanted are its current and
+// MayOpenConnection reports whether the node may open another connection. active and wanted are its current and
 // desired number of connections.
-func (p *Permit) Connection(active, wanted int) bool {
+func (p *Permit) MayOpenConnection(active, wanted int) bool {
 	p.mu.Lock()
 	now := p.node.o.Now()
 	p.recordUseLocked(now)
@@ -84,12 +84,12 @@ func (p *Permit) Connection(active, wanted int) bool {
 	allowed := active < p.grantLocked(now).Connections
 	if allowed {
 		p.active++
-		p.progressed = now
+		p.progressedAt = now
 	} else {
 		p.wanted = max(p.wanted, wanted, active+1)
-		p.denied = now
+		p.deniedAt = now
 	}
-	contended := p.held.Contended
+	contended := p.grant.Contended
 	p.unlockAfterUse()
 	if !allowed || contended {
 		p.node.wake()
@@ -97,18 +97,18 @@ func (p *Permit) Connection(active, wanted int) bool {
 	return allowed
 }
 
-// Ended records that a connection has closed and active remain. satisfied means that there is nothing more to
+// ConnectionClosed records that a connection has closed and active remain. satisfied means that there is nothing more to
 // send, which frees the rest of the grant for other nodes immediately.
-func (p *Permit) Ended(active int, satisfied bool) {
+func (p *Permit) ConnectionClosed(active int, satisfied bool) {
 	p.mu.Lock()
-	awaited := p.limit > 0 && active < p.active && (active >= p.held.Connections || p.held.Contended)
+	awaited := p.limit > 0 && active < p.active && (active >= p.grant.Connections || p.grant.Contended)
 	if active < p.active {
-		p.progressed = p.node.o.Now()
+		p.progressedAt = p.node.o.Now()
 	}
 	p.active = active
 	if satisfied {
-		p.denied = time.Time{}
-		p.used = time.Time{}
+		p.deniedAt = time.Time{}
+		p.ratesUsedAt = time.Time{}
 	}
 	p.unlockAfterUse()
 	if awaited { // another node is waiting for this connection
@@ -121,7 +121,7 @@ func (p *Permit) Ended(active int, satisfied bool) {
 // SetDemand records what is waiting for the limit on this node. The leader divides the limit accordingly.
 func (p *Permit) SetDemand(d Demand) {
 	p.mu.Lock()
-	needsTurn := p.held.Contended || (p.limit > 0 && p.held.Connections == 0)
+	needsTurn := p.grant.Contended || (p.limit > 0 && p.grant.Connections == 0)
 	changed := d.Priority > p.demand.Priority || (needsTurn && (d.Priority != p.demand.Priority || d.Brief != p.demand.Brief || d.Waiting != p.demand.Waiting))
 	p.demand = d
 	p.hasDemand = true
@@ -131,29 +131,29 @@ func (p *Permit) SetDemand(d Demand) {
 	}
 }
 
-// Contended reports whether other nodes are waiting for a connection, so that none should be kept idle.
-func (p *Permit) Contended() bool {
+// IsContended reports whether other nodes are waiting for a connection, so that none should be kept idle.
+func (p *Permit) IsContended() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.held.Contended
+	return p.grant.Contended
 }
 
-// Keeps reports whether the current grant covers active connections. Connections call it between messages.
-func (p *Permit) Keeps(active int) bool {
+// Covers reports whether the current grant covers active connections. Connections call it between messages.
+func (p *Permit) Covers(active int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.progressed = p.node.o.Now()
-	return p.limit == 0 || active <= p.grantLocked(p.progressed).Connections
+	p.progressedAt = p.node.o.Now()
+	return p.limit == 0 || active <= p.grantLocked(p.progressedAt).Connections
 }
 
-// Rates returns this node's share of all rates and the maximum number of nodes that share them. A node
-// receives a share only while it keeps calling Rates.
-func (p *Permit) Rates() (share float64, nodes int) {
+// RateShare returns this node's share of all rates and the maximum number of nodes that share them. A node
+// receives a share only while it keeps calling RateShare.
+func (p *Permit) RateShare() (share float64, nodes int) {
 	p.mu.Lock()
 	now := p.node.o.Now()
-	fresh := now.Sub(p.used) > demandTTL
+	fresh := now.Sub(p.ratesUsedAt) > demandTTL
 	p.recordUseLocked(now)
-	p.used = now
+	p.ratesUsedAt = now
 	g := p.grantLocked(now)
 	p.unlockAfterUse()
 	if fresh {
@@ -166,29 +166,29 @@ func (p *Permit) Rates() (share float64, nodes int) {
 func (p *Permit) CurrentGrant() (Grant, time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.grantLocked(p.node.o.Now()), p.until
+	return p.grantLocked(p.node.o.Now()), p.grantExpiry
 }
 
 // recordUseLocked records that the permit is in use. An idle permit was not renewed, which must not be
 // mistaken for an unreachable leader, so the node first waits for a response.
 func (p *Permit) recordUseLocked(now time.Time) {
-	if now.Sub(p.seen) > idleTimeout && now.After(p.until) {
-		p.until = now
+	if now.Sub(p.lastUsedAt) > idleTimeout && now.After(p.grantExpiry) {
+		p.grantExpiry = now
 	}
-	if gap := min(now.Sub(p.seen), leaseDuration); gap >= minRefreshGap { // calls closer together count as one
+	if gap := min(now.Sub(p.lastUsedAt), leaseDuration); gap >= minRefreshGap { // calls closer together count as one
 		p.callInterval = max(gap, p.callInterval/2)
 	}
-	p.seen = now
+	p.lastUsedAt = now
 }
 
 // grantLocked returns the grant in effect at now: the lease, nothing shortly after it has expired or while
 // idle, and otherwise the fallback grant.
 func (p *Permit) grantLocked(now time.Time) Grant {
 	switch {
-	case now.Before(p.until):
-		return p.held
-	case now.Before(p.until.Add(fallbackDelay)), now.Sub(p.seen) > idleTimeout:
-		return Grant{Nodes: p.held.Nodes}
+	case now.Before(p.grantExpiry):
+		return p.grant
+	case now.Before(p.grantExpiry.Add(fallbackDelay)), now.Sub(p.lastUsedAt) > idleTimeout:
+		return Grant{Nodes: p.grant.Nodes}
 	}
 	return p.node.fallbackGrant(p.key, p.limit)
 }
@@ -198,7 +198,7 @@ func (p *Permit) grantLocked(now time.Time) Grant {
 // only one running.
 func (nd *Node) fallbackGrant(key string, limit int) Grant {
 	members := append(nd.o.Members.Others(), nd.o.Node)
-	slices.SortFunc(members, func(a, b string) int { return strings.Compare(rank(key, a), rank(key, b)) })
+	slices.SortFunc(members, func(a, b string) int { return strings.Compare(rendezvousHash(key, a), rendezvousHash(key, b)) })
 	n := len(members)
 	g := Grant{Connections: limit / n, Share: 1 / float64(n), Nodes: n}
 	if slices.Index(members, nd.o.Node) < limit%n {
@@ -212,53 +212,53 @@ func (nd *Node) fallbackGrant(key string, limit int) Grant {
 
 // report expires old demand and returns the permit's report for the leader. It returns false if the permit is
 // idle.
-func (p *Permit) report(now time.Time) (report, bool) {
+func (p *Permit) report(now time.Time) (usageReport, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.wantsLocked(p.denied, now) {
+	if !p.isDemandCurrentLocked(p.deniedAt, now) {
 		p.wanted = 0
 	}
-	r := report{
-		Key: p.key, Limit: p.limit, Active: p.active, Wanted: max(p.wanted, p.active), Rates: p.wantsLocked(p.used, now),
+	r := usageReport{
+		Key: p.key, Limit: p.limit, Active: p.active, Wanted: max(p.wanted, p.active), UsesRates: p.isDemandCurrentLocked(p.ratesUsedAt, now),
 	}
 	if p.hasDemand {
 		r.Demand = p.smoothDemandLocked(now).report()
 	}
-	if r.Rates && p.limit > 0 { // sending under a rate needs a connection
+	if r.UsesRates && p.limit > 0 { // sending under a rate needs a connection
 		r.Wanted = max(r.Wanted, p.active+1)
 	}
-	if p.limit > 0 && p.active >= p.limit && now.Sub(p.progressed) >= stallTimeout {
+	if p.limit > 0 && p.active >= p.limit && now.Sub(p.progressedAt) >= stallTimeout {
 		r.Active--
 		r.Wanted = r.Active
 	}
-	if !r.Rates {
-		p.held.Share = 0 // released: other nodes may have it once this report arrives
+	if !r.UsesRates {
+		p.grant.Share = 0 // released: other nodes may have it once this report arrives
 	}
-	if now.Before(p.until) {
-		r.Connections = p.held.Connections
-		r.Share = p.held.Share
-		r.LeftMS = p.until.Sub(now).Milliseconds()
+	if now.Before(p.grantExpiry) {
+		r.Connections = p.grant.Connections
+		r.Share = p.grant.Share
+		r.RemainingMillis = p.grantExpiry.Sub(now).Milliseconds()
 	}
-	return r, p.active > 0 || now.Sub(p.seen) <= idleTimeout
+	return r, p.active > 0 || now.Sub(p.lastUsedAt) <= idleTimeout
 }
 
 // smoothDemandLocked returns the demand to report. Mail that has left counts for demandTTL longer, so that shares
 // do not move with every message. A node that others are waiting for reports only what it has now.
 func (p *Permit) smoothDemandLocked(now time.Time) Demand {
-	d := p.demand.Plus(p.recent)
+	d := p.demand.Plus(p.recentDemand)
 	if p.demand.Waiting {
-		d.Few = p.demand.Few
+		d.SmallJobCount = p.demand.SmallJobCount
 	}
-	if d != p.demand && !p.held.Contended && now.Sub(p.recentAt) < demandTTL {
+	if d != p.demand && !p.grant.Contended && now.Sub(p.recentAt) < demandTTL {
 		return d
 	}
-	p.recent = p.demand
+	p.recentDemand = p.demand
 	p.recentAt = now
 	return p.demand
 }
 
-// wantsLocked reports whether a demand made at the time requestedAt is still current.
-func (p *Permit) wantsLocked(requestedAt, now time.Time) bool {
+// isDemandCurrentLocked reports whether a demand made at the time requestedAt is still current.
+func (p *Permit) isDemandCurrentLocked(requestedAt, now time.Time) bool {
 	since := now.Sub(requestedAt)
 	return since <= demandTTL || (requestedAt.Before(p.grewAt) && since <= min(graceCalls*p.callInterval, leaseDuration))
 }
@@ -272,15 +272,15 @@ func (p *Permit) storeGrant(g Grant, requestedAt time.Time) {
 		return
 	}
 	switch {
-	case g.Connections < p.held.Connections && p.active < p.held.Connections, g.Share < p.held.Share-epsilon:
+	case g.Connections < p.grant.Connections && p.active < p.grant.Connections, g.Share < p.grant.Share-epsilon:
 		p.node.refreshNow() // to acknowledge the reduction
-	case g.More:
+	case g.WillGrow:
 		p.node.wake()
 	}
-	if g.Share > p.held.Share || g.Connections > p.held.Connections {
+	if g.Share > p.grant.Share || g.Connections > p.grant.Connections {
 		p.grewAt = p.node.o.Now()
-		notify(p.node.granted)
+		trySignal(p.node.granted)
 	}
-	p.held = g
-	p.until = requestedAt.Add(leaseDuration)
+	p.grant = g
+	p.grantExpiry = requestedAt.Add(leaseDuration)
 }

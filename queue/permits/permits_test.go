@@ -135,7 +135,7 @@ func (u *users) use(name, key string, limit, wanted int, hold time.Duration) {
 	p := u.w.nodes[name].Permit(key, limit)
 	for u.w.ctx.Err() == nil {
 		u.mu.Lock()
-		if u.active[name] < wanted && p.Connection(u.active[name], wanted) {
+		if u.active[name] < wanted && p.MayOpenConnection(u.active[name], wanted) {
 			u.active[name]++
 			total := 0
 			for _, n := range u.active {
@@ -149,7 +149,7 @@ func (u *users) use(name, key string, limit, wanted int, hold time.Duration) {
 				u.seconds += duration.Seconds()
 				u.by[name] += duration.Seconds()
 				u.active[name]--
-				p.Ended(u.active[name], false)
+				p.ConnectionClosed(u.active[name], false)
 			})
 		}
 		u.mu.Unlock()
@@ -204,10 +204,10 @@ func TestDemandExpires(t *testing.T) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
 		started, others := 0, 0
 		for range 100 { // both want all connections
-			if one.Connection(others, 10) {
+			if one.MayOpenConnection(others, 10) {
 				others++
 			}
-			if two.Connection(started, 10) {
+			if two.MayOpenConnection(started, 10) {
 				started++
 			}
 			time.Sleep(50 * time.Millisecond)
@@ -215,9 +215,9 @@ func TestDemandExpires(t *testing.T) {
 		if started+others != 10 {
 			t.Fatalf("the nodes got %d and %d connections, want 10 in total", started, others)
 		}
-		one.Ended(0, false)
+		one.ConnectionClosed(0, false)
 		for range 40 {
-			if two.Connection(started, 10) {
+			if two.MayOpenConnection(started, 10) {
 				started++
 			}
 			time.Sleep(50 * time.Millisecond)
@@ -236,13 +236,13 @@ func TestSlowNodesGetTheirShare(t *testing.T) {
 			for range checks {
 				for i, name := range w.names {
 					p := w.nodes[name].Permit("site "+pause.String(), 10)
-					if share, _ := p.Rates(); share > 0.4 && i == 0 {
+					if share, _ := p.RateShare(); share > 0.4 && i == 0 {
 						shares++
 					}
-					if p.Connection(0, 10) && i == 0 {
+					if p.MayOpenConnection(0, 10) && i == 0 {
 						connections++
 					}
-					p.Ended(0, false)
+					p.ConnectionClosed(0, false)
 				}
 				time.Sleep(pause)
 			}
@@ -256,7 +256,7 @@ func TestSlowNodesGetTheirShare(t *testing.T) {
 // shares returns the current rate shares of the given nodes and their sum.
 func (w *testCluster) shares(key string, users ...string) (each []float64, total float64) {
 	for _, name := range users {
-		s, _ := w.nodes[name].Permit(key, 0).Rates()
+		s, _ := w.nodes[name].Permit(key, 0).RateShare()
 		each = append(each, s)
 		total += s
 	}
@@ -332,10 +332,10 @@ func TestRatesFollowTheirUse(t *testing.T) {
 func TestRatesComeWithAConnection(t *testing.T) {
 	inCluster(t, 2, func(w *testCluster) {
 		p := w.nodes["n1"].Permit("site", 10)
-		for share := 0.0; share == 0; share, _ = p.Rates() {
+		for share := 0.0; share == 0; share, _ = p.RateShare() {
 			time.Sleep(10 * time.Millisecond)
 		}
-		if !p.Connection(0, 10) {
+		if !p.MayOpenConnection(0, 10) {
 			t.Error("Connection() = false for a node with a rate share, want true")
 		}
 	})
@@ -361,15 +361,15 @@ func TestFinishedNodeReleasesItsGrant(t *testing.T) {
 		one, two := w.nodes["n1"].Permit("site", 10), w.nodes["n2"].Permit("site", 10)
 		started, others := 0, 0
 		check := func() (share float64) {
-			share, _ = two.Rates()
-			if two.Connection(started, 10) {
+			share, _ = two.RateShare()
+			if two.MayOpenConnection(started, 10) {
 				started++
 			}
 			return share
 		}
 		for range 100 {
-			one.Rates()
-			if one.Connection(others, 10) {
+			one.RateShare()
+			if one.MayOpenConnection(others, 10) {
 				others++
 			}
 			check()
@@ -378,7 +378,7 @@ func TestFinishedNodeReleasesItsGrant(t *testing.T) {
 		for range len(w.nodes["n2"].Granted()) {
 			<-w.nodes["n2"].Granted()
 		}
-		one.Ended(0, true)
+		one.ConnectionClosed(0, true)
 		start := time.Now()
 		for share := 0.0; share < 1 || started < 10; share = check() {
 			select {
@@ -386,7 +386,7 @@ func TestFinishedNodeReleasesItsGrant(t *testing.T) {
 			case <-time.After(2 * time.Second):
 				t.Fatalf("Granted() was not signaled; n2 has %d connections and a share of %.2f, want 10 and 1", started, share)
 			}
-			for two.Connection(started, 10) {
+			for two.MayOpenConnection(started, 10) {
 				started++
 			}
 		}
@@ -435,7 +435,7 @@ func TestOnlyNodesWithoutQuorumExceedASmallLimit(t *testing.T) {
 				total = 0
 				for _, nd := range w.nodes {
 					p := nd.Permit("site", 2)
-					for active := 0; p.Connection(active, 2); active++ {
+					for active := 0; p.MayOpenConnection(active, 2); active++ {
 						total++
 					}
 				}
@@ -503,7 +503,7 @@ func TestNewLeaderWaitsForUnresponsiveHolder(t *testing.T) {
 			if total > 1.0001 {
 				t.Fatalf("after %v: the shares in use add up to %v, want at most 1", time.Since(start), total)
 			}
-			if share, _ := w.nodes["n2"].Permit("site", 0).Rates(); share > 0.4 {
+			if share, _ := w.nodes["n2"].Permit("site", 0).RateShare(); share > 0.4 {
 				waited = time.Since(start)
 			}
 			time.Sleep(50 * time.Millisecond)

@@ -19,7 +19,7 @@ func (nd *Node) Permit(key string, connections int) *Permit {
 	if p == nil {
 		nd.pruneLocked()
 		now := nd.o.Now()
-		p = &Permit{key: key, node: nd, until: now, seen: now}
+		p = &Permit{key: key, node: nd, grantExpiry: now, lastUsedAt: now}
 		nd.permits[key] = weak.Make(p)
 		nd.polled = append(nd.polled, p)
 	}
@@ -31,11 +31,11 @@ func (nd *Node) Permit(key string, connections int) *Permit {
 
 // pruneLocked deletes the keys of the permits that nobody holds, whenever the number of keys has doubled.
 func (nd *Node) pruneLocked() {
-	if len(nd.permits) < nd.pruneAt {
+	if len(nd.permits) < nd.pruneAtCount {
 		return
 	}
 	maps.DeleteFunc(nd.permits, func(_ string, p weak.Pointer[Permit]) bool { return p.Value() == nil })
-	nd.pruneAt = 2 * len(nd.permits)
+	nd.pruneAtCount = 2 * len(nd.permits)
 }
 
 // livePermits stops polling the unused permits and returns the rest.
@@ -51,7 +51,7 @@ func (nd *Node) livePermits() []*Permit {
 func (p *Permit) markDormant(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.dormant = p.active == 0 && now.Sub(p.seen) > dormantAfter
+	p.dormant = p.active == 0 && now.Sub(p.lastUsedAt) > dormantAfter
 	return p.dormant
 }
 

@@ -19,7 +19,7 @@ func TestPermitWorksAfterAQuietPeriod(t *testing.T) {
 			if grow(p, 0, 1, time.Second, func() {}) != 1 {
 				t.Errorf("%s got no connection", name)
 			}
-			p.Ended(0, true)
+			p.ConnectionClosed(0, true)
 			if w.nodes[name].Permit("hop", 1) != p {
 				t.Errorf("%s has two permits for one key", name)
 			}
@@ -33,7 +33,7 @@ func TestUnusedPermitsAreFreed(t *testing.T) {
 	nd := New(Options{Now: func() time.Time { return now }})
 	for round := range 10 {
 		for i := range batch {
-			nd.Permit(fmt.Sprint(round, "/", i), 1).Connection(0, 1)
+			nd.Permit(fmt.Sprint(round, "/", i), 1).MayOpenConnection(0, 1)
 		}
 		now = now.Add(2 * dormantAfter)
 		if polled := len(nd.livePermits()); polled > 0 || len(nd.permits) > 3*batch {

@@ -13,30 +13,30 @@ import (
 // with their next report.
 const callChanged rpc.Method[struct{}, struct{}] = "queue.permits.changed"
 
-// maxRecalls limits the nodes that are waiting for callChanged. Others find out with their next report.
-const maxRecalls = 64
+// maxReportRequests limits the nodes that are waiting for callChanged. Others find out with their next report.
+const maxReportRequests = 64
 
-// recall asks a node to report at once. It does not block.
-func (nd *Node) recall(node string) {
+// requestReport asks a node to report at once. It does not block.
+func (nd *Node) requestReport(node string) {
 	if node == nd.o.Node {
 		nd.refreshNow()
 		return
 	}
 	select {
-	case nd.recalls <- node:
+	case nd.reportRequests <- node:
 	default:
 	}
 }
 
-// sendRecalls makes the calls that recall has queued, until ctx is canceled.
-func (nd *Node) sendRecalls(ctx context.Context) {
+// sendReportRequests makes the calls that recall has queued, until ctx is canceled.
+func (nd *Node) sendReportRequests(ctx context.Context) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case node := <-nd.recalls:
+		case node := <-nd.reportRequests:
 			calls.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
 				defer cancel()

@@ -8,7 +8,7 @@ import (
 // grow asks for connections for a while without closing any, and returns how many the node then has.
 func grow(p *Permit, active, wanted int, period time.Duration, each func()) int {
 	for end := time.Now().Add(period); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
-		if active < wanted && p.Connection(active, wanted) {
+		if active < wanted && p.MayOpenConnection(active, wanted) {
 			active++
 		}
 		each()
@@ -26,7 +26,7 @@ func TestStalledNodeGivesUpOneConnection(t *testing.T) {
 				t.Fatalf("the first node has %d of %d connections", got, limit)
 			}
 			healthy.SetDemand(Demand{Waiting: true})
-			if got := grow(healthy, 0, limit, time.Minute, func() { stalled.Keeps(limit) }); got != 0 {
+			if got := grow(healthy, 0, limit, time.Minute, func() { stalled.Covers(limit) }); got != 0 {
 				t.Errorf("the limit of %d is exceeded by %d without a stall", limit, got)
 			}
 			if got := grow(healthy, 0, limit, time.Minute, func() {}); got != 1 {

@@ -69,7 +69,7 @@ type SelectionCounts struct {
 type agesRequest struct {
 	Shard     uint16         `json:"shard"`
 	Selection Selection      `json:"selection"`
-	By        string         `json:"by,omitempty"`
+	GroupBy   string         `json:"by,omitempty"`
 	After     mail.MessageID `json:"after,omitempty"`
 }
 
@@ -82,38 +82,38 @@ type agesResponse struct {
 	Groups map[string]AgeHistogram `json:"groups"`
 	Until  mail.MessageID          `json:"until"`
 	More   bool                    `json:"more"`
-	// By repeats the request's. Older versions omit it, and group by domain if they do not know the key.
-	By string `json:"by,omitempty"`
+	// GroupBy repeats the request's. Older versions omit it, and group by domain if they do not know the key.
+	GroupBy string `json:"by,omitempty"`
 }
 
 // serveAges counts one page of selected messages in this node's replica.
-func (qc *Client) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
-	c := agesResponse{Groups: map[string]AgeHistogram{}, By: req.By}
-	now := qc.o.Now()
-	matches, err := qc.compile(req.Selection, now)
+func (client *Client) serveAges(ctx context.Context, req agesRequest) (agesResponse, error) {
+	c := agesResponse{Groups: map[string]AgeHistogram{}, GroupBy: req.GroupBy}
+	now := client.o.Now()
+	matches, err := client.compile(req.Selection, now)
 	if err != nil {
 		return c, err
 	}
 	scanned := 0
-	viewed := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
+	viewErr := client.o.Replicas.View(req.Shard, func(r state.Reader) {
 		state.EachMessage(r, req.After, func(m *state.Message) bool {
-			if scanned == maxCounted || qc.overdue(now, scanned) || ctx.Err() != nil {
+			if scanned == maxCounted || client.isScanOverdue(now, scanned) || ctx.Err() != nil {
 				c.More = true
 				return false
 			}
 			scanned++
 			c.Until = m.Accepted.ID
-			var take bool
-			take, err = matches(m, historyIn(r, m.Accepted.ID))
-			if take {
+			var selected bool
+			selected, err = matches(m, historyIn(r, m.Accepted.ID))
+			if selected {
 				m = req.Selection.view(nil, m).Message
 				c.Totals.count(m, req.Selection.State, now)
-				c.group(m, req, now)
+				c.addToGroups(m, req, now)
 			}
 			return err == nil
 		})
 	})
-	return c, errors.Join(viewed, err, ctx.Err())
+	return c, errors.Join(viewErr, err, ctx.Err())
 }
 
 // count adds m to the totals under the state name, or under its current state if name is empty.
@@ -144,10 +144,10 @@ func (t *Totals) add(o Totals) {
 	t.Suspended = append(t.Suspended, o.Suspended...)
 }
 
-// group adds m's queued recipients to their groups. If the selection names a domain, only that domain's
+// addToGroups adds m's queued recipients to their groups. If the selection names a domain, only that domain's
 // recipients count.
-func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time) {
-	if req.By == "" {
+func (resp *agesResponse) addToGroups(m *state.Message, req agesRequest, now time.Time) {
+	if req.GroupBy == "" {
 		return
 	}
 	column, older := slices.BinarySearch(AgeBounds[:], now.Sub(m.At))
@@ -161,7 +161,7 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 			continue
 		}
 		name := domain
-		switch req.By {
+		switch req.GroupBy {
 		case byHost:
 			name = r.Host
 		case bySender:
@@ -177,15 +177,15 @@ func (resp *agesResponse) group(m *state.Message, req agesRequest, now time.Time
 
 // CountSelected counts the selected messages of all shards. Unless by is empty, it also groups their queued
 // recipients by domain, host, sender or application.
-func (qc *Client) CountSelected(ctx context.Context, s Selection, by string) (SelectionCounts, error) {
+func (client *Client) CountSelected(ctx context.Context, s Selection, groupBy string) (SelectionCounts, error) {
 	var all SelectionCounts
-	if !slices.Contains([]string{"", byDomain, byHost, bySender, byApplication}, by) {
-		return all, fmt.Errorf("recipients can be grouped by %s, %s, %s or %s, but not by %q", byDomain, byHost, bySender, byApplication, by)
+	if !slices.Contains([]string{"", byDomain, byHost, bySender, byApplication}, groupBy) {
+		return all, fmt.Errorf("recipients can be grouped by %s, %s, %s or %s, but not by %q", byDomain, byHost, bySender, byApplication, groupBy)
 	}
-	if _, err := qc.compile(s, qc.o.Now()); err != nil {
+	if _, err := client.compile(s, client.o.Now()); err != nil {
 		return all, err
 	}
-	shards, err := qc.shards()
+	shards, err := client.shards()
 	if err != nil {
 		return all, err
 	}
@@ -197,9 +197,9 @@ func (qc *Client) CountSelected(ctx context.Context, s Selection, by string) (Se
 	)
 	for _, id := range shards {
 		wg.Go(func() {
-			for req := (agesRequest{Shard: id, Selection: s, By: by}); ; {
-				c, stale, err := queryLeader(ctx, qc, id, selectionMethod(s, callAges), qc.serveAges, req)
-				if err == nil && by == byApplication && c.By != by {
+			for req := (agesRequest{Shard: id, Selection: s, GroupBy: groupBy}); ; {
+				c, stale, err := queryLeader(ctx, client, id, selectionMethod(s, callAges), client.serveAges, req)
+				if err == nil && groupBy == byApplication && c.GroupBy != groupBy {
 					c = agesResponse{}
 					err = fmt.Errorf("the leader of shard %d runs an older version, which cannot group by application; upgrade all nodes first", id)
 				}

@@ -76,7 +76,7 @@ func TestBusyLeaderIsNotReportedStale(t *testing.T) {
 				return true, nil
 			}, nil
 		}
-		n.a.o.Filter, n.b.o.Filter = slow, slow
+		n.a.o.CompileFilter, n.b.o.CompileFilter = slow, slow
 		all, err := n.b.CountSelected(t.Context(), Selection{If: "slow"}, byDomain)
 		if err != nil || all.Total != messages || len(all.Stale) > 0 {
 			t.Errorf("CountSelected() = %d messages, stale %v, %v, want 100 and no stale shards", all.Total, all.Stale, err)

@@ -22,14 +22,16 @@ func (f missingShard) View(shard uint16, see func(state.Reader)) error {
 	return f.replica.View(shard, see)
 }
 
-func (f missingShard) Glance(shard uint16, see func(state.Reader)) error { return f.View(shard, see) }
+func (f missingShard) ViewCached(shard uint16, see func(state.Reader)) error {
+	return f.View(shard, see)
+}
 
 // A client that starts at LatestApplicationCursors gets only later events.
 func TestToldEndSkipsExistingEvents(t *testing.T) {
 	inBubble(t, func(t *testing.T, n *nodes) {
 		send := func(k byte) mail.MessageID {
 			id := mail.NewMessageID(time.Now(), 1, [5]byte{k})
-			n.apply(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x"), Application: event.Application{Name: "shop", Known: time.Hour}, Key: event.DedupKey{k}})
+			n.apply(id, &event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: []mail.Recipient{{}}}, Size: 1, Content: []byte("x"), Application: event.Application{Name: "shop", KeyRetention: time.Hour}, DedupKey: event.DedupKey{k}})
 			return id
 		}
 		send(1)

@@ -26,9 +26,9 @@ type appEventsRequest struct {
 	Shard       uint16                  `json:"shard"`
 	Application string                  `json:"application"`
 	After       state.ApplicationCursor `json:"after"`
-	// From is the first day to return events for.
-	From  uint32 `json:"from,omitempty"`
-	Limit int    `json:"limit"`
+	// FirstDay is the first day to return events for.
+	FirstDay uint32 `json:"from,omitempty"`
+	Limit    int    `json:"limit"`
 }
 
 func (r appEventsRequest) shardID() uint16 { return r.Shard }
@@ -38,9 +38,9 @@ type appEventsResponse struct {
 	Events    []eventRef                  `json:"events"`
 	Histories map[mail.MessageID][][]byte `json:"histories"`
 	Next      state.ApplicationCursor     `json:"next"`
-	// Since is the first retained day. Forgotten is set if events after the requested position have expired.
-	Since     uint32 `json:"since"`
-	Forgotten bool   `json:"forgotten,omitempty"`
+	// FirstRetainedDay is the first retained day. CursorExpired is set if events after the requested position have expired.
+	FirstRetainedDay uint32 `json:"since"`
+	CursorExpired    bool   `json:"forgotten,omitempty"`
 }
 
 // eventRef is the position of an event and its index in the message's history.
@@ -71,20 +71,20 @@ func (t *ApplicationEvent) Application() string {
 
 // serveAppEvents returns an application's next events from this node's replica. A lagging replica returns
 // fewer events, but never different ones.
-func (qc *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
+func (client *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (appEventsResponse, error) {
 	t := appEventsResponse{Next: req.After, Histories: map[mail.MessageID][][]byte{}}
 	hasNew := true // clients poll constantly, and usually there is nothing new
-	if err := qc.o.Replicas.Glance(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
+	if err := client.o.Replicas.ViewCached(req.Shard, func(r state.Reader) { hasNew = state.MayHaveEventsAfter(r, req.After) }); err != nil || !hasNew {
 		return t, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
 	// The longest history does not count toward the size: a page for each event of a mailing would repeat its history.
 	size := 0
 	longest := 0
-	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
-		t.Since = state.FirstApplicationEventDay(r)
-		t.Forgotten = state.IsCursorExpired(r, req.After)
-		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.From, func(at state.ApplicationCursor, id mail.MessageID, n uint32) bool {
+	err := client.o.Replicas.View(req.Shard, func(r state.Reader) {
+		t.FirstRetainedDay = state.FirstApplicationEventDay(r)
+		t.CursorExpired = state.IsCursorExpired(r, req.After)
+		t.Next = state.ApplicationEvents(r, req.Application, req.After, req.FirstDay, func(at state.ApplicationCursor, id mail.MessageID, n uint32) bool {
 			if _, known := t.Histories[id]; !known {
 				records, _ := state.History(r, id)
 				rows := make([][]byte, len(records))
@@ -106,8 +106,8 @@ func (qc *Client) serveAppEvents(ctx context.Context, req appEventsRequest) (app
 
 // LatestApplicationCursors returns the position after the application's last event in each shard. It fails if any
 // shard does not respond, because a missing position would mean replaying that shard from the start.
-func (qc *Client) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]state.ApplicationCursor, error) {
-	shards, err := qc.shards()
+func (client *Client) LatestApplicationCursors(ctx context.Context, application string) (map[uint16]state.ApplicationCursor, error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (qc *Client) LatestApplicationCursors(ctx context.Context, application stri
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, qc, id, callAppEvents, qc.serveAppEvents, appEventsRequest{id, application, state.ApplicationCursor{}, math.MaxUint32, 1})
+			responses[i], _, errs[i] = queryLeader(ctx, client, id, callAppEvents, client.serveAppEvents, appEventsRequest{id, application, state.ApplicationCursor{}, math.MaxUint32, 1})
 		})
 	}
 	wg.Wait()
@@ -133,8 +133,8 @@ func (qc *Client) LatestApplicationCursors(ctx context.Context, application stri
 // Unresponsive shards are left for a later call, unless all shards fail. If events after a position have
 // expired, it deletes that position and returns ErrCursorExpired, so that the next call continues with the oldest
 // retained events.
-func (qc *Client) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]ApplicationEvent, error) {
-	shards, err := qc.shards()
+func (client *Client) ApplicationEvents(ctx context.Context, application string, after map[uint16]state.ApplicationCursor, since time.Time, limit int) ([]ApplicationEvent, error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +147,7 @@ func (qc *Client) ApplicationEvents(ctx context.Context, application string, aft
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			responses[i], _, errs[i] = queryLeader(ctx, qc, id, callAppEvents, qc.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
+			responses[i], _, errs[i] = queryLeader(ctx, client, id, callAppEvents, client.serveAppEvents, appEventsRequest{id, application, after[id], from, limit})
 		})
 	}
 	wg.Wait()
@@ -189,9 +189,9 @@ func (qc *Client) ApplicationEvents(ctx context.Context, application string, aft
 // there were any.
 func dropExpiredPositions(after map[uint16]state.ApplicationCursor, shards []uint16, responses []appEventsResponse) (err error) {
 	for i, id := range shards {
-		if _, known := after[id]; known && responses[i].Forgotten {
+		if _, known := after[id]; known && responses[i].CursorExpired {
 			delete(after, id)
-			err = fmt.Errorf("%w; the oldest retained event is from %s", ErrCursorExpired, state.ApplicationCursor{Day: responses[i].Since}.Start().Format(time.DateOnly))
+			err = fmt.Errorf("%w; the oldest retained event is from %s", ErrCursorExpired, state.ApplicationCursor{Day: responses[i].FirstRetainedDay}.Start().Format(time.DateOnly))
 		}
 	}
 	return err
@@ -222,5 +222,5 @@ func (r *appEventsResponse) events(shard uint16, application string) ([]Applicat
 // because different applications can have the same index number.
 func isSubmittedBy(history []state.Record, application string) bool {
 	a, ok := history[0].Event.(*event.Accepted)
-	return ok && a.VisibleTo(application)
+	return ok && a.IsVisibleTo(application)
 }

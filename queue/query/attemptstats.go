@@ -16,11 +16,11 @@ type AttemptStatsQuery struct {
 	Until time.Time `json:"until"`
 	// Domain restricts the query to one recipient domain, unless it is empty.
 	Domain string `json:"domain,omitempty"`
-	// Each also requests the totals of every domain.
-	Each bool `json:"each,omitempty"`
+	// PerDomain also requests the totals of every domain.
+	PerDomain bool `json:"each,omitempty"`
 }
 
-// attemptStatsRequest is an Outcomes query for one shard.
+// attemptStatsRequest is an AttemptStats query for one shard.
 type attemptStatsRequest struct {
 	Shard uint16 `json:"shard"`
 	AttemptStatsQuery
@@ -28,15 +28,15 @@ type attemptStatsRequest struct {
 
 // AttemptStats holds delivery attempt statistics by hour since the Unix epoch and by domain.
 type AttemptStats struct {
-	Hours   map[uint32]index.Outcomes `json:"hours"`
-	Domains map[string]index.Outcomes `json:"domains,omitempty"`
+	Hours   map[uint32]index.OutcomeCounts `json:"hours"`
+	Domains map[string]index.OutcomeCounts `json:"domains,omitempty"`
 	// Missing describes the shards that failed or had no leader.
 	Missing []string `json:"-"`
 }
 
 // add adds o to the total of h's domain if domain is set, and otherwise to the total of h's hour.
-func (c *AttemptStats) add(h index.Hour, o index.Outcomes, domain bool) {
-	if domain {
+func (c *AttemptStats) add(h index.HourKey, o index.OutcomeCounts, byDomain bool) {
+	if byDomain {
 		sum := c.Domains[h.Domain]
 		sum.Add(o)
 		c.Domains[h.Domain] = sum
@@ -47,15 +47,15 @@ func (c *AttemptStats) add(h index.Hour, o index.Outcomes, domain bool) {
 	c.Hours[h.Hour] = sum
 }
 
-// serveOutcomes reads one shard's delivery attempt statistics from this node's index.
-func (qc *Client) serveOutcomes(_ context.Context, req attemptStatsRequest) (AttemptStats, error) {
-	c := AttemptStats{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
-	if qc.o.Index == nil {
+// serveAttemptStats reads one shard's delivery attempt statistics from this node's index.
+func (client *Client) serveAttemptStats(_ context.Context, req attemptStatsRequest) (AttemptStats, error) {
+	c := AttemptStats{Hours: map[uint32]index.OutcomeCounts{}, Domains: map[string]index.OutcomeCounts{}}
+	if client.o.Index == nil {
 		return c, index.ErrNotReady
 	}
-	err := qc.o.Index.Outcomes(req.Shard, req.From, req.Until, req.Domain, false, func(h index.Hour, o index.Outcomes) { c.add(h, o, false) })
-	if err == nil && req.Each {
-		err = qc.o.Index.Outcomes(req.Shard, req.From, req.Until, "", true, func(h index.Hour, o index.Outcomes) {
+	err := client.o.Index.EachHourlyCount(req.Shard, req.From, req.Until, req.Domain, false, func(h index.HourKey, o index.OutcomeCounts) { c.add(h, o, false) })
+	if err == nil && req.PerDomain {
+		err = client.o.Index.EachHourlyCount(req.Shard, req.From, req.Until, "", true, func(h index.HourKey, o index.OutcomeCounts) {
 			if h.Domain != "" {
 				c.add(h, o, true)
 			}
@@ -64,21 +64,21 @@ func (qc *Client) serveOutcomes(_ context.Context, req attemptStatsRequest) (Att
 	return c, err
 }
 
-// Outcomes sums the delivery attempt statistics of all shards. They reach back as far as the history is
+// AttemptStats sums the delivery attempt statistics of all shards. They reach back as far as the history is
 // retained.
-func (qc *Client) Outcomes(ctx context.Context, req AttemptStatsQuery) (AttemptStats, error) {
-	sum := AttemptStats{Hours: map[uint32]index.Outcomes{}, Domains: map[string]index.Outcomes{}}
-	shards, err := qc.shards()
+func (client *Client) AttemptStats(ctx context.Context, req AttemptStatsQuery) (AttemptStats, error) {
+	sum := AttemptStats{Hours: map[uint32]index.OutcomeCounts{}, Domains: map[string]index.OutcomeCounts{}}
+	shards, err := client.shards()
 	if err != nil {
 		return sum, err
 	}
-	responses, missing := queryBestEffort(ctx, qc, shards, callAttemptStats, qc.serveOutcomes, func(shard uint16) attemptStatsRequest { return attemptStatsRequest{shard, req} })
+	responses, missing := queryBestEffort(ctx, client, shards, callAttemptStats, client.serveAttemptStats, func(shard uint16) attemptStatsRequest { return attemptStatsRequest{shard, req} })
 	for _, c := range responses {
 		for hour, o := range c.Hours {
-			sum.add(index.Hour{Hour: hour}, o, false)
+			sum.add(index.HourKey{Hour: hour}, o, false)
 		}
 		for domain, o := range c.Domains {
-			sum.add(index.Hour{Domain: domain}, o, true)
+			sum.add(index.HourKey{Domain: domain}, o, true)
 		}
 	}
 	sum.Missing = missing

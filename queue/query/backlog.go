@@ -20,14 +20,14 @@ type Backlog struct {
 	// Recipients is the number of queued recipients, of which Held are waiting to be released.
 	Recipients int `json:"recipients"`
 	Held       int `json:"held,omitempty"`
-	// Oldest is the arrival time of the oldest message. Next is the time of the next attempt, or zero if none
+	// Oldest is the arrival time of the oldest message. NextAttempt is the time of the next attempt, or zero if none
 	// is scheduled.
-	Oldest time.Time `json:"oldest"`
-	Next   time.Time `json:"next,omitzero"`
-	// Host, Reply and Replied describe the most recent failure.
-	Host    string    `json:"host,omitempty"`
-	Reply   string    `json:"reply,omitempty"`
-	Replied time.Time `json:"replied,omitzero"`
+	Oldest      time.Time `json:"oldest"`
+	NextAttempt time.Time `json:"next,omitzero"`
+	// Host, Reply and RepliedAt describe the most recent failure.
+	Host      string    `json:"host,omitempty"`
+	Reply     string    `json:"reply,omitempty"`
+	RepliedAt time.Time `json:"replied,omitzero"`
 	// Error is the kind of that failure. Deferred counts the recipients that have failed and will be retried.
 	Error    event.ErrorKind `json:"error,omitempty"`
 	Deferred int             `json:"deferred,omitempty"`
@@ -41,13 +41,13 @@ func (b *Backlog) add(o *Backlog) {
 	if b.Oldest.IsZero() || o.Oldest.Before(b.Oldest) {
 		b.Oldest = o.Oldest
 	}
-	if b.Next.IsZero() || (!o.Next.IsZero() && o.Next.Before(b.Next)) {
-		b.Next = o.Next
+	if b.NextAttempt.IsZero() || (!o.NextAttempt.IsZero() && o.NextAttempt.Before(b.NextAttempt)) {
+		b.NextAttempt = o.NextAttempt
 	}
-	if o.Replied.After(b.Replied) {
+	if o.RepliedAt.After(b.RepliedAt) {
 		b.Host = o.Host
 		b.Reply = o.Reply
-		b.Replied = o.Replied
+		b.RepliedAt = o.RepliedAt
 		b.Error = o.Error
 	}
 }
@@ -61,17 +61,17 @@ type backlogResponse struct {
 }
 
 // serveBacklog returns the backlog of this node's replica.
-func (qc *Client) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
-	return qc.backlogs.get(ctx, qc, req.Shard, qc.scanBacklog)
+func (client *Client) serveBacklog(ctx context.Context, req countRequest) (backlogResponse, error) {
+	return client.backlogs.get(ctx, client, req.Shard, client.scanBacklog)
 }
 
 // scanBacklog scans a shard's queued messages and sums them by recipient domain. It reads none of them if the shard has
 // not changed since the last scan.
-func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
+func (client *Client) scanBacklog(ctx context.Context, shard uint16) (backlogResponse, error) {
 	domains := map[string]*Backlog{}
-	last := qc.backlogs.previous(shard)
+	last := client.backlogs.previous(shard)
 	var version state.Version
-	err := qc.o.Replicas.View(shard, func(r state.Reader) {
+	err := client.o.Replicas.View(shard, func(r state.Reader) {
 		version = state.VersionOf(r)
 		if version.IsSame(last.version) {
 			return
@@ -85,10 +85,10 @@ func (qc *Client) scanBacklog(ctx context.Context, shard uint16) (backlogRespons
 		return backlogResponse{}, cmp.Or(err, ctx.Err())
 	}
 	if version.IsSame(last.version) {
-		last.AsOf = qc.o.Now()
+		last.AsOf = client.o.Now()
 		return last, nil
 	}
-	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: qc.o.Now(), version: version}
+	now := backlogResponse{Domains: make([]Backlog, 0, len(domains)), AsOf: client.o.Now(), version: version}
 	for _, b := range domains {
 		now.Domains = append(now.Domains, *b)
 	}
@@ -102,25 +102,25 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 		if !r.Phase.IsQueued() {
 			continue
 		}
-		one := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, Replied: r.LastFailed, Error: r.Error}
+		entry := Backlog{Domain: mail.Fold(r.Address.Domain), Recipients: 1, Oldest: m.At, Host: r.Host, RepliedAt: r.LastFailed, Error: r.Error}
 		if r.Reply.Text != "" || r.Reply.Code != 0 {
-			one.Reply = r.Reply.Text
+			entry.Reply = r.Reply.Text
 			if r.Reply.Code != 0 {
-				one.Reply = r.Reply.String()
+				entry.Reply = r.Reply.String()
 			}
 		}
 		if m.Held || m.Suspended || r.Phase == state.Held {
-			one.Held = 1
+			entry.Held = 1
 		} else if r.Phase == state.Pending {
-			one.Next = r.Due
+			entry.NextAttempt = r.Due
 		}
-		if one.Held == 0 && r.Error != event.ErrorNone {
-			one.Deferred = 1
+		if entry.Held == 0 && r.Error != event.ErrorNone {
+			entry.Deferred = 1
 		}
-		if b := domains[one.Domain]; b != nil {
-			b.add(&one)
+		if b := domains[entry.Domain]; b != nil {
+			b.add(&entry)
 		} else {
-			domains[one.Domain] = &one
+			domains[entry.Domain] = &entry
 		}
 	}
 }
@@ -128,22 +128,22 @@ func addToBacklog(m *state.Message, domains map[string]*Backlog) {
 // Backlog returns the domains that have queued recipients, largest first. asOf is the time of the oldest scan
 // used, which can be some time ago for a large queue. missing describes the shards that failed or had no
 // leader.
-func (qc *Client) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
-	shards, err := qc.shards()
+func (client *Client) Backlog(ctx context.Context) (domains []Backlog, asOf time.Time, missing []string, err error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, asOf, nil, err
 	}
-	responses, missing := queryBestEffort(ctx, qc, shards, callBacklog, qc.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, missing := queryBestEffort(ctx, client, shards, callBacklog, client.serveBacklog, func(shard uint16) countRequest { return countRequest{shard} })
 	sums := map[string]*Backlog{}
 	for _, l := range responses {
 		if !l.AsOf.IsZero() && (asOf.IsZero() || l.AsOf.Before(asOf)) {
 			asOf = l.AsOf
 		}
-		for _, one := range l.Domains { // a copy, because the shard's response is cached
-			if sum := sums[one.Domain]; sum != nil {
-				sum.add(&one)
+		for _, entry := range l.Domains { // a copy, because the shard's response is cached
+			if sum := sums[entry.Domain]; sum != nil {
+				sum.add(&entry)
 			} else {
-				sums[one.Domain] = &one
+				sums[entry.Domain] = &entry
 			}
 		}
 	}

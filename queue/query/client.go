@@ -21,7 +21,7 @@ const queryTimeout = 5 * time.Second
 // busy leader returns a shorter page instead of appearing unreachable.
 const maxScanTime = time.Second
 
-// Options holds the dependencies of a Client. All fields except Filter, Locator, Imported and Index are required. The functions
+// Options holds the dependencies of a Client. All fields except CompileFilter, Locator, CountImported and Index are required. The functions
 // are called concurrently.
 type Options struct {
 	// Node is this node's name.
@@ -33,13 +33,13 @@ type Options struct {
 	// queue is already stopping.
 	Spawn func(f func(context.Context)) bool
 	Now   func() time.Time
-	// Filter compiles the expression of a Selection. If it is nil, expressions are rejected.
-	Filter func(expr string) (Condition, error)
+	// CompileFilter compiles the expression of a Selection. If it is nil, expressions are rejected.
+	CompileFilter func(expr string) (Condition, error)
 	// Locator returns a Locator for one scan, or nil if this node cannot route mail.
 	Locator func() Locator
-	// Imported returns the number of a shard's imported messages that state.CountHeld does not count as
+	// CountImported returns the number of a shard's imported messages that state.CountHeld does not count as
 	// suspended. If it is nil, every count scans the shard.
-	Imported func(shard uint16, r state.Reader) uint64
+	CountImported func(shard uint16, r state.Reader) uint64
 	// Index is the search index. If it is nil, searches scan the history.
 	Index *index.Index
 }
@@ -48,9 +48,9 @@ type Options struct {
 type Replicas interface {
 	// View calls f with a snapshot of the shard's state. It fails if this node has no replica.
 	View(shard uint16, f func(state.Reader)) error
-	// Glance is like View for a single lookup, and is cheaper if the data is cached. It may see newer data
+	// ViewCached is like View for a single lookup, and is cheaper if the data is cached. It may see newer data
 	// than View.
-	Glance(shard uint16, f func(state.Reader)) error
+	ViewCached(shard uint16, f func(state.Reader)) error
 	// Follow subscribes to the records applied from now on. It returns nil if this node has no replica.
 	Follow(shard uint16) *feed.Follower[state.Record]
 }
@@ -74,29 +74,29 @@ func New(o Options) *Client { return &Client{o: o, searches: make(chan struct{},
 const anyReplicaSuffix = ".any"
 
 // Handlers returns the RPC handlers that other nodes call, by method name.
-func (qc *Client) Handlers() map[string]rpc.Handler {
+func (client *Client) Handlers() map[string]rpc.Handler {
 	handlers := rpc.Handlers{}
-	callNewest.Handle(handlers, qc.serveNewest)
-	callSinceCursor.Handle(handlers, qc.serveSinceCursor)
-	callRead.Handle(handlers, qc.serveRead)
-	callNext.Handle(handlers, qc.serveNext)
+	callNewest.Handle(handlers, client.serveNewest)
+	callSinceCursor.Handle(handlers, client.serveSinceCursor)
+	callRead.Handle(handlers, client.serveRead)
+	callNext.Handle(handlers, client.serveNext)
 	for _, suffix := range []string{"", termsSuffix, keySuffix, hopSuffix} {
-		addLeaderQuery(handlers, callList+rpc.Method[listRequest, listResponse](suffix), leaderOnly(qc, qc.serveRemoteList), qc.serveRemoteList)
-		addLeaderQuery(handlers, callAges+rpc.Method[agesRequest, agesResponse](suffix), leaderOnly(qc, qc.serveAges), qc.serveAges)
+		addLeaderQuery(handlers, callList+rpc.Method[listRequest, listResponse](suffix), leaderOnly(client, client.serveRemoteList), client.serveRemoteList)
+		addLeaderQuery(handlers, callAges+rpc.Method[agesRequest, agesResponse](suffix), leaderOnly(client, client.serveAges), client.serveAges)
 	}
-	addLeaderQuery(handlers, callHistories, qc.serveHistories, qc.serveHistories)
-	addLeaderQuery(handlers, callSearch+hopSuffix, qc.serveSearch, qc.serveSearch)
-	addLeaderQuery(handlers, callSearch, qc.serveSearch, qc.serveSearch)
-	addLeaderQuery(handlers, callSearch+termsSuffix, qc.serveSearch, qc.serveSearch)
-	addLeaderQuery(handlers, callSearchPartial, qc.serveSearch, qc.serveSearch)
-	addLeaderQuery(handlers, callCount, leaderOnly(qc, qc.serveCount), qc.serveCount)
-	addLeaderQuery(handlers, callShow, leaderOnly(qc, qc.serveShow), qc.serveShow)
-	addLeaderQuery(handlers, callAppEvents, leaderOnly(qc, qc.serveAppEvents), qc.serveAppEvents)
-	addLeaderQuery(handlers, callRetained, leaderOnly(qc, qc.serveRetained), qc.serveRetained)
-	addLeaderQuery(handlers, callTotals, leaderOnly(qc, qc.serveTotals), qc.serveTotals)
-	addLeaderQuery(handlers, callBacklog, qc.serveBacklog, qc.serveBacklog)
-	addLeaderQuery(handlers, callWaiting, qc.serveWaiting, qc.serveWaiting)
-	addLeaderQuery(handlers, callAttemptStats, qc.serveOutcomes, qc.serveOutcomes)
+	addLeaderQuery(handlers, callHistories, client.serveHistories, client.serveHistories)
+	addLeaderQuery(handlers, callSearch+hopSuffix, client.serveSearch, client.serveSearch)
+	addLeaderQuery(handlers, callSearch, client.serveSearch, client.serveSearch)
+	addLeaderQuery(handlers, callSearch+termsSuffix, client.serveSearch, client.serveSearch)
+	addLeaderQuery(handlers, callSearchPartial, client.serveSearch, client.serveSearch)
+	addLeaderQuery(handlers, callCount, leaderOnly(client, client.serveCount), client.serveCount)
+	addLeaderQuery(handlers, callShow, leaderOnly(client, client.serveShow), client.serveShow)
+	addLeaderQuery(handlers, callAppEvents, leaderOnly(client, client.serveAppEvents), client.serveAppEvents)
+	addLeaderQuery(handlers, callRetained, leaderOnly(client, client.serveRetained), client.serveRetained)
+	addLeaderQuery(handlers, callTotals, leaderOnly(client, client.serveTotals), client.serveTotals)
+	addLeaderQuery(handlers, callBacklog, client.serveBacklog, client.serveBacklog)
+	addLeaderQuery(handlers, callWaiting, client.serveWaiting, client.serveWaiting)
+	addLeaderQuery(handlers, callAttemptStats, client.serveAttemptStats, client.serveAttemptStats)
 	return handlers
 }
 
@@ -115,11 +115,11 @@ var errNotLeader = errors.New("this node is not the shard's leader, so its repli
 
 // leaderOnly wraps serve so that it fails unless this node is the shard's active leader. A node that has just
 // won an election may not have applied all entries yet.
-func leaderOnly[Q shardRequest, R any](qc *Client, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
+func leaderOnly[Q shardRequest, R any](client *Client, serve func(context.Context, Q) (R, error)) func(context.Context, Q) (R, error) {
 	return func(ctx context.Context, q Q) (R, error) {
-		if !qc.o.Leaders.Led(q.shardID()) {
-			var none R
-			return none, errNotLeader
+		if !client.o.Leaders.Led(q.shardID()) {
+			var zero R
+			return zero, errNotLeader
 		}
 		return serve(ctx, q)
 	}
@@ -133,8 +133,8 @@ var ErrNoReplica = errors.New("no leader or replica is reachable; start the node
 
 // shards returns all shard IDs. It fails with ErrNoMap if they are not known yet, because an empty result
 // would look like an empty queue.
-func (qc *Client) shards() ([]uint16, error) {
-	if shards := qc.o.Leaders.Shards(); len(shards) > 0 {
+func (client *Client) shards() ([]uint16, error) {
+	if shards := client.o.Leaders.Shards(); len(shards) > 0 {
 		return shards, nil
 	}
 	return nil, ErrNoMap
@@ -142,8 +142,8 @@ func (qc *Client) shards() ([]uint16, error) {
 
 // queryAllShards queries all shard leaders concurrently. It also returns the shards for which another replica
 // responded, whose results may be stale.
-func queryAllShards[Q, R any](ctx context.Context, qc *Client, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
-	shards, err := qc.shards()
+func queryAllShards[Q, R any](ctx context.Context, client *Client, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) ([]R, []uint16, error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -152,39 +152,39 @@ func queryAllShards[Q, R any](ctx context.Context, qc *Client, method rpc.Method
 	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
-		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, qc, id, method, local, req(id)) })
+		wg.Go(func() { responses[i], stale[i], errs[i] = queryLeader(ctx, client, id, method, local, req(id)) })
 	}
 	wg.Wait()
-	var old []uint16
+	var staleShards []uint16
 	for i, id := range shards {
 		if stale[i] {
-			old = append(old, id)
+			staleShards = append(staleShards, id)
 		}
 	}
-	return responses, old, errors.Join(errs...)
+	return responses, staleShards, errors.Join(errs...)
 }
 
 // queryLeader sends a query to the shard's leader. If that fails, it falls back to this node's replica or, if
 // there is none, to any other node's, and marks the result as stale. If the leader is too old for the
 // method, this node's replica answers once it has caught up.
-func queryLeader[Q, R any](ctx context.Context, qc *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
-	current := qc.o.Leaders.Led(shard)
-	leader := qc.o.Leaders.Leader(shard)
+func queryLeader[Q, R any](ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, stale bool, err error) {
+	current := client.o.Leaders.Led(shard)
+	leader := client.o.Leaders.Leader(shard)
 	tooOld := false
-	if !current && leader != "" && leader != qc.o.Node {
-		r, err = queryNode(ctx, qc, leader, method, req)
+	if !current && leader != "" && leader != client.o.Node {
+		r, err = queryNode(ctx, client, leader, method, req)
 		if err == nil {
 			return r, false, nil
 		}
 		tooOld = strings.HasSuffix(string(method), termsSuffix) && errors.Is(err, rpc.ErrNoMethod)
-		current = tooOld && qc.hasReplica(shard) && qc.catchUp(ctx, shard)
+		current = tooOld && client.hasReplica(shard) && client.catchUp(ctx, shard)
 	}
 	r, err = local(ctx, req)
-	if err == nil || qc.hasReplica(shard) {
+	if err == nil || client.hasReplica(shard) {
 		return r, !current, err
 	}
-	for _, node := range qc.o.Members.Holders(shard) {
-		if r, replicaErr := queryNode(ctx, qc, node, method+anyReplicaSuffix, req); replicaErr == nil {
+	for _, node := range client.o.Members.Holders(shard) {
+		if r, replicaErr := queryNode(ctx, client, node, method+anyReplicaSuffix, req); replicaErr == nil {
 			return r, true, nil
 		}
 	}
@@ -195,13 +195,13 @@ func queryLeader[Q, R any](ctx context.Context, qc *Client, shard uint16, method
 }
 
 // queryNode makes one RPC to node, limited to queryTimeout.
-func queryNode[Q, R any](ctx context.Context, qc *Client, node string, method rpc.Method[Q, R], req Q) (R, error) {
+func queryNode[Q, R any](ctx context.Context, client *Client, node string, method rpc.Method[Q, R], req Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	return method.Call(ctx, qc.o.Members.Call, node, req)
+	return method.Call(ctx, client.o.Members.Call, node, req)
 }
 
 // hasReplica reports whether this node has a replica of the shard.
-func (qc *Client) hasReplica(shard uint16) bool {
-	return qc.o.Replicas.View(shard, func(state.Reader) {}) == nil
+func (client *Client) hasReplica(shard uint16) bool {
+	return client.o.Replicas.View(shard, func(state.Reader) {}) == nil
 }

@@ -46,19 +46,19 @@ type HistoryUpdate struct {
 	End     int     `json:"end"`
 }
 
-// cursorRequest asks a replica for the records after Mark and, unless End is 0, before End.
+// cursorRequest asks a replica for the records after Cursor and, unless End is 0, before End.
 type cursorRequest struct {
-	Shard uint16        `json:"shard"`
-	Mark  HistoryCursor `json:"mark"`
-	End   int64         `json:"end,omitempty"`
+	Shard  uint16        `json:"shard"`
+	Cursor HistoryCursor `json:"mark"`
+	End    int64         `json:"end,omitempty"`
 }
 
 // cursorResponse holds new records and the cursor after them. More is set if further records may be available
 // immediately.
 type cursorResponse struct {
-	News []HistoryUpdate `json:"news"`
-	Mark HistoryCursor   `json:"mark"`
-	More bool            `json:"more,omitempty"`
+	Updates []HistoryUpdate `json:"news"`
+	Cursor  HistoryCursor   `json:"mark"`
+	More    bool            `json:"more,omitempty"`
 }
 
 // add appends the records of h that come after the cursor and before until, if there are any.
@@ -69,25 +69,25 @@ func (n *cursorResponse) add(h History, cursor *HistoryCursor, until int64) {
 	first := max(before(cursor.From), cursor.Sent[h.Records[0].ID])
 	end := before(until)
 	if first < end {
-		n.News = append(n.News, HistoryUpdate{h, first, end})
+		n.Updates = append(n.Updates, HistoryUpdate{h, first, end})
 	}
 }
 
 // serveSinceCursor returns the next records after a cursor from this node's replica. A replica that is behind the
 // cursor returns none.
-func (qc *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
-	out := cursorResponse{Mark: req.Mark}
-	m := &req.Mark
-	t := qc.recentChanges.lockShard(req.Shard, qc.o.Replicas.Follow)
+func (client *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursorResponse, error) {
+	out := cursorResponse{Cursor: req.Cursor}
+	m := &req.Cursor
+	t := client.recentChanges.lockShard(req.Shard, client.o.Replicas.Follow)
 	defer t.mu.Unlock()
 	if t.follower == nil {
 		return out, fmt.Errorf("this node has no replica of shard %d", req.Shard)
 	}
-	timeline := qc.timeline(req.Shard)
+	timeline := client.timeline(req.Shard)
 	if req.End != 0 {
-		req.End = timeline.Stamp(time.UnixMilli(req.End)).UnixMilli()
+		req.End = timeline.ToStamp(time.UnixMilli(req.End)).UnixMilli()
 	}
-	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
+	err := client.o.Replicas.View(req.Shard, func(r state.Reader) {
 		r = state.WithRawTimestamps(r) // cursors hold raw log timestamps
 		last := state.LastTimestamp(r)
 		until := last.UnixMilli()
@@ -102,48 +102,48 @@ func (qc *Client) serveSinceCursor(_ context.Context, req cursorRequest) (cursor
 			out.scan(r, m, m.Until)
 		case !t.update(r):
 			out.More = true
-		case m.From < t.since:
+		case m.From < t.sinceMillis:
 			out.scan(r, m, until)
 		case m.From < until:
 			until = t.pageEnd(m.From, until)
-			out.read(r, m, t.between(m.From, until), until)
-			out.Mark = HistoryCursor{From: until}
+			out.read(r, m, t.idsBetween(m.From, until), until)
+			out.Cursor = HistoryCursor{From: until}
 			out.More = true
-		case qc.o.Now().Sub(timeline.Wall(last)) >= quietPeriod:
-			out.addNewest(r, m, t.between(m.From, until+1))
+		case client.o.Now().Sub(timeline.ToWall(last)) >= quietPeriod:
+			out.addNewest(r, m, t.idsBetween(m.From, until+1))
 		default:
 			out.More = req.End != 0 // a caller with an end time needs these records too
 		}
 	})
-	for i := range out.News {
-		h := &out.News[i].History
-		h.Records = timeline.Records(h.Records)
+	for i := range out.Updates {
+		h := &out.Updates[i].History
+		h.Records = timeline.ConvertRecords(h.Records)
 	}
 	return out, err
 }
 
 // scan reads the next page of the history, adds its records before until, and advances the cursor.
-func (n *cursorResponse) scan(r state.Reader, m *HistoryCursor, until int64) {
-	found, next := scanHistories(r, Span{From: m.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(m.From)})
+func (n *cursorResponse) scan(r state.Reader, cursor *HistoryCursor, until int64) {
+	found, next := scanHistories(r, Span{From: cursor.Next, Before: FirstID(time.UnixMilli(until).Add(idSkew)), Since: time.UnixMilli(cursor.From)})
 	for _, h := range found {
-		n.add(h, m, until)
+		n.add(h, cursor, until)
 	}
-	n.Mark = HistoryCursor{From: m.From, Sent: m.Sent, Until: until, Next: next}
+	n.Cursor = HistoryCursor{From: cursor.From, Sent: cursor.Sent, Until: until, Next: next}
 	n.More = true
 	if next == "" {
-		n.Mark = HistoryCursor{From: until}
+		n.Cursor = HistoryCursor{From: until}
 	}
 }
 
 // read adds the new records before until of the given messages.
-func (n *cursorResponse) read(r state.Reader, m *HistoryCursor, ids []mail.MessageID, until int64) {
+func (n *cursorResponse) read(r state.Reader, cursor *HistoryCursor, ids []mail.MessageID, until int64) {
 	for i := 0; i < len(ids); i++ {
 		records, _ := state.History(r, ids[i])
 		if !isMessage(records) {
 			continue
 		}
 		h := History{Records: records}
-		n.add(h, m, until)
+		n.add(h, cursor, until)
 		// Removing a message also removes its journal report, with an event that was never proposed.
 		removed := records[len(records)-1].Event.Kind() == event.KindRemoved
 		if report := h.Accepted().JournalReport; removed && report != "" && !slices.Contains(ids, report) {
@@ -154,56 +154,56 @@ func (n *cursorResponse) read(r state.Reader, m *HistoryCursor, ids []mail.Messa
 
 // addNewest adds the records with the shard's newest timestamp, which may still gain more records. If they
 // cover more than maxSent messages, they wait until a later record exists.
-func (n *cursorResponse) addNewest(r state.Reader, m *HistoryCursor, ids []mail.MessageID) {
+func (n *cursorResponse) addNewest(r state.Reader, cursor *HistoryCursor, ids []mail.MessageID) {
 	if len(ids) > maxSent {
 		return
 	}
-	n.read(r, m, ids, m.From+1)
-	n.Mark.Sent = map[mail.MessageID]int{}
-	maps.Copy(n.Mark.Sent, m.Sent)
-	for i := range n.News {
-		n.Mark.Sent[n.News[i].History.Records[0].ID] = n.News[i].End
+	n.read(r, cursor, ids, cursor.From+1)
+	n.Cursor.Sent = map[mail.MessageID]int{}
+	maps.Copy(n.Cursor.Sent, cursor.Sent)
+	for i := range n.Updates {
+		n.Cursor.Sent[n.Updates[i].History.Records[0].ID] = n.Updates[i].End
 	}
 }
 
 // HistoryUpdatePage holds the records that follow the cursors of all shards.
 type HistoryUpdatePage struct {
-	List []HistoryUpdate
-	// More is set if further records may be available immediately. Silent describes the shards that did not
+	Updates []HistoryUpdate
+	// More is set if further records may be available immediately. Unresponsive describes the shards that did not
 	// respond.
-	More   bool
-	Silent []string
+	More         bool
+	Unresponsive []string
 }
 
 // RecordsAfter returns the records after cursors and advances the cursors. A shard without a mark starts at since. Each
 // record is returned once, and the records of a message are in order. If end is nonzero, only earlier records
-// are returned, and a shard without a mark is reported in Silent if its local replica cannot catch up with the
+// are returned, and a shard without a mark is reported in Unresponsive if its local replica cannot catch up with the
 // leader.
-func (qc *Client) RecordsAfter(ctx context.Context, cursors map[uint16]HistoryCursor, since, end time.Time) (HistoryUpdatePage, error) {
-	shards, err := qc.shards()
+func (client *Client) RecordsAfter(ctx context.Context, cursors map[uint16]HistoryCursor, since, end time.Time) (HistoryUpdatePage, error) {
+	shards, err := client.shards()
 	if err != nil {
 		return HistoryUpdatePage{}, err
 	}
 	var all HistoryUpdatePage
 	for _, shard := range shards {
-		req := cursorRequest{Shard: shard, Mark: HistoryCursor{From: since.UnixMilli()}}
+		req := cursorRequest{Shard: shard, Cursor: HistoryCursor{From: since.UnixMilli()}}
 		if m, known := cursors[shard]; known {
-			req.Mark = m
+			req.Cursor = m
 		}
 		if !end.IsZero() {
 			req.End = end.UnixMilli()
-			if _, hasCursor := cursors[shard]; !hasCursor && qc.hasReplica(shard) && !qc.catchUp(ctx, shard) {
-				all.Silent = append(all.Silent, fmt.Sprintf("shard %d: %v", shard, ErrIncomplete))
+			if _, hasCursor := cursors[shard]; !hasCursor && client.hasReplica(shard) && !client.catchUp(ctx, shard) {
+				all.Unresponsive = append(all.Unresponsive, fmt.Sprintf("shard %d: %v", shard, ErrIncomplete))
 				continue
 			}
 		}
-		response, err := queryReplica(ctx, qc, shard, callSinceCursor, qc.serveSinceCursor, req)
+		response, err := queryReplica(ctx, client, shard, callSinceCursor, client.serveSinceCursor, req)
 		if err != nil {
-			all.Silent = append(all.Silent, err.Error())
+			all.Unresponsive = append(all.Unresponsive, err.Error())
 			continue
 		}
-		cursors[shard] = response.Mark
-		all.List = append(all.List, response.News...)
+		cursors[shard] = response.Cursor
+		all.Updates = append(all.Updates, response.Updates...)
 		all.More = all.More || response.More
 	}
 	return all, ctx.Err()

@@ -25,9 +25,9 @@ type dueCache struct {
 }
 
 type dueCount struct {
-	count    uint64
-	messages uint64    // queued messages at the time of the count
-	until    time.Time // cache expiry
+	count     uint64
+	messages  uint64    // queued messages at the time of the count
+	expiresAt time.Time // cache expiry
 }
 
 // estimate extrapolates the due count from the current number of queued messages. It assumes that every
@@ -39,25 +39,25 @@ func (c dueCount) estimate(messages uint64) uint64 {
 	return c.count - min(c.count, c.messages-messages)
 }
 
-// Due returns the number of messages in a shard that are due at now. Above 10,000, the result may be an
+// CountDue returns the number of messages in a shard that are due at now. Above 10,000, the result may be an
 // estimate based on a recent count.
-func (qc *Client) Due(shard uint16, r state.Reader, now time.Time) uint64 {
-	t := &qc.dueCache
+func (client *Client) CountDue(shard uint16, r state.Reader, now time.Time) uint64 {
+	t := &client.dueCache
 	t.mu.Lock()
-	known := t.shards[shard]
+	cached := t.shards[shard]
 	t.mu.Unlock()
 	start := time.Now()
-	if known.count > maxExactDue && start.Before(known.until) {
-		return known.estimate(state.ReadCounts(r).Messages)
+	if cached.count > maxExactDue && start.Before(cached.expiresAt) {
+		return cached.estimate(state.ReadCounts(r).Messages)
 	}
 	messages := state.ReadCounts(r).Messages
 	count := state.CountDue(r, now)
-	ended := time.Now()
+	finishedAt := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.shards == nil {
 		t.shards = map[uint16]dueCount{}
 	}
-	t.shards[shard] = dueCount{count, messages, ended.Add(max(dueTTL, dueTTLFactor*ended.Sub(start)))}
+	t.shards[shard] = dueCount{count, messages, finishedAt.Add(max(dueTTL, dueTTLFactor*finishedAt.Sub(start)))}
 	return count
 }

@@ -30,29 +30,29 @@ type recordSource interface {
 	close()
 }
 
-// Events calls f for each record of the message id, or of all messages if id is empty. Within each shard,
+// EachRecord calls f for each record of the message id, or of all messages if id is empty. Within each shard,
 // completed messages come first, by day and ID, and then queued messages by ID. If follow is set, it continues
 // with newly applied records, in log order per shard, until ctx is canceled (returning nil) or f returns
 // false.
 //
 // It reads this node's replica once that has caught up with the leader, or a remote replica if there is no
-// local one. If the replica cannot catch up, Events delivers what it has and, unless follow is set, returns
+// local one. If the replica cannot catch up, EachRecord delivers what it has and, unless follow is set, returns
 // ErrIncomplete. A follower that is too slow gets feed.ErrBehind.
-func (qc *Client) Events(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
-	return qc.read(ctx, readRequest{ID: id, Follow: follow}, f)
+func (client *Client) EachRecord(ctx context.Context, id mail.MessageID, follow bool, f func(state.Record) bool) error {
+	return client.readRecords(ctx, readRequest{ID: id, Follow: follow}, f)
 }
 
 // Follow calls f for each record applied from now on, in log order per shard, until ctx is canceled (returning
 // nil) or f returns false. A follower that is too slow gets feed.ErrBehind.
-func (qc *Client) Follow(ctx context.Context, f func(state.Record) bool) error {
-	return qc.read(ctx, readRequest{Follow: true, New: true}, f)
+func (client *Client) Follow(ctx context.Context, f func(state.Record) bool) error {
+	return client.readRecords(ctx, readRequest{Follow: true, SkipHistory: true}, f)
 }
 
-// read implements Events and Follow. It reads all shards, or only the shard of the requested message.
-func (qc *Client) read(ctx context.Context, of readRequest, f func(state.Record) bool) error {
-	shards, err := qc.shards()
-	if of.ID != "" {
-		shards = []uint16{of.ID.Shard()}
+// readRecords implements Events and Follow. It reads all shards, or only the shard of the requested message.
+func (client *Client) readRecords(ctx context.Context, request readRequest, f func(state.Record) bool) error {
+	shards, err := client.shards()
+	if request.ID != "" {
+		shards = []uint16{request.ID.Shard()}
 		err = nil
 	}
 	if err != nil {
@@ -60,8 +60,8 @@ func (qc *Client) read(ctx context.Context, of readRequest, f func(state.Record)
 	}
 	var sources []recordSource
 	for _, shard := range shards {
-		of.Shard = shard
-		s, err := qc.open(ctx, of)
+		request.Shard = shard
+		s, err := client.openSource(ctx, request)
 		if err != nil {
 			return fmt.Errorf("cannot read the history of shard %d: %w", shard, err)
 		}
@@ -80,29 +80,29 @@ func (qc *Client) read(ctx context.Context, of readRequest, f func(state.Record)
 			return nil
 		}
 	}
-	if !of.Follow {
+	if !request.Follow {
 		return errors.Join(ctx.Err(), incomplete)
 	}
 	return followAll(ctx, sources, f)
 }
 
-// open returns a local or remote source for a shard. A following source misses no record applied after this
+// openSource returns a local or remote source for a shard. A following source misses no record applied after this
 // call.
-func (qc *Client) open(ctx context.Context, r readRequest) (recordSource, error) {
-	if qc.hasReplica(r.Shard) {
-		return qc.openLocal(r), nil
+func (client *Client) openSource(ctx context.Context, r readRequest) (recordSource, error) {
+	if client.hasReplica(r.Shard) {
+		return client.openLocal(r), nil
 	}
-	return qc.openRemote(ctx, r)
+	return client.openRemote(ctx, r)
 }
 
 // openLocal returns a source that reads this node's replica.
-func (qc *Client) openLocal(r readRequest) *localSource {
-	s := &localSource{querier: qc, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
+func (client *Client) openLocal(r readRequest) *localSource {
+	s := &localSource{client: client, shard: r.Shard, id: r.ID, sent: map[string]bool{}}
 	if r.Follow {
-		s.follower = qc.o.Replicas.Follow(r.Shard)
+		s.follower = client.o.Replicas.Follow(r.Shard)
 	}
-	s.skipHistory = r.New
-	if r.New && s.follower != nil {
+	s.skipHistory = r.SkipHistory
+	if r.SkipHistory && s.follower != nil {
 		_, _ = s.follower.Take(nil) // discard the records that the feed has buffered
 	}
 	return s
@@ -110,16 +110,16 @@ func (qc *Client) openLocal(r readRequest) *localSource {
 
 // catchUp waits until this node's replica has reached the leader's current position, and reports whether it
 // did so in time.
-func (qc *Client) catchUp(ctx context.Context, shard uint16) bool {
+func (client *Client) catchUp(ctx context.Context, shard uint16) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	c, stale, err := queryLeader(ctx, qc, shard, callCount, qc.serveCount, countRequest{shard})
+	c, stale, err := queryLeader(ctx, client, shard, callCount, client.serveCount, countRequest{shard})
 	if err != nil || stale {
 		return false
 	}
 	for {
 		var last time.Time
-		if qc.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTimestamp(r) }) != nil {
+		if client.o.Replicas.View(shard, func(r state.Reader) { last = state.LastTimestamp(r) }) != nil {
 			return false
 		}
 		if !last.Before(c.Last) {
@@ -132,21 +132,21 @@ func (qc *Client) catchUp(ctx context.Context, shard uint16) bool {
 }
 
 // timeline returns the shard's timeline, or the identity if this node has no replica of it.
-func (qc *Client) timeline(shard uint16) (t state.Timeline) {
-	_ = qc.o.Replicas.Glance(shard, func(r state.Reader) { t = state.TimelineOf(r) })
+func (client *Client) timeline(shard uint16) (t state.Timeline) {
+	_ = client.o.Replicas.ViewCached(shard, func(r state.Reader) { t = state.TimelineOf(r) })
 	return t
 }
 
 // localSource is a source that reads the history, and then new records, from this node's replica.
 type localSource struct {
-	querier  *Client
+	client   *Client
 	shard    uint16
 	id       mail.MessageID               // "" for all
 	follower *feed.Follower[state.Record] // nil: none
-	// last is the newest timestamp in the history, and sent holds the records with that timestamp. Log
+	// lastTimestamp is the newest timestamp in the history, and sent holds the records with that timestamp. Log
 	// timestamps never decrease, so older records are in the history and newer ones are not.
-	last time.Time
-	sent map[string]bool
+	lastTimestamp time.Time
+	sent          map[string]bool
 	// skipHistory omits the existing history.
 	skipHistory bool
 }
@@ -157,10 +157,10 @@ func (s *localSource) history(ctx context.Context, f func(state.Record) bool) (b
 	if s.skipHistory {
 		return true, nil
 	}
-	level := s.querier.catchUp(ctx, s.shard)
+	caughtUp := s.client.catchUp(ctx, s.shard)
 	more := true
-	err := s.querier.o.Replicas.View(s.shard, func(r state.Reader) { more = s.read(ctx, r, f) })
-	if err == nil && !level && s.follower == nil {
+	err := s.client.o.Replicas.View(s.shard, func(r state.Reader) { more = s.read(ctx, r, f) })
+	if err == nil && !caughtUp && s.follower == nil {
 		err = ErrIncomplete // a follower receives the rest later
 	}
 	return more, err
@@ -168,15 +168,15 @@ func (s *localSource) history(ctx context.Context, f func(state.Record) bool) (b
 
 // read calls f for each record stored in r, and reports whether the caller should continue.
 func (s *localSource) read(ctx context.Context, r state.Reader, f func(state.Record) bool) bool {
-	s.last = state.LastTimestamp(r)
+	s.lastTimestamp = state.LastTimestamp(r)
 	timeline := state.TimelineOf(r)
 	emit := func(id mail.MessageID) bool {
 		records, _ := state.History(state.WithRawTimestamps(r), id)
 		for _, rec := range records {
-			if rec.At.Equal(s.last) {
+			if rec.At.Equal(s.lastTimestamp) {
 				s.sent[string(encodeRecord(rec))] = true
 			}
-			if ctx.Err() != nil || !f(timeline.Record(rec)) {
+			if ctx.Err() != nil || !f(timeline.ConvertRecord(rec)) {
 				return false
 			}
 		}
@@ -199,10 +199,10 @@ func (s *localSource) read(ctx context.Context, r state.Reader, f func(state.Rec
 
 // isNew reports whether rec matches the stream's message filter and was not part of the history.
 func (s *localSource) isNew(rec state.Record) bool {
-	if (s.id != "" && rec.ID != s.id) || rec.At.Before(s.last) {
+	if (s.id != "" && rec.ID != s.id) || rec.At.Before(s.lastTimestamp) {
 		return false
 	}
-	return !rec.At.Equal(s.last) || !s.sent[string(encodeRecord(rec))]
+	return !rec.At.Equal(s.lastTimestamp) || !s.sent[string(encodeRecord(rec))]
 }
 
 // next waits for newly applied records and returns those that pass isNew.
@@ -215,7 +215,7 @@ func (s *localSource) next(ctx context.Context) ([]state.Record, error) {
 		return nil, err
 	}
 	batch = slices.DeleteFunc(batch, func(rec state.Record) bool { return !s.isNew(rec) })
-	return s.querier.timeline(s.shard).Records(batch), nil
+	return s.client.timeline(s.shard).ConvertRecords(batch), nil
 }
 
 func (s *localSource) close() {
@@ -232,9 +232,9 @@ func followAll(ctx context.Context, sources []recordSource, f func(state.Record)
 	defer wg.Wait()
 	defer cancel()
 	records := make(chan state.Record)
-	failed := make(chan error, len(sources))
+	errs := make(chan error, len(sources))
 	for _, s := range sources {
-		wg.Go(func() { failed <- forwardRecords(ctx, s, records) })
+		wg.Go(func() { errs <- forwardRecords(ctx, s, records) })
 	}
 	for {
 		select {
@@ -242,7 +242,7 @@ func followAll(ctx context.Context, sources []recordSource, f func(state.Record)
 			if !f(rec) {
 				return nil
 			}
-		case err := <-failed:
+		case err := <-errs:
 			if ctx.Err() != nil {
 				return nil
 			}
@@ -254,7 +254,7 @@ func followAll(ctx context.Context, sources []recordSource, f func(state.Record)
 }
 
 // forwardRecords forwards new records from s to the channel until s fails or ctx is canceled.
-func forwardRecords(ctx context.Context, s recordSource, to chan<- state.Record) error {
+func forwardRecords(ctx context.Context, s recordSource, out chan<- state.Record) error {
 	for {
 		batch, err := s.next(ctx)
 		if err != nil {
@@ -262,7 +262,7 @@ func forwardRecords(ctx context.Context, s recordSource, to chan<- state.Record)
 		}
 		for _, rec := range batch {
 			select {
-			case to <- rec:
+			case out <- rec:
 			case <-ctx.Done():
 				return ctx.Err()
 			}

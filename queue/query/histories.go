@@ -30,8 +30,8 @@ const (
 // History holds all records of a message. The first is an Accepted event.
 type History struct {
 	Records []state.Record
-	// Open is set while the message is queued.
-	Open bool
+	// Queued is set while the message is queued.
+	Queued bool
 }
 
 // Accepted returns the event of the first record.
@@ -74,29 +74,29 @@ func scanHistories(r state.Reader, s Span) (found []History, next mail.MessageID
 	}
 	// The lowest IDs may be in any day or among the queued messages. Each full page lowers the bound for the
 	// remaining scans.
-	seen := 0
+	scanned := 0
 	hasSpace := func(id mail.MessageID) bool {
-		seen++
-		if seen > historyPageSize {
+		scanned++
+		if scanned > historyPageSize {
 			end = id
 			next = id
 		}
-		return seen <= historyPageSize
+		return scanned <= historyPageSize
 	}
 	for _, day := range state.HistoryDays(r) {
-		seen = 0
+		scanned = 0
 		if day < first {
 			continue
 		}
 		state.EachCompleted(r, day, s.From, end, func(p state.CompletedMessage) bool {
 			more := hasSpace(p.ID)
-			if more && (s.Since.IsZero() || !p.Last().Before(s.Since)) {
+			if more && (s.Since.IsZero() || !p.LastRecordAt().Before(s.Since)) {
 				entries = append(entries, entry{p.ID, History{Records: p.History()}})
 			}
 			return more
 		})
 	}
-	seen = 0
+	scanned = 0
 	var queued []mail.MessageID
 	state.EachQueuedFrom(r, s.From, end, func(id mail.MessageID) bool {
 		more := hasSpace(id)
@@ -135,20 +135,20 @@ type historiesResponse struct {
 }
 
 // serveHistories returns the first page of a span from this node's replica.
-func (qc *Client) serveHistories(_ context.Context, req historiesRequest) (p historiesResponse, err error) {
-	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scanHistories(r, req.Span) })
+func (client *Client) serveHistories(_ context.Context, req historiesRequest) (p historiesResponse, err error) {
+	err = client.o.Replicas.View(req.Shard, func(r state.Reader) { p.Histories, p.Next = scanHistories(r, req.Span) })
 	return p, err
 }
 
 // encodedHistory is the RPC form of a History. Each record is encoded by encodeRecord.
 type encodedHistory struct {
 	Records [][]byte `json:"records"`
-	Open    bool     `json:"open,omitempty"`
+	Queued  bool     `json:"open,omitempty"`
 }
 
 // MarshalJSON implements json.Marshaler.
 func (h History) MarshalJSON() ([]byte, error) {
-	e := encodedHistory{Open: h.Open}
+	e := encodedHistory{Queued: h.Queued}
 	for _, r := range h.Records {
 		e.Records = append(e.Records, encodeRecord(r))
 	}
@@ -159,7 +159,7 @@ func (h History) MarshalJSON() ([]byte, error) {
 func (h *History) UnmarshalJSON(text []byte) error {
 	var e encodedHistory
 	err := json.Unmarshal(text, &e)
-	*h = History{Records: make([]state.Record, len(e.Records)), Open: e.Open}
+	*h = History{Records: make([]state.Record, len(e.Records)), Queued: e.Queued}
 	for i := 0; i < len(e.Records) && err == nil; i++ {
 		h.Records[i], err = decodeRecord(e.Records[i])
 	}
@@ -171,13 +171,13 @@ func (h *History) UnmarshalJSON(text []byte) error {
 
 // queryReplica queries this node's replica of a shard or, if it has none, the other nodes, starting with the
 // leader.
-func queryReplica[Q, R any](ctx context.Context, qc *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
+func queryReplica[Q, R any](ctx context.Context, client *Client, shard uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req Q) (r R, err error) {
 	r, err = local(ctx, req)
-	if err == nil || qc.hasReplica(shard) {
+	if err == nil || client.hasReplica(shard) {
 		return r, err
 	}
-	for _, node := range qc.o.Members.Holders(shard) {
-		r, err = queryNode[Q, R](ctx, qc, node, method, req)
+	for _, node := range client.o.Members.Holders(shard) {
+		r, err = queryNode[Q, R](ctx, client, node, method, req)
 		if err == nil {
 			return r, nil
 		}
@@ -188,35 +188,35 @@ func queryReplica[Q, R any](ctx context.Context, qc *Client, shard uint16, metho
 // ErrStopScan can be returned by the callback of Histories to stop early without an error.
 var ErrStopScan = errors.New("the scan of the message history was stopped early")
 
-// Histories calls f for each message in s, in ID order. It prefers local replicas, and holds no snapshot
+// EachHistory calls f for each message in s, in ID order. It prefers local replicas, and holds no snapshot
 // between pages. stale lists the shards whose newest records may be missing.
-func (qc *Client) Histories(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
-	shards, err := qc.shards()
+func (client *Client) EachHistory(ctx context.Context, s Span, f func(*History) error) (stale []uint16, err error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, err
 	}
 	for _, shard := range shards {
-		if qc.hasReplica(shard) && !qc.catchUp(ctx, shard) {
+		if client.hasReplica(shard) && !client.catchUp(ctx, shard) {
 			stale = append(stale, shard)
 		}
 	}
 	return stale, mergeHistories(ctx, shards, s, f, func(req historiesRequest) (historiesResponse, error) {
-		return queryReplica(ctx, qc, req.Shard, callHistories, qc.serveHistories, req)
+		return queryReplica(ctx, client, req.Shard, callHistories, client.serveHistories, req)
 	})
 }
 
-// AvailableHistories is like Histories, but reads from the leaders and continues without a shard that does not
+// EachAvailableHistory is like Histories, but reads from the leaders and continues without a shard that does not
 // respond. missing describes each shard that failed or responded without a leader.
-func (qc *Client) AvailableHistories(ctx context.Context, s Span, f func(*History) error) (missing []string, err error) {
-	shards, err := qc.shards()
+func (client *Client) EachAvailableHistory(ctx context.Context, s Span, f func(*History) error) (missing []string, err error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, err
 	}
 	err = mergeHistories(ctx, shards, s, f, func(req historiesRequest) (historiesResponse, error) {
 		if req.Before != "" { // IDs that were generated before a clock correction are ahead of the time
-			req.Before = max(req.Before, FirstID(qc.timeline(req.Shard).Stamp(req.Before.Time())))
+			req.Before = max(req.Before, FirstID(client.timeline(req.Shard).ToStamp(req.Before.Time())))
 		}
-		page, stale, err := queryLeader(ctx, qc, req.Shard, callHistories, qc.serveHistories, req)
+		page, stale, err := queryLeader(ctx, client, req.Shard, callHistories, client.serveHistories, req)
 		if gap := describeGap(req.Shard, stale, err); gap != "" && !slices.Contains(missing, gap) {
 			missing = append(missing, gap)
 		}
@@ -276,19 +276,19 @@ type PastState struct {
 
 // ListAt returns the selected messages that were queued at the given time, in ID order after the cursor. Only
 // Cursor and Stale are set in page.
-func (qc *Client) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) (list []PastState, page Page, err error) {
-	chosen, err := qc.compile(s, at)
+func (client *Client) ListAt(ctx context.Context, at time.Time, s Selection, cursor string, limit int) (list []PastState, page Page, err error) {
+	matches, err := client.compile(s, at)
 	if err != nil {
 		return nil, page, err
 	}
 	span := Span{From: mail.MessageID(cursor), Before: FirstID(at.Add(idSkew)), Since: at}
 	recipients := 0
-	page.Stale, err = qc.Histories(ctx, span, func(h *History) error {
-		m, open := state.MessageAt(h.Records, at)
-		if !open || m.Accepted.ID == span.From {
+	page.Stale, err = client.EachHistory(ctx, span, func(h *History) error {
+		m, queued := state.MessageAt(h.Records, at)
+		if !queued || m.Accepted.ID == span.From {
 			return nil
 		}
-		if take, err := chosen(m, h.until(at)); err != nil || !take {
+		if selected, err := matches(m, h.until(at)); err != nil || !selected {
 			return err
 		}
 		if len(list) == limit || recipients > maxRecipients {

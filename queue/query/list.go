@@ -115,34 +115,34 @@ type listResponse struct {
 }
 
 // serveList returns one page of selected messages from this node's replica.
-func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse, error) {
+func (client *Client) serveList(ctx context.Context, req listRequest) (listResponse, error) {
 	var l listResponse
-	now := qc.o.Now()
+	now := client.o.Now()
 	var unlocated atomic.Bool
-	bound, err := qc.withHops(ctx, req.Selection.Query, &unlocated)
+	bound, err := client.withHops(ctx, req.Selection.Query, &unlocated)
 	if err != nil {
 		return l, err
 	}
 	req.Selection.Query = bound
-	chosen, err := qc.compile(req.Selection, now)
+	matches, err := client.compile(req.Selection, now)
 	if err != nil {
 		return l, err
 	}
 	limit := min(max(req.Limit, 1), maxListed)
 	scanned := 0
 	recipients := 0
-	viewed := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
+	viewErr := client.o.Replicas.View(req.Shard, func(r state.Reader) {
 		state.EachMessage(r, req.After, func(m *state.Message) bool {
 			full := scanned == maxScanned || len(l.Messages) == limit || recipients > maxRecipients
-			if full || qc.overdue(now, scanned) || ctx.Err() != nil {
+			if full || client.isScanOverdue(now, scanned) || ctx.Err() != nil {
 				l.More = true
 				return false
 			}
 			scanned++
 			l.Until = m.Accepted.ID
-			var take bool
-			take, err = chosen(m, historyIn(r, m.Accepted.ID))
-			if take {
+			var selected bool
+			selected, err = matches(m, historyIn(r, m.Accepted.ID))
+			if selected {
 				l.Messages = append(l.Messages, m)
 				recipients += len(m.Recipients)
 			}
@@ -150,12 +150,12 @@ func (qc *Client) serveList(ctx context.Context, req listRequest) (listResponse,
 		})
 	})
 	l.Unlocated = unlocated.Load()
-	return l, errors.Join(viewed, err, ctx.Err())
+	return l, errors.Join(viewErr, err, ctx.Err())
 }
 
 // serveRemoteList is serveList for another node.
-func (qc *Client) serveRemoteList(ctx context.Context, req listRequest) (listResponse, error) {
-	l, err := qc.serveList(ctx, req)
+func (client *Client) serveRemoteList(ctx context.Context, req listRequest) (listResponse, error) {
+	l, err := client.serveList(ctx, req)
 	if req.Binary {
 		l.Encoded = state.EncodeMessages(l.Messages)
 		l.Messages = nil
@@ -163,19 +163,19 @@ func (qc *Client) serveRemoteList(ctx context.Context, req listRequest) (listRes
 	return l, err
 }
 
-// overdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
+// isScanOverdue reports whether a scan has exceeded maxScanTime. A scan always covers at least one message, so that
 // paging makes progress.
-func (qc *Client) overdue(start time.Time, scanned int) bool {
-	return scanned > 0 && qc.o.Now().Sub(start) >= maxScanTime
+func (client *Client) isScanOverdue(start time.Time, scanned int) bool {
+	return scanned > 0 && client.o.Now().Sub(start) >= maxScanTime
 }
 
 // ListShards returns the next page of each shard in after, which holds the last ID that has been covered, or "" for the
 // first page. A nil map stands for the first page of all shards. The pages are in shard order.
-func (qc *Client) ListShards(ctx context.Context, s Selection, after map[uint16]mail.MessageID, limit int) ([]ShardPage, error) {
+func (client *Client) ListShards(ctx context.Context, s Selection, after map[uint16]mail.MessageID, limit int) ([]ShardPage, error) {
 	shards := slices.Collect(maps.Keys(after))
 	if after == nil {
 		var err error
-		shards, err = qc.shardsToList(s)
+		shards, err = client.shardsToList(s)
 		if err != nil {
 			return nil, err
 		}
@@ -185,23 +185,23 @@ func (qc *Client) ListShards(ctx context.Context, s Selection, after map[uint16]
 	var wg sync.WaitGroup
 	for i, shard := range slices.Sorted(slices.Values(shards)) {
 		req := listRequest{Shard: shard, Selection: s, After: after[shard], Limit: limit, Binary: true}
-		wg.Go(func() { pages[i], errs[i] = qc.listShard(ctx, req) })
+		wg.Go(func() { pages[i], errs[i] = client.listShard(ctx, req) })
 	}
 	wg.Wait()
 	return pages, errors.Join(errs...)
 }
 
 // shardsToList returns all shards, or an error if s is invalid.
-func (qc *Client) shardsToList(s Selection) ([]uint16, error) {
-	if _, err := qc.compile(s, qc.o.Now()); err != nil {
+func (client *Client) shardsToList(s Selection) ([]uint16, error) {
+	if _, err := client.compile(s, client.o.Now()); err != nil {
 		return nil, err
 	}
-	return qc.shards()
+	return client.shards()
 }
 
 // listShard fetches one page from a shard's leader.
-func (qc *Client) listShard(ctx context.Context, req listRequest) (ShardPage, error) {
-	l, stale, err := queryLeader(ctx, qc, req.Shard, selectionMethod(req.Selection, callList), qc.serveList, req)
+func (client *Client) listShard(ctx context.Context, req listRequest) (ShardPage, error) {
+	l, stale, err := queryLeader(ctx, client, req.Shard, selectionMethod(req.Selection, callList), client.serveList, req)
 	if err == nil && len(l.Encoded) > 0 {
 		l.Messages, err = state.DecodeMessages(l.Encoded)
 		if err != nil {
@@ -213,10 +213,10 @@ func (qc *Client) listShard(ctx context.Context, req listRequest) (ShardPage, er
 
 // List returns up to limit selected messages after the cursor, in ID order. Each shard is asked for its share of the
 // page, and asked again when that has been used.
-func (qc *Client) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
+func (client *Client) List(ctx context.Context, s Selection, cursor string, limit int) (Page, error) {
 	limit = min(max(limit, 1), maxListed)
 	var page Page
-	shards, err := qc.shardsToList(s)
+	shards, err := client.shardsToList(s)
 	if err != nil {
 		return page, err
 	}
@@ -225,7 +225,7 @@ func (qc *Client) List(ctx context.Context, s Selection, cursor string, limit in
 		unread[shard] = &ShardPage{Shard: shard, Until: mail.MessageID(cursor), More: true}
 	}
 	for {
-		if err := qc.refill(ctx, s, unread, limit-len(page.Messages), &page); err != nil {
+		if err := client.refill(ctx, s, unread, limit-len(page.Messages), &page); err != nil {
 			return page, err
 		}
 		covered, horizon := takeCovered(unread)
@@ -243,7 +243,7 @@ func (qc *Client) List(ctx context.Context, s Selection, cursor string, limit in
 
 // refill replaces the exhausted pages in unread, of which there must be one, with their successors. Together these
 // hold about the needed number of messages. It adds the shards that responded without a leader to page.Stale.
-func (qc *Client) refill(ctx context.Context, s Selection, unread map[uint16]*ShardPage, needed int, page *Page) error {
+func (client *Client) refill(ctx context.Context, s Selection, unread map[uint16]*ShardPage, needed int, page *Page) error {
 	after := map[uint16]mail.MessageID{}
 	for shard, p := range unread {
 		if p.More && len(p.Messages) == 0 {
@@ -251,7 +251,7 @@ func (qc *Client) refill(ctx context.Context, s Selection, unread map[uint16]*Sh
 		}
 	}
 	share := (needed + len(after) - 1) / len(after)
-	pages, err := qc.ListShards(ctx, s, after, max(share, min(needed, minRequested)))
+	pages, err := client.ListShards(ctx, s, after, max(share, min(needed, minRequested)))
 	if err != nil {
 		return err
 	}
@@ -299,20 +299,20 @@ type countResponse struct {
 }
 
 // serveCount counts the queued messages in this node's replica by state.
-func (qc *Client) serveCount(_ context.Context, req countRequest) (*countResponse, error) {
+func (client *Client) serveCount(_ context.Context, req countRequest) (*countResponse, error) {
 	var c countResponse
-	err := qc.o.Replicas.View(req.Shard, func(r state.Reader) {
+	err := client.o.Replicas.View(req.Shard, func(r state.Reader) {
 		n := state.ReadCounts(r)
 		c.Total = n.Messages
 		c.InFlight = n.InFlight
 		c.Held, c.Restored = state.CountHeld(r)
 		if n.Held > 0 {
-			c.Restored += qc.countImported(req.Shard, r)
+			c.Restored += client.countImported(req.Shard, r)
 		}
 		if reason, ok := state.ReadSuspension(r); ok {
 			c.Suspended = []Suspension{{Shard: req.Shard, At: reason.At, By: reason.By, Backup: reason.Backup}}
 		}
-		c.Due = qc.Due(req.Shard, r, qc.o.Now())
+		c.Due = client.CountDue(req.Shard, r, client.o.Now())
 		// A message with one recipient in flight and another due counts as both. The remainder is deferred.
 		c.Deferred = c.Total - min(c.Total, c.Held+c.InFlight+c.Due)
 		c.Last = state.LastTimestamp(r)
@@ -324,21 +324,21 @@ func (qc *Client) serveCount(_ context.Context, req countRequest) (*countRespons
 }
 
 // countImported returns the number of imported messages to add to a shard's suspended ones.
-func (qc *Client) countImported(shard uint16, r state.Reader) uint64 {
-	if qc.o.Imported != nil {
-		return qc.o.Imported(shard, r)
+func (client *Client) countImported(shard uint16, r state.Reader) uint64 {
+	if client.o.CountImported != nil {
+		return client.o.CountImported(shard, r)
 	}
 	_, n := state.CountImported(r)
 	return n
 }
 
 // Count returns the number of queued messages in all shards, by state.
-func (qc *Client) Count(ctx context.Context) (Totals, error) {
+func (client *Client) Count(ctx context.Context) (Totals, error) {
 	var t Totals
-	responses, stale, err := queryAllShards(ctx, qc, callCount, qc.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
-	t.Stale = stale
+	responses, staleShards, err := queryAllShards(ctx, client, callCount, client.serveCount, func(shard uint16) countRequest { return countRequest{shard} })
+	t.Stale = staleShards
 	t.Shards = map[uint16]uint64{}
-	shards := qc.o.Leaders.Shards()
+	shards := client.o.Leaders.Shards()
 	for i, c := range responses {
 		if c == nil { // no replica responded, so its count is unknown
 			continue

@@ -47,7 +47,7 @@ func (shardedNode) Leader(uint16) string                       { return "n1" }
 func (shardedNode) Follow(uint16) *feed.Follower[state.Record] { return nil }
 func (n shardedNode) Led(uint16) bool                          { return n.leads }
 
-func (n shardedNode) Glance(shard uint16, f func(state.Reader)) error { return n.View(shard, f) }
+func (n shardedNode) ViewCached(shard uint16, f func(state.Reader)) error { return n.View(shard, f) }
 
 func (n shardedNode) View(shard uint16, f func(state.Reader)) error {
 	if !n.leads || shard == n.queue.down {
@@ -189,7 +189,7 @@ func TestAvailableHistoriesNameTheMissingShard(t *testing.T) {
 	q := newShardedQueue(t, 2*historyPageSize+200, func(k int) uint16 { return []uint16{1, 1, 2, 3}[k%4] })
 	for _, q.down = range []uint16{0, 3} {
 		var got []mail.MessageID
-		missing, err := q.caller.AvailableHistories(t.Context(), Span{}, func(h *History) error {
+		missing, err := q.caller.EachAvailableHistory(t.Context(), Span{}, func(h *History) error {
 			got = append(got, h.Records[0].ID)
 			return nil
 		})

@@ -27,14 +27,14 @@ type newestResponse struct {
 
 // NewestIDs returns the IDs of the last count messages before a time, queued or completed, in ascending order. Its
 // cost hardly depends on the size of the history. A lagging replica may omit the most recent ones.
-func (qc *Client) NewestIDs(ctx context.Context, before time.Time, count int) ([]mail.MessageID, error) {
-	shards, err := qc.shards()
+func (client *Client) NewestIDs(ctx context.Context, before time.Time, count int) ([]mail.MessageID, error) {
+	shards, err := client.shards()
 	if err != nil {
 		return nil, err
 	}
 	var ids []mail.MessageID
 	for _, shard := range shards {
-		response, err := queryReplica(ctx, qc, shard, callNewest, qc.serveNewest, newestRequest{shard, before, count})
+		response, err := queryReplica(ctx, client, shard, callNewest, client.serveNewest, newestRequest{shard, before, count})
 		if err != nil {
 			return nil, err
 		}
@@ -44,8 +44,8 @@ func (qc *Client) NewestIDs(ctx context.Context, before time.Time, count int) ([
 }
 
 // serveNewest returns the newest IDs in this node's replica.
-func (qc *Client) serveNewest(_ context.Context, req newestRequest) (response newestResponse, err error) {
-	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { response.IDs = newestIDs(r, req.Before, req.Count) })
+func (client *Client) serveNewest(_ context.Context, req newestRequest) (response newestResponse, err error) {
+	err = client.o.Replicas.View(req.Shard, func(r state.Reader) { response.IDs = newestIDs(r, req.Before, req.Count) })
 	return response, err
 }
 

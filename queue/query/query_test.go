@@ -79,7 +79,7 @@ func (r replica) View(_ uint16, f func(state.Reader)) error {
 	return nil
 }
 
-func (r replica) Glance(shard uint16, f func(state.Reader)) error { return r.View(shard, f) }
+func (r replica) ViewCached(shard uint16, f func(state.Reader)) error { return r.View(shard, f) }
 
 func (r replica) Follow(uint16) *feed.Follower[state.Record] {
 	if r.name != "n1" {
@@ -182,7 +182,7 @@ func TestNodeWithoutReplicaServesQueries(t *testing.T) {
 		if _, err := n.b.Count(t.Context()); !errors.Is(err, errNone) {
 			t.Errorf("Count() with no reachable replica = %v, want errNone", err)
 		}
-		if err := n.b.Events(t.Context(), "", false, func(state.Record) bool { return true }); err == nil {
+		if err := n.b.EachRecord(t.Context(), "", false, func(state.Record) bool { return true }); err == nil {
 			t.Error("Events() with no reachable replica succeeded, want an error")
 		}
 	})
@@ -205,7 +205,7 @@ func TestIncompleteHistoryReturnsError(t *testing.T) {
 			n.leader, n.ahead = by.leader, by.ahead
 			for name, querier := range map[string]*Client{"replica": n.a, "elsewhere": n.b} {
 				records := 0
-				err := querier.Events(t.Context(), "", false, func(state.Record) bool { records++; return true })
+				err := querier.EachRecord(t.Context(), "", false, func(state.Record) bool { records++; return true })
 				if records != 1 || (err == nil) != by.whole || err != nil && !strings.Contains(err.Error(), "may be missing") {
 					t.Errorf("%s, %s: Events() = %d records, %v, want 1 record, and ErrIncomplete unless the replica is current", desc, name, records, err)
 				}
@@ -243,19 +243,19 @@ func TestRemoteHistoryEqualsLocal(t *testing.T) {
 		n.apply(ids[7], &event.Removed{By: "op"})
 		var localLog, remoteLog, one recordLog
 		for querier, list := range map[*Client]*recordLog{n.a: &localLog, n.b: &remoteLog} {
-			if err := querier.Events(t.Context(), "", false, list.add); err != nil {
+			if err := querier.EachRecord(t.Context(), "", false, list.add); err != nil {
 				t.Fatal(err)
 			}
 		}
 		if localLog.len() != len(ids)+1 || !slices.Equal(localLog.list, remoteLog.list) {
 			t.Errorf("Events() returned %d records locally and %d remotely, want the same %d", localLog.len(), remoteLog.len(), len(ids)+1)
 		}
-		if err := n.b.Events(t.Context(), ids[7], false, one.add); err != nil || one.len() != 2 {
+		if err := n.b.EachRecord(t.Context(), ids[7], false, one.add); err != nil || one.len() != 2 {
 			t.Errorf("Events() for one message = %v, %v, want 2 records", one.list, err)
 		}
 		// The callback can stop the read.
 		count := 0
-		if err := n.b.Events(t.Context(), "", true, func(state.Record) bool { count++; return count < 10 }); err != nil || count != 10 {
+		if err := n.b.EachRecord(t.Context(), "", true, func(state.Record) bool { count++; return count < 10 }); err != nil || count != 10 {
 			t.Errorf("Events() stopped after %d records, %v, want 10", count, err)
 		}
 		time.Sleep(2 * readerIdleTimeout) // virtual time: let idle readers close
@@ -268,7 +268,7 @@ func TestFollowingRemoteReplica(t *testing.T) {
 		var list recordLog
 		ctx, cancel := context.WithCancel(t.Context())
 		ended := make(chan error, 1)
-		go func() { ended <- n.b.Events(ctx, "", true, list.add) }()
+		go func() { ended <- n.b.EachRecord(ctx, "", true, list.add) }()
 		synctest.Wait()
 		n.accept(2)
 		time.Sleep(time.Minute) // virtual time: a long idle period
@@ -285,7 +285,7 @@ func TestFollowingRemoteReplica(t *testing.T) {
 			t.Error(err)
 		}
 		// Removing the replica ends the stream with an error.
-		go func() { ended <- n.b.Events(t.Context(), "", true, list.add) }()
+		go func() { ended <- n.b.EachRecord(t.Context(), "", true, list.add) }()
 		synctest.Wait()
 		n.feed.Close()
 		if err := <-ended; err == nil || !strings.Contains(err.Error(), "start following again") {
@@ -325,7 +325,7 @@ func TestLargeDueCountIsCached(t *testing.T) {
 			g := event.Group{ID: id, At: time.Now().Add(wait), Events: []event.Event{a}}
 			state.Apply(n.state, n.state, 1, 1, event.Entry{Term: 1, Groups: []event.Group{g}})
 		}
-		due := func() uint64 { return n.a.Due(1, n.state, time.Now()) }
+		due := func() uint64 { return n.a.CountDue(1, n.state, time.Now()) }
 		for k := range maxExactDue {
 			accept(k, 0)
 		}
@@ -355,7 +355,7 @@ func TestNodeWithoutMapDoesNotReportEmptyQueue(t *testing.T) {
 	if _, err := n.a.Count(t.Context()); !errors.Is(err, ErrNoMap) {
 		t.Errorf("Count() = %v, want ErrNoMap", err)
 	}
-	err := n.a.Events(t.Context(), "", false, func(state.Record) bool { return true })
+	err := n.a.EachRecord(t.Context(), "", false, func(state.Record) bool { return true })
 	if !errors.Is(err, ErrNoMap) {
 		t.Errorf("Events() = %v, want ErrNoMap", err)
 	}

@@ -32,13 +32,13 @@ type shardChanges struct {
 	follower *feed.Follower[state.Record]
 	idle     *time.Timer
 	// list holds all records with a timestamp of at least since, in log order.
-	list  []recordRef
-	since int64
+	list        []recordRef
+	sinceMillis int64
 }
 
 type recordRef struct {
-	at int64
-	id mail.MessageID
+	atMillis int64
+	id       mail.MessageID
 }
 
 // lockShard returns the tracker of a shard with its mutex held, and subscribes it to the feed if necessary.
@@ -74,7 +74,7 @@ func (t *shardChanges) reset() {
 	}
 	t.follower = nil
 	t.list = nil
-	t.since = 0
+	t.sinceMillis = 0
 }
 
 // update appends new records from the feed. The list then covers at least r, because records are published
@@ -85,16 +85,16 @@ func (t *shardChanges) update(r state.Reader) bool {
 		t.reset()
 		return false
 	}
-	if t.since == 0 {
+	if t.sinceMillis == 0 {
 		t.begin(r)
 	}
 	for i := range records {
-		if at := records[i].At.UnixMilli(); at >= t.since {
+		if at := records[i].At.UnixMilli(); at >= t.sinceMillis {
 			t.list = append(t.list, recordRef{at, records[i].ID})
 		}
 	}
 	if excess := len(t.list) - maxRecentChanges; excess > maxRecentChanges/10 {
-		t.since = t.list[excess-1].at + 1
+		t.sinceMillis = t.list[excess-1].atMillis + 1
 		t.list = slices.Delete(t.list, 0, excess)
 	}
 	return true
@@ -104,12 +104,12 @@ func (t *shardChanges) update(r state.Reader) bool {
 func (t *shardChanges) begin(r state.Reader) {
 	last := state.LastTimestamp(r)
 	t.list = nil
-	t.since = last.UnixMilli()
+	t.sinceMillis = last.UnixMilli()
 	for span := (Span{Since: last}); ; {
 		found, next := scanHistories(r, span)
 		for _, h := range found {
 			if newest := h.Records[len(h.Records)-1]; newest.At.Equal(last) {
-				t.list = append(t.list, recordRef{t.since, newest.ID})
+				t.list = append(t.list, recordRef{t.sinceMillis, newest.ID})
 			}
 		}
 		span.From = next
@@ -119,24 +119,24 @@ func (t *shardChanges) begin(r state.Reader) {
 	}
 }
 
-// first returns the index of the first entry at or after the given time.
-func (t *shardChanges) first(at int64) int {
-	return sort.Search(len(t.list), func(i int) bool { return t.list[i].at >= at })
+// indexAt returns the index of the first entry at or after the given time.
+func (t *shardChanges) indexAt(at int64) int {
+	return sort.Search(len(t.list), func(i int) bool { return t.list[i].atMillis >= at })
 }
 
 // pageEnd returns an end time, no later than until, that limits the records starting at from to about one
 // page.
 func (t *shardChanges) pageEnd(from, until int64) int64 {
-	if i := t.first(from) + 3*historyPageSize; i < len(t.list) {
-		return min(until, max(t.list[i].at, from+1))
+	if i := t.indexAt(from) + 3*historyPageSize; i < len(t.list) {
+		return min(until, max(t.list[i].atMillis, from+1))
 	}
 	return until
 }
 
-// between returns the sorted IDs of the messages with records in [from, until).
-func (t *shardChanges) between(from, until int64) []mail.MessageID {
+// idsBetween returns the sorted IDs of the messages with records in [from, until).
+func (t *shardChanges) idsBetween(from, until int64) []mail.MessageID {
 	var ids []mail.MessageID
-	for _, x := range t.list[t.first(from):t.first(until)] {
+	for _, x := range t.list[t.indexAt(from):t.indexAt(until)] {
 		ids = append(ids, x.id)
 	}
 	slices.Sort(ids)

@@ -33,8 +33,8 @@ type readRequest struct {
 	Shard  uint16         `json:"shard"`
 	ID     mail.MessageID `json:"id,omitempty"`
 	Follow bool           `json:"follow,omitempty"`
-	// New skips the existing history. Nodes older than format version 7 ignore it.
-	New bool `json:"new,omitempty"`
+	// SkipHistory skips the existing history. Nodes older than format version 7 ignore it.
+	SkipHistory bool `json:"new,omitempty"`
 }
 
 // readerHandle identifies a reader on the node that runs it.
@@ -45,17 +45,17 @@ type readerHandle struct {
 // recordChunk is a batch of records from a reader, each encoded by encodeRecord.
 type recordChunk struct {
 	Records [][]byte `json:"records"`
-	// Told is set once the existing history has been sent. Later records are new.
-	Told bool `json:"told,omitempty"`
-	// Failed is the error that ended the reader, or "" if more may follow.
-	Failed string `json:"failed,omitempty"`
+	// HistoryDone is set once the existing history has been sent. Later records are new.
+	HistoryDone bool `json:"told,omitempty"`
+	// Error is the error that ended the reader, or "" if more may follow.
+	Error string `json:"failed,omitempty"`
 }
 
 // readerTable tracks the readers that this node runs for other nodes.
 type readerTable struct {
-	mu   sync.Mutex
-	last uint64
-	open map[uint64]chan recordChunk
+	mu         sync.Mutex
+	lastNumber uint64
+	open       map[uint64]chan recordChunk
 }
 
 // begin registers a reader and returns its number and channel. It returns false if maxReaders are open.
@@ -68,10 +68,10 @@ func (r *readerTable) begin() (uint64, chan recordChunk, bool) {
 	if r.open == nil {
 		r.open = map[uint64]chan recordChunk{}
 	}
-	r.last++
-	pieces := make(chan recordChunk)
-	r.open[r.last] = pieces
-	return r.last, pieces, true
+	r.lastNumber++
+	chunks := make(chan recordChunk)
+	r.open[r.lastNumber] = chunks
+	return r.lastNumber, chunks, true
 }
 
 // get returns the channel of a reader, or nil if it is not open.
@@ -90,23 +90,23 @@ func (r *readerTable) end(number uint64) {
 }
 
 // serveRead starts a reader on this node's replica and returns its ticket.
-func (qc *Client) serveRead(_ context.Context, r readRequest) (readerHandle, error) {
-	if !qc.hasReplica(r.Shard) {
+func (client *Client) serveRead(_ context.Context, r readRequest) (readerHandle, error) {
+	if !client.hasReplica(r.Shard) {
 		return readerHandle{}, fmt.Errorf("this node has no replica of shard %d", r.Shard)
 	}
-	number, pieces, ok := qc.readers.begin()
+	number, chunks, ok := client.readers.begin()
 	if !ok {
 		return readerHandle{}, errors.New("too many message history queries are running on this node; try again later")
 	}
-	s := qc.openLocal(r)
-	running := qc.o.Spawn(func(ctx context.Context) {
-		defer qc.readers.end(number)
+	s := client.openLocal(r)
+	running := client.o.Spawn(func(ctx context.Context) {
+		defer client.readers.end(number)
 		defer s.close()
-		(&chunkSender{ctx: ctx, chunks: pieces}).run(s, r.Follow)
+		(&chunkSender{ctx: ctx, chunks: chunks}).run(s, r.Follow)
 	})
 	if !running {
 		s.close()
-		qc.readers.end(number)
+		client.readers.end(number)
 		return readerHandle{}, errors.New("this node is shutting down")
 	}
 	return readerHandle{number}, nil
@@ -133,7 +133,7 @@ func (cs *chunkSender) run(s recordSource, follow bool) {
 	if errors.Is(err, ErrIncomplete) && !cs.flush() {
 		return
 	}
-	cs.next.Told = err == nil
+	cs.next.HistoryDone = err == nil
 	for err == nil && cs.flush() && follow {
 		var batch []state.Record
 		batch, err = cs.wait(s)
@@ -147,7 +147,7 @@ func (cs *chunkSender) run(s recordSource, follow bool) {
 		}
 	}
 	if err != nil {
-		cs.next.Failed = err.Error()
+		cs.next.Error = err.Error()
 		cs.flush()
 	}
 }
@@ -187,13 +187,13 @@ func (cs *chunkSender) flush() bool {
 }
 
 // serveNext waits for and returns the next chunk of a reader.
-func (qc *Client) serveNext(ctx context.Context, t readerHandle) (recordChunk, error) {
-	pieces := qc.readers.get(t.Number)
-	if pieces == nil {
+func (client *Client) serveNext(ctx context.Context, t readerHandle) (recordChunk, error) {
+	chunks := client.readers.get(t.Number)
+	if chunks == nil {
 		return recordChunk{}, errReaderClosed
 	}
 	select {
-	case l, ok := <-pieces:
+	case l, ok := <-chunks:
 		if !ok {
 			return recordChunk{}, errReaderClosed
 		}
@@ -208,7 +208,7 @@ var errReaderClosed = errors.New("the message history query has already been clo
 
 // remoteSource is a source that another node reads on this node's behalf.
 type remoteSource struct {
-	querier     *Client
+	client      *Client
 	node        string
 	handle      readerHandle
 	historyDone bool
@@ -216,13 +216,13 @@ type remoteSource struct {
 
 // openRemote starts a reader on another node: the leader if it is reachable, otherwise any node with a
 // replica.
-func (qc *Client) openRemote(ctx context.Context, r readRequest) (recordSource, error) {
+func (client *Client) openRemote(ctx context.Context, r readRequest) (recordSource, error) {
 	err := errors.New("no other node is available to answer the query")
-	for _, node := range qc.o.Members.Holders(r.Shard) {
+	for _, node := range client.o.Members.Holders(r.Shard) {
 		var t readerHandle
-		t, err = queryNode(ctx, qc, node, callRead, r)
+		t, err = queryNode(ctx, client, node, callRead, r)
 		if err == nil {
-			return &remoteSource{querier: qc, node: node, handle: t}, nil
+			return &remoteSource{client: client, node: node, handle: t}, nil
 		}
 	}
 	return nil, fmt.Errorf("this node has no replica of the shard, and no other node can provide its message history: %w", err)
@@ -248,12 +248,12 @@ func (r *remoteSource) history(ctx context.Context, f func(state.Record) bool) (
 func (r *remoteSource) next(ctx context.Context) ([]state.Record, error) {
 	ctx, cancel := context.WithTimeout(ctx, readerIdleTimeout)
 	defer cancel()
-	l, err := callNext.Call(ctx, r.querier.o.Members.Call, r.node, r.handle)
+	l, err := callNext.Call(ctx, r.client.o.Members.Call, r.node, r.handle)
 	if err != nil {
 		return nil, fmt.Errorf("node %s stopped serving the history; try again: %w", r.node, err)
 	}
-	if l.Failed != "" {
-		return nil, fmt.Errorf("%s: %s", r.node, l.Failed)
+	if l.Error != "" {
+		return nil, fmt.Errorf("%s: %s", r.node, l.Error)
 	}
 	records := make([]state.Record, len(l.Records))
 	for i, b := range l.Records {
@@ -262,7 +262,7 @@ func (r *remoteSource) next(ctx context.Context) ([]state.Record, error) {
 			return nil, err
 		}
 	}
-	r.historyDone = r.historyDone || l.Told
+	r.historyDone = r.historyDone || l.HistoryDone
 	return records, nil
 }
 

@@ -46,11 +46,13 @@ type ResendRecipient struct {
 // noOrigin is the origin of a new address, which only the policy actions for all recipients apply to.
 const noOrigin = 1<<32 - 1
 
-// Failed reports whether the recipient failed, expired or was bounced.
-func (r *ResendRecipient) Failed() bool { return syntax.MatchesState(r.Outcome.State, syntax.Failed) }
+// HasFailed reports whether the recipient failed, expired or was bounced.
+func (r *ResendRecipient) HasFailed() bool {
+	return syntax.MatchesState(r.Outcome.State, syntax.Failed)
+}
 
-// ReturnedByOperator reports whether an operator has bounced the recipient.
-func (r *ResendRecipient) ReturnedByOperator() bool {
+// IsBouncedByOperator reports whether an operator has bounced the recipient.
+func (r *ResendRecipient) IsBouncedByOperator() bool {
 	return r.Outcome.State == syntax.Bounced && !r.Outcome.AfterDelivery
 }
 
@@ -64,7 +66,7 @@ func parseResendOriginal(history []state.Record, outcomes []recipientOutcome) *R
 	for _, record := range history {
 		switch e := record.Event.(type) {
 		case *event.Expanded:
-			for _, child := range e.Into {
+			for _, child := range e.Children {
 				alias := &o.Recipients[e.Recipient]
 				alias.expansion = e
 				alias.members = append(alias.members, uint32(len(o.Recipients)))
@@ -73,8 +75,8 @@ func parseResendOriginal(history []state.Record, outcomes []recipientOutcome) *R
 		case *event.Edited:
 			for _, added := range e.Add {
 				r := ResendRecipient{Child: event.Child{Recipient: added.Recipient}, origin: noOrigin}
-				if added.Instead > 0 {
-					r.origin = o.Recipients[added.Instead-1].origin
+				if added.Replaces > 0 {
+					r.origin = o.Recipients[added.Replaces-1].origin
 				}
 				o.Recipients = append(o.Recipients, r)
 			}
@@ -113,8 +115,8 @@ func (o *ResendOriginal) WithAliases(n uint32) []mail.Recipient {
 // ResendPlan describes a copy.
 type ResendPlan struct {
 	Envelope []mail.Recipient
-	// Treatments are the policy actions of the original, without its holds.
-	Treatments []event.PolicyAction
+	// PolicyActions are the policy actions of the original, without its holds.
+	PolicyActions []event.PolicyAction
 	// Expansions restrict aliases to some of their members. They follow the copy's Accepted event.
 	Expansions []event.Event
 	// Covered lists the recipients of the original that the copy goes to.
@@ -155,7 +157,7 @@ func (o *ResendOriginal) PlanAddresses(to []mail.Address) ResendPlan {
 	}
 	slices.Sort(p.Covered)
 	p.Covered = slices.Compact(p.Covered)
-	p.Treatments = o.policyActions(origins)
+	p.PolicyActions = o.policyActions(origins)
 	return p
 }
 
@@ -192,21 +194,21 @@ func (o *ResendOriginal) PlanRecipients(selected []uint32) ResendPlan {
 		e := &event.Expanded{Recipient: uint32(i), Router: alias.expansion.Router, Handling: alias.expansion.Handling}
 		for _, m := range alias.members {
 			if needed[m] {
-				e.Into = append(e.Into, o.Recipients[m].Child)
+				e.Children = append(e.Children, o.Recipients[m].Child)
 				copied = append(copied, m)
 			}
 		}
 		p.Expansions = append(p.Expansions, e)
 	}
-	p.Treatments = o.policyActions(origins)
+	p.PolicyActions = o.policyActions(origins)
 	return p
 }
 
 // policyActions returns the policy actions for an envelope whose recipients have the given origins.
 func (o *ResendOriginal) policyActions(origins []uint32) []event.PolicyAction {
 	var list []event.PolicyAction
-	for i := range o.Accepted.Treatments {
-		original := &o.Accepted.Treatments[i]
+	for i := range o.Accepted.PolicyActions {
+		original := &o.Accepted.PolicyActions[i]
 		t := event.PolicyAction{Handling: original.Handling, Rule: original.Rule}
 		for n, origin := range origins {
 			if original.AppliesTo(origin) {

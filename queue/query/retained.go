@@ -72,7 +72,7 @@ type Retained struct {
 // RetainedCursor is a position in a shard's retained messages. They are read from the index of retained content,
 // from that of failed mail, and then from the undelivered messages. The zero value is the start.
 type RetainedCursor struct {
-	Ended       time.Time      `json:"ended,omitzero"`
+	CompletedAt time.Time      `json:"ended,omitzero"`
 	ID          mail.MessageID `json:"id,omitempty"`
 	Failed      bool           `json:"failed,omitempty"`
 	Undelivered bool           `json:"undelivered,omitempty"`
@@ -94,8 +94,8 @@ type retainedRequest struct {
 func (r retainedRequest) shardID() uint16 { return r.Shard }
 
 // Retained returns a page of a shard's retained messages. stale is set if the leader did not respond.
-func (qc *Client) Retained(ctx context.Context, shard uint16, q RetainedQuery, after RetainedCursor) (page RetainedPage, stale bool, err error) {
-	return queryLeader(ctx, qc, shard, callRetained, qc.serveRetained, retainedRequest{shard, q, after})
+func (client *Client) Retained(ctx context.Context, shard uint16, q RetainedQuery, after RetainedCursor) (page RetainedPage, stale bool, err error) {
+	return queryLeader(ctx, client, shard, callRetained, client.serveRetained, retainedRequest{shard, q, after})
 }
 
 // retainedScan builds a RetainedPage.
@@ -111,23 +111,23 @@ type retainedScan struct {
 }
 
 // serveRetained reads a page from this node's replica.
-func (qc *Client) serveRetained(_ context.Context, req retainedRequest) (RetainedPage, error) {
+func (client *Client) serveRetained(_ context.Context, req retainedRequest) (RetainedPage, error) {
 	if err := req.Query.Validate(); err != nil {
 		return RetainedPage{}, err
 	}
-	s := retainedScan{query: req.Query, now: qc.o.Now(), deadline: time.Now().Add(maxScanTime)}
+	s := retainedScan{query: req.Query, now: client.o.Now(), deadline: time.Now().Add(maxScanTime)}
 	flags := req.Query.Selection
 	flags.Query = nil
 	var err error
-	s.matches, err = qc.compile(flags, s.now)
+	s.matches, err = client.compile(flags, s.now)
 	if err != nil {
 		return RetainedPage{}, err
 	}
-	s.condition, _, err = qc.compileCondition(flags.If)
+	s.condition, _, err = client.compileCondition(flags.If)
 	if err != nil {
 		return RetainedPage{}, err
 	}
-	err = qc.o.Replicas.View(req.Shard, func(r state.Reader) { s.run(r, req.After) })
+	err = client.o.Replicas.View(req.Shard, func(r state.Reader) { s.run(r, req.After) })
 	return s.page, errors.Join(err, s.err)
 }
 
@@ -146,10 +146,10 @@ func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
 		}
 		return s.page.Next == nil
 	}
-	withKept := s.query.Only != DeadLetterRecipients
-	if withKept && !after.Failed && !after.Undelivered {
-		state.EachRetainedAfter(r, state.RetainedContent{ID: after.ID, Ended: after.Ended}, func(k state.RetainedContent) bool {
-			return visit(RetainedCursor{Ended: k.Ended, ID: k.ID})
+	includeRetained := s.query.Only != DeadLetterRecipients
+	if includeRetained && !after.Failed && !after.Undelivered {
+		state.EachRetainedAfter(r, state.RetainedContent{ID: after.ID, CompletedAt: after.CompletedAt}, func(k state.RetainedContent) bool {
+			return visit(RetainedCursor{CompletedAt: k.CompletedAt, ID: k.ID})
 		})
 		if s.page.Next != nil {
 			return
@@ -157,8 +157,8 @@ func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
 		after = RetainedCursor{Failed: true}
 	}
 	if after.Failed {
-		state.EachFailedAfter(r, state.RetainedContent{ID: after.ID, Ended: after.Ended}, func(k state.RetainedContent) bool {
-			return visit(RetainedCursor{Ended: k.Ended, ID: k.ID, Failed: true})
+		state.EachFailedAfter(r, state.RetainedContent{ID: after.ID, CompletedAt: after.CompletedAt}, func(k state.RetainedContent) bool {
+			return visit(RetainedCursor{CompletedAt: k.CompletedAt, ID: k.ID, Failed: true})
 		})
 		if s.page.Next != nil {
 			return
@@ -166,7 +166,7 @@ func (s *retainedScan) run(r state.Reader, after RetainedCursor) {
 		after.ID = ""
 	}
 	state.EachUndelivered(r, after.ID, func(u state.Undelivered) bool {
-		if withKept && u.IsListedAsRetained(r) {
+		if includeRetained && u.IsListedAsRetained(r) {
 			return true
 		}
 		return visit(RetainedCursor{ID: u.ID, Undelivered: true})
@@ -179,8 +179,8 @@ func (s *retainedScan) examine(r state.Reader, id mail.MessageID) {
 	if !isMessage(records) {
 		return
 	}
-	queued, open := state.Load(r, id)
-	found := Retained{History: History{records, open}, Held: open && (queued.Held || queued.Suspended)}
+	queued, isQueued := state.Load(r, id)
+	found := Retained{History: History{records, isQueued}, Held: isQueued && (queued.Held || queued.Suspended)}
 	searched := func(uint32) bool { return true }
 	if q := s.query.Selection.Query; q != nil {
 		scoped := *q
@@ -247,9 +247,9 @@ func (s *retainedScan) candidates(r state.Reader, original *ResendOriginal) []ui
 		return slices.Compact(list)
 	}
 	// The delivered recipients of a copy are left out, or every repetition would resend the previous copies.
-	withDelivered := s.query.Only == AllRecipients && original.Accepted.Resent.Of == ""
+	withDelivered := s.query.Only == AllRecipients && original.Accepted.Resent.OriginalID == ""
 	for n := range original.Recipients {
-		if to := &original.Recipients[n]; to.Failed() || (withDelivered && to.Outcome.State == syntax.Delivered) {
+		if to := &original.Recipients[n]; to.HasFailed() || (withDelivered && to.Outcome.State == syntax.Delivered) {
 			list = append(list, uint32(n))
 		}
 	}

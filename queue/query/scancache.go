@@ -31,17 +31,17 @@ type shardScan[R any] struct {
 }
 
 // previous returns the response of the scan before the running one, or the zero value.
-func (c *scanCache[R]) previous(shard uint16) (none R) {
+func (c *scanCache[R]) previous(shard uint16) (zero R) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s := c.shards[shard]; s != nil {
 		return s.previous
 	}
-	return none
+	return zero
 }
 
-// fresh reports whether the scan is still running or its result has not expired.
-func (s *shardScan[R]) fresh() bool {
+// isFresh reports whether the scan is still running or its result has not expired.
+func (s *shardScan[R]) isFresh() bool {
 	select {
 	case <-s.done:
 		return time.Now().Before(s.expires)
@@ -52,21 +52,21 @@ func (s *shardScan[R]) fresh() bool {
 
 // get returns the result of a scan of this node's replica. If the caller gives up, the scan continues so that the next
 // caller can use its result.
-func (c *scanCache[R]) get(ctx context.Context, qc *Client, shard uint16, scan func(context.Context, uint16) (R, error)) (none R, err error) {
+func (c *scanCache[R]) get(ctx context.Context, client *Client, shard uint16, scan func(context.Context, uint16) (R, error)) (zero R, err error) {
 	if err := ctx.Err(); err != nil { // otherwise every replica would repeat the slow scan of a leader
-		return none, err
+		return zero, err
 	}
 	c.mu.Lock()
 	s := c.shards[shard]
-	if s == nil || !s.fresh() {
+	if s == nil || !s.isFresh() {
 		old := s
 		s = &shardScan[R]{done: make(chan struct{})}
 		if old != nil {
 			s.previous = old.response
 		}
-		if !qc.o.Spawn(func(ctx context.Context) { s.run(ctx, shard, scan) }) {
+		if !client.o.Spawn(func(ctx context.Context) { s.run(ctx, shard, scan) }) {
 			c.mu.Unlock()
-			return none, context.Canceled // the node is shutting down
+			return zero, context.Canceled // the node is shutting down
 		}
 		if c.shards == nil {
 			c.shards = map[uint16]*shardScan[R]{}
@@ -78,7 +78,7 @@ func (c *scanCache[R]) get(ctx context.Context, qc *Client, shard uint16, scan f
 	case <-s.done:
 		return s.response, s.err
 	case <-ctx.Done():
-		return none, ctx.Err()
+		return zero, ctx.Err()
 	}
 }
 

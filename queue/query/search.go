@@ -31,7 +31,7 @@ const (
 
 // SearchResult holds search results, newest first.
 type SearchResult struct {
-	Messages []search.Found
+	Messages []search.Result
 	// Cursor requests older results. It is empty if there are none.
 	Cursor string
 	// Missing describes the shards that failed or may lack the newest messages, and other reasons why matches may be
@@ -51,54 +51,54 @@ type searchRequest struct {
 }
 
 // serveSearch waits for a free search slot and searches this node's replica.
-func (qc *Client) serveSearch(ctx context.Context, req searchRequest) (search.Page, error) {
+func (client *Client) serveSearch(ctx context.Context, req searchRequest) (search.Page, error) {
 	ctx, cancel := context.WithTimeout(ctx, shardSearchTimeout)
 	defer cancel()
 	select {
-	case qc.searches <- struct{}{}:
-		defer func() { <-qc.searches }()
+	case client.searches <- struct{}{}:
+		defer func() { <-client.searches }()
 	case <-ctx.Done():
 		return search.Page{}, errors.New("too many searches are running; try again later")
 	}
 	var unlocated atomic.Bool
-	bound, err := qc.withHops(ctx, &req.Query, &unlocated)
+	bound, err := client.withHops(ctx, &req.Query, &unlocated)
 	if err != nil {
 		return search.Page{}, err
 	}
 	req.Query = *bound
 	local := search.Shard{
-		Timeline: qc.timeline(req.Shard),
-		View:     func(f func(state.Reader)) error { return qc.o.Replicas.View(req.Shard, f) },
-		Count: func() (open uint64, err error) {
-			err = qc.o.Replicas.Glance(req.Shard, func(r state.Reader) { open = state.ReadCounts(r).Messages })
-			return open, err
+		Timeline: client.timeline(req.Shard),
+		View:     func(f func(state.Reader)) error { return client.o.Replicas.View(req.Shard, f) },
+		Count: func() (queuedCount uint64, err error) {
+			err = client.o.Replicas.ViewCached(req.Shard, func(r state.Reader) { queuedCount = state.ReadCounts(r).Messages })
+			return queuedCount, err
 		},
 	}
-	if x := qc.o.Index; x != nil {
-		local.Index = func(q syntax.Query, open int, from time.Time, before mail.MessageID) (search.Walk, error) {
-			return x.Find(req.Shard, index.Clauses(q), open, from, before)
+	if x := client.o.Index; x != nil {
+		local.Index = func(q syntax.Query, queuedCount int, from time.Time, before mail.MessageID) (search.CandidateIterator, error) {
+			return x.Find(req.Shard, index.Clauses(q), queuedCount, from, before)
 		}
 	}
-	page, err := local.Find(ctx, req.Request, qc.o.Now())
+	page, err := local.Find(ctx, req.Request, client.o.Now())
 	page.Unlocated = unlocated.Load()
 	return page, err
 }
 
 // Search returns the queued and completed messages that match q and are older than the cursor. After a few
 // seconds it returns partial results with a cursor to continue from.
-func (qc *Client) Search(ctx context.Context, q syntax.Query, cursor string, limit int) (SearchResult, error) {
-	found := SearchResult{Messages: []search.Found{}, Cursor: cursor}
-	shards, err := qc.shards()
+func (client *Client) Search(ctx context.Context, q syntax.Query, cursor string, limit int) (SearchResult, error) {
+	found := SearchResult{Messages: []search.Result{}, Cursor: cursor}
+	shards, err := client.shards()
 	if err != nil {
 		return found, err
 	}
-	if id := q.ByID(); id != "" {
+	if id := q.QueueID(); id != "" {
 		shards = slices.DeleteFunc(slices.Clone(shards), func(s uint16) bool { return s != id.Shard() })
 	}
 	merge := newSearchMerge(shards, mail.MessageID(cursor), min(max(limit, 1), maxListed))
 	lastRound := time.Now().Add(searchTimeout - shardSearchTimeout)
 	for len(merge.pending) > 0 {
-		qc.searchRound(ctx, q, merge, &found)
+		client.searchRound(ctx, q, merge, &found)
 		if len(found.Missing) > 0 || time.Now().After(lastRound) {
 			break
 		}
@@ -120,7 +120,7 @@ func searchMethod(q syntax.Query) rpc.Method[searchRequest, search.Page] {
 		return callSearchPartial
 	}
 	differs := func(t syntax.Term) bool {
-		return t.Not || t.Word != "" || t.Kind == syntax.Is || t.Kind == syntax.Login || t.Kind == syntax.App || t.Kind == syntax.Application
+		return t.Negated || t.Word != "" || t.Kind == syntax.Is || t.Kind == syntax.Login || t.Kind == syntax.App || t.Kind == syntax.Application
 	}
 	if q.Scope != nil || slices.ContainsFunc(q.Terms, differs) {
 		return callSearch + termsSuffix
@@ -129,15 +129,15 @@ func searchMethod(q syntax.Query) rpc.Method[searchRequest, search.Page] {
 }
 
 // searchRound queries the pending shards once, and adds their matches to merge and everything else to the result.
-func (qc *Client) searchRound(ctx context.Context, q syntax.Query, merge *searchMerge, to *SearchResult) {
-	pages, missing := queryBestEffort(ctx, qc, merge.pending, searchMethod(q), qc.serveSearch, func(id uint16) searchRequest {
+func (client *Client) searchRound(ctx context.Context, q syntax.Query, merge *searchMerge, result *SearchResult) {
+	pages, missing := queryBestEffort(ctx, client, merge.pending, searchMethod(q), client.serveSearch, func(id uint16) searchRequest {
 		return searchRequest{id, merge.request(id, q)}
 	})
-	to.Missing = append(to.Missing, missing...)
+	result.Missing = append(result.Missing, missing...)
 	for _, p := range pages {
-		to.unlocated = to.unlocated || p.Unlocated
-		if !p.Since.IsZero() && (to.Since.IsZero() || p.Since.Before(to.Since)) {
-			to.Since = p.Since
+		result.unlocated = result.unlocated || p.Unlocated
+		if !p.Since.IsZero() && (result.Since.IsZero() || p.Since.Before(result.Since)) {
+			result.Since = p.Since
 		}
 	}
 	merge.add(pages)
@@ -145,13 +145,13 @@ func (qc *Client) searchRound(ctx context.Context, q syntax.Query, merge *search
 
 // queryBestEffort queries the leaders of the shards concurrently and tolerates failures. missing describes
 // each shard that failed or responded without a leader.
-func queryBestEffort[Q, R any](ctx context.Context, qc *Client, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
+func queryBestEffort[Q, R any](ctx context.Context, client *Client, shards []uint16, method rpc.Method[Q, R], local func(context.Context, Q) (R, error), req func(uint16) Q) (responses []R, missing []string) {
 	responses = make([]R, len(shards))
 	warnings := make([]string, len(shards))
 	var wg sync.WaitGroup
 	for i, id := range shards {
 		wg.Go(func() {
-			r, stale, err := queryLeader(ctx, qc, id, method, local, req(id))
+			r, stale, err := queryLeader(ctx, client, id, method, local, req(id))
 			responses[i] = r
 			warnings[i] = describeGap(id, stale, err)
 		})

@@ -24,13 +24,13 @@ type searchMerge struct {
 	// horizon is the highest of those IDs, or "" if there is none. No match from there on is missing.
 	horizon mail.MessageID
 	// found holds all matches so far, newest first. The first settled ones are not below the horizon.
-	found   []search.Found
+	found   []search.Result
 	settled int
 }
 
 // newSearchMerge starts a page of up to limit matches below the cursor.
 func newSearchMerge(shards []uint16, cursor mail.MessageID, limit int) *searchMerge {
-	m := &searchMerge{limit: limit, pending: shards, until: map[uint16]mail.MessageID{}, found: []search.Found{}}
+	m := &searchMerge{limit: limit, pending: shards, until: map[uint16]mail.MessageID{}, found: []search.Result{}}
 	for _, id := range shards {
 		m.until[id] = cursor
 	}
@@ -55,7 +55,7 @@ func (m *searchMerge) add(pages []search.Page) {
 			m.until[id] = p.Until
 		}
 	}
-	slices.SortFunc(m.found, func(a, b search.Found) int { return strings.Compare(string(b.ID), string(a.ID)) })
+	slices.SortFunc(m.found, func(a, b search.Result) int { return strings.Compare(string(b.ID), string(a.ID)) })
 	var oldest mail.MessageID // older matches cannot be on the page
 	if len(m.found) >= m.limit {
 		oldest = m.found[m.limit-1].ID
@@ -74,7 +74,7 @@ func (m *searchMerge) add(pages []search.Page) {
 }
 
 // result returns the page, and the cursor of the next one or "".
-func (m *searchMerge) result() (messages []search.Found, cursor string) {
+func (m *searchMerge) result() (messages []search.Result, cursor string) {
 	if m.settled > m.limit {
 		return m.found[:m.limit], string(m.found[m.limit-1].ID)
 	}

@@ -42,7 +42,7 @@ func TestSearchMergeFetchesWhatPagesNeed(t *testing.T) {
 					}
 					m.add(pages)
 				}
-				var page []search.Found
+				var page []search.Result
 				page, cursor = m.result()
 				for _, f := range page {
 					got = append(got, f.ID)
@@ -70,7 +70,7 @@ func searchIDs(ids []mail.MessageID, req search.Request) (p search.Page) {
 		if req.Before != "" && id >= req.Before {
 			continue
 		}
-		if p.Messages = append(p.Messages, search.Found{ID: id}); len(p.Messages) == req.Limit {
+		if p.Messages = append(p.Messages, search.Result{ID: id}); len(p.Messages) == req.Limit {
 			p.Until, p.More = id, true
 			break
 		}

@@ -88,7 +88,7 @@ func selectionMethod[Q, R any](s Selection, base rpc.Method[Q, R]) rpc.Method[Q,
 }
 
 // recipientStates maps the values of Selection.State to the states of a recipient.
-var recipientStates = map[string]string{"due": syntax.Due, "deferred": syntax.Deferred, "held": syntax.HeldBack, "in_flight": syntax.Sending}
+var recipientStates = map[string]string{"due": syntax.Due, "deferred": syntax.Deferred, "held": syntax.Held, "in_flight": syntax.Sending}
 
 // Validate returns an error if the state is unknown, or a name is set but blank.
 func (s Selection) Validate() error {
@@ -130,15 +130,15 @@ func historyIn(r state.Reader, id mail.MessageID) func() []state.Record {
 }
 
 // compile validates s and returns a predicate that matches the messages it selects at now.
-func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
+func (client *Client) compile(s Selection, now time.Time) (predicate, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
-	condition, pending, err := qc.compileCondition(s.If)
+	condition, pending, err := client.compileCondition(s.If)
 	if err != nil {
 		return nil, err
 	}
-	bound, err := qc.withHops(context.Background(), s.Query, new(atomic.Bool))
+	bound, err := client.withHops(context.Background(), s.Query, new(atomic.Bool))
 	if err != nil {
 		return nil, err
 	}
@@ -159,15 +159,15 @@ func (qc *Client) compile(s Selection, now time.Time) (predicate, error) {
 }
 
 // compileCondition compiles the value of Selection.If. pending is set if it is a result of PendingIf.
-func (qc *Client) compileCondition(text string) (condition Condition, pending bool, err error) {
+func (client *Client) compileCondition(text string) (condition Condition, pending bool, err error) {
 	text, pending = cutPending(text)
 	switch {
 	case text == "":
 		return func(*state.Message, RecipientCounts) (bool, error) { return true, nil }, pending, nil
-	case qc.o.Filter == nil:
+	case client.o.CompileFilter == nil:
 		return nil, false, errors.New("this queue listing does not support filter expressions; select messages by other criteria, such as state")
 	}
-	condition, err = qc.o.Filter(text)
+	condition, err = client.o.CompileFilter(text)
 	if err != nil {
 		return nil, false, fmt.Errorf("invalid filter expression %q: %w", text, err)
 	}

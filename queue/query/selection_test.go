@@ -53,7 +53,7 @@ func TestPendingMatchesPerRecipient(t *testing.T) {
 	busy.Address, busy.Phase = mail.Address{Local: "a", Domain: "busy.example"}, state.InFlight
 	later.Address, later.Due, later.Tries = mail.Address{Local: "b", Domain: "later.example"}, now.Add(time.Hour), 1
 	a := new(Client)
-	a.o.Filter = func(text string) (Condition, error) {
+	a.o.CompileFilter = func(text string) (Condition, error) {
 		return func(*state.Message, RecipientCounts) (bool, error) { return text == "(yes)", nil }, nil
 	}
 	for s, want := range map[Selection]bool{

@@ -43,7 +43,7 @@ type showResponse struct {
 const maxPlainRecipients = 100
 
 // serveShow reads a message and its history from this node's replica.
-func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, error) {
+func (client *Client) serveShow(_ context.Context, req showRequest) (showResponse, error) {
 	var s showResponse
 	size := 0
 	read := func(r state.Reader, id mail.MessageID) (rows [][]byte) {
@@ -55,7 +55,7 @@ func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, e
 		}
 		return rows
 	}
-	err := qc.o.Replicas.View(req.ID.Shard(), func(r state.Reader) {
+	err := client.o.Replicas.View(req.ID.Shard(), func(r state.Reader) {
 		if !req.HistoryOnly {
 			s.Message, _ = state.Load(r, req.ID)
 		}
@@ -73,28 +73,28 @@ func (qc *Client) serveShow(_ context.Context, req showRequest) (showResponse, e
 
 // Show returns a message and its history. The message is nil once it has completed, and both are nil or empty
 // if the ID is unknown.
-func (qc *Client) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
-	m, records, _, err := qc.show(ctx, showRequest{ID: id})
+func (client *Client) Show(ctx context.Context, id mail.MessageID) (*state.Message, []state.Record, error) {
+	m, records, _, err := client.show(ctx, showRequest{ID: id})
 	return m, records, err
 }
 
-// Queued returns a queued message, or nil. stale is set if the leader did not respond.
-func (qc *Client) Queued(ctx context.Context, id mail.MessageID) (m *state.Message, stale bool, err error) {
-	m, _, stale, err = qc.show(ctx, showRequest{ID: id})
+// QueuedMessage returns a queued message, or nil. stale is set if the leader did not respond.
+func (client *Client) QueuedMessage(ctx context.Context, id mail.MessageID) (m *state.Message, stale bool, err error) {
+	m, _, stale, err = client.show(ctx, showRequest{ID: id})
 	return m, stale, err
 }
 
 // History returns a message's records. stale is set if the leader did not respond, in which case some or all
 // records may be missing.
-func (qc *Client) History(ctx context.Context, id mail.MessageID) (records []state.Record, stale bool, err error) {
-	_, records, stale, err = qc.show(ctx, showRequest{ID: id, HistoryOnly: true})
+func (client *Client) History(ctx context.Context, id mail.MessageID) (records []state.Record, stale bool, err error) {
+	_, records, stale, err = client.show(ctx, showRequest{ID: id, HistoryOnly: true})
 	return records, stale, err
 }
 
 // show implements Show and History. The bool reports whether the result is stale.
-func (qc *Client) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
+func (client *Client) show(ctx context.Context, req showRequest) (*state.Message, []state.Record, bool, error) {
 	req.Binary = true
-	s, stale, err := queryLeader(ctx, qc, req.shardID(), callShow, qc.serveShow, req)
+	s, stale, err := queryLeader(ctx, client, req.shardID(), callShow, client.serveShow, req)
 	if err != nil {
 		return nil, nil, stale, fmt.Errorf("cannot show %s: %w", req.ID, err)
 	}
@@ -114,23 +114,23 @@ func (qc *Client) show(ctx context.Context, req showRequest) (*state.Message, []
 
 // HistoriesOf returns the records of each message, or none if its ID is unknown. The messages of a shard share
 // requests.
-func (qc *Client) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]state.Record, error) {
+func (client *Client) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]state.Record, error) {
 	byShard := map[uint16][]mail.MessageID{}
 	for _, id := range ids {
 		byShard[id.Shard()] = append(byShard[id.Shard()], id)
 	}
 	var mu sync.Mutex // guards found and failed
 	found := map[mail.MessageID][]state.Record{}
-	var failed error
+	var failure error
 	var wg sync.WaitGroup
-	for _, own := range byShard {
+	for _, shardIDs := range byShard {
 		wg.Go(func() {
-			histories, err := qc.shardHistories(ctx, own)
+			histories, err := client.shardHistories(ctx, shardIDs)
 			mu.Lock()
 			defer mu.Unlock()
-			failed = errors.Join(failed, err)
+			failure = errors.Join(failure, err)
 			for i, records := range histories {
-				found[own[i]] = records
+				found[shardIDs[i]] = records
 			}
 		})
 	}
@@ -139,15 +139,15 @@ func (qc *Client) HistoriesOf(ctx context.Context, ids []mail.MessageID) ([][]st
 	for i, id := range ids {
 		histories[i] = found[id]
 	}
-	return histories, failed
+	return histories, failure
 }
 
 // shardHistories is HistoriesOf for the messages of one shard.
-func (qc *Client) shardHistories(ctx context.Context, ids []mail.MessageID) (histories [][]state.Record, err error) {
+func (client *Client) shardHistories(ctx context.Context, ids []mail.MessageID) (histories [][]state.Record, err error) {
 	for len(histories) < len(ids) {
-		left := ids[len(histories):]
-		req := showRequest{ID: left[0], HistoryOnly: true, Others: left[1:]}
-		s, _, err := queryLeader(ctx, qc, req.shardID(), callShow, qc.serveShow, req)
+		remaining := ids[len(histories):]
+		req := showRequest{ID: remaining[0], HistoryOnly: true, Others: remaining[1:]}
+		s, _, err := queryLeader(ctx, client, req.shardID(), callShow, client.serveShow, req)
 		if err != nil {
 			return nil, fmt.Errorf("cannot show %s: %w", req.ID, err)
 		}

@@ -37,7 +37,7 @@ type RecipientSelector struct {
 }
 
 // NewRecipientSelector validates s and returns its RecipientSelector.
-func (qc *Client) NewRecipientSelector(s Selection) (*RecipientSelector, error) {
+func (client *Client) NewRecipientSelector(s Selection) (*RecipientSelector, error) {
 	if err := s.Validate(); err != nil {
 		return nil, err
 	}
@@ -47,13 +47,13 @@ func (qc *Client) NewRecipientSelector(s Selection) (*RecipientSelector, error) 
 		q.Scope = s.Scope
 		// The message was in the period when it was selected, and a relative one has moved since.
 		q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t syntax.Term) bool { return t.Kind == syntax.Accepted })
-		bound, err := qc.withHops(context.Background(), &q, unlocated)
+		bound, err := client.withHops(context.Background(), &q, unlocated)
 		if err != nil {
 			return nil, err
 		}
 		s.Query = bound
 	}
-	condition, pending, err := qc.compileCondition(s.If)
+	condition, pending, err := client.compileCondition(s.If)
 	return &RecipientSelector{selection: s, condition: condition, pending: pending, unlocated: unlocated}, err
 }
 

@@ -21,18 +21,18 @@ type totalsRequest struct {
 func (r totalsRequest) shardID() uint16 { return r.Shard }
 
 // MonthlyTotals adds up the daily totals of all shards. The result names the shards that did not answer.
-func (qc *Client) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Summary, error) {
-	shards, err := qc.shards()
+func (client *Client) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Summary, error) {
+	shards, err := client.shards()
 	if err != nil {
 		return totals.Summary{}, err
 	}
-	answers := make([]totals.ShardSummary, len(shards))
+	responses := make([]totals.ShardSummary, len(shards))
 	stale := make([]bool, len(shards))
 	errs := make([]error, len(shards))
 	var wg sync.WaitGroup
 	for i, shard := range shards {
 		wg.Go(func() {
-			answers[i], stale[i], errs[i] = queryLeader(ctx, qc, shard, callTotals, qc.serveTotals, totalsRequest{shard, q})
+			responses[i], stale[i], errs[i] = queryLeader(ctx, client, shard, callTotals, client.serveTotals, totalsRequest{shard, q})
 		})
 	}
 	wg.Wait()
@@ -45,14 +45,14 @@ func (qc *Client) MonthlyTotals(ctx context.Context, q totals.Query) (totals.Sum
 			summary.Stale = append(summary.Stale, shard)
 		}
 	}
-	summary.Sums, summary.Gaps = totals.Combine(answers)
-	summary.Gaps = totals.MergeGaps(summary.Gaps, q.Month, qc.o.Now())
+	summary.Sums, summary.Gaps = totals.Combine(responses)
+	summary.Gaps = totals.MergeGaps(summary.Gaps, q.Month, client.o.Now())
 	return summary, nil
 }
 
 // serveTotals answers from this node's replica.
-func (qc *Client) serveTotals(_ context.Context, r totalsRequest) (summary totals.ShardSummary, err error) {
+func (client *Client) serveTotals(_ context.Context, r totalsRequest) (summary totals.ShardSummary, err error) {
 	r.Month = totals.MonthOf(r.Month)
-	err = qc.o.Replicas.View(r.Shard, func(view state.Reader) { summary = state.SumTotals(view, r.Shard, r.Query) })
+	err = client.o.Replicas.View(r.Shard, func(view state.Reader) { summary = state.SumTotals(view, r.Shard, r.Query) })
 	return summary, err
 }

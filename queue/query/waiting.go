@@ -43,9 +43,9 @@ type Locator func(context.Context, *state.Message) []RecipientWait
 var errNoLocator = errors.New("this node cannot route mail yet")
 
 // newLocator returns a Locator for one scan.
-func (qc *Client) newLocator() (Locator, error) {
-	if qc.o.Locator != nil {
-		if locate := qc.o.Locator(); locate != nil {
+func (client *Client) newLocator() (Locator, error) {
+	if client.o.Locator != nil {
+		if locate := client.o.Locator(); locate != nil {
 			return locate, nil
 		}
 	}
@@ -54,11 +54,11 @@ func (qc *Client) newLocator() (Locator, error) {
 
 // withHops returns a copy of q, which may be nil, that can evaluate its terms about next hops. They set unlocated
 // if they meet a recipient whose next hop is unknown. A query that can already evaluate them is returned as it is.
-func (qc *Client) withHops(ctx context.Context, q *syntax.Query, unlocated *atomic.Bool) (*syntax.Query, error) {
+func (client *Client) withHops(ctx context.Context, q *syntax.Query, unlocated *atomic.Bool) (*syntax.Query, error) {
 	if !q.HasNextHop() || q.Hops != nil {
 		return q, nil
 	}
-	locate, err := qc.newLocator()
+	locate, err := client.newLocator()
 	if err != nil {
 		return nil, err
 	}
@@ -110,8 +110,8 @@ type HopBacklog struct {
 	// Blocked is set if the next hop is suspended, and some of its mail has no other one.
 	Blocked bool `json:"blocked,omitempty"`
 
-	// last is the message that was counted last.
-	last mail.MessageID
+	// lastCountedID is the message that was counted last.
+	lastCountedID mail.MessageID
 }
 
 func newWaitingMail() *WaitingMail {
@@ -139,8 +139,8 @@ func (w *WaitingMail) addMessage(m *state.Message, waits []RecipientWait, now ti
 		r := &m.Recipients[x.Recipient]
 		for _, key := range x.Hops {
 			h := w.hop(key, m.At)
-			if h.last != m.Accepted.ID {
-				h.last = m.Accepted.ID
+			if h.lastCountedID != m.Accepted.ID {
+				h.lastCountedID = m.Accepted.ID
 				h.Messages++
 			}
 			h.Recipients++
@@ -191,24 +191,24 @@ func (w *WaitingMail) addShard(shard *WaitingMail) {
 }
 
 // serveWaiting counts the waiting mail in this node's replica.
-func (qc *Client) serveWaiting(ctx context.Context, req countRequest) (*WaitingMail, error) {
-	return qc.waiting.get(ctx, qc, req.Shard, qc.scanWaiting)
+func (client *Client) serveWaiting(ctx context.Context, req countRequest) (*WaitingMail, error) {
+	return client.waiting.get(ctx, client, req.Shard, client.scanWaiting)
 }
 
 // scanWaiting routes a shard's queued messages, and sums them by next hop and by suspension.
-func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *WaitingMail, err error) {
+func (client *Client) scanWaiting(ctx context.Context, shard uint16) (w *WaitingMail, err error) {
 	defer func() {
 		if panicked := recover(); panicked != nil { // one message must not crash the node
 			err = fmt.Errorf("routing has failed: %v", panicked)
 		}
 	}()
-	locate, err := qc.newLocator()
+	locate, err := client.newLocator()
 	if err != nil {
 		return nil, err
 	}
 	w = newWaitingMail()
-	w.AsOf = qc.o.Now()
-	err = qc.o.Replicas.View(shard, func(r state.Reader) {
+	w.AsOf = client.o.Now()
+	err = client.o.Replicas.View(shard, func(r state.Reader) {
 		state.EachMessage(r, "", func(m *state.Message) bool {
 			w.addMessage(m, locate(ctx, m), w.AsOf)
 			return ctx.Err() == nil
@@ -217,14 +217,14 @@ func (qc *Client) scanWaiting(ctx context.Context, shard uint16) (w *WaitingMail
 	return w, cmp.Or(err, ctx.Err())
 }
 
-// Waiting returns the mail of all shards that waits for each next hop and each suspension.
-func (qc *Client) Waiting(ctx context.Context) (WaitingMail, error) {
+// WaitingMail returns the mail of all shards that waits for each next hop and each suspension.
+func (client *Client) WaitingMail(ctx context.Context) (WaitingMail, error) {
 	all := newWaitingMail()
-	shards, err := qc.shards()
+	shards, err := client.shards()
 	if err != nil {
 		return *all, err
 	}
-	responses, missing := queryBestEffort(ctx, qc, shards, callWaiting, qc.serveWaiting, func(shard uint16) countRequest { return countRequest{shard} })
+	responses, missing := queryBestEffort(ctx, client, shards, callWaiting, client.serveWaiting, func(shard uint16) countRequest { return countRequest{shard} })
 	all.Missing = missing
 	for _, shard := range responses {
 		if shard != nil {

@@ -9,12 +9,12 @@ const discardReply = "250 2.0.0 discarded"
 // counts as delivered.
 func (m *message) explainDiscard(reply string, q syntax.Query, s status) string {
 	if reply == discardReply {
-		return reply + " (router " + m.lastAttempt(q, s.cause).Router + ")"
+		return reply + " (router " + m.lastAttempt(q, s.determinedBy).Router + ")"
 	}
 	if reply != "" || s.name != syntax.Delivered {
 		return reply
 	}
-	dropped, _ := m.filter(s.cause, func(n int) bool { return m.recipients[n].droppedBy != "" })
+	dropped, _ := m.filter(s.determinedBy, func(n int) bool { return m.recipients[n].droppedBy != "" })
 	for n := range dropped {
 		if !dropped[n] {
 			continue

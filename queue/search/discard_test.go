@@ -16,7 +16,7 @@ func TestResultNamesTheRouterThatDiscardedTheMail(t *testing.T) {
 		return &event.Delivered{Recipients: []uint32{0}, Attempt: event.Attempt{Router: "staging", Reply: mail.Reply{Code: 250, Enhanced: "2.0.0", Text: text}}}
 	}
 	for want, outcome := range map[string]event.Event{
-		"discarded by the router aliases":      &event.Expanded{Router: "aliases", Nobody: true},
+		"discarded by the router aliases":      &event.Expanded{Router: "aliases", IntentionallyEmpty: true},
 		"250 2.0.0 discarded (router staging)": delivered("discarded"),
 		"250 2.0.0 Ok":                         delivered("Ok"),
 	} {

@@ -17,8 +17,8 @@ func InScope(s *syntax.Scope, a *event.Accepted) bool { return s == nil || s.Has
 // MatchesQueued reports whether a search for q would find a queued message at now, with Found.Queued set. history
 // returns the message's records, and is called only if a term depends on them.
 func MatchesQueued(q syntax.Query, queued *state.Message, history func() []state.Record, now time.Time) bool {
-	m := &message{accepted: &queued.Accepted, at: queued.At}
-	if !InScope(q.Scope, m.accepted) || m.fails(q, dependsOnAcceptance, nil) {
+	m := &message{accepted: &queued.Accepted, acceptedAt: queued.At}
+	if !InScope(q.Scope, m.accepted) || m.failsAnyTerm(q, dependsOnAcceptance, nil) {
 		return false
 	}
 	if !SelectsRecipients(q) {
@@ -41,18 +41,18 @@ func (m *message) isQueuedFor(q syntax.Query) bool {
 
 // match reports whether the message satisfies all terms of q, and returns the recipients that q is about.
 // Terms about delivery are tested on those recipients only.
-func (m *message) match(q syntax.Query, now time.Time) (selected selection, ok bool) {
+func (m *message) match(q syntax.Query, now time.Time) (selected recipientSet, ok bool) {
 	return m.matchAmong(q, nil, now)
 }
 
 // matchAmong is like match, but selects only from the given recipients.
-func (m *message) matchAmong(q syntax.Query, among selection, now time.Time) (selected selection, ok bool) {
-	if !InScope(q.Scope, m.accepted) || m.last.Before(q.Touched) || m.fails(q, isAboutMessage, nil) {
+func (m *message) matchAmong(q syntax.Query, candidates recipientSet, now time.Time) (selected recipientSet, ok bool) {
+	if !InScope(q.Scope, m.accepted) || m.lastRecordAt.Before(q.ChangedSince) || m.failsAnyTerm(q, isAboutMessage, nil) {
 		return nil, false
 	}
 	selected = m.selectRecipients(q)
-	if among != nil {
-		selected, ok = m.filter(selected, func(n int) bool { return among[n] })
+	if candidates != nil {
+		selected, ok = m.filter(selected, func(n int) bool { return candidates[n] })
 		if !ok {
 			return nil, false
 		}
@@ -61,12 +61,12 @@ func (m *message) matchAmong(q syntax.Query, among selection, now time.Time) (se
 		return nil, false
 	}
 	selected, ok = m.selectByState(q, selected, now)
-	return selected, ok && !m.fails(q, isAboutAttempts, selected)
+	return selected, ok && !m.failsAnyTerm(q, isAboutAttempts, selected)
 }
 
-// fails reports whether the message fails one of the terms of q whose kind is to be tested.
-func (m *message) fails(q syntax.Query, tested func(syntax.Kind) bool, selected selection) bool {
-	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return tested(t.Kind) && m.matchesTerm(&t, selected) == t.Not })
+// failsAnyTerm reports whether the message fails one of the terms of q whose kind is to be tested.
+func (m *message) failsAnyTerm(q syntax.Query, shouldTest func(syntax.Kind) bool, selected recipientSet) bool {
+	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return shouldTest(t.Kind) && m.matchesTerm(&t, selected) == t.Negated })
 }
 
 // isAboutAttempts reports whether terms of a kind test the attempts for the selected recipients.
@@ -79,22 +79,22 @@ func isAboutMessage(k syntax.Kind) bool { return k != syntax.Is && !isAboutAttem
 
 // dependsOnAcceptance reports whether terms of a kind depend only on the Accepted event.
 func dependsOnAcceptance(k syntax.Kind) bool {
-	return isAboutMessage(k) && k != syntax.To && k != syntax.Address && k != syntax.Place
+	return isAboutMessage(k) && k != syntax.To && k != syntax.Address && k != syntax.DomainOrHost
 }
 
 // matchesTerm reports whether the message matches t, ignoring t.Not. selectByState tests the "is:" terms.
-func (m *message) matchesTerm(t *syntax.Term, selected selection) bool {
+func (m *message) matchesTerm(t *syntax.Term, selected recipientSet) bool {
 	client := &m.accepted.Client
 	switch t.Kind {
 	case syntax.Accepted:
-		return !m.at.Before(t.From) && (t.Until.IsZero() || m.at.Before(t.Until))
+		return !m.acceptedAt.Before(t.From) && (t.Until.IsZero() || m.acceptedAt.Before(t.Until))
 	case syntax.ID:
 		return string(m.accepted.ID) == t.Text
 	case syntax.HeaderID:
-		return syntax.PlainID(m.accepted.HeaderID) == t.Text
+		return syntax.NormalizeMessageID(m.accepted.HeaderID) == t.Text
 	case syntax.Address:
-		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || syntax.PlainID(m.accepted.HeaderID) == t.Text
-	case syntax.Place:
+		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || syntax.NormalizeMessageID(m.accepted.HeaderID) == t.Text
+	case syntax.DomainOrHost:
 		return m.matchesAuthor(t.Text) || m.matchesRecipient(t.Text) || m.matchesHost(t.Text, nil) || matchesClient(client, t.Text)
 	case syntax.To:
 		return m.matchesRecipient(t.Text)
@@ -109,7 +109,7 @@ func (m *message) matchesTerm(t *syntax.Term, selected selection) bool {
 	case syntax.Login:
 		return syntax.MatchesLogin(client.Login, t.Text)
 	case syntax.App:
-		return m.accepted.VisibleTo(t.Text)
+		return m.accepted.IsVisibleTo(t.Text)
 	case syntax.Application:
 		return m.accepted.Owner().String() == t.Text
 	case syntax.Tag:
@@ -118,7 +118,7 @@ func (m *message) matchesTerm(t *syntax.Term, selected selection) bool {
 			return slices.Contains(texts[:], t.Text)
 		})
 	case syntax.Subject:
-		return syntax.ContainsWords(syntax.Plain(m.subject()), t.Text)
+		return syntax.ContainsWords(syntax.Normalize(m.subject()), t.Text)
 	case syntax.Reply:
 		return m.hasReply(t.Text, selected)
 	case syntax.Text:
@@ -129,7 +129,7 @@ func (m *message) matchesTerm(t *syntax.Term, selected selection) bool {
 
 // matchesTextOutsideReplies reports whether a Text term matches the subject, the author or a recipient.
 func (m *message) matchesTextOutsideReplies(t *syntax.Term) bool {
-	return syntax.ContainsWords(syntax.Plain(m.subject()), t.Text) || (t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
+	return syntax.ContainsWords(syntax.Normalize(m.subject()), t.Text) || (t.Word != "" && (m.matchesAuthor(t.Word) || m.matchesRecipient(t.Word)))
 }
 
 // matchesSender reports whether text names the envelope sender.
@@ -148,12 +148,12 @@ func (m *message) matchesRecipient(text string) bool {
 }
 
 // matchesHost reports whether any attempt for the selected recipients went to the host that text names.
-func (m *message) matchesHost(text string, selected selection) bool {
-	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.isAt(text) && selected.hasAny(a.recipients) })
+func (m *message) matchesHost(text string, selected recipientSet) bool {
+	return slices.ContainsFunc(m.attempts, func(a attempt) bool { return a.wentTo(text) && selected.hasAny(a.recipients) })
 }
 
-// isAt reports whether the attempt went to the given IP address, host name or a name under it.
-func (a *attempt) isAt(host string) bool {
+// wentTo reports whether the attempt went to the given IP address, host name or a name under it.
+func (a *attempt) wentTo(host string) bool {
 	return a.IP == host || syntax.IsInDomain(mail.Fold(a.Host), host)
 }
 
@@ -164,7 +164,7 @@ func matchesClient(c *event.Client, text string) bool {
 }
 
 // hasReply reports whether any reply for the selected recipients contains the words in text.
-func (m *message) hasReply(text string, selected selection) bool {
+func (m *message) hasReply(text string, selected recipientSet) bool {
 	return slices.ContainsFunc(m.attempts, func(a attempt) bool {
 		return selected.hasAny(a.recipients) && a.hasReply(text)
 	})
@@ -172,19 +172,19 @@ func (m *message) hasReply(text string, selected selection) bool {
 
 // hasReply reports whether the attempt's reply contains the words in text.
 func (a *attempt) hasReply(text string) bool {
-	return syntax.ContainsWords(syntax.Plain(a.Reply.String()), text)
+	return syntax.ContainsWords(syntax.Normalize(a.Reply.String()), text)
 }
 
 // lastAttempt returns the latest attempt for the selected recipients, or nil. Attempts at a host that q names
 // are preferred.
-func (m *message) lastAttempt(q syntax.Query, selected selection) *attempt {
+func (m *message) lastAttempt(q syntax.Query, selected recipientSet) *attempt {
 	var anywhere *attempt
 	for i := len(m.attempts) - 1; i >= 0; i-- {
 		a := &m.attempts[i]
 		if !selected.hasAny(a.recipients) {
 			continue
 		}
-		if !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return t.Kind == syntax.Host && !t.Not && !a.isAt(t.Text) }) {
+		if !slices.ContainsFunc(q.Terms, func(t syntax.Term) bool { return t.Kind == syntax.Host && !t.Negated && !a.wentTo(t.Text) }) {
 			return a
 		}
 		anywhere = cmp.Or(anywhere, a)
@@ -192,10 +192,10 @@ func (m *message) lastAttempt(q syntax.Query, selected selection) *attempt {
 	return anywhere
 }
 
-// namedBy reports whether q names the recipient.
-func (r *recipient) namedBy(q syntax.Query) bool {
+// isNamedBy reports whether q names the recipient.
+func (r *recipient) isNamedBy(q syntax.Query) bool {
 	return slices.ContainsFunc(q.Terms, func(t syntax.Term) bool {
-		byAddress := t.Kind == syntax.To || t.Kind == syntax.Address || t.Kind == syntax.Place
-		return !t.Not && ((byAddress && syntax.MatchesAddress(r.address, t.Text)) || (t.Word != "" && syntax.MatchesAddress(r.address, t.Word)))
+		byAddress := t.Kind == syntax.To || t.Kind == syntax.Address || t.Kind == syntax.DomainOrHost
+		return !t.Negated && ((byAddress && syntax.MatchesAddress(r.address, t.Text)) || (t.Word != "" && syntax.MatchesAddress(r.address, t.Word)))
 	})
 }

@@ -11,8 +11,8 @@ import (
 	"quorumta/queue/state"
 )
 
-// Found is one message in a list of search results.
-type Found struct {
+// Result is one message in a list of search results.
+type Result struct {
 	ID mail.MessageID `json:"id"`
 	// At is the acceptance time. State is one of syntax.States, for the recipients that the query is about.
 	At      time.Time `json:"at"`
@@ -23,11 +23,11 @@ type Found struct {
 	// envelope recipients.
 	To         []string `json:"to"`
 	Recipients int      `json:"recipients"`
-	// Host, Reply and Replied describe the last attempt that explains State. Next is the time of the next one.
-	Host    string    `json:"host,omitempty"`
-	Reply   string    `json:"reply,omitempty"`
-	Replied time.Time `json:"replied,omitzero"`
-	Next    time.Time `json:"next,omitzero"`
+	// Host, Reply and RepliedAt describe the last attempt that explains State. NextAttempt is the time of the next one.
+	Host        string    `json:"host,omitempty"`
+	Reply       string    `json:"reply,omitempty"`
+	RepliedAt   time.Time `json:"replied,omitzero"`
+	NextAttempt time.Time `json:"next,omitzero"`
 	// Owner is the application that the message belongs to. Older versions omit it.
 	Owner string `json:"owner,omitempty"`
 	// Queued is set if a recipient that the query names is still queued, even if State describes another one.
@@ -46,8 +46,8 @@ type Found struct {
 	Tags map[string]string `json:"tags,omitempty"`
 }
 
-// maxTo is the number of recipients listed in Found.To.
-const maxTo = 3
+// maxListedRecipients is the number of recipients listed in Found.To.
+const maxListedRecipients = 3
 
 // attempt is the result of a delivery attempt for some recipients.
 type attempt struct {
@@ -59,11 +59,11 @@ type attempt struct {
 // message is the searchable summary of a message's history.
 type message struct {
 	accepted   *event.Accepted
-	at         time.Time
+	acceptedAt time.Time
 	recipients []recipient
 	attempts   []attempt
-	// last is the time of the newest record.
-	last time.Time
+	// lastRecordAt is the time of the newest record.
+	lastRecordAt time.Time
 	// resent and dismissed are set if the history has such a record.
 	resent, dismissed bool
 	// queued is the queued message, or nil once it has completed.
@@ -82,7 +82,7 @@ func summarize(history []state.Record) (*message, bool) {
 	if !ok {
 		return nil, false // an abandoned ID, or a shared key-value entry
 	}
-	m := &message{accepted: accepted, at: history[0].At, last: history[len(history)-1].At, recipients: make([]recipient, 0, len(accepted.Envelope.Recipients))}
+	m := &message{accepted: accepted, acceptedAt: history[0].At, lastRecordAt: history[len(history)-1].At, recipients: make([]recipient, 0, len(accepted.Envelope.Recipients))}
 	for i := range accepted.Envelope.Recipients {
 		r := &accepted.Envelope.Recipients[i]
 		m.recipients = append(m.recipients, recipient{address: r.Address, isCopy: r.Copy, original: true})
@@ -99,39 +99,39 @@ var failureStates = []string{syntax.Failed, syntax.Expired, syntax.Bounced, synt
 // status is the state of some recipients of a message.
 type status struct {
 	// name is one of syntax.States, and next the time of the next attempt.
-	name string
-	next time.Time
-	// cause holds the recipients that determine the state.
-	cause selection
+	name        string
+	nextAttempt time.Time
+	// determinedBy holds the recipients that determine the state.
+	determinedBy recipientSet
 }
 
 // status returns the state of the selected recipients at now: that of the queued ones if there are any, and
 // otherwise the worst outcome.
-func (m *message) status(selected selection, now time.Time) status {
+func (m *message) status(selected recipientSet, now time.Time) status {
 	if queued, ok := m.filter(selected, m.isQueued); ok {
 		part := *m.queued
-		doubts := false
+		inDoubt := false
 		part.Recipients = nil
 		for n := range queued {
 			if queued[n] {
 				part.Recipients = append(part.Recipients, m.queued.Recipients[n])
-				doubts = doubts || m.recipients[n].inDoubt
+				inDoubt = inDoubt || m.recipients[n].inDoubt
 			}
 		}
-		name, next := QueuedState(&part, doubts, now)
+		name, next := QueuedState(&part, inDoubt, now)
 		return status{name, next, queued}
 	}
 	for _, end := range failureStates {
 		if failed, ok := m.filter(selected, func(n int) bool { return m.stateOf(n, now) == end }); ok {
-			return status{name: end, cause: failed}
+			return status{name: end, determinedBy: failed}
 		}
 	}
-	return status{name: syntax.Delivered, cause: selected}
+	return status{name: syntax.Delivered, determinedBy: selected}
 }
 
 // QueuedState returns the state of a queued message at now, one of syntax.States, and the time of its next
 // attempt, or zero if none is scheduled. doubts means that an earlier attempt may have succeeded.
-func QueuedState(m *state.Message, doubts bool, now time.Time) (name string, next time.Time) {
+func QueuedState(m *state.Message, inDoubt bool, now time.Time) (name string, next time.Time) {
 	for i := range m.Recipients {
 		switch StateOf(m, i, now) {
 		case syntax.Sending:
@@ -144,8 +144,8 @@ func QueuedState(m *state.Message, doubts bool, now time.Time) (name string, nex
 	}
 	switch {
 	case next.IsZero(): // all queued recipients are held
-		return syntax.HeldBack, next
-	case doubts:
+		return syntax.Held, next
+	case inDoubt:
 		return syntax.InDoubt, next
 	case next.After(now):
 		return syntax.Deferred, next
@@ -155,19 +155,19 @@ func QueuedState(m *state.Message, doubts bool, now time.Time) (name string, nex
 
 // result returns the message as a search result. Its state and last attempt are those of the selected
 // recipients, and these are listed first.
-func (m *message) result(q syntax.Query, selected selection, now time.Time) Found {
-	f := Found{
-		ID: m.accepted.ID, At: m.at, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
+func (m *message) result(q syntax.Query, selected recipientSet, now time.Time) Result {
+	f := Result{
+		ID: m.accepted.ID, At: m.acceptedAt, From: m.accepted.Envelope.From.String(), Subject: m.subject(),
 		Recipients: len(m.accepted.Envelope.Recipients), To: []string{}, Owner: m.accepted.Owner().String(),
 	}
 	s := m.status(selected, now)
 	f.State = s.name
-	f.Next = s.next
+	f.NextAttempt = s.nextAttempt
 	omitted := m.accepted.Omitted
-	f.Omitted = omitted[:min(len(omitted), maxTo)]
+	f.Omitted = omitted[:min(len(omitted), maxListedRecipients)]
 	f.MoreOmitted = len(omitted) - len(f.Omitted) + int(m.accepted.MoreOmitted)
 	f.Queued = m.isQueuedFor(q)
-	_, f.MayBeDelivered = m.filter(s.cause, func(n int) bool { return m.mayBeDelivered(n, now) })
+	_, f.MayBeDelivered = m.filter(s.determinedBy, func(n int) bool { return m.mayBeDelivered(n, now) })
 	f.Edited = slices.ContainsFunc(m.recipients, func(p recipient) bool { return p.edited })
 	f.Resent = m.resent
 	f.Dismissed = m.dismissed
@@ -177,8 +177,8 @@ func (m *message) result(q syntax.Query, selected selection, now time.Time) Foun
 			f.Tags[tag.Name] = tag.Text
 		}
 	}
-	if last := m.lastAttempt(q, s.cause); last != nil {
-		f.Replied = last.at
+	if last := m.lastAttempt(q, s.determinedBy); last != nil {
+		f.RepliedAt = last.at
 		f.Host = last.Host
 		if f.Host == "" {
 			f.Host = last.IP
@@ -191,11 +191,11 @@ func (m *message) result(q syntax.Query, selected selection, now time.Time) Foun
 	f.Reply = m.explainDiscard(f.Reply, q, s)
 	for _, wanted := range []bool{true, false} {
 		for i := range m.recipients {
-			if len(f.To) == maxTo {
+			if len(f.To) == maxListedRecipients {
 				return f
 			}
 			p := &m.recipients[i]
-			named := p.namedBy(q)
+			named := p.isNamedBy(q)
 			given := p.original || p.edited
 			first := (named && (p.replaced || selected.has(uint32(i)))) || (given && selected != nil && selected[i])
 			if first == wanted && (given || named) && !p.redirected {

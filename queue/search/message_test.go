@@ -51,7 +51,7 @@ func TestStateAndReplyBelongToNamedRecipients(t *testing.T) {
 	}
 	m, _ := summarize([]state.Record{
 		{Event: &event.Accepted{Envelope: mail.Envelope{From: mail.Address{Local: "a", Domain: "shop.example"}, Recipients: to}}},
-		{Event: &event.Expanded{Recipient: 3, Into: []event.Child{{Recipient: mail.Recipient{Address: mail.Address{Local: "y", Domain: "home.example"}}}}}},
+		{Event: &event.Expanded{Recipient: 3, Children: []event.Child{{Recipient: mail.Recipient{Address: mail.Address{Local: "y", Domain: "home.example"}}}}}},
 		{Event: &event.Deferred{Recipients: []uint32{1}, Error: event.ErrorRefused, Attempt: at("old.example", 0, "connection refused")}},
 		{Event: &event.Deferred{Recipients: []uint32{1}, Error: event.ErrorRecipient, Attempt: at("mx.campus.example", 452, "full")}},
 		{Event: &event.Failed{Recipients: []uint32{2}, Attempt: at("mx.gone.example", 550, "unknown")}},

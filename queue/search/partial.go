@@ -13,8 +13,8 @@ const maxPartialScan = 5000
 
 // matchPartly is like match, but a term also matches a part of a name. The terms that are parts of recipients must
 // all match the same one.
-func (m *message) matchPartly(q syntax.Query, now time.Time) (selection, bool) {
-	var named selection
+func (m *message) matchPartly(q syntax.Query, now time.Time) (recipientSet, bool) {
+	var named recipientSet
 	q.Terms = slices.DeleteFunc(slices.Clone(q.Terms), func(t syntax.Term) bool {
 		if !t.MayBePartial() {
 			return false

@@ -28,7 +28,7 @@ func (w *world) findPage(text string, partial bool, before mail.MessageID) Page 
 		w.t.Fatal(err)
 	}
 	q.Partial = partial
-	shard := Shard{View: w.view, Count: w.count, Index: func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
+	shard := Shard{View: w.view, Count: w.count, Index: func(q syntax.Query, open int, from time.Time, before mail.MessageID) (CandidateIterator, error) {
 		return w.index.Find(1, index.Clauses(q), open, from, before)
 	}}
 	p, err := shard.Find(w.t.Context(), Request{Query: q, Before: before, Limit: 10}, w.now)

@@ -29,7 +29,7 @@ func StateOf(m *state.Message, n int, now time.Time) string {
 	case !r.Phase.IsQueued():
 		return finalStates[r.Phase]
 	case m.Held, m.Suspended, r.Phase == state.Held:
-		return syntax.HeldBack
+		return syntax.Held
 	case r.Phase == state.InFlight:
 		return syntax.Sending
 	case r.Due.After(now):
@@ -71,9 +71,9 @@ func Recipients(history []state.Record, queued *state.Message, now time.Time) []
 		p := &m.recipients[n]
 		list[n] = Recipient{State: m.stateOf(n, now), Parent: p.parent, Tries: p.tries, Error: p.lastError, Edited: p.edited, Copy: p.isCopy}
 		list[n].MayBeDelivered = m.mayBeDelivered(n, now)
-		list[n].AfterDelivery = p.reported && list[n].State == syntax.Bounced
-		if p.last > 0 {
-			list[n].Last = m.attempts[p.last-1].Attempt
+		list[n].AfterDelivery = p.bounceReceived && list[n].State == syntax.Bounced
+		if p.lastAttempt > 0 {
+			list[n].Last = m.attempts[p.lastAttempt-1].Attempt
 		}
 	}
 	return list
@@ -84,9 +84,9 @@ type recipient struct {
 	address mail.Address
 	phase   state.Phase
 	// inDoubt is set if the last attempt may have delivered the message, and reported if a DSN has arrived.
-	inDoubt, reported bool
+	inDoubt, bounceReceived bool
 	// claimed is set while an attempt has no outcome, and doubted once one has ended in doubt.
-	claimed, doubted bool
+	claimed, wasInDoubt bool
 	// edited is set if an operator has added it, and redirected if one has replaced it.
 	edited, redirected bool
 	isCopy             bool
@@ -97,19 +97,21 @@ type recipient struct {
 	// droppedBy is the router that has put no other recipient in its place, if any.
 	droppedBy string
 	// tries counts its attempts, and last is 1 plus the index of the latest one in message.attempts.
-	tries, last int
-	lastError   event.ErrorKind
+	tries, lastAttempt int
+	lastError          event.ErrorKind
 }
 
 // mayBeDelivered reports whether an attempt may have reached recipient n, although its state at now does not say so.
 func (m *message) mayBeDelivered(n int, now time.Time) bool {
 	r := &m.recipients[n]
-	unknown := r.doubted || (r.claimed && r.isStopped())
+	unknown := r.wasInDoubt || (r.claimed && r.isRemovedOrBounced())
 	return unknown && r.phase != state.Delivered && m.stateOf(n, now) != syntax.InDoubt
 }
 
-// isStopped reports whether an operator has removed or bounced the recipient.
-func (r *recipient) isStopped() bool { return r.phase == state.Removed || r.phase == state.Bounced }
+// isRemovedOrBounced reports whether an operator has removed or bounced the recipient.
+func (r *recipient) isRemovedOrBounced() bool {
+	return r.phase == state.Removed || r.phase == state.Bounced
+}
 
 // stateOf returns the state of recipient n at now. While the message is queued, the replicated state takes
 // precedence over the history, except for what only the history records.
@@ -120,7 +122,7 @@ func (m *message) stateOf(n int, now time.Time) string {
 		name = StateOf(m.queued, n, now)
 	}
 	switch {
-	case p.reported && name == syntax.Delivered:
+	case p.bounceReceived && name == syntax.Delivered:
 		return syntax.Bounced
 	case p.inDoubt && (name == syntax.Due || name == syntax.Deferred):
 		return syntax.InDoubt
@@ -128,9 +130,9 @@ func (m *message) stateOf(n int, now time.Time) string {
 	return name
 }
 
-// isIn reports whether recipient n matches the value of an "is:" term. A recipient in doubt is also due or
+// matchesState reports whether recipient n matches the value of an "is:" term. A recipient in doubt is also due or
 // deferred, and an alias that discards mail counts as delivered.
-func (m *message) isIn(n int, text string, now time.Time) bool {
+func (m *message) matchesState(n int, text string, now time.Time) bool {
 	switch name := m.stateOf(n, now); name {
 	case Expanded:
 		return !m.recipients[n].replaced && syntax.MatchesState(syntax.Delivered, text)
@@ -153,7 +155,7 @@ func (m *message) apply(r state.Record) {
 	case *event.Resent:
 		m.resent = true
 	case *event.InDoubt:
-		m.update(e.Recipients, func(p *recipient) { p.doubted = true })
+		m.update(e.Recipients, func(p *recipient) { p.wasInDoubt = true })
 		m.updateQueued(e.Recipients, func(p *recipient) { p.inDoubt = true })
 	case *event.Delivered:
 		m.addAttempt(attempt{e.Attempt, e.Recipients, r.At}, state.Delivered, event.ErrorNone)
@@ -176,29 +178,29 @@ func (m *message) apply(r state.Record) {
 	case *event.BounceReceived:
 		m.attempts = append(m.attempts, attempt{event.Attempt{Host: e.Source.Reporter, Reply: e.Reply}, []uint32{e.Recipient}, r.At})
 		if int(e.Recipient) < len(m.recipients) {
-			m.recipients[e.Recipient].reported = true
-			m.recipients[e.Recipient].last = len(m.attempts)
+			m.recipients[e.Recipient].bounceReceived = true
+			m.recipients[e.Recipient].lastAttempt = len(m.attempts)
 		}
 	case *event.Expanded:
-		if e.Nobody {
+		if e.IntentionallyEmpty {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.droppedBy = e.Router })
 		}
 		if !e.More {
 			m.updateQueued([]uint32{e.Recipient}, func(p *recipient) { p.phase = state.Expanded })
 		}
-		for i := range e.Into {
-			m.addRecipient(e.Into[i].Recipient, e.Recipient+1)
+		for i := range e.Children {
+			m.addRecipient(e.Children[i].Recipient, e.Recipient+1)
 		}
 	case *event.Edited:
 		m.updateQueued(e.Drop, func(p *recipient) { p.phase = state.Removed })
 		for i := range e.Add {
-			if e.Add[i].Instead > 0 {
-				m.updateQueued([]uint32{e.Add[i].Instead - 1}, func(p *recipient) {
+			if e.Add[i].Replaces > 0 {
+				m.updateQueued([]uint32{e.Add[i].Replaces - 1}, func(p *recipient) {
 					p.phase = state.Expanded
 					p.redirected = true
 				})
 			}
-			m.addRecipient(e.Add[i].Recipient, e.Add[i].Instead)
+			m.addRecipient(e.Add[i].Recipient, e.Add[i].Replaces)
 			m.recipients[len(m.recipients)-1].edited = true
 		}
 	}
@@ -218,14 +220,14 @@ func (m *message) addAttempt(a attempt, phase state.Phase, kind event.ErrorKind)
 	m.attempts = append(m.attempts, a)
 	m.update(a.recipients, func(p *recipient) {
 		p.claimed = false
-		if !p.phase.IsQueued() && (phase != state.Delivered || !p.isStopped()) {
+		if !p.phase.IsQueued() && (phase != state.Delivered || !p.isRemovedOrBounced()) {
 			return
 		}
 		p.phase = phase
 		p.inDoubt = false
 		p.tries++
-		if !p.reported || phase != state.Delivered { // a DSN can be recorded before the delivery that it reports
-			p.last = len(m.attempts)
+		if !p.bounceReceived || phase != state.Delivered { // a DSN can be recorded before the delivery that it reports
+			p.lastAttempt = len(m.attempts)
 			p.lastError = kind
 		}
 	})

@@ -115,8 +115,8 @@ func TestHistoryAgreesWithStateMachine(t *testing.T) {
 				{claim, &event.Deferred{Recipients: one, Attempt: try, Error: event.ErrorRecipient}},
 				{claim, &event.InDoubt{Number: try.Number, Recipients: one}},
 				{&event.Expired{Recipients: one}},
-				{&event.Expanded{Recipient: n, Into: []event.Child{{Recipient: child}}}},
-				{&event.Edited{Count: count, Drop: one}},
+				{&event.Expanded{Recipient: n, Children: []event.Child{{Recipient: child}}}},
+				{&event.Edited{ExpectedCount: count, Drop: one}},
 			}
 			for _, e := range choices[random.IntN(len(choices))] {
 				history = append(history, state.Record{ID: history[0].ID, At: now, Term: 1, Event: e})

@@ -18,7 +18,7 @@ func SelectsRecipients(q syntax.Query) bool {
 func MatchRecipients(q syntax.Query, history []state.Record, queued *state.Message, now time.Time) func(n uint32) bool {
 	view := NewView(history, queued, q.HidesCopies())
 	m, ok := summarize(view.History)
-	var selected selection
+	var selected recipientSet
 	if ok {
 		m.queued = view.Message
 		selected, ok = m.match(q, now)
@@ -33,12 +33,12 @@ func MatchRecipients(q syntax.Query, history []state.Record, queued *state.Messa
 }
 
 // selectByReply returns those of the given recipients that have got the replies that q asks for.
-func (m *message) selectByReply(q syntax.Query, among selection) (selected selection, ok bool) {
+func (m *message) selectByReply(q syntax.Query, candidates recipientSet) (selected recipientSet, ok bool) {
 	for _, t := range q.Terms {
-		if t.Not || (t.Kind != syntax.Reply && t.Kind != syntax.Text) || (t.Kind == syntax.Text && m.matchesTextOutsideReplies(&t)) {
+		if t.Negated || (t.Kind != syntax.Reply && t.Kind != syntax.Text) || (t.Kind == syntax.Text && m.matchesTextOutsideReplies(&t)) {
 			continue
 		}
-		replied := make(selection, len(m.recipients))
+		replied := make(recipientSet, len(m.recipients))
 		for _, a := range m.attempts {
 			if !a.hasReply(t.Text) {
 				continue
@@ -49,10 +49,10 @@ func (m *message) selectByReply(q syntax.Query, among selection) (selected selec
 				}
 			}
 		}
-		among, ok = m.filter(among, func(n int) bool { return replied[n] })
+		candidates, ok = m.filter(candidates, func(n int) bool { return replied[n] })
 		if !ok {
 			return nil, false
 		}
 	}
-	return among, true
+	return candidates, true
 }

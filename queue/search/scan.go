@@ -22,7 +22,7 @@ type Request struct {
 
 // Page holds one page of matches, newest first.
 type Page struct {
-	Messages []Found `json:"messages"`
+	Messages []Result `json:"messages"`
 	// Until is the lowest ID examined. It is set if More is, meaning that older matches may exist.
 	Until mail.MessageID `json:"until,omitempty"`
 	More  bool           `json:"more,omitempty"`
@@ -52,26 +52,26 @@ type Shard struct {
 	Count func() (uint64, error)
 	// Index returns the candidate messages with IDs below before and not older than from. open is the number
 	// of queued messages. It fails if scanning the history is better, and is nil if there is no index.
-	Index func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error)
+	Index func(q syntax.Query, open int, from time.Time, before mail.MessageID) (CandidateIterator, error)
 }
 
-// Walk iterates over the candidates that an index has found. It is not safe for concurrent use.
-type Walk interface {
+// CandidateIterator iterates over the candidates that an index has found. It is not safe for concurrent use.
+type CandidateIterator interface {
 	// Next returns the next candidate, newest first, or "" at the end.
 	Next() (mail.MessageID, error)
-	// Floor returns the time before which accepted messages may be missing from the index.
-	Floor() time.Time
-	// Open reports whether any queued message may match. If so, the caller must Add them all.
-	Open() bool
+	// CoveredSince returns the time before which accepted messages may be missing from the index.
+	CoveredSince() time.Time
+	// MayMatchQueued reports whether any queued message may match. If so, the caller must Add them all.
+	MayMatchQueued() bool
 	Add(ids []mail.MessageID)
 }
 
 // Find returns the shard's messages that match the request, newest first, until the limit is reached or ctx is
 // canceled.
 func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, err error) {
-	var walk Walk
-	if sh.Index != nil && req.Query.ByID() == "" {
-		open, err := sh.Count()
+	var candidates CandidateIterator
+	if sh.Index != nil && req.Query.QueueID() == "" {
+		queuedCount, err := sh.Count()
 		if err != nil {
 			return p, err
 		}
@@ -81,28 +81,28 @@ func (sh Shard) Find(ctx context.Context, req Request, now time.Time) (p Page, e
 			before = min(before, req.Before)
 		}
 		// The snapshot is taken afterward, so it contains everything that the index knows.
-		walk, err = sh.Index(req.Query, int(open), from, before)
+		candidates, err = sh.Index(req.Query, int(queuedCount), from, before)
 		if err != nil {
-			walk = nil // fall back to scanning the history
+			candidates = nil // fall back to scanning the history
 		}
 	}
 	err = sh.View(func(r state.Reader) {
-		s := &scan{ctx: ctx, r: r, req: req, now: now, timeline: sh.Timeline, days: state.HistoryDays(r)}
+		s := &shardScan{ctx: ctx, r: r, req: req, now: now, timeline: sh.Timeline, days: state.HistoryDays(r)}
 		if req.Query.OnlyQueued() {
 			s.days = nil // no completed message can match
 		}
-		if touched := req.Query.Touched; !touched.IsZero() {
-			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(touched) })
+		if changedSince := req.Query.ChangedSince; !changedSince.IsZero() {
+			s.days = slices.DeleteFunc(slices.Clone(s.days), func(day uint32) bool { return day < keys.DayOf(changedSince) })
 		}
-		p = s.page(walk)
-		p.Since = sh.Timeline.Wall(historyStart(r, state.HistoryDays(r)))
+		p = s.page(candidates)
+		p.Since = sh.Timeline.ToWall(historyStart(r, state.HistoryDays(r)))
 	})
 	return p, err
 }
 
 // idTimeRange returns the range of ID timestamps that a request has to cover.
 func idTimeRange(req Request, now time.Time, timeline state.Timeline) (from, until time.Time) {
-	from, until = req.Query.Between()
+	from, until = req.Query.TimeRange()
 	// An ID is generated up to a day before its message is accepted.
 	if !from.IsZero() {
 		from = from.Add(-24 * time.Hour)
@@ -110,7 +110,7 @@ func idTimeRange(req Request, now time.Time, timeline state.Timeline) (from, unt
 	if hi := now.Add(time.Hour); until.IsZero() || hi.Before(until) {
 		until = hi
 	}
-	if stamp := timeline.Stamp(until); stamp.After(until) {
+	if stamp := timeline.ToStamp(until); stamp.After(until) {
 		until = stamp.Add(time.Hour)
 	}
 	if req.Before != "" && req.Before.Time().Before(until) {
@@ -120,15 +120,15 @@ func idTimeRange(req Request, now time.Time, timeline state.Timeline) (from, unt
 }
 
 // page runs the search: by ID, or through walk if it is not nil, and then by scanning time windows backward.
-func (s *scan) page(walk Walk) (p Page) {
-	if id := s.req.Query.ByID(); id != "" {
+func (s *shardScan) page(candidates CandidateIterator) (p Page) {
+	if id := s.req.Query.QueueID(); id != "" {
 		s.checkID(id)
 		p.Messages = s.takeMatches()
 		return p
 	}
 	from, hi := idTimeRange(s.req, s.now, s.timeline)
-	if walk != nil {
-		if s.followIndex(walk, from, &p) {
+	if candidates != nil {
+		if s.followIndex(candidates, from, &p) {
 			return p
 		}
 		if s.req.Before != "" && s.req.Before.Time().Before(hi) {
@@ -145,7 +145,7 @@ func (s *scan) page(walk Walk) (p Page) {
 			window = max(window/4, minWindow)
 			continue
 		}
-		seen := s.scanWindow(lo, hi)
+		scanned := s.scanWindow(lo, hi)
 		if s.ctx.Err() != nil {
 			p.Until = firstID(hi)
 			p.More = true
@@ -153,7 +153,7 @@ func (s *scan) page(walk Walk) (p Page) {
 		}
 		p.Messages = append(p.Messages, s.takeMatches()...)
 		hi = lo
-		if seen < s.windowCapacity()/8 {
+		if scanned < s.windowCapacity()/8 {
 			window *= 8
 		}
 		if s.finishIfFull(&p) {
@@ -169,10 +169,10 @@ func (s *scan) page(walk Walk) (p Page) {
 }
 
 // isOverBudget reports whether a search for parts of names has examined enough messages for one page.
-func (s *scan) isOverBudget() bool { return s.req.Query.Partial && s.done >= maxPartialScan }
+func (s *shardScan) isOverBudget() bool { return s.req.Query.Partial && s.done >= maxPartialScan }
 
 // finishIfFull reports whether p has reached the limit, and if so truncates it and sets its cursor.
-func (s *scan) finishIfFull(p *Page) bool {
+func (s *shardScan) finishIfFull(p *Page) bool {
 	if len(p.Messages) < s.req.Limit {
 		return false
 	}
@@ -184,16 +184,16 @@ func (s *scan) finishIfFull(p *Page) bool {
 
 // followIndex checks the index's candidates and adds the matches to p. It reports whether the page is done. If
 // not, the history below req.Before remains to be scanned.
-func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
-	if walk.Open() && state.ReadCounts(s.r).Messages > 0 {
-		var open []mail.MessageID
+func (s *shardScan) followIndex(candidates CandidateIterator, from time.Time, p *Page) (done bool) {
+	if candidates.MayMatchQueued() && state.ReadCounts(s.r).Messages > 0 {
+		var queuedIDs []mail.MessageID
 		state.EachQueuedWith(s.r, "", lastID, requiredTraits(s.req.Query), func(id mail.MessageID, possible bool) bool {
 			if possible {
-				open = append(open, id)
+				queuedIDs = append(queuedIDs, id)
 			}
 			return s.ctx.Err() == nil
 		})
-		walk.Add(open)
+		candidates.Add(queuedIDs)
 	}
 	for {
 		if s.ctx.Err() != nil || s.isOverBudget() {
@@ -205,11 +205,11 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 			}
 			return true
 		}
-		id, err := walk.Next()
+		id, err := candidates.Next()
 		if err != nil {
 			return false
 		}
-		if id == "" || id.Time().Before(walk.Floor()) {
+		if id == "" || id.Time().Before(candidates.CoveredSince()) {
 			break
 		}
 		if id.Time().Before(from) {
@@ -222,7 +222,7 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 			return true
 		}
 	}
-	if floor := firstID(walk.Floor()); s.req.Before == "" || floor < s.req.Before {
+	if floor := firstID(candidates.CoveredSince()); s.req.Before == "" || floor < s.req.Before {
 		s.req.Before = floor
 	}
 	return false
@@ -231,8 +231,8 @@ func (s *scan) followIndex(walk Walk, from time.Time, p *Page) (done bool) {
 // requiredTraits returns the traits without which a queued message cannot match q.
 func requiredTraits(q syntax.Query) (needs state.Traits) {
 	for _, t := range q.Terms {
-		if t.Kind == syntax.Is && !t.Not {
-			needs.Held = needs.Held || t.Text == syntax.HeldBack
+		if t.Kind == syntax.Is && !t.Negated {
+			needs.Held = needs.Held || t.Text == syntax.Held
 			needs.Doubted = needs.Doubted || t.Text == syntax.InDoubt
 		}
 	}
@@ -266,14 +266,14 @@ func historyStart(r state.Reader, days []uint32) time.Time {
 	return first
 }
 
-// scan holds the state of one search in a shard.
-type scan struct {
+// shardScan holds the state of one search in a shard.
+type shardScan struct {
 	ctx   context.Context
 	r     state.Reader
 	req   Request
 	now   time.Time
 	days  []uint32
-	found []Found
+	found []Result
 	throttle
 
 	timeline state.Timeline
@@ -309,15 +309,15 @@ func (t *throttle) step() {
 }
 
 // takeMatches returns the collected matches, newest first, and clears them.
-func (s *scan) takeMatches() []Found {
+func (s *shardScan) takeMatches() []Result {
 	found := s.found
 	s.found = nil
-	slices.SortFunc(found, func(a, b Found) int { return strings.Compare(string(b.ID), string(a.ID)) })
+	slices.SortFunc(found, func(a, b Result) int { return strings.Compare(string(b.ID), string(a.ID)) })
 	return found
 }
 
 // idRange returns the ID range for a time window, excluding the IDs already examined.
-func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
+func (s *shardScan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
 	lo = firstID(from)
 	hi = firstID(until)
 	if s.req.Before != "" {
@@ -328,38 +328,38 @@ func (s *scan) idRange(from, until time.Time) (lo, hi mail.MessageID) {
 
 // windowCapacity returns the number of messages that the next window may have. A window is examined completely, so
 // it starts at the size of the page, and grows with the work that has not filled the page.
-func (s *scan) windowCapacity() int {
+func (s *shardScan) windowCapacity() int {
 	return min(max(minPerWindow, s.req.Limit, s.done), maxPerWindow)
 }
 
 // isDense reports whether a time window exceeds its capacity, without decoding its messages.
-func (s *scan) isDense(from, until time.Time) bool {
+func (s *shardScan) isDense(from, until time.Time) bool {
 	lo, hi := s.idRange(from, until)
 	capacity := s.windowCapacity()
-	seen := 0
+	scanned := 0
 	state.EachQueuedFrom(s.r, lo, hi, func(mail.MessageID) bool {
-		seen++
-		return seen <= capacity
+		scanned++
+		return scanned <= capacity
 	})
 	for _, day := range s.days {
-		if keys.DayEnd(day).After(from) && seen <= capacity {
+		if keys.DayEnd(day).After(from) && scanned <= capacity {
 			state.EachCompleted(s.r, day, lo, hi, func(state.CompletedMessage) bool {
-				seen++
-				return seen <= capacity
+				scanned++
+				return scanned <= capacity
 			})
 		}
 	}
-	return seen > capacity
+	return scanned > capacity
 }
 
 // scanWindow matches the messages whose IDs fall in a time window, until ctx is canceled. It returns the
 // number examined.
-func (s *scan) scanWindow(from, until time.Time) (seen int) {
+func (s *shardScan) scanWindow(from, until time.Time) (scanned int) {
 	lo, hi := s.idRange(from, until)
 	s.found = nil
 	needs := requiredTraits(s.req.Query)
 	state.EachQueuedWith(s.r, lo, hi, needs, func(id mail.MessageID, possible bool) bool {
-		seen++
+		scanned++
 		if possible {
 			s.checkID(id)
 		} else {
@@ -372,25 +372,25 @@ func (s *scan) scanWindow(from, until time.Time) (seen int) {
 			continue
 		}
 		state.EachCompleted(s.r, day, lo, hi, func(p state.CompletedMessage) bool {
-			seen++
+			scanned++
 			s.checkHistory(p.History(), nil)
 			return s.ctx.Err() == nil
 		})
 	}
-	return seen
+	return scanned
 }
 
 // checkID loads one message and collects it if it matches.
-func (s *scan) checkID(id mail.MessageID) {
-	open, _ := state.Load(s.r, id)
+func (s *shardScan) checkID(id mail.MessageID) {
+	queued, _ := state.Load(s.r, id)
 	history, _ := state.History(s.r, id)
-	s.checkHistory(history, open)
+	s.checkHistory(history, queued)
 }
 
 // checkHistory collects a message if it matches the query. open is nil for a completed message.
-func (s *scan) checkHistory(history []state.Record, open *state.Message) {
+func (s *shardScan) checkHistory(history []state.Record, queued *state.Message) {
 	s.step()
-	view := NewView(history, open, s.req.Query.HidesCopies())
+	view := NewView(history, queued, s.req.Query.HidesCopies())
 	m, ok := summarize(view.History)
 	if !ok {
 		return

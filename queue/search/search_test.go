@@ -164,7 +164,7 @@ func (w *world) checkSearches(queries ...string) {
 		clauses := index.Clauses(q)
 		deadline := time.Now().Add(20 * time.Second)
 		for {
-			if _, err := w.index.Find(1, []index.Clause{{Marks: [][]uint64{{1}}}}, 0, time.Time{}, "~"); err == nil {
+			if _, err := w.index.Find(1, []index.Clause{{Hashes: [][]uint64{{1}}}}, 0, time.Time{}, "~"); err == nil {
 				break
 			}
 			if time.Now().After(deadline) {
@@ -178,7 +178,7 @@ func (w *world) checkSearches(queries ...string) {
 			for {
 				shard := Shard{View: w.view, Count: w.count}
 				if x != nil {
-					shard.Index = func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
+					shard.Index = func(q syntax.Query, open int, from time.Time, before mail.MessageID) (CandidateIterator, error) {
 						return x.Find(1, index.Clauses(q), open, from, before)
 					}
 				}
@@ -209,7 +209,7 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 	w.checkSearches("ann@a.example")
 	indexed, recorded = map[string]int{}, map[string]int{}
 	for _, all := range []bool{true, false} { // the totals are available in both modes
-		if err := w.index.Outcomes(1, time.Time{}, w.now, "", all, func(h index.Hour, o index.Outcomes) {
+		if err := w.index.EachHourlyCount(1, time.Time{}, w.now, "", all, func(h index.HourKey, o index.OutcomeCounts) {
 			if all != (h.Domain == "") {
 				indexed[fmt.Sprint(h)] += int(o.Delivered + 10_000*(o.Failed+o.Deferred))
 			}
@@ -230,9 +230,9 @@ func (w *world) counts() (indexed, recorded map[string]int) {
 				continue
 			}
 			if hour := uint32(r.At.Unix() / 3600); hour/24 >= first {
-				recorded[fmt.Sprint(index.Hour{Hour: hour})] += 2 * n
+				recorded[fmt.Sprint(index.HourKey{Hour: hour})] += 2 * n
 				for _, to := range accepted.Envelope.Recipients {
-					recorded[fmt.Sprint(index.Hour{Hour: hour, Domain: mail.Fold(to.Address.Domain)})] += n
+					recorded[fmt.Sprint(index.HourKey{Hour: hour, Domain: mail.Fold(to.Address.Domain)})] += n
 				}
 			}
 		}
@@ -351,7 +351,7 @@ func TestTimedOutSearchReturnsCursor(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	shard := Shard{View: w.view, Count: w.count, Index: func(q syntax.Query, open int, from time.Time, before mail.MessageID) (Walk, error) {
+	shard := Shard{View: w.view, Count: w.count, Index: func(q syntax.Query, open int, from time.Time, before mail.MessageID) (CandidateIterator, error) {
 		return w.index.Find(1, index.Clauses(q), open, from, before)
 	}}
 	canceled, cancel := context.WithCancel(t.Context())

@@ -7,25 +7,25 @@ import (
 	"quorumta/queue/search/syntax"
 )
 
-// selection marks some recipients of a message, by index. A nil selection has all of them.
-type selection []bool
+// recipientSet marks some recipients of a message, by index. A nil selection has all of them.
+type recipientSet []bool
 
 // has reports whether recipient n is selected.
-func (s selection) has(n uint32) bool { return s == nil || (int(n) < len(s) && s[n]) }
+func (s recipientSet) has(n uint32) bool { return s == nil || (int(n) < len(s) && s[n]) }
 
 // hasAny reports whether any of the recipients is selected.
-func (s selection) hasAny(recipients []uint32) bool {
+func (s recipientSet) hasAny(recipients []uint32) bool {
 	return s == nil || slices.ContainsFunc(recipients, s.has)
 }
 
 // selectRecipients returns the recipients that q is about: those that it names, and that were tried at a host
 // or wait for a next hop that it names. A word that also matches the sender, login, client or subject is about the whole message.
-func (m *message) selectRecipients(q syntax.Query) selection {
+func (m *message) selectRecipients(q syntax.Query) recipientSet {
 	var names, hosts []string
 	byState := false
 	for i := range q.Terms {
 		t := &q.Terms[i]
-		if t.Not {
+		if t.Negated {
 			continue
 		}
 		switch {
@@ -36,17 +36,17 @@ func (m *message) selectRecipients(q syntax.Query) selection {
 		case t.Kind == syntax.To:
 			names = append(names, t.Text)
 		case t.Word != "":
-			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !syntax.ContainsWords(syntax.Plain(m.subject()), t.Text) {
+			if m.matchesRecipient(t.Word) && !m.matchesAuthor(t.Word) && !syntax.ContainsWords(syntax.Normalize(m.subject()), t.Text) {
 				names = append(names, t.Word)
 			}
-		case t.Kind != syntax.Address && t.Kind != syntax.Place, m.matchesAuthor(t.Text): // the term does not select recipients
+		case t.Kind != syntax.Address && t.Kind != syntax.DomainOrHost, m.matchesAuthor(t.Text): // the term does not select recipients
 		case m.matchesRecipient(t.Text):
 			names = append(names, t.Text)
-		case t.Kind == syntax.Place && !matchesClient(&m.accepted.Client, t.Text):
+		case t.Kind == syntax.DomainOrHost && !matchesClient(&m.accepted.Client, t.Text):
 			hosts = append(hosts, t.Text)
 		}
 	}
-	var selected selection
+	var selected recipientSet
 	if len(names) > 0 {
 		selected = m.selectWithReplacements(func(p *recipient) bool {
 			return slices.ContainsFunc(names, func(name string) bool { return syntax.MatchesAddress(p.address, name) })
@@ -64,14 +64,14 @@ func (m *message) selectRecipients(q syntax.Query) selection {
 }
 
 // selectWaitingFor returns those of the given recipients that wait for a next hop. There are none if filter is nil.
-func (m *message) selectWaitingFor(filter syntax.HopFilter, hop string, among selection) selection {
-	waiting := make(selection, len(m.recipients))
+func (m *message) selectWaitingFor(filter syntax.HopFilter, hop string, candidates recipientSet) recipientSet {
+	waiting := make(recipientSet, len(m.recipients))
 	if m.queued == nil || filter == nil {
 		return waiting
 	}
 	for _, n := range filter(m.queued, hop) {
 		if int(n) < len(waiting) {
-			waiting[n] = among.has(n)
+			waiting[n] = candidates.has(n)
 		}
 	}
 	return waiting
@@ -79,11 +79,11 @@ func (m *message) selectWaitingFor(filter syntax.HopFilter, hop string, among se
 
 // selectByState tests the "is:" terms of q on the given recipients. It returns the recipients that are in all of
 // the states or, if different recipients satisfy the terms, in any of them.
-func (m *message) selectByState(q syntax.Query, among selection, now time.Time) (selected selection, ok bool) {
-	var found []selection
+func (m *message) selectByState(q syntax.Query, candidates recipientSet, now time.Time) (selected recipientSet, ok bool) {
+	var found []recipientSet
 	for i := range q.Terms {
 		if t := &q.Terms[i]; t.Kind == syntax.Is {
-			matching, ok := m.matchState(t, among, now)
+			matching, ok := m.matchState(t, candidates, now)
 			if !ok {
 				return nil, false
 			}
@@ -91,7 +91,7 @@ func (m *message) selectByState(q syntax.Query, among selection, now time.Time) 
 		}
 	}
 	if len(found) == 0 {
-		return among, true
+		return candidates, true
 	}
 	satisfied := func(n int) (terms int) {
 		for _, s := range found {
@@ -101,36 +101,36 @@ func (m *message) selectByState(q syntax.Query, among selection, now time.Time) 
 		}
 		return terms
 	}
-	selected, ok = m.filter(among, func(n int) bool { return satisfied(n) == len(found) })
+	selected, ok = m.filter(candidates, func(n int) bool { return satisfied(n) == len(found) })
 	if ok {
 		return selected, true
 	}
-	return m.filter(among, func(n int) bool { return satisfied(n) > 0 })
+	return m.filter(candidates, func(n int) bool { return satisfied(n) > 0 })
 }
 
 // matchState tests one "is:" term, and returns the recipients that satisfy it. A state needs one recipient, and
 // its negation excludes a message that has one, so that "-is:held" never selects held mail. Ended is the negation
-// of Open, and "-is:delivered" needs one recipient that has not been delivered.
-func (m *message) matchState(t *syntax.Term, among selection, now time.Time) (selection, bool) {
+// of MayMatchQueued, and "-is:delivered" needs one recipient that has not been delivered.
+func (m *message) matchState(t *syntax.Term, candidates recipientSet, now time.Time) (recipientSet, bool) {
 	text := t.Text
-	not := t.Not
+	negated := t.Negated
 	switch {
-	case text == syntax.Ended:
-		text = syntax.Open
-		not = !not
-	case text == syntax.Delivered && not:
-		return m.filter(among, func(n int) bool { return m.stateOf(n, now) != Expanded && !m.isIn(n, text, now) })
+	case text == syntax.Completed:
+		text = syntax.Queued
+		negated = !negated
+	case text == syntax.Delivered && negated:
+		return m.filter(candidates, func(n int) bool { return m.stateOf(n, now) != Expanded && !m.matchesState(n, text, now) })
 	}
-	matching, ok := m.filter(among, func(n int) bool { return m.isIn(n, text, now) })
-	if not {
-		return among, !ok
+	matching, ok := m.filter(candidates, func(n int) bool { return m.matchesState(n, text, now) })
+	if negated {
+		return candidates, !ok
 	}
 	return matching, ok
 }
 
 // selectWithReplacements returns the recipients that match, and those that replaced them.
-func (m *message) selectWithReplacements(matches func(*recipient) bool) selection {
-	named := make(selection, len(m.recipients))
+func (m *message) selectWithReplacements(matches func(*recipient) bool) recipientSet {
+	named := make(recipientSet, len(m.recipients))
 	for i := range m.recipients {
 		p := &m.recipients[i]
 		named[i] = (p.parent > 0 && named.has(p.parent-1)) || matches(p)
@@ -140,13 +140,13 @@ func (m *message) selectWithReplacements(matches func(*recipient) bool) selectio
 
 // selectTriedAt returns those of the given recipients that were tried at one of the hosts. With latest, a
 // queued recipient counts only for the host of its last attempt, which is the host that it is waiting for.
-func (m *message) selectTriedAt(hosts []string, among selection, latest bool) selection {
-	tried := make(selection, len(m.recipients))
+func (m *message) selectTriedAt(hosts []string, candidates recipientSet, latest bool) recipientSet {
+	tried := make(recipientSet, len(m.recipients))
 	for i := range m.attempts {
 		a := &m.attempts[i]
-		matchesHost := slices.ContainsFunc(hosts, a.isAt)
+		matchesHost := slices.ContainsFunc(hosts, a.wentTo)
 		for _, n := range a.recipients {
-			if int(n) < len(tried) && among.has(n) && (matchesHost || (latest && m.isQueued(int(n)))) {
+			if int(n) < len(tried) && candidates.has(n) && (matchesHost || (latest && m.isQueued(int(n)))) {
 				tried[n] = matchesHost
 			}
 		}
@@ -160,11 +160,11 @@ func (m *message) isQueued(n int) bool {
 }
 
 // filter returns those of the given recipients for which keep is true, or false if there are none.
-func (m *message) filter(among selection, keep func(n int) bool) (kept selection, ok bool) {
+func (m *message) filter(candidates recipientSet, keep func(n int) bool) (kept recipientSet, ok bool) {
 	for n := range m.recipients {
-		if among.has(uint32(n)) && keep(n) {
+		if candidates.has(uint32(n)) && keep(n) {
 			if kept == nil {
-				kept = make(selection, len(m.recipients))
+				kept = make(recipientSet, len(m.recipients))
 			}
 			kept[n] = true
 		}

@@ -17,12 +17,12 @@ type View struct {
 	Message *state.Message
 
 	// recipients and records map the stored indexes to the visible ones. They are nil if nothing is hidden.
-	recipients numbering
+	recipients visibleIndexes
 	records    []int
 }
 
-// hidden is the visible index of a recipient or record that the view omits.
-const hidden = -1
+// hiddenIndex is the visible index of a recipient or record that the view omits.
+const hiddenIndex = -1
 
 // NewView returns the view of a message's history and queued state, either of which may be nil. It modifies neither.
 func NewView(history []state.Record, queued *state.Message, hideCopies bool) View {
@@ -51,7 +51,7 @@ func (v *View) Index(n uint32) (uint32, bool) {
 	if v.recipients == nil {
 		return n, true
 	}
-	return v.recipients.of(n)
+	return v.recipients.lookup(n)
 }
 
 // RecordIndex returns the index in History of stored record i, or false if it is hidden.
@@ -59,7 +59,7 @@ func (v *View) RecordIndex(i int) (int, bool) {
 	if v.records == nil {
 		return i, true
 	}
-	return v.records[i], v.records[i] != hidden
+	return v.records[i], v.records[i] != hiddenIndex
 }
 
 // HidesHistory reports whether History differs from the stored history.
@@ -68,7 +68,7 @@ func (v *View) HidesHistory() bool { return v.records != nil }
 // revealsCopies reports whether a message has anything that a view must hide.
 func revealsCopies(a *event.Accepted, recipients []state.Recipient) bool {
 	return a.JournalReport != "" || len(a.CopyRules()) > 0 ||
-		slices.ContainsFunc(recipients, func(r state.Recipient) bool { return r.Copy || r.Apart })
+		slices.ContainsFunc(recipients, func(r state.Recipient) bool { return r.Copy || r.SkipHandling })
 }
 
 // listRecipients returns the addresses and origins of all recipients in a history.
@@ -78,12 +78,12 @@ func listRecipients(history []state.Record) (list []state.Recipient) {
 		case *event.Accepted:
 			list = append(list, envelopeOf(e)...)
 		case *event.Expanded:
-			for _, c := range e.Into {
-				list = append(list, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: e.Recipient + 1, Apart: c.Apart}})
+			for _, c := range e.Children {
+				list = append(list, state.Recipient{Recipient: c.Recipient, Origin: state.Origin{Parent: e.Recipient + 1, SkipHandling: c.SkipHandling}})
 			}
 		case *event.Edited:
 			for _, added := range e.Add {
-				list = append(list, state.Recipient{Recipient: added.Recipient, Origin: state.Origin{Parent: added.Instead}})
+				list = append(list, state.Recipient{Recipient: added.Recipient, Origin: state.Origin{Parent: added.Replaces}})
 			}
 		}
 	}
@@ -99,25 +99,25 @@ func envelopeOf(a *event.Accepted) []state.Recipient {
 	return list
 }
 
-// numbering holds the visible index of each stored recipient.
-type numbering []int
+// visibleIndexes holds the visible index of each stored recipient.
+type visibleIndexes []int
 
 // numberRecipients numbers the recipients that are not blind copies. A router adds copies by expanding a recipient
 // into them and itself; the two then share an index.
-func numberRecipients(recipients []state.Recipient) numbering {
+func numberRecipients(recipients []state.Recipient) visibleIndexes {
 	isAlias := map[uint32]bool{}
 	for i := range recipients {
-		if r := &recipients[i]; r.Parent > 0 && !r.Copy && !r.Apart {
+		if r := &recipients[i]; r.Parent > 0 && !r.Copy && !r.SkipHandling {
 			isAlias[r.Parent] = true
 		}
 	}
-	numbers := make(numbering, len(recipients))
+	numbers := make(visibleIndexes, len(recipients))
 	next := 0
 	for n := range recipients {
 		switch r := &recipients[n]; {
-		case r.Copy, r.Parent > 0 && numbers[r.Parent-1] == hidden:
-			numbers[n] = hidden
-		case r.Apart && !isAlias[r.Parent]:
+		case r.Copy, r.Parent > 0 && numbers[r.Parent-1] == hiddenIndex:
+			numbers[n] = hiddenIndex
+		case r.SkipHandling && !isAlias[r.Parent]:
 			numbers[n] = numbers[r.Parent-1]
 		default:
 			numbers[n] = next
@@ -127,18 +127,18 @@ func numberRecipients(recipients []state.Recipient) numbering {
 	return numbers
 }
 
-// of returns the visible index of recipient n, or false if it has none.
-func (numbers numbering) of(n uint32) (uint32, bool) {
-	if int(n) >= len(numbers) || numbers[n] == hidden {
+// lookup returns the visible index of recipient n, or false if it has none.
+func (numbers visibleIndexes) lookup(n uint32) (uint32, bool) {
+	if int(n) >= len(numbers) || numbers[n] == hiddenIndex {
 		return 0, false
 	}
 	return uint32(numbers[n]), true
 }
 
-// all returns the visible indexes of those recipients that have one.
-func (numbers numbering) all(recipients []uint32) (visible []uint32) {
+// lookupAll returns the visible indexes of those recipients that have one.
+func (numbers visibleIndexes) lookupAll(recipients []uint32) (visible []uint32) {
 	for _, n := range recipients {
-		if index, ok := numbers.of(n); ok {
+		if index, ok := numbers.lookup(n); ok {
 			visible = append(visible, index)
 		}
 	}
@@ -146,7 +146,7 @@ func (numbers numbering) all(recipients []uint32) (visible []uint32) {
 }
 
 // parent renumbers a reference that is 1 plus the index of a visible recipient, or 0 for none.
-func (numbers numbering) parent(reference uint32) uint32 {
+func (numbers visibleIndexes) parent(reference uint32) uint32 {
 	if reference == 0 {
 		return 0
 	}
@@ -156,7 +156,7 @@ func (numbers numbering) parent(reference uint32) uint32 {
 // acceptedWithoutCopies returns a without its blind copies, its journal report, and the names of the rules that added them.
 func acceptedWithoutCopies(a *event.Accepted) *event.Accepted {
 	numbers := numberRecipients(envelopeOf(a))
-	secret := a.CopyRules()
+	hiddenRules := a.CopyRules()
 	visible := *a
 	visible.JournalReport = ""
 	visible.Envelope.Recipients = nil
@@ -165,34 +165,34 @@ func acceptedWithoutCopies(a *event.Accepted) *event.Accepted {
 			visible.Envelope.Recipients = append(visible.Envelope.Recipients, r)
 		}
 	}
-	visible.Rules = slices.DeleteFunc(slices.Clone(a.Rules), func(name string) bool { return slices.Contains(secret, name) })
-	visible.Treatments = nil
-	for _, t := range a.Treatments {
-		if slices.Contains(secret, t.Rule) {
+	visible.Rules = slices.DeleteFunc(slices.Clone(a.Rules), func(name string) bool { return slices.Contains(hiddenRules, name) })
+	visible.PolicyActions = nil
+	for _, t := range a.PolicyActions {
+		if slices.Contains(hiddenRules, t.Rule) {
 			t.Rule = ""
 		}
 		forAll := len(t.Recipients) == 0
-		t.Recipients = numbers.all(t.Recipients)
+		t.Recipients = numbers.lookupAll(t.Recipients)
 		if len(t.Recipients) == 0 && !forAll {
 			continue
 		}
 		if len(t.Recipients) == len(visible.Envelope.Recipients) {
 			t.Recipients = nil
 		}
-		visible.Treatments = append(visible.Treatments, t)
+		visible.PolicyActions = append(visible.PolicyActions, t)
 	}
 	return &visible
 }
 
 // messageWithoutCopies returns m with only its visible recipients, or nil if none of them is queued.
-func messageWithoutCopies(m *state.Message, numbers numbering) *state.Message {
+func messageWithoutCopies(m *state.Message, numbers visibleIndexes) *state.Message {
 	visible := *m
 	visible.Accepted = *acceptedWithoutCopies(&m.Accepted)
 	visible.Recipients = nil
 	var attempts uint32
 	for n, r := range m.Recipients {
 		switch index := numbers[n]; {
-		case index == hidden:
+		case index == hiddenIndex:
 			continue
 		case index < len(visible.Recipients):
 			r.Origin = visible.Recipients[index].Origin
@@ -201,7 +201,7 @@ func messageWithoutCopies(m *state.Message, numbers numbering) *state.Message {
 			r.Parent = numbers.parent(r.Parent)
 			visible.Recipients = append(visible.Recipients, r)
 		}
-		attempts = max(attempts, r.Tries+r.Doubts, min(r.Attempt, 1))
+		attempts = max(attempts, r.Tries+r.InDoubtCount, min(r.Attempt, 1))
 	}
 	if len(visible.QueuedAmong(nil)) == 0 || m.Accepted.IsOnlyCopies() {
 		return nil
@@ -209,9 +209,9 @@ func messageWithoutCopies(m *state.Message, numbers numbering) *state.Message {
 	visible.Attempts = min(attempts, m.Attempts) // the total would count those of the copies
 	if !m.IsHeldAsWhole() {
 		visible.Held = false
-		visible.HeldSingly = false
+		visible.HeldByRecipientHolds = false
 		visible.HeldBy = ""
-		visible.HeldWhy = ""
+		visible.HoldReason = ""
 		visible.MarkHeldIfAllHeld()
 	}
 	return &visible

@@ -10,7 +10,7 @@ import (
 func (v *View) hideInHistory(a *event.Accepted) {
 	stored := v.History
 	v.History = nil
-	v.records = slices.Repeat([]int{hidden}, len(stored))
+	v.records = slices.Repeat([]int{hiddenIndex}, len(stored))
 	if a.IsOnlyCopies() {
 		return
 	}
@@ -31,7 +31,7 @@ func (v *View) hideInHistory(a *event.Accepted) {
 
 // historyFilter converts the events of one history, in order, to those of its view.
 type historyFilter struct {
-	numbers numbering
+	numbers visibleIndexes
 	// attempts maps the numbers of the attempts with visible recipients to consecutive ones.
 	attempts map[uint32]uint32
 	// queued holds the visible recipients that have not completed.
@@ -45,7 +45,7 @@ func (f *historyFilter) convert(ev event.Event) event.Event {
 	switch e := ev.(type) {
 	case *event.Accepted:
 		for range e.Envelope.Recipients {
-			f.add()
+			f.addRecipient()
 		}
 		return acceptedWithoutCopies(e)
 	case *event.Expanded:
@@ -54,46 +54,46 @@ func (f *historyFilter) convert(ev event.Event) event.Event {
 		return f.convertEdit(*e)
 	case *event.Claimed:
 		c := *e
-		if len(f.numbers.all(c.Recipients)) > 0 {
+		if len(f.numbers.lookupAll(c.Recipients)) > 0 {
 			f.attempts[c.Number] = uint32(len(f.attempts) + 1)
 		}
-		return f.inAttempt(&c, &c.Recipients, &c.Number)
+		return f.renumberAttempt(&c, &c.Recipients, &c.Number)
 	case *event.Returned:
 		c := *e
-		return f.inAttempt(&c, &c.Recipients, &c.Number)
+		return f.renumberAttempt(&c, &c.Recipients, &c.Number)
 	case *event.InDoubt:
 		c := *e
-		return f.inAttempt(&c, &c.Recipients, &c.Number)
+		return f.renumberAttempt(&c, &c.Recipients, &c.Number)
 	case *event.Deferred:
 		c := *e
-		return f.inAttempt(&c, &c.Recipients, &c.Attempt.Number)
+		return f.renumberAttempt(&c, &c.Recipients, &c.Attempt.Number)
 	case *event.Delivered:
 		c := *e
-		f.complete(f.numbers.all(c.Recipients))
-		return f.inAttempt(&c, &c.Recipients, &c.Attempt.Number)
+		f.complete(f.numbers.lookupAll(c.Recipients))
+		return f.renumberAttempt(&c, &c.Recipients, &c.Attempt.Number)
 	case *event.Failed:
 		c := *e
-		f.complete(f.numbers.all(c.Recipients))
-		return f.inAttempt(&c, &c.Recipients, &c.Attempt.Number)
+		f.complete(f.numbers.lookupAll(c.Recipients))
+		return f.renumberAttempt(&c, &c.Recipients, &c.Attempt.Number)
 	case *event.Expired:
 		c := *e
-		f.complete(f.numbers.all(c.Recipients))
-		return f.inAttempt(&c, &c.Recipients, &c.Attempt.Number)
+		f.complete(f.numbers.lookupAll(c.Recipients))
+		return f.renumberAttempt(&c, &c.Recipients, &c.Attempt.Number)
 	case *event.Warned:
 		c := *e
-		return f.about(&c, &c.Recipients)
+		return f.renumberRecipients(&c, &c.Recipients)
 	case *event.Resent:
 		c := *e
-		return f.about(&c, &c.Recipients)
+		return f.renumberRecipients(&c, &c.Recipients)
 	case *event.Dismissed:
 		c := *e
-		return f.about(&c, &c.Recipients)
+		return f.renumberRecipients(&c, &c.Recipients)
 	case *event.ComplaintReceived:
 		c := *e
-		return f.about(&c, &c.Recipients)
+		return f.renumberRecipients(&c, &c.Recipients)
 	case *event.BounceReceived:
 		c := *e
-		index, visible := f.numbers.of(c.Recipient)
+		index, visible := f.numbers.lookup(c.Recipient)
 		if !visible {
 			return nil
 		}
@@ -111,19 +111,19 @@ func (f *historyFilter) convertAction(ev event.Event) event.Event {
 	switch e := ev.(type) {
 	case *event.Held:
 		c := *e
-		return f.action(&c, &c.Recipients)
+		return f.renumberAction(&c, &c.Recipients)
 	case *event.Released:
 		c := *e
-		return f.action(&c, &c.Recipients)
+		return f.renumberAction(&c, &c.Recipients)
 	case *event.Retried:
 		c := *e
-		return f.action(&c, &c.Recipients)
+		return f.renumberAction(&c, &c.Recipients)
 	case *event.Rerouted:
 		c := *e
-		return f.action(&c, &c.Recipients)
+		return f.renumberAction(&c, &c.Recipients)
 	case *event.Bounced:
 		c := *e
-		visible := f.action(&c, &c.Recipients)
+		visible := f.renumberAction(&c, &c.Recipients)
 		f.complete(c.Recipients)
 		if visible != nil && len(c.Recipients) == 0 {
 			clear(f.queued)
@@ -135,36 +135,36 @@ func (f *historyFilter) convertAction(ev event.Event) event.Event {
 	return ev
 }
 
-// about renumbers the recipients of e, and returns e unless it names only hidden ones.
-func (f *historyFilter) about(e event.Event, recipients *[]uint32) event.Event {
+// renumberRecipients renumbers the recipients of e, and returns e unless it names only hidden ones.
+func (f *historyFilter) renumberRecipients(e event.Event, recipients *[]uint32) event.Event {
 	if len(*recipients) == 0 {
 		return e
 	}
-	*recipients = f.numbers.all(*recipients)
+	*recipients = f.numbers.lookupAll(*recipients)
 	if len(*recipients) == 0 {
 		return nil
 	}
 	return e
 }
 
-// inAttempt is like about, and also renumbers the attempt.
-func (f *historyFilter) inAttempt(e event.Event, recipients *[]uint32, number *uint32) event.Event {
+// renumberAttempt is like about, and also renumbers the attempt.
+func (f *historyFilter) renumberAttempt(e event.Event, recipients *[]uint32, number *uint32) event.Event {
 	*number = f.attempts[*number]
-	return f.about(e, recipients)
+	return f.renumberRecipients(e, recipients)
 }
 
-// action is like about, but an action on all visible recipients becomes one on the whole message.
-func (f *historyFilter) action(e event.Event, recipients *[]uint32) event.Event {
-	e = f.about(e, recipients)
+// renumberAction is like about, but an action on all visible recipients becomes one on the whole message.
+func (f *historyFilter) renumberAction(e event.Event, recipients *[]uint32) event.Event {
+	e = f.renumberRecipients(e, recipients)
 	if len(*recipients) == len(f.queued) {
 		*recipients = nil
 	}
 	return e
 }
 
-// add reports whether the next stored recipient is visible, and has an index of its own.
-func (f *historyFilter) add() bool {
-	index, visible := f.numbers.of(f.next)
+// addRecipient reports whether the next stored recipient is visible, and has an index of its own.
+func (f *historyFilter) addRecipient() bool {
+	index, visible := f.numbers.lookup(f.next)
 	f.next++
 	if !visible || f.queued[index] {
 		return false
@@ -182,25 +182,25 @@ func (f *historyFilter) complete(recipients []uint32) {
 
 // convertExpansion returns the visible form of an expansion, or nil if it only adds copies.
 func (f *historyFilter) convertExpansion(e event.Expanded) event.Event {
-	children := e.Into
-	e.Into = nil
+	children := e.Children
+	e.Children = nil
 	continues := e.More
 	for _, child := range children {
-		if f.add() {
-			e.Into = append(e.Into, child)
-		} else if child.Apart {
+		if f.addRecipient() {
+			e.Children = append(e.Children, child)
+		} else if child.SkipHandling {
 			continues = true
 		}
 	}
-	index, visible := f.numbers.of(e.Recipient)
-	if !visible || (continues && len(e.Into) == 0) {
+	index, visible := f.numbers.lookup(e.Recipient)
+	if !visible || (continues && len(e.Children) == 0) {
 		return nil
 	}
 	if !e.More {
 		delete(f.queued, index)
 	}
-	if len(e.Into) == 0 && !e.Nobody { // the message already had the recipient itself
-		return &event.Expanded{Recipient: index, Nobody: true}
+	if len(e.Children) == 0 && !e.IntentionallyEmpty { // the message already had the recipient itself
+		return &event.Expanded{Recipient: index, IntentionallyEmpty: true}
 	}
 	e.Recipient = index
 	return &e
@@ -208,17 +208,17 @@ func (f *historyFilter) convertExpansion(e event.Expanded) event.Event {
 
 // convertEdit returns the visible form of an edit, or nil if it concerns only copies.
 func (f *historyFilter) convertEdit(e event.Edited) event.Event {
-	e.Drop = f.numbers.all(e.Drop)
+	e.Drop = f.numbers.lookupAll(e.Drop)
 	f.complete(e.Drop)
 	additions := e.Add
 	e.Add = nil
 	for _, added := range additions {
-		if !f.add() {
+		if !f.addRecipient() {
 			continue
 		}
-		added.Instead = f.numbers.parent(added.Instead)
-		if added.Instead > 0 {
-			delete(f.queued, added.Instead-1)
+		added.Replaces = f.numbers.parent(added.Replaces)
+		if added.Replaces > 0 {
+			delete(f.queued, added.Replaces-1)
 		}
 		e.Add = append(e.Add, added)
 	}
@@ -226,7 +226,7 @@ func (f *historyFilter) convertEdit(e event.Edited) event.Event {
 	case len(e.Drop)+len(e.Add) == 0:
 		return nil
 	case e.Removal && len(f.queued) == 0:
-		return &event.Removed{By: e.By, Why: e.Why}
+		return &event.Removed{By: e.By, Reason: e.Reason}
 	}
 	return &e
 }

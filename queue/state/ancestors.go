@@ -20,7 +20,7 @@ func (m *Message) Handling(n uint32) mail.Handling {
 		h = h.Merge(t.Handling)
 	}
 	for i := len(line) - 1; i > 0; i-- {
-		if e := m.Recipients[line[i]].Expansion; e != nil && !m.Recipients[line[i-1]].Apart {
+		if e := m.Recipients[line[i]].Expansion; e != nil && !m.Recipients[line[i-1]].SkipHandling {
 			h = h.Merge(e.Handling)
 		}
 	}

@@ -15,9 +15,9 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 	owner := mail.Address{Local: "owner", Domain: "x"}
 	for i, e := range []event.Event{
 		&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 20)}},
-		&event.Expanded{Recipient: 19, Into: []event.Child{{}, {}, {Apart: true}}, Router: "aliases", Handling: mail.Handling{Data: "a", Add: []string{"X: 1"}}},
-		&event.Expanded{Recipient: 21, Into: make([]event.Child, 1), Router: "lists", Handling: mail.Handling{Errors: &owner, Add: []string{"Y: 2"}}},
-		&event.Expanded{Recipient: 23, Into: make([]event.Child, 1)},
+		&event.Expanded{Recipient: 19, Children: []event.Child{{}, {}, {SkipHandling: true}}, Router: "aliases", Handling: mail.Handling{Data: "a", Add: []string{"X: 1"}}},
+		&event.Expanded{Recipient: 21, Children: make([]event.Child, 1), Router: "lists", Handling: mail.Handling{ErrorsTo: &owner, Add: []string{"Y: 2"}}},
+		&event.Expanded{Recipient: 23, Children: make([]event.Child, 1)},
 	} {
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
 		if r := Apply(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {
@@ -29,7 +29,7 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 	if got := fmt.Sprint(m.Ancestors(24), m.Ancestors(20), m.Ancestors(0)); got != "[23 21 19] [19] []" {
 		t.Errorf("Ancestors() = %s, want [23 21 19] [19] []", got)
 	}
-	want := mail.Handling{Errors: &owner, Data: "a", Add: []string{"X: 1", "Y: 2"}}
+	want := mail.Handling{ErrorsTo: &owner, Data: "a", Add: []string{"X: 1", "Y: 2"}}
 	if got := m.Handling(24); !reflect.DeepEqual(got, want) {
 		t.Errorf("Handling(24) = %+v, want %+v", got, want)
 	}
@@ -45,15 +45,15 @@ func TestHandlingComesFromAncestors(t *testing.T) {
 }
 
 // A rule's settings for a recipient come before those of routers, and apply to all its descendants, including
-// those marked Apart.
+// those marked SkipHandling.
 func TestTreatmentsAreInherited(t *testing.T) {
 	s, id := mapStore{}, messageOf(3)
 	mark := event.PolicyAction{Rule: "mark", Handling: mail.Handling{Add: []string{"X: 1"}, Vars: mail.Vars{{Name: "a", Text: "1"}, {Name: "b", Text: "1"}}}}
 	junk := event.PolicyAction{Rule: "junk", Recipients: []uint32{1}, Handling: mail.Handling{Vars: mail.Vars{{Name: "a", Text: "2"}}}}
 	for i, e := range []event.Event{
-		&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}, Treatments: []event.PolicyAction{mark, junk}},
-		&event.Expanded{Recipient: 1, Into: []event.Child{{}, {Apart: true}}, Router: "aliases", Handling: mail.Handling{Add: []string{"Y: 2"}}},
-		&event.Edited{Add: make([]event.Addition, 1), Count: 4},
+		&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}, PolicyActions: []event.PolicyAction{mark, junk}},
+		&event.Expanded{Recipient: 1, Children: []event.Child{{}, {SkipHandling: true}}, Router: "aliases", Handling: mail.Handling{Add: []string{"Y: 2"}}},
+		&event.Edited{Add: make([]event.Addition, 1), ExpectedCount: 4},
 	} {
 		g := event.Group{ID: id, At: epoch, Events: []event.Event{e}}
 		if r := Apply(s, s, uint64(i+1), 1, event.Entry{Term: 1, Groups: []event.Group{g}}); r[0] != Applied {

@@ -26,15 +26,15 @@ type ApplicationCursor struct {
 
 // appEventRange describes the extent of the application event index, in the shard's row.
 type appEventRange struct {
-	// first is the first indexed day, or 0 if nothing has been indexed.
-	first uint32
+	// firstDay is the first indexed day, or 0 if nothing has been indexed.
+	firstDay uint32
 	// newest is the place of the last event. Cursors before pruned have missed deleted events.
 	newest, pruned ApplicationCursor
 }
 
 // describeAppEventRange encodes or decodes an appEventRange.
 func describeAppEventRange(f *codec.Fields, l *appEventRange) {
-	f.Uint32(1, &l.first)
+	f.Uint32(1, &l.firstDay)
 	codec.Message(f, 2, &l.newest, describeCursor)
 	codec.Message(f, 3, &l.pruned, describeCursor)
 }
@@ -62,7 +62,7 @@ type appEventPosition struct {
 	appEventCount uint32
 }
 
-// setApplications records under which applications the events of a message are indexed: all that a.VisibleTo
+// setApplications records under which applications the events of a message are indexed: all that a.IsVisibleTo
 // accepts.
 func (s *messageStatus) setApplications(a *event.Accepted) {
 	s.application = applicationHash(a.Application.Name)
@@ -74,7 +74,7 @@ func (s *messageStatus) setApplications(a *event.Accepted) {
 // indexRecords adds the draft's new records to the event index of each of its applications. It must be called
 // before they are written.
 func (ap *entryApplier) indexRecords(d *draft) {
-	for _, application := range [...]uint64{d.st.application, d.st.assigned} {
+	for _, application := range [...]uint64{d.status.application, d.status.assigned} {
 		if application != 0 {
 			ap.indexRecordsUnder(d, application)
 		}
@@ -84,11 +84,11 @@ func (ap *entryApplier) indexRecords(d *draft) {
 // indexRecordsUnder adds the draft's new records to the event index of one application.
 func (ap *entryApplier) indexRecordsUnder(d *draft, application uint64) {
 	day := keys.DayOf(d.at)
-	if ap.shard.appEvents.first == 0 {
-		ap.shard.appEvents.first = day
+	if ap.shard.appEvents.firstDay == 0 {
+		ap.shard.appEvents.firstDay = day
 	}
 	for i := range d.records {
-		row := binary.BigEndian.AppendUint32([]byte(d.id), d.st.records+uint32(i))
+		row := binary.BigEndian.AppendUint32([]byte(d.id), d.status.recordCount+uint32(i))
 		ap.w.Insert(ap.key.ApplicationEvent(day, application, ap.index, ap.appEventCount), row)
 		ap.shard.appEvents.newest = ApplicationCursor{Day: day, Index: ap.index, N: ap.appEventCount}
 		ap.appEventCount++
@@ -98,11 +98,11 @@ func (ap *entryApplier) indexRecordsUnder(d *draft, application uint64) {
 // pruneAppEvents deletes the application event index up to and including a day.
 func (ap *entryApplier) pruneAppEvents(day uint32) {
 	l := &ap.shard.appEvents
-	if l.first == 0 || l.first > day {
+	if l.firstDay == 0 || l.firstDay > day {
 		return
 	}
 	ap.w.DeleteRange(keys.ApplicationEventKey(0, 0, 0, 0), keys.ApplicationEventKey(day+1, 0, 0, 0))
-	l.first = day + 1
+	l.firstDay = day + 1
 	l.pruned = ApplicationCursor{Day: day + 1}
 	if l.newest.Day <= day { // a reader that has seen the newest event has missed nothing
 		l.pruned = l.newest
@@ -110,14 +110,14 @@ func (ap *entryApplier) pruneAppEvents(day uint32) {
 }
 
 // FirstApplicationEventDay returns the first day in the application event index, or 0 if nothing has been indexed.
-func FirstApplicationEventDay(r Reader) uint32 { return readShard(r).appEvents.first }
+func FirstApplicationEventDay(r Reader) uint32 { return readShard(r).appEvents.firstDay }
 
 // IsCursorExpired reports whether application events after a cursor have been deleted with their history, or the
 // cursor predates the index.
 func IsCursorExpired(r Reader, after ApplicationCursor) bool {
 	l := readShard(r).appEvents
 	if l.pruned == (ApplicationCursor{}) {
-		return after != ApplicationCursor{} && after.Day < l.first
+		return after != ApplicationCursor{} && after.Day < l.firstDay
 	}
 	return after.Before(l.pruned)
 }
@@ -139,7 +139,7 @@ func ApplicationEvents(r Reader, application string, after ApplicationCursor, fr
 		return after
 	}
 	number := applicationHash(application)
-	for day := max(after.Day, from, l.first); day <= l.newest.Day; day++ {
+	for day := max(after.Day, from, l.firstDay); day <= l.newest.Day; day++ {
 		lo := keys.ApplicationEventKey(day, number, 0, 0)
 		if day == after.Day {
 			lo = keys.After(keys.ApplicationEventKey(day, number, after.Index, after.N))

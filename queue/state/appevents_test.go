@@ -29,9 +29,9 @@ func (f *appShard) accept(at time.Time, application, key string) (mail.MessageID
 	f.t.Helper()
 	a := &event.Accepted{
 		ID: mail.NewMessageID(at, 1, [5]byte{3: byte(f.index >> 8), 4: byte(f.index)}), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)},
-		Application: event.Application{Name: application, Known: 7 * 24 * time.Hour},
+		Application: event.Application{Name: application, KeyRetention: 7 * 24 * time.Hour},
 	}
-	copy(a.Key[:], key)
+	copy(a.DedupKey[:], key)
 	return a.ID, f.apply(at, a.ID, a)
 }
 

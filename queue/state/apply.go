@@ -36,17 +36,17 @@ func (w copyingWriter) Delete(key []byte) { w.Writer.Delete(bytes.Clone(key)) }
 
 // Applier applies consecutive log entries and reuses its buffers between them. It is not safe for concurrent
 // use. The zero value is ready.
-type Applier struct{ f entryApplier }
+type Applier struct{ applier entryApplier }
 
 // Completed returns the messages that the last entry completed. The slice is valid until the next Apply.
-func (a *Applier) Completed() []mail.MessageID { return a.f.completed }
+func (a *Applier) Completed() []mail.MessageID { return a.applier.completed }
 
 // Changes returns the last entry's changes to the counts of mail. The slice is valid until the next Apply.
-func (a *Applier) Changes() []Change { return a.f.changes }
+func (a *Applier) Changes() []Change { return a.applier.changes }
 
 // Apply applies an entry like the function Apply, except that the Writer must not retain keys or values.
 func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) []Result {
-	f := &a.f
+	f := &a.applier
 	f.r = r
 	f.w = w
 	f.proposedTerm = e.Term
@@ -57,26 +57,26 @@ func (a *Applier) Apply(r Reader, w Writer, index, term uint64, e event.Entry) [
 	clear(f.changes)
 	f.changes = f.changes[:0]
 	if row, ok := r.Get(f.key.Shard()); ok {
-		panicIfCorrupt(f.key.Shard(), codec.Get(&f.in, row, &f.shard, describeShard))
+		panicIfCorrupt(f.key.Shard(), codec.DecodeWith(&f.decoder, row, &f.shard, describeShard))
 	}
 	f.wall = e.Wall
 	f.totals = currentTotals{}
-	previous := f.shard.last
+	previous := f.shard.lastTimestamp
 	results := make([]Result, len(e.Groups))
 	for i := range e.Groups {
-		f.out.Clear()
+		f.encoder.Clear()
 		results[i] = f.applyGroup(&e.Groups[i])
 		f.firstDraft.reset()
 	}
 	if slices.Contains(results, Applied) {
 		f.finishTotals(previous)
-		w.Set(f.key.Shard(), codec.Put(&f.out, &f.shard, describeShard))
+		w.Set(f.key.Shard(), codec.EncodeWith(&f.encoder, &f.shard, describeShard))
 	}
 	// Do not retain large values until the next entry.
 	f.r = nil
 	f.w = nil
-	f.entry = Record{}
-	f.bare = event.Accepted{}
+	f.record = Record{}
+	f.acceptedWithoutContent = event.Accepted{}
 	f.claim = Claim{}
 	return results
 }
@@ -94,12 +94,12 @@ type entryApplier struct {
 	wall   time.Time
 	totals currentTotals
 	// The remaining fields are reusable scratch space for keys, encoding and decoding.
-	key     keys.Buffer
-	in, out codec.Fields
-	entry   Record
-	bare    event.Accepted
-	claim   Claim
-	closed  historyRow
+	key                    keys.Buffer
+	decoder, encoder       codec.Fields
+	record                 Record
+	acceptedWithoutContent event.Accepted
+	claim                  Claim
+	closedRecords          historyRow
 	// firstDraft is the current group's first draft. Most groups need no other.
 	firstDraft draft
 	// lastAccepted caches a result of acceptedOf.
@@ -120,12 +120,12 @@ func (ap *entryApplier) applyGroup(g *event.Group) Result {
 	if ap.proposedTerm != ap.term && slices.ContainsFunc(g.Events, isBoundToTerm) {
 		return WrongTerm
 	}
-	if g.At.Before(ap.shard.last) {
-		g.At = ap.shard.last
+	if g.At.Before(ap.shard.lastTimestamp) {
+		g.At = ap.shard.lastTimestamp
 	}
 	result := ap.dispatch(*g, g.At)
 	if result == Applied {
-		ap.shard.last = g.At
+		ap.shard.lastTimestamp = g.At
 	}
 	return result
 }
@@ -178,7 +178,7 @@ func (ap *entryApplier) dispatch(g event.Group, at time.Time) Result {
 		}
 	case *event.EntrySet, *event.EntryDeleted:
 		if single && g.ID != "" {
-			return ap.applyNote(g.ID, e, at)
+			return ap.applyEntryChange(g.ID, e, at)
 		}
 	case *event.Audited:
 		if single {
@@ -201,10 +201,10 @@ func (ap *entryApplier) dispatch(g event.Group, at time.Time) Result {
 			return ap.abandon(g.ID, e, at)
 		}
 	case *event.Resent:
-		return ap.applyRequeued(g, e, at)
+		return ap.applyResent(g, e, at)
 	case *event.BounceCompleted:
 		if single {
-			return ap.endBounce(g.ID, e, at)
+			return ap.completeBounce(g.ID, e, at)
 		}
 	case *event.Dismissed:
 		if single {
@@ -220,8 +220,8 @@ func (ap *entryApplier) dispatch(g event.Group, at time.Time) Result {
 			return ap.applyMessageGroup(g, at)
 		}
 	case *event.InDoubt:
-		if single && e.Recalled {
-			return ap.applyRecalledDoubt(g.ID, e, at)
+		if single && e.Withdrawn {
+			return ap.applyWithdrawnInDoubt(g.ID, e, at)
 		}
 		if g.ID != "" {
 			return ap.applyMessageGroup(g, at)
@@ -255,7 +255,7 @@ func (ap *entryApplier) applyMessageGroup(g event.Group, at time.Time) Result {
 			reports = append(reports, report)
 			continue
 		}
-		d.noteFailure(e)
+		d.recordFailure(e)
 		result := d.apply(e)
 		switch {
 		case result == Applied:
@@ -300,8 +300,8 @@ func (ap *entryApplier) withdrawJournalReport(report mail.MessageID, at time.Tim
 	if report == "" {
 		return
 	}
-	if d, open := ap.loadDraft(report, at); open && d.closeAll(Removed) == Applied {
-		d.records = append(d.records, ap.encodeRecord(at, &event.Removed{By: "quorumta", Why: "its message was withdrawn"}))
+	if d, queued := ap.loadDraft(report, at); queued && d.completeAll(Removed) == Applied {
+		d.records = append(d.records, ap.encodeRecord(at, &event.Removed{By: "quorumta", Reason: "its message was withdrawn"}))
 		ap.commit(d)
 	}
 }
@@ -347,8 +347,8 @@ func (g *groupEffects) add(e event.Event, applied bool) {
 	case event.KindFailed, event.KindExpired, event.KindWarned, event.KindBounced:
 		g.hasFailure = true
 		g.failureApplied = g.failureApplied || applied
-		notice, _ := event.BounceLinkOf(e)
-		g.keepFailed = g.keepFailed || (applied && notice.KeepFailed)
+		link, _ := event.BounceLinkOf(e)
+		g.keepFailed = g.keepFailed || (applied && link.KeepFailed)
 	}
 }
 

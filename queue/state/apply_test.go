@@ -34,7 +34,7 @@ func TestMessageLifecycle(t *testing.T) {
 	if r := apply(now, &event.Claimed{Number: 1, Recipients: []uint32{0, 1}}); r != Applied {
 		t.Fatalf("applying Claimed = %v, want Applied", r)
 	}
-	if c := ReadCounts(s); c != (Counts{Messages: 1, InFlight: 1, Content: 5}) {
+	if c := ReadCounts(s); c != (Counts{Messages: 1, InFlight: 1, ContentBytes: 5}) {
 		t.Fatalf("Count() = %+v, want 1 message in flight with 5 bytes", c)
 	}
 	if r := apply(now, &event.Delivered{Recipients: []uint32{0, 1}, Attempt: event.Attempt{Number: 1}}); r != Applied {

@@ -32,17 +32,17 @@ type AuditEpoch struct {
 // AuditClass summarizes the records of one class.
 type AuditClass struct {
 	Class uint8 `json:"Class"`
-	// Bytes is the sum of their costs, and Appended the time at which the newest was committed.
-	Bytes    uint64    `json:"Bytes"`
-	Appended time.Time `json:"Appended"`
+	// Bytes is the sum of their costs, and AppendedAt the time at which the newest was committed.
+	Bytes      uint64    `json:"Bytes"`
+	AppendedAt time.Time `json:"Appended"`
 }
 
 // AuditEntry is a stored audit record.
 type AuditEntry struct {
 	event.AuditRecord
 	Number uint64 `json:"Number"`
-	// Appended is when it was committed.
-	Appended time.Time `json:"Appended"`
+	// AppendedAt is when it was committed.
+	AppendedAt time.Time `json:"Appended"`
 }
 
 // auditOverhead approximates the space that the keys and the index row of a record take.
@@ -61,7 +61,7 @@ func describeAuditLog(f *codec.Fields, l *AuditLog) {
 	codec.List(f, 3, &l.Classes, func(f *codec.Fields, c *AuditClass) {
 		f.Byte(1, &c.Class)
 		f.Uint64(2, &c.Bytes)
-		f.Time(3, &c.Appended)
+		f.Time(3, &c.AppendedAt)
 	})
 }
 
@@ -69,7 +69,7 @@ func describeAuditLog(f *codec.Fields, l *AuditLog) {
 func describeAuditEntry(f *codec.Fields, e *AuditEntry) {
 	codec.Message(f, 1, &e.AuditRecord, event.DescribeAuditRecord)
 	f.Uint64(2, &e.Number)
-	f.Time(3, &e.Appended)
+	f.Time(3, &e.AppendedAt)
 }
 
 // ReadAuditLog returns the summary of the shard's audit log, or the zero value if it has none.
@@ -134,12 +134,12 @@ func (ap *entryApplier) applyAudited(e *event.Audited, at time.Time) Result {
 			continue
 		}
 		l.Last++
-		entry := AuditEntry{AuditRecord: record, Number: l.Last, Appended: at}
+		entry := AuditEntry{AuditRecord: record, Number: l.Last, AppendedAt: at}
 		c := l.class(record.Class)
 		ap.w.Set(keys.AuditKey(record.Class, l.Last), codec.Append(nil, &entry, describeAuditEntry))
 		ap.w.Set(index, binary.BigEndian.AppendUint64(nil, l.Last))
 		c.Bytes += entry.Cost()
-		c.Appended = at
+		c.AppendedAt = at
 	}
 	if l.Last == before && len(dropped) == 0 {
 		return Duplicate
@@ -222,8 +222,8 @@ type AuditQuery struct {
 type AuditPage struct {
 	Log     AuditLog     `json:"Log"`
 	Entries []AuditEntry `json:"Entries"`
-	// Current is set if the shard's leader has responded. Any other replica may lack the newest records.
-	Current bool `json:"Current"`
+	// FromLeader is set if the shard's leader has responded. Any other replica may lack the newest records.
+	FromLeader bool `json:"Current"`
 }
 
 // ReadAuditPage returns the page that a query selects.

@@ -88,7 +88,7 @@ func (void) DeleteRange(_, _ []byte)                        {}
 // BenchmarkLife measures the lifecycle of single-recipient messages on a leader, from log bytes to cached
 // rows.
 func BenchmarkLife(b *testing.B) {
-	var rows rowcache.Rows
+	var rows rowcache.Cache
 	var a Applier
 	index := uint64(0)
 	entries := life(1, 1)
@@ -105,7 +105,7 @@ func BenchmarkLife(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			r := rows.Entry(index, void{}, void{}, true)
+			r := rows.BeginEntry(index, void{}, void{}, true)
 			if r := a.Apply(r, r, index, 1, decoded); r[0] != Applied {
 				b.Fatalf("Apply() = %v, want Applied", r)
 			}

@@ -89,7 +89,7 @@ func TestStoreIsOverBudgetAtUpgrade(t *testing.T) {
 	s.fill("suppressed/news/", event.BudgetShared)
 	news := AccountOf("suppressed/news/")
 	before := s.usage(t)[news]
-	if before <= news.Limit() || s.apply(&event.EntrySet{Key: "suspend/login/news", Why: "it sends in a loop"}) != Full {
+	if before <= news.Limit() || s.apply(&event.EntrySet{Key: "suspend/login/news", Reason: "it sends in a loop"}) != Full {
 		t.Fatalf("the application uses %d bytes, want more than its budget and no room for operators", before)
 	}
 	large := strings.Repeat("y", event.MaxEntryValueBytes)

@@ -41,8 +41,8 @@ func sumChanges(changes []Change) (own, copies totals.Counts) {
 	return own, copies
 }
 
-// count adds a change to the draft.
-func (d *draft) count(c Change) {
+// addChange adds a change to the draft.
+func (d *draft) addChange(c Change) {
 	c.ID = d.id
 	c.At = d.at
 	d.changes = append(d.changes, c)
@@ -50,8 +50,8 @@ func (d *draft) count(c Change) {
 
 // addRecipient adds a recipient to the message and counts it.
 func (d *draft) addRecipient(r Recipient) {
-	d.count(Change{Recipient: d.st.roster.Count(), Copy: r.Copy, Accepted: 1})
-	d.st.roster.Add(r)
+	d.addChange(Change{Recipient: d.status.recipients.Count(), Copy: r.Copy, Accepted: 1})
+	d.status.recipients.Add(r)
 }
 
 // complete gives the queued recipient n its final phase and counts it.
@@ -67,25 +67,25 @@ func (d *draft) complete(n uint32, r *Recipient, phase Phase) {
 	default:
 		c.Failed = 1
 	}
-	d.count(c)
-	r.Close(phase)
+	d.addChange(c)
+	r.Complete(phase)
 }
 
-// uncount retracts the removal or the bounce of recipient n. It ignores other phases.
-func (d *draft) uncount(n uint32, r *Recipient) {
+// retractOutcome retracts the removal or the bounce of recipient n. It ignores other phases.
+func (d *draft) retractOutcome(n uint32, r *Recipient) {
 	switch r.Phase {
 	case Removed:
-		d.count(Change{Recipient: n, Copy: r.Copy, Removed: -1})
+		d.addChange(Change{Recipient: n, Copy: r.Copy, Removed: -1})
 	case Bounced:
-		d.count(Change{Recipient: n, Copy: r.Copy, Host: r.Host, Failed: -1})
+		d.addChange(Change{Recipient: n, Copy: r.Copy, Host: r.Host, Failed: -1})
 	}
 }
 
-// uncountWithdrawn retracts the acceptance of the removed recipients of a withdrawn message, because its client got a
+// retractWithdrawn retracts the acceptance of the removed recipients of a withdrawn message, because its client got a
 // temporary failure. The message itself still counts if any recipient had completed before.
-func (d *draft) uncountWithdrawn() {
+func (d *draft) retractWithdrawn() {
 	others := 0
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.status.recipients.Each(func(_ uint32, r *Recipient) {
 		if r.Phase != Expanded {
 			others++
 		}
@@ -97,7 +97,7 @@ func (d *draft) uncountWithdrawn() {
 		c.Removed = 0
 	}
 	if others == 0 {
-		d.count(Change{Messages: -1})
+		d.addChange(Change{Messages: -1})
 	}
 }
 

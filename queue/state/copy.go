@@ -8,7 +8,7 @@ func (ro *recipientList) Recipients(first, limit uint32) []Recipient {
 		n := first + uint32(i)
 		r, _ := ro.At(n)
 		list[i] = *r
-		if ro.Chunked() && n%recipientsPerSection == recipientsPerSection-1 {
+		if ro.IsChunked() && n%recipientsPerSection == recipientsPerSection-1 {
 			ro.sections[n/recipientsPerSection].chunks = nil
 		}
 	}

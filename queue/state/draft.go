@@ -13,11 +13,11 @@ import (
 // draft holds a group's uncommitted changes to a message. Nothing is written until the whole group has been
 // validated.
 type draft struct {
-	f  *entryApplier
-	id mail.MessageID
-	at time.Time
-	// st is the status with the changes so far.
-	st messageStatus
+	applier *entryApplier
+	id      mail.MessageID
+	at      time.Time
+	// status is the status with the changes so far.
+	status messageStatus
 	// accepted is set if this group creates the message, and upload if its content arrived in parts.
 	accepted *event.Accepted
 	upload   *uploadRow
@@ -48,24 +48,24 @@ func (ap *entryApplier) loadDraft(id mail.MessageID, at time.Time) (*draft, bool
 		return nil, false
 	}
 	d := ap.newDraft(id, at)
-	panicIfCorrupt(key, codec.Get(&ap.in, row, &d.st, describeStatus))
-	sum := d.st.roster.Summarize()
-	d.due = d.st.due(sum)
-	d.exemptEra = d.st.exemptEra
-	d.counts = d.st.counts(sum, ap.shard.era)
+	panicIfCorrupt(key, codec.DecodeWith(&ap.decoder, row, &d.status, describeStatus))
+	sum := d.status.recipients.Summarize()
+	d.due = d.status.due(sum)
+	d.exemptEra = d.status.exemptEra
+	d.counts = d.status.counts(sum, ap.shard.era)
 	return d, true
 }
 
 // newDraft returns an empty draft for a message, which is valid until the end of the group.
 func (ap *entryApplier) newDraft(id mail.MessageID, at time.Time) *draft {
 	d := &ap.firstDraft
-	if d.f != nil { // the group changes several messages
+	if d.applier != nil { // the group changes several messages
 		d = new(draft)
 	}
-	d.f = ap
+	d.applier = ap
 	d.id = id
 	d.at = at
-	d.st.roster.Bind(id, rowSource{Rows: ap.r, In: &ap.in})
+	d.status.recipients.Bind(id, rowSource{Rows: ap.r, Decoder: &ap.decoder})
 	return d
 }
 
@@ -86,7 +86,7 @@ func (ap *entryApplier) accept(a *event.Accepted, at time.Time) (*draft, Result)
 		!inline && len(a.Content) != 0:
 		return nil, Malformed
 	}
-	if existing, known := ap.lookupID(a.ID); known {
+	if existing, found := ap.lookupID(a.ID); found {
 		return nil, existing.resultForAccepted(a)
 	}
 	if ap.checkResubmission(a, at) {
@@ -96,29 +96,29 @@ func (ap *entryApplier) accept(a *event.Accepted, at time.Time) (*draft, Result)
 	switch {
 	case ok && (inline || u.submitter != a.Submitter):
 		return nil, Conflict
-	case !inline && (!ok || !u.complete(a.Parts, a.Size) || u.key != a.Encryption.Key):
+	case !inline && (!ok || !u.isComplete(a.Parts, a.Size) || u.key != a.Encryption.Key):
 		return nil, MissingParts
 	}
 	d := ap.newDraft(a.ID, at)
 	d.accepted = a
 	d.upload = u
-	d.st.size = a.Size
-	d.st.parts = max(a.Parts, 1)
-	d.st.keep = a.Keep
-	d.st.key = a.Encryption.Key
-	d.st.setApplications(a)
+	d.status.size = a.Size
+	d.status.parts = max(a.Parts, 1)
+	d.status.retainContent = a.RetainContent
+	d.status.key = a.Encryption.Key
+	d.status.setApplications(a)
 	if ap.shard.suspends(0) {
-		d.st.exemptEra = ap.shard.era
+		d.status.exemptEra = ap.shard.era
 	}
-	d.count(Change{Messages: 1})
-	d.st.roster.Reserve(len(a.Envelope.Recipients))
+	d.addChange(Change{Messages: 1})
+	d.status.recipients.Reserve(len(a.Envelope.Recipients))
 	for i := range a.Envelope.Recipients {
 		d.addRecipient(Recipient{Recipient: mail.Recipient{Copy: a.Envelope.Recipients[i].Copy}, Due: timeOrDefault(a.Due, at)})
 	}
-	d.applyPolicyHolds(a.Treatments)
-	ap.bare = *a
-	ap.bare.Content = nil
-	d.records = append(d.records, ap.encodeRecord(at, &ap.bare))
+	d.applyPolicyHolds(a.PolicyActions)
+	ap.acceptedWithoutContent = *a
+	ap.acceptedWithoutContent.Content = nil
+	d.records = append(d.records, ap.encodeRecord(at, &ap.acceptedWithoutContent))
 	return d, Applied
 }
 
@@ -129,7 +129,7 @@ func (i submissionIdentity) resultForAccepted(a *event.Accepted) Result {
 	switch {
 	case i.abandoned && i.submitter == a.Submitter:
 		return Abandoned
-	case i.submitter == a.Submitter && (i.digest == a.Digest || i.encrypted || a.Encrypted()):
+	case i.submitter == a.Submitter && (i.digest == a.Digest || i.encrypted || a.IsEncrypted()):
 		return Duplicate
 	}
 	return Conflict
@@ -148,8 +148,8 @@ func (d *draft) isNew() bool { return d.accepted != nil }
 
 // encodeRecord returns the encoded history record of an event.
 func (ap *entryApplier) encodeRecord(at time.Time, e event.Event) []byte {
-	ap.entry = Record{At: at, Term: ap.term, Event: e}
-	return codec.Put(&ap.out, &ap.entry, describeRecord)
+	ap.record = Record{At: at, Term: ap.term, Event: e}
+	return codec.EncodeWith(&ap.encoder, &ap.record, describeRecord)
 }
 
 // commit writes a draft's changes, each row once regardless of the number of events. It closes the message if
@@ -161,36 +161,36 @@ func (ap *entryApplier) commit(d *draft) {
 	if d.staleDedupKey != nil {
 		ap.w.Delete(d.staleDedupKey)
 	}
-	sum := d.st.roster.Summarize()
+	sum := d.status.recipients.Summarize()
 	ap.shard.counts.subtract(d.counts)
 	ap.releaseClaims(d, sum)
 	ap.insertClaims(d)
 	ap.indexRecords(d)
 	ap.updateTotals(d)
-	if sum.Open == 0 {
-		ap.closeMessage(d)
+	if sum.Queued == 0 {
+		ap.completeMessage(d)
 		return
 	}
-	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))
+	ap.shard.counts.add(d.status.counts(sum, ap.shard.era))
 	for _, row := range d.records {
-		ap.w.Insert(ap.key.Record(d.id, d.st.records), row)
-		d.st.records++
+		ap.w.Insert(ap.key.Record(d.id, d.status.recordCount), row)
+		d.status.recordCount++
 	}
-	ap.reschedule(d, d.st.due(sum))
-	d.st.roster.Write(ap.w, &ap.key, &ap.out)
+	ap.reschedule(d, d.status.due(sum))
+	d.status.recipients.Write(ap.w, &ap.key, &ap.encoder)
 	put := ap.w.Set
 	if d.isNew() {
 		put = ap.w.Insert
 	}
-	put(ap.key.ID(keys.Status, d.id), codec.Put(&ap.out, &d.st, describeStatus))
+	put(ap.key.ID(keys.Status, d.id), codec.EncodeWith(&ap.encoder, &d.status, describeStatus))
 }
 
 // storeNewMessage stores a new message's deduplication key and its content, or takes over its upload.
 func (ap *entryApplier) storeNewMessage(d *draft) {
-	if d.accepted.Key != (event.DedupKey{}) {
+	if d.accepted.DedupKey != (event.DedupKey{}) {
 		ap.storeDedupKey(d)
 	}
-	ap.shard.countKey(d.st.key, keyUseChange{queued: 1})
+	ap.shard.countKey(d.status.key, keyUseChange{queued: 1})
 	if d.upload == nil {
 		ap.w.Insert(ap.key.Numbered(keys.Content, d.id, 0), d.accepted.Content)
 		return
@@ -203,20 +203,20 @@ func (ap *entryApplier) storeNewMessage(d *draft) {
 // releaseClaims removes recipients that are no longer in flight from the claims index.
 func (ap *entryApplier) releaseClaims(d *draft, sum recipientSummary) {
 	ap.inFlight = ap.inFlight[:0]
-	d.st.roster.EachEndedAttempt(func(number uint32) {
+	d.status.recipients.EachEndedAttempt(func(number uint32) {
 		if !slices.Contains(ap.inFlight, number) {
 			ap.inFlight = append(ap.inFlight, number)
 		}
 	})
 	for _, number := range ap.inFlight {
 		ap.claim = Claim{}
-		if sum.Flying > 0 { // otherwise no recipient remains, and the row need not be read
+		if sum.InFlight > 0 { // otherwise no recipient remains, and the row need not be read
 			key := ap.key.Numbered(keys.Claim, d.id, number)
 			row, ok := ap.r.Get(key)
 			if !ok {
 				panic("internal error: a delivery attempt of message " + string(d.id) + " is missing from the queue's database")
 			}
-			panicIfCorrupt(key, codec.Get(&ap.in, row, &ap.claim, describeClaim))
+			panicIfCorrupt(key, codec.DecodeWith(&ap.decoder, row, &ap.claim, describeClaim))
 		}
 		ap.putClaim(d, number, ap.w.Set)
 	}
@@ -234,67 +234,67 @@ func (ap *entryApplier) insertClaims(d *draft) {
 // remain.
 func (ap *entryApplier) putClaim(d *draft, number uint32, put func(key, value []byte)) {
 	ap.claim.Recipients = slices.DeleteFunc(ap.claim.Recipients, func(n uint32) bool {
-		return d.st.roster.HasLeftAttempt(n, number)
+		return d.status.recipients.HasLeftAttempt(n, number)
 	})
 	key := ap.key.Numbered(keys.Claim, d.id, number)
 	if len(ap.claim.Recipients) == 0 {
 		ap.w.Delete(key)
 		return
 	}
-	put(key, codec.Put(&ap.out, &ap.claim, describeClaim))
+	put(key, codec.EncodeWith(&ap.encoder, &ap.claim, describeClaim))
 }
 
 // reschedule moves the message's row in the due index. A zero due time removes it.
 func (ap *entryApplier) reschedule(d *draft, due time.Time) {
-	if due.Equal(d.due) && d.st.exemptEra == d.exemptEra {
+	if due.Equal(d.due) && d.status.exemptEra == d.exemptEra {
 		return
 	}
 	if !d.due.IsZero() {
 		ap.w.Delete(ap.key.Due(d.exemptEra, d.due, d.id))
 	}
 	if !due.IsZero() {
-		ap.w.Insert(ap.key.Due(d.st.exemptEra, due, d.id), nil)
+		ap.w.Insert(ap.key.Due(d.status.exemptEra, due, d.id), nil)
 	}
 }
 
-// closeMessage moves a completed message's history to the closed history, and deletes its other rows except
+// completeMessage moves a completed message's history to the closed history, and deletes its other rows except
 // for retained content.
-func (ap *entryApplier) closeMessage(d *draft) {
-	rows := slices.Grow(ap.closed.rows[:0], int(d.st.records)+len(d.records))
-	for n := range d.st.records {
+func (ap *entryApplier) completeMessage(d *draft) {
+	rows := slices.Grow(ap.closedRecords.rows[:0], int(d.status.recordCount)+len(d.records))
+	for n := range d.status.recordCount {
 		rows = append(rows, ap.recordRow(d.id, n))
 		ap.w.Delete(ap.key.Record(d.id, n))
 	}
-	ap.closed.rows = append(rows, d.records...)
+	ap.closedRecords.rows = append(rows, d.records...)
 	ap.completed = append(ap.completed, d.id)
-	ap.storeClosedHistory(d.id, d.at)
-	ap.shard.countKey(d.st.key, keyUseChange{queued: -1})
-	if d.removed && d.st.bounced {
+	ap.storeCompletedHistory(d.id, d.at)
+	ap.shard.countKey(d.status.key, keyUseChange{queued: -1})
+	if d.removed && d.status.hadUndelivered {
 		ap.dismiss(d.id)
 	}
-	if d.st.keepFailed {
+	if d.status.keepFailed {
 		ap.unindexFailure(d.id)
 	}
 	switch {
-	case d.st.keepFailed && !d.removed:
+	case d.status.keepFailed && !d.removed:
 		ap.retainFailed(d)
-	case d.st.keep:
+	case d.status.retainContent:
 		ap.retainContent(keys.Retained, d)
-	case d.st.bounced && ap.handOverContent(d.id):
-		ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
+	case d.status.hadUndelivered && ap.handOverContent(d.id):
+		ap.shard.countKey(d.status.key, keyUseChange{retained: 1})
 	default:
-		ap.deleteContent(d.id, d.st.parts)
+		ap.deleteContent(d.id, d.status.parts)
 	}
-	d.st.roster.Erase(ap.w, &ap.key)
+	d.status.recipients.DeleteRows(ap.w, &ap.key)
 	ap.reschedule(d, time.Time{})
 	ap.w.Delete(ap.key.ID(keys.Status, d.id))
 }
 
-// storeClosedHistory writes ap.closed as the message's closed history, under completionDay.
-func (ap *entryApplier) storeClosedHistory(id mail.MessageID, at time.Time) {
+// storeCompletedHistory writes ap.closed as the message's closed history, under completionDay.
+func (ap *entryApplier) storeCompletedHistory(id mail.MessageID, at time.Time) {
 	day := completionDay(id, at)
-	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, &ap.closed, describeHistoryRow))
-	clear(ap.closed.rows) // do not retain rows that may be large
+	ap.w.Set(ap.key.Completed(day, id), codec.EncodeWith(&ap.encoder, &ap.closedRecords, describeHistoryRow))
+	clear(ap.closedRecords.rows) // do not retain rows that may be large
 	if i, ok := slices.BinarySearch(ap.shard.days, day); !ok {
 		ap.shard.days = slices.Insert(ap.shard.days, i, day)
 	}
@@ -316,10 +316,10 @@ func (s *messageStatus) due(sum recipientSummary) time.Time {
 
 // counts returns the message's contribution to the shard's counters in the era.
 func (s *messageStatus) counts(sum recipientSummary, era uint32) Counts {
-	c := Counts{Messages: 1, Held: boolToCount(s.held || sum.Held > 0), InFlight: boolToCount(sum.Flying > 0), Content: uint64(s.size)}
+	c := Counts{Messages: 1, Held: boolToCount(s.held || sum.Held > 0), InFlight: boolToCount(sum.InFlight > 0), ContentBytes: uint64(s.size)}
 	if era > 0 && s.exemptEra == era {
-		c.Free = 1
-		c.FreeHeld = c.Held
+		c.Exempt = 1
+		c.ExemptHeld = c.Held
 	}
 	return c
 }

@@ -18,13 +18,13 @@ func Dump(r Reader) string {
 	c := ReadCounts(r)
 	fmt.Fprintf(&b, "time %s\n", formatTime(LastTimestamp(r)))
 	fmt.Fprintf(&b, "messages %d, held %d, in flight %d, content %d, uploads %d\n",
-		c.Messages, c.Held, c.InFlight, c.Content, c.Uploads)
+		c.Messages, c.Held, c.InFlight, c.ContentBytes, c.Uploads)
 	for _, u := range KeysInUse(r) {
 		fmt.Fprintf(&b, "encryption key %s: queued %d, retained %d, uploads %d\n", u.Key, u.Queued, u.Retained, u.Uploads)
 	}
 	if suspension, ok := ReadSuspension(r); ok {
 		fmt.Fprintf(&b, "suspended at %s by %q, backup of %s, free %d, held %d\n",
-			formatTime(suspension.At), suspension.By, formatTime(suspension.Backup), c.Free, c.FreeHeld)
+			formatTime(suspension.At), suspension.By, formatTime(suspension.Backup), c.Exempt, c.ExemptHeld)
 	}
 	for _, row := range DueRows(r, DueRow{}, time.UnixMilli(1<<48-1), 1<<31-1) {
 		fmt.Fprintf(&b, "due %s %s\n", formatTime(row.Due), row.ID)
@@ -36,7 +36,7 @@ func Dump(r Reader) string {
 	})
 	EachUpload(r, func(u Upload) bool {
 		fmt.Fprintf(&b, "upload %s by %s/%d/%d renewed %s\n",
-			u.ID, u.Submitter.Node, u.Submitter.Boot, u.Submitter.Seq, formatTime(u.Renewed))
+			u.ID, u.Submitter.Node, u.Submitter.Boot, u.Submitter.Seq, formatTime(u.RenewedAt))
 		return true
 	})
 	r.Scan([]byte{keys.Content}, []byte{keys.Content + 1}, func(k, v []byte) bool {
@@ -44,11 +44,11 @@ func Dump(r Reader) string {
 		return true
 	})
 	eachRetained(r, time.Time{}, func(k RetainedContent) bool {
-		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
+		fmt.Fprintf(&b, "kept %s since %s, parts %d\n", k.ID, formatTime(k.CompletedAt), k.Parts)
 		return true
 	})
 	EachFailedAfter(r, RetainedContent{}, func(k RetainedContent) bool {
-		fmt.Fprintf(&b, "failed %s since %s, parts %d\n", k.ID, formatTime(k.Ended), k.Parts)
+		fmt.Fprintf(&b, "failed %s since %s, parts %d\n", k.ID, formatTime(k.CompletedAt), k.Parts)
 		return true
 	})
 	EachUndelivered(r, "", func(u Undelivered) bool {
@@ -56,7 +56,7 @@ func Dump(r Reader) string {
 		return true
 	})
 	EachEntry(r, "", func(n Entry) bool {
-		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, formatTime(n.At), formatTime(n.Until), n.By, n.Why)
+		fmt.Fprintf(&b, "note %s=%s at %s until %s by %q: %q\n", n.Key, n.Value, formatTime(n.At), formatTime(n.Until), n.By, n.Reason)
 		return true
 	})
 	r.Scan([]byte{keys.Deduplication}, []byte{keys.Deduplication + 1}, func(k, row []byte) bool {
@@ -85,7 +85,7 @@ func dumpMessage(b *bytes.Buffer, r Reader, id mail.MessageID) {
 	m, _ := Load(r, id)
 	fmt.Fprintf(b, "message %s at %s, size %d, attempts %d", id, formatTime(m.At), m.Accepted.Size, m.Attempts)
 	if m.Held {
-		fmt.Fprintf(b, ", held by %q: %q", m.HeldBy, m.HeldWhy)
+		fmt.Fprintf(b, ", held by %q: %q", m.HeldBy, m.HoldReason)
 	}
 	if m.Suspended {
 		b.WriteString(", suspended")
@@ -115,14 +115,14 @@ func dumpRecipient(b *bytes.Buffer, i int, r *Recipient) {
 	if r.Error != event.ErrorNone || r.Reply.Code != 0 {
 		fmt.Fprintf(b, ", error %d from %q: %s", r.Error, r.Host, r.Reply)
 	}
-	if r.Doubts > 0 {
-		fmt.Fprintf(b, ", doubts %d", r.Doubts)
+	if r.InDoubtCount > 0 {
+		fmt.Fprintf(b, ", doubts %d", r.InDoubtCount)
 	}
-	if r.Warned > 0 {
-		fmt.Fprintf(b, ", warned %d", r.Warned)
+	if r.WarningCount > 0 {
+		fmt.Fprintf(b, ", warned %d", r.WarningCount)
 	}
 	if r.Hold != nil {
-		fmt.Fprintf(b, ", held by %q: %q", r.Hold.By, r.Hold.Why)
+		fmt.Fprintf(b, ", held by %q: %q", r.Hold.By, r.Hold.Reason)
 	}
 	if r.Reroute != nil {
 		fmt.Fprintf(b, ", to %s", strings.Join(r.Reroute.Hosts, " "))

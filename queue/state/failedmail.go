@@ -20,7 +20,7 @@ func firstCompletedFailure() []byte {
 // EachFailedAfter calls f for the messages in the index of failed mail after the given element. The zero value starts
 // at the beginning. Ended is the Unix epoch for a queued message.
 func EachFailedAfter(r Reader, after RetainedContent, f func(RetainedContent) bool) {
-	scanRetained(r, keys.After(new(keys.Buffer).Timed(keys.Failed, after.Ended, after.ID)), []byte{keys.Failed + 1}, f)
+	scanRetained(r, keys.After(new(keys.Buffer).Timed(keys.Failed, after.CompletedAt, after.ID)), []byte{keys.Failed + 1}, f)
 }
 
 // eachCompletedFailure calls f for the completed messages in the index of failed mail, oldest first.
@@ -30,12 +30,12 @@ func eachCompletedFailure(r Reader, f func(RetainedContent) bool) {
 
 // OldestFailed returns the timestamp at which the oldest message in the index of failed mail completed, or the zero
 // time if none has.
-func OldestFailed(r Reader) (ended time.Time) {
+func OldestFailed(r Reader) (completedAt time.Time) {
 	eachCompletedFailure(r, func(k RetainedContent) bool {
-		ended = k.Ended
+		completedAt = k.CompletedAt
 		return false
 	})
-	return ended
+	return completedAt
 }
 
 // A record of more than minMemoized bytes has so many recipients that it must not be decoded for each of their failures.
@@ -68,9 +68,9 @@ func (ap *entryApplier) acceptedOf(d *draft) *event.Accepted {
 
 // indexFailure adds a queued message to the index of failed mail, if one of our own clients sent it.
 func (ap *entryApplier) indexFailure(d *draft) {
-	if !d.st.keepFailed && ap.acceptedOf(d).OwnClient {
-		d.st.keepFailed = true
-		ap.w.Set(ap.key.Timed(keys.Failed, time.Time{}, d.id), d.st.retainedRow())
+	if !d.status.keepFailed && ap.acceptedOf(d).OwnClient {
+		d.status.keepFailed = true
+		ap.w.Set(ap.key.Timed(keys.Failed, time.Time{}, d.id), d.status.retainedRow())
 	}
 }
 
@@ -82,7 +82,7 @@ func (ap *entryApplier) unindexFailure(id mail.MessageID) {
 // retainFailed adds a completed message to the index of failed mail.
 func (ap *entryApplier) retainFailed(d *draft) {
 	ap.retainContent(keys.Failed, d)
-	if !d.st.bounced || d.st.keep {
+	if !d.status.hadUndelivered || d.status.retainContent {
 		return
 	}
 	if u := readUndelivered(ap.r, d.id); u != nil {
@@ -92,7 +92,7 @@ func (ap *entryApplier) retainFailed(d *draft) {
 }
 
 // releaseFailed removes an undelivered message from the index of failed mail, so that an operator who dismisses it
-// deletes its content. A message with Accepted.Keep stays.
+// deletes its content. A message with Accepted.RetainContent stays.
 func (ap *entryApplier) releaseFailed(id mail.MessageID, at time.Time) {
 	u := readUndelivered(ap.r, id)
 	if u == nil || u.SoleHolder {
@@ -103,8 +103,8 @@ func (ap *entryApplier) releaseFailed(id mail.MessageID, at time.Time) {
 		ap.handOverContent(id)
 		return
 	}
-	if d, queued := ap.loadDraft(id, at); queued && d.st.keepFailed && !d.st.keep {
-		d.st.keepFailed = false
+	if d, queued := ap.loadDraft(id, at); queued && d.status.keepFailed && !d.status.retainContent {
+		d.status.keepFailed = false
 		ap.unindexFailure(id)
 		ap.commit(d)
 	}

@@ -87,7 +87,7 @@ func isMalformedFeedback(e event.Event) bool {
 	source := func(s event.FeedbackSource) int { return len(s.Reporter) + len(s.IP) }
 	switch e := e.(type) {
 	case *event.BounceReceived:
-		return len(e.Reply.Enhanced)+len(e.Reply.Text)+len(e.Final)+source(e.Source) > event.MaxFeedbackText
+		return len(e.Reply.Enhanced)+len(e.Reply.Text)+len(e.FinalAddress)+source(e.Source) > event.MaxFeedbackText
 	case *event.ComplaintReceived:
 		return len(e.Type)+source(e.Source) > event.MaxFeedbackText
 	}
@@ -116,8 +116,8 @@ func (ap *entryApplier) applyFeedback(g event.Group, at time.Time) Result {
 
 // storedHistory is the history of a queued or completed message, loaded so that records can be added to it.
 type storedHistory struct {
-	draft *draft
-	open  bool
+	draft    *draft
+	isQueued bool
 	// day is the day under which the history of a completed message is stored.
 	day     uint32
 	rows    [][]byte
@@ -127,12 +127,12 @@ type storedHistory struct {
 // loadHistory returns the history of a message, or false if there is no such message.
 func (ap *entryApplier) loadHistory(id mail.MessageID, at time.Time) (storedHistory, bool) {
 	var h storedHistory
-	h.draft, h.open = ap.loadDraft(id, at)
-	if h.open {
-		h.rows = ap.openRecordRows(h.draft)
-	} else if day, closed, ok := ap.findClosedHistory(id); ok {
+	h.draft, h.isQueued = ap.loadDraft(id, at)
+	if h.isQueued {
+		h.rows = ap.queuedRecordRows(h.draft)
+	} else if day, completedRecords, ok := ap.findCompletedHistory(id); ok {
 		h.day = day
-		h.rows = closed.rows
+		h.rows = completedRecords.rows
 	}
 	for _, row := range h.rows {
 		h.records = append(h.records, decodeRow([]byte(id), row, describeRecord))
@@ -140,10 +140,10 @@ func (ap *entryApplier) loadHistory(id mail.MessageID, at time.Time) (storedHist
 	if len(h.records) == 0 || h.records[0].Event.Kind() != event.KindAccepted {
 		return storedHistory{}, false
 	}
-	if !h.open {
+	if !h.isQueued {
 		h.draft = ap.newDraft(id, at)
-		h.draft.st.records = uint32(len(h.rows))
-		h.draft.st.setApplications(h.records[0].Event.(*event.Accepted))
+		h.draft.status.recordCount = uint32(len(h.rows))
+		h.draft.status.setApplications(h.records[0].Event.(*event.Accepted))
 	}
 	return h, true
 }
@@ -154,17 +154,17 @@ func (ap *entryApplier) appendHistory(h storedHistory, events []event.Event) {
 	for _, e := range events {
 		d.records = append(d.records, ap.encodeRecord(d.at, e))
 	}
-	if h.open {
+	if h.isQueued {
 		ap.commit(d)
 	} else {
-		ap.appendClosedHistory(d, h.day, h.rows)
+		ap.appendCompletedHistory(d, h.day, h.rows)
 	}
 }
 
-// openRecordRows returns the encoded history records of a queued message.
-func (ap *entryApplier) openRecordRows(d *draft) [][]byte {
-	rows := make([][]byte, d.st.records)
-	for n := range d.st.records {
+// queuedRecordRows returns the encoded history records of a queued message.
+func (ap *entryApplier) queuedRecordRows(d *draft) [][]byte {
+	rows := make([][]byte, d.status.recordCount)
+	for n := range d.status.recordCount {
 		rows[n] = ap.recordRow(d.id, n)
 	}
 	return rows
@@ -179,13 +179,13 @@ func (ap *entryApplier) recordRow(id mail.MessageID, n uint32) []byte {
 	return row
 }
 
-// appendClosedHistory adds the draft's records to a closed history that is stored under day. The history moves
+// appendCompletedHistory adds the draft's records to a closed history that is stored under day. The history moves
 // to the current day, so that applications have the full retention period to read the new events.
-func (ap *entryApplier) appendClosedHistory(d *draft, day uint32, rows [][]byte) {
+func (ap *entryApplier) appendCompletedHistory(d *draft, day uint32, rows [][]byte) {
 	ap.indexRecords(d)
-	ap.closed.rows = append(append(ap.closed.rows[:0], rows...), d.records...)
+	ap.closedRecords.rows = append(append(ap.closedRecords.rows[:0], rows...), d.records...)
 	if day != completionDay(d.id, d.at) {
-		ap.w.Delete(ap.key.Closed(day, d.id))
+		ap.w.Delete(ap.key.Completed(day, d.id))
 	}
-	ap.storeClosedHistory(d.id, d.at)
+	ap.storeCompletedHistory(d.id, d.at)
 }

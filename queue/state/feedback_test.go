@@ -21,7 +21,7 @@ func TestFeedbackIsBounded(t *testing.T) {
 		t.Errorf("Accept() does not enforce the limit of %d", maxFeedback)
 	}
 	long := strings.Repeat("x", event.MaxFeedbackText+1)
-	if !isMalformedFeedback(&event.BounceReceived{Final: long}) || !isMalformedFeedback(&event.ComplaintReceived{Type: long}) {
+	if !isMalformedFeedback(&event.BounceReceived{FinalAddress: long}) || !isMalformedFeedback(&event.ComplaintReceived{Type: long}) {
 		t.Error("malformedFeedback() accepts an oversized text")
 	}
 }

@@ -14,8 +14,8 @@ import (
 
 // hasValidPolicyActions reports whether every policy action's recipient indexes are sorted and in range.
 func hasValidPolicyActions(a *event.Accepted) bool {
-	for i := range a.Treatments {
-		list := a.Treatments[i].Recipients
+	for i := range a.PolicyActions {
+		list := a.PolicyActions[i].Recipients
 		if !slices.IsSorted(list) || (len(list) > 0 && int(list[len(list)-1]) >= len(a.Envelope.Recipients)) {
 			return false
 		}
@@ -31,10 +31,10 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 			continue
 		}
 		if len(t.Recipients) == 0 {
-			d.st.roster.All(func(_ uint32, r *Recipient) { r.Phase = Held })
+			d.status.recipients.Each(func(_ uint32, r *Recipient) { r.Phase = Held })
 		}
 		for _, n := range t.Recipients {
-			r, _ := d.st.roster.At(n)
+			r, _ := d.status.recipients.At(n)
 			r.Phase = Held
 		}
 	}
@@ -43,15 +43,15 @@ func (d *draft) applyPolicyHolds(list []event.PolicyAction) {
 // hold applies a Held event to the message or some of its recipients.
 func (d *draft) hold(e *event.Held) Result {
 	if len(e.Recipients) > 0 {
-		hold := &Hold{By: e.By, Why: e.Why}
+		hold := &Hold{By: e.By, Reason: e.Reason}
 		return d.updateRecipients(e.Recipients, canBeHeld, func(_ uint32, r *Recipient) { d.holdRecipient(r, hold) })
 	}
-	if d.st.held || d.st.roster.Summarize().Open == 0 {
+	if d.status.held || d.status.recipients.Summarize().Queued == 0 {
 		return Stale
 	}
-	d.st.held = true
-	d.st.heldBy = e.By
-	d.st.heldReason = e.Why
+	d.status.held = true
+	d.status.heldBy = e.By
+	d.status.heldReason = e.Reason
 	return Applied
 }
 
@@ -63,7 +63,7 @@ func hasOwnHold(r *Recipient) bool { return r.Phase == Held || r.Hold != nil }
 
 // holdRecipient gives a recipient an operator's hold.
 func (d *draft) holdRecipient(r *Recipient, hold *Hold) {
-	d.st.heldSingly = true
+	d.status.hadRecipientHold = true
 	r.Hold = hold
 	if r.Phase == Pending {
 		r.Phase = Held
@@ -87,14 +87,14 @@ func (d *draft) release(e *event.Released) Result {
 		return d.updateRecipients(e.Recipients, hasOwnHold, func(_ uint32, r *Recipient) { releaseRecipient(r) })
 	}
 	result := Stale
-	if d.st.held {
-		d.st.clearHold()
+	if d.status.held {
+		d.status.clearHold()
 		result = Applied
 	}
-	if e.Own || (d.st.roster.Summarize().Held == 0 && !d.st.heldSingly) {
+	if e.KeepRecipientHolds || (d.status.recipients.Summarize().Held == 0 && !d.status.hadRecipientHold) {
 		return result
 	}
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.status.recipients.Each(func(_ uint32, r *Recipient) {
 		if hasOwnHold(r) {
 			releaseRecipient(r)
 			result = Applied
@@ -113,19 +113,19 @@ func (s *messageStatus) clearHold() {
 // distributeHold replaces a hold of the whole message with one for each queued recipient. An imported message stays
 // suspended.
 func (d *draft) distributeHold() {
-	hold := &Hold{By: d.st.heldBy, Why: d.st.heldReason}
+	hold := &Hold{By: d.status.heldBy, Reason: d.status.heldReason}
 	by, imported := parseImportHolder(hold.By)
 	switch {
-	case !d.st.held, imported && by == "":
+	case !d.status.held, imported && by == "":
 		return
 	case imported:
 		hold.By = by
-		d.st.heldBy = importHolder
-		d.st.heldReason = importReason
+		d.status.heldBy = importHolder
+		d.status.heldReason = importReason
 	default:
-		d.st.clearHold()
+		d.status.clearHold()
 	}
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.status.recipients.Each(func(_ uint32, r *Recipient) {
 		if canBeHeld(r) {
 			d.holdRecipient(r, hold)
 		}
@@ -135,13 +135,13 @@ func (d *draft) distributeHold() {
 // matchesHeld reports whether the status still agrees with an earlier value of Message.Held.
 func (s *messageStatus) matchesHeld(held bool) bool {
 	if held && !s.held {
-		return areAllHeld(s.roster.Summarize())
+		return areAllHeld(s.recipients.Summarize())
 	}
 	return held == s.held
 }
 
 // areAllHeld reports whether there are queued recipients and all of them are held.
-func areAllHeld(sum recipientSummary) bool { return sum.Held > 0 && sum.Held == sum.Open }
+func areAllHeld(sum recipientSummary) bool { return sum.Held > 0 && sum.Held == sum.Queued }
 
 // MarkHeldIfAllHeld marks the message as held if all of its queued recipients are.
 func (m *Message) MarkHeldIfAllHeld() {
@@ -153,11 +153,11 @@ func (m *Message) MarkHeldIfAllHeld() {
 		return
 	}
 	m.Held = true
-	m.HeldSingly = true
-	m.HeldWhy = m.HoldReason(uint32(first))
+	m.HeldByRecipientHolds = true
+	m.HoldReason = m.RecipientHoldReason(uint32(first))
 	if hold := m.Recipients[first].Hold; hold != nil {
 		m.HeldBy = hold.By
-		m.HeldWhy = hold.Why
+		m.HoldReason = hold.Reason
 	}
 }
 
@@ -168,31 +168,31 @@ func (m *Message) hasUnheldRecipient() bool {
 
 // IsHeldAsWhole reports whether the message itself has a hold, apart from those of its recipients.
 func (m *Message) IsHeldAsWhole() bool {
-	// Older versions do not send HeldSingly. There, only policy rules hold recipients, and they have no holder.
-	return m.Held && !m.HeldSingly && (m.HeldBy != "" || m.hasUnheldRecipient())
+	// Older versions do not send HeldByRecipientHolds. There, only policy rules hold recipients, and they have no holder.
+	return m.Held && !m.HeldByRecipientHolds && (m.HeldBy != "" || m.hasUnheldRecipient())
 }
 
 // PolicyActions returns the policy actions for recipient n, or for the envelope recipient that it was expanded
 // from, in order.
 func (m *Message) PolicyActions(n uint32) (all []*event.PolicyAction) {
-	if len(m.Accepted.Treatments) == 0 {
+	if len(m.Accepted.PolicyActions) == 0 {
 		return nil
 	}
 	for m.Recipients[n].Parent != 0 {
 		n = m.Recipients[n].Parent - 1
 	}
-	for i := range m.Accepted.Treatments {
-		if t := &m.Accepted.Treatments[i]; t.AppliesTo(n) {
+	for i := range m.Accepted.PolicyActions {
+		if t := &m.Accepted.PolicyActions[i]; t.AppliesTo(n) {
 			all = append(all, t)
 		}
 	}
 	return all
 }
 
-// HoldReason returns the reason why recipient n is in the phase Held.
-func (m *Message) HoldReason(n uint32) string {
+// RecipientHoldReason returns the reason why recipient n is in the phase Held.
+func (m *Message) RecipientHoldReason(n uint32) string {
 	if hold := m.Recipients[n].Hold; hold != nil {
-		return strings.TrimSuffix("held by "+cmp.Or(hold.By, "the relay")+": "+hold.Why, ": ")
+		return strings.TrimSuffix("held by "+cmp.Or(hold.By, "the relay")+": "+hold.Reason, ": ")
 	}
 	rule := ""
 	for _, t := range m.PolicyActions(n) {

@@ -42,7 +42,7 @@ func TestRandomHistories(t *testing.T) {
 			steps = append(steps, st)
 			results = append(results, h.apply(st))
 		}
-		other, verdicts := replay(t, steps, &rowcache.Rows{Most: rapid.IntRange(1, 4096).Draw(t, "most")})
+		other, verdicts := replay(t, steps, &rowcache.Cache{MaxGenerationBytes: rapid.IntRange(1, 4096).Draw(t, "most")})
 		if !h.s.equal(other) {
 			t.Fatalf("two members differ:\n%s\n%s", Dump(h.s), Dump(other))
 		}
@@ -73,7 +73,7 @@ func (h *historian) apply(st step) Result {
 }
 
 // replay applies the steps through a row cache, in entries of random length whose bytes are cleared afterward.
-func replay(t *rapid.T, steps []step, rows *rowcache.Rows) (mapStore, []Result) {
+func replay(t *rapid.T, steps []step, rows *rowcache.Cache) (mapStore, []Result) {
 	s := mapStore{}
 	var results []Result
 	index := uint64(0)
@@ -95,7 +95,7 @@ func replay(t *rapid.T, steps []step, rows *rowcache.Rows) (mapStore, []Result) 
 		if rapid.IntRange(1, 10).Draw(t, "gap") == 1 {
 			index++
 		}
-		remembering := rows.Entry(index, s, s, rapid.Bool().Draw(t, "contents"))
+		remembering := rows.BeginEntry(index, s, s, rapid.Bool().Draw(t, "contents"))
 		results = append(results, Apply(remembering, remembering, index, term, decoded)...)
 		remembering.End()
 		clear(b)
@@ -107,11 +107,11 @@ func replay(t *rapid.T, steps []step, rows *rowcache.Rows) (mapStore, []Result) 
 // cachedStore is a store with a row cache.
 type cachedStore struct {
 	mapStore
-	*rowcache.Rows
+	*rowcache.Cache
 }
 
 // checkMemory compares the row cache with the store.
-func checkMemory(t *rapid.T, s mapStore, rows *rowcache.Rows) {
+func checkMemory(t *rapid.T, s mapStore, rows *rowcache.Cache) {
 	for n := 1; n <= 6; n++ {
 		id := messageOf(n)
 		stored, present := Load(s, id)
@@ -240,7 +240,7 @@ func (h *historian) accepted(id mail.MessageID) *event.Accepted {
 	a := &event.Accepted{ID: id, Submitter: h.submitter(), Due: h.due()}
 	a.Envelope.Recipients = make([]mail.Recipient, rapid.SampledFrom([]int{1, 2, 3, 15, 17, 18, 33}).Draw(h.t, "recipients"))
 	for range rapid.IntRange(0, 3).Draw(h.t, "treatments") {
-		a.Treatments = append(a.Treatments, h.treatment(len(a.Envelope.Recipients)))
+		a.PolicyActions = append(a.PolicyActions, h.treatment(len(a.Envelope.Recipients)))
 	}
 	a.Digest.Sum[0] = byte(rapid.IntRange(1, 2).Draw(h.t, "digest"))
 	if a.Parts = uint32(rapid.IntRange(0, 2).Draw(h.t, "parts")); a.Parts > 0 {
@@ -308,19 +308,19 @@ func (h *historian) event(m *Message) event.Event {
 		&event.Failed{Recipients: list, Attempt: attempt, Error: kind},
 		&event.Expired{Recipients: list, Attempt: attempt, Error: kind},
 		&event.Warned{Recipients: list, Step: number + 1},
-		&event.Expanded{Recipient: list[0], Into: []event.Child{{Recipient: mail.Recipient{Original: "a"}}, {Item: "b"}}},
+		&event.Expanded{Recipient: list[0], Children: []event.Child{{Recipient: mail.Recipient{Original: "a"}}, {Item: "b"}}},
 		&event.Held{By: "op"},
 		&event.Released{By: "op"},
 		&event.Released{By: "op"},
 		&event.Released{By: "op", Recipients: list},
-		&event.Released{By: "relay", Own: true},
+		&event.Released{By: "relay", KeepRecipientHolds: true},
 		&event.Resumed{By: "op"},
 		&event.Retried{By: "op", Due: h.due()},
 		&event.Removed{By: "op"},
 		&event.Bounced{By: "op"},
 		&event.Rerouted{By: "op", Hosts: []string{"h"}},
-		&event.Edited{By: "op", Drop: list, Count: uint32(recipients)},
-		&event.Edited{By: "op", Add: []event.Addition{{Instead: list[0] + 1}, {}}, Count: uint32(recipients)},
+		&event.Edited{By: "op", Drop: list, ExpectedCount: uint32(recipients)},
+		&event.Edited{By: "op", Add: []event.Addition{{Replaces: list[0] + 1}, {}}, ExpectedCount: uint32(recipients)},
 	}
 	return events[rapid.IntRange(0, len(events)-1).Draw(h.t, "event")]
 }

@@ -22,9 +22,9 @@ const (
 // and stays so when it is resumed.
 func ImportHold(by, reason string) *event.Held {
 	if by == "" {
-		return &event.Held{By: importHolder, Why: importReason}
+		return &event.Held{By: importHolder, Reason: importReason}
 	}
-	return &event.Held{By: importHolder + importSeparator + by, Why: reason}
+	return &event.Held{By: importHolder + importSeparator + by, Reason: reason}
 }
 
 // IsImportHold reports whether the event was made by ImportHold.
@@ -61,7 +61,7 @@ func (l *loadedMessage) splitImportHold() {
 	l.Held = by != ""
 	l.HeldBy = by
 	if by == "" {
-		l.HeldWhy = ""
+		l.HoldReason = ""
 	}
 }
 
@@ -79,16 +79,16 @@ func EventsForImported(r Reader, id mail.MessageID, e event.Event) []event.Event
 	switch e := e.(type) {
 	case *event.Held:
 		if by == "" && len(e.Recipients) == 0 {
-			return []event.Event{&event.Released{By: e.By, Own: true}, ImportHold(e.By, e.Why)}
+			return []event.Event{&event.Released{By: e.By, KeepRecipientHolds: true}, ImportHold(e.By, e.Reason)}
 		}
 	case *event.Released:
 		if len(e.Recipients) == 0 {
 			return []event.Event{e, ImportHold("", "")}
 		}
 	case *event.Resumed:
-		events := []event.Event{&event.Released{By: e.By, Why: e.Why, Own: true}}
+		events := []event.Event{&event.Released{By: e.By, Reason: e.Reason, KeepRecipientHolds: true}}
 		if by != "" {
-			events = append(events, &event.Held{By: by, Why: st.heldReason})
+			events = append(events, &event.Held{By: by, Reason: st.heldReason})
 		}
 		if s.suspends(st.exemptEra) {
 			events = append(events, e)

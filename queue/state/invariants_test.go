@@ -29,7 +29,7 @@ func checkInvariants(t failer, s mapStore) {
 		m, _ := Load(s, id)
 		checkMessage(t, s, id, m)
 		c.Messages++
-		c.Content += uint64(m.Accepted.Size)
+		c.ContentBytes += uint64(m.Accepted.Size)
 		owners[id] = max(m.Accepted.Parts, 1)
 		var earliest time.Time
 		inFlight, anyHeld := uint64(0), m.Held // some: the message or a recipient is held
@@ -49,9 +49,9 @@ func checkInvariants(t failer, s mapStore) {
 		c.InFlight += inFlight
 		st, _ := readRow(s, keys.IDKey(keys.Status, id), describeStatus)
 		if free := readShard(s).era; free > 0 && st.exemptEra == free {
-			c.Free++
+			c.Exempt++
 			if anyHeld {
-				c.FreeHeld++
+				c.ExemptHeld++
 			}
 		}
 		if m.Suspended {
@@ -138,8 +138,8 @@ func checkMessage(t failer, s mapStore, id mail.MessageID, m *Message) {
 		t.Fatalf("the Accepted of %s carries its content", id)
 	}
 	st, _ := readRow(s, keys.IDKey(keys.Status, id), describeStatus)
-	if h, ok := History(s, id); !ok || len(h) != int(st.records) {
-		t.Fatalf("%s has %d records, want %d", id, len(h), st.records)
+	if h, ok := History(s, id); !ok || len(h) != int(st.recordCount) {
+		t.Fatalf("%s has %d records, want %d", id, len(h), st.recordCount)
 	}
 }
 
@@ -168,7 +168,7 @@ func checkContent(t failer, s mapStore, owners map[mail.MessageID]uint32) {
 			if _, ok := s.Get(keys.IDKey(keys.Status, id)); !ok {
 				t.Fatalf("row %q belongs to no queued message", k)
 			}
-		case keys.Closed:
+		case keys.Completed:
 			if _, ok := s.Get(keys.IDKey(keys.Status, mail.MessageID(k[5:]))); ok {
 				t.Fatalf("%q is both queued and completed", k)
 			}

@@ -28,12 +28,12 @@ func (s *shardRow) budgetedTable(retention time.Duration) dedupTable {
 
 // findIdempotencyKey returns the newest row for an idempotency key, and its generation. A key that was reused
 // after it had expired can be in both tables.
-func (s *shardRow) findIdempotencyKey(r Reader, b *keys.Buffer, key event.DedupKey) (row dedupRow, in byte, ok bool) {
-	row, in, ok = dedupTable{generations: &s.idempotencyKeys, first: firstIdempotencyTable}.find(r, b, key)
-	if own, ownIn, found := s.budgetedTable(0).find(r, b, key); found && (!ok || own.at.After(row.at)) {
-		return own, ownIn, true
+func (s *shardRow) findIdempotencyKey(r Reader, b *keys.Buffer, key event.DedupKey) (row dedupRow, generation byte, ok bool) {
+	row, generation, ok = dedupTable{generations: &s.idempotencyKeys, firstGeneration: firstIdempotencyTable}.find(r, b, key)
+	if budgetedRow, budgetedGeneration, found := s.budgetedTable(0).find(r, b, key); found && (!ok || budgetedRow.at.After(row.at)) {
+		return budgetedRow, budgetedGeneration, true
 	}
-	return row, in, ok
+	return row, generation, ok
 }
 
 // chargedRow counts the idempotency keys of an application in one generation.
@@ -51,7 +51,7 @@ func describeChargedRow(f *codec.Fields, c *chargedRow) {
 // chargeKey charges an application for a key in the younger generation of t. It reports false if the
 // application's budget is used up.
 func (ap *entryApplier) chargeKey(t dedupTable, application string, at time.Time) bool {
-	if ap.rotate(t, at) {
+	if ap.rotateGenerations(t, at) {
 		ap.w.DeleteRange(keys.ChargedKey(t.current, 0), keys.ChargedKey(t.current+1, 0))
 	}
 	key := keys.ChargedKey(t.current, applicationHash(application))
@@ -63,7 +63,7 @@ func (ap *entryApplier) chargeKey(t dedupTable, application string, at time.Time
 	if row.keys*KeyCost > KeyBudget {
 		return false
 	}
-	ap.w.Set(key, codec.Put(&ap.out, &row, describeChargedRow))
+	ap.w.Set(key, codec.EncodeWith(&ap.encoder, &row, describeChargedRow))
 	return true
 }
 

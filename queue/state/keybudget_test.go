@@ -20,11 +20,11 @@ func TestApplicationCannotEvictKeysOfAnother(t *testing.T) {
 		now = now.Add(time.Second)
 		a := &event.Accepted{
 			ID: mail.NewMessageID(now, 1, [5]byte{}), Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 1)},
-			Application: event.Application{Name: application, Known: retention, Budgeted: true},
+			Application: event.Application{Name: application, KeyRetention: retention, Budgeted: true},
 		}
-		copy(a.Key[:], key)
-		if got := f.apply(now, a.ID, a); got != want || (FindByDeduplicationKey(f.s, a.Key) == a.ID) != (want == Applied) {
-			t.Fatalf("key %q of %s: %s, first message %q, want %s", key, application, got, FindByDeduplicationKey(f.s, a.Key), want)
+		copy(a.DedupKey[:], key)
+		if got := f.apply(now, a.ID, a); got != want || (FindByDeduplicationKey(f.s, a.DedupKey) == a.ID) != (want == Applied) {
+			t.Fatalf("key %q of %s: %s, first message %q, want %s", key, application, got, FindByDeduplicationKey(f.s, a.DedupKey), want)
 		}
 	}
 	f.accept(now, "shop", "before upgrade")
@@ -35,7 +35,7 @@ func TestApplicationCannotEvictKeysOfAnother(t *testing.T) {
 		send("news", key, Applied)
 		send("news", key, Resubmitted)
 		row := readShard(f.s)
-		row.idempotencyKeys.keys = maxIdempotencyKeys
+		row.idempotencyKeys.keyCount = maxIdempotencyKeys
 		f.s.Set(keys.ShardKey(), codec.Append(nil, &row, describeShard))
 	}
 	if got, want := ChargedKeys(f.s), (map[string]uint64{"shop": 1, "news": KeyBudget / KeyCost}); !maps.Equal(got, want) {

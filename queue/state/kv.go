@@ -24,13 +24,13 @@ type Entry struct {
 	// At is when it was written. Until is when it expires; zero means never.
 	At    time.Time `json:"At"`
 	Until time.Time `json:"Until"`
-	// By and Why are the operator and the reason, if an operator wrote it.
-	By  string `json:"By"`
-	Why string `json:"Why"`
+	// By and Reason are the operator and the reason, if an operator wrote it.
+	By     string `json:"By"`
+	Reason string `json:"Why"`
 }
 
-// Expired reports whether the entry has expired.
-func (n *Entry) Expired(now time.Time) bool { return !n.Until.IsZero() && !now.Before(n.Until) }
+// IsExpired reports whether the entry has expired.
+func (n *Entry) IsExpired(now time.Time) bool { return !n.Until.IsZero() && !now.Before(n.Until) }
 
 // describeEntry encodes or decodes a Note, without its key.
 func describeEntry(f *codec.Fields, n *Entry) {
@@ -38,7 +38,7 @@ func describeEntry(f *codec.Fields, n *Entry) {
 	f.Time(2, &n.At)
 	f.Time(3, &n.Until)
 	codec.String(f, 4, &n.By)
-	codec.String(f, 5, &n.Why)
+	codec.String(f, 5, &n.Reason)
 }
 
 // entryTotals is the row that holds the number and total size of the shared entries.
@@ -68,18 +68,18 @@ func (s *entryTotals) subtract(n *Entry) {
 }
 
 // size returns the bytes that the entry counts toward maxEntryBytes.
-func (n *Entry) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.By) + len(n.Why)) }
+func (n *Entry) size() uint64 { return uint64(len(n.Key) + len(n.Value) + len(n.By) + len(n.Reason)) }
 
-// applyNote applies a Noted or Unnoted event. An operator's change is also recorded as a closed history under
+// applyEntryChange applies a Decoded or Unnoted event. An operator's change is also recorded as a closed history under
 // id.
-func (ap *entryApplier) applyNote(id mail.MessageID, e event.Event, at time.Time) Result {
-	if _, known := ap.lookupID(id); known {
+func (ap *entryApplier) applyEntryChange(id mail.MessageID, e event.Event, at time.Time) Result {
+	if _, found := ap.lookupID(id); found {
 		return Conflict
 	}
 	result, byOperator := applyEntryEvent(ap.r, ap.w, e, at)
 	if byOperator && result == Applied {
-		ap.closed.rows = append(ap.closed.rows[:0], ap.encodeRecord(at, e))
-		ap.storeClosedHistory(id, at)
+		ap.closedRecords.rows = append(ap.closedRecords.rows[:0], ap.encodeRecord(at, e))
+		ap.storeCompletedHistory(id, at)
 	}
 	return result
 }
@@ -89,11 +89,11 @@ func applyEntryEvent(r Reader, w Writer, e event.Event, at time.Time) (result Re
 	switch e := e.(type) {
 	case *event.EntrySet:
 		if e.Replaces != "" {
-			if old, _ := LoadEntry(r, e.Key); old.Value != e.Replaces || !old.At.Equal(e.Written) {
+			if old, _ := LoadEntry(r, e.Key); old.Value != e.Replaces || !old.At.Equal(e.OriginalTime) {
 				return Stale, false
 			}
 		}
-		return putEntry(r, w, Entry{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Why: e.Why}, e.Budget), e.By != ""
+		return putEntry(r, w, Entry{Key: e.Key, Value: e.Value, At: e.WrittenAt(at), Until: e.Until, By: e.By, Reason: e.Reason}, e.Budget), e.By != ""
 	case *event.EntryDeleted:
 		return deleteEntry(r, w, e, at), e.By != ""
 	}
@@ -102,8 +102,8 @@ func applyEntryEvent(r Reader, w Writer, e event.Event, at time.Time) (result Re
 
 // putEntry stores a shared entry. It returns Full if that would exceed a limit.
 func putEntry(r Reader, w Writer, n Entry, mode event.Budget) Result {
-	long := len(n.Key) > event.MaxEntryKeyBytes || len(n.Value) > event.MaxEntryValueBytes || len(n.By)+len(n.Why) > event.MaxEntryValueBytes
-	if n.Key == "" || long {
+	tooLong := len(n.Key) > event.MaxEntryKeyBytes || len(n.Value) > event.MaxEntryValueBytes || len(n.By)+len(n.Reason) > event.MaxEntryValueBytes
+	if n.Key == "" || tooLong {
 		return Malformed
 	}
 	s := readEntryTotals(r)
@@ -131,7 +131,7 @@ func deleteEntry(r Reader, w Writer, e *event.EntryDeleted, at time.Time) Result
 	switch {
 	case e.Key == "":
 		return Malformed
-	case !ok, !e.Until.IsZero() && (!n.Until.Equal(e.Until) || !n.Expired(at)):
+	case !ok, !e.Until.IsZero() && (!n.Until.Equal(e.Until) || !n.IsExpired(at)):
 		return Stale
 	}
 	s := readEntryTotals(r)
@@ -164,7 +164,7 @@ func EachEntry(r Reader, prefix string, f func(Entry) bool) {
 	if prefix == "" {
 		lo = keys.After(lo)
 	}
-	r.Scan(lo, []byte{keys.Note + 1}, func(k, row []byte) bool {
+	r.Scan(lo, []byte{keys.Entry + 1}, func(k, row []byte) bool {
 		if len(k) < len(lo) || string(k[1:1+len(prefix)]) != prefix {
 			return false
 		}
@@ -196,7 +196,7 @@ func readEntryTotals(r Reader) entryTotals {
 }
 
 // entryKey returns the storage key of a shared entry. The empty name is the row of totals.
-func entryKey(name string) []byte { return append([]byte{keys.Note}, name...) }
+func entryKey(name string) []byte { return append([]byte{keys.Entry}, name...) }
 
 // parseEntry decodes the row of a shared entry.
 func parseEntry(k, row []byte) Entry {

@@ -48,7 +48,7 @@ func TestNotesAreLimited(t *testing.T) {
 		t.Errorf("%d entries fit, want %d", n, MaxEntries)
 	}
 	for _, e := range []*event.EntrySet{
-		{}, {Key: strings.Repeat("k", event.MaxEntryKeyBytes+1)}, {Key: "k", Value: large + "x"}, {Key: "k", Why: large + "x"},
+		{}, {Key: strings.Repeat("k", event.MaxEntryKeyBytes+1)}, {Key: "k", Value: large + "x"}, {Key: "k", Reason: large + "x"},
 	} {
 		if r := apply(e); r != Malformed {
 			t.Errorf("applying the invalid entry %.20s = %s, want Malformed", e.Key, r)

@@ -15,14 +15,14 @@ import (
 // overridesRemoval reports whether e is a delivery that counts despite a removal.
 func overridesRemoval(e event.Event) bool {
 	delivered, ok := e.(*event.Delivered)
-	return ok && delivered.Prevails
+	return ok && delivered.OverridesRemoval
 }
 
 // interruptedRecipients returns the recipients that an operator has removed or bounced although the given attempt has claimed
 // them, and has no conclusive outcome for them. The values are their phases.
 func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
 	phases := map[uint32]Phase{}
-	forget := func(list []uint32, applies bool) {
+	clearPhases := func(list []uint32, applies bool) {
 		for _, n := range list {
 			if applies {
 				delete(phases, n)
@@ -46,19 +46,19 @@ func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
 				}
 			}
 		case *event.Delivered:
-			forget(e.Recipients, true)
+			clearPhases(e.Recipients, true)
 		case *event.Failed:
-			forget(e.Recipients, true)
+			clearPhases(e.Recipients, true)
 		case *event.Expired:
-			forget(e.Recipients, true)
+			clearPhases(e.Recipients, true)
 		case *event.Expanded:
 			delete(phases, e.Recipient)
 		case *event.Deferred:
-			forget(e.Recipients, e.Attempt.Number == number)
+			clearPhases(e.Recipients, e.Attempt.Number == number)
 		case *event.Returned:
-			forget(e.Recipients, e.Number == number)
+			clearPhases(e.Recipients, e.Number == number)
 		case *event.Removed:
-			if !e.Recalled { // a withdrawn message is not counted, and gets a Doubted of its own
+			if !e.Withdrawn { // a withdrawn message is not counted, and gets a Doubted of its own
 				stop(nil, Removed)
 			}
 		case *event.Bounced:
@@ -68,7 +68,7 @@ func interruptedRecipients(history []Record, number uint32) map[uint32]Phase {
 				stop(e.Drop, Removed)
 			}
 			for i := range e.Add {
-				forget([]uint32{e.Add[i].Instead - 1}, e.Add[i].Instead > 0)
+				clearPhases([]uint32{e.Add[i].Replaces - 1}, e.Add[i].Replaces > 0)
 			}
 		}
 	}
@@ -117,8 +117,8 @@ func (ap *entryApplier) applyLateDeliveries(g event.Group, at time.Time) Result 
 		for _, n := range e.Recipients {
 			if phase, ok := stopped[n]; ok && int(n) < len(copies) {
 				delete(stopped, n)
-				d.uncount(n, &Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
-				d.count(Change{Recipient: n, Copy: copies[n], Host: e.Attempt.Host, Delivered: 1})
+				d.retractOutcome(n, &Recipient{Recipient: mail.Recipient{Copy: copies[n]}, Phase: phase, Host: hosts[n]})
+				d.addChange(Change{Recipient: n, Copy: copies[n], Host: e.Attempt.Host, Delivered: 1})
 				late = append(late, e)
 			}
 		}
@@ -134,7 +134,7 @@ func (ap *entryApplier) applyLateDeliveries(g event.Group, at time.Time) Result 
 	for _, report := range drafts {
 		ap.commit(report)
 	}
-	d.st.totals = ap.recoverTotalsLink(h.records[0].Event.(*event.Accepted), h.records[0].At)
+	d.status.totals = ap.recoverTotalsLink(h.records[0].Event.(*event.Accepted), h.records[0].At)
 	ap.updateTotals(d)
 	ap.appendHistory(h, slices.Compact(late))
 	return Applied
@@ -149,8 +149,8 @@ func blindCopyFlags(history []Record) (marks []bool) {
 				marks = append(marks, e.Envelope.Recipients[i].Copy)
 			}
 		case *event.Expanded:
-			for i := range e.Into {
-				marks = append(marks, e.Into[i].Copy)
+			for i := range e.Children {
+				marks = append(marks, e.Children[i].Copy)
 			}
 		case *event.Edited:
 			for i := range e.Add {

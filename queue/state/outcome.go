@@ -18,7 +18,7 @@ func (d *draft) apply(e event.Event) Result {
 	case *event.Delivered:
 		return d.deliver(e)
 	case *event.Deferred:
-		return d.postpone(e)
+		return d.deferRecipients(e)
 	case *event.Failed:
 		return d.failRecipients(e.Recipients, Failed, e.Attempt, e.Error)
 	case *event.Expired:
@@ -34,10 +34,10 @@ func (d *draft) apply(e event.Event) Result {
 	case *event.Retried:
 		return d.retry(e)
 	case *event.Removed:
-		if e.Recalled {
+		if e.Withdrawn {
 			return d.withdraw()
 		}
-		return d.closeAll(Removed)
+		return d.completeAll(Removed)
 	case *event.Bounced:
 		return d.bounce(e)
 	case *event.Resumed:
@@ -58,7 +58,7 @@ func (d *draft) updateRecipients(list []uint32, applies func(*Recipient) bool, c
 	}
 	result := Stale
 	for _, n := range list {
-		r, ok := d.st.roster.At(n)
+		r, ok := d.status.recipients.At(n)
 		if !ok {
 			return Malformed
 		}
@@ -86,11 +86,11 @@ func (d *draft) claim(e *event.Claimed) Result {
 	if len(e.Recipients) == 0 {
 		return Malformed
 	}
-	if d.st.held || d.f.shard.suspends(d.st.exemptEra) || e.Number != d.st.attempts+1 {
+	if d.status.held || d.applier.shard.suspends(d.status.exemptEra) || e.Number != d.status.attempts+1 {
 		return Stale
 	}
 	for _, n := range e.Recipients {
-		r, ok := d.st.roster.At(n)
+		r, ok := d.status.recipients.At(n)
 		if !ok {
 			return Malformed
 		}
@@ -101,7 +101,7 @@ func (d *draft) claim(e *event.Claimed) Result {
 		r.Attempt = e.Number
 		r.Due = time.Time{}
 	}
-	d.st.attempts = e.Number
+	d.status.attempts = e.Number
 	d.claims = append(d.claims, e)
 	return Applied
 }
@@ -122,12 +122,12 @@ func (d *draft) markInDoubt(e *event.InDoubt) Result {
 	}
 	result := d.updateRecipients(e.Recipients, inAttemptPredicate(e.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
-		r.Doubts++
+		r.InDoubtCount++
 	})
-	if result == Applied && e.Hold && !d.st.held {
-		d.st.held = true
-		d.st.heldBy = ""
-		d.st.heldReason = "in doubt"
+	if result == Applied && e.Hold && !d.status.held {
+		d.status.held = true
+		d.status.heldBy = ""
+		d.status.heldReason = "in doubt"
 	}
 	return result
 }
@@ -136,22 +136,22 @@ func (d *draft) markInDoubt(e *event.InDoubt) Result {
 // accepted is delivered even if another attempt is in progress (PROTOCOL 16).
 func (d *draft) deliver(e *event.Delivered) Result {
 	number := e.Attempt.Number
-	if number == 0 || number > d.st.attempts {
+	if number == 0 || number > d.status.attempts {
 		return Malformed
 	}
 	claimed := func(r *Recipient) bool {
 		stopped := r.Phase == Removed || r.Phase == Bounced
-		return number <= r.Attempt && (r.Phase.IsQueued() || (stopped && e.Prevails))
+		return number <= r.Attempt && (r.Phase.IsQueued() || (stopped && e.OverridesRemoval))
 	}
 	return d.updateRecipients(e.Recipients, claimed, func(n uint32, r *Recipient) {
-		d.uncount(n, r)
+		d.retractOutcome(n, r)
 		r.RecordAttempt(e.Attempt, event.ErrorNone)
 		d.complete(n, r, Delivered)
 	})
 }
 
-// postpone applies a Deferred event. If it has no error, the retry schedule does not advance.
-func (d *draft) postpone(e *event.Deferred) Result {
+// deferRecipients applies a Deferred event. If it has no error, the retry schedule does not advance.
+func (d *draft) deferRecipients(e *event.Deferred) Result {
 	return d.updateRecipients(e.Recipients, inAttemptPredicate(e.Attempt.Number), func(_ uint32, r *Recipient) {
 		r.Requeue(timeOrDefault(e.Due, d.at))
 		if e.Error == event.ErrorNone {
@@ -174,31 +174,31 @@ func (d *draft) failRecipients(list []uint32, phase Phase, a event.Attempt, kind
 
 // warn records a delay warning for the queued recipients that have had the previous one.
 func (d *draft) warn(e *event.Warned) Result {
-	next := func(r *Recipient) bool { return r.Phase.IsQueued() && r.Warned+1 == e.Step }
-	return d.updateRecipients(e.Recipients, next, func(_ uint32, r *Recipient) { r.Warned = e.Step })
+	next := func(r *Recipient) bool { return r.Phase.IsQueued() && r.WarningCount+1 == e.Step }
+	return d.updateRecipients(e.Recipients, next, func(_ uint32, r *Recipient) { r.WarningCount = e.Step })
 }
 
 // expand adds the recipients that a pending recipient expands to, and completes it unless more follow.
 func (d *draft) expand(e *event.Expanded) Result {
-	r, ok := d.st.roster.At(e.Recipient)
+	r, ok := d.status.recipients.At(e.Recipient)
 	switch {
-	case !ok, e.Nobody != (len(e.Into) == 0), e.Nobody && e.More:
+	case !ok, e.IntentionallyEmpty != (len(e.Children) == 0), e.IntentionallyEmpty && e.More:
 		return Malformed
-	case r.Phase != Pending, e.Count != 0 && e.Count != d.st.roster.Count():
+	case r.Phase != Pending, e.ExpectedCount != 0 && e.ExpectedCount != d.status.recipients.Count():
 		return Stale
 	}
 	r.Expansion = &Expansion{Router: e.Router, Handling: e.Handling}
 	if !e.More {
 		d.complete(e.Recipient, r, Expanded)
 	}
-	if e.Nobody { // nothing replaces the recipient, so it counts as removed
-		d.count(Change{Recipient: e.Recipient, Copy: r.Copy, Accepted: 1, Removed: 1})
+	if e.IntentionallyEmpty { // nothing replaces the recipient, so it counts as removed
+		d.addChange(Change{Recipient: e.Recipient, Copy: r.Copy, Accepted: 1, Removed: 1})
 	}
 	reroute := r.Reroute // adding recipients invalidates r
-	for _, into := range e.Into {
+	for _, child := range e.Children {
 		d.addRecipient(Recipient{
-			Recipient: into.Recipient, Due: d.at, Reroute: reroute,
-			Origin: Origin{Parent: e.Recipient + 1, Item: into.Item, Apart: into.Apart},
+			Recipient: child.Recipient, Due: d.at, Reroute: reroute,
+			Origin: Origin{Parent: e.Recipient + 1, Item: child.Item, SkipHandling: child.SkipHandling},
 		})
 	}
 	return Applied
@@ -209,11 +209,11 @@ func (d *draft) edit(e *event.Edited) Result {
 	switch {
 	case len(e.Drop)+len(e.Add) == 0:
 		return Malformed
-	case e.Count != d.st.roster.Count():
+	case e.ExpectedCount != d.status.recipients.Count():
 		return Stale
 	}
 	for _, n := range e.Drop {
-		r, ok := d.st.roster.At(n)
+		r, ok := d.status.recipients.At(n)
 		switch {
 		case !ok:
 			return Malformed
@@ -225,23 +225,23 @@ func (d *draft) edit(e *event.Edited) Result {
 	var added Recipient // replacements inherit the hold and the route of the recipient that they replace
 	for i := range e.Add {
 		a := &e.Add[i]
-		if a.Instead == 0 {
+		if a.Replaces == 0 {
 			added = Recipient{}
 		}
-		if again := i > 0 && e.Add[i-1].Instead == a.Instead; a.Instead > 0 && !again {
-			r, ok := d.st.roster.At(a.Instead - 1)
+		if repeated := i > 0 && e.Add[i-1].Replaces == a.Replaces; a.Replaces > 0 && !repeated {
+			r, ok := d.status.recipients.At(a.Replaces - 1)
 			switch {
-			case !ok || a.Instead > e.Count:
+			case !ok || a.Replaces > e.ExpectedCount:
 				return Malformed
 			case r.Phase != Pending && r.Phase != Held:
 				return Stale
 			}
 			added = Recipient{Phase: r.Phase, Hold: r.Hold, Reroute: r.Reroute}
-			d.complete(a.Instead-1, r, Expanded)
+			d.complete(a.Replaces-1, r, Expanded)
 		}
 		added.Recipient = a.Recipient
 		added.Due = d.at
-		added.Parent = a.Instead
+		added.Parent = a.Replaces
 		d.addRecipient(added)
 	}
 	return Applied
@@ -249,10 +249,10 @@ func (d *draft) edit(e *event.Edited) Result {
 
 // resume exempts the message from the shard's current suspension.
 func (d *draft) resume() Result {
-	if !d.f.shard.suspends(d.st.exemptEra) {
+	if !d.applier.shard.suspends(d.status.exemptEra) {
 		return Stale
 	}
-	d.st.exemptEra = d.f.shard.era
+	d.status.exemptEra = d.applier.shard.era
 	return Applied
 }
 
@@ -262,7 +262,7 @@ func (d *draft) retry(e *event.Retried) Result {
 		return d.updateRecipients(e.Recipients, inAttemptPredicate(0), func(_ uint32, r *Recipient) { r.Due = timeOrDefault(e.Due, d.at) })
 	}
 	result := Stale
-	d.st.roster.All(func(_ uint32, r *Recipient) {
+	d.status.recipients.Each(func(_ uint32, r *Recipient) {
 		if r.Phase == Pending {
 			r.Due = timeOrDefault(e.Due, d.at)
 			result = Applied
@@ -277,17 +277,17 @@ func isQueued(r *Recipient) bool { return r.Phase.IsQueued() }
 // bounce applies a Bounced event to the message or some of its recipients.
 func (d *draft) bounce(e *event.Bounced) Result {
 	if len(e.Recipients) == 0 {
-		return d.closeAll(Bounced)
+		return d.completeAll(Bounced)
 	}
 	return d.updateRecipients(e.Recipients, isQueued, func(n uint32, r *Recipient) { d.complete(n, r, Bounced) })
 }
 
-// closeAll completes all queued recipients as Removed or Bounced.
-func (d *draft) closeAll(phase Phase) Result {
-	d.st.keep = d.st.keep && phase != Removed
+// completeAll completes all queued recipients as Removed or Bounced.
+func (d *draft) completeAll(phase Phase) Result {
+	d.status.retainContent = d.status.retainContent && phase != Removed
 	d.removed = phase == Removed
 	result := Stale
-	d.st.roster.All(func(n uint32, r *Recipient) {
+	d.status.recipients.Each(func(n uint32, r *Recipient) {
 		if r.Phase.IsQueued() {
 			d.complete(n, r, phase)
 			result = Applied

@@ -26,7 +26,7 @@ func LoadProgress(r Reader, id mail.MessageID, n uint32) (Progress, bool) {
 	if !ok {
 		return Progress{}, false
 	}
-	stored, ok := st.roster.At(n)
+	stored, ok := st.recipients.At(n)
 	if !ok {
 		return Progress{}, false
 	}
@@ -44,7 +44,7 @@ func LoadProgress(r Reader, id mail.MessageID, n uint32) (Progress, bool) {
 // isHeld returns the value of Message.Held.
 func (s *messageStatus) isHeld() bool {
 	by, imported := parseImportHolder(s.heldBy)
-	return (s.held && (!imported || by != "")) || areAllHeld(s.roster.Summarize())
+	return (s.held && (!imported || by != "")) || areAllHeld(s.recipients.Summarize())
 }
 
 // IsBeingTried reports whether a message that is not held has a recipient that is in flight, or due at now.
@@ -53,8 +53,8 @@ func IsBeingTried(r Reader, id mail.MessageID, now time.Time) bool {
 	if !ok || st.isHeld() {
 		return false
 	}
-	sum := st.roster.Summarize()
-	return sum.Flying > 0 || (!sum.Due.IsZero() && !TimelineOf(r).dueWall(sum.Due).After(now))
+	sum := st.recipients.Summarize()
+	return sum.InFlight > 0 || (!sum.Due.IsZero() && !TimelineOf(r).dueToWall(sum.Due).After(now))
 }
 
 // Acceptance returns the Accepted event of a queued or completed message, and its time.
@@ -62,15 +62,15 @@ func Acceptance(r Reader, id mail.MessageID) (*event.Accepted, time.Time, bool) 
 	key := keys.IDKey(keys.Message, id)
 	row := readRows(r, key)[0]
 	if row == nil {
-		closed, ok := readCompletedHistory(r, id)
+		completedRecords, ok := readCompletedHistory(r, id)
 		if !ok {
 			return nil, time.Time{}, false
 		}
-		row = closed.rows[0]
+		row = completedRecords.rows[0]
 	}
 	record := decodeRow(key, row, describeRecord)
 	a, ok := record.Event.(*event.Accepted)
-	return a, TimelineOf(r).Wall(record.At), ok
+	return a, TimelineOf(r).ToWall(record.At), ok
 }
 
 // readCompletedHistory returns the encoded records of a completed message.
@@ -80,8 +80,8 @@ func readCompletedHistory(r Reader, id mail.MessageID) (*historyRow, bool) {
 		days = append(slices.Clone(days[first:]), days[:first]...)
 	}
 	for _, day := range days {
-		if closed, ok := readRow(r, keys.ClosedKey(day, id), describeHistoryRow); ok {
-			return closed, true
+		if completedRecords, ok := readRow(r, keys.CompletedKey(day, id), describeHistoryRow); ok {
+			return completedRecords, true
 		}
 	}
 	return nil, false

@@ -15,18 +15,18 @@ import (
 
 // RowCache is an optional interface of a Reader that caches rows. It is safe for concurrent use.
 type RowCache interface {
-	// Recall returns a consistent set of rows, with nil for those that do not exist. ok is false unless it can
+	// GetCached returns a consistent set of rows, with nil for those that do not exist. ok is false unless it can
 	// supply all of them. The rows must not be modified.
-	Recall(keys ...[]byte) (rows [][]byte, ok bool)
-	// Note caches the decoded form of a row for as long as the row is cached. Noted returns it, or nil.
-	Note(key, row []byte, decoded any)
-	Noted(key, row []byte) any
+	GetCached(keys ...[]byte) (rows [][]byte, ok bool)
+	// SetDecoded caches the decoded form of a row for as long as the row is cached. Decoded returns it, or nil.
+	SetDecoded(key, row []byte, decoded any)
+	Decoded(key, row []byte) any
 }
 
 // readRows returns the rows for the keys, from the cache if possible. Missing rows are nil.
 func readRows(r Reader, keys ...[]byte) [][]byte {
 	if c, ok := r.(RowCache); ok {
-		if rows, ok := c.Recall(keys...); ok {
+		if rows, ok := c.GetCached(keys...); ok {
 			return rows
 		}
 	}
@@ -58,21 +58,21 @@ func load(r Reader, id mail.MessageID) (*Message, bool) {
 		return nil, false
 	}
 	s := decodeShard(r, rows[2])
-	memory, cached := r.(RowCache)
+	cache, cached := r.(RowCache)
 	if cached {
-		if known, ok := memory.Noted(key, rows[0]).(*loadedMessage); ok {
-			return known.clone().message(s), true
+		if decoded, ok := cache.Decoded(key, rows[0]).(*loadedMessage); ok {
+			return decoded.clone().message(s), true
 		}
 	}
 	st := decodeRow(key, rows[0], describeStatus)
-	if cached && st.roster.Chunked() { // the other rows must come from the same snapshot
+	if cached && st.recipients.IsChunked() { // the other rows must come from the same snapshot
 		return load(struct{ Reader }{r}, id)
 	}
 	l := assembleMessage(r, id, &st, rows[1])
 	if !cached {
 		return l.message(s), true
 	}
-	memory.Note(key, rows[0], l)
+	cache.SetDecoded(key, rows[0], l)
 	return l.clone().message(s), true
 }
 
@@ -98,7 +98,7 @@ func (l *loadedMessage) message(s *shardRow) *Message {
 // assembleMessage builds a message from its status and its encoded Accepted record.
 func assembleMessage(r Reader, id mail.MessageID, st *messageStatus, record []byte) *loadedMessage {
 	accepted := decodeAccepted(id, record)
-	st.roster.Bind(id, rowSource{Rows: r, In: new(codec.Fields)})
+	st.recipients.Bind(id, rowSource{Rows: r, Decoder: new(codec.Fields)})
 	return assemblePart(st, &accepted, 0, math.MaxUint32)
 }
 
@@ -113,8 +113,8 @@ func decodeAccepted(id mail.MessageID, record []byte) Record {
 // assemblePart builds a message that has up to limit of its recipients, starting at first. The roster must be bound.
 func assemblePart(st *messageStatus, accepted *Record, first, limit uint32) *loadedMessage {
 	l := &loadedMessage{exemptEra: st.exemptEra, Message: Message{
-		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.roster.Recipients(first, limit),
-		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HeldWhy: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
+		Accepted: *accepted.Event.(*event.Accepted), At: accepted.At, Recipients: st.recipients.Recipients(first, limit),
+		Attempts: st.attempts, Held: st.held, HeldBy: st.heldBy, HoldReason: st.heldReason, Hosts: st.hosts, Reroutes: st.reroutes,
 	}}
 	enveloped := l.Accepted.Envelope.Recipients
 	for i := range min(len(l.Recipients), len(enveloped)-int(first)) {
@@ -156,7 +156,7 @@ func IsCurrentAttempt(r Reader, id mail.MessageID, number uint32, recipients []u
 		return false
 	}
 	for _, n := range recipients {
-		if p, ok := st.roster.At(n); !ok || number == 0 || p.InFlightIn() != number || p.Hold != nil {
+		if p, ok := st.recipients.At(n); !ok || number == 0 || p.InFlightAttempt() != number || p.Hold != nil {
 			return false
 		}
 	}
@@ -174,12 +174,12 @@ func DueRows(r Reader, after DueRow, until time.Time, limit int) []DueRow {
 	indexes := s.activeEras()
 	timeline := TimelineOf(r)
 	for _, era := range indexes {
-		left := limit
+		remaining := limit
 		scanDue(r, era, after, until, func(k []byte) bool {
 			due, id := keys.ParseDue(k)
-			rows = append(rows, DueRow{Due: timeline.dueWall(due), ID: id})
-			left--
-			return left > 0
+			rows = append(rows, DueRow{Due: timeline.dueToWall(due), ID: id})
+			remaining--
+			return remaining > 0
 		})
 	}
 	if len(indexes) > 1 {
@@ -205,9 +205,9 @@ func scanDue(r Reader, era uint32, from DueRow, until time.Time, f func(key []by
 	lo := keys.DueIndex(era)
 	timeline := TimelineOf(r)
 	if from != (DueRow{}) {
-		lo = keys.After(keys.DueKey(era, timeline.dueStampUp(from.Due), from.ID))
+		lo = keys.After(keys.DueKey(era, timeline.dueToStampRoundedUp(from.Due), from.ID))
 	}
-	hi := keys.DueKey(era, timeline.dueStamp(until).Add(time.Millisecond), "")
+	hi := keys.DueKey(era, timeline.dueToStamp(until).Add(time.Millisecond), "")
 	catchingUp := until.Before(timeline.End())
 	r.Scan(lo, hi, func(k, _ []byte) bool { return (catchingUp && isScheduledAfter(r, k, until)) || f(k) })
 }
@@ -247,7 +247,7 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 	var history []Record
 	timeline := TimelineOf(r)
 	add := func(k, row []byte) bool {
-		record := timeline.Record(decodeRow(k, row, describeRecord))
+		record := timeline.ConvertRecord(decodeRow(k, row, describeRecord))
 		record.ID = id
 		history = append(history, record)
 		return true
@@ -258,21 +258,21 @@ func History(r Reader, id mail.MessageID) ([]Record, bool) {
 		r.Scan(keys.NumberedKey(keys.History, id, 0), keys.After(keys.NumberedKey(keys.History, id, 1<<32-1)), add)
 		return history, true
 	}
-	closed, ok := readCompletedHistory(r, id)
+	completedRecords, ok := readCompletedHistory(r, id)
 	if !ok {
 		return nil, false
 	}
-	for _, row := range closed.rows {
+	for _, row := range completedRecords.rows {
 		add(accepted, row)
 	}
 	return history, true
 }
 
 // EachQueued calls f for each queued message with an ID greater than above, in ascending order.
-func EachQueued(r Reader, above mail.MessageID, f func(mail.MessageID) bool) {
+func EachQueued(r Reader, after mail.MessageID, f func(mail.MessageID) bool) {
 	lo := []byte{keys.Status}
-	if above != "" {
-		lo = keys.After(keys.IDKey(keys.Status, above))
+	if after != "" {
+		lo = keys.After(keys.IDKey(keys.Status, after))
 	}
 	r.Scan(lo, []byte{keys.Status + 1}, func(k, _ []byte) bool { return f(mail.MessageID(k[1:])) })
 }
@@ -285,7 +285,7 @@ func EachQueuedFrom(r Reader, lo, hi mail.MessageID, f func(mail.MessageID) bool
 
 // EachCompletedID calls f for each ID with a closed history, including abandoned IDs, ordered by day and ID.
 func EachCompletedID(r Reader, f func(mail.MessageID) bool) {
-	r.Scan([]byte{keys.Closed}, []byte{keys.Closed + 1}, func(k, _ []byte) bool {
+	r.Scan([]byte{keys.Completed}, []byte{keys.Completed + 1}, func(k, _ []byte) bool {
 		return f(mail.MessageID(k[5:]))
 	})
 }
@@ -302,26 +302,26 @@ type CompletedMessage struct {
 // EachCompleted calls f for each message that completed on the day and has an ID in [lo, hi), in ascending order.
 func EachCompleted(r Reader, day uint32, lo, hi mail.MessageID, f func(CompletedMessage) bool) {
 	timeline := TimelineOf(r)
-	r.Scan(keys.ClosedKey(day, lo), keys.ClosedKey(day, hi), func(k, row []byte) bool {
+	r.Scan(keys.CompletedKey(day, lo), keys.CompletedKey(day, hi), func(k, row []byte) bool {
 		return f(CompletedMessage{ID: mail.MessageID(k[5:]), key: k, row: row, timeline: timeline})
 	})
 }
 
 // History decodes the message's history records.
 func (p CompletedMessage) History() []Record {
-	closed := decodeRow(p.key, p.row, describeHistoryRow)
-	history := make([]Record, len(closed.rows))
-	for i, row := range closed.rows {
-		history[i] = p.timeline.Record(decodeRow(p.key, row, describeRecord))
+	completedRecords := decodeRow(p.key, p.row, describeHistoryRow)
+	history := make([]Record, len(completedRecords.rows))
+	for i, row := range completedRecords.rows {
+		history[i] = p.timeline.ConvertRecord(decodeRow(p.key, row, describeRecord))
 		history[i].ID = p.ID
 	}
 	return history
 }
 
-// Last returns the time of the message's last history record.
-func (p CompletedMessage) Last() time.Time {
-	closed := decodeRow(p.key, p.row, describeHistoryRow)
-	return p.timeline.Wall(decodeRow(p.key, closed.rows[len(closed.rows)-1], describeRecord).At)
+// LastRecordAt returns the time of the message's last history record.
+func (p CompletedMessage) LastRecordAt() time.Time {
+	completedRecords := decodeRow(p.key, p.row, describeHistoryRow)
+	return p.timeline.ToWall(decodeRow(p.key, completedRecords.rows[len(completedRecords.rows)-1], describeRecord).At)
 }
 
 // ReadCounts returns the shard's counters.
@@ -338,7 +338,7 @@ func ReadCounts(r Reader) Counts {
 // content, and no daily totals that exist only here.
 func IsEmpty(r Reader) bool {
 	s := readShard(r)
-	if s.totals.Archived != s.totals.Version || !OldestFailed(r).IsZero() {
+	if s.totals.ArchivedVersion != s.totals.Version || !OldestFailed(r).IsZero() {
 		return false
 	}
 	return s.counts.Messages == 0 && s.counts.Uploads == 0 && len(s.days) == 0 && !hasNonTimelineEntries(r) && !HasRetained(r, time.Time{}) && ReadAuditLog(r).Last == 0
@@ -346,7 +346,7 @@ func IsEmpty(r Reader) bool {
 
 // LastTimestamp returns the newest timestamp of any applied group, as it is stored. A leader uses none
 // below it (PROTOCOL 20).
-func LastTimestamp(r Reader) time.Time { return readShard(r).last }
+func LastTimestamp(r Reader) time.Time { return readShard(r).lastTimestamp }
 
 // HistoryDays returns the days that have closed history, in ascending order.
 func HistoryDays(r Reader) []uint32 { return readShard(r).days }
@@ -364,6 +364,6 @@ func EachUpload(r Reader, f func(Upload) bool) {
 	timeline := TimelineOf(r)
 	r.Scan([]byte{keys.Upload}, []byte{keys.Upload + 1}, func(k, row []byte) bool {
 		u := decodeRow(k, row, describeUpload)
-		return f(Upload{ID: mail.MessageID(k[1:]), Renewed: timeline.Wall(u.renewed), Submitter: u.submitter})
+		return f(Upload{ID: mail.MessageID(k[1:]), RenewedAt: timeline.ToWall(u.renewedAt), Submitter: u.submitter})
 	})
 }

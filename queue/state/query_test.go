@@ -36,7 +36,7 @@ func populated(t *testing.T) (mapStore, []mail.MessageID) {
 		{ID: ids[1], Events: []event.Event{accepted(1, time.Time{})}},
 		{ID: ids[2], Events: []event.Event{accepted(2, epoch.Add(time.Hour))}},
 		{ID: ids[3], Events: []event.Event{accepted(3, time.Time{})}},
-		{ID: ids[3], Events: []event.Event{&event.Expanded{Recipient: 0, Into: into}}},
+		{ID: ids[3], Events: []event.Event{&event.Expanded{Recipient: 0, Children: into}}},
 		{ID: ids[3], Events: []event.Event{&event.Claimed{Number: 1, Recipients: []uint32{2}, By: event.Process{Node: "n1", Boot: 7}}}},
 		{ID: ids[4], Events: []event.Event{accepted(4, time.Time{}), &event.Removed{By: "op"}}},
 		{ID: ids[5], Events: []event.Event{&event.BodyPart{N: 0, Content: []byte("part")}}},
@@ -136,7 +136,7 @@ func TestClaimsAndUploads(t *testing.T) {
 	}
 	var uploads []Upload
 	EachUpload(s, func(u Upload) bool { uploads = append(uploads, u); return true })
-	if len(uploads) != 1 || uploads[0].ID != ids[5] || !uploads[0].Renewed.Equal(epoch) {
+	if len(uploads) != 1 || uploads[0].ID != ids[5] || !uploads[0].RenewedAt.Equal(epoch) {
 		t.Errorf("Uploads() = %+v, want only message 5, renewed at the epoch", uploads)
 	}
 	if part, ok := Content(s, ids[5], 0); !ok || string(part) != "part" {
@@ -294,7 +294,7 @@ func FuzzFold(f *testing.F) {
 	for _, e := range []event.Event{
 		&event.Pruned{Day: 3}, &event.Removed{}, &event.Claimed{Number: 1, Recipients: []uint32{0, 1}},
 		&event.Accepted{Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2)}}, &event.BodyPart{N: 1, Content: []byte("x")},
-		&event.Expanded{Into: make([]event.Child, 1)}, &event.Delivered{Recipients: []uint32{2}, Attempt: event.Attempt{Number: 1}},
+		&event.Expanded{Children: make([]event.Child, 1)}, &event.Delivered{Recipients: []uint32{2}, Attempt: event.Attempt{Number: 1}},
 	} {
 		id := mail.NewMessageID(epoch, 1, [5]byte{4: 3})
 		if a, ok := e.(*event.Accepted); ok {
@@ -327,7 +327,7 @@ func TestRowsAreFrozen(t *testing.T) {
 		&event.InDoubt{Number: 1, Recipients: []uint32{1}, By: event.Process{Node: "n1", Boot: 7}},
 		&event.Claimed{Number: 2, Recipients: []uint32{1}, By: event.Process{Node: "n2", Boot: 7}},
 		&event.Warned{Recipients: []uint32{0}, Step: 1},
-		&event.Held{By: "op", Why: "look"},
+		&event.Held{By: "op", Reason: "look"},
 		&event.Rerouted{By: "op", Hosts: []string{"h1", "h2"}},
 	} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
@@ -351,11 +351,11 @@ func TestRowsAreFrozen(t *testing.T) {
 	checkGolden(t, s, "rows2.golden")
 	owner := mail.Address{Local: "owner", Domain: "x"}
 	for _, e := range []*event.Expanded{
-		{Recipient: 0, Router: "lists", Count: 17, More: true, Into: []event.Child{{Recipient: mail.Recipient{Address: owner}}},
-			Handling: mail.Handling{Errors: &owner, Add: []string{"List-Id: <x>"}, Remove: []string{"X-*"}, Data: "d"}},
-		{Recipient: 2, Router: "aliases", Count: 18, Into: []event.Child{{Recipient: mail.Recipient{Address: owner}, Item: "|cat", Apart: true}},
-			Handling: mail.Handling{Errors: &mail.Address{}}},
-		{Recipient: 3, Router: "nowhere", Nobody: true},
+		{Recipient: 0, Router: "lists", ExpectedCount: 17, More: true, Children: []event.Child{{Recipient: mail.Recipient{Address: owner}}},
+			Handling: mail.Handling{ErrorsTo: &owner, Add: []string{"List-Id: <x>"}, Remove: []string{"X-*"}, Data: "d"}},
+		{Recipient: 2, Router: "aliases", ExpectedCount: 18, Children: []event.Child{{Recipient: mail.Recipient{Address: owner}, Item: "|cat", SkipHandling: true}},
+			Handling: mail.Handling{ErrorsTo: &mail.Address{}}},
+		{Recipient: 3, Router: "nowhere", IntentionallyEmpty: true},
 	} {
 		g := event.Group{ID: ids[0], At: epoch, Events: []event.Event{e}}
 		if r := Apply(s, s, 1, 5, reencode(t, event.Entry{Term: 5, Groups: []event.Group{g}})); r[0] != Applied {

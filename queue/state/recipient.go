@@ -45,10 +45,10 @@ type Recipient struct {
 	Error event.ErrorKind `json:"Error"`
 	Reply mail.Reply      `json:"Reply"`
 	Host  string          `json:"Host"`
-	// Doubts counts the attempts that ended in doubt.
-	Doubts uint32 `json:"Doubts"`
-	// Warned counts the delay warnings.
-	Warned uint32 `json:"Warned"`
+	// InDoubtCount counts the attempts that ended in doubt.
+	InDoubtCount uint32 `json:"Doubts"`
+	// WarningCount counts the delay warnings.
+	WarningCount uint32 `json:"Warned"`
 	Origin
 	// Expansion is set once this recipient has been expanded, fully or in part.
 	Expansion *Expansion `json:"Expansion"`
@@ -60,8 +60,8 @@ type Recipient struct {
 
 // Hold is an operator's hold of one recipient. It is immutable.
 type Hold struct {
-	By  string `json:"By"`
-	Why string `json:"Why"`
+	By     string `json:"By"`
+	Reason string `json:"Why"`
 }
 
 // Reroute is an operator's routing override for one recipient. It is immutable.
@@ -87,8 +87,8 @@ type Origin struct {
 	Parent uint32 `json:"Parent"`
 	// Item is an alias's "|command" or "/file" target.
 	Item string `json:"Item"`
-	// Apart exempts this recipient from the Handling of its parent's Expansion.
-	Apart bool `json:"Apart"`
+	// SkipHandling exempts this recipient from the Handling of its parent's Expansion.
+	SkipHandling bool `json:"Apart"`
 }
 
 // Expansion records the router that expanded a recipient, and its settings for the results.
@@ -97,8 +97,8 @@ type Expansion struct {
 	Handling mail.Handling `json:"Handling"`
 }
 
-// Close completes the recipient with a final phase.
-func (r *Recipient) Close(phase Phase) {
+// Complete completes the recipient with a final phase.
+func (r *Recipient) Complete(phase Phase) {
 	r.Phase = phase
 	r.Due = time.Time{}
 	r.Hold = nil

@@ -39,14 +39,14 @@ type rowGetter interface {
 
 // rowSource is a rowGetter and a reusable decoder for its rows.
 type rowSource struct {
-	Rows rowGetter
-	In   *codec.Fields
+	Rows    rowGetter
+	Decoder *codec.Fields
 }
 
 // Bind binds the roster to a message and to the source from which it loads further rows.
-func (ro *recipientList) Bind(id mail.MessageID, from rowSource) {
+func (ro *recipientList) Bind(id mail.MessageID, source rowSource) {
 	ro.id = id
-	ro.rows = from
+	ro.rows = source
 }
 
 // Reserve resets an empty roster with capacity for n recipients, up to one chunk.
@@ -57,15 +57,15 @@ func (ro *recipientList) Reserve(n int) {
 // Count returns the number of recipients.
 func (ro *recipientList) Count() uint32 { return ro.count }
 
-// Chunked reports whether the recipients are stored outside the status row.
-func (ro *recipientList) Chunked() bool { return len(ro.sections) > 0 }
+// IsChunked reports whether the recipients are stored outside the status row.
+func (ro *recipientList) IsChunked() bool { return len(ro.sections) > 0 }
 
 // recipientSlot is a recipient in a roster. The address of an envelope recipient is omitted, because the Accepted
 // record has it.
 type recipientSlot struct {
 	Recipient
-	// flight is the attempt that the recipient was in when it was loaded, or 0.
-	flight uint32
+	// loadedAttempt is the attempt that the recipient was in when it was loaded, or 0.
+	loadedAttempt uint32
 }
 
 // recipientSection is a row of chunk summaries. Until it is loaded, chunks is nil and recipientSummary stands in for it.
@@ -82,16 +82,16 @@ type recipientChunk struct {
 
 // recipientSummary aggregates the status of a set of recipients.
 type recipientSummary struct {
-	// Open, Flying and Held count the queued, in-flight and held recipients.
-	Open, Flying, Held uint32
+	// Queued, InFlight and Held count the queued, in-flight and held recipients.
+	Queued, InFlight, Held uint32
 	// Due is the earliest due time of the pending recipients, or zero if there are none.
 	Due time.Time
 }
 
 // describeRecipientSummary encodes or decodes a recipientSummary.
 func describeRecipientSummary(f *codec.Fields, s *recipientSummary) {
-	f.Uint32(1, &s.Open)
-	f.Uint32(2, &s.Flying)
+	f.Uint32(1, &s.Queued)
+	f.Uint32(2, &s.InFlight)
 	f.Time(3, &s.Due)
 	f.Uint32(4, &s.Held) // format version 7
 }
@@ -119,8 +119,8 @@ func describeChunk(f *codec.Fields, list *[]recipientSlot) { codec.List(f, 1, li
 // in.
 func describeSlot(f *codec.Fields, s *recipientSlot) {
 	describeRecipient(f, &s.Recipient)
-	if f.Reading() {
-		s.flight = s.InFlightIn()
+	if f.IsDecoding() {
+		s.loadedAttempt = s.InFlightAttempt()
 	}
 }
 
@@ -135,14 +135,14 @@ func describeRecipient(f *codec.Fields, r *Recipient) {
 	codec.Enum(f, 7, &r.Error, event.NewestError)
 	codec.Message(f, 8, &r.Reply, event.DescribeReply)
 	codec.String(f, 9, &r.Host)
-	f.Uint32(10, &r.Doubts)
-	f.Uint32(11, &r.Warned)
+	f.Uint32(10, &r.InDoubtCount)
+	f.Uint32(11, &r.WarningCount)
 	codec.Message(f, 12, &r.Recipient, event.DescribeRecipient)
 	// Format version 3:
 	f.Uint32(13, &r.Parent)
 	codec.String(f, 14, &r.Item)
 	describeExpansion(f, r)
-	f.Bool(16, &r.Apart)
+	f.Bool(16, &r.SkipHandling)
 	describeOverrides(f, r)
 }
 
@@ -151,14 +151,14 @@ func describeRecipient(f *codec.Fields, r *Recipient) {
 func describeOverrides(f *codec.Fields, r *Recipient) {
 	held := r.Hold != nil
 	f.Bool(17, &held)
-	if held && f.Reading() {
+	if held && f.IsDecoding() {
 		r.Hold = new(Hold)
 	}
 	if held {
 		codec.String(f, 18, &r.Hold.By)
-		codec.String(f, 19, &r.Hold.Why)
+		codec.String(f, 19, &r.Hold.Reason)
 	}
-	if f.Reading() && f.Next() == 20 {
+	if f.IsDecoding() && f.NextNumber() == 20 {
 		r.Reroute = new(Reroute)
 	}
 	if r.Reroute != nil {
@@ -169,7 +169,7 @@ func describeOverrides(f *codec.Fields, r *Recipient) {
 // describeExpansion encodes or decodes a recipient's Expansion. It allocates only if there is one, which is
 // rare.
 func describeExpansion(f *codec.Fields, r *Recipient) {
-	if f.Reading() && f.Next() == 15 {
+	if f.IsDecoding() && f.NextNumber() == 15 {
 		r.Expansion = new(Expansion)
 	}
 	if r.Expansion != nil {
@@ -180,8 +180,8 @@ func describeExpansion(f *codec.Fields, r *Recipient) {
 	}
 }
 
-// InFlightIn returns the number of the attempt in which the recipient is in flight, or 0.
-func (r *Recipient) InFlightIn() uint32 {
+// InFlightAttempt returns the number of the attempt in which the recipient is in flight, or 0.
+func (r *Recipient) InFlightAttempt() uint32 {
 	if r.Phase == InFlight {
 		return r.Attempt
 	}
@@ -193,7 +193,7 @@ func (ro *recipientList) loadSection(n uint32) *recipientSection {
 	s := &ro.sections[n/recipientsPerSection]
 	if s.chunks == nil {
 		ro.readRow(keys.Section, n/recipientsPerSection, func(row []byte) error {
-			return codec.Get(ro.rows.In, row, &s.chunks, describeSection)
+			return codec.DecodeWith(ro.rows.Decoder, row, &s.chunks, describeSection)
 		})
 	}
 	return s
@@ -204,20 +204,20 @@ func (ro *recipientList) loadChunk(n uint32) *recipientChunk {
 	c := &ro.loadSection(n).chunks[n%recipientsPerSection/recipientsPerChunk]
 	if c.slots == nil {
 		ro.readRow(keys.Chunk, n/recipientsPerChunk, func(row []byte) error {
-			return codec.Get(ro.rows.In, row, &c.slots, describeChunk)
+			return codec.DecodeWith(ro.rows.Decoder, row, &c.slots, describeChunk)
 		})
 	}
 	return c
 }
 
 // readRow reads a section or chunk row and passes it to get. It panics if the row is missing or corrupt.
-func (ro *recipientList) readRow(prefix byte, n uint32, get func(row []byte) error) {
+func (ro *recipientList) readRow(prefix byte, n uint32, decode func(row []byte) error) {
 	key := keys.NumberedKey(prefix, ro.id, n)
 	row, ok := ro.rows.Rows.Get(key)
 	if !ok {
 		panic("internal error: recipients of message " + string(ro.id) + " are missing from the queue's database")
 	}
-	if err := get(row); err != nil {
+	if err := decode(row); err != nil {
 		panic(fmt.Sprintf("internal error: row %q of the queue's database cannot be read: %v", key, err))
 	}
 }
@@ -237,18 +237,18 @@ func (ro *recipientList) At(n uint32) (*Recipient, bool) {
 // loaded cannot have left it.
 func (ro *recipientList) HasLeftAttempt(n, number uint32) bool {
 	if ro.sections == nil {
-		return ro.inline[n].InFlightIn() != number
+		return ro.inline[n].InFlightAttempt() != number
 	}
 	s := &ro.sections[n/recipientsPerSection]
 	if s.chunks == nil {
 		return false
 	}
 	slots := s.chunks[n%recipientsPerSection/recipientsPerChunk].slots
-	return slots != nil && slots[n%recipientsPerChunk].InFlightIn() != number
+	return slots != nil && slots[n%recipientsPerChunk].InFlightAttempt() != number
 }
 
-// All calls f for every recipient.
-func (ro *recipientList) All(f func(n uint32, r *Recipient)) {
+// Each calls f for every recipient.
+func (ro *recipientList) Each(f func(n uint32, r *Recipient)) {
 	for n := range ro.count {
 		r, _ := ro.At(n)
 		f(n, r)
@@ -303,11 +303,11 @@ func summarizeRecipients(list []recipientSlot) recipientSummary {
 	for i := range list {
 		switch r := &list[i]; r.Phase {
 		case Pending:
-			s.add(recipientSummary{Open: 1, Due: r.Due})
+			s.add(recipientSummary{Queued: 1, Due: r.Due})
 		case InFlight:
-			s.add(recipientSummary{Open: 1, Flying: 1})
+			s.add(recipientSummary{Queued: 1, InFlight: 1})
 		case Held:
-			s.add(recipientSummary{Open: 1, Held: 1})
+			s.add(recipientSummary{Queued: 1, Held: 1})
 		}
 	}
 	return s
@@ -315,8 +315,8 @@ func summarizeRecipients(list []recipientSlot) recipientSummary {
 
 // add merges o into s.
 func (s *recipientSummary) add(o recipientSummary) {
-	s.Open += o.Open
-	s.Flying += o.Flying
+	s.Queued += o.Queued
+	s.InFlight += o.InFlight
 	s.Held += o.Held
 	if s.Due.IsZero() || (!o.Due.IsZero() && o.Due.Before(s.Due)) {
 		s.Due = o.Due
@@ -328,8 +328,8 @@ func (s *recipientSummary) add(o recipientSummary) {
 func (ro *recipientList) EachEndedAttempt(f func(number uint32)) {
 	visitFinished := func(slots []recipientSlot) {
 		for i := range slots {
-			if s := &slots[i]; s.flight != 0 && s.flight != s.InFlightIn() {
-				f(s.flight)
+			if s := &slots[i]; s.loadedAttempt != 0 && s.loadedAttempt != s.InFlightAttempt() {
+				f(s.loadedAttempt)
 			}
 		}
 	}
@@ -358,16 +358,16 @@ func (ro *recipientList) Write(w rowWriter, key *keys.Buffer, out *codec.Fields)
 		for j := range s.chunks {
 			if c := &s.chunks[j]; c.slots != nil {
 				at := key.Numbered(keys.Chunk, ro.id, uint32(i*recipientsPerSection/recipientsPerChunk+j))
-				w.Set(at, codec.Put(out, &c.slots, describeChunk))
+				w.Set(at, codec.EncodeWith(out, &c.slots, describeChunk))
 			}
 		}
 		at := key.Numbered(keys.Section, ro.id, uint32(i))
-		w.Set(at, codec.Put(out, &s.chunks, describeSection))
+		w.Set(at, codec.EncodeWith(out, &s.chunks, describeSection))
 	}
 }
 
-// Erase deletes all chunk and section rows.
-func (ro *recipientList) Erase(w rowWriter, key *keys.Buffer) {
+// DeleteRows deletes all chunk and section rows.
+func (ro *recipientList) DeleteRows(w rowWriter, key *keys.Buffer) {
 	for i := range ro.sections {
 		w.Delete(key.Numbered(keys.Section, ro.id, uint32(i)))
 	}

@@ -23,14 +23,14 @@ func MessageAt(history []Record, at time.Time) (*Message, bool) {
 			break
 		}
 		if i == 0 { // omit the content and the journal report
-			r.Event = &event.Accepted{ID: accepted.ID, Envelope: accepted.Envelope, Due: accepted.Due, Treatments: accepted.Treatments}
+			r.Event = &event.Accepted{ID: accepted.ID, Envelope: accepted.Envelope, Due: accepted.Due, PolicyActions: accepted.PolicyActions}
 		}
 		group := event.Group{ID: accepted.ID, At: r.At, Events: []event.Event{r.Event}}
 		a.Apply(&rows, &rows, uint64(i+1), r.Term, event.Entry{Term: r.Term, Groups: []event.Group{group}})
 	}
-	m, open := Load(&rows, accepted.ID)
-	if open {
+	m, queued := Load(&rows, accepted.ID)
+	if queued {
 		m.Accepted = *accepted
 	}
-	return m, open
+	return m, queued
 }

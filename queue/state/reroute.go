@@ -11,18 +11,18 @@ import (
 // reroute applies a ReroutedRecipients event to the message or some of its recipients.
 func (d *draft) reroute(e *event.Rerouted) Result {
 	if len(e.Recipients) == 0 {
-		if d.st.reroutes > 0 {
-			d.st.reroutes++
-			d.st.roster.All(func(_ uint32, r *Recipient) { r.Reroute = nil })
+		if d.status.reroutes > 0 {
+			d.status.reroutes++
+			d.status.recipients.Each(func(_ uint32, r *Recipient) { r.Reroute = nil })
 		}
-		d.st.hosts = e.Hosts
+		d.status.hosts = e.Hosts
 		return Applied
 	}
-	if shared := newReroute(d.st.hosts); shared != nil {
-		d.st.hosts = nil
-		d.st.roster.All(func(_ uint32, r *Recipient) { r.Reroute = shared })
+	if shared := newReroute(d.status.hosts); shared != nil {
+		d.status.hosts = nil
+		d.status.recipients.Each(func(_ uint32, r *Recipient) { r.Reroute = shared })
 	}
-	d.st.reroutes++
+	d.status.reroutes++
 	route := newReroute(e.Hosts)
 	return d.updateRecipients(e.Recipients, isQueued, func(_ uint32, r *Recipient) { r.Reroute = route })
 }
@@ -52,7 +52,7 @@ func (s *messageStatus) hasRoutesOf(m *Message, recipients []uint32) bool {
 		return slices.Equal(s.hosts, m.Hosts)
 	}
 	return !slices.ContainsFunc(recipients, func(n uint32) bool {
-		r, ok := s.roster.At(n)
+		r, ok := s.recipients.At(n)
 		return !ok || int(n) >= len(m.Recipients) || !slices.Equal(hostsOf(r, s.hosts), m.HostsOf(n))
 	})
 }

@@ -7,18 +7,18 @@ import (
 	"quorumta/queue/event"
 )
 
-// applyRequeued applies a group that starts with Requeued: it queues the copy that the other events describe, and
+// applyResent applies a group that starts with Requeued: it queues the copy that the other events describe, and
 // records that in the original, which ends its retention for the resent recipients.
-func (ap *entryApplier) applyRequeued(g event.Group, e *event.Resent, at time.Time) Result {
+func (ap *entryApplier) applyResent(g event.Group, e *event.Resent, at time.Time) Result {
 	g.Events = g.Events[1:]
-	if len(g.Events) == 0 || e.Of == "" || e.Of == g.ID || e.As != g.ID {
+	if len(g.Events) == 0 || e.OriginalID == "" || e.OriginalID == g.ID || e.CopyID != g.ID {
 		return Malformed
 	}
 	a, ok := g.Events[0].(*event.Accepted)
 	if !ok || a.ID != g.ID {
 		return Malformed
 	}
-	if existing, known := ap.lookupID(a.ID); known {
+	if existing, idInUse := ap.lookupID(a.ID); idInUse {
 		return existing.resultForAccepted(a)
 	}
 	sorted := slices.Sorted(slices.Values(e.Recipients))
@@ -26,9 +26,9 @@ func (ap *entryApplier) applyRequeued(g event.Group, e *event.Resent, at time.Ti
 		_, found := slices.BinarySearch(sorted, n)
 		return found
 	}
-	original, found := ap.loadHistory(e.Of, at)
+	original, found := ap.loadHistory(e.OriginalID, at)
 	for _, r := range original.records {
-		if earlier, ok := r.Event.(*event.Resent); ok && e.Once && slices.ContainsFunc(earlier.Recipients, isResent) {
+		if earlier, ok := r.Event.(*event.Resent); ok && e.RejectIfResent && slices.ContainsFunc(earlier.Recipients, isResent) {
 			return Stale
 		}
 	}
@@ -37,7 +37,7 @@ func (ap *entryApplier) applyRequeued(g event.Group, e *event.Resent, at time.Ti
 	}
 	if found {
 		ap.appendHistory(original, []event.Event{e})
-		ap.releaseRecipients(e.Of, isResent)
+		ap.releaseRecipients(e.OriginalID, isResent)
 	}
 	return Applied
 }

@@ -12,8 +12,8 @@ import (
 
 // retainContent adds a completed message to the index of retained content or of failed mail, where Discarded finds it.
 func (ap *entryApplier) retainContent(index byte, d *draft) {
-	ap.w.Insert(ap.key.Timed(index, d.at, d.id), d.st.retainedRow())
-	ap.shard.countKey(d.st.key, keyUseChange{retained: 1})
+	ap.w.Insert(ap.key.Timed(index, d.at, d.id), d.status.retainedRow())
+	ap.shard.countKey(d.status.key, keyUseChange{retained: 1})
 }
 
 // retainedRow returns the message's value in the index of retained content or of failed mail.
@@ -59,15 +59,15 @@ func (ap *entryApplier) discardRetained(e *event.Discarded) Result {
 	}
 	// Delete a range, or the next scan would have to skip one tombstone per row.
 	last := list[len(list)-1]
-	ap.w.DeleteRange(first, keys.After(ap.key.Timed(index, last.Ended, last.ID)))
+	ap.w.DeleteRange(first, keys.After(ap.key.Timed(index, last.CompletedAt, last.ID)))
 	return Applied
 }
 
 // RetainedContent describes the retained content of a completed message.
 type RetainedContent struct {
-	ID    mail.MessageID
-	Ended time.Time
-	Parts uint32
+	ID          mail.MessageID
+	CompletedAt time.Time
+	Parts       uint32
 	// Key encrypts the content, unless it is 0.
 	Key encryption.KeyID
 }
@@ -84,27 +84,27 @@ func eachRetained(r Reader, before time.Time, f func(RetainedContent) bool) {
 
 // EachRetainedAfter continues an unlimited eachRetained after the given element. The zero value starts at the beginning.
 func EachRetainedAfter(r Reader, after RetainedContent, f func(RetainedContent) bool) {
-	scanRetained(r, keys.After(new(keys.Buffer).Retained(after.Ended, after.ID)), []byte{keys.Retained + 1}, f)
+	scanRetained(r, keys.After(new(keys.Buffer).Retained(after.CompletedAt, after.ID)), []byte{keys.Retained + 1}, f)
 }
 
 // scanRetained calls f for the rows of retained content with keys in [lo, hi).
 func scanRetained(r Reader, lo, hi []byte, f func(RetainedContent) bool) {
 	r.Scan(lo, hi, func(k, row []byte) bool {
-		ended, id := keys.ParseDue(k)
-		kept := RetainedContent{ID: id, Ended: ended, Parts: binary.BigEndian.Uint32(row)}
+		completedAt, id := keys.ParseDue(k)
+		retained := RetainedContent{ID: id, CompletedAt: completedAt, Parts: binary.BigEndian.Uint32(row)}
 		if len(row) > 4 {
-			kept.Key = encryption.KeyID(binary.BigEndian.Uint64(row[4:]))
+			retained.Key = encryption.KeyID(binary.BigEndian.Uint64(row[4:]))
 		}
-		return f(kept)
+		return f(retained)
 	})
 }
 
 // HasRetained reports whether any message that completed before a time has retained content. The zero time means
 // no limit.
-func HasRetained(r Reader, before time.Time) (reached bool) {
+func HasRetained(r Reader, before time.Time) (found bool) {
 	eachRetained(r, before, func(RetainedContent) bool {
-		reached = true
+		found = true
 		return false
 	})
-	return reached
+	return found
 }

@@ -14,8 +14,8 @@ import (
 // shardRow is the row that holds shard-wide state.
 type shardRow struct {
 	counts Counts
-	// last is the newest time of any applied group.
-	last time.Time
+	// lastTimestamp is the newest time of any applied group.
+	lastTimestamp time.Time
 	// days lists the days that have closed history, in ascending order.
 	days []uint32
 	// suspension is in effect unless its time is zero. era counts the suspensions.
@@ -36,22 +36,24 @@ type shardRow struct {
 }
 
 // suspends reports whether the current suspension applies to a message that is free in the given era.
-func (s *shardRow) suspends(free uint32) bool { return !s.suspension.At.IsZero() && free != s.era }
+func (s *shardRow) suspends(exemptEra uint32) bool {
+	return !s.suspension.At.IsZero() && exemptEra != s.era
+}
 
 // describeShard encodes or decodes the shard's row.
 func describeShard(f *codec.Fields, s *shardRow) {
 	f.Uint64(1, &s.counts.Messages)
 	f.Uint64(2, &s.counts.Held)
 	f.Uint64(3, &s.counts.InFlight)
-	f.Uint64(4, &s.counts.Content)
+	f.Uint64(4, &s.counts.ContentBytes)
 	f.Uint64(5, &s.counts.Uploads)
-	f.Time(6, &s.last)
+	f.Time(6, &s.lastTimestamp)
 	f.Uint32s(7, &s.days)
 	// Format version 2; absent until the first Suspended.
 	codec.Message(f, 8, &s.suspension, describeSuspension)
 	f.Uint32(9, &s.era)
-	f.Uint64(10, &s.counts.Free)
-	f.Uint64(11, &s.counts.FreeHeld)
+	f.Uint64(10, &s.counts.Exempt)
+	f.Uint64(11, &s.counts.ExemptHeld)
 	codec.Message(f, 12, &s.fingerprints, describeGenerations) // format version 7; absent until the first key
 	codec.Message(f, 13, &s.idempotencyKeys, describeGenerations)
 	codec.Message(f, 14, &s.appEvents, describeAppEventRange)
@@ -73,57 +75,57 @@ type messageStatus struct {
 	// size and parts describe the content.
 	size  int64
 	parts uint32
-	// records is the number of history records, including the Accepted.
-	records    uint32
-	attempts   uint32
-	held       bool
-	heldBy     string
-	heldReason string
-	hosts      []string
-	// roster holds the recipients, or loads them on demand.
-	roster recipientList
+	// recordCount is the number of history records, including the Accepted.
+	recordCount uint32
+	attempts    uint32
+	held        bool
+	heldBy      string
+	heldReason  string
+	hosts       []string
+	// recipients holds the recipients, or loads them on demand.
+	recipients recipientList
 	// exemptEra is the era in which the message is exempt from suspension, or 0.
 	exemptEra uint32
 	// application and assigned are the applicationNumbers under which events are indexed, or 0: those of the API
 	// key, and of another name that a rule assigned.
 	application, assigned uint64
-	// keep retains the content after the message completes.
-	keep bool
+	// retainContent retains the content after the message completes.
+	retainContent bool
 	// key encrypts the content, unless it is 0.
 	key encryption.KeyID
-	// bounced is set once the message has had an Undelivered row. It spares other messages the lookup.
-	bounced bool
-	totals  totalsLink
+	// hadUndelivered is set once the message has had an Undelivered row. It spares other messages the lookup.
+	hadUndelivered bool
+	totals         totalsLink
 	// keepFailed is set while the message is in the index of failed mail.
 	keepFailed bool
 	// reroutes counts the ReroutedRecipients events since the first one for single recipients.
 	reroutes uint32
-	// heldSingly is set once a recipient has had a Hold. It spares other messages the search for one.
-	heldSingly bool
+	// hadRecipientHold is set once a recipient has had a Hold. It spares other messages the search for one.
+	hadRecipientHold bool
 }
 
 // describeStatus encodes or decodes a status row. Field 11 must not be reused, because old states contain it.
 func describeStatus(f *codec.Fields, s *messageStatus) {
 	f.Int64(1, &s.size)
 	f.Uint32(2, &s.parts)
-	f.Uint32(3, &s.records)
+	f.Uint32(3, &s.recordCount)
 	f.Uint32(4, &s.attempts)
 	f.Bool(5, &s.held)
 	codec.String(f, 6, &s.heldBy)
 	codec.String(f, 7, &s.heldReason)
 	codec.Strings(f, 8, &s.hosts)
-	s.roster.DescribeHead(f)
+	s.recipients.DescribeHead(f)
 	f.Uint32(12, &s.exemptEra) // format version 2
-	s.roster.DescribeTail(f)
+	s.recipients.DescribeTail(f)
 	f.Uint64(14, &s.application) // format version 7
-	f.Bool(15, &s.keep)          // format version 9
+	f.Bool(15, &s.retainContent) // format version 9
 	f.Uint64(16, &s.assigned)    // format version 11
 	event.DescribeKeyID(f, 17, &s.key)
-	f.Bool(18, &s.bounced) // format version 12
+	f.Bool(18, &s.hadUndelivered) // format version 12
 	codec.Message(f, 19, &s.totals, describeTotalsLink)
 	f.Bool(20, &s.keepFailed) // format version 13
 	f.Uint32(21, &s.reroutes) // format version 14
-	f.Bool(22, &s.heldSingly)
+	f.Bool(22, &s.hadRecipientHold)
 }
 
 // describeRecord encodes or decodes a history record, without its ID.
@@ -150,10 +152,10 @@ func describeClaim(f *codec.Fields, c *Claim) {
 // uploadRow is the row of an unfinished upload.
 type uploadRow struct {
 	submitter event.Submitter
-	renewed   time.Time
+	renewedAt time.Time
 	size      uint64
-	// have is the set of stored parts.
-	have partSet
+	// storedParts is the set of stored parts.
+	storedParts partSet
 	// key encrypts all of the parts, unless it is 0.
 	key encryption.KeyID
 }
@@ -161,22 +163,22 @@ type uploadRow struct {
 // describeUpload encodes or decodes an upload's row.
 func describeUpload(f *codec.Fields, u *uploadRow) {
 	codec.Message(f, 1, &u.submitter, event.DescribeSubmitter)
-	f.Time(2, &u.renewed)
+	f.Time(2, &u.renewedAt)
 	f.Uint64(3, &u.size)
-	f.Bytes(4, (*[]byte)(&u.have))
+	f.Bytes(4, (*[]byte)(&u.storedParts))
 	event.DescribeKeyID(f, 5, &u.key) // format version 11
 }
 
 // add records that part n, of the given size, is stored.
 func (u *uploadRow) add(n uint32, size int) {
-	u.have = u.have.with(n)
+	u.storedParts = u.storedParts.with(n)
 	u.size += uint64(size)
 }
 
-// complete reports whether exactly the parts 0 to count-1 are stored, with the given total size.
-func (u *uploadRow) complete(count uint32, size int64) bool {
+// isComplete reports whether exactly the parts 0 to count-1 are stored, with the given total size.
+func (u *uploadRow) isComplete(count uint32, size int64) bool {
 	var recorded, next uint32
-	u.have.each(func(n uint32) {
+	u.storedParts.each(func(n uint32) {
 		recorded++
 		next = n + 1
 	})

@@ -22,8 +22,8 @@ type messageRows struct {
 
 // EachMessage calls f for each queued message with an ID greater than above, in ascending order, until it returns
 // false. The messages are those that Load returns.
-func EachMessage(r Reader, above mail.MessageID, f func(*Message) bool) {
-	eachPart(r, above, math.MaxUint32, func(m *Message, _ bool) bool { return f(m) })
+func EachMessage(r Reader, after mail.MessageID, f func(*Message) bool) {
+	eachPart(r, after, math.MaxUint32, func(m *Message, _ bool) bool { return f(m) })
 }
 
 // partSize is the number of recipients that EachMessagePart holds in memory.
@@ -31,25 +31,25 @@ const partSize = 4 * recipientsPerSection
 
 // EachMessagePart is like EachMessage, but passes a large message in consecutive parts, each with some of its recipients,
 // and sets last for the final one. Recipient numbers do not apply to a part, and it counts as held if its own recipients are.
-func EachMessagePart(r Reader, above mail.MessageID, f func(part *Message, last bool) bool) {
-	eachPart(r, above, partSize, f)
+func EachMessagePart(r Reader, after mail.MessageID, f func(part *Message, last bool) bool) {
+	eachPart(r, after, partSize, f)
 }
 
 // eachPart implements EachMessagePart for parts of up to size recipients.
-func eachPart(r Reader, above mail.MessageID, size uint32, f func(part *Message, last bool) bool) {
+func eachPart(r Reader, after mail.MessageID, size uint32, f func(part *Message, last bool) bool) {
 	s := readShard(r)
 	timeline := TimelineOf(r)
 	batch := make([]messageRows, 0, scanBatchSize)
 	for {
-		batch = readBatch(r, above, batch[:0])
+		batch = readBatch(r, after, batch[:0])
 		for _, rows := range batch {
 			st := decodeRow([]byte(rows.id), rows.status, describeStatus)
 			accepted := decodeAccepted(rows.id, rows.accepted)
-			st.roster.Bind(rows.id, rowSource{Rows: r, In: new(codec.Fields)})
+			st.recipients.Bind(rows.id, rowSource{Rows: r, Decoder: new(codec.Fields)})
 			for first, last := uint32(0), false; !last; first += size {
 				m := assemblePart(&st, &accepted, first, size).message(&s)
 				timeline.convertMessage(m)
-				last = st.roster.Count()-first <= size
+				last = st.recipients.Count()-first <= size
 				if !f(m, last) {
 					return
 				}
@@ -58,15 +58,15 @@ func eachPart(r Reader, above mail.MessageID, size uint32, f func(part *Message,
 		if len(batch) < scanBatchSize {
 			return
 		}
-		above = batch[scanBatchSize-1].id
+		after = batch[scanBatchSize-1].id
 	}
 }
 
 // readBatch fills the empty batch with the rows of up to scanBatchSize messages that follow above.
-func readBatch(r Reader, above mail.MessageID, batch []messageRows) []messageRows {
+func readBatch(r Reader, after mail.MessageID, batch []messageRows) []messageRows {
 	lo := []byte{keys.Status}
-	if above != "" {
-		lo = keys.After(keys.IDKey(keys.Status, above))
+	if after != "" {
+		lo = keys.After(keys.IDKey(keys.Status, after))
 	}
 	r.Scan(lo, []byte{keys.Status + 1}, func(k, row []byte) bool {
 		batch = append(batch, messageRows{id: mail.MessageID(k[1:]), status: bytes.Clone(row)})
@@ -84,7 +84,7 @@ func QueuedHistories(r Reader, ids []mail.MessageID) [][]Record {
 	timeline := TimelineOf(r)
 	id := func(i int) mail.MessageID { return ids[i] }
 	add := func(i int, k, row []byte) {
-		record := timeline.Record(decodeRow(k, bytes.Clone(row), describeRecord))
+		record := timeline.ConvertRecord(decodeRow(k, bytes.Clone(row), describeRecord))
 		record.ID = ids[i]
 		histories[i] = append(histories[i], record)
 	}

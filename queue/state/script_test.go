@@ -215,13 +215,13 @@ func (s *script) set(e reflect.Value, key, value string) {
 				name, instead, _ := strings.Cut(r.Address.Local, "@")
 				n, _ := strconv.Atoi(instead)
 				r.Address.Local = name
-				x.Add = append(x.Add, event.Addition{Recipient: r, Instead: uint32(n)})
+				x.Add = append(x.Add, event.Addition{Recipient: r, Replaces: uint32(n)})
 			}
 			return
 		}
 		x := e.Addr().Interface().(*event.Expanded)
 		for _, r := range list {
-			x.Into = append(x.Into, event.Child{Recipient: r})
+			x.Children = append(x.Children, event.Child{Recipient: r})
 		}
 		return
 	case "holds": // a hold by a rule
@@ -229,7 +229,7 @@ func (s *script) set(e reflect.Value, key, value string) {
 		if value != "all" {
 			s.setValue(reflect.ValueOf(&t).Elem().FieldByName("Recipients"), value)
 		}
-		a.Treatments = append(a.Treatments, t)
+		a.PolicyActions = append(a.PolicyActions, t)
 		return
 	case "data":
 		e.Addr().Interface().(*event.Expanded).Handling.Data = value
@@ -237,7 +237,7 @@ func (s *script) set(e reflect.Value, key, value string) {
 	case "items":
 		x := e.Addr().Interface().(*event.Expanded)
 		for item := range strings.SplitSeq(value, ",") {
-			x.Into = append(x.Into, event.Child{Recipient: mail.Recipient{Original: "alias"}, Item: item})
+			x.Children = append(x.Children, event.Child{Recipient: mail.Recipient{Original: "alias"}, Item: item})
 		}
 		return
 	case "code":

@@ -21,7 +21,7 @@ func TestClaimsSpanSections(t *testing.T) {
 	}
 	apply(&event.Accepted{ID: id, Envelope: mail.Envelope{Recipients: make([]mail.Recipient, 2*recipientsPerSection)}})
 	into := make([]event.Child, recipientsPerSection+1)
-	apply(&event.Expanded{Recipient: 0, Into: into}) // 769 recipients: one more section, plus one
+	apply(&event.Expanded{Recipient: 0, Children: into}) // 769 recipients: one more section, plus one
 	all := make([]uint32, 3*recipientsPerSection)
 	for i := range all {
 		all[i] = uint32(i + 1)

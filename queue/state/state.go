@@ -34,11 +34,11 @@ type Message struct {
 	Attempts uint32 `json:"Attempts"`
 	// Held is true if no recipient is tried until the message is released. It is false if only some of the
 	// queued recipients are held.
-	Held    bool   `json:"Held"`
-	HeldBy  string `json:"HeldBy"`
-	HeldWhy string `json:"HeldWhy"`
-	// HeldSingly is set if Held results only from the holds of its recipients.
-	HeldSingly bool `json:"HeldSingly,omitzero"`
+	Held       bool   `json:"Held"`
+	HeldBy     string `json:"HeldBy"`
+	HoldReason string `json:"HeldWhy"`
+	// HeldByRecipientHolds is set if Held results only from the holds of its recipients.
+	HeldByRecipientHolds bool `json:"HeldSingly,omitzero"`
 	// Hosts is the routing override of the whole message, if any. See HostsOf.
 	Hosts []string `json:"Hosts"`
 	// Reroutes counts the reroutes since the first one of single recipients.
@@ -93,13 +93,13 @@ type Counts struct {
 	// Messages counts the queued messages. Held counts those that are held or have a held recipient, and
 	// InFlight those with an attempt in progress.
 	Messages, Held, InFlight uint64
-	// Content is the total size of the queued messages, in bytes.
-	Content uint64
+	// ContentBytes is the total size of the queued messages, in bytes.
+	ContentBytes uint64
 	// Uploads counts the unfinished uploads.
 	Uploads uint64
-	// Free counts the queued messages that are exempt from the latest suspension, and FreeHeld the held ones
+	// Exempt counts the queued messages that are exempt from the latest suspension, and ExemptHeld the held ones
 	// among them. Both are 0 if the shard was never suspended.
-	Free, FreeHeld uint64
+	Exempt, ExemptHeld uint64
 }
 
 // add adds a message's contribution to the counters.
@@ -107,9 +107,9 @@ func (c *Counts) add(o Counts) {
 	c.Messages += o.Messages
 	c.Held += o.Held
 	c.InFlight += o.InFlight
-	c.Content += o.Content
-	c.Free += o.Free
-	c.FreeHeld += o.FreeHeld
+	c.ContentBytes += o.ContentBytes
+	c.Exempt += o.Exempt
+	c.ExemptHeld += o.ExemptHeld
 }
 
 // subtract removes a message's contribution from the counters.
@@ -117,15 +117,15 @@ func (c *Counts) subtract(o Counts) {
 	c.Messages -= o.Messages
 	c.Held -= o.Held
 	c.InFlight -= o.InFlight
-	c.Content -= o.Content
-	c.Free -= o.Free
-	c.FreeHeld -= o.FreeHeld
+	c.ContentBytes -= o.ContentBytes
+	c.Exempt -= o.Exempt
+	c.ExemptHeld -= o.ExemptHeld
 }
 
 // Upload is an unfinished upload.
 type Upload struct {
 	ID mail.MessageID
-	// Renewed is the time of the last BodyPart or Renewed event.
-	Renewed   time.Time
+	// RenewedAt is the time of the last BodyPart or RenewedAt event.
+	RenewedAt time.Time
 	Submitter event.Submitter
 }

@@ -12,8 +12,8 @@ import (
 type Claimable struct {
 	// Attempts is the number of claims so far.
 	Attempts uint32
-	// More is true if other recipients are also pending.
-	More bool
+	// HasOtherPending is true if other recipients are also pending.
+	HasOtherPending bool
 }
 
 // LoadClaimable reports whether the recipients can be claimed: all of them are pending, and the message is neither
@@ -24,12 +24,12 @@ func LoadClaimable(r Reader, id mail.MessageID, recipients []uint32) (Claimable,
 		return Claimable{}, false
 	}
 	for _, n := range recipients {
-		if p, ok := st.roster.At(n); !ok || p.Phase != Pending {
+		if p, ok := st.recipients.At(n); !ok || p.Phase != Pending {
 			return Claimable{}, false
 		}
 	}
-	all := st.roster.Summarize()
-	return Claimable{Attempts: st.attempts, More: int(all.Open-all.Flying-all.Held) > len(recipients)}, true
+	all := st.recipients.Summarize()
+	return Claimable{Attempts: st.attempts, HasOtherPending: int(all.Queued-all.InFlight-all.Held) > len(recipients)}, true
 }
 
 // IsUnchanged reports whether a message that was loaded earlier is still up to date for delivery to the given
@@ -65,12 +65,12 @@ func compareRecipients(r Reader, m *Message, recipients []uint32, matches func(n
 	}
 	timeline := TimelineOf(r)
 	for _, n := range recipients {
-		p, ok := st.roster.At(n)
+		p, ok := st.recipients.At(n)
 		if !ok || int(n) >= len(m.Recipients) {
 			return false
 		}
 		old := &m.Recipients[n]
-		if p.Tries != old.Tries || p.Doubts != old.Doubts || p.Warned != old.Warned || !matches(n, p, timeline.recipientDue(p.Due, &m.Accepted)) {
+		if p.Tries != old.Tries || p.InDoubtCount != old.InDoubtCount || p.WarningCount != old.WarningCount || !matches(n, p, timeline.recipientDue(p.Due, &m.Accepted)) {
 			return false
 		}
 	}
@@ -101,7 +101,7 @@ func PhaseOf(r Reader, id mail.MessageID, n uint32) (Phase, bool) {
 	if !ok {
 		return 0, false
 	}
-	p, ok := st.roster.At(n)
+	p, ok := st.recipients.At(n)
 	if !ok {
 		return 0, false
 	}
@@ -122,13 +122,13 @@ func loadStatus(r Reader, id mail.MessageID) (*messageStatus, *shardRow, bool) {
 	if cached && len(rows[0]) > maxDecodedTwice {
 		return loadStatus(struct{ Reader }{r}, id)
 	}
-	in := new(codec.Fields)
+	generation := new(codec.Fields)
 	st := new(messageStatus) // decodeRow would allocate it twice
-	panicIfCorrupt(key, codec.Get(in, rows[0], st, describeStatus))
-	if cached && st.roster.Chunked() { // the other rows must come from the same snapshot
+	panicIfCorrupt(key, codec.DecodeWith(generation, rows[0], st, describeStatus))
+	if cached && st.recipients.IsChunked() { // the other rows must come from the same snapshot
 		return loadStatus(struct{ Reader }{r}, id)
 	}
-	st.roster.Bind(id, rowSource{Rows: r, In: in})
+	st.recipients.Bind(id, rowSource{Rows: r, Decoder: generation})
 	return st, decodeShard(r, rows[1]), true
 }
 
@@ -138,14 +138,14 @@ func decodeShard(r Reader, row []byte) *shardRow {
 	key := keys.ShardKey()
 	cache, cached := r.(RowCache)
 	if cached {
-		if s, ok := cache.Noted(key, row).(*shardRow); ok {
+		if s, ok := cache.Decoded(key, row).(*shardRow); ok {
 			return s
 		}
 	}
 	s := new(shardRow)
 	panicIfCorrupt(key, codec.Decode(row, s, describeShard))
 	if cached {
-		cache.Note(key, row, s)
+		cache.SetDecoded(key, row, s)
 	}
 	return s
 }

@@ -19,7 +19,7 @@ func (r *counting) Get(key []byte) ([]byte, bool) {
 	return r.mapStore.Get(key)
 }
 
-func (r *counting) Recall(keys ...[]byte) ([][]byte, bool) {
+func (r *counting) GetCached(keys ...[]byte) ([][]byte, bool) {
 	rows := make([][]byte, len(keys))
 	for i, key := range keys {
 		rows[i], _ = r.mapStore.Get(key)
@@ -27,8 +27,8 @@ func (r *counting) Recall(keys ...[]byte) ([][]byte, bool) {
 	return rows, true
 }
 
-func (*counting) Note([]byte, []byte, any) {}
-func (*counting) Noted([]byte, []byte) any { return nil }
+func (*counting) SetDecoded([]byte, []byte, any) {}
+func (*counting) Decoded([]byte, []byte) any     { return nil }
 
 // Every message is claimed, and most have few recipients, whose state is in one cached row. Larger messages
 // have several rows that must come from one snapshot.
@@ -44,7 +44,7 @@ func TestSmallMessagesAreServedFromCache(t *testing.T) {
 		memory := &counting{mapStore: s}
 		free, ok := LoadClaimable(memory, id, []uint32{0})
 		phase, open := PhaseOf(memory, id, 0)
-		if !ok || free.More != (recipients > 1) || !open || phase != Pending || !IsUnchanged(memory, m, []uint32{0}) {
+		if !ok || free.HasOtherPending != (recipients > 1) || !open || phase != Pending || !IsUnchanged(memory, m, []uint32{0}) {
 			t.Errorf("%d recipients: LoadClaimable() = %+v, %v, PhaseOf() = %v, %v, want a claimable, pending and unchanged recipient", recipients, free, ok, phase, open)
 		}
 		if (memory.read > 0) != read {

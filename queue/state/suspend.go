@@ -11,8 +11,8 @@ import (
 func (ap *entryApplier) suspend(e *event.Suspended, at time.Time) Result {
 	ap.shard.suspension = Suspension{At: at, By: e.By, Backup: e.Backup}
 	ap.shard.era++
-	ap.shard.counts.Free = 0
-	ap.shard.counts.FreeHeld = 0
+	ap.shard.counts.Exempt = 0
+	ap.shard.counts.ExemptHeld = 0
 	return Applied
 }
 
@@ -28,7 +28,7 @@ func (ap *entryApplier) resume() Result {
 // ReadSuspension returns the shard's suspension and whether it is in effect.
 func ReadSuspension(r Reader) (Suspension, bool) {
 	s := readShard(r)
-	s.suspension.At = TimelineOf(r).Wall(s.suspension.At)
+	s.suspension.At = TimelineOf(r).ToWall(s.suspension.At)
 	return s.suspension, s.suspends(0)
 }
 
@@ -38,8 +38,8 @@ func CountHeld(r Reader) (held, suspended uint64) {
 	if !s.suspends(0) {
 		return s.counts.Held, 0
 	}
-	suspended = s.counts.Messages - s.counts.Free
-	return suspended + s.counts.FreeHeld, suspended
+	suspended = s.counts.Messages - s.counts.Exempt
+	return suspended + s.counts.ExemptHeld, suspended
 }
 
 // activeEras returns the eras whose due indexes are currently eligible for delivery.

@@ -77,15 +77,17 @@ func TimelineOf(r Reader) Timeline {
 // timestamps as positions in the log needs it.
 func WithRawTimestamps(r Reader) Reader { return struct{ Reader }{r} }
 
-// Correct returns the timeline with a new correction: the shard's newest timestamp is last, but
+// WithCorrection returns the timeline with a new correction: the shard's newest timestamp is last, but
 // the time is only now.
-func (t Timeline) Correct(last, now time.Time) Timeline {
+func (t Timeline) WithCorrection(last, now time.Time) Timeline {
 	kept := t.corrections[max(len(t.corrections)+1-maxCorrections, 0):]
 	return Timeline{append(slices.Clone(kept), correction{last.UnixMilli() + 1, now.UnixMilli()})}
 }
 
-// Revoke returns the timeline without its newest correction.
-func (t Timeline) Revoke() Timeline { return Timeline{t.corrections[:max(len(t.corrections)-1, 0)]} }
+// WithoutLastCorrection returns the timeline without its newest correction.
+func (t Timeline) WithoutLastCorrection() Timeline {
+	return Timeline{t.corrections[:max(len(t.corrections)-1, 0)]}
+}
 
 // newest returns the latest clock correction, or one that changes nothing if there is none.
 func (t Timeline) newest() correction {
@@ -95,19 +97,19 @@ func (t Timeline) newest() correction {
 	return t.corrections[len(t.corrections)-1]
 }
 
-// Corrected returns when the newest correction was made and how far the time went back then. The
+// LastCorrection returns when the newest correction was made and how far the time went back then. The
 // step is 0 if there is no correction.
-func (t Timeline) Corrected() (at time.Time, step time.Duration) {
+func (t Timeline) LastCorrection() (at time.Time, step time.Duration) {
 	c := t.newest()
-	return fromMilli(c.wall), t.Revoke().Wall(fromMilli(c.stamp)).Sub(fromMilli(c.wall))
+	return fromMilli(c.wall), t.WithoutLastCorrection().ToWall(fromMilli(c.stamp)).Sub(fromMilli(c.wall))
 }
 
 // End returns the moment from which timestamps are wall-clock time again.
 func (t Timeline) End() time.Time { return fromMilli(t.newest().end()) }
 
-// Wall returns the wall-clock time at which a timestamp was written. A timestamp from a clock that
+// ToWall returns the wall-clock time at which a timestamp was written. A timestamp from a clock that
 // was ahead counts as written when that error was corrected, so nothing expires early.
-func (t Timeline) Wall(stamp time.Time) time.Time {
+func (t Timeline) ToWall(stamp time.Time) time.Time {
 	if len(t.corrections) == 0 || stamp.IsZero() {
 		return stamp
 	}
@@ -123,8 +125,8 @@ func (t Timeline) Wall(stamp time.Time) time.Time {
 	return fromMilli(wall)
 }
 
-// Stamp returns the timestamp for a wall-clock time. It is the inverse of Wall, rounded down.
-func (t Timeline) Stamp(wall time.Time) time.Time {
+// ToStamp returns the timestamp for a wall-clock time. It is the inverse of ToWall, rounded down.
+func (t Timeline) ToStamp(wall time.Time) time.Time {
 	for _, c := range slices.Backward(t.corrections) {
 		if wall.UnixMilli() >= c.wall {
 			return fromMilli(c.toStamp(wall.UnixMilli()))
@@ -133,9 +135,9 @@ func (t Timeline) Stamp(wall time.Time) time.Time {
 	return wall
 }
 
-// dueWall is Wall for due times. It keeps distinct times distinct, because they are cursors into
+// dueToWall is ToWall for due times. It keeps distinct times distinct, because they are cursors into
 // the due index. Whatever was due before the newest correction's timestamp is in the past.
-func (t Timeline) dueWall(stamp time.Time) time.Time {
+func (t Timeline) dueToWall(stamp time.Time) time.Time {
 	c := t.newest()
 	ms := stamp.UnixMilli()
 	switch {
@@ -147,8 +149,8 @@ func (t Timeline) dueWall(stamp time.Time) time.Time {
 	return fromMilli(c.toWall(ms))
 }
 
-// dueStamp is the inverse of dueWall, rounded down.
-func (t Timeline) dueStamp(wall time.Time) time.Time {
+// dueToStamp is the inverse of dueToWall, rounded down.
+func (t Timeline) dueToStamp(wall time.Time) time.Time {
 	c := t.newest()
 	ms := wall.UnixMilli()
 	switch {
@@ -160,10 +162,10 @@ func (t Timeline) dueStamp(wall time.Time) time.Time {
 	return fromMilli(c.toStamp(ms))
 }
 
-// dueStampUp is dueStamp, rounded up.
-func (t Timeline) dueStampUp(wall time.Time) time.Time {
-	stamp := t.dueStamp(wall)
-	if t.dueWall(stamp).Before(wall) {
+// dueToStampRoundedUp is dueToStamp, rounded up.
+func (t Timeline) dueToStampRoundedUp(wall time.Time) time.Time {
+	stamp := t.dueToStamp(wall)
+	if t.dueToWall(stamp).Before(wall) {
 		return stamp.Add(time.Millisecond)
 	}
 	return stamp
@@ -175,7 +177,7 @@ func (t Timeline) recipientDue(due time.Time, a *event.Accepted) time.Time {
 	if isReleaseTime(due, a) {
 		return due
 	}
-	return t.dueWall(due)
+	return t.dueToWall(due)
 }
 
 // isReleaseTime reports whether a due time is the release time that the sender chose. The due time of
@@ -187,7 +189,7 @@ func (t Timeline) convertMessage(m *Message) {
 	if len(t.corrections) == 0 {
 		return
 	}
-	m.At = t.Wall(m.At)
+	m.At = t.ToWall(m.At)
 	for i := range m.Recipients {
 		t.convertRecipient(&m.Recipients[i], &m.Accepted)
 	}
@@ -196,13 +198,13 @@ func (t Timeline) convertMessage(m *Message) {
 // convertRecipient converts the times of a recipient of message a in place.
 func (t Timeline) convertRecipient(r *Recipient, a *event.Accepted) {
 	r.Due = t.recipientDue(r.Due, a)
-	r.FirstFailed = t.Wall(r.FirstFailed)
-	r.LastFailed = t.Wall(r.LastFailed)
+	r.FirstFailed = t.ToWall(r.FirstFailed)
+	r.LastFailed = t.ToWall(r.LastFailed)
 }
 
-// Group returns the group as it goes into the log: with the timestamp, and with due times converted
+// StampGroup returns the group as it goes into the log: with the timestamp, and with due times converted
 // to timestamps, except for the release time of its message. It does not modify the events of g.
-func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
+func (t Timeline) StampGroup(g event.Group, stamp, release time.Time) event.Group {
 	g.At = stamp
 	if len(t.corrections) > 0 {
 		g.Events = slices.Clone(g.Events)
@@ -211,11 +213,11 @@ func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
 				if due.Equal(release) {
 					return due
 				}
-				due = t.rebase(due, t.Wall(stamp))
+				due = t.rebase(due, t.ToWall(stamp))
 				if e.Kind() == event.KindReturned { // usually due at once, so rounding must not delay it
-					return t.dueStamp(due)
+					return t.dueToStamp(due)
 				}
-				return t.dueStampUp(due)
+				return t.dueToStampRoundedUp(due)
 			})
 		}
 	}
@@ -227,27 +229,27 @@ func (t Timeline) Group(g event.Group, stamp, release time.Time) event.Group {
 // the message by the whole clock error.
 func (t Timeline) rebase(due, now time.Time) time.Time {
 	const window, margin = time.Minute, 5 * time.Second
-	at, step := t.Corrected()
+	at, step := t.LastCorrection()
 	if step <= window || now.Sub(at) > window || due.Before(at.Add(step-margin)) {
 		return due
 	}
 	return now.Add(max(due.Sub(now)-step, margin))
 }
 
-// Record returns a stored record with wall-clock times.
-func (t Timeline) Record(r Record) Record {
+// ConvertRecord returns a stored record with wall-clock times.
+func (t Timeline) ConvertRecord(r Record) Record {
 	if len(t.corrections) == 0 {
 		return r
 	}
 	// A due time belongs to the correction that was the newest when it was written.
 	before := t
 	for len(before.corrections) > 1 && r.At.UnixMilli() < before.newest().stamp {
-		before = before.Revoke()
+		before = before.WithoutLastCorrection()
 	}
-	wall := t.Wall(r.At)
+	wall := t.ToWall(r.At)
 	switch {
 	case r.At.UnixMilli() >= before.newest().stamp:
-		r.Event = convertDue(r.Event, before.dueWall)
+		r.Event = convertDue(r.Event, before.dueToWall)
 	case wall.Before(r.At):
 		r.Event = convertDue(r.Event, func(due time.Time) time.Time { return wall.Add(due.Sub(r.At)) })
 	}
@@ -255,24 +257,24 @@ func (t Timeline) Record(r Record) Record {
 	return r
 }
 
-// Records applies Record to a list, which it does not modify.
-func (t Timeline) Records(list []Record) []Record {
+// ConvertRecords applies Record to a list, which it does not modify.
+func (t Timeline) ConvertRecords(list []Record) []Record {
 	if len(t.corrections) == 0 {
 		return list
 	}
 	converted := make([]Record, len(list))
 	for i, r := range list {
-		converted[i] = t.Record(r)
+		converted[i] = t.ConvertRecord(r)
 	}
 	return converted
 }
 
-// Note returns a stored note with wall-clock times. A note that was written by a clock that was
+// ConvertEntry returns a stored note with wall-clock times. A note that was written by a clock that was
 // ahead keeps its TTL, counted from the correction.
-func (t Timeline) Note(n Entry) Entry {
+func (t Timeline) ConvertEntry(n Entry) Entry {
 	stamp := n.At
-	n.At = t.Wall(stamp)
-	wrongClock := !t.Stamp(n.At).Equal(stamp)
+	n.At = t.ToWall(stamp)
+	wrongClock := !t.ToStamp(n.At).Equal(stamp)
 	if wrongClock && n.At.Before(stamp) && n.Until.After(stamp) {
 		n.Until = n.At.Add(n.Until.Sub(stamp))
 	}

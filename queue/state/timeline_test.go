@@ -24,26 +24,26 @@ func TestTimelineFollowsAnyClock(t *testing.T) {
 			if now = now.Add(upTo(3 * time.Hour)); r.IntN(5) == 0 {
 				now = now.Add(-upTo(30 * time.Hour))
 			}
-			if timeline.Wall(last).After(now) {
-				timeline = ParseTimeline(timeline.Correct(last, now).Encode())
+			if timeline.ToWall(last).After(now) {
+				timeline = ParseTimeline(timeline.WithCorrection(last, now).Encode())
 			}
-			stamp := timeline.Stamp(now)
-			if late := now.Sub(timeline.Wall(stamp)); stamp.Before(last) || late < 0 || late > time.Millisecond {
-				t.Fatalf("seed %d: at %v the timestamp is %v after %v, and is read as %v", seed, now, stamp, last, timeline.Wall(stamp))
+			stamp := timeline.ToStamp(now)
+			if late := now.Sub(timeline.ToWall(stamp)); stamp.Before(last) || late < 0 || late > time.Millisecond {
+				t.Fatalf("seed %d: at %v the timestamp is %v after %v, and is read as %v", seed, now, stamp, last, timeline.ToWall(stamp))
 			}
 			stamps = append(stamps, stamp)
 			for i := 1; i < len(stamps); i++ {
-				if wall := timeline.Wall(stamps[i]); wall.After(now) || wall.Before(timeline.Wall(stamps[i-1])) {
+				if wall := timeline.ToWall(stamps[i]); wall.After(now) || wall.Before(timeline.ToWall(stamps[i-1])) {
 					t.Fatalf("seed %d: at %v, timestamp %d is read as %v", seed, now, i, wall)
 				}
 			}
 			due := now.Add(upTo(40 * time.Hour))
-			stored := timeline.dueStampUp(due)
-			if late := timeline.dueWall(stored).Sub(due); late < 0 || late > time.Millisecond {
-				t.Fatalf("seed %d: due at %v, read as %v", seed, due, timeline.dueWall(stored))
+			stored := timeline.dueToStampRoundedUp(due)
+			if late := timeline.dueToWall(stored).Sub(due); late < 0 || late > time.Millisecond {
+				t.Fatalf("seed %d: due at %v, read as %v", seed, due, timeline.dueToWall(stored))
 			}
 		}
-		if end := timeline.End(); !timeline.Stamp(end).Equal(end) && end.After(now) {
+		if end := timeline.End(); !timeline.ToStamp(end).Equal(end) && end.After(now) {
 			t.Fatalf("seed %d: timestamps have not caught up at %v", seed, end)
 		}
 	}
@@ -52,7 +52,7 @@ func TestTimelineFollowsAnyClock(t *testing.T) {
 // A due time that the wrong clock computed may be committed just after the correction.
 func TestTimelineRebasesOutcomesInFlight(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	timeline, release := Timeline{}.Correct(now.Add(8*time.Hour), now), now.Add(9*time.Hour)
+	timeline, release := Timeline{}.WithCorrection(now.Add(8*time.Hour), now), now.Add(9*time.Hour)
 	for name, c := range map[string]struct{ committed, due, want time.Duration }{
 		"by the wrong clock": {0, 8*time.Hour + time.Minute, time.Minute},
 		"by the right clock": {0, time.Minute, time.Minute},
@@ -60,7 +60,7 @@ func TestTimelineRebasesOutcomesInFlight(t *testing.T) {
 		"the release time":   {0, 9 * time.Hour, 9 * time.Hour},
 	} {
 		g := event.Group{Events: []event.Event{&event.Deferred{Due: now.Add(c.due)}}}
-		stored := timeline.Group(g, timeline.Stamp(now.Add(c.committed)), release).Events[0].(*event.Deferred).Due
+		stored := timeline.StampGroup(g, timeline.ToStamp(now.Add(c.committed)), release).Events[0].(*event.Deferred).Due
 		if got := timeline.recipientDue(stored, &event.Accepted{Due: release}).Sub(now); (got - c.want).Abs() > time.Second {
 			t.Errorf("%s: due in %v, want %v", name, got, c.want)
 		}
@@ -70,15 +70,15 @@ func TestTimelineRebasesOutcomesInFlight(t *testing.T) {
 func TestTimelineKeepsTheTTLOfNotes(t *testing.T) {
 	now := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	wrong := now.Add(8 * time.Hour)
-	timeline := Timeline{}.Correct(wrong, now)
+	timeline := Timeline{}.WithCorrection(wrong, now)
 	later := now.Add(time.Minute)
 	for name, c := range map[string]struct{ at, until, want time.Time }{
 		"before the error":     {now.Add(-time.Hour), now.Add(time.Hour), now.Add(time.Hour)},
 		"by the wrong clock":   {wrong, wrong.Add(time.Hour), now.Add(time.Hour)},
 		"without an end":       {wrong, time.Time{}, time.Time{}},
-		"after the correction": {timeline.Stamp(later), later.Add(24 * time.Hour), later.Add(24 * time.Hour)},
+		"after the correction": {timeline.ToStamp(later), later.Add(24 * time.Hour), later.Add(24 * time.Hour)},
 	} {
-		if n := timeline.Note(Entry{At: c.at, Until: c.until}); !n.Until.Equal(c.want) || n.At.After(later) {
+		if n := timeline.ConvertEntry(Entry{At: c.at, Until: c.until}); !n.Until.Equal(c.want) || n.At.After(later) {
 			t.Errorf("%s: written at %v, ends at %v, want %v", name, n.At, n.Until, c.want)
 		}
 	}
@@ -87,11 +87,11 @@ func TestTimelineKeepsTheTTLOfNotes(t *testing.T) {
 // A recipient that is handed to the next upstream must be due at once, or that upstream is never tried.
 func TestTimelineDoesNotDelayReturnedRecipients(t *testing.T) {
 	corrected := time.UnixMilli(1_700_000_000_000).UTC()
-	timeline := Timeline{}.Correct(corrected.Add(time.Hour), corrected)
+	timeline := Timeline{}.WithCorrection(corrected.Add(time.Hour), corrected)
 	for ms := range 4 {
 		now := corrected.Add(10*time.Minute + time.Duration(ms)*time.Millisecond)
-		g := timeline.Group(event.Group{Events: []event.Event{&event.Returned{Due: now}}}, timeline.Stamp(now), time.Time{})
-		if due := timeline.dueWall(g.Events[0].(*event.Returned).Due); due.After(now) {
+		g := timeline.StampGroup(event.Group{Events: []event.Event{&event.Returned{Due: now}}}, timeline.ToStamp(now), time.Time{})
+		if due := timeline.dueToWall(g.Events[0].(*event.Returned).Due); due.After(now) {
 			t.Errorf("a recipient returned at %v is due at %v, want no later", now, due)
 		}
 	}

@@ -24,16 +24,16 @@ type totalsHeader struct {
 func describeTotalsHeader(f *codec.Fields, h *totalsHeader) {
 	f.Bool(1, &h.started)
 	f.Bool(2, &h.gapOpen)
-	f.Time(3, &h.First)
+	f.Time(3, &h.FirstChangeAt)
 	f.Uint64(4, &h.Version)
-	f.Uint64(5, &h.Archived)
+	f.Uint64(5, &h.ArchivedVersion)
 }
 
 // totalsRow is a stored row of daily totals.
 type totalsRow struct {
 	totals.Row
-	// names, in an overflow row, counts the applications of its class that have a row of their own on that day.
-	names uint32
+	// namedApplications, in an overflow row, counts the applications of its class that have a row of their own on that day.
+	namedApplications uint32
 	// origin and version are set in the copy of another shard's row.
 	origin, version uint64
 }
@@ -41,7 +41,7 @@ type totalsRow struct {
 // describeTotalsRow encodes or decodes a totalsRow.
 func describeTotalsRow(f *codec.Fields, r *totalsRow) {
 	codec.Message(f, 1, &r.Row, event.DescribeTotalsRow)
-	f.Uint32(2, &r.names)
+	f.Uint32(2, &r.namedApplications)
 	f.Uint64(3, &r.origin)
 	f.Uint64(4, &r.version)
 }
@@ -55,15 +55,15 @@ type totalsID struct {
 // totalsLink ties a queued message to its row. It is zero if the message is not counted.
 type totalsLink struct {
 	totalsID
-	// released is the wall-clock time from which latency is measured.
-	released time.Time
+	// releasedAt is the wall-clock time from which latency is measured.
+	releasedAt time.Time
 }
 
 // describeTotalsLink encodes or decodes a totalsLink.
 func describeTotalsLink(f *codec.Fields, l *totalsLink) {
 	f.Uint32(1, &l.day)
 	f.Fixed64(2, &l.application)
-	f.Time(3, &l.released)
+	f.Time(3, &l.releasedAt)
 }
 
 // currentTotals is the row that an entry is changing. Consecutive groups usually share it, and then it is read and
@@ -80,36 +80,36 @@ func (ap *entryApplier) updateTotals(d *draft) {
 	own, copies := sumChanges(d.changes)
 	now := timeOrDefault(ap.wall, d.at)
 	header := &ap.shard.totals
-	link := &d.st.totals
+	link := &d.status.totals
 	if d.isNew() && (header.started || !ap.wall.IsZero()) {
 		link.totalsID = ap.assignTotals(keys.DayOf(now), d.accepted.Originator())
-		link.released = now
+		link.releasedAt = now
 		if notBefore := d.accepted.NotBefore(); notBefore.After(now) {
-			link.released = notBefore
+			link.releasedAt = notBefore
 		}
 	}
 	if link.application == 0 || (own == totals.Counts{} && copies == totals.Counts{}) || !ap.loadTotals(link.totalsID) {
 		return
 	}
 	row := &ap.totals.row
-	row.Counts = row.Plus(own.WithLatency(now.Sub(link.released)))
+	row.Counts = row.Plus(own.WithLatency(now.Sub(link.releasedAt)))
 	if copies != (totals.Counts{}) {
 		ap.assignTotals(link.day, mail.RelayApplication()) // row is now the relay's
-		row.Counts = row.Plus(copies.WithLatency(now.Sub(link.released)))
+		row.Counts = row.Plus(copies.WithLatency(now.Sub(link.releasedAt)))
 	}
-	header.First = timeOrDefault(header.First, now)
+	header.FirstChangeAt = timeOrDefault(header.FirstChangeAt, now)
 	header.Version++
 }
 
 // recoverTotalsLink returns the link that a completed message had, or the zero value if it was not counted.
 func (ap *entryApplier) recoverTotalsLink(a *event.Accepted, at time.Time) totalsLink {
-	first := ap.shard.totals.First
+	first := ap.shard.totals.FirstChangeAt
 	if first.IsZero() || at.Before(first.Truncate(time.Second)) {
 		return totalsLink{}
 	}
-	link := totalsLink{released: at}
+	link := totalsLink{releasedAt: at}
 	if a.NotBefore().After(at) {
-		link.released = a.NotBefore()
+		link.releasedAt = a.NotBefore()
 	}
 	name := a.Originator().String()
 	for _, name := range []string{name, totals.OverflowName(name)} {
@@ -133,10 +133,10 @@ func (ap *entryApplier) assignTotals(day uint32, application mail.Application) t
 		if !ap.loadTotals(overflow) {
 			ap.createTotals(overflow, totals.OverflowName(name))
 		}
-		if ap.totals.row.names >= totals.MaxNames || len(name) > totals.MaxNameBytes {
+		if ap.totals.row.namedApplications >= totals.MaxNames || len(name) > totals.MaxNameBytes {
 			return overflow
 		}
-		ap.totals.row.names++
+		ap.totals.row.namedApplications++
 	}
 	ap.createTotals(own, name)
 	return own
@@ -152,7 +152,7 @@ func (ap *entryApplier) loadTotals(id totalsID) bool {
 	stored, ok := ap.r.Get(key)
 	if ok {
 		ap.totals.id = id
-		panicIfCorrupt(key, codec.Get(&ap.in, stored, &ap.totals.row, describeTotalsRow))
+		panicIfCorrupt(key, codec.DecodeWith(&ap.decoder, stored, &ap.totals.row, describeTotalsRow))
 	}
 	return ok
 }
@@ -167,7 +167,7 @@ func (ap *entryApplier) createTotals(id totalsID, name string) {
 // flushTotals writes and closes the open row, if there is one.
 func (ap *entryApplier) flushTotals() {
 	if id := ap.totals.id; id != (totalsID{}) {
-		ap.w.Set(ap.key.Totals(id.day, id.application), codec.Put(&ap.out, &ap.totals.row, describeTotalsRow))
+		ap.w.Set(ap.key.Totals(id.day, id.application), codec.EncodeWith(&ap.encoder, &ap.totals.row, describeTotalsRow))
 		ap.totals = currentTotals{}
 	}
 }
@@ -217,8 +217,8 @@ func SumTotals(r Reader, shard uint16, q totals.Query) totals.ShardSummary {
 	for origin, rows := range byOrigin {
 		summary.Copies[origin] = q.Sum(rows)
 	}
-	if !s.totals.started && !s.last.IsZero() {
-		summary.Gaps = append(summary.Gaps, totals.Gap{Cause: totals.NotCounted, Until: TimelineOf(r).Wall(s.last)})
+	if !s.totals.started && !s.lastTimestamp.IsZero() {
+		summary.Gaps = append(summary.Gaps, totals.Gap{Cause: totals.NotCounted, Until: TimelineOf(r).ToWall(s.lastTimestamp)})
 	}
 	return summary
 }

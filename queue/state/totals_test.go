@@ -51,7 +51,7 @@ func (c *countingShard) message(application string, recipients int) *event.Accep
 		c.t.Fatal(err)
 	}
 	return &event.Accepted{
-		ID: mail.NewMessageID(c.now, c.id, [5]byte{byte(c.index >> 8), byte(c.index)}), Assigned: owner,
+		ID: mail.NewMessageID(c.now, c.id, [5]byte{byte(c.index >> 8), byte(c.index)}), AssignedApplication: owner,
 		Envelope: mail.Envelope{Recipients: make([]mail.Recipient, recipients)},
 	}
 }
@@ -80,10 +80,10 @@ func TestTotalsCountEachRecipientOnce(t *testing.T) {
 	c := newCountingShard(t, 1)
 	c.now = march.AddDate(0, 1, 0).Add(-time.Second)
 	start := c.now
-	c.accept("list", 2, &event.Expanded{Into: make([]event.Child, 3)}, &event.Expanded{Recipient: 1, Nobody: true})
-	c.accept("edited", 2, &event.Edited{Count: 2, Drop: []uint32{0}, Add: []event.Addition{{Instead: 2}, {}}}, &event.Bounced{})
-	c.expect(Applied, c.accept("withdrawn", 2), &event.Removed{Recalled: true})
-	c.expect(Applied, c.accept("half-withdrawn", 2, claimOf(0), deliveryOf(0)), &event.Removed{Recalled: true})
+	c.accept("list", 2, &event.Expanded{Children: make([]event.Child, 3)}, &event.Expanded{Recipient: 1, IntentionallyEmpty: true})
+	c.accept("edited", 2, &event.Edited{ExpectedCount: 2, Drop: []uint32{0}, Add: []event.Addition{{Replaces: 2}, {}}}, &event.Bounced{})
+	c.expect(Applied, c.accept("withdrawn", 2), &event.Removed{Withdrawn: true})
+	c.expect(Applied, c.accept("half-withdrawn", 2, claimOf(0), deliveryOf(0)), &event.Removed{Withdrawn: true})
 	scheduled := c.message("scheduled", 1)
 	scheduled.Due = start.Add(time.Hour)
 	c.expect(Applied, scheduled.ID, scheduled)
@@ -139,7 +139,7 @@ func TestTotalsOfRandomHistories(t *testing.T) {
 		if c := SumTotals(h.s, 1, totals.Query{Month: march}).Own.Days[0]; c.Accepted != c.Delivered+c.Failed+c.Removed+queued {
 			t.Fatalf("totals = %+v with %d queued recipients", c, queued)
 		}
-		if other, _ := replay(t, steps, &rowcache.Rows{}); !h.s.equal(other) {
+		if other, _ := replay(t, steps, &rowcache.Cache{}); !h.s.equal(other) {
 			t.Fatal("two members differ")
 		}
 	})

@@ -18,7 +18,7 @@ const maxCopiedRows = 500
 // mail can still change them.
 func CopyTotals(r Reader, shard uint16, cursor []byte) (e *event.TotalsCopied, next []byte) {
 	s := readShard(r)
-	if s.counts.Messages > 0 || s.totals.Archived == s.totals.Version {
+	if s.counts.Messages > 0 || s.totals.ArchivedVersion == s.totals.Version {
 		return nil, nil
 	}
 	e = &event.TotalsCopied{Origin: s.totals.Origin(shard), Version: s.totals.Version}
@@ -48,7 +48,7 @@ func (ap *entryApplier) storeCopiedTotals(e *event.TotalsCopied) Result {
 	for _, row := range e.Rows {
 		key := binary.BigEndian.AppendUint64(ap.key.Totals(row.Day, applicationHash(row.Application)), e.Origin)
 		if stored, ok := readRow(ap.r, key, describeTotalsRow); !ok || stored.version <= e.Version {
-			ap.w.Set(key, codec.Put(&ap.out, &totalsRow{Row: row, origin: e.Origin, version: e.Version}, describeTotalsRow))
+			ap.w.Set(key, codec.EncodeWith(&ap.encoder, &totalsRow{Row: row, origin: e.Origin, version: e.Version}, describeTotalsRow))
 		}
 	}
 	for _, gap := range e.Gaps {
@@ -62,6 +62,6 @@ func (ap *entryApplier) markTotalsArchived(e *event.TotalsArchived) Result {
 	if e.Version != ap.shard.totals.Version {
 		return Stale
 	}
-	ap.shard.totals.Archived = e.Version
+	ap.shard.totals.ArchivedVersion = e.Version
 	return Applied
 }

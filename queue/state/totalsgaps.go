@@ -14,9 +14,9 @@ import (
 // is suspended and its Raft group is first opened, with the same gap for every replica.
 func AddTotalsGap(r Reader, w Writer, gap totals.Gap) {
 	s := readShard(r)
-	s.totals.start(r, w, s.last)
+	s.totals.start(r, w, s.lastTimestamp)
 	s.totals.gapOpen = s.totals.gapOpen || gap.Until.IsZero()
-	s.totals.Archived = 0 // the other shard's data may be older than the copy
+	s.totals.ArchivedVersion = 0 // the other shard's data may be older than the copy
 	addGap(r, w, gap)
 	w.Set(keys.ShardKey(), codec.Append(nil, &s, describeShard))
 }

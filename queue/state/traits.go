@@ -31,13 +31,13 @@ func EachQueuedWith(r Reader, lo, hi mail.MessageID, needs Traits, f func(id mai
 
 // possibleTraits returns the traits that the row does not rule out, apart from a suspension.
 func (st *messageStatus) possibleTraits() Traits {
-	if st.roster.Chunked() { // the recipients are in other rows
+	if st.recipients.IsChunked() { // the recipients are in other rows
 		return Traits{Held: true, Doubted: true}
 	}
 	has := Traits{Held: st.held}
-	st.roster.All(func(_ uint32, p *Recipient) {
+	st.recipients.Each(func(_ uint32, p *Recipient) {
 		has.Held = has.Held || p.Phase == Held
-		has.Doubted = has.Doubted || p.Doubts > 0
+		has.Doubted = has.Doubted || p.InDoubtCount > 0
 	})
 	return has
 }

@@ -83,7 +83,7 @@ func CountUndelivered(r Reader) UndeliveredCounts {
 func LoadUndelivered(r Reader, id mail.MessageID) *Undelivered {
 	u := readUndelivered(r, id)
 	if u != nil {
-		u.Since = TimelineOf(r).Wall(u.Since)
+		u.Since = TimelineOf(r).ToWall(u.Since)
 	}
 	return u
 }
@@ -98,12 +98,12 @@ func readUndelivered(r Reader, id mail.MessageID) *Undelivered {
 }
 
 // EachUndelivered calls f for each undelivered message with an ID greater than above, in ascending order.
-func EachUndelivered(r Reader, above mail.MessageID, f func(Undelivered) bool) {
+func EachUndelivered(r Reader, after mail.MessageID, f func(Undelivered) bool) {
 	timeline := TimelineOf(r)
-	r.Scan(keys.After(keys.IDKey(keys.Undelivered, above)), []byte{keys.Undelivered + 1}, func(k, row []byte) bool {
+	r.Scan(keys.After(keys.IDKey(keys.Undelivered, after)), []byte{keys.Undelivered + 1}, func(k, row []byte) bool {
 		u := decodeRow(k, row, describeUndelivered)
 		u.ID = mail.MessageID(k[1:])
-		u.Since = timeline.Wall(u.Since)
+		u.Since = timeline.ToWall(u.Since)
 		return f(u)
 	})
 }
@@ -111,7 +111,7 @@ func EachUndelivered(r Reader, above mail.MessageID, f func(Undelivered) bool) {
 // PendingBounces returns the bounces for which a message is retained.
 func PendingBounces(r Reader, id mail.MessageID) []PendingBounce {
 	var list []PendingBounce
-	r.Scan(keys.OwedKey(id, ""), keys.OwedKey(id, "~"), func(k, row []byte) bool {
+	r.Scan(keys.PendingBounceKey(id, ""), keys.PendingBounceKey(id, "~"), func(k, row []byte) bool {
 		b := decodeRow(k, row, describePendingBounce)
 		b.ID = mail.MessageID(k[1+keys.IDLength:])
 		list = append(list, b)
@@ -133,18 +133,18 @@ func eachStoredContent(r Reader, f func(RetainedContent) bool) {
 		return
 	}
 	EachUndelivered(r, "", func(u Undelivered) bool {
-		return !u.SoleHolder || f(RetainedContent{ID: u.ID, Ended: u.Since, Parts: u.parts, Key: u.key})
+		return !u.SoleHolder || f(RetainedContent{ID: u.ID, CompletedAt: u.Since, Parts: u.parts, Key: u.key})
 	})
 }
 
-// noteFailure remembers the recipients that a failure event is about to complete, if it retains the message.
-func (d *draft) noteFailure(e event.Event) {
-	if notice, _ := event.BounceLinkOf(e); !notice.Retain {
+// recordFailure remembers the recipients that a failure event is about to complete, if it retains the message.
+func (d *draft) recordFailure(e event.Event) {
+	if link, _ := event.BounceLinkOf(e); !link.Retain {
 		return
 	}
 	add := func(list []uint32, attempt uint32) {
 		for _, n := range list {
-			if r, ok := d.st.roster.At(n); ok && inAttemptPredicate(attempt)(r) {
+			if r, ok := d.status.recipients.At(n); ok && inAttemptPredicate(attempt)(r) {
 				d.failed = append(d.failed, n)
 			}
 		}
@@ -156,7 +156,7 @@ func (d *draft) noteFailure(e event.Event) {
 		add(e.Recipients, e.Attempt.Number)
 	case *event.Bounced:
 		selected := indexSet(e.Recipients)
-		d.st.roster.All(func(n uint32, r *Recipient) {
+		d.status.recipients.Each(func(n uint32, r *Recipient) {
 			if r.Phase.IsQueued() && (len(selected) == 0 || selected[n]) {
 				d.failed = append(d.failed, n)
 			}
@@ -176,28 +176,28 @@ func (ap *entryApplier) retainForBounces(d *draft, bounces []*draft) {
 		if a.Envelope.From.IsNull() {
 			return
 		}
-		u = &Undelivered{ID: d.id, Owner: a.Owner().String(), Size: d.st.size, Since: d.at, parts: d.st.parts, key: d.st.key}
+		u = &Undelivered{ID: d.id, Owner: a.Owner().String(), Size: d.status.size, Since: d.at, parts: d.status.parts, key: d.status.key}
 		if a.Client.Login == "" && !a.OwnClient {
 			u.Client = a.Client.IP
 		}
 		ap.shard.undelivered.Messages++
 	}
 	for _, bounce := range bounces {
-		ap.putOwedBounce(u, PendingBounce{ID: bounce.id, Recipients: d.failed})
+		ap.putPendingBounce(u, PendingBounce{ID: bounce.id, Recipients: d.failed})
 		u.Waiting++
 	}
 	ap.putUndelivered(u)
-	d.st.bounced = true
+	d.status.hadUndelivered = true
 }
 
-// putOwedBounce writes the row of one of u's bounces.
-func (ap *entryApplier) putOwedBounce(u *Undelivered, b PendingBounce) {
-	ap.w.Set(keys.OwedKey(u.ID, b.ID), codec.Put(&ap.out, &b, describePendingBounce))
+// putPendingBounce writes the row of one of u's bounces.
+func (ap *entryApplier) putPendingBounce(u *Undelivered, b PendingBounce) {
+	ap.w.Set(keys.PendingBounceKey(u.ID, b.ID), codec.EncodeWith(&ap.encoder, &b, describePendingBounce))
 }
 
-// deleteOwedBounce deletes the row of one of u's bounces. The caller must then call putUndelivered.
-func (ap *entryApplier) deleteOwedBounce(u *Undelivered, b PendingBounce) {
-	ap.w.Delete(keys.OwedKey(u.ID, b.ID))
+// deletePendingBounce deletes the row of one of u's bounces. The caller must then call putUndelivered.
+func (ap *entryApplier) deletePendingBounce(u *Undelivered, b PendingBounce) {
+	ap.w.Delete(keys.PendingBounceKey(u.ID, b.ID))
 	if !b.Failed {
 		u.Waiting--
 		return
@@ -211,7 +211,7 @@ func (ap *entryApplier) deleteOwedBounce(u *Undelivered, b PendingBounce) {
 // putUndelivered writes the row of u or, if no bounce is owed any longer, ends its retention.
 func (ap *entryApplier) putUndelivered(u *Undelivered) {
 	if u.Waiting+u.Failed > 0 {
-		ap.w.Set(ap.key.ID(keys.Undelivered, u.ID), codec.Put(&ap.out, u, describeUndelivered))
+		ap.w.Set(ap.key.ID(keys.Undelivered, u.ID), codec.EncodeWith(&ap.encoder, u, describeUndelivered))
 		return
 	}
 	ap.w.Delete(ap.key.ID(keys.Undelivered, u.ID))
@@ -237,19 +237,19 @@ func (ap *entryApplier) handOverContent(id mail.MessageID) bool {
 	return true
 }
 
-// endBounce applies a BounceCompleted event.
-func (ap *entryApplier) endBounce(id mail.MessageID, e *event.BounceCompleted, at time.Time) Result {
+// completeBounce applies a BounceCompleted event.
+func (ap *entryApplier) completeBounce(id mail.MessageID, e *event.BounceCompleted, at time.Time) Result {
 	u := readUndelivered(ap.r, id)
 	if u == nil {
 		return Stale
 	}
-	b, ok := readRow(ap.r, keys.OwedKey(id, e.Bounce), describePendingBounce)
+	b, ok := readRow(ap.r, keys.PendingBounceKey(id, e.Bounce), describePendingBounce)
 	if !ok || b.Failed {
 		return Stale
 	}
 	b.ID = e.Bounce
 	if e.Delivered {
-		ap.deleteOwedBounce(u, *b)
+		ap.deletePendingBounce(u, *b)
 		ap.putUndelivered(u)
 		return Applied
 	}
@@ -260,7 +260,7 @@ func (ap *entryApplier) endBounce(id mail.MessageID, e *event.BounceCompleted, a
 	u.Waiting--
 	u.Failed++
 	u.Since = at
-	ap.putOwedBounce(u, *b)
+	ap.putPendingBounce(u, *b)
 	ap.putUndelivered(u)
 	return Applied
 }
@@ -310,9 +310,9 @@ func (ap *entryApplier) releaseRecipients(id mail.MessageID, match func(n uint32
 	for _, b := range PendingBounces(ap.r, id) {
 		b.Recipients = slices.DeleteFunc(b.Recipients, match)
 		if len(b.Recipients) == 0 {
-			ap.deleteOwedBounce(u, b)
+			ap.deletePendingBounce(u, b)
 		} else {
-			ap.putOwedBounce(u, b)
+			ap.putPendingBounce(u, b)
 		}
 	}
 	ap.putUndelivered(u)
@@ -331,9 +331,9 @@ func (ap *entryApplier) carryOverUndelivered(day uint32) {
 		return true
 	})
 	for _, id := range ids {
-		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeHistoryRow); ok {
-			ap.closed.rows = closed.rows
-			ap.storeClosedHistory(id, keys.DayEnd(day))
+		if completedRecords, ok := readRow(ap.r, ap.key.Completed(day, id), describeHistoryRow); ok {
+			ap.closedRecords.rows = completedRecords.rows
+			ap.storeCompletedHistory(id, keys.DayEnd(day))
 		}
 	}
 }

@@ -26,7 +26,7 @@ func TestRandomFailures(t *testing.T) {
 			h.apply(st)
 			checkUndelivered(t, h.s)
 		}
-		if other, _ := replay(t, steps, &rowcache.Rows{}); !h.s.equal(other) {
+		if other, _ := replay(t, steps, &rowcache.Cache{}); !h.s.equal(other) {
 			t.Fatalf("two members differ:\n%s\n%s", Dump(h.s), Dump(other))
 		}
 	})
@@ -39,7 +39,7 @@ func (h *historian) failureGroup(n int) event.Group {
 	a.Envelope = mail.Envelope{From: mail.Address{Local: "a", Domain: "a.example"}, Recipients: make([]mail.Recipient, 2)}
 	if n < messages {
 		a.ID = messageOf(n)
-		a.Keep = h.chance(50, "keep")
+		a.RetainContent = h.chance(50, "keep")
 		a.OwnClient = h.chance(70, "own")
 		return event.Group{ID: a.ID, Events: []event.Event{a}}
 	}
@@ -53,7 +53,7 @@ func (h *historian) failureGroup(n int) event.Group {
 		{Events: []event.Event{&event.Discarded{Before: h.now, Failed: true}}},
 		{ID: id, Events: []event.Event{&event.Failed{Recipients: recipients}}},
 		{ID: id, Events: []event.Event{&event.Dismissed{By: "op"}}},
-		{ID: a.ID, Events: []event.Event{&event.Resent{Of: id, As: a.ID, Recipients: recipients, Once: true}, a}},
+		{ID: a.ID, Events: []event.Event{&event.Resent{OriginalID: id, CopyID: a.ID, Recipients: recipients, RejectIfResent: true}, a}},
 		{ID: id, Events: []event.Event{&event.Removed{}}},
 		{ID: id, Events: []event.Event{&event.Dismissed{}}},
 	}
@@ -71,7 +71,7 @@ func checkUndelivered(t failer, s mapStore) {
 	t.Helper()
 	var counts UndeliveredCounts
 	unowned := 0
-	s.Scan([]byte{keys.Owed}, []byte{keys.Owed + 1}, func(_, _ []byte) bool { unowned++; return true })
+	s.Scan([]byte{keys.PendingBounce}, []byte{keys.PendingBounce + 1}, func(_, _ []byte) bool { unowned++; return true })
 	EachUndelivered(s, "", func(u Undelivered) bool {
 		counts.Messages++
 		counts.DeadLetters += boolToCount(u.IsDeadLetter())
@@ -88,7 +88,7 @@ func checkUndelivered(t failer, s mapStore) {
 		return true
 	})
 	EachFailedAfter(s, RetainedContent{}, func(k RetainedContent) bool {
-		if _, queued := Load(s, k.ID); queued != (k.Ended.UnixMilli() == 0) {
+		if _, queued := Load(s, k.ID); queued != (k.CompletedAt.UnixMilli() == 0) {
 			t.Fatalf("the index of failed mail lists %+v; queued: %t", k, queued)
 		}
 		return true

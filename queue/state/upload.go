@@ -21,7 +21,7 @@ func (ap *entryApplier) storePart(id mail.MessageID, p *event.BodyPart, at time.
 	}
 	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 	if !ok {
-		if existing, known := ap.lookupID(id); known {
+		if existing, found := ap.lookupID(id); found {
 			return existing.resultFor(p.Submitter, Duplicate)
 		}
 		u = &uploadRow{submitter: p.Submitter, key: p.KeyID}
@@ -31,21 +31,21 @@ func (ap *entryApplier) storePart(id mail.MessageID, p *event.BodyPart, at time.
 	if u.submitter != p.Submitter || u.key != p.KeyID {
 		return Conflict
 	}
-	if u.have.has(p.N) {
+	if u.storedParts.has(p.N) {
 		return Duplicate
 	}
 	ap.w.Insert(ap.key.Numbered(keys.Content, id, p.N), p.Content)
 	u.add(p.N, p.PlainSize())
-	u.renewed = at
+	u.renewedAt = at
 	put := ap.w.Set
 	if !ok {
 		put = ap.w.Insert
 	}
-	put(ap.key.ID(keys.Upload, id), codec.Put(&ap.out, u, describeUpload))
+	put(ap.key.ID(keys.Upload, id), codec.EncodeWith(&ap.encoder, u, describeUpload))
 	return Applied
 }
 
-// renewUpload applies a Renewed event, which postpones the upload's expiry.
+// renewUpload applies a RenewedAt event, which postpones the upload's expiry.
 func (ap *entryApplier) renewUpload(id mail.MessageID, e *event.Renewed, at time.Time) Result {
 	u, ok := readRow(ap.r, ap.key.ID(keys.Upload, id), describeUpload)
 	switch {
@@ -54,15 +54,15 @@ func (ap *entryApplier) renewUpload(id mail.MessageID, e *event.Renewed, at time
 	case u.submitter != e.Submitter:
 		return Conflict
 	}
-	u.renewed = at
-	ap.w.Set(ap.key.ID(keys.Upload, id), codec.Put(&ap.out, u, describeUpload))
+	u.renewedAt = at
+	ap.w.Set(ap.key.ID(keys.Upload, id), codec.EncodeWith(&ap.encoder, u, describeUpload))
 	return Applied
 }
 
 // abandon cancels an ID before it becomes a message, and deletes its upload. The ID is recorded in the closed
 // history, so that a later Accepted is rejected.
 func (ap *entryApplier) abandon(id mail.MessageID, e *event.Abandoned, at time.Time) Result {
-	if existing, known := ap.lookupID(id); known {
+	if existing, found := ap.lookupID(id); found {
 		if existing.abandoned && existing.submitter == e.Submitter {
 			return Duplicate
 		}
@@ -75,8 +75,8 @@ func (ap *entryApplier) abandon(id mail.MessageID, e *event.Abandoned, at time.T
 	if ok {
 		ap.dropUpload(id, u)
 	}
-	ap.closed.rows = append(ap.closed.rows[:0], ap.encodeRecord(at, e))
-	ap.storeClosedHistory(id, at)
+	ap.closedRecords.rows = append(ap.closedRecords.rows[:0], ap.encodeRecord(at, e))
+	ap.storeCompletedHistory(id, at)
 	return Applied
 }
 
@@ -104,7 +104,7 @@ func (ap *entryApplier) sweepUploads(e *event.Swept) Result {
 
 // dropUpload deletes an upload and its parts.
 func (ap *entryApplier) dropUpload(id mail.MessageID, u *uploadRow) {
-	u.have.each(func(n uint32) { ap.w.Delete(ap.key.Numbered(keys.Content, id, n)) })
+	u.storedParts.each(func(n uint32) { ap.w.Delete(ap.key.Numbered(keys.Content, id, n)) })
 	ap.w.Delete(ap.key.ID(keys.Upload, id))
 	ap.shard.counts.Uploads--
 	ap.shard.countKey(u.key, keyUseChange{uploads: -1})
@@ -121,7 +121,7 @@ func (ap *entryApplier) pruneHistory(e *event.Pruned, at time.Time) Result {
 		return Stale
 	}
 	ap.carryOverUndelivered(e.Day)
-	ap.w.DeleteRange(keys.ClosedKey(e.Day, ""), keys.ClosedKey(e.Day+1, ""))
+	ap.w.DeleteRange(keys.CompletedKey(e.Day, ""), keys.CompletedKey(e.Day+1, ""))
 	ap.shard.days = slices.Delete(ap.shard.days, i, i+1)
 	ap.pruneAppEvents(e.Day)
 	ap.pruneTotals()
@@ -138,14 +138,14 @@ type submissionIdentity struct {
 
 // resultFor returns the result of a submitter's event about an ID that is in use: Conflict for another
 // submitter, Abandoned for an abandoned ID, and otherwise own.
-func (i submissionIdentity) resultFor(s event.Submitter, own Result) Result {
+func (i submissionIdentity) resultFor(s event.Submitter, ifSameSubmitter Result) Result {
 	switch {
 	case i.submitter != s:
 		return Conflict
 	case i.abandoned:
 		return Abandoned
 	}
-	return own
+	return ifSameSubmitter
 }
 
 // lookupID returns the identity behind an ID that is queued, completed or abandoned, and false for an unused
@@ -153,16 +153,16 @@ func (i submissionIdentity) resultFor(s event.Submitter, own Result) Result {
 func (ap *entryApplier) lookupID(id mail.MessageID) (submissionIdentity, bool) {
 	row, ok := ap.r.Get(ap.key.ID(keys.Message, id))
 	if !ok {
-		_, closed, ended := ap.findClosedHistory(id)
-		if !ended {
+		_, completedRecords, completed := ap.findCompletedHistory(id)
+		if !completed {
 			return submissionIdentity{}, false
 		}
-		row = closed.rows[0]
+		row = completedRecords.rows[0]
 	}
 	record := decodeRow([]byte(id), row, describeRecord)
 	switch e := record.Event.(type) {
 	case *event.Accepted:
-		return submissionIdentity{submitter: e.Submitter, digest: e.Digest, encrypted: e.Encrypted()}, true
+		return submissionIdentity{submitter: e.Submitter, digest: e.Digest, encrypted: e.IsEncrypted()}, true
 	case *event.Abandoned:
 		return submissionIdentity{submitter: e.Submitter, abandoned: true}, true
 	case *event.EntrySet, *event.EntryDeleted:
@@ -171,13 +171,13 @@ func (ap *entryApplier) lookupID(id mail.MessageID) (submissionIdentity, bool) {
 	panic("internal error: the history of message " + string(id) + " does not begin with its acceptance")
 }
 
-// findClosedHistory returns a completed message's records and the day that they are stored under. That day is
+// findCompletedHistory returns a completed message's records and the day that they are stored under. That day is
 // never earlier than the one in the ID, so earlier days are skipped.
-func (ap *entryApplier) findClosedHistory(id mail.MessageID) (day uint32, closed *historyRow, ok bool) {
+func (ap *entryApplier) findCompletedHistory(id mail.MessageID) (day uint32, completedRecords *historyRow, ok bool) {
 	i, _ := slices.BinarySearch(ap.shard.days, keys.DayOf(id.Time()))
 	for _, day := range ap.shard.days[i:] {
-		if closed, ok := readRow(ap.r, ap.key.Closed(day, id), describeHistoryRow); ok {
-			return day, closed, true
+		if completedRecords, ok := readRow(ap.r, ap.key.Completed(day, id), describeHistoryRow); ok {
+			return day, completedRecords, true
 		}
 	}
 	return 0, nil, false

@@ -22,7 +22,7 @@ func DecodeMessages(b []byte) (list []*Message, err error) {
 // describeMessages encodes or decodes a list of messages.
 func describeMessages(f *codec.Fields, list *[]*Message) {
 	codec.List(f, 1, list, func(f *codec.Fields, m **Message) {
-		if f.Reading() {
+		if f.IsDecoding() {
 			*m = new(Message)
 		}
 		describeMessage(f, *m)
@@ -34,10 +34,10 @@ func describeMessages(f *codec.Fields, list *[]*Message) {
 func describeMessage(f *codec.Fields, m *Message) {
 	accepted := event.Event(&m.Accepted)
 	codec.Message(f, 1, &accepted, event.Describe)
-	if f.Reading() {
+	if f.IsDecoding() {
 		a, ok := accepted.(*event.Accepted)
 		if !ok || a.ID == "" {
-			f.Refuse(errors.New("a queued message lacks the event that accepted it"))
+			f.Fail(errors.New("a queued message lacks the event that accepted it"))
 			return
 		}
 		m.Accepted = *a
@@ -47,8 +47,8 @@ func describeMessage(f *codec.Fields, m *Message) {
 	f.Uint32(4, &m.Attempts)
 	f.Bool(5, &m.Held)
 	codec.String(f, 6, &m.HeldBy)
-	codec.String(f, 7, &m.HeldWhy)
-	f.Bool(8, &m.HeldSingly)
+	codec.String(f, 7, &m.HoldReason)
+	f.Bool(8, &m.HeldByRecipientHolds)
 	codec.Strings(f, 9, &m.Hosts)
 	f.Uint32(10, &m.Reroutes)
 	f.Bool(11, &m.Suspended)

@@ -10,16 +10,16 @@ import (
 	"quorumta/queue/event"
 )
 
-// applyRecalledDoubt records which recipients may get a duplicate, because a message completed although its
+// applyWithdrawnInDoubt records which recipients may get a duplicate, because a message completed although its
 // client received a temporary failure and will resubmit it. It returns Stale if a resubmission has already
 // been deduplicated.
-func (ap *entryApplier) applyRecalledDoubt(id mail.MessageID, e *event.InDoubt, at time.Time) Result {
-	day, closed, ok := ap.findClosedHistory(id)
+func (ap *entryApplier) applyWithdrawnInDoubt(id mail.MessageID, e *event.InDoubt, at time.Time) Result {
+	day, completedRecords, ok := ap.findCompletedHistory(id)
 	if !ok {
 		return UnknownMessage
 	}
-	history := make([]event.Event, len(closed.rows))
-	for i, row := range closed.rows {
+	history := make([]event.Event, len(completedRecords.rows))
+	for i, row := range completedRecords.rows {
 		history[i] = decodeRow([]byte(id), row, describeRecord).Event
 	}
 	a, accepted := history[0].(*event.Accepted)
@@ -30,15 +30,15 @@ func (ap *entryApplier) applyRecalledDoubt(id mail.MessageID, e *event.InDoubt, 
 	if len(e.Recipients) == 0 {
 		return Stale
 	}
-	closed.rows = append(closed.rows, ap.encodeRecord(at, e))
-	ap.w.Set(ap.key.Closed(day, id), codec.Put(&ap.out, closed, describeHistoryRow))
+	completedRecords.rows = append(completedRecords.rows, ap.encodeRecord(at, e))
+	ap.w.Set(ap.key.Completed(day, id), codec.EncodeWith(&ap.encoder, completedRecords, describeHistoryRow))
 	return Applied
 }
 
 // isWithdrawnInDoubt reports whether e is a Doubted event with Recalled set.
 func isWithdrawnInDoubt(e event.Event) bool {
 	d, ok := e.(*event.InDoubt)
-	return ok && d.Recalled
+	return ok && d.Withdrawn
 }
 
 // wasAcknowledged reports whether a resubmission of the message was answered with its ID.

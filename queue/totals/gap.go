@@ -6,22 +6,22 @@ import (
 	"time"
 )
 
-// Cause is the reason for a Gap. The numbers are stored and must not change.
-type Cause uint8
+// GapCause is the reason for a Gap. The numbers are stored and must not change.
+type GapCause uint8
 
 // The causes.
 const (
 	// NotCounted means that the cluster's format version had no totals.
-	NotCounted Cause = 1
+	NotCounted GapCause = 1
 	// Restored means that the cluster was restored from a backup or recovered from one node.
-	Restored Cause = 2
+	Restored GapCause = 2
 	// ShardLost means that a recovery lacked a whole shard.
-	ShardLost Cause = 3
+	ShardLost GapCause = 3
 )
 
 // Gap is a period whose totals may lack mail.
 type Gap struct {
-	Cause Cause `json:"cause"`
+	Cause GapCause `json:"cause"`
 	// From is zero if the gap covers all earlier time. Until is zero until a restored shard applies its first entry.
 	From  time.Time `json:"from,omitzero"`
 	Until time.Time `json:"until,omitzero"`

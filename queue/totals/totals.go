@@ -91,15 +91,15 @@ func OldestMonth(now time.Time) time.Time { return MonthOf(now).AddDate(0, -Reta
 
 // Progress describes the changes to a shard's own totals.
 type Progress struct {
-	// First is the time of the first change, and Version the number of changes.
-	First   time.Time
-	Version uint64
-	// Archived is the Version of which another shard has a complete copy.
-	Archived uint64
+	// FirstChangeAt is the time of the first change, and Version the number of changes.
+	FirstChangeAt time.Time
+	Version       uint64
+	// ArchivedVersion is the Version of which another shard has a complete copy.
+	ArchivedVersion uint64
 }
 
 // Origin identifies the totals of a shard. Its ID is not enough, because a restored cluster can reuse that of a
 // deleted shard.
 func (p Progress) Origin(shard uint16) uint64 {
-	return uint64(max(p.First.UnixMilli(), 0))<<16 | uint64(shard)
+	return uint64(max(p.FirstChangeAt.UnixMilli(), 0))<<16 | uint64(shard)
 }

@@ -12,12 +12,12 @@ import (
 	"quorumta/queue/event"
 )
 
-// File is the name of the file in the data directory.
-const File = "unsettled"
+// FileName is the name of the file in the data directory.
+const FileName = "unsettled"
 
-// line is one JSON record in the file. Resolved records stay until all are resolved, since resolving is
+// fileRecord is one JSON record in the file. Resolved records stay until all are resolved, since resolving is
 // idempotent.
-type line struct {
+type fileRecord struct {
 	ID   string `json:"id"`
 	Node string `json:"node"`
 	Boot uint64 `json:"boot"`
@@ -45,7 +45,7 @@ func (l *List) Resume() error {
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<30) // a corrupt file may have no newlines
 	for lines.Scan() {
-		var m line
+		var m fileRecord
 		if json.Unmarshal(lines.Bytes(), &m) != nil {
 			continue // a crash during the write, before any reply was sent
 		}
@@ -61,9 +61,9 @@ func (l *List) appendToFile(id mail.MessageID, s event.Submitter) error {
 	if l.o.File == "" {
 		return nil
 	}
-	l.file.RLock()
-	defer l.file.RUnlock()
-	text, err := json.Marshal(line{ID: string(id), Node: s.Node, Boot: s.Boot, Seq: s.Seq})
+	l.fileMu.RLock()
+	defer l.fileMu.RUnlock()
+	text, err := json.Marshal(fileRecord{ID: string(id), Node: s.Node, Boot: s.Boot, Seq: s.Seq})
 	if err != nil {
 		return err
 	}
@@ -79,13 +79,13 @@ func (l *List) appendToFile(id mail.MessageID, s event.Submitter) error {
 func (l *List) hasUnresolved() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.ids)+len(l.watched) > 0 || l.overflowed
+	return len(l.unconfirmed)+len(l.watched) > 0 || l.overflowed
 }
 
 // emptyFile empties the file once all is settled.
 func (l *List) emptyFile() {
-	l.file.Lock()
-	defer l.file.Unlock()
+	l.fileMu.Lock()
+	defer l.fileMu.Unlock()
 	if l.o.File == "" || l.hasUnresolved() {
 		return
 	}

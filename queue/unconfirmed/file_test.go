@@ -29,10 +29,10 @@ func TestUnresolvedMessagesSurviveRestart(t *testing.T) {
 			ctx, end := context.WithCancel(t.Context())
 			var running sync.WaitGroup
 			l := New(Options{
-				File:   file,
-				Shards: proposals(func(_ context.Context, g event.Group) batch.Verdict { return propose(g) }),
-				Gone:   func(mail.MessageID) bool { return false },
-				Freed:  func(uint16, []mail.MessageID) {},
+				File:        file,
+				Shards:      proposals(func(_ context.Context, g event.Group) batch.Verdict { return propose(g) }),
+				IsShardGone: func(mail.MessageID) bool { return false },
+				OnReleased:  func(uint16, []mail.MessageID) {},
 				Spawn: func(f func(context.Context)) bool {
 					running.Go(func() { f(ctx) })
 					return true
@@ -48,7 +48,7 @@ func TestUnresolvedMessagesSurviveRestart(t *testing.T) {
 		})
 	}
 	nobody := func(event.Group) batch.Verdict { return batch.Verdict{Err: errors.New("no leader")} }
-	run(nobody, func(l *List) { l.Keep(&event.Accepted{ID: testID(1, 1), Submitter: submitter}) })
+	run(nobody, func(l *List) { l.WithholdUnconfirmed(&event.Accepted{ID: testID(1, 1), Submitter: submitter}) })
 	text, err := os.ReadFile(file)
 	if err == nil {
 		err = os.WriteFile(file, slices.Concat(make([]byte, 100_000), text, text[:20]), 0o600)
@@ -56,7 +56,7 @@ func TestUnresolvedMessagesSurviveRestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	run(nobody, func(l *List) { l.Keep(&event.Accepted{ID: testID(2, 2), Submitter: submitter}) })
+	run(nobody, func(l *List) { l.WithholdUnconfirmed(&event.Accepted{ID: testID(2, 2), Submitter: submitter}) })
 	var mu sync.Mutex
 	var abandoned []mail.MessageID
 	run(func(g event.Group) batch.Verdict {
@@ -90,7 +90,7 @@ func TestClosedQueueKeepsMessagesInFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "unsettled")
 	l := New(Options{File: file, Spawn: func(func(context.Context)) bool { return false }, Log: slog.New(slog.DiscardHandler)})
 	for n := range byte(3) {
-		l.Keep(&event.Accepted{ID: testID(1, n)})
+		l.WithholdUnconfirmed(&event.Accepted{ID: testID(1, n)})
 	}
 	text, err := os.ReadFile(file)
 	if n := bytes.Count(text, []byte(`"id"`)); n != 3 || err != nil {
@@ -102,10 +102,10 @@ func TestClosedQueueKeepsMessagesInFile(t *testing.T) {
 func TestFileKeepsMessagesBeyondMemoryLimit(t *testing.T) {
 	l := New(Options{File: filepath.Join(t.TempDir(), "unsettled"), Log: slog.New(slog.DiscardHandler)})
 	for n := range maxMessages {
-		l.ids[mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})] = struct{}{}
+		l.unconfirmed[mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})] = struct{}{}
 	}
-	l.Keep(&event.Accepted{ID: testID(2, 0)})
-	clear(l.ids) // all others are resolved
+	l.WithholdUnconfirmed(&event.Accepted{ID: testID(2, 0)})
+	clear(l.unconfirmed) // all others are resolved
 	l.emptyFile()
 	if text, err := os.ReadFile(l.o.File); err != nil || !bytes.Contains(text, []byte(testID(2, 0))) {
 		t.Errorf("file = %q, %v, want the message that did not fit", text, err)

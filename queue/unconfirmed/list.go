@@ -40,13 +40,13 @@ type Options struct {
 	File string
 	// Shards commits the events that abandon or remove messages.
 	Shards batch.Shards
-	// Gone reports whether the message's shard no longer exists.
-	Gone    func(mail.MessageID) bool
-	Members rpc.Members
-	// Freed is called when messages are no longer withheld. Without ids, that may be any of the shard.
-	Freed func(shard uint16, ids []mail.MessageID)
-	// Wait is the longest that a client waits for a verdict.
-	Wait time.Duration
+	// IsShardGone reports whether the message's shard no longer exists.
+	IsShardGone func(mail.MessageID) bool
+	Members     rpc.Members
+	// OnReleased is called when messages are no longer withheld. Without ids, that may be any of the shard.
+	OnReleased func(shard uint16, ids []mail.MessageID)
+	// SubmitTimeout is the longest that a client waits for a verdict.
+	SubmitTimeout time.Duration
 	// Spawn runs f in a goroutine with a context that ends with the queue, or
 	// reports false if none may be run any more.
 	Spawn func(f func(context.Context)) bool
@@ -58,16 +58,16 @@ type List struct {
 	o Options
 
 	mu sync.Mutex
-	// ids are the unconfirmed messages. awaited are those whose clients are waiting on this
+	// unconfirmed are the unconfirmed messages. awaited are those whose clients are waiting on this
 	// node. pending are those of locally led shards whose clients are waiting on any node.
-	ids, awaited, pending map[mail.MessageID]struct{}
+	unconfirmed, awaited, pending map[mail.MessageID]struct{}
 	// watched are unconfirmed messages that are delivered anyway.
-	watched    map[mail.MessageID]struct{}
-	withheld   map[uint16]struct{} // shards that are withheld entirely
-	overflowed bool                // some messages are only in the file
+	watched        map[mail.MessageID]struct{}
+	withheldShards map[uint16]struct{} // shards that are withheld entirely
+	overflowed     bool                // some messages are only in the file
 
-	// file is locked while the file is emptied. mu is not, because claims need it and the disk may hang.
-	file sync.RWMutex
+	// fileMu is locked while the file is emptied. mu is not, because claims need it and the disk may hang.
+	fileMu sync.RWMutex
 
 	now func() time.Time // time.Now, but for tests
 }
@@ -75,13 +75,13 @@ type List struct {
 // New makes an empty list.
 func New(o Options) *List {
 	return &List{
-		o:        o,
-		ids:      map[mail.MessageID]struct{}{},
-		awaited:  map[mail.MessageID]struct{}{},
-		pending:  map[mail.MessageID]struct{}{},
-		watched:  map[mail.MessageID]struct{}{},
-		withheld: map[uint16]struct{}{},
-		now:      time.Now,
+		o:              o,
+		unconfirmed:    map[mail.MessageID]struct{}{},
+		awaited:        map[mail.MessageID]struct{}{},
+		pending:        map[mail.MessageID]struct{}{},
+		watched:        map[mail.MessageID]struct{}{},
+		withheldShards: map[uint16]struct{}{},
+		now:            time.Now,
 	}
 }
 
@@ -89,22 +89,22 @@ func New(o Options) *List {
 func (l *List) Has(id mail.MessageID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, deferred := l.ids[id]
+	_, isUnconfirmed := l.unconfirmed[id]
 	_, pending := l.pending[id]
-	_, withheld := l.withheld[id.Shard()]
-	return deferred || pending || withheld
+	_, withheld := l.withheldShards[id.Shard()]
+	return isUnconfirmed || pending || withheld
 }
 
 // Len returns the number of unconfirmed messages.
 func (l *List) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.ids)
+	return len(l.unconfirmed)
 }
 
-// Keep withholds a message, writes it to the file, and resolves it in the background. If the list is full,
+// WithholdUnconfirmed withholds a message, writes it to the file, and resolves it in the background. If the list is full,
 // that is left to the next process. Call it before replying to the client.
-func (l *List) Keep(a *event.Accepted) {
+func (l *List) WithholdUnconfirmed(a *event.Accepted) {
 	l.startResolving(a.ID, a.Submitter)
 	if err := l.appendToFile(a.ID, a.Submitter); err != nil {
 		l.o.Log.Error("cannot save the ID of a message with an unconfirmed commit; it may be delivered twice if this node restarts", "id", a.ID, "error", err)
@@ -121,40 +121,40 @@ func (l *List) startResolving(id mail.MessageID, submitter event.Submitter) {
 
 // withholdWhile withholds a message while settle runs, and then closes the channel. It returns nil if the
 // message is already withheld or the list is full.
-func (l *List) withholdWhile(id mail.MessageID, settle func(context.Context)) <-chan struct{} {
+func (l *List) withholdWhile(id mail.MessageID, resolve func(context.Context)) <-chan struct{} {
 	if !l.add(id) {
 		return nil
 	}
-	settled := make(chan struct{})
+	done := make(chan struct{})
 	running := l.o.Spawn(func(ctx context.Context) {
-		defer close(settled)
-		settle(ctx)
+		defer close(done)
+		resolve(ctx)
 		if ctx.Err() != nil {
 			return // the next process finds it in the file
 		}
 		l.remove(id)
-		l.o.Freed(id.Shard(), []mail.MessageID{id}) // a resubmission may have been acknowledged
+		l.o.OnReleased(id.Shard(), []mail.MessageID{id}) // a resubmission may have been acknowledged
 		l.emptyFile()
 	})
 	if !running {
 		l.remove(id)
 		return nil
 	}
-	return settled
+	return done
 }
 
 // add adds a message to the list. It returns false if it is already there or the list is full.
 func (l *List) add(id mail.MessageID) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, known := l.ids[id]; known {
+	if _, known := l.unconfirmed[id]; known {
 		return false
 	}
-	if len(l.ids) >= maxMessages {
+	if len(l.unconfirmed) >= maxMessages {
 		l.overflowed = true
 		return false
 	}
-	l.ids[id] = struct{}{}
+	l.unconfirmed[id] = struct{}{}
 	return true
 }
 
@@ -162,7 +162,7 @@ func (l *List) add(id mail.MessageID) bool {
 func (l *List) remove(id mail.MessageID) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	delete(l.ids, id)
+	delete(l.unconfirmed, id)
 }
 
 // tryResolve tries once to abandon or remove the message, and reports whether it is resolved.
@@ -170,12 +170,12 @@ func (l *List) tryResolve(ctx context.Context, id mail.MessageID, submitter even
 	abandoned := event.Group{ID: id, Events: []event.Event{&event.Abandoned{Submitter: submitter}}}
 	v := l.o.Shards.Propose(ctx, id.Shard(), abandoned)
 	switch {
-	case v.Definite() && (v.Result.OK() || v.Result == state.Conflict):
+	case v.IsDefinite() && (v.Result.OK() || v.Result == state.Conflict):
 		l.o.Log.Info("settled: the message with an unconfirmed commit was never committed", "id", id)
 		return true
-	case v.NotProposed() && l.o.Gone(id):
+	case v.NotProposed() && l.o.IsShardGone(id):
 		return true // a shard is removed only when empty
-	case !v.Definite():
+	case !v.IsDefinite():
 		return false
 	}
 	return l.withdraw(ctx, id)
@@ -185,31 +185,31 @@ func (l *List) tryResolve(ctx context.Context, id mail.MessageID, submitter even
 func (l *List) withdraw(ctx context.Context, id mail.MessageID) bool {
 	v := l.proposeRemoval(ctx, id)
 	switch {
-	case !v.Definite():
-		return v.NotProposed() && l.o.Gone(id)
+	case !v.IsDefinite():
+		return v.NotProposed() && l.o.IsShardGone(id)
 	case v.Result == state.Stale && time.Since(id.Time()) >= state.DeduplicationTTL:
 		l.watchUntilCompleted(id)
 		return true
 	}
-	return l.recordDoubt(ctx, id)
+	return l.recordInDoubt(ctx, id)
 }
 
 // proposeRemoval proposes to remove a message. The result is Stale if it must be delivered.
 func (l *List) proposeRemoval(ctx context.Context, id mail.MessageID) batch.Verdict {
 	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{
-		&event.Removed{By: "quorumta", Why: "its commit could not be confirmed in time", Recalled: true}}})
-	if v.Definite() && v.Result.OK() {
+		&event.Removed{By: "quorumta", Reason: "its commit could not be confirmed in time", Withdrawn: true}}})
+	if v.IsDefinite() && v.Result.OK() {
 		l.o.Log.Warn("settled: the message with an unconfirmed commit had been committed and has been removed", "id", id)
 	}
 	return v
 }
 
-// recordDoubt tries once to record which recipients may already have the message, and reports whether that is
+// recordInDoubt tries once to record which recipients may already have the message, and reports whether that is
 // done.
-func (l *List) recordDoubt(ctx context.Context, id mail.MessageID) bool {
-	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{&event.InDoubt{Recalled: true}}})
-	if v.Definite() && v.Result.OK() {
+func (l *List) recordInDoubt(ctx context.Context, id mail.MessageID) bool {
+	v := l.o.Shards.Propose(ctx, id.Shard(), event.Group{ID: id, Events: []event.Event{&event.InDoubt{Withdrawn: true}}})
+	if v.IsDefinite() && v.Result.OK() {
 		l.o.Log.Warn("settled: the message with an unconfirmed commit had already been sent and may arrive twice", "id", id)
 	}
-	return (v.Definite() && v.Result != state.WrongTerm) || (v.NotProposed() && l.o.Gone(id))
+	return (v.IsDefinite() && v.Result != state.WrongTerm) || (v.NotProposed() && l.o.IsShardGone(id))
 }

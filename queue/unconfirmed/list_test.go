@@ -63,10 +63,10 @@ func TestRecall(t *testing.T) {
 		own, other, old := []mail.MessageID{testID(1, 1), testID(1, 2)}, testID(2, 3), testID(1, 4)
 		far := New(Options{Spawn: func(func(context.Context)) bool { return true }})
 		for _, id := range append(own, other) {
-			far.Keep(&event.Accepted{ID: id})
+			far.WithholdUnconfirmed(&event.Accepted{ID: id})
 		}
 		near := New(Options{
-			Freed: func(uint16, []mail.MessageID) {},
+			OnReleased: func(uint16, []mail.MessageID) {},
 			Members: members{names: []string{"silent", "dead", "far", "old"}, call: func(ctx context.Context, node, method string) ([]byte, error) {
 				switch node {
 				case "silent":
@@ -115,13 +115,13 @@ func TestRecall(t *testing.T) {
 // A closed list blocks no messages, and an open one has a size limit.
 func TestKeepIsLimited(t *testing.T) {
 	closed := New(Options{Spawn: func(func(context.Context)) bool { return false }})
-	closed.Keep(&event.Accepted{ID: testID(1, 1)})
+	closed.WithholdUnconfirmed(&event.Accepted{ID: testID(1, 1)})
 	if closed.Has(testID(1, 1)) {
 		t.Error("Has() = true on a closed list")
 	}
 	full := New(Options{Spawn: func(func(context.Context)) bool { return true }})
 	for n := range maxMessages + 1 {
-		full.Keep(&event.Accepted{ID: mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})})
+		full.WithholdUnconfirmed(&event.Accepted{ID: mail.NewMessageID(time.UnixMilli(int64(n)), 1, [5]byte{})})
 	}
 	if n := full.Len(); n != maxMessages {
 		t.Errorf("Len() = %d, want %d", n, maxMessages)
@@ -139,7 +139,7 @@ func TestRecallBlocksMessagesUntilRemoved(t *testing.T) {
 		slow.Store(true)
 		id := testID(1, 1)
 		near := New(Options{
-			Freed: func(uint16, []mail.MessageID) {},
+			OnReleased: func(uint16, []mail.MessageID) {},
 			Members: members{names: []string{"far"}, call: func(_ context.Context, _, method string) ([]byte, error) {
 				if method == MethodAwaited {
 					return []byte("[]"), nil
@@ -156,7 +156,7 @@ func TestRecallBlocksMessagesUntilRemoved(t *testing.T) {
 				}
 				return batch.Verdict{Result: state.Applied}
 			}),
-			Gone: func(mail.MessageID) bool { return false },
+			IsShardGone: func(mail.MessageID) bool { return false },
 			Spawn: func(f func(context.Context)) bool {
 				running.Go(func() { f(ctx) })
 				return true
@@ -188,8 +188,8 @@ func TestPausedLeaderQueriesOtherNodes(t *testing.T) {
 		var freed atomic.Int32
 		var l *List
 		l = New(Options{
-			Freed: func(uint16, []mail.MessageID) { freed.Add(1) },
-			Wait:  30 * time.Second,
+			OnReleased:    func(uint16, []mail.MessageID) { freed.Add(1) },
+			SubmitTimeout: 30 * time.Second,
 			Members: members{names: []string{"far"}, alive: true, call: func(_ context.Context, _, method string) ([]byte, error) {
 				keptBack.Store(l.Has(other))
 				if method == MethodAwaited {
@@ -200,7 +200,7 @@ func TestPausedLeaderQueriesOtherNodes(t *testing.T) {
 			Shards: proposals(func(context.Context, event.Group) batch.Verdict {
 				return batch.Verdict{Err: errors.New("unknown")}
 			}),
-			Gone: func(mail.MessageID) bool { return false },
+			IsShardGone: func(mail.MessageID) bool { return false },
 			Spawn: func(f func(context.Context)) bool {
 				go f(t.Context())
 				return true
@@ -210,7 +210,7 @@ func TestPausedLeaderQueriesOtherNodes(t *testing.T) {
 		l.now = func() time.Time { return time.Now().Add(time.Duration(jump.Load())) }
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go l.Guard(ctx, 1)
+		go l.RecollectAfterPauses(ctx, 1)
 		time.Sleep(time.Minute)
 		if freed.Load() > 0 {
 			t.Error("Guard() queried the other nodes without a pause")
@@ -235,8 +235,8 @@ func TestUnresponsiveNodeDoesNotBlockMessagesForever(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		l := New(Options{
-			Freed: func(uint16, []mail.MessageID) {},
-			Wait:  30 * time.Second,
+			OnReleased:    func(uint16, []mail.MessageID) {},
+			SubmitTimeout: 30 * time.Second,
 			Members: members{names: []string{"far"}, alive: true, call: func(ctx context.Context, _, method string) ([]byte, error) {
 				if unresponsive.Load() {
 					<-ctx.Done()

@@ -31,7 +31,7 @@ func (l *List) watchUntilCompleted(id mail.MessageID) {
 	l.o.Spawn(func(ctx context.Context) {
 		for wait := time.Second; timeutil.Sleep(ctx, wait); wait = min(2*wait, maxWatchInterval) {
 			v := l.proposeRemoval(ctx, id)
-			if ended := v.Definite() && v.Result != state.Stale; (ended && l.recordDoubt(ctx, id)) || (v.NotProposed() && l.o.Gone(id)) {
+			if completed := v.IsDefinite() && v.Result != state.Stale; (completed && l.recordInDoubt(ctx, id)) || (v.NotProposed() && l.o.IsShardGone(id)) {
 				l.mu.Lock()
 				delete(l.watched, id)
 				l.mu.Unlock()

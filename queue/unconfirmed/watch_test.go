@@ -26,7 +26,7 @@ func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 		ctx, end := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		l := New(Options{
-			File: filepath.Join(t.TempDir(), File),
+			File: filepath.Join(t.TempDir(), FileName),
 			Shards: proposals(func(_ context.Context, g event.Group) batch.Verdict {
 				open := time.Now().Before(ends)
 				switch g.Events[0].(type) {
@@ -42,15 +42,15 @@ func TestOld451IsEventuallyRecordedAsInDoubt(t *testing.T) {
 				}
 				return batch.Verdict{Result: state.UnknownMessage}
 			}),
-			Gone:  func(mail.MessageID) bool { return false },
-			Freed: func(uint16, []mail.MessageID) {},
+			IsShardGone: func(mail.MessageID) bool { return false },
+			OnReleased:  func(uint16, []mail.MessageID) {},
 			Spawn: func(f func(context.Context)) bool {
 				running.Go(func() { f(ctx) })
 				return true
 			},
 			Log: slog.New(slog.DiscardHandler),
 		})
-		l.Keep(&event.Accepted{ID: id})
+		l.WithholdUnconfirmed(&event.Accepted{ID: id})
 		time.Sleep(time.Minute)
 		if l.Has(id) {
 			t.Error("Has() = true for a message that can no longer be withdrawn")

@@ -24,16 +24,16 @@ const (
 	// pollInterval is the polling interval for them, and pollTimeout the timeout of one poll.
 	pollInterval = 100 * time.Millisecond
 	pollTimeout  = time.Second
-	// submitterGrace is how long a submitter continues beyond Options.Wait.
+	// submitterGrace is how long a submitter continues beyond Options.SubmitTimeout.
 	submitterGrace = 5 * time.Second
 )
 
 // localNode stands for this node in the list of nodes to query.
 const localNode = ""
 
-// Await records that a client is waiting for a message's verdict, until decided is called. Any call of Keep
+// TrackPending records that a client is waiting for a message's verdict, until decided is called. Any call of WithholdUnconfirmed
 // must come first, so that the message is always on one of the two lists.
-func (l *List) Await(id mail.MessageID) (decided func()) {
+func (l *List) TrackPending(id mail.MessageID) (decided func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.awaited[id] = struct{}{}
@@ -46,7 +46,7 @@ func (l *List) Await(id mail.MessageID) (decided func()) {
 
 // Serve returns the shard's unconfirmed messages.
 func (l *List) Serve(_ context.Context, shard uint16) ([]mail.MessageID, error) {
-	return l.idsInShard(l.ids, shard), nil
+	return l.idsInShard(l.unconfirmed, shard), nil
 }
 
 // ServeAwaited returns the shard's messages whose clients are waiting on this node.
@@ -81,12 +81,12 @@ func (l *List) CollectUnconfirmed(ctx context.Context, shard uint16) {
 		queries.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
-			deferred, awaited, err := l.queryNode(ctx, node, shard)
+			unconfirmedIDs, awaited, err := l.queryNode(ctx, node, shard)
 			if err != nil {
 				return
 			}
 			l.followAwaited(node, shard, awaited)
-			l.withdrawAll(ctx, deferred)
+			l.withdrawAll(ctx, unconfirmedIDs)
 		})
 	}
 	queries.Wait()
@@ -94,18 +94,18 @@ func (l *List) CollectUnconfirmed(ctx context.Context, shard uint16) {
 
 // queryNode returns a node's unconfirmed and awaited messages. Any other message was acknowledged, or not yet
 // proposed.
-func (l *List) queryNode(ctx context.Context, node string, shard uint16) (deferred, awaited []mail.MessageID, err error) {
+func (l *List) queryNode(ctx context.Context, node string, shard uint16) (unconfirmedIDs, awaited []mail.MessageID, err error) {
 	if node == localNode {
 		awaited = l.idsInShard(l.awaited, shard)
-		return l.idsInShard(l.ids, shard), awaited, nil
+		return l.idsInShard(l.unconfirmed, shard), awaited, nil
 	}
 	// The order matters, because a message moves from awaited to unconfirmed.
 	awaited, err = AwaitedRPC.Call(ctx, l.o.Members.Call, node, shard)
 	if err != nil && !errors.Is(err, rpc.ErrNoMethod) {
 		return nil, nil, err
 	}
-	deferred, err = RPC.Call(ctx, l.o.Members.Call, node, shard)
-	return deferred, awaited, err
+	unconfirmedIDs, err = RPC.Call(ctx, l.o.Members.Call, node, shard)
+	return unconfirmedIDs, awaited, err
 }
 
 // withdrawAll withholds and removes the messages, and waits until that is done or ctx ends.
@@ -139,20 +139,20 @@ func (l *List) followAwaited(node string, shard uint16, ids []mail.MessageID) {
 		lastResponse := time.Now()
 		for len(ids) > 0 && timeutil.Sleep(ctx, pollInterval) {
 			pollCtx, cancel := context.WithTimeout(ctx, pollTimeout)
-			deferred, awaited, err := l.queryNode(pollCtx, node, shard)
+			unconfirmedIDs, awaited, err := l.queryNode(pollCtx, node, shard)
 			cancel()
 			switch {
 			case err == nil:
 				lastResponse = time.Now()
-			case errors.Is(err, syscall.ECONNREFUSED), time.Since(lastResponse) > l.o.Wait+submitterGrace:
+			case errors.Is(err, syscall.ECONNREFUSED), time.Since(lastResponse) > l.o.SubmitTimeout+submitterGrace:
 				// The process has exited, or its clients have timed out.
 			default:
 				continue
 			}
-			remaining, done := l.releaseResolved(ctx, ids, deferred, awaited)
+			remaining, done := l.releaseResolved(ctx, ids, unconfirmedIDs, awaited)
 			ids = remaining
 			if len(done) > 0 {
-				l.o.Freed(shard, done)
+				l.o.OnReleased(shard, done)
 			}
 		}
 		l.removePending(ids)
@@ -164,12 +164,12 @@ func (l *List) followAwaited(node string, shard uint16, ids []mail.MessageID) {
 
 // releaseResolved withdraws or releases the messages whose clients have a reply (done), and returns the others
 // in remaining.
-func (l *List) releaseResolved(ctx context.Context, ids, deferred, awaited []mail.MessageID) (remaining, done []mail.MessageID) {
-	var refused []mail.MessageID
+func (l *List) releaseResolved(ctx context.Context, ids, unconfirmedIDs, awaited []mail.MessageID) (remaining, done []mail.MessageID) {
+	var toWithdraw []mail.MessageID
 	for _, id := range ids {
 		switch {
-		case slices.Contains(deferred, id):
-			refused = append(refused, id)
+		case slices.Contains(unconfirmedIDs, id):
+			toWithdraw = append(toWithdraw, id)
 		case slices.Contains(awaited, id):
 			remaining = append(remaining, id)
 			continue
@@ -178,7 +178,7 @@ func (l *List) releaseResolved(ctx context.Context, ids, deferred, awaited []mai
 	}
 	doneCtx, cancel := context.WithCancel(ctx)
 	cancel()
-	l.withdrawAll(doneCtx, refused) // withhold them as unconfirmed before they leave pending
+	l.withdrawAll(doneCtx, toWithdraw) // withhold them as unconfirmed before they leave pending
 	l.removePending(done)
 	return remaining, done
 }

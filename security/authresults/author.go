@@ -68,9 +68,9 @@ func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
 	var wg sync.WaitGroup
 	for i, domain := range domains {
 		wg.Go(func() {
-			bounded, cancel := context.WithTimeout(ctx, m.timeout)
+			timeoutCtx, cancel := context.WithTimeout(ctx, m.timeout)
 			defer cancel()
-			all[i] = dmarc.Check(bounded, m.resolver, domain, by)
+			all[i] = dmarc.Check(timeoutCtx, m.resolver, domain, by)
 		})
 	}
 	wg.Wait()
@@ -82,15 +82,15 @@ func (m *message) checkDMARC(ctx context.Context, r *Results) DMARC {
 			worst, of = found, domain
 		}
 	}
-	d := DMARC{Result: verdicts[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
+	d := DMARC{Result: dmarcResultNames[worst.Result], Policy: string(worst.Policy), Domain: of, Reason: worst.Reason}
 	if problem != "" && worst.Result != dmarc.Fail {
 		d.Result, d.Reason = otherwise, problem
 	}
 	return d
 }
 
-// verdicts maps DMARC results to their names in RFC 8601.
-var verdicts = map[dmarc.Result]string{dmarc.Pass: Pass, dmarc.None: None, dmarc.Unknown: TempError, dmarc.Fail: Fail}
+// dmarcResultNames maps DMARC results to their names in RFC 8601.
+var dmarcResultNames = map[dmarc.Result]string{dmarc.Pass: Pass, dmarc.None: None, dmarc.Unknown: TempError, dmarc.Fail: Fail}
 
 // strictness ranks a DMARC policy. Stricter policies rank higher.
 func strictness(p dmarc.Policy) int {

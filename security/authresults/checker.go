@@ -16,9 +16,9 @@ type Options struct {
 	Resolver *dns.Resolver
 	// Hostname is the authserv-id (RFC 8601, section 2.5) and the receiver name in SPF explanations.
 	Hostname string
-	// Time limits the DNS lookups for each of SPF, DKIM, DMARC and ARC. 0 means 20 seconds, the minimum in RFC
+	// Timeout limits the DNS lookups for each of SPF, DKIM, DMARC and ARC. 0 means 20 seconds, the minimum in RFC
 	// 7208, section 4.6.4.
-	Time time.Duration
+	Timeout time.Duration
 	// Now is the wall clock. If nil, time.Now is used.
 	Now func() time.Time
 }
@@ -32,8 +32,8 @@ type Checker struct {
 
 // New returns a Checker, filling in defaults for unset options.
 func New(o Options) *Checker {
-	if o.Time == 0 {
-		o.Time = 20 * time.Second
+	if o.Timeout == 0 {
+		o.Timeout = 20 * time.Second
 	}
 	if o.Now == nil {
 		o.Now = time.Now
@@ -41,10 +41,10 @@ func New(o Options) *Checker {
 	return &Checker{o: o}
 }
 
-// SPF checks whether ip may send mail for sender or, if the sender is null, for the HELO name (RFC 7208,
+// CheckSPF checks whether ip may send mail for sender or, if the sender is null, for the HELO name (RFC 7208,
 // section 2.4). If ctx ends first, the result is "temperror".
-func (c *Checker) SPF(ctx context.Context, ip netip.Addr, helo string, sender mail.Address) SPF {
-	ctx, cancel := context.WithTimeout(ctx, c.o.Time)
+func (c *Checker) CheckSPF(ctx context.Context, ip netip.Addr, helo string, sender mail.Address) SPF {
+	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
 	found := SPF{Helo: sender.IsNull(), Domain: helo}
 	if !found.Helo {
@@ -53,7 +53,7 @@ func (c *Checker) SPF(ctx context.Context, ip netip.Addr, helo string, sender ma
 			found.Domain = name
 		}
 	}
-	v := spf.Check(ctx, c.o.Resolver.Clients(), spf.Query{
+	v := spf.Check(ctx, c.o.Resolver.ForClients(), spf.Query{
 		IP: ip, Local: sender.Local, Domain: found.Domain, Helo: helo, Receiver: c.o.Hostname, Now: c.o.Now(),
 	})
 	found.Result, found.Reason, found.Explanation = string(v.Result), v.Reason, v.Explanation

@@ -109,14 +109,14 @@ func TestSPF(t *testing.T) {
 		{"192.0.2.1", "ann@münchen.example", Pass, "xn--mnchen-3ya.example"}, {"192.0.2.1", "ann@[192.0.2.1]", None, "[192.0.2.1]"},
 		{"192.0.2.1", "ann@broken.example", TempError, "broken.example"},
 	} {
-		got := c.SPF(t.Context(), netip.MustParseAddr(q.ip), "helo.example", address(t, q.sender))
+		got := c.CheckSPF(t.Context(), netip.MustParseAddr(q.ip), "helo.example", address(t, q.sender))
 		if got.Result != q.result || got.Domain != q.domain || got.Helo != (q.sender == "") {
 			t.Errorf("SPF(%s, %s) = %+v, want %s for %s", q.ip, q.sender, got, q.result, q.domain)
 		}
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if got := c.SPF(ended, client, "helo.example", address(t, "ann@shop.example")); got.Result != TempError {
+	if got := c.CheckSPF(ended, client, "helo.example", address(t, "ann@shop.example")); got.Result != TempError {
 		t.Errorf("SPF() with a canceled context = %+v, want temperror", got)
 	}
 }
@@ -124,8 +124,8 @@ func TestSPF(t *testing.T) {
 // evaluate runs all checks on a message from the test client with the given sender.
 func (c *Checker) evaluate(t testing.TB, sender, content string) *Results {
 	t.Helper()
-	spf := c.SPF(t.Context(), client, "helo.example", address(t, sender))
-	r, err := c.Message(t.Context(), iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(content))), spf)
+	spf := c.CheckSPF(t.Context(), client, "helo.example", address(t, sender))
+	r, err := c.CheckMessage(t.Context(), iotest.DataErrReader(iotest.OneByteReader(strings.NewReader(content))), spf)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,10 +169,10 @@ func TestMessage(t *testing.T) {
 			t.Errorf("%s: DKIM %q, DMARC %+v, ARC %+v; want %q, %s with policy %q, none", name, got, r.DMARC, r.ARC, q.dkim, q.dmarc, q.policy)
 		}
 	}
-	if got := fmt.Sprint(c.evaluate(t, "", signed+signed).Domains()); got != "[]" {
+	if got := fmt.Sprint(c.evaluate(t, "", signed+signed).DKIMDomains()); got != "[]" {
 		t.Errorf("Domains() of a modified message = %s, want none", got)
 	}
-	if got := fmt.Sprint(c.evaluate(t, "", signed).Domains()); got != "[lists.example corp.example]" {
+	if got := fmt.Sprint(c.evaluate(t, "", signed).DKIMDomains()); got != "[lists.example corp.example]" {
 		t.Errorf("Domains() = %s, want [lists.example corp.example]", got)
 	}
 }
@@ -190,16 +190,16 @@ func TestBadContent(t *testing.T) {
 	c := newChecker(t, corp)
 	lost := errors.New("lost")
 	content := corp.sign(t, testMessage)
-	_, err := c.Message(t.Context(), io.MultiReader(strings.NewReader(content[:len(content)-3]), iotest.ErrReader(lost)), SPF{})
+	_, err := c.CheckMessage(t.Context(), io.MultiReader(strings.NewReader(content[:len(content)-3]), iotest.ErrReader(lost)), SPF{})
 	if !errors.Is(err, lost) {
 		t.Errorf("Message() error = %v, want the read error", err)
 	}
-	_, err = c.Message(t.Context(), strings.NewReader("X: "+strings.Repeat("x", maxHeaderBytes)), SPF{})
+	_, err = c.CheckMessage(t.Context(), strings.NewReader("X: "+strings.Repeat("x", maxHeaderBytes)), SPF{})
 	if !errors.Is(err, header.ErrTooLong) {
 		t.Errorf("Message() error = %v, want header.ErrTooLong", err)
 	}
 	for _, content := range []string{"", "\r\n", "x", "From: a@corp.example"} {
-		if _, err := c.Message(t.Context(), strings.NewReader(content), SPF{}); err != nil {
+		if _, err := c.CheckMessage(t.Context(), strings.NewReader(content), SPF{}); err != nil {
 			t.Errorf("Message(%q) failed: %v", content, err)
 		}
 	}
@@ -254,9 +254,9 @@ func TestDNSTimeoutsAreIndependentPerDomain(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resolver.Close()
-	c := New(Options{Resolver: resolver, Hostname: "mx.example.org", Time: 200 * time.Millisecond})
+	c := New(Options{Resolver: resolver, Hostname: "mx.example.org", Timeout: 200 * time.Millisecond})
 	content := newSigner(t, "silent.test").sign(t, strings.Replace(testMessage, "From: ", "From: eve@silent.test, ", 1))
-	r, err := c.Message(t.Context(), strings.NewReader(content), SPF{Result: None})
+	r, err := c.CheckMessage(t.Context(), strings.NewReader(content), SPF{Result: None})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,7 +2,7 @@
 // (RFC 9989) and ARC (RFC 8617).
 //
 // Each message is evaluated once. SPF needs only the envelope and can run before the content arrives.
-// Checker.Message streams the content once and evaluates the rest. The results become policy variables and an
+// Checker.CheckMessage streams the content once and evaluates the rest. The results become policy variables and an
 // Authentication-Results header field (RFC 8601).
 //
 // The sender controls which names are looked up, so the number of signatures, the number of names and the time

@@ -111,9 +111,9 @@ func isToken(s string) bool {
 	return s != ""
 }
 
-// Forged reports whether f is an Authentication-Results field that carries hostname, or no authserv-id at all.
+// IsForged reports whether f is an Authentication-Results field that carries hostname, or no authserv-id at all.
 // Such fields must be removed from inbound mail so that they are not mistaken for ours (RFC 8601, section 5).
-func Forged(f header.Field, hostname string) bool {
+func IsForged(f header.Field, hostname string) bool {
 	return f.Is(fieldName) && claimsHostname(f.Text(), hostname)
 }
 
@@ -123,7 +123,7 @@ func claimsHostname(value, hostname string) bool {
 	return id == "" || mail.Fold(id) == mail.Fold(hostname)
 }
 
-// Stamp returns h with our Authentication-Results field on top and Forged fields removed. If the ARC chain
+// Stamp returns h with our Authentication-Results field on top and IsForged fields removed. If the ARC chain
 // fails, it also removes ARC-Authentication-Results fields that claim our host name.
 func (r *Results) Stamp(h header.Header) header.Header {
 	stamped := header.Header{header.Field(r.Field())}
@@ -134,7 +134,7 @@ func (r *Results) Stamp(h header.Header) header.Header {
 				continue
 			}
 		}
-		if !Forged(f, r.Hostname) {
+		if !IsForged(f, r.Hostname) {
 			stamped = append(stamped, f)
 		}
 	}

@@ -78,7 +78,7 @@ func TestForged(t *testing.T) {
 	}
 	h := header.Header(slices.Concat(own, others))
 	for i, f := range h {
-		if got := Forged(f, "mx.example.org"); got != (i < len(own)) {
+		if got := IsForged(f, "mx.example.org"); got != (i < len(own)) {
 			t.Errorf("Forged(%q) = %t, want %t", f, got, !got)
 		}
 	}

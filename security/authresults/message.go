@@ -23,9 +23,9 @@ const (
 	maxSignatures = 10
 )
 
-// Message reads content to its end and evaluates DKIM, ARC and DMARC, given the client's SPF result. An error
+// CheckMessage reads content to its end and evaluates DKIM, ARC and DMARC, given the client's SPF result. An error
 // is either a read error or wraps header.ErrTooLong, in which case the message should be rejected.
-func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Results, error) {
+func (c *Checker) CheckMessage(ctx context.Context, content io.Reader, spf SPF) (*Results, error) {
 	r, _ := c.readers.Get().(*bufio.Reader)
 	if r == nil {
 		r = bufio.NewReaderSize(nil, 32<<10)
@@ -39,10 +39,10 @@ func (c *Checker) Message(ctx context.Context, content io.Reader, spf SPF) (*Res
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the header: %w", err)
 	}
-	m := &message{resolver: c.o.Resolver.Clients(), timeout: c.o.Time, now: c.o.Now(), header: h, chain: dkim.ReadChain(h)}
-	bounded, cancel := context.WithTimeout(ctx, c.o.Time)
+	m := &message{resolver: c.o.Resolver.ForClients(), timeout: c.o.Timeout, now: c.o.Now(), header: h, chain: dkim.ReadChain(h)}
+	timeoutCtx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
-	keys := m.startKeyLookups(bounded)
+	keys := m.startKeyLookups(timeoutCtx)
 	if err := m.hashBody(r); err != nil {
 		cancel()
 		keys.Wait()
@@ -60,16 +60,16 @@ type message struct {
 	// timeout limits the DNS lookups for DKIM, for each From domain and for ARC separately. With a shared
 	// limit, a forger's unresponsive servers could use up the time needed to fetch the victim domain's DMARC
 	// policy.
-	timeout time.Duration
-	now     time.Time
-	header  header.Header
-	chain   dkim.Chain
-	signed  []signed
-	sums    map[dkim.Canonicalization][]byte
+	timeout    time.Duration
+	now        time.Time
+	header     header.Header
+	chain      dkim.Chain
+	signatures []pendingSignature
+	bodyHashes map[dkim.Canonicalization][]byte
 }
 
-// signed is a DKIM signature and the result of its key lookup.
-type signed struct {
+// pendingSignature is a DKIM signature and the result of its key lookup.
+type pendingSignature struct {
 	*dkim.ReceivedSignature
 	err       error // parse error
 	records   []string
@@ -81,9 +81,9 @@ type signed struct {
 func (m *message) startKeyLookups(ctx context.Context) *sync.WaitGroup {
 	var wg sync.WaitGroup
 	fields := m.header.All("DKIM-Signature")
-	m.signed = make([]signed, min(len(fields), maxSignatures))
-	for i := range m.signed {
-		s := &m.signed[i]
+	m.signatures = make([]pendingSignature, min(len(fields), maxSignatures))
+	for i := range m.signatures {
+		s := &m.signatures[i]
 		if s.ReceivedSignature, s.err = dkim.ParseSignature(fields[i]); s.err != nil {
 			continue
 		}
@@ -104,28 +104,28 @@ func (m *message) lookupTXT(ctx context.Context, name string) ([]string, error) 
 // hashBody reads the body and hashes it in each canonicalization that a signature needs.
 func (m *message) hashBody(r io.Reader) error {
 	bodies := map[dkim.Canonicalization]*dkim.BodyHasher{}
-	var into []io.Writer
+	var writers []io.Writer
 	need := func(f dkim.Canonicalization) {
 		if bodies[f] == nil {
 			bodies[f] = dkim.NewBodyHasher(f)
-			into = append(into, bodies[f])
+			writers = append(writers, bodies[f])
 		}
 	}
-	for i := range m.signed {
-		s := &m.signed[i] // not a copy, because the key lookups are still writing their fields
+	for i := range m.signatures {
+		s := &m.signatures[i] // not a copy, because the key lookups are still writing their fields
 		if s.err == nil {
-			need(s.Body())
+			need(s.BodyCanonicalization())
 		}
 	}
-	if form, ok := m.chain.Body(); ok {
+	if form, ok := m.chain.BodyCanonicalization(); ok {
 		need(form)
 	}
-	if _, err := io.Copy(io.MultiWriter(into...), r); err != nil {
+	if _, err := io.Copy(io.MultiWriter(writers...), r); err != nil {
 		return err
 	}
-	m.sums = map[dkim.Canonicalization][]byte{}
+	m.bodyHashes = map[dkim.Canonicalization][]byte{}
 	for form, body := range bodies {
-		m.sums[form] = body.Sum()
+		m.bodyHashes[form] = body.Sum()
 	}
 	return nil
 }
@@ -133,11 +133,11 @@ func (m *message) hashBody(r io.Reader) error {
 // verifyDKIM returns the result of each DKIM signature.
 func (m *message) verifyDKIM() []Signature {
 	var all []Signature
-	for _, s := range m.signed {
+	for _, s := range m.signatures {
 		found := Signature{Domain: s.Domain, Selector: s.Selector, Algorithm: truncate(s.Algorithm, 20), Start: truncate(s.Value, 8)}
 		err := s.err
 		if err == nil && s.lookupErr == nil {
-			err = s.Verify(m.header, m.sums[s.Body()], s.records, m.now)
+			err = s.Verify(m.header, m.bodyHashes[s.BodyCanonicalization()], s.records, m.now)
 		}
 		switch {
 		case s.lookupErr != nil:
@@ -170,9 +170,9 @@ func (m *message) verifyARC(ctx context.Context) ARC {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
-	form, _ := m.chain.Body()
-	found := ARC{Domain: m.chain.Sealer()}
-	status, reason, err := m.chain.Verify(ctx, m.header, m.sums[form], lookup, m.now)
+	form, _ := m.chain.BodyCanonicalization()
+	found := ARC{Domain: m.chain.SealerDomain()}
+	status, reason, err := m.chain.Verify(ctx, m.header, m.bodyHashes[form], lookup, m.now)
 	found.Result = string(status)
 	if err != nil {
 		found.Result, reason = TempError, errors.New(dns.FailureReason(err))
@@ -183,9 +183,9 @@ func (m *message) verifyARC(ctx context.Context) ARC {
 	return found
 }
 
-// Domains returns the distinct domains with a valid DKIM signature, in header order. It is the policy variable
+// DKIMDomains returns the distinct domains with a valid DKIM signature, in header order. It is the policy variable
 // dkim.domains.
-func (r *Results) Domains() []string {
+func (r *Results) DKIMDomains() []string {
 	var domains []string
 	for _, s := range r.DKIM {
 		if s.Result == Pass && !slices.Contains(domains, s.Domain) {

@@ -69,8 +69,8 @@ rest.example. TXT "v=spf1 ~all"
 	var want []answer
 	for i := range queries {
 		q := &queries[i]
-		found := c.SPF(t.Context(), netip.MustParseAddr(q.IP), "helo.example", address(t, q.Sender))
-		r, err := c.Message(t.Context(), strings.NewReader(q.Content), found)
+		found := c.CheckSPF(t.Context(), netip.MustParseAddr(q.IP), "helo.example", address(t, q.Sender))
+		r, err := c.CheckMessage(t.Context(), strings.NewReader(q.Content), found)
 		if err != nil {
 			t.Fatal(err)
 		}

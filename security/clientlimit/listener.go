@@ -32,8 +32,8 @@ type Guard struct {
 	Meter metric.Meter
 }
 
-// logEvery is the minimum interval between warnings about closed connections.
-const logEvery = time.Minute
+// logInterval is the minimum interval between warnings about closed connections.
+const logInterval = time.Minute
 
 // Listener is a net.Listener that closes connections beyond a client's limit. At the total limit, it closes
 // the oldest connection of the busiest client to admit a less busy one.
@@ -72,7 +72,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &connection{Conn: conn, from: ConnKey(conn), listener: l}
+		c := &connection{Conn: conn, client: ConnKey(conn), listener: l}
 		if l.o.Overloaded != nil && l.o.Overloaded(conn) {
 			l.closeExcess(c, "files")
 			continue
@@ -89,40 +89,40 @@ func (l *Listener) Accept() (net.Conn, error) {
 
 // admit registers a new connection if the limits allow it. out is the connection that the caller must close: c
 // itself, one evicted in its favor, or nil. why is the reason label.
-func (l *Listener) admit(c *connection) (out *connection, reason string) {
+func (l *Listener) admit(c *connection) (evicted *connection, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.o.MaxPerClient > 0 && len(l.clients[c.from]) >= l.o.MaxPerClient {
+	if l.o.MaxPerClient > 0 && len(l.clients[c.client]) >= l.o.MaxPerClient {
 		return c, "client"
 	}
 	if l.total >= l.o.MaxTotal {
-		busiest := c.from
-		for client, has := range l.clients {
-			if len(has) > len(l.clients[busiest]) {
+		busiest := c.client
+		for client, conns := range l.clients {
+			if len(conns) > len(l.clients[busiest]) {
 				busiest = client
 			}
 		}
-		if own := len(l.clients[c.from]); busiest == c.from || own > 0 && len(l.clients[busiest]) <= own+1 {
+		if own := len(l.clients[c.client]); busiest == c.client || own > 0 && len(l.clients[busiest]) <= own+1 {
 			return c, "all"
 		}
-		out = l.clients[busiest][0]
-		l.removeLocked(out)
+		evicted = l.clients[busiest][0]
+		l.removeLocked(evicted)
 	}
 	l.total++
-	l.clients[c.from] = append(l.clients[c.from], c)
-	return out, "all"
+	l.clients[c.client] = append(l.clients[c.client], c)
+	return evicted, "all"
 }
 
 // removeLocked stops counting c. It does nothing if c is not registered.
 func (l *Listener) removeLocked(c *connection) {
-	has := l.clients[c.from]
-	i := slices.Index(has, c)
+	conns := l.clients[c.client]
+	i := slices.Index(conns, c)
 	if i < 0 {
 		return
 	}
 	l.total--
-	if l.clients[c.from] = slices.Delete(has, i, i+1); len(has) == 1 {
-		delete(l.clients, c.from)
+	if l.clients[c.client] = slices.Delete(conns, i, i+1); len(conns) == 1 {
+		delete(l.clients, c.client)
 	}
 }
 
@@ -134,16 +134,16 @@ func (l *Listener) closeExcess(c *connection, reason string) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.o.Log != nil && time.Since(l.lastWarning) >= logEvery {
+	if l.o.Log != nil && time.Since(l.lastWarning) >= logInterval {
 		l.lastWarning = time.Now()
-		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", reason, "client", c.from, "has", len(l.clients[c.from]), "all", l.total)
+		l.o.Log.Warn("closing connections because a connection limit was reached", "port", l.o.Name, "reason", reason, "client", c.client, "has", len(l.clients[c.client]), "all", l.total)
 	}
 }
 
 // connection is a net.Conn that counts against the limits until it is closed.
 type connection struct {
 	net.Conn
-	from     string
+	client   string
 	listener *Listener
 }
 

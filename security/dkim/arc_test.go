@@ -105,7 +105,7 @@ func (w world) status(t *testing.T, text string) (ChainStatus, error) {
 	t.Helper()
 	h, body := parse(t, text)
 	c := ReadChain(h)
-	form, _ := c.Body()
+	form, _ := c.BodyCanonicalization()
 	s, reason, err := c.Verify(t.Context(), h, sum(form, body), w.lookup, time.Now())
 	if err != nil {
 		t.Fatal(err)
@@ -279,7 +279,7 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		c := ReadChain(h)
-		c.Body()
+		c.BodyCanonicalization()
 		if s, _, err := c.Verify(t.Context(), h, nil, world{}.lookup, time.Time{}); s == ChainPass || err != nil {
 			t.Errorf("Verify(%q) = %s, %v; want neither a pass nor an error", text, s, err)
 		}

@@ -41,8 +41,8 @@ func (p CanonPair) String() string { return string(p.Header) + "/" + string(p.Bo
 
 func (f Canonicalization) valid() bool { return f == Simple || f == Relaxed }
 
-// Field returns the canonical form of a header field, including its CRLF (sections 3.4.1, 3.4.2).
-func (f Canonicalization) Field(field header.Field) string {
+// CanonicalizeField returns the canonical form of a header field, including its CRLF (sections 3.4.1, 3.4.2).
+func (f Canonicalization) CanonicalizeField(field header.Field) string {
 	if f == Simple {
 		return string(field)
 	}

@@ -19,10 +19,10 @@ func TestExamplesOfTheRFC(t *testing.T) {
 		"C:\r\n":                  "c:\r\n",
 		"D: \r\n  \r\n x\t\t\r\n": "d:x\r\n",
 	} {
-		if got := Relaxed.Field(field); got != want {
+		if got := Relaxed.CanonicalizeField(field); got != want {
 			t.Errorf("Relaxed.Field(%q) = %q, want %q", field, got, want)
 		}
-		if got := Simple.Field(field); got != string(field) {
+		if got := Simple.CanonicalizeField(field); got != string(field) {
 			t.Errorf("Simple.Field(%q) = %q, want it unchanged", field, got)
 		}
 	}

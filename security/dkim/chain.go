@@ -52,10 +52,10 @@ type arcSet struct {
 // Chain holds the ARC sets of a message.
 type Chain struct {
 	sets []arcSet
-	// highest is the highest instance number seen, even in an incomplete set.
-	highest int
-	// broken is the structural error in the chain, if any.
-	broken error
+	// maxInstance is the highest instance number seen, even in an incomplete set.
+	maxInstance int
+	// structureErr is the structural error in the chain, if any.
+	structureErr error
 }
 
 // ReadChain extracts the ARC chain from a header and checks its structure (RFC 8617, section 5.2, steps 1 to 3).
@@ -64,16 +64,16 @@ func ReadChain(h header.Header) Chain {
 	found := map[int]*arcSet{}
 	for _, f := range h {
 		if err := c.addField(f, found); err != nil {
-			c.broken = err
+			c.structureErr = err
 		}
 	}
-	if c.broken != nil {
+	if c.structureErr != nil {
 		return c
 	}
-	for i := 1; i <= c.highest; i++ {
+	for i := 1; i <= c.maxInstance; i++ {
 		s := found[i]
 		if s == nil || s.results == "" || s.message == "" || s.seal == "" {
-			c.broken = fmt.Errorf("ARC set i=%d is incomplete: one of its three headers is missing", i)
+			c.structureErr = fmt.Errorf("ARC set i=%d is incomplete: one of its three headers is missing", i)
 			return c
 		}
 		want := ChainPass
@@ -81,10 +81,10 @@ func ReadChain(h header.Header) Chain {
 			want = ChainNone
 		}
 		cv := ChainStatus(s.sealTags["cv"])
-		if cv == ChainFail && i == c.highest {
-			c.broken = errChainFailed
+		if cv == ChainFail && i == c.maxInstance {
+			c.structureErr = errChainFailed
 		} else if cv != want {
-			c.broken = fmt.Errorf("ARC-Seal i=%d has chain status cv=%s instead of cv=%s", i, cv, want)
+			c.structureErr = fmt.Errorf("ARC-Seal i=%d has chain status cv=%s instead of cv=%s", i, cv, want)
 		}
 		c.sets = append(c.sets, *s)
 	}
@@ -112,7 +112,7 @@ func (c *Chain) addField(f header.Field, found map[int]*arcSet) error {
 	if err != nil || i < 1 || i > maxARCSets {
 		return fmt.Errorf("%s has an invalid instance number %q", name, tags["i"])
 	}
-	c.highest = max(c.highest, i)
+	c.maxInstance = max(c.maxInstance, i)
 	s := found[i]
 	if s == nil {
 		s = &arcSet{}
@@ -132,9 +132,9 @@ func (c *Chain) addField(f header.Field, found map[int]*arcSet) error {
 	return nil
 }
 
-// Body returns the canonicalization of the body hash that Verify needs, or false if it needs no hash.
-func (c *Chain) Body() (Canonicalization, bool) {
-	if c.broken != nil || len(c.sets) == 0 {
+// BodyCanonicalization returns the canonicalization of the body hash that Verify needs, or false if it needs no hash.
+func (c *Chain) BodyCanonicalization() (Canonicalization, bool) {
+	if c.structureErr != nil || len(c.sets) == 0 {
 		return "", false
 	}
 	pair, ok := ParseCanonPair(c.sets[len(c.sets)-1].messageTags["c"])
@@ -153,9 +153,9 @@ type temporaryError struct{ error }
 
 func (t temporaryError) Unwrap() error { return t.error }
 
-// Sealer returns the domain of the last seal, or "" if there are no sets. A passing chain shows only what this
+// SealerDomain returns the domain of the last seal, or "" if there are no sets. A passing chain shows only what this
 // domain asserts; the caller decides whether to trust it.
-func (c *Chain) Sealer() string {
+func (c *Chain) SealerDomain() string {
 	if len(c.sets) == 0 {
 		return ""
 	}
@@ -166,8 +166,8 @@ func (c *Chain) Sealer() string {
 // explains a ChainFail.
 func (c *Chain) CheckStructure() (s ChainStatus, reason error) {
 	switch {
-	case c.broken != nil:
-		return ChainFail, c.broken
+	case c.structureErr != nil:
+		return ChainFail, c.structureErr
 	case len(c.sets) == 0:
 		return ChainNone, nil
 	}

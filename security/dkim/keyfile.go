@@ -28,9 +28,9 @@ type KeyFileCache[T any] struct {
 
 // keyFile is the cache entry for one path.
 type keyFile[T any] struct {
-	value   T
-	stamp   fileutil.Stamp
-	checked time.Time
+	value     T
+	stamp     fileutil.Stamp
+	checkedAt time.Time
 }
 
 // errInsecureKeyFile means that other users can access the file.
@@ -55,7 +55,7 @@ func (s *KeyFileCache[T]) Get(path string) (T, error) {
 	now := s.now()
 	s.mu.RLock()
 	f := s.files[path]
-	if f != nil && now.Sub(f.checked) < keyFileCheckInterval {
+	if f != nil && now.Sub(f.checkedAt) < keyFileCheckInterval {
 		defer s.mu.RUnlock()
 		return f.value, nil
 	}
@@ -70,7 +70,7 @@ func (s *KeyFileCache[T]) refresh(path string, now time.Time) (T, error) {
 	f := s.files[path]
 	switch {
 	case err == nil && stamp == (fileutil.Stamp{}) && f != nil: // unchanged
-		f.checked = now
+		f.checkedAt = now
 		value = f.value
 	case err == nil:
 		s.files[path] = &keyFile[T]{value, stamp, now}
@@ -78,7 +78,7 @@ func (s *KeyFileCache[T]) refresh(path string, now time.Time) (T, error) {
 	case errors.Is(err, fs.ErrNotExist):
 		delete(s.files, path) // the file was removed
 	default:
-		f.checked = now
+		f.checkedAt = now
 		value = f.value
 		s.mu.Unlock()
 		s.onError(path, err)
@@ -100,7 +100,7 @@ func (s *KeyFileCache[T]) cachedStamp(path string) fileutil.Stamp {
 
 // readIfChanged checks the file's type and permissions and parses it. If its stamp equals have, it returns the
 // zero stamp without reading.
-func (s *KeyFileCache[T]) readIfChanged(path string, have fileutil.Stamp) (value T, stamp fileutil.Stamp, err error) {
+func (s *KeyFileCache[T]) readIfChanged(path string, cachedStamp fileutil.Stamp) (value T, stamp fileutil.Stamp, err error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return value, stamp, fmt.Errorf("cannot read the key: %w", err)
@@ -116,7 +116,7 @@ func (s *KeyFileCache[T]) readIfChanged(path string, have fileutil.Stamp) (value
 		return value, stamp, fmt.Errorf("cannot use the key %s (mode %o): %w", path, info.Mode().Perm(), errInsecureKeyFile)
 	}
 	stamp = fileutil.StampOf(info)
-	if stamp == have {
+	if stamp == cachedStamp {
 		return value, fileutil.Stamp{}, nil
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxKeyFileBytes))

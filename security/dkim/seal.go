@@ -10,15 +10,17 @@ import (
 
 // Sealable reports whether a set may be added. It may not if the chain is already sealed as failed or has the
 // maximum length (RFC 8617, sections 4.2.1 and 5.1).
-func (c *Chain) Sealable() bool { return c.broken != errChainFailed && c.highest < maxARCSets }
+func (c *Chain) Sealable() bool {
+	return c.structureErr != errChainFailed && c.maxInstance < maxARCSets
+}
 
 // Seal returns the three fields of the next ARC set, to be prepended to the header. found is the status of the
 // existing chain, and bodyHash uses the canonicalization s.Canon.Body. results are trusted authentication
 // results, each "method=result …", and authserv identifies the server that produced them.
-func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authserv string, results []string, s Signature, now time.Time) (header.Header, error) {
-	instance := c.highest + 1
+func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authservID string, results []string, s Signature, now time.Time) (header.Header, error) {
+	instance := c.maxInstance + 1
 	var next arcSet
-	next.results = arcResultsField(instance, authserv, found, results)
+	next.results = arcResultsField(instance, authservID, found, results)
 	var err error
 	if next.message, err = s.ARCMessageSignature(h, instance, bodyHash, now); err != nil {
 		return nil, err
@@ -41,8 +43,8 @@ func (c *Chain) Seal(h header.Header, found ChainStatus, bodyHash []byte, authse
 }
 
 // arcResultsField builds the ARC-Authentication-Results field (RFC 8617, section 4.1.1).
-func arcResultsField(instance int, authserv string, found ChainStatus, results []string) header.Field {
-	value := "i=" + strconv.Itoa(instance) + "; " + authserv + ";\n arc=" + string(found)
+func arcResultsField(instance int, authservID string, found ChainStatus, results []string) header.Field {
+	value := "i=" + strconv.Itoa(instance) + "; " + authservID + ";\n arc=" + string(found)
 	for _, r := range results {
 		value += ";\n " + r
 	}

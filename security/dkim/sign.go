@@ -95,7 +95,7 @@ func (s *Signature) addCommonTags(t *tagWriter, names []string, bodyHash []byte,
 	if s.Expire > 0 {
 		t.Add("x", strconv.FormatInt(now.Add(s.Expire).Unix(), 10))
 	}
-	t.List("h", names)
+	t.AddList("h", names)
 	t.Add("bh", base64.StdEncoding.EncodeToString(bodyHash))
 }
 
@@ -206,16 +206,16 @@ func quotedPrintable(s string) string {
 // adds nothing.
 func hashHeader(h header.Header, names []string, form Canonicalization, signature header.Field) []byte {
 	sum := sha256.New()
-	left := indexByName(h)
+	unusedIndexes := indexByName(h)
 	for _, name := range names {
 		key := strings.ToLower(name)
-		if indexes := left[key]; key != "" && len(indexes) > 0 {
+		if indexes := unusedIndexes[key]; key != "" && len(indexes) > 0 {
 			last := len(indexes) - 1
-			_, _ = sum.Write([]byte(form.Field(h[indexes[last]])))
-			left[key] = indexes[:last]
+			_, _ = sum.Write([]byte(form.CanonicalizeField(h[indexes[last]])))
+			unusedIndexes[key] = indexes[:last]
 		}
 	}
-	last := form.Field(signature)
+	last := form.CanonicalizeField(signature)
 	_, _ = sum.Write([]byte(strings.TrimSuffix(last, "\r\n")))
 	return sum.Sum(nil)
 }

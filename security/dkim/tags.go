@@ -59,8 +59,8 @@ func (t *tagWriter) Add(name, value string) {
 	t.write(name + "=" + value)
 }
 
-// List appends a tag with colon-separated values.
-func (t *tagWriter) List(name string, values []string) {
+// AddList appends a tag with colon-separated values.
+func (t *tagWriter) AddList(name string, values []string) {
 	t.startTag(len(name) + 1)
 	t.write(name + "=")
 	for i, v := range values {
@@ -110,9 +110,9 @@ func (t *tagWriter) appendSignature(k *Key, hash func(unsigned header.Field) []b
 func hashFields(fields []header.Field, seal header.Field) []byte {
 	sum := sha256.New()
 	for _, f := range fields {
-		_, _ = sum.Write([]byte(Relaxed.Field(f)))
+		_, _ = sum.Write([]byte(Relaxed.CanonicalizeField(f)))
 	}
-	last := Relaxed.Field(seal)
+	last := Relaxed.CanonicalizeField(seal)
 	_, _ = sum.Write([]byte(strings.TrimSuffix(last, "\r\n")))
 	return sum.Sum(nil)
 }

@@ -105,8 +105,8 @@ func (r *ReceivedSignature) parseExpiry(created, expires string) error {
 	return nil
 }
 
-// Body returns the canonicalization of the body hash that Verify needs.
-func (r *ReceivedSignature) Body() Canonicalization { return r.canon.Body }
+// BodyCanonicalization returns the canonicalization of the body hash that Verify needs.
+func (r *ReceivedSignature) BodyCanonicalization() Canonicalization { return r.canon.Body }
 
 // maxKeyRecords limits the records tried per selector. There should be only one.
 const maxKeyRecords = 3

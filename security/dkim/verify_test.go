@@ -38,7 +38,7 @@ func verifyAll(t testing.TB, message []byte, records map[string]string, now time
 	for _, f := range h.All("DKIM-Signature") {
 		s, err := ParseSignature(f)
 		if err == nil {
-			b := NewBodyHasher(s.Body())
+			b := NewBodyHasher(s.BodyCanonicalization())
 			_, _ = b.Write(body)
 			var found []string
 			if record, ok := records[RecordName(s.Selector, s.Domain)]; ok {

@@ -88,12 +88,12 @@ func WithTag(text, name, value string) string {
 // StrictTag returns the tag, adkim or aspf, that keeps the first otherwise aligned identity from aligning with the
 // author domain, and the domain whose record has the tag. It returns "" if there is none or a lookup fails.
 func StrictTag(ctx context.Context, resolver dns.ClientResolver, author string, identities []Identity) (tag, owner string) {
-	t := &tree{ctx: ctx, resolver: resolver, known: map[string]node{}}
+	t := &tree{ctx: ctx, resolver: resolver, cache: map[string]node{}}
 	r, _, err := t.findPolicy(author)
 	if err != nil || r == nil {
 		return "", ""
 	}
-	for name, n := range t.known {
+	for name, n := range t.cache {
 		if n.record == r {
 			owner = name
 		}

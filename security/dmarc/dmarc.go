@@ -43,7 +43,7 @@ type Finding struct {
 // Check looks up the DMARC policy of the author domain and tests whether any of the identities aligns with it.
 // It queries at most eight names for a DMARC record per domain.
 func Check(ctx context.Context, resolver dns.ClientResolver, author string, identities []Identity) Finding {
-	t := &tree{ctx: ctx, resolver: resolver, known: map[string]node{}}
+	t := &tree{ctx: ctx, resolver: resolver, cache: map[string]node{}}
 	author = strings.ToLower(strings.TrimSuffix(author, "."))
 	r, policy, err := t.findPolicy(author)
 	switch {
@@ -51,7 +51,7 @@ func Check(ctx context.Context, resolver dns.ClientResolver, author string, iden
 		return Finding{Result: Unknown, Reason: dns.FailureReason(err)}
 	case r == nil:
 		return Finding{Result: None, Reason: author + " publishes no policy"}
-	case r.broken:
+	case r.invalid:
 		return Finding{Result: None, Reason: "the policy of " + author + " is invalid"}
 	}
 	f := Finding{Result: Fail, Policy: policy, Reason: "no aligned SPF or DKIM pass for " + author}
@@ -72,7 +72,7 @@ func Check(ctx context.Context, resolver dns.ClientResolver, author string, iden
 type tree struct {
 	ctx      context.Context
 	resolver dns.ClientResolver
-	known    map[string]node
+	cache    map[string]node
 }
 
 // node is a domain name and its DMARC record, if it has one.
@@ -83,7 +83,7 @@ type node struct {
 
 // lookupRecord returns the node for name. Multiple DMARC records count as none.
 func (t *tree) lookupRecord(name string) (node, error) {
-	if n, ok := t.known[name]; ok {
+	if n, ok := t.cache[name]; ok {
 		return n, nil
 	}
 	texts, err := t.resolver.LookupTXT(t.ctx, "_dmarc."+name)
@@ -101,7 +101,7 @@ func (t *tree) lookupRecord(name string) (node, error) {
 			n.record = r
 		}
 	}
-	t.known[name] = n
+	t.cache[name] = n
 	return n, nil
 }
 

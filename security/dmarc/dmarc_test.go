@@ -64,7 +64,7 @@ func TestCheck(t *testing.T) {
 		{"old.example", nil, None, ""}, {"late.example", nil, None, ""},
 		{"a.b.c.d.e.f.g.h.i.j.deep.example", []Identity{dkim("deep.example")}, Pass, Reject},
 	} {
-		f := Check(t.Context(), r.Clients(), c.author, c.by)
+		f := Check(t.Context(), r.ForClients(), c.author, c.by)
 		if f.Result != c.want || f.Policy != c.policy || (f.Reason == "") != (f.Result == Pass) {
 			t.Errorf("%s by %v: %+v, want %d, %s", c.author, c.by, f, c.want, c.policy)
 		}
@@ -84,13 +84,13 @@ func TestTemporaryFailureYieldsUnknown(t *testing.T) {
 		"another's":  {"sub.example", []Identity{away}, Fail},
 		"one of two": {"plain.example", []Identity{away, {Domain: "plain.example"}}, Pass},
 	} {
-		if f := Check(t.Context(), r.Clients(), c.author, c.by); f.Result != c.want {
+		if f := Check(t.Context(), r.ForClients(), c.author, c.by); f.Result != c.want {
 			t.Errorf("%s: Check() = %+v, want result %d", name, f, c.want)
 		}
 	}
 	gone := dkimtest.Resolver(t, "")
 	gone.Close()
-	if f := Check(t.Context(), gone.Clients(), "plain.example", nil); f.Result != Unknown || f.Policy != "" {
+	if f := Check(t.Context(), gone.ForClients(), "plain.example", nil); f.Result != Unknown || f.Policy != "" {
 		t.Errorf("Check() with a closed resolver = %+v, want Unknown and no policy", f)
 	}
 }

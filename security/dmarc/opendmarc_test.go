@@ -57,7 +57,7 @@ func TestOpenDMARC(t *testing.T) {
 	r := dkimtest.Resolver(t, records)
 	var want []string
 	for _, q := range queries {
-		f := Check(t.Context(), r.Clients(), q.Author, q.By)
+		f := Check(t.Context(), r.ForClients(), q.Author, q.By)
 		want = append(want, map[Result]string{Pass: "pass", None: "absent", Fail: string(f.Policy)}[f.Result])
 	}
 	text, err := json.Marshal(queries)

@@ -25,8 +25,8 @@ type record struct {
 	psd string
 	// testing (t=y) requests a policy one level less strict.
 	testing bool
-	// broken is set if the policy is invalid and the record must be ignored.
-	broken bool
+	// invalid is set if the policy is invalid and the record must be ignored.
+	invalid bool
 }
 
 // parseRecord parses a TXT record, or returns nil if it is not a DMARC record. Unknown and malformed tags are
@@ -52,7 +52,7 @@ func parseRecord(text string) *record {
 	}
 	if !r.p.valid() || r.sp != "" && !r.sp.valid() || r.np != "" && !r.np.valid() {
 		// An invalid policy counts as p=none if the record requests reports (section 4.10.1).
-		r.broken = !strings.Contains(tags["rua"], ":")
+		r.invalid = !strings.Contains(tags["rua"], ":")
 		r.p, r.sp, r.np = PolicyNone, "", ""
 	}
 	return r
@@ -60,14 +60,14 @@ func parseRecord(text string) *record {
 
 func trimWSP(s string) string { return strings.Trim(s, " \t") }
 
-// milder maps each policy to the next less strict one.
-var milder = map[Policy]Policy{Reject: Quarantine, Quarantine: PolicyNone, PolicyNone: PolicyNone}
+// milderPolicy maps each policy to the next less strict one.
+var milderPolicy = map[Policy]Policy{Reject: Quarantine, Quarantine: PolicyNone, PolicyNone: PolicyNone}
 
 // effectivePolicy returns the policy for the record's own domain or, if below is set, for a subdomain, which
 // may or may not exist.
-func (r *record) effectivePolicy(below, exists bool) Policy {
+func (r *record) effectivePolicy(isSubdomain, exists bool) Policy {
 	p := r.p
-	if below {
+	if isSubdomain {
 		if r.sp != "" {
 			p = r.sp
 		}
@@ -76,7 +76,7 @@ func (r *record) effectivePolicy(below, exists bool) Policy {
 		}
 	}
 	if r.testing {
-		return milder[p]
+		return milderPolicy[p]
 	}
 	return p
 }

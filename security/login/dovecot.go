@@ -24,9 +24,9 @@ type Dovecot struct {
 
 // connState is the current connection or, if connecting failed, the error and its time.
 type connState struct {
-	conn   *dovecotConn
-	err    error
-	failed time.Time
+	conn     *dovecotConn
+	err      error
+	failedAt time.Time
 }
 
 // greetingTimeout is how long a server has to complete the handshake before the next one is tried.
@@ -94,7 +94,7 @@ func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 	if l.conn != nil && !l.conn.isClosed() {
 		return l.conn, nil
 	}
-	if l.err != nil && l.failed.After(start) {
+	if l.err != nil && l.failedAt.After(start) {
 		return nil, l.err
 	}
 	l = connState{}
@@ -107,7 +107,7 @@ func (d *Dovecot) connection(ctx context.Context) (*dovecotConn, error) {
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", server, err))
 	}
-	l.err, l.failed = errors.Join(errs...), time.Now()
+	l.err, l.failedAt = errors.Join(errs...), time.Now()
 	return nil, l.err
 }
 

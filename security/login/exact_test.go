@@ -28,7 +28,7 @@ func TestExactSourceGivesAnAccountOneName(t *testing.T) {
 		}
 		l.Set([]*Source{{Name: "staff", Backend: &anyNameBackend{}, Timeout: time.Minute, Exact: exact}})
 		login, err := l.Check(t.Context(), []string{"staff"}, netip.Addr{}, "Ann@other.example", "secret")
-		if got := l.Names([]string{"staff"}, login, []string{"corp.example"}); !slices.Equal(got, want) || err != nil {
+		if got := l.AccountNames([]string{"staff"}, login, []string{"corp.example"}); !slices.Equal(got, want) || err != nil {
 			t.Errorf("Exact = %t: Names() = %q, %v; want %q", exact, got, err, want)
 		}
 	}

@@ -12,8 +12,8 @@ const minApprovedSaltBytes = 16
 // unapprovedCrypts names the crypt(3) schemes that do not use Go's cryptographic module, by prefix.
 var unapprovedCrypts = map[string]string{"$2": "bcrypt", "$y$": "yescrypt", "$7$": "scrypt", "$argon2": "Argon2"}
 
-// Unapproved returns what FIPS 140-3 does not approve about the hash, or "".
-func (s PasswordHash) Unapproved() string { return s.unapproved }
+// FIPSViolation returns what FIPS 140-3 does not approve about the hash, or "".
+func (s PasswordHash) FIPSViolation() string { return s.unapproved }
 
 // newStdlibHash returns a hash that match verifies with the standard library. It fails if the library would refuse
 // what unapproved describes.

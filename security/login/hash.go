@@ -50,7 +50,7 @@ var (
 
 // ParseHash parses a stored password, ignoring any passwd-style fields after it. Plaintext is accepted only if
 // plain is set.
-func ParseHash(text string, plain bool) (PasswordHash, error) {
+func ParseHash(text string, allowPlaintext bool) (PasswordHash, error) {
 	text = strings.TrimSpace(text)
 	if err := checkLocked(text); err != nil {
 		return PasswordHash{}, err
@@ -58,10 +58,10 @@ func ParseHash(text string, plain bool) (PasswordHash, error) {
 	form := schemePattern.FindStringSubmatch(text)
 	switch {
 	case form != nil:
-		return parseScheme(strings.ToUpper(form[1]), strings.ToUpper(form[2]), text[len(form[0]):], plain)
+		return parseScheme(strings.ToUpper(form[1]), strings.ToUpper(form[2]), text[len(form[0]):], allowPlaintext)
 	case modularCryptPattern.MatchString(text):
 		return parseCrypt(firstField(text))
-	case plain:
+	case allowPlaintext:
 		return parsePlaintext(text), nil
 	case strings.ContainsAny(text[:1], "${"):
 		return PasswordHash{}, ErrUnknownHash

@@ -34,7 +34,7 @@ const (
 
 // NewHashLimiter returns a HashLimiter that runs one hash per CPU at a time, as far as the memory limit allows.
 func NewHashLimiter() *HashLimiter {
-	return newHashLimiter(runtime.GOMAXPROCS(0), pressure.Limit()/memoryDivisor)
+	return newHashLimiter(runtime.GOMAXPROCS(0), pressure.MemoryLimit()/memoryDivisor)
 }
 
 // newHashLimiter returns a HashLimiter with the given limits.

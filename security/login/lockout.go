@@ -24,7 +24,7 @@ const (
 // fewest failures, so that a flood of other keys cannot lift a lockout. The zero value is ready, and it is
 // safe for concurrent use.
 type Lockout struct {
-	repeats wrongPasswords
+	wrongPasswords wrongPasswords
 
 	mu       sync.Mutex // guards the fields below
 	failures map[string][]time.Time
@@ -34,7 +34,7 @@ type Lockout struct {
 
 type clientAccount struct{ client, name string }
 
-// BeginAttempt reports whether who may attempt a login. An allowed attempt counts as a failure until Forgive
+// BeginAttempt reports whether who may attempt a login. An allowed attempt counts as a failure until CancelAttempt
 // is called, so parallel attempts cannot exceed the limit.
 func (t *Lockout) BeginAttempt(client string, now time.Time) bool {
 	t.mu.Lock()
@@ -72,8 +72,8 @@ func (t *Lockout) IsLockedOut(client string, now time.Time) bool {
 	return len(t.recentLocked(client, now)) >= MaxFailedAttempts
 }
 
-// Forgive removes the attempt that started at began, because it was not a wrong guess.
-func (t *Lockout) Forgive(client string, start time.Time) {
+// CancelAttempt removes the attempt that started at began, because it was not a wrong guess.
+func (t *Lockout) CancelAttempt(client string, start time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := t.failures[client]
@@ -99,17 +99,17 @@ func (t *Lockout) recentLocked(client string, now time.Time) []time.Time {
 // evictLocked removes one key from a random sample: the one with the fewest recent failures or, among equals,
 // the oldest last failure.
 func (t *Lockout) evictLocked(now time.Time) {
-	victim, failures, newest, seen := "", 0, time.Time{}, 0
+	victim, failures, newest, sampled := "", 0, time.Time{}, 0
 	for client := range t.failures { // map order is random
 		all := t.recentLocked(client, now)
 		end := time.Time{}
 		if len(all) > 0 {
 			end = all[len(all)-1]
 		}
-		if seen == 0 || len(all) < failures || len(all) == failures && end.Before(newest) {
+		if sampled == 0 || len(all) < failures || len(all) == failures && end.Before(newest) {
 			victim, failures, newest = client, len(all), end
 		}
-		if seen++; seen == evictionSample {
+		if sampled++; sampled == evictionSample {
 			break
 		}
 	}
@@ -117,10 +117,10 @@ func (t *Lockout) evictLocked(now time.Time) {
 }
 
 // RecordResult records whether client gave the right password for the account name. See IsKnownClient.
-func (t *Lockout) RecordResult(client, name string, right bool) {
+func (t *Lockout) RecordResult(client, name string, correct bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !right {
+	if !correct {
 		t.addStrikeLocked(clientAccount{client, name})
 		return
 	}

@@ -18,7 +18,7 @@ func TestLockoutAfterMaxFailures(t *testing.T) {
 	if g.BeginAttempt("a", now) || !g.IsLockedOut("a", now) || g.IsLockedOut("b", now) {
 		t.Error("want only key a locked out after MaxFailures attempts")
 	}
-	g.Forgive("a", time.Unix(1e9+3, 0))
+	g.CancelAttempt("a", time.Unix(1e9+3, 0))
 	if g.IsLockedOut("a", now) || !g.BeginAttempt("a", now) || g.BeginAttempt("a", now) {
 		t.Error("Forgive() did not allow exactly one more attempt")
 	}

@@ -63,10 +63,10 @@ type Source struct {
 	// authenticated user may use any address.
 	Senders func(ctx context.Context, login string, a mail.Address) (string, error)
 
-	// failed is when the backend last failed or was slow, in Unix nanoseconds, or 0 if it has answered since.
-	failed atomic.Int64
-	// warned is when the last warning about the backend was logged, in Unix nanoseconds.
-	warned atomic.Int64
+	// failedAtNanos is when the backend last failed or was slow, in Unix nanoseconds, or 0 if it has answered since.
+	failedAtNanos atomic.Int64
+	// warnedAtNanos is when the last warning about the backend was logged, in Unix nanoseconds.
+	warnedAtNanos atomic.Int64
 }
 
 const (
@@ -123,7 +123,7 @@ type sourceResult struct {
 }
 
 // Check tries the named sources in order until one accepts the credentials. It returns the normalized login,
-// or "" if all sources reject them; Names returns the account's other names. A slow or failing source does not
+// or "" if all sources reject them; AccountNames returns the account's other names. A slow or failing source does not
 // block the next, but if no source accepts and any has failed, the result is an error rather than a rejection.
 func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, name, password string) (login string, err error) {
 	if !WellFormed(name, password) {
@@ -156,7 +156,7 @@ func (l *Logins) Check(ctx context.Context, names []string, client netip.Addr, n
 			}
 		case <-hedge:
 			slow := sources[next-1]
-			slow.failed.Store(time.Now().UnixNano())
+			slow.failedAtNanos.Store(time.Now().UnixNano())
 			if slow.shouldWarn() {
 				l.log.WarnContext(ctx, "authentication backend is slow, so the next one is also being tried; check that it is running and reachable", "by", slow.Name, "took", hedgeDelay)
 			}
@@ -176,9 +176,9 @@ func (Certificate) Check(context.Context, Attempt) (Result, error) {
 // Close implements Backend.
 func (Certificate) Close() error { return nil }
 
-// Certified logs a client in under the name in its verified certificate and returns the login. It returns ""
+// LoginByCertificate logs a client in under the name in its verified certificate and returns the login. It returns ""
 // if none of the named sources is a Certificate backend.
-func (l *Logins) Certified(names []string, name string) (login string) {
+func (l *Logins) LoginByCertificate(names []string, name string) (login string) {
 	all := *l.sources.Load()
 	for _, n := range names {
 		if s := all[n]; s != nil && s.Backend == Backend(Certificate{}) {
@@ -200,7 +200,7 @@ func (l *Logins) orderedSources(names []string, now time.Time) (sources []*Sourc
 		switch {
 		case s == nil:
 			errs = append(errs, fmt.Errorf("authentication backend %s was removed from the configuration but is still in use; restore it or restart the node", name))
-		case now.UnixNano()-s.failed.Load() < int64(failurePenalty):
+		case now.UnixNano()-s.failedAtNanos.Load() < int64(failurePenalty):
 			last = append(last, s)
 		default:
 			sources = append(sources, s)
@@ -211,26 +211,26 @@ func (l *Logins) orderedSources(names []string, now time.Time) (sources []*Sourc
 
 // shouldWarn reports whether a warning about the source is due, and if so records it as logged.
 func (s *Source) shouldWarn() bool {
-	now, last := time.Now().UnixNano(), s.warned.Load()
-	return now-last > int64(warnInterval) && s.warned.CompareAndSwap(last, now)
+	now, last := time.Now().UnixNano(), s.warnedAtNanos.Load()
+	return now-last > int64(warnInterval) && s.warnedAtNanos.CompareAndSwap(last, now)
 }
 
 // verify checks the attempt against the source's backend within its timeout, and records whether the backend
 // failed.
 func (s *Source) verify(ctx context.Context, a Attempt) sourceResult {
-	bounded, cancel := context.WithTimeout(ctx, s.Timeout)
+	timeoutCtx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	x, start := sourceResult{Source: s}, time.Now()
 	a.Exact = s.Exact
-	x.Result, x.err = s.Backend.Check(bounded, a)
+	x.Result, x.err = s.Backend.Check(timeoutCtx, a)
 	x.duration = time.Since(start)
 	switch {
 	case x.err == nil:
 		x.Login = mail.FoldLogin(x.Login)
-		s.failed.Store(0)
+		s.failedAtNanos.Store(0)
 	case ctx.Err() == nil:
 		x.Result, x.err = Result{}, fmt.Errorf("authentication backend %s: %w", s.Name, x.err)
-		s.failed.Store(time.Now().UnixNano())
+		s.failedAtNanos.Store(time.Now().UnixNano())
 	}
 	return x
 }
@@ -294,7 +294,7 @@ func (l *Logins) MaySend(ctx context.Context, names []string, login string, a ma
 
 // allowsSender reports whether this source lets login use the address. If the backend ignores domains, an
 // owner listed as bob@corp.example matches bob.
-func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address, by authRecord) (bool, error) {
+func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address, record authRecord) (bool, error) {
 	if s.Senders == nil || a.IsNull() {
 		return s.Senders == nil, nil
 	}
@@ -304,7 +304,7 @@ func (s *Source) allowsSender(ctx context.Context, login string, a mail.Address,
 	return slices.ContainsFunc(strings.FieldsFunc(text, isSeparator), func(name string) bool {
 		name = mail.FoldLogin(name)
 		local, _, _ := strings.Cut(name, "@")
-		return name == login || name == by.account || by.ignoresDomain && local == by.account
+		return name == login || name == record.account || record.ignoresDomain && local == record.account
 	}), err
 }
 

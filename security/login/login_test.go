@@ -184,7 +184,7 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		stored, broken := map[string]string{"ann": "secret"}, false
 		l, _ := logins(t, &Source{Name: "server", Backend: knows("bob", "sesame")}, &Source{Name: "table", Backend: NewPasswords(PasswordsOptions{
-			Name: "table", Plain: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
+			Name: "table", AllowPlaintext: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
 				if broken {
 					return "", errors.New("no table")
 				}
@@ -201,7 +201,7 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 		}
 		expectValid := func(probe, login string, at time.Time, want bool) {
 			t.Helper()
-			if got := l.Holds(t.Context(), names, login, at); got != want {
+			if got := l.IsStillValid(t.Context(), names, login, at); got != want {
 				t.Errorf("%s: Holds(%s) = %t, want %t", probe, login, got, want)
 			}
 		}
@@ -225,7 +225,7 @@ func TestLoginEndsOnPasswordChangeOrExpiry(t *testing.T) {
 // A sender table entry for bob@corp.example applies to bob if the backend ignores domains.
 func TestSenderTableMatchesLoginWithoutDomain(t *testing.T) {
 	l, _ := logins(t, &Source{Name: "people", Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }, Backend: NewPasswords(PasswordsOptions{
-		Name: "people", Plain: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
+		Name: "people", AllowPlaintext: true, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Find: func(_ context.Context, login string) (string, error) {
 			local, _, _ := strings.Cut(login, "@")
 			return map[string]string{"bob": "secret", "eve": "other"}[local], nil
 		},
@@ -317,7 +317,7 @@ func TestAccountOmitsIgnoredNameParts(t *testing.T) {
 	} {
 		t.Run(x.name+" "+x.login, func(t *testing.T) {
 			account := x.reads(x.login)
-			stored := NewPasswords(PasswordsOptions{Name: "staff", Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Plain: true, Find: func(_ context.Context, login string) (string, error) {
+			stored := NewPasswords(PasswordsOptions{Name: "staff", Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), AllowPlaintext: true, Find: func(_ context.Context, login string) (string, error) {
 				if x.reads(login) == account {
 					return "secret", nil
 				}
@@ -446,7 +446,7 @@ func TestNamesOfAnAccount(t *testing.T) {
 		t.Fatal(err)
 	}
 	source := func(name string, stored func(login string) string) *Source {
-		return &Source{Name: name, Timeout: time.Minute, Backend: NewPasswords(PasswordsOptions{Name: name, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), Plain: true,
+		return &Source{Name: name, Timeout: time.Minute, Backend: NewPasswords(PasswordsOptions{Name: name, Limiter: NewHashLimiter(), Cache: NewSuccessCache(time.Now), AllowPlaintext: true,
 			Find: func(_ context.Context, login string) (string, error) { return stored(login), nil }}),
 			Senders: func(context.Context, string, mail.Address) (string, error) { return "bob@corp.example", nil }}
 	}
@@ -474,7 +474,7 @@ func TestNamesOfAnAccount(t *testing.T) {
 		if login != x.login || err != nil {
 			t.Errorf("Check(%s) at %s = %q, %v; want %q", x.written, x.source, login, err, x.login)
 		}
-		if names := known.Names([]string{x.source}, login, []string{"corp.example"}); !slices.Equal(names, x.names) {
+		if names := known.AccountNames([]string{x.source}, login, []string{"corp.example"}); !slices.Equal(names, x.names) {
 			t.Errorf("Names(%s) at %s = %q, want %q", x.written, x.source, names, x.names)
 		}
 		if allowed, err := known.MaySend(t.Context(), []string{x.source}, login, mail.Address{Local: "bob", Domain: "corp.example"}); allowed != x.allowed || err != nil {

@@ -41,12 +41,12 @@ func (l *Logins) Assume(login string, o Origin) {
 	}
 	l.records.mu.Lock()
 	defer l.records.mu.Unlock()
-	l.records.by = map[string][]authRecord{login: {by}}
+	l.records.byLogin = map[string][]authRecord{login: {by}}
 }
 
-// StoredPassword returns the fingerprint of the login's password in the named source, or "" if it has none that
+// PasswordFingerprint returns the fingerprint of the login's password in the named source, or "" if it has none that
 // is usable. known is false if the source does not reveal its passwords, as a directory does not.
-func (l *Logins) StoredPassword(ctx context.Context, source, login string) (fingerprint string, known bool, err error) {
+func (l *Logins) PasswordFingerprint(ctx context.Context, source, login string) (fingerprint string, known bool, err error) {
 	s := (*l.sources.Load())[source]
 	if s == nil {
 		return "", true, nil

@@ -28,8 +28,8 @@ type PasswordsOptions struct {
 	Name string
 	// Find returns the stored hash for a login, or "" if there is none.
 	Find func(ctx context.Context, login string) (string, error)
-	// Plain allows plaintext passwords in the table.
-	Plain bool
+	// AllowPlaintext allows plaintext passwords in the table.
+	AllowPlaintext bool
 	// Limiter limits concurrent hashing across all backends.
 	Limiter *HashLimiter
 	// Cache is the shared cache of successful checks.
@@ -60,7 +60,7 @@ func (p *Passwords) Check(ctx context.Context, a Attempt) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("cannot look up the password: %w", err)
 	}
-	stored, parseErr := ParseHash(text, p.o.Plain)
+	stored, parseErr := ParseHash(text, p.o.AllowPlaintext)
 	if _, refused := errors.AsType[*tlsutil.FIPSError](parseErr); refused { // the password may be right
 		return Result{}, fmt.Errorf("cannot verify the password: %w", parseErr)
 	}

@@ -43,35 +43,35 @@ type fingerprinter interface {
 // authRecords remembers which sources authenticated each login, because one source's sender rules do not apply
 // to the users of another. The zero value is ready, and it is safe for concurrent use.
 type authRecords struct {
-	mu sync.Mutex
-	by map[string][]authRecord
+	mu      sync.Mutex
+	byLogin map[string][]authRecord
 }
 
 // add stores a record for login, replacing any from the same source. It evicts an arbitrary login if the table
 // is full.
-func (r *authRecords) add(login string, by authRecord) {
+func (r *authRecords) add(login string, record authRecord) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.by == nil {
-		r.by = map[string][]authRecord{}
+	if r.byLogin == nil {
+		r.byLogin = map[string][]authRecord{}
 	}
-	known, ok := r.by[login]
-	if i := slices.IndexFunc(known, func(x authRecord) bool { return x.source == by.source }); i >= 0 {
-		if known[i].fingerprint == by.fingerprint {
-			by.since = known[i].since
+	known, ok := r.byLogin[login]
+	if i := slices.IndexFunc(known, func(x authRecord) bool { return x.source == record.source }); i >= 0 {
+		if known[i].fingerprint == record.fingerprint {
+			record.since = known[i].since
 		}
 		known = slices.Clone(known)
-		known[i] = by
-		r.by[login] = known
+		known[i] = record
+		r.byLogin[login] = known
 		return
 	}
-	for old := range r.by { // map order is random
-		if ok || len(r.by) < maxRecordedLogins {
+	for old := range r.byLogin { // map order is random
+		if ok || len(r.byLogin) < maxRecordedLogins {
 			break
 		}
-		delete(r.by, old)
+		delete(r.byLogin, old)
 	}
-	r.by[login] = append(slices.Clip(known), by)
+	r.byLogin[login] = append(slices.Clip(known), record)
 }
 
 // find returns the records for login that come from the named sources.
@@ -79,7 +79,7 @@ func (r *authRecords) find(login string, names []string) []authRecord {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var by []authRecord
-	for _, x := range r.by[login] {
+	for _, x := range r.byLogin[login] {
 		if slices.Contains(names, x.source) {
 			by = append(by, x)
 		}
@@ -89,8 +89,8 @@ func (r *authRecords) find(login string, names []string) []authRecord {
 
 // recordSuccess records that a source accepted the credentials and returns the login. That is the normalized
 // name that the client sent, unless the source is exact or mapped it to a different account.
-func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written string) (login string) {
-	login = mail.FoldLogin(written)
+func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, clientName string) (login string) {
+	login = mail.FoldLogin(clientName)
 	if x.Exact || !sameAccount(login, x.Result) {
 		login = x.Login
 	}
@@ -102,9 +102,9 @@ func (l *Logins) recordSuccess(ctx context.Context, x sourceResult, written stri
 	return login
 }
 
-// Names returns all names of the account that login authenticated to at the named sources, the account name
+// AccountNames returns all names of the account that login authenticated to at the named sources, the account name
 // first. If a source ignores domains, this includes the account at each of the relay's domains.
-func (l *Logins) Names(names []string, login string, domains []string) []string {
+func (l *Logins) AccountNames(names []string, login string, domains []string) []string {
 	var all []string
 	add := func(name string) {
 		if name = mail.FoldLogin(name); name != "" && !slices.Contains(all, name) {
@@ -135,9 +135,9 @@ func (l *Logins) Proof(names []string, login string) string {
 	return ""
 }
 
-// Proven reports whether a Proof, possibly from another node, is still valid, meaning that the password has
+// VerifyProof reports whether a Proof, possibly from another node, is still valid, meaning that the password has
 // not been changed or removed. It returns true if the backend is temporarily failing.
-func (l *Logins) Proven(ctx context.Context, names []string, login, proof string) bool {
+func (l *Logins) VerifyProof(ctx context.Context, names []string, login, proof string) bool {
 	source, fingerprint, _ := strings.Cut(proof, " ")
 	s := (*l.sources.Load())[source]
 	if s == nil || !slices.Contains(names, source) {
@@ -153,15 +153,15 @@ func (l *Logins) Proven(ctx context.Context, names []string, login, proof string
 	return err != nil || hex.EncodeToString([]byte(now)) == fingerprint
 }
 
-// Accounts is like Names, but considers all sources.
-func (l *Logins) Accounts(login string, domains []string) []string {
-	return l.Names(slices.Collect(maps.Keys(*l.sources.Load())), mail.FoldLogin(login), domains)
+// AllAccountNames is like AccountNames, but considers all sources.
+func (l *Logins) AllAccountNames(login string, domains []string) []string {
+	return l.AccountNames(slices.Collect(maps.Keys(*l.sources.Load())), mail.FoldLogin(login), domains)
 }
 
-// Holds reports whether a login that authenticated at the given time is still valid. It is not if the
+// IsStillValid reports whether a login that authenticated at the given time is still valid. It is not if the
 // password has been changed or removed or, for a backend that cannot detect that, after loginLifetime. It
 // returns true if the backend is temporarily failing.
-func (l *Logins) Holds(ctx context.Context, names []string, login string, at time.Time) bool {
+func (l *Logins) IsStillValid(ctx context.Context, names []string, login string, at time.Time) bool {
 	recent := time.Since(at) < loginLifetime
 	by := l.records.find(login, names)
 	for _, x := range by {

@@ -18,7 +18,7 @@ type wrongPasswords struct {
 // RecordWrongPassword reports whether client has already given this wrong password for the account name. A
 // repeated password teaches a guesser nothing, and is typical of an application whose password is out of date.
 func (t *Lockout) RecordWrongPassword(client, name, password string) (repeated bool) {
-	r := &t.repeats
+	r := &t.wrongPasswords
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.seen == nil {

@@ -31,14 +31,14 @@ var pbkdf2Schemes = map[string]func() hash.Hash{
 var scramSchemes = map[string]func() hash.Hash{"SCRAM-SHA-1": sha1.New, "SCRAM-SHA-256": sha256.New}
 
 // parseScheme parses the text that follows {NAME} or {NAME.ENCODING}.
-func parseScheme(name, encoding, text string, plain bool) (PasswordHash, error) {
+func parseScheme(name, encoding, text string, allowPlaintext bool) (PasswordHash, error) {
 	switch name {
 	case "PLAIN", "CLEAR", "CLEARTEXT":
 		s := parsePlaintext(text)
 		switch {
 		case s.match == nil:
 			return s, errNoPassword
-		case !plain:
+		case !allowPlaintext:
 			return PasswordHash{}, ErrPlaintextPassword
 		}
 		return s, nil

@@ -77,7 +77,7 @@ func (f *fetcher) fetch(ctx context.Context, domain string) (Policy, error) {
 	if kind, _, err := mime.ParseMediaType(resp.Header.Get("Content-Type")); err != nil || kind != "text/plain" {
 		return Policy{}, fmt.Errorf("%w: %s has content type %.60q, not text/plain", ErrFetch, url, resp.Header.Get("Content-Type"))
 	}
-	file, err := io.ReadAll(io.LimitReader(resp.Body, maxFile+1))
+	file, err := io.ReadAll(io.LimitReader(resp.Body, maxFileBytes+1))
 	if err != nil {
 		return Policy{}, fmt.Errorf("%w: %w", ErrFetch, err)
 	}

@@ -25,17 +25,17 @@ type Cache interface {
 	Store(ctx context.Context, domain string, r CachedPolicy)
 }
 
-// maxCachedPolicies limits the size of a Memory.
+// maxCachedPolicies limits the size of a MemoryCache.
 const maxCachedPolicies = 16384
 
-// Memory is an in-process Cache. The zero value is empty and ready to use.
-type Memory struct {
+// MemoryCache is an in-process Cache. The zero value is empty and ready to use.
+type MemoryCache struct {
 	mu       sync.Mutex
 	policies map[string]CachedPolicy
 }
 
 // Load implements Cache.
-func (m *Memory) Load(_ context.Context, domain string) (CachedPolicy, bool) {
+func (m *MemoryCache) Load(_ context.Context, domain string) (CachedPolicy, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r, ok := m.policies[domain]
@@ -43,7 +43,7 @@ func (m *Memory) Load(_ context.Context, domain string) (CachedPolicy, bool) {
 }
 
 // Store implements Cache. If the cache is full, it evicts an entry first.
-func (m *Memory) Store(_ context.Context, domain string, r CachedPolicy) {
+func (m *MemoryCache) Store(_ context.Context, domain string, r CachedPolicy) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.policies == nil {
@@ -56,13 +56,13 @@ func (m *Memory) Store(_ context.Context, domain string, r CachedPolicy) {
 }
 
 // evictLocked removes the policy that expires first among a sample of 16.
-func (m *Memory) evictLocked() {
-	victim, seen := "", 0
+func (m *MemoryCache) evictLocked() {
+	victim, sampled := "", 0
 	for domain, r := range m.policies { // map order is random
-		if seen == 0 || r.Until.Before(m.policies[victim].Until) {
+		if sampled == 0 || r.Until.Before(m.policies[victim].Until) {
 			victim = domain
 		}
-		if seen++; seen == 16 {
+		if sampled++; sampled == 16 {
 			break
 		}
 	}
@@ -70,7 +70,7 @@ func (m *Memory) evictLocked() {
 }
 
 // dueForRefresh returns the domains whose unexpired policies were fetched before the given time.
-func (m *Memory) dueForRefresh(before, now time.Time) []string {
+func (m *MemoryCache) dueForRefresh(before, now time.Time) []string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var domains []string

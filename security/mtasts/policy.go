@@ -38,16 +38,16 @@ type Policy struct {
 // Parser limits. Those on file size and max_age come from the RFC (sections 3.2 and 3.3); the other two are
 // ours.
 const (
-	maxFile   = 64 << 10
-	maxAge    = 31557600 // seconds
-	maxLines  = 1000
-	maxHosts  = 500
-	wordLabel = `[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?`
+	maxFileBytes  = 64 << 10
+	maxAgeSeconds = 31557600 // seconds
+	maxLines      = 1000
+	maxHosts      = 500
+	wordLabel     = `[A-Za-z0-9]([A-Za-z0-9-]*[A-Za-z0-9])?`
 )
 
 var (
-	digits  = regexp.MustCompile(`^[0-9]{1,10}$`)
-	pattern = regexp.MustCompile(`^(\*\.)?` + wordLabel + `(\.` + wordLabel + `)*$`)
+	digitsPattern = regexp.MustCompile(`^[0-9]{1,10}$`)
+	mxPattern     = regexp.MustCompile(`^(\*\.)?` + wordLabel + `(\.` + wordLabel + `)*$`)
 )
 
 // ErrBadPolicy means that the policy file is invalid.
@@ -57,8 +57,8 @@ var ErrBadPolicy = errors.New("MTA-STS policy is invalid")
 // than mx (RFC 8461, section 3.2).
 func ParsePolicy(file []byte) (Policy, error) {
 	p := Policy{}
-	if len(file) > maxFile {
-		return p, fmt.Errorf("%w: it has more than %d bytes", ErrBadPolicy, maxFile)
+	if len(file) > maxFileBytes {
+		return p, fmt.Errorf("%w: it has more than %d bytes", ErrBadPolicy, maxFileBytes)
 	}
 	if !utf8.Valid(file) {
 		return p, fmt.Errorf("%w: it is not UTF-8", ErrBadPolicy)
@@ -109,15 +109,15 @@ func (p *Policy) setField(key, value string) error {
 		}
 	case "max_age":
 		seconds, err := strconv.ParseInt(value, 10, 64)
-		if !digits.MatchString(value) || err != nil {
+		if !digitsPattern.MatchString(value) || err != nil {
 			return fmt.Errorf("max_age %.40q is not a number of seconds", value)
 		}
 		// Cap max_age at a year. Rejecting the policy would leave the domain unprotected.
-		p.MaxAge = time.Duration(min(seconds, maxAge)) * time.Second
+		p.MaxAge = time.Duration(min(seconds, maxAgeSeconds)) * time.Second
 	case "mx":
 		name := strings.ToLower(strings.TrimSuffix(value, "."))
 		switch {
-		case !pattern.MatchString(name) || len(name) > 255:
+		case !mxPattern.MatchString(name) || len(name) > 255:
 			return fmt.Errorf("mx %.60q is not a host name", value)
 		case len(p.MX) == maxHosts:
 			return fmt.Errorf("more than %d mx entries", maxHosts)

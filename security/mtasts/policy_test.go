@@ -93,7 +93,7 @@ func FuzzParsePolicy(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if p.Mode != None && len(p.MX) == 0 || p.MaxAge < 0 || p.MaxAge > maxAge*time.Second {
+		if p.Mode != None && len(p.MX) == 0 || p.MaxAge < 0 || p.MaxAge > maxAgeSeconds*time.Second {
 			t.Errorf("ParsePolicy(%q) = %+v, want MX patterns and a max_age within limits", file, p)
 		}
 	})

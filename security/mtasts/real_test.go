@@ -133,7 +133,7 @@ func publish(t *testing.T) (zone string, trusted []byte) {
 	for _, c := range []tls.Certificate{matches, late} {
 		trusted = append(trusted, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Certificate[0]})...)
 	}
-	web := dnstest.Web(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	web := dnstest.ServeHTTPS(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/.well-known/mta-sts.txt" || hosts[r.Host] == nil {
 			http.NotFound(w, r)
 			return

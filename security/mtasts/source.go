@@ -49,7 +49,7 @@ type Options struct {
 type Source struct {
 	o       Options
 	fetcher fetcher
-	memory  Memory
+	memory  MemoryCache
 
 	mu sync.Mutex // guards the fields below
 	// failures holds each domain's last failed fetch, and flights its fetch in progress.
@@ -66,9 +66,9 @@ type failure struct {
 
 // flight is a fetch in progress. done is closed when it ends.
 type flight struct {
-	done  chan struct{}
-	found CachedPolicy
-	err   error
+	done   chan struct{}
+	policy CachedPolicy
+	err    error
 	// abandoned is set if the fetching caller's context ended first.
 	abandoned bool
 }
@@ -102,10 +102,10 @@ func (s *Source) Policy(ctx context.Context, domain string) Result {
 		return Result{}
 	}
 	id, err := s.lookupPolicyID(ctx, domain)
-	have, ok := s.cachedPolicy(ctx, domain, id)
-	if id != "" && !(ok && have.ID == id) {
+	cached, ok := s.cachedPolicy(ctx, domain, id)
+	if id != "" && !(ok && cached.ID == id) {
 		var fresh CachedPolicy
-		if fresh, err = s.fetchOnce(ctx, domain, id, have); err == nil {
+		if fresh, err = s.fetchOnce(ctx, domain, id, cached); err == nil {
 			return Result{Policy: &fresh.Policy, Fetched: fresh.Fetched}
 		}
 	} else if !errors.Is(err, ErrBadRecord) {
@@ -114,7 +114,7 @@ func (s *Source) Policy(ctx context.Context, domain string) Result {
 	if !ok {
 		return Result{Err: err}
 	}
-	return Result{Policy: &have.Policy, Fetched: have.Fetched, Err: err}
+	return Result{Policy: &cached.Policy, Fetched: cached.Fetched, Err: err}
 }
 
 // lookupPolicyID returns the policy ID in the domain's TXT record, or "" and an error.
@@ -130,14 +130,14 @@ func (s *Source) lookupPolicyID(ctx context.Context, domain string) (string, err
 // newer one from the shared cache is preferred.
 func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (CachedPolicy, bool) {
 	now := s.o.Now()
-	have, ok := s.memory.Load(ctx, domain)
-	ok = ok && now.Before(have.Until)
-	if s.o.Shared == nil || ok && (id == "" || have.ID == id) {
-		return have, ok
+	cached, ok := s.memory.Load(ctx, domain)
+	ok = ok && now.Before(cached.Until)
+	if s.o.Shared == nil || ok && (id == "" || cached.ID == id) {
+		return cached, ok
 	}
 	shared, known := s.o.Shared.Load(ctx, domain)
-	if !known || !now.Before(shared.Until) || ok && !shared.Fetched.After(have.Fetched) {
-		return have, ok
+	if !known || !now.Before(shared.Until) || ok && !shared.Fetched.After(cached.Fetched) {
+		return cached, ok
 	}
 	s.memory.Store(ctx, domain, shared)
 	return shared, true
@@ -147,7 +147,7 @@ func (s *Source) cachedPolicy(ctx context.Context, domain, id string) (CachedPol
 // after a failure. If the fetching caller gives up, a waiting caller takes over. seen is the cached entry that
 // the caller found.
 func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen CachedPolicy) (CachedPolicy, error) {
-	defer tracing.Waited(ctx, "mta_sts.fetch", time.Now())
+	defer tracing.RecordWait(ctx, "mta_sts.fetch", time.Now())
 	for {
 		s.mu.Lock()
 		if last, ok := s.failures[domain]; ok && last.id == id && s.o.Now().Sub(last.at) < fetchBackoff {
@@ -164,13 +164,13 @@ func (s *Source) fetchOnce(ctx context.Context, domain, id string, seen CachedPo
 			s.flights[domain] = f
 			s.mu.Unlock()
 			s.runFetch(ctx, f, domain, id)
-			return f.found, f.err
+			return f.policy, f.err
 		}
 		s.mu.Unlock()
 		select {
 		case <-f.done:
 			if !f.abandoned {
-				return f.found, f.err
+				return f.policy, f.err
 			}
 		case <-ctx.Done():
 			return CachedPolicy{}, context.Cause(ctx)
@@ -200,10 +200,10 @@ func (s *Source) runFetch(ctx context.Context, f *flight, domain, id string) {
 		return
 	}
 	now := s.o.Now()
-	f.found = CachedPolicy{Policy: policy, ID: id, Fetched: now, Until: now.Add(policy.MaxAge)}
-	s.memory.Store(ctx, domain, f.found)
+	f.policy = CachedPolicy{Policy: policy, ID: id, Fetched: now, Until: now.Add(policy.MaxAge)}
+	s.memory.Store(ctx, domain, f.policy)
 	if s.o.Shared != nil {
-		s.o.Shared.Store(ctx, domain, f.found)
+		s.o.Shared.Store(ctx, domain, f.policy)
 	}
 }
 
@@ -231,7 +231,7 @@ func (s *Source) Run(ctx context.Context) error {
 
 // refresh fetches a domain's policy again, unless another node has done so recently.
 func (s *Source) refresh(ctx context.Context, domain string) {
-	have, _ := s.memory.Load(ctx, domain)
+	cached, _ := s.memory.Load(ctx, domain)
 	if s.o.Shared != nil {
 		if shared, ok := s.o.Shared.Load(ctx, domain); ok && s.o.Now().Sub(shared.Fetched) < refreshAfter {
 			s.memory.Store(ctx, domain, shared)
@@ -240,11 +240,11 @@ func (s *Source) refresh(ctx context.Context, domain string) {
 	}
 	id, err := s.lookupPolicyID(ctx, domain)
 	if err == nil {
-		_, err = s.fetchOnce(ctx, domain, id, have)
+		_, err = s.fetchOnce(ctx, domain, id, cached)
 	}
 	// RFC 8461, section 3.3: alert the operator to failed refreshes.
-	if err != nil && have.Policy.Mode != None && ctx.Err() == nil {
+	if err != nil && cached.Policy.Mode != None && ctx.Err() == nil {
 		s.o.Log.Warn("failed to refresh an MTA-STS policy; using the cached policy until it expires",
-			"domain", domain, "until", have.Until, "error", err)
+			"domain", domain, "until", cached.Until, "error", err)
 	}
 }

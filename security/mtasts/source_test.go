@@ -223,7 +223,7 @@ func TestPolicyHostIsAuthenticated(t *testing.T) {
 // A node uses a policy that another node fetched, even if the policy host is down. The newest policy wins.
 func TestNodesShareFetchedPolicies(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
-	shared := new(Memory)
+	shared := new(MemoryCache)
 	first, second := w.source(shared), w.source(shared)
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, first, "first", "a.example.com", nil)
@@ -241,7 +241,7 @@ func TestNodesShareFetchedPolicies(t *testing.T) {
 // A cached policy is fetched again before it expires.
 func TestRefresh(t *testing.T) {
 	w := newWorld(t, "mta-sts.example.com")
-	shared := new(Memory)
+	shared := new(MemoryCache)
 	s := w.source(shared)
 	w.publish("1", serve("enforce", "a.example.com"))
 	w.expect(t, s, "fetched", "a.example.com", nil)
@@ -306,7 +306,7 @@ func TestJustFinishedFetchIsReused(t *testing.T) {
 }
 
 func TestMemoryIsBounded(t *testing.T) {
-	var m Memory
+	var m MemoryCache
 	now := time.Now()
 	for i := range maxCachedPolicies + 100 {
 		m.Store(t.Context(), fmt.Sprint(i), CachedPolicy{Until: now.Add(time.Duration(i))})

@@ -74,8 +74,8 @@ func (t *BATVTagger) TagMessage(a mail.Address, id mail.MessageID, now time.Time
 	return t.Tag(a, now)
 }
 
-// Message returns the message ID in the tag of a, or "" if the tag is invalid, expired or has no ID.
-func (t *BATVTagger) Message(a mail.Address, now time.Time) mail.MessageID {
+// MessageID returns the message ID in the tag of a, or "" if the tag is invalid, expired or has no ID.
+func (t *BATVTagger) MessageID(a mail.Address, now time.Time) mail.MessageID {
 	if _, err := t.Check(a, now); err != nil {
 		return ""
 	}
@@ -118,7 +118,7 @@ func (t *BATVTagger) Check(a mail.Address, now time.Time) (mail.Address, error) 
 	if _, err := fmt.Sscanf(val[1:4], "%d", &end); err != nil {
 		return a, errBATVForged
 	}
-	if left := (end - unixDay(now)%batvDayModulus + batvDayModulus) % batvDayModulus; left > t.Days {
+	if daysLeft := (end - unixDay(now)%batvDayModulus + batvDayModulus) % batvDayModulus; daysLeft > t.Days {
 		return a, errBATVExpired
 	}
 	return plain, nil

@@ -30,8 +30,8 @@ func OutboundVariableGroups() []string { return []string{"client", "sender", "me
 // InboundVariableGroups returns the groups of policy variables available to Check.
 func InboundVariableGroups() []string { return []string{"client", "sender", "rcpt", "message"} }
 
-// Rewrites reports whether SRS is configured.
-func (r *Rules) Rewrites() bool { return r != nil && r.SRS != nil }
+// UsesSRS reports whether SRS is configured.
+func (r *Rules) UsesSRS() bool { return r != nil && r.SRS != nil }
 
 // RewriteSender returns the envelope sender for outbound mail from f.Sender. forwarded is set if the recipient
 // results from alias expansion. An address that would become too long is returned unchanged. Errors come from
@@ -64,13 +64,13 @@ func (r *Rules) RewriteSender(f *policy.Input, id mail.MessageID, forwarded bool
 	return a, nil
 }
 
-// Message returns the message ID in a bounce address, or "" unless the address has a valid BATV tag with an
+// MessageID returns the message ID in a bounce address, or "" unless the address has a valid BATV tag with an
 // ID.
-func (r *Rules) Message(to mail.Address, now time.Time) mail.MessageID {
+func (r *Rules) MessageID(to mail.Address, now time.Time) mail.MessageID {
 	if r == nil || r.BATV == nil {
 		return ""
 	}
-	return r.BATV.Message(to, now)
+	return r.BATV.MessageID(to, now)
 }
 
 // Errors with which DecodeRecipient rejects a recipient.

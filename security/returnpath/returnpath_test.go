@@ -35,7 +35,7 @@ func rules(t *testing.T) *Rules {
 		return c
 	}
 	return &Rules{
-		SRS:    &SRSRewriter{Domain: "srs.corp.example", Secrets: [][]byte{[]byte("s")}, Length: 4, MaxAge: 21, Separator: '='},
+		SRS:    &SRSRewriter{Domain: "srs.corp.example", Secrets: [][]byte{[]byte("s")}, HashLength: 4, MaxAgeDays: 21, Separator: '='},
 		SRSIf:  condition(`!(sender.domain in lists.ours)`, OutboundVariableGroups()),
 		BATV:   &BATVTagger{Keys: map[int][]byte{1: []byte("b")}, Key: 1, Days: 7},
 		BATVIf: condition(`sender.domain in lists.ours`, OutboundVariableGroups()),

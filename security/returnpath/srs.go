@@ -34,10 +34,10 @@ type SRSRewriter struct {
 	// SHA1 uses HMAC-SHA1, as libsrs2 and postsrsd do; otherwise it is
 	// HMAC-SHA256.
 	SHA1 bool
-	// Length is the number of hash characters in new addresses, and the minimum that Reverse accepts.
-	Length int
-	// MaxAge is the lifetime of an address in days, at most 1023.
-	MaxAge int
+	// HashLength is the number of hash characters in new addresses, and the minimum that Reverse accepts.
+	HashLength int
+	// MaxAgeDays is the lifetime of an address in days, at most 1023.
+	MaxAgeDays int
 	// Separator follows SRS0 and SRS1 in new addresses: "=", "+" or "-". Reverse accepts all three.
 	Separator byte
 }
@@ -48,7 +48,7 @@ var (
 	errNotSRS = errors.New("not an SRS address")
 	// errSRSForged means that the address is malformed or has a wrong hash.
 	errSRSForged = errors.New("the SRS address is forged")
-	// errSRSExpired means that the address is older than MaxAge.
+	// errSRSExpired means that the address is older than MaxAgeDays.
 	errSRSExpired = errors.New("the SRS address has expired")
 	// errSRSTooLong means that the rewritten local-part would exceed the limit of RFC 5321, section 4.5.3.1.1.
 	errSRSTooLong = errors.New("the SRS address would be too long")
@@ -97,14 +97,14 @@ func (r *SRSRewriter) encodeSRS0(a mail.Address, now time.Time) string {
 	stamp := string([]byte{srsTimestampAlphabet[day>>5], srsTimestampAlphabet[day&31]})
 	domain := strings.ToLower(a.Domain)
 	sum := r.hash(r.Secrets[0], stamp, domain, a.Local)
-	return "SRS0" + string(r.Separator) + sum[:r.Length] + "=" + stamp + "=" + domain + "=" + a.Local
+	return "SRS0" + string(r.Separator) + sum[:r.HashLength] + "=" + stamp + "=" + domain + "=" + a.Local
 }
 
 // encodeSRS1 returns the SRS1 local-part for an SRS0 address in the domain first. rest is its local-part after
 // "SRS0".
 func (r *SRSRewriter) encodeSRS1(first, rest string) string {
 	sum := r.hash(r.Secrets[0], first, rest)
-	return "SRS1" + string(r.Separator) + sum[:r.Length] + "=" + first + "=" + rest
+	return "SRS1" + string(r.Separator) + sum[:r.HashLength] + "=" + first + "=" + rest
 }
 
 // Reverse verifies an SRS address and returns the address that Forward encoded in it.
@@ -160,7 +160,7 @@ func cutSRSPrefix(local string) (rest string, level int) {
 
 // validHash reports whether sum is the hash of texts under any of the secrets.
 func (r *SRSRewriter) validHash(sum string, texts ...string) bool {
-	if len(sum) < r.Length {
+	if len(sum) < r.HashLength {
 		return false
 	}
 	return slices.ContainsFunc(r.Secrets, func(secret []byte) bool {
@@ -193,7 +193,7 @@ func lowerASCII(s string) string {
 	}, s)
 }
 
-// isFresh reports whether the timestamp is at most MaxAge days old.
+// isFresh reports whether the timestamp is at most MaxAgeDays days old.
 func (r *SRSRewriter) isFresh(stamp string, now time.Time) bool {
 	if len(stamp) != 2 {
 		return false
@@ -204,5 +204,5 @@ func (r *SRSRewriter) isFresh(stamp string, now time.Time) bool {
 		return false
 	}
 	today := int(now.Unix()/86400) % srsDayModulus
-	return (today-(high<<5|low)+srsDayModulus)%srsDayModulus <= r.MaxAge
+	return (today-(high<<5|low)+srsDayModulus)%srsDayModulus <= r.MaxAgeDays
 }

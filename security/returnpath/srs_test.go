@@ -27,7 +27,7 @@ func srsAddress(t testing.TB, s string) mail.Address {
 }
 
 func rewriter() *SRSRewriter {
-	return &SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("new"), []byte("old")}, Length: 4, MaxAge: 21, Separator: '='}
+	return &SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("new"), []byte("old")}, HashLength: 4, MaxAgeDays: 21, Separator: '='}
 }
 
 var srsNow = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
@@ -171,7 +171,7 @@ func tcpTableClient(t *testing.T, port string) func(string) string {
 // We and postsrsd decode each other's addresses, so either can replace the other with the same secret.
 func TestPostsrsd(t *testing.T) {
 	forward, reverse := postsrsd(t, "a secret of both")
-	r := &SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("a secret of both")}, SHA1: true, Length: 4, MaxAge: 21, Separator: '='}
+	r := &SRSRewriter{Domain: "srs.example", Secrets: [][]byte{[]byte("a secret of both")}, SHA1: true, HashLength: 4, MaxAgeDays: 21, Separator: '='}
 	for _, a := range []string{
 		"joe@sender.example", "Joe.Mixed+tag@Sender.Example", "SRS0=abcd=EF=x.example=y@first.example",
 		"SRS1=abcd=first.example==wxyz=EF=x.example=y@second.example", "a=b@x.example",

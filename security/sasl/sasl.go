@@ -60,11 +60,11 @@ type Exchange interface {
 	Done() error
 }
 
-// ErrNone means that the server offers none of the permitted mechanisms.
-var ErrNone = errors.New("no common SASL mechanism")
+// ErrNoMechanism means that the server offers none of the permitted mechanisms.
+var ErrNoMechanism = errors.New("no common SASL mechanism")
 
 // Choose starts an exchange with the best permitted mechanism that the server offers. state is nil without
-// TLS, and host is the server's "name:port". The error wraps ErrNone if no mechanism matches.
+// TLS, and host is the server's "name:port". The error wraps ErrNoMechanism if no mechanism matches.
 func Choose(l Login, offered []string, state *tls.ConnectionState, host string) (name string, x Exchange, err error) {
 	for _, name := range l.mechanisms() {
 		if !slices.ContainsFunc(offered, func(o string) bool { return strings.EqualFold(o, name) }) {
@@ -79,7 +79,7 @@ func Choose(l Login, offered []string, state *tls.ConnectionState, host string) 
 		}
 		return name, l.newFixedExchange(name, host), nil
 	}
-	return "", nil, fmt.Errorf("%w: the server offers %s, but only %s can be used", ErrNone,
+	return "", nil, fmt.Errorf("%w: the server offers %s, but only %s can be used", ErrNoMechanism,
 		formatList(offered), formatList(l.mechanisms()))
 }
 
@@ -97,12 +97,12 @@ func (l Login) newFixedExchange(name, host string) Exchange {
 	case login:
 		// draft-murchison-sasl-login: the prompts are ignored. The user name waits for the first one, because
 		// not all servers accept an initial response.
-		return &fixedExchange{later: []string{l.User, l.Password}}
+		return &fixedExchange{remaining: []string{l.User, l.Password}}
 	case xoauth2:
 		// Error details arrive as a challenge, which needs an empty response.
-		return &fixedExchange{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", later: []string{""}, hasInitial: true}
+		return &fixedExchange{first: "user=" + l.User + "\x01auth=Bearer " + l.Token + "\x01\x01", remaining: []string{""}, hasInitial: true}
 	case oauthBearer:
-		return &fixedExchange{first: l.bearerResponse(host), later: []string{"\x01"}, hasInitial: true} // RFC 7628, section 3.2.3
+		return &fixedExchange{first: l.bearerResponse(host), remaining: []string{"\x01"}, hasInitial: true} // RFC 7628, section 3.2.3
 	case external:
 		return &fixedExchange{first: l.User, hasInitial: true} // RFC 4422, appendix A
 	}
@@ -122,7 +122,7 @@ func (l Login) bearerResponse(host string) string {
 type fixedExchange struct {
 	first      string
 	hasInitial bool // first is sent as the initial response
-	later      []string
+	remaining  []string
 }
 
 // Begin implements Exchange.
@@ -135,11 +135,11 @@ func (e *fixedExchange) Begin() ([]byte, error) {
 
 // Respond implements Exchange.
 func (e *fixedExchange) Respond([]byte) ([]byte, error) {
-	if len(e.later) == 0 {
+	if len(e.remaining) == 0 {
 		return nil, errors.New("the server sent an unexpected SASL challenge")
 	}
-	next := e.later[0]
-	e.later = e.later[1:]
+	next := e.remaining[0]
+	e.remaining = e.remaining[1:]
 	return []byte(next), nil
 }
 

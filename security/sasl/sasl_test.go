@@ -163,7 +163,7 @@ func TestChooseSelectsMechanism(t *testing.T) {
 		{Login{}, "EXTERNAL PLAIN", "EXTERNAL", "", nil},
 	} {
 		name, x, err := Choose(c.login, strings.Fields(c.offer), nil, "h.example:25")
-		if name != c.uses || errors.Is(err, ErrNone) != (c.uses == "") {
+		if name != c.uses || errors.Is(err, ErrNoMechanism) != (c.uses == "") {
 			t.Errorf("Choose(%s) = %q, %v, want %q", c.offer, name, err, c.uses)
 			continue
 		}

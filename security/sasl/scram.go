@@ -19,8 +19,8 @@ const maxIterations = 1_000_000
 // errNoBinding means that the session provides no channel binding.
 var errNoBinding = errors.New("the TLS session does not support SCRAM channel binding")
 
-// exchange is a SCRAM exchange (RFC 5802).
-type exchange struct {
+// scramExchange is a SCRAM exchange (RFC 5802).
+type scramExchange struct {
 	conversation *scram.ClientConversation
 }
 
@@ -44,11 +44,11 @@ func newScram(l Login, name string, offered []string, state *tls.ConnectionState
 	case plus && !bound:
 		return nil, errNoBinding
 	case plus:
-		return &exchange{client.NewConversationWithChannelBinding(binding)}, nil
+		return &scramExchange{client.NewConversationWithChannelBinding(binding)}, nil
 	case bound && !slices.ContainsFunc(offered, func(o string) bool { return strings.HasSuffix(strings.ToUpper(o), "-PLUS") }):
-		return &exchange{client.NewConversationAdvertisingChannelBinding()}, nil
+		return &scramExchange{client.NewConversationAdvertisingChannelBinding()}, nil
 	}
-	return &exchange{client.NewConversation()}, nil
+	return &scramExchange{client.NewConversation()}, nil
 }
 
 // bindingOf returns the channel binding of a TLS session: the exporter for TLS 1.3 (RFC 9266), otherwise the
@@ -66,10 +66,10 @@ func bindingOf(state *tls.ConnectionState) (scram.ChannelBinding, bool) {
 }
 
 // Begin implements Exchange.
-func (e *exchange) Begin() ([]byte, error) { return e.step("") }
+func (e *scramExchange) Begin() ([]byte, error) { return e.step("") }
 
 // Respond implements Exchange.
-func (e *exchange) Respond(challenge []byte) ([]byte, error) {
+func (e *scramExchange) Respond(challenge []byte) ([]byte, error) {
 	for field := range strings.SplitSeq(string(challenge), ",") {
 		if digits, ok := strings.CutPrefix(field, "i="); ok {
 			if n, err := strconv.Atoi(digits); err == nil && n > maxIterations {
@@ -81,14 +81,14 @@ func (e *exchange) Respond(challenge []byte) ([]byte, error) {
 }
 
 // step advances the SCRAM conversation and returns the next response.
-func (e *exchange) step(challenge string) (_ []byte, err error) {
+func (e *scramExchange) step(challenge string) (_ []byte, err error) {
 	defer tlsutil.RecoverFIPSPanic(&err, "the server's SCRAM parameters")
 	response, err := e.conversation.Step(challenge)
 	return []byte(response), err
 }
 
 // Done implements Exchange.
-func (e *exchange) Done() error {
+func (e *scramExchange) Done() error {
 	if !e.conversation.Valid() {
 		return errors.New("SCRAM authentication failed: the server did not prove that it knows the password")
 	}

@@ -34,7 +34,7 @@ type Amendment struct {
 // every client that the records allow. The addresses come first and need no lookup, so that no other term can
 // keep them from passing.
 func Amend(ctx context.Context, resolver dns.ClientResolver, domain string, records []string, add []netip.Addr) Amendment {
-	a := &amender{survey: survey{evaluation: evaluation{ctx: ctx, resolver: resolver}}, domain: domain}
+	a := &amender{costWalker: costWalker{evaluation: evaluation{ctx: ctx, resolver: resolver}}, domain: domain}
 	if len(records) > 1 {
 		a.Problems = append(a.Problems, fmt.Sprintf("there are %d records instead of one", len(records)))
 		a.changed = true
@@ -68,7 +68,7 @@ func Amend(ctx context.Context, resolver dns.ClientResolver, domain string, reco
 // amender builds an Amendment.
 type amender struct {
 	Amendment
-	survey
+	costWalker
 	domain string
 	// terms are the directives before all, which may be "".
 	terms     []term
@@ -115,7 +115,7 @@ func (a *amender) merge(text string, several bool) {
 		name, target, _ := strings.Cut(field, "=")
 		isRedirect := strings.EqualFold(name, "redirect")
 		include, _ := parseDirective("include:" + target)
-		if !modifier.MatchString(field) {
+		if !modifierPattern.MatchString(field) {
 			continue
 		}
 		switch {

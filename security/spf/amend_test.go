@@ -29,7 +29,7 @@ func includes(n int) (terms string) {
 }
 
 func TestAmend(t *testing.T) {
-	resolver := dkimtest.Resolver(t, providers()).Clients()
+	resolver := dkimtest.Resolver(t, providers()).ForClients()
 	const ours = "v=spf1 ip4:192.0.2.1"
 	for published, want := range map[string]string{
 		"v=spf1 mx -ip4:192.0.2.0/24 -all exp=why.example":                  ours + " mx -ip4:192.0.2.0/24 -all exp=why.example",
@@ -61,7 +61,7 @@ func TestAmend(t *testing.T) {
 
 // An include whose lookup fails is kept, and is not reported as a problem.
 func TestAmendKeepsWhatItCannotLookUp(t *testing.T) {
-	resolver := dkimtest.Resolver(t, providers()).Clients()
+	resolver := dkimtest.Resolver(t, providers()).ForClients()
 	a := Amend(t.Context(), resolver, "corp.example", []string{"v=spf1 include:broken.example -all"}, []netip.Addr{netip.MustParseAddr("2001:db8::1")})
 	if a.Record != "v=spf1 ip6:2001:db8::1 include:broken.example -all" || a.Err == nil || len(a.Problems) > 0 {
 		t.Errorf("Amend() = %+v", a)

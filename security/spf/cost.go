@@ -10,8 +10,8 @@ import (
 	"quorumta/dns"
 )
 
-// maxSurveyedRecords limits the included records that a survey reads.
-const maxSurveyedRecords = 100
+// maxWalkedRecords limits the included records that a survey reads.
+const maxWalkedRecords = 100
 
 // cost describes what a term takes to evaluate for a client that matches nothing, and whom it matches.
 type cost struct {
@@ -30,8 +30,8 @@ func (c *cost) add(other cost) {
 	c.opaque, c.fault = c.opaque || other.opaque, cmp.Or(c.fault, other.fault)
 }
 
-// survey follows all terms of a record, whereas an evaluation stops at the first match.
-type survey struct {
+// costWalker follows all terms of a record, whereas an evaluation stops at the first match.
+type costWalker struct {
 	evaluation
 	// path lists the records that include the current one.
 	path    []string
@@ -41,11 +41,11 @@ type survey struct {
 }
 
 // termCost returns the cost of a directive in the record of domain.
-func (s *survey) termCost(d directive, domain string) cost {
+func (s *costWalker) termCost(d directive, domain string) cost {
 	switch {
 	case d.net.IsValid():
 		return cost{networks: []netip.Prefix{d.net}}
-	case d.mechanism == "exists", d.mechanism == "ptr", slices.ContainsFunc(d.domain, func(p piece) bool { return p.letter != 0 }):
+	case d.mechanism == "exists", d.mechanism == "ptr", slices.ContainsFunc(d.domain, func(p macroPiece) bool { return p.letter != 0 }):
 		return cost{lookups: 1, opaque: true} // it depends on the client
 	}
 	name := dns.Canonical(s.targetName(d.domain, domain))
@@ -60,14 +60,14 @@ func (s *survey) termCost(d directive, domain string) cost {
 	if d.mechanism == "mx" {
 		var err error
 		hosts, err = s.resolver.LookupMX(s.ctx, name)
-		if s.noteFailure(&c, err); len(hosts) > maxHosts {
+		if s.recordFailure(&c, err); len(hosts) > maxHosts {
 			return cost{lookups: 1, opaque: true, fault: fmt.Sprintf("%s has more than %d MX hosts", name, maxHosts)}
 		}
 	}
 	for _, host := range hosts {
 		for i, bits := range []int{d.prefixLen4, d.prefixLen6} {
 			addrs, err := s.resolver.LookupAddrs(s.ctx, host, i == 1)
-			s.noteFailure(&c, err)
+			s.recordFailure(&c, err)
 			for _, addr := range addrs {
 				if network, err := addr.Prefix(bits); err == nil {
 					c.networks = append(c.networks, network)
@@ -82,18 +82,18 @@ func (s *survey) termCost(d directive, domain string) cost {
 }
 
 // recordCost returns the cost of the terms in an included record.
-func (s *survey) recordCost(name string) (c cost) {
+func (s *costWalker) recordCost(name string) (c cost) {
 	if slices.Contains(s.path, name) {
 		return cost{opaque: true, missing: true, fault: "the record of " + name + " includes itself"}
 	}
-	if s.records++; s.records > maxSurveyedRecords {
+	if s.records++; s.records > maxWalkedRecords {
 		return cost{opaque: true}
 	}
 	r, err := s.lookupRecord(name)
-	if p, ok := errors.AsType[*problem](err); ok {
+	if p, ok := errors.AsType[*evaluationError](err); ok {
 		return cost{opaque: true, fault: p.reason}
 	}
-	if s.noteFailure(&c, err); err != nil {
+	if s.recordFailure(&c, err); err != nil {
 		return c
 	}
 	if r == nil {
@@ -113,8 +113,8 @@ func (s *survey) recordCost(name string) (c cost) {
 	return c
 }
 
-// noteFailure makes c opaque if a lookup has failed.
-func (s *survey) noteFailure(c *cost, err error) {
+// recordFailure makes c opaque if a lookup has failed.
+func (s *costWalker) recordFailure(c *cost, err error) {
 	if err == nil || isNegative(err) {
 		return
 	}

@@ -9,10 +9,10 @@ import (
 )
 
 // macroString is a parsed macro-string (RFC 7208, section 7.1).
-type macroString []piece
+type macroString []macroPiece
 
-// piece is a literal or, if letter is not 0, a macro.
-type piece struct {
+// macroPiece is a literal or, if letter is not 0, a macro.
+type macroPiece struct {
 	literal string
 	// escaped is set if the literal comes from %%, %_ or %-.
 	escaped bool
@@ -30,8 +30,8 @@ var (
 	errDomain    = errors.New("invalid domain name")
 )
 
-// macro matches the contents of %{…}.
-var macro = regexp.MustCompile(`^([slodiphcrtvSLODIPHCRTV])([0-9]*)([rR]?)([-.+,/_=]*)$`)
+// macroPattern matches the contents of %{…}.
+var macroPattern = regexp.MustCompile(`^([slodiphcrtvSLODIPHCRTV])([0-9]*)([rR]?)([-.+,/_=]*)$`)
 
 // explanationLetters are the macro letters allowed only in explanations.
 const explanationLetters = "crt"
@@ -48,7 +48,7 @@ func parseMacroString(s string, explanation bool) (macroString, error) {
 			if strings.ContainsFunc(s[:at], func(r rune) bool { return r < ' ' || r >= 0x7f || r == ' ' && !explanation }) {
 				return nil, errCharacter
 			}
-			t = append(t, piece{literal: s[:at]})
+			t = append(t, macroPiece{literal: s[:at]})
 			s = s[at:]
 			continue
 		}
@@ -63,31 +63,31 @@ func parseMacroString(s string, explanation bool) (macroString, error) {
 }
 
 // parseMacro parses the macro or escape that follows a "%" and returns the remaining text.
-func parseMacro(s string) (p piece, rest string, err error) {
+func parseMacro(s string) (p macroPiece, rest string, err error) {
 	if s == "" {
-		return piece{}, "", errMacro
+		return macroPiece{}, "", errMacro
 	}
 	switch s[0] {
 	case '%':
-		return piece{literal: "%", escaped: true}, s[1:], nil
+		return macroPiece{literal: "%", escaped: true}, s[1:], nil
 	case '_':
-		return piece{literal: " ", escaped: true}, s[1:], nil
+		return macroPiece{literal: " ", escaped: true}, s[1:], nil
 	case '-':
-		return piece{literal: "%20", escaped: true}, s[1:], nil
+		return macroPiece{literal: "%20", escaped: true}, s[1:], nil
 	}
 	inside, rest, ok := strings.Cut(s, "}")
-	found := macro.FindStringSubmatch(strings.TrimPrefix(inside, "{"))
+	found := macroPattern.FindStringSubmatch(strings.TrimPrefix(inside, "{"))
 	if !ok || s[0] != '{' || found == nil {
-		return piece{}, "", errMacro
+		return macroPiece{}, "", errMacro
 	}
-	p = piece{letter: found[1][0] | 0x20, reversed: found[3] != "", delimiters: found[4]}
+	p = macroPiece{letter: found[1][0] | 0x20, reversed: found[3] != "", delimiters: found[4]}
 	p.url = p.letter != found[1][0]
 	if p.delimiters == "" {
 		p.delimiters = "."
 	}
 	if found[2] != "" {
 		if p.keep, err = strconv.Atoi(found[2]); err != nil || p.keep == 0 {
-			return piece{}, "", errMacro
+			return macroPiece{}, "", errMacro
 		}
 	}
 	return p, rest, nil

@@ -39,8 +39,8 @@ func isRecord(s string) bool {
 // qualifiers maps each qualifier to its result (section 4.6.2).
 var qualifiers = map[byte]Result{'+': Pass, '-': Fail, '~': SoftFail, '?': Neutral}
 
-// modifier matches a name=value term (section 4.6.1).
-var modifier = regexp.MustCompile(`^([A-Za-z][-0-9A-Za-z_.]*)=(.*)$`)
+// modifierPattern matches a name=value term (section 4.6.1).
+var modifierPattern = regexp.MustCompile(`^([A-Za-z][-0-9A-Za-z_.]*)=(.*)$`)
 
 // parseRecord parses an SPF record. Any invalid term is an error.
 func parseRecord(s string) (*record, error) {
@@ -50,7 +50,7 @@ func parseRecord(s string) (*record, error) {
 			continue
 		}
 		var err error
-		if found := modifier.FindStringSubmatch(term); found != nil {
+		if found := modifierPattern.FindStringSubmatch(term); found != nil {
 			err = r.setModifier(strings.ToLower(found[1]), found[2])
 		} else {
 			var d directive

@@ -93,20 +93,20 @@ type finding struct {
 	domain      string
 }
 
-// problem is an error that ends an evaluation with the given result.
-type problem struct {
+// evaluationError is an error that ends an evaluation with the given result.
+type evaluationError struct {
 	result Result
 	reason string
 }
 
-func (p *problem) Error() string { return p.reason }
+func (p *evaluationError) Error() string { return p.reason }
 
 // permanentError returns an error that ends the evaluation with PermError.
-func permanentError(reason string) error { return &problem{PermError, reason} }
+func permanentError(reason string) error { return &evaluationError{PermError, reason} }
 
 // checkHost evaluates the SPF record of a domain. It is check_host() in section 4.
 func (e *evaluation) checkHost(name string) finding {
-	if !wellFormed(name) {
+	if !isValidDomain(name) {
 		return finding{result: None, reason: fmt.Sprintf("%q is not a valid domain", name)}
 	}
 	r, err := e.lookupRecord(name)
@@ -140,16 +140,16 @@ func (e *evaluation) checkHost(name string) finding {
 
 // findingFromError converts an evaluation error to a finding. DNS failures become TempError.
 func findingFromError(err error) finding {
-	var p *problem
+	var p *evaluationError
 	if !errors.As(err, &p) {
 		return finding{result: TempError, reason: dns.FailureReason(err)}
 	}
 	return finding{result: p.result, reason: p.reason}
 }
 
-// wellFormed reports whether name can have an SPF record: it has several valid labels and is not an address
+// isValidDomain reports whether name can have an SPF record: it has several valid labels and is not an address
 // literal (section 4.3).
-func wellFormed(name string) bool {
+func isValidDomain(name string) bool {
 	name = strings.TrimSuffix(name, ".")
 	if len(name) > 253 || !strings.Contains(name, ".") || strings.HasPrefix(name, "[") {
 		return false
@@ -255,7 +255,7 @@ func (e *evaluation) matchInclude(name string) (bool, error) {
 	found := e.checkHost(name)
 	switch found.result {
 	case TempError, PermError:
-		return false, &problem{found.result, found.reason}
+		return false, &evaluationError{found.result, found.reason}
 	case None:
 		return false, permanentError("included domain " + name + " has no SPF record")
 	}

@@ -56,7 +56,7 @@ mute.example. TXT "v=spf1 -all exp=twice.example"
 func check(t *testing.T, q Query) Verdict {
 	t.Helper()
 	r := dkimtest.Resolver(t, records)
-	return Check(t.Context(), r.Clients(), q)
+	return Check(t.Context(), r.ForClients(), q)
 }
 
 func TestResults(t *testing.T) {
@@ -76,7 +76,7 @@ func TestResults(t *testing.T) {
 	} {
 		for ip, want := range map[string]Result{"192.0.2.1": want.four, "::ffff:192.0.2.1": want.four, "2001:db8::1": want.six} {
 			q := Query{IP: netip.MustParseAddr(ip), Local: "ann-b", Domain: domain, Helo: "helo.example"}
-			if v := Check(t.Context(), r.Clients(), q); v.Result != want {
+			if v := Check(t.Context(), r.ForClients(), q); v.Result != want {
 				t.Errorf("%s for %s: %s (%s), want %s", ip, domain, v.Result, v.Reason, want)
 			}
 		}
@@ -157,7 +157,7 @@ func TestLookupsAreLimited(t *testing.T) {
 	r := dkimtest.Resolver(t, many+dkimtest.TXT("terms.example", "v=spf1"+terms+" +all")+dkimtest.TXT("ten.example", "v=spf1"+terms[:strings.LastIndex(terms, " ")]+" +all")+
 		dkimtest.TXT("hosts.example", "v=spf1 mx:many.example +all"))
 	for domain, want := range map[string]Result{"terms.example": PermError, "ten.example": Pass, "hosts.example": PermError} {
-		if v := Check(t.Context(), r.Clients(), Query{IP: netip.MustParseAddr("192.0.2.1"), Domain: domain}); v.Result != want {
+		if v := Check(t.Context(), r.ForClients(), Query{IP: netip.MustParseAddr("192.0.2.1"), Domain: domain}); v.Result != want {
 			t.Errorf("Check(%s) = %+v, want %s", domain, v, want)
 		}
 	}

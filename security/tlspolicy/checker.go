@@ -17,8 +17,8 @@ type Checker struct {
 	Resolver DANEResolver
 	// STS provides MTA-STS policies.
 	STS *mtasts.Source
-	// Count, if non-nil, records a session for TLS reports.
-	Count func(tlsrpt.Session)
+	// RecordSession, if non-nil, records a session for TLS reports.
+	RecordSession func(tlsrpt.Session)
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }
@@ -44,7 +44,7 @@ func (c *Checker) Policy(ctx context.Context, d Requirements) *Policy {
 	}
 	if d.STS && d.Domain != "" && c.STS != nil {
 		result := c.STS.Policy(ctx, d.Domain)
-		p.stsErr, p.fetched = result.Err, result.Fetched
+		p.stsErr, p.fetchedAt = result.Err, result.Fetched
 		if result.Policy != nil && result.Policy.Mode != mtasts.None {
 			p.sts = result.Policy
 		}
@@ -55,10 +55,10 @@ func (c *Checker) Policy(ctx context.Context, d Requirements) *Policy {
 // CountDNSSECFailure records, for TLS reports, that mail for domain is deferred because its MX or address
 // records fail DNSSEC validation. An empty domain is ignored.
 func (c *Checker) CountDNSSECFailure(domain string) {
-	if c == nil || c.Count == nil || domain == "" {
+	if c == nil || c.RecordSession == nil || domain == "" {
 		return
 	}
-	c.Count(tlsrpt.Session{
+	c.RecordSession(tlsrpt.Session{
 		Domain: domain, Policy: tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: domain},
 		Failed: &tlsrpt.Failure{Result: tlsrpt.DNSSECInvalid, Reason: "MX or address records"},
 	})
@@ -73,8 +73,8 @@ type Rejection struct {
 	Enhanced  string
 }
 
-// Host returns the TLS requirements for connections to host, or a Rejection if no mail may be sent to it.
-func (p *Policy) Host(ctx context.Context, host string, port uint16) (*Rule, *Rejection) {
+// RuleFor returns the TLS requirements for connections to host, or a Rejection if no mail may be sent to it.
+func (p *Policy) RuleFor(ctx context.Context, host string, port uint16) (*Rule, *Rejection) {
 	r := &Rule{policy: p, host: host, level: levels[p.Mode]}
 	if err := p.applyDANE(ctx, r, port); err != nil {
 		r.countRejection(tlsrpt.Policy{Type: tlsrpt.TLSA, Domain: host}, daneResult(err), err.Error())

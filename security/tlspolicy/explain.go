@@ -24,23 +24,23 @@ var levelNames = map[level]string{
 
 // Explain describes the decision of Host without counting it in TLS reports. It may look up TLSA records.
 func (p *Policy) Explain(ctx context.Context, host string, port uint16) Reason {
-	quiet := *p
+	uncounted := *p
 	if p.checker != nil {
 		c := *p.checker
-		c.Count = nil
-		quiet.checker = &c
+		c.RecordSession = nil
+		uncounted.checker = &c
 	}
 	out := Reason{Sources: []string{"tls: " + string(p.Mode)}}
-	rule, rejection := quiet.Host(ctx, host, port)
+	rule, rejection := uncounted.RuleFor(ctx, host, port)
 	switch {
 	case rejection != nil:
 		out.Refused = rejection.Text
-		out.Sources = append(out.Sources, quiet.explainDANE(nil))
+		out.Sources = append(out.Sources, uncounted.explainDANE(nil))
 	default:
 		out.Level = levelNames[rule.level]
-		out.Sources = append(out.Sources, quiet.explainDANE(&rule.dane))
+		out.Sources = append(out.Sources, uncounted.explainDANE(&rule.dane))
 	}
-	out.Sources = append(out.Sources, quiet.explainSTS(host))
+	out.Sources = append(out.Sources, uncounted.explainSTS(host))
 	switch p.Sender {
 	case RequireTLS:
 		out.Sources = append(out.Sources, "the sender requires REQUIRETLS")
@@ -77,7 +77,7 @@ func (p *Policy) explainSTS(host string) string {
 		}
 		text = fmt.Sprintf("MTA-STS: %s has a policy in mode %s, fetched %s ago, for %s, which %s the host",
 			p.Domain, p.sts.Mode, p.stsAge(), strings.Join(p.sts.MX, " "), allows)
-	} else if !p.fetched.IsZero() {
+	} else if !p.fetchedAt.IsZero() {
 		text = fmt.Sprintf("MTA-STS: %s has a policy in mode none, fetched %s ago", p.Domain, p.stsAge())
 	}
 	if p.stsErr != nil {
@@ -87,4 +87,6 @@ func (p *Policy) explainSTS(host string) string {
 }
 
 // stsAge returns the time since the MTA-STS policy was fetched, in whole seconds.
-func (p *Policy) stsAge() time.Duration { return p.checker.now().Sub(p.fetched).Truncate(time.Second) }
+func (p *Policy) stsAge() time.Duration {
+	return p.checker.now().Sub(p.fetchedAt).Truncate(time.Second)
+}

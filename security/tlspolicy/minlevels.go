@@ -29,10 +29,10 @@ func (p *Policy) requiredLevel(ctx context.Context, host string, port uint16) le
 	uncounted := *p
 	if p.checker != nil {
 		checker := *p.checker
-		checker.Count = nil
+		checker.RecordSession = nil
 		uncounted.checker = &checker
 	}
-	rule, rejection := uncounted.Host(ctx, host, port)
+	rule, rejection := uncounted.RuleFor(ctx, host, port)
 	if rejection != nil {
 		return authenticated
 	}

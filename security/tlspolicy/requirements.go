@@ -69,8 +69,8 @@ type Policy struct {
 	checker *Checker
 	// sts is the domain's MTA-STS policy, or nil if it has none or its mode is "none".
 	sts *mtasts.Policy
-	// fetched is when the MTA-STS policy was fetched, even if its mode is "none".
-	fetched time.Time
+	// fetchedAt is when the MTA-STS policy was fetched, even if its mode is "none".
+	fetchedAt time.Time
 	// stsErr is why an announced MTA-STS policy could not be obtained.
 	stsErr error
 	// unsigned is set if the hosts' addresses do not come from DNS.
@@ -98,9 +98,9 @@ func (p *Policy) WithVerification() *Policy {
 // enforced reports whether the domain has an MTA-STS policy in enforce mode.
 func (p *Policy) enforced() bool { return p.sts != nil && p.sts.Mode == mtasts.Enforce }
 
-// Class returns a key suffix that separates targets which have the same hosts and Mode but different TLS
+// KeySuffix returns a key suffix that separates targets which have the same hosts and Mode but different TLS
 // requirements, and so must not share connections. It is "" if only Mode applies.
-func (p *Policy) Class(hosts []string) string {
+func (p *Policy) KeySuffix(hosts []string) string {
 	var parts []string
 	switch p.Sender {
 	case RequireTLS:

@@ -95,20 +95,20 @@ func IsVerificationError(err error) bool {
 	return errors.As(err, new(*tls.CertificateVerificationError)) || errors.As(err, new(*daneError))
 }
 
-// Failed returns the Rejection for a session that did not meet the rule's TLS requirements.
-func (r *Rule) Failed(text string) *Rejection { return r.policy.rejection(text) }
+// Reject returns the Rejection for a session that did not meet the rule's TLS requirements.
+func (r *Rule) Reject(text string) *Rejection { return r.policy.rejection(text) }
 
 // Endpoints holds the local and remote IP addresses of a connection, for TLS reports.
 type Endpoints struct{ Local, Remote string }
 
-// ErrNotOffered is passed to Count if the server does not offer STARTTLS.
+// ErrNotOffered is passed to RecordSession if the server does not offer STARTTLS.
 var ErrNotOffered = errors.New("STARTTLS is not offered")
 
-// Count records a session for TLS reports. state is nil if TLS was not established. err is the TLS failure,
+// RecordSession records a session for TLS reports. state is nil if TLS was not established. err is the TLS failure,
 // even if the mail was then sent in plaintext. roots are the WebPKI roots, or nil for the system's.
-func (r *Rule) Count(endpoints Endpoints, state *tls.ConnectionState, err error, roots *x509.CertPool) {
+func (r *Rule) RecordSession(endpoints Endpoints, state *tls.ConnectionState, err error, roots *x509.CertPool) {
 	p := r.policy
-	if p.checker == nil || p.checker.Count == nil || p.Domain == "" || r.level == plain || p.Sender == TLSOptional {
+	if p.checker == nil || p.checker.RecordSession == nil || p.Domain == "" || r.level == plain || p.Sender == TLSOptional {
 		return // RFC 8460, section 5.3: sessions that ignore policies are not counted
 	}
 	none := true
@@ -168,29 +168,29 @@ func (r *Rule) countUnderPolicy(policy tlsrpt.Policy, endpoints Endpoints, err e
 			Result: resultOf(err), SendingIP: endpoints.Local, ReceivingIP: endpoints.Remote, MXHost: r.host, Reason: reasonOf(err),
 		}
 	}
-	r.policy.checker.Count(s)
+	r.policy.checker.RecordSession(s)
 }
 
 // countRejection records a failure for a session that the policy did not allow to start.
 func (r *Rule) countRejection(policy tlsrpt.Policy, result tlsrpt.Result, reason string) {
 	p := r.policy
-	if p.checker == nil || p.checker.Count == nil || p.Domain == "" {
+	if p.checker == nil || p.checker.RecordSession == nil || p.Domain == "" {
 		return
 	}
-	p.checker.Count(tlsrpt.Session{Domain: p.Domain, Policy: policy, Failed: &tlsrpt.Failure{
+	p.checker.RecordSession(tlsrpt.Session{Domain: p.Domain, Policy: policy, Failed: &tlsrpt.Failure{
 		Result: result, MXHost: r.host, Reason: truncateReason(reason),
 	}})
 }
 
 // resultOf returns the TLSRPT result type for an error (RFC 8460, section 4.3).
 func resultOf(err error) tlsrpt.Result {
-	var byTLSA *daneError
+	var daneErr *daneError
 	var invalid x509.CertificateInvalidError
 	switch {
 	case errors.Is(err, ErrNotOffered):
 		return tlsrpt.StartTLSNotSupported
-	case errors.As(err, &byTLSA):
-		return tlsrpt.Result(byTLSA.Result)
+	case errors.As(err, &daneErr):
+		return tlsrpt.Result(daneErr.Result)
 	case errors.Is(err, mtasts.ErrWebPKI):
 		return tlsrpt.STSWebPKIInvalid
 	case errors.Is(err, mtasts.ErrFetch):
@@ -210,14 +210,14 @@ func resultOf(err error) tlsrpt.Result {
 // reasonOf returns a short failure reason for TLS reports. It omits dates and ports, so that equal failures
 // are aggregated.
 func reasonOf(err error) string {
-	var byTLSA *daneError
+	var daneErr *daneError
 	var alert tls.AlertError
 	var network *net.OpError
 	switch result := resultOf(err); {
 	case result == tlsrpt.StartTLSNotSupported, result == tlsrpt.CertificateExpired:
 		return ""
-	case errors.As(err, &byTLSA):
-		return truncateReason(byTLSA.Text)
+	case errors.As(err, &daneErr):
+		return truncateReason(daneErr.Text)
 	case errors.As(err, &alert):
 		return fmt.Sprintf("TLS alert %d", uint8(alert))
 	case errors.As(err, &network):

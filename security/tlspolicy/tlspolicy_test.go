@@ -37,7 +37,7 @@ func TestClass(t *testing.T) {
 		{Policy{Requirements: Requirements{Sender: RequireTLS}, sts: policy(mtasts.Testing, "mx1.example.com")}, " requiretls sts not:mx2.example.net"},
 		{Policy{Requirements: Requirements{Sender: TLSOptional, Secure: true}}, " tls-optional"},
 	} {
-		if got := c.p.Class(hosts); got != c.want {
+		if got := c.p.KeySuffix(hosts); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.p, got, c.want)
 		}
 	}
@@ -98,8 +98,8 @@ func TestErrorsMapToReportResults(t *testing.T) {
 func TestWithoutAChecker(t *testing.T) {
 	var none *Checker
 	p := none.Policy(t.Context(), Requirements{Mode: Require, DANE: DANERequire, STS: true, Domain: "example.com", Secure: true})
-	rule, rejection := p.Host(t.Context(), "mx.example.com", 25)
-	if rejection != nil || !rule.RequiresTLS() || rule.RequiresAuth() || rule.StricterThanRouter() || p.Class(nil) != "" {
+	rule, rejection := p.RuleFor(t.Context(), "mx.example.com", 25)
+	if rejection != nil || !rule.RequiresTLS() || rule.RequiresAuth() || rule.StricterThanRouter() || p.KeySuffix(nil) != "" {
 		t.Errorf("Host() = %+v, %+v; want unverified mandatory TLS", rule, rejection)
 	}
 	if cfg := rule.Config(nil); !cfg.InsecureSkipVerify || cfg.ServerName != "mx.example.com" || cfg.MinVersion != tls.VersionTLS12 {
@@ -111,11 +111,11 @@ func TestWithoutAChecker(t *testing.T) {
 func TestExplain(t *testing.T) {
 	now := time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 	c := &Checker{
-		Now:   func() time.Time { return now },
-		Count: func(s tlsrpt.Session) { t.Errorf("Explain() counted a session: %+v", s) },
+		Now:           func() time.Time { return now },
+		RecordSession: func(s tlsrpt.Session) { t.Errorf("Explain() counted a session: %+v", s) },
 	}
 	d := Requirements{Mode: Try, STS: true, Domain: "example.com", DANE: DANEOn}
-	p := Policy{Requirements: d, checker: c, sts: &mtasts.Policy{Mode: mtasts.Enforce, MX: []string{"mx1.example.com"}}, fetched: now.Add(-time.Hour)}
+	p := Policy{Requirements: d, checker: c, sts: &mtasts.Policy{Mode: mtasts.Enforce, MX: []string{"mx1.example.com"}}, fetchedAt: now.Add(-time.Hour)}
 	required := p
 	required.DANE = DANERequire
 	for _, x := range []struct {
@@ -141,7 +141,7 @@ func TestExplain(t *testing.T) {
 func TestHostsFileAddressSkipsTLSALookup(t *testing.T) {
 	for use, refused := range map[DANEMode]bool{DANEOn: false, DANERequire: true} {
 		p := Policy{Requirements: Requirements{Mode: Try, DANE: use, Secure: true}, checker: &Checker{}} // a lookup would panic on the nil resolver
-		if _, rejection := p.WithUnsignedAddress().Host(t.Context(), "hub", 25); (rejection != nil) != refused {
+		if _, rejection := p.WithUnsignedAddress().RuleFor(t.Context(), "hub", 25); (rejection != nil) != refused {
 			t.Errorf("DANE %s: refusal = %+v, want refused = %t", use, rejection, refused)
 		}
 	}

@@ -89,13 +89,13 @@ func (r *Report) Message(from, to string, now time.Time) ([]byte, error) {
 	}
 	b.WriteString("\r\nThis is a report in MIME format (RFC 8460).")
 	parts := mail.MultipartWriter{Out: &b, Boundary: boundary}
-	parts.Part("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
+	parts.BeginPart("text/plain; charset=us-ascii", "Content-Transfer-Encoding: 7bit")
 	b.WriteString(body)
-	parts.Part("application/tlsrpt+gzip", "Content-Transfer-Encoding: base64", "Content-Disposition: attachment;\r\n\tfilename=\""+r.filename()+"\"")
+	parts.BeginPart("application/tlsrpt+gzip", "Content-Transfer-Encoding: base64", "Content-Disposition: attachment;\r\n\tfilename=\""+r.filename()+"\"")
 	for line := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, compressed), 76) {
 		b.Write(line)
 		b.WriteString("\r\n")
 	}
-	b.Write(parts.End())
+	b.Write(parts.ClosingDelimiter())
 	return b.Bytes(), nil
 }

@@ -27,7 +27,7 @@ func example() *Report {
 	day := DayOf(noon)
 	return &Report{
 		Organization: "relay.example", Contact: "postmaster@relay.example", ID: "20261123.example.com.n1@relay.example",
-		Domain: "example.com", Submitter: "relay.example", Range: DateRange{day.Begin(), day.End()},
+		Domain: "example.com", Submitter: "relay.example", Range: DateRange{day.Start(), day.End()},
 		Policies: Counts{{
 			Policy:   Policy{Type: STS, Strings: []string{"version: STSv1", "mode: testing"}, Domain: "example.com", MX: []string{"*.mail.example.com"}},
 			Summary:  Summary{5326, 303},

@@ -87,15 +87,15 @@ func (o Options) withDefaults() Options {
 type Reporter struct {
 	tally *Tally
 	// pending holds the unsent reports. Only Run accesses it.
-	pending []*pending
+	pending []*pendingReport
 
-	mu sync.Mutex // guards the fields below
-	o  Options
-	on bool
+	mu      sync.Mutex // guards the fields below
+	o       Options
+	enabled bool
 }
 
-// pending is an unsent report and its retry schedule.
-type pending struct {
+// pendingReport is an unsent report and its retry schedule.
+type pendingReport struct {
 	Report
 	next, until time.Time
 	wait        time.Duration
@@ -108,14 +108,14 @@ func NewReporter() *Reporter { return &Reporter{tally: NewTally()} }
 func (r *Reporter) Set(o Options) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.o, r.on = o.withDefaults(), o.From != ""
+	r.o, r.enabled = o.withDefaults(), o.From != ""
 }
 
 // options returns the current options and whether reporting is enabled.
 func (r *Reporter) options() (Options, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.o, r.on
+	return r.o, r.enabled
 }
 
 // Count adds a session to the current day's counts, if reporting is enabled.
@@ -162,7 +162,7 @@ func (r *Reporter) Run(ctx context.Context) error {
 
 // reportTime returns a random time within sendWindow at which to report day.
 func reportTime(day Day) time.Time {
-	return (day + 1).Begin().Add(2*publishInterval + rand.N(sendWindow-2*publishInterval))
+	return (day + 1).Start().Add(2*publishInterval + rand.N(sendWindow-2*publishInterval))
 }
 
 // publish writes changed counts to the ledger, skipping domains that request no reports.
@@ -191,11 +191,11 @@ func (r *Reporter) queueReports(ctx context.Context, o Options, day Day) {
 		}
 	}
 	for domain, counts := range domains {
-		r.pending = append(r.pending, &pending{
+		r.pending = append(r.pending, &pendingReport{
 			Report: Report{
 				Organization: o.Submitter, Contact: o.Contact, Policies: counts,
-				Range:  DateRange{Start: day.Begin(), End: day.End()},
-				ID:     fmt.Sprintf("%s.%s.%s@%s", day.Begin().Format("20060102"), domain, by, o.Submitter),
+				Range:  DateRange{Start: day.Start(), End: day.End()},
+				ID:     fmt.Sprintf("%s.%s.%s@%s", day.Start().Format("20060102"), domain, by, o.Submitter),
 				Domain: domain, Submitter: o.Submitter,
 			},
 			until: o.Now().Add(retryPeriod), wait: firstRetryDelay,

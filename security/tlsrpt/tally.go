@@ -20,11 +20,11 @@ type Day int64
 // DayOf returns the UTC day that contains t.
 func DayOf(t time.Time) Day { return Day(t.Unix() / 86400) }
 
-// Begin returns the start of the day.
-func (d Day) Begin() time.Time { return time.Unix(int64(d)*86400, 0).UTC() }
+// Start returns the start of the day.
+func (d Day) Start() time.Time { return time.Unix(int64(d)*86400, 0).UTC() }
 
 // End returns the last second of the day.
-func (d Day) End() time.Time { return d.Begin().Add(24*time.Hour - time.Second) }
+func (d Day) End() time.Time { return d.Start().Add(24*time.Hour - time.Second) }
 
 // Counts holds the session counts of one domain, by policy.
 type Counts []PolicyCounts

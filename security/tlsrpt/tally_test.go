@@ -70,7 +70,7 @@ func TestTallyIsBounded(t *testing.T) {
 
 func TestDay(t *testing.T) {
 	d := DayOf(noon)
-	if !d.Begin().Equal(time.Date(2026, 11, 23, 0, 0, 0, 0, time.UTC)) || !d.End().Equal(time.Date(2026, 11, 23, 23, 59, 59, 0, time.UTC)) {
-		t.Errorf("day runs from %v to %v, want 00:00:00 to 23:59:59 UTC on 2026-11-23", d.Begin(), d.End())
+	if !d.Start().Equal(time.Date(2026, 11, 23, 0, 0, 0, 0, time.UTC)) || !d.End().Equal(time.Date(2026, 11, 23, 23, 59, 59, 0, time.UTC)) {
+		t.Errorf("day runs from %v to %v, want 00:00:00 to 23:59:59 UTC on 2026-11-23", d.Start(), d.End())
 	}
 }

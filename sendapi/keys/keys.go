@@ -27,32 +27,32 @@ import (
 )
 
 const (
-	// prefix starts every key, and is followed by 32 random bytes in unpadded base64url.
-	prefix = "qk1."
-	size   = 32
+	// keyPrefix starts every key, and is followed by 32 random bytes in unpadded base64url.
+	keyPrefix = "qk1."
+	keyBytes  = 32
 	// hashPrefix starts a key's hash in the file.
 	hashPrefix = "sha256:"
 	// reloadInterval is how often the file is checked for changes.
 	reloadInterval = time.Second
 )
 
-// ErrName means that an application name is invalid.
-var ErrName = errors.New("an application name must be at most 63 characters long and contain only lowercase letters, digits, hyphens and dots")
+// ErrInvalidName means that an application name is invalid.
+var ErrInvalidName = errors.New("an application name must be at most 63 characters long and contain only lowercase letters, digits, hyphens and dots")
 
-// New generates a key for an application, and the line to add to the key file.
-func New(application, comment string) (key, line string, err error) {
+// Generate generates a key for an application, and the line to add to the key file.
+func Generate(application, comment string) (key, line string, err error) {
 	if !mail.ValidApplicationName(application) {
-		return "", "", ErrName
+		return "", "", ErrInvalidName
 	}
-	secret := make([]byte, size)
+	secret := make([]byte, keyBytes)
 	_, _ = rand.Read(secret) // never fails (crypto/rand since Go 1.24)
-	key = prefix + base64.RawURLEncoding.EncodeToString(secret)
-	return key, application + "  " + hash(key) + "  # " + strings.Join(strings.Fields(comment), " "), nil
+	key = keyPrefix + base64.RawURLEncoding.EncodeToString(secret)
+	return key, application + "  " + hashKey(key) + "  # " + strings.Join(strings.Fields(comment), " "), nil
 }
 
-// hash returns a key's hash as it appears in the file. Keys are long and random, so a slow password hash would
+// hashKey returns a key's hash as it appears in the file. Keys are long and random, so a slow password hash would
 // add no security.
-func hash(key string) string {
+func hashKey(key string) string {
 	sum := sha256.Sum256([]byte(key))
 	return hashPrefix + hex.EncodeToString(sum[:])
 }
@@ -85,7 +85,7 @@ func Parse(text []byte) (map[string]string, error) {
 // parseLine validates the words of a line and returns the key hash.
 func parseLine(fields []string) (string, error) {
 	if !mail.ValidApplicationName(fields[0]) {
-		return "", ErrName
+		return "", ErrInvalidName
 	}
 	if len(fields) < 2 {
 		return "", fmt.Errorf("the key hash is missing; run 'quorumta api key %s' to generate a valid line", fields[0])
@@ -104,7 +104,7 @@ type File struct {
 	mu           sync.Mutex // guards all below
 	path         string
 	applications map[string]string
-	checked      time.Time
+	checkedAt    time.Time
 	stamp        fileutil.Stamp // of the loaded file
 	lastError    string         // the last error that was logged
 }
@@ -119,7 +119,7 @@ func Open(path string, log *slog.Logger) (*File, error) {
 func (f *File) SetPath(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.path, f.checked = path, time.Time{}
+	f.path, f.checkedAt = path, time.Time{}
 }
 
 // reload reads the file if it has changed. It fails only if the file is unreadable.
@@ -165,22 +165,22 @@ func (f *File) Count() map[string]int {
 // Application returns the application that owns key, or "". While the file is unreadable the previous keys
 // remain valid, but if it is deleted, none are.
 func (f *File) Application(key string) string {
-	if !strings.HasPrefix(key, prefix) {
+	if !strings.HasPrefix(key, keyPrefix) {
 		return ""
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.refreshLocked()
-	return f.applications[hash(key)]
+	return f.applications[hashKey(key)]
 }
 
 // refreshLocked reloads the file at most once per reloadInterval, and logs failures.
 func (f *File) refreshLocked() {
 	now := time.Now()
-	if now.Sub(f.checked) < reloadInterval {
+	if now.Sub(f.checkedAt) < reloadInterval {
 		return
 	}
-	f.checked = now
+	f.checkedAt = now
 	err := f.reload()
 	switch {
 	case err == nil:

@@ -13,7 +13,7 @@ import (
 // A key is valid while its line is in the file, regardless of errors in other lines.
 func TestKeyFileIsReloaded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "keys")
-	first, line, err := New("shop", "lena\n2026")
+	first, line, err := Generate("shop", "lena\n2026")
 	if err != nil || strings.Count(line, "\n") != 0 || strings.Contains(line, first) {
 		t.Fatalf("New() = %q, %v, want a single line without the key", line, err)
 	}
@@ -35,16 +35,16 @@ func TestKeyFileIsReloaded(t *testing.T) {
 	}
 	has := func(key, want string) {
 		t.Helper()
-		f.checked = time.Time{}
+		f.checkedAt = time.Time{}
 		if got := f.Application(key); got != want {
 			t.Errorf("Application() = %q, want %q", got, want)
 		}
 	}
 	has(first, "shop")
-	second, next, _ := New("crm", "")
+	second, next, _ := Generate("crm", "")
 	has(second, "")
 	write(line + "\n" + next)
-	f.checked = time.Time{}
+	f.checkedAt = time.Time{}
 	if all := f.Applications(); !slices.Equal(all, []string{"crm", "shop"}) { // before any key is looked up
 		t.Errorf("Applications() = %q, want crm and shop", all)
 	}

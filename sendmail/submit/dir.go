@@ -55,20 +55,20 @@ func (d DropDir) Put(m *Message) error { return d.writeMessage(fileHeader{Messag
 func (d DropDir) writeMessage(line fileHeader) error {
 	line.Size = line.Content.Size()
 	name := strings.ToLower(rand.Text())
-	hidden := filepath.Join(string(d), "."+name)
-	file, err := os.OpenFile(hidden, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	tempName := filepath.Join(string(d), "."+name)
+	file, err := os.OpenFile(tempName, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("cannot save the message: %w", err)
 	}
 	err = errors.Join(d.writeContent(file, &line), file.Sync())
 	if err == nil {
-		err = os.Rename(hidden, filepath.Join(string(d), name))
+		err = os.Rename(tempName, filepath.Join(string(d), name))
 	}
 	if err != nil {
-		return fmt.Errorf("cannot save the message: %w", errors.Join(err, file.Close(), os.Remove(hidden)))
+		return fmt.Errorf("cannot save the message: %w", errors.Join(err, file.Close(), os.Remove(tempName)))
 	}
 	// The caller retries after a failure, so the file must not remain.
-	if err := errors.Join(d.syncName(file), file.Close()); err != nil {
+	if err := errors.Join(d.syncDirEntry(file), file.Close()); err != nil {
 		return fmt.Errorf("cannot save the message: %w", errors.Join(err, d.remove(name)))
 	}
 	return nil
@@ -96,16 +96,16 @@ func (d DropDir) fileMode(file *os.File) fs.FileMode {
 	if err != nil {
 		return 0o644
 	}
-	own, err := file.Stat()
-	if err != nil || own.Sys().(*syscall.Stat_t).Gid != dir.Sys().(*syscall.Stat_t).Gid {
+	fileInfo, err := file.Stat()
+	if err != nil || fileInfo.Sys().(*syscall.Stat_t).Gid != dir.Sys().(*syscall.Stat_t).Gid {
 		return 0o644
 	}
 	return 0o640
 }
 
-// syncName makes a file's directory entry durable. An account that cannot read the directory syncs the whole
+// syncDirEntry makes a file's directory entry durable. An account that cannot read the directory syncs the whole
 // file system instead.
-func (d DropDir) syncName(file *os.File) error {
+func (d DropDir) syncDirEntry(file *os.File) error {
 	dir, err := os.Open(string(d))
 	if errors.Is(err, fs.ErrPermission) {
 		return os.NewSyscallError("syncfs", unix.Syncfs(int(file.Fd())))
@@ -192,22 +192,22 @@ func readMessageFile(file *os.File) (*MessageFile, error) {
 	return w, nil
 }
 
-// owner returns the UID of the account that submitted a message. For an invalid file it returns the file's
+// ownerUID returns the UID of the account that submitted a message. For an invalid file it returns the file's
 // owner.
-func (d DropDir) owner(name string) (uint32, error) {
+func (d DropDir) ownerUID(name string) (uint32, error) {
 	info, err := os.Lstat(filepath.Join(string(d), name))
 	if err != nil {
 		return 0, err
 	}
-	file := info.Sys().(*syscall.Stat_t).Uid
-	if int(file) != os.Geteuid() {
-		return file, nil
+	fileUID := info.Sys().(*syscall.Stat_t).Uid
+	if int(fileUID) != os.Geteuid() {
+		return fileUID, nil
 	}
-	w, err := d.Open(name) // may be a bounce, or the remainder of another account's message
+	message, err := d.Open(name) // may be a bounce, or the remainder of another account's message
 	if err != nil {
-		return file, nil
+		return fileUID, nil
 	}
-	return w.Owner, w.Close()
+	return message.Owner, message.Close()
 }
 
 // Close closes the message file without removing it.

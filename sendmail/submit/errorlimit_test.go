@@ -30,10 +30,10 @@ func TestSendReportsRejectionsBeyondTheErrorLimit(t *testing.T) {
 			node := &smtptest.FakeNode{MaxRecipients: 9, MaxErrors: 20}
 			s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, node)}}
 			got, err := s.Send(t.Context(), newMessage(short, to...))
-			if err != nil || got.Err != nil || len(got.Refused) != n || len(got.Accepted) != len(to)-n {
-				t.Errorf("%d unknown recipients %s: %d rejected, %d accepted, errors %v and %v", n, name, len(got.Refused), len(got.Accepted), err, got.Err)
+			if err != nil || got.Err != nil || len(got.Rejected) != n || len(got.Accepted) != len(to)-n {
+				t.Errorf("%d unknown recipients %s: %d rejected, %d accepted, errors %v and %v", n, name, len(got.Rejected), len(got.Accepted), err, got.Err)
 			}
-			if mails := node.Mails(); len(mails) != min(len(to)-n, 1) {
+			if mails := node.Messages(); len(mails) != min(len(to)-n, 1) {
 				t.Errorf("%d unknown recipients %s: the node received %+v, want the valid recipients once", n, name, mails)
 			}
 		}

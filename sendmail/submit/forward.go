@@ -59,10 +59,10 @@ type Forwarder struct {
 	owners map[string]uint32
 
 	// mu guards done and since. done lists, by file name, the recipients that must not be submitted again.
-	mu   sync.Mutex
-	done map[string][]string
-	// since is when the current backlog began, or zero if there is none.
-	since time.Time
+	mu             sync.Mutex
+	doneRecipients map[string][]string
+	// backlogSince is when the current backlog began, or zero if there is none.
+	backlogSince time.Time
 }
 
 // BacklogAge returns how long the directory has continuously held mail that could not be forwarded, or 0 if
@@ -70,30 +70,30 @@ type Forwarder struct {
 func (f *Forwarder) BacklogAge(now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.since.IsZero() {
+	if f.backlogSince.IsZero() {
 		return 0
 	}
-	return now.Sub(f.since)
+	return now.Sub(f.backlogSince)
 }
 
 // recordBacklog records whether messages remain after a scan, for BacklogAge.
-func (f *Forwarder) recordBacklog(left bool, now time.Time) {
+func (f *Forwarder) recordBacklog(remaining bool, now time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !left {
-		f.since = time.Time{}
-	} else if f.since.IsZero() {
-		f.since = now
+	if !remaining {
+		f.backlogSince = time.Time{}
+	} else if f.backlogSince.IsZero() {
+		f.backlogSince = now
 	}
 }
 
 // accountState schedules the retries of one account. While busy is set, next and pause belong to the
 // submitting goroutine.
 type accountState struct {
-	busy  atomic.Bool
-	left  atomic.Bool // the last attempt left messages behind
-	next  time.Time
-	pause time.Duration
+	busy         atomic.Bool
+	hasRemaining atomic.Bool // the last attempt left messages behind
+	nextAttempt  time.Time
+	backoff      time.Duration
 }
 
 // Run forwards messages until ctx is canceled. It waits if the directory does not exist or another process is
@@ -106,8 +106,8 @@ func (f *Forwarder) Run(ctx context.Context) {
 	}()
 	slots := semaphore.NewWeighted(maxConcurrentForwards)
 	accounts := map[uint32]*accountState{}
-	var offering sync.WaitGroup
-	defer offering.Wait()
+	var forwarders sync.WaitGroup
+	defer forwarders.Wait()
 	tick := timeutil.NewAlignedTicker(dropPollInterval)
 	defer tick.Stop()
 	var cleanedAt time.Time
@@ -119,20 +119,20 @@ func (f *Forwarder) Run(ctx context.Context) {
 			}
 		}
 		waiting, err := f.scanIfLockHeld()
-		left := err != nil
+		remaining := err != nil
 		for owner, names := range waiting {
 			t := accounts[owner]
 			if t == nil {
-				t = &accountState{pause: dropPollInterval}
+				t = &accountState{backoff: dropPollInterval}
 				accounts[owner] = t
 			}
-			left = left || t.left.Load()
-			if !t.busy.Load() && !time.Now().Before(t.next) {
+			remaining = remaining || t.hasRemaining.Load()
+			if !t.busy.Load() && !time.Now().Before(t.nextAttempt) {
 				t.busy.Store(true)
-				offering.Go(func() { f.forwardAccount(ctx, slots, t, names) })
+				forwarders.Go(func() { f.forwardAccount(ctx, slots, t, names) })
 			}
 		}
-		f.recordBacklog(left, time.Now())
+		f.recordBacklog(remaining, time.Now())
 		maps.DeleteFunc(accounts, func(owner uint32, t *accountState) bool { return waiting[owner] == nil && !t.busy.Load() })
 		select {
 		case <-ctx.Done():
@@ -145,14 +145,14 @@ func (f *Forwarder) Run(ctx context.Context) {
 // forwardAccount submits one account's messages and schedules its next attempt, backing off if any remain.
 func (f *Forwarder) forwardAccount(ctx context.Context, slots *semaphore.Weighted, t *accountState, names []string) {
 	defer t.busy.Store(false)
-	left, err := f.forwardBatch(ctx, slots, names)
-	t.left.Store(left > 0 || err != nil)
-	if t.left.Load() {
-		t.pause = min(2*t.pause, maxForwardBackoff)
+	remaining, err := f.forwardBatch(ctx, slots, names)
+	t.hasRemaining.Store(remaining > 0 || err != nil)
+	if t.hasRemaining.Load() {
+		t.backoff = min(2*t.backoff, maxForwardBackoff)
 	} else {
-		t.pause = dropPollInterval
+		t.backoff = dropPollInterval
 	}
-	t.next = time.Now().Add(t.pause)
+	t.nextAttempt = time.Now().Add(t.backoff)
 }
 
 // scanIfLockHeld tries to take the directory lock and returns the waiting files by account. It returns nothing
@@ -185,7 +185,7 @@ func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
 	for _, name := range all {
 		owner, known := f.owners[name]
 		if !known {
-			if owner, err = f.Dir.owner(name); err != nil {
+			if owner, err = f.Dir.ownerUID(name); err != nil {
 				continue // the file's owner has removed it
 			}
 		}
@@ -198,7 +198,7 @@ func (f *Forwarder) filesByOwner() (map[uint32][]string, error) {
 
 // forwardBatch submits one account's messages concurrently and stops after an error. It returns how many of
 // the attempted messages remain.
-func (f *Forwarder) forwardBatch(ctx context.Context, slots *semaphore.Weighted, names []string) (left int, err error) {
+func (f *Forwarder) forwardBatch(ctx context.Context, slots *semaphore.Weighted, names []string) (remaining int, err error) {
 	var g errgroup.Group
 	g.SetLimit(maxPerAccount)
 	var waiting atomic.Int32
@@ -242,7 +242,7 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 		return true, nil
 	}
 	defer w.Close()
-	all := len(w.To)
+	recipientCount := len(w.To)
 	unconfirmed := len(w.Unconfirmed)
 	if w.To = f.pendingRecipients(name, w.To); len(w.To) > 0 {
 		r, err := f.Sender(w.Owner).Send(ctx, &w.Message)
@@ -251,25 +251,25 @@ func (f *Forwarder) forwardMessage(ctx context.Context, name string) (remains bo
 			log.Error("failed to read a message in the drop directory", "error", err)
 			return true, nil
 		}
-		log.Info("submitted a message from the drop directory", "taken", len(r.Accepted), "refused", len(r.Refused), "left", len(r.Remaining), "error", r.Err)
+		log.Info("submitted a message from the drop directory", "taken", len(r.Accepted), "refused", len(r.Rejected), "left", len(r.Remaining), "error", r.Err)
 		if r.Unreachable && len(r.Remaining) > 0 {
 			return true, r.Err
 		}
 		f.markDone(name, r.Accepted)
 		w.Unconfirmed = r.Unconfirmed
-		if err != nil || len(r.Refused) > 0 && w.From == "" && len(r.Remaining) == 0 {
-			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Refused), "error", err)
+		if err != nil || len(r.Rejected) > 0 && w.From == "" && len(r.Remaining) == 0 {
+			log.Warn("a message from the drop directory was rejected and cannot be bounced; setting its file aside", "refused", fmt.Sprint(r.Rejected), "error", err)
 			return false, f.Dir.setAside(name)
 		}
-		if len(r.Refused) > 0 && w.From != "" {
-			f.writeBounce(name, w, r.Refused)
+		if len(r.Rejected) > 0 && w.From != "" {
+			f.writeBounce(name, w, r.Rejected)
 		}
 	}
-	left := f.pendingRecipients(name, w.To)
-	if len(left) > 0 && len(left) == all && len(w.Unconfirmed) == unconfirmed {
+	remaining := f.pendingRecipients(name, w.To)
+	if len(remaining) > 0 && len(remaining) == recipientCount && len(w.Unconfirmed) == unconfirmed {
 		return true, nil
 	}
-	return len(left) > 0, f.removeSubmitted(name, w, left)
+	return len(remaining) > 0, f.removeSubmitted(name, w, remaining)
 }
 
 // writeBounce stores a DSN for the rejected recipients in the drop directory. They count as done only once it
@@ -291,28 +291,28 @@ func (f *Forwarder) writeBounce(name string, w *MessageFile, refused []RejectedR
 func (f *Forwarder) markDone(name string, done []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.done == nil {
-		f.done = map[string][]string{}
+	if f.doneRecipients == nil {
+		f.doneRecipients = map[string][]string{}
 	}
-	f.done[name] = append(f.done[name], done...)
+	f.doneRecipients[name] = append(f.doneRecipients[name], done...)
 }
 
 // pendingRecipients returns the recipients in all that are not marked as done for the file.
 func (f *Forwarder) pendingRecipients(name string, all []string) []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(all), func(to string) bool { return slices.Contains(f.done[name], to) })
+	return slices.DeleteFunc(slices.Clone(all), func(to string) bool { return slices.Contains(f.doneRecipients[name], to) })
 }
 
 // removeSubmitted removes a submitted message, after writing a new file for any remaining recipients. If that
 // fails, the finished recipients are remembered until the process exits.
-func (f *Forwarder) removeSubmitted(name string, w *MessageFile, left []string) error {
+func (f *Forwarder) removeSubmitted(name string, w *MessageFile, remaining []string) error {
 	var err error
-	if len(left) > 0 {
+	if len(remaining) > 0 {
 		rest := w.Message
-		rest.To = left
+		rest.To = remaining
 		if err = f.Dir.writeMessage(fileHeader{Message: rest, Owner: &w.Owner}); err == nil {
-			f.markDone(name, left)
+			f.markDone(name, remaining)
 		}
 	}
 	if err == nil {
@@ -324,6 +324,6 @@ func (f *Forwarder) removeSubmitted(name string, w *MessageFile, left []string) 
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.done, name)
+	delete(f.doneRecipients, name)
 	return nil
 }

@@ -49,15 +49,15 @@ type greetingRace struct {
 	pending int
 	results chan greetingResult
 	running sync.WaitGroup
-	// stagger is the time between two attempts, and limit is Sender.GreetingLimit.
+	// stagger is the time between two attempts, and limit is Sender.GreetingTimeout.
 	stagger, limit time.Duration
 	// waited is the time spent in next.
 	waited time.Duration
 }
 
-// newGreetings returns the greetings of all nodes. The caller must call close.
-func (s *Sender) newGreetings(ctx context.Context) *greetingRace {
-	g := &greetingRace{untried: s.Nodes, results: make(chan greetingResult, len(s.Nodes)), stagger: greetingStagger, limit: s.GreetingLimit}
+// newGreetingRace returns the greetings of all nodes. The caller must call close.
+func (s *Sender) newGreetingRace(ctx context.Context) *greetingRace {
+	g := &greetingRace{untried: s.Nodes, results: make(chan greetingResult, len(s.Nodes)), stagger: greetingStagger, limit: s.GreetingTimeout}
 	g.ctx, g.cancel = context.WithCancel(ctx)
 	if g.limit > 0 && len(s.Nodes) > 0 {
 		g.stagger = min(greetingStagger, g.limit/time.Duration(len(s.Nodes)))
@@ -143,7 +143,7 @@ func (n *Node) awaitGreeting(ctx context.Context) greetingResult {
 
 // Connect returns a connection without timeouts to the first node that greets, and the input that has been read from it.
 func (s *Sender) Connect(ctx context.Context) (conn net.Conn, input []byte, err error) {
-	nodes := s.newGreetings(ctx)
+	nodes := s.newGreetingRace(ctx)
 	defer nodes.close()
 	cause := errNoNodesLeft
 	for {

@@ -42,11 +42,11 @@ func TestNodesAreUsedInTheOrderOfTheirGreetings(t *testing.T) {
 		{[]time.Duration{outage, 20 * s}, 0, "20s at 22s, 45s at 45s, none at 45s"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			sender := Sender{GreetingLimit: x.limit}
+			sender := Sender{GreetingTimeout: x.limit}
 			for _, delay := range x.delays {
 				sender.Nodes = append(sender.Nodes, greetingAfter(delay))
 			}
-			nodes := sender.newGreetings(t.Context())
+			nodes := sender.newGreetingRace(t.Context())
 			defer nodes.close()
 			start := time.Now()
 			var got []string

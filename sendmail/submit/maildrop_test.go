@@ -105,8 +105,8 @@ func TestInvalidFilesAreNotForwarded(t *testing.T) {
 	}
 	node := &smtptest.FakeNode{MaxRecipients: 9}
 	fw := forwarder(t, f, node)
-	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 1 || len(names(t, f)) != 0 {
-		t.Errorf("Once() = %d, %v with %d sent and files %v; want 0, nil, 1 sent and no files", left, err, len(node.Mails()), names(t, f))
+	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Messages()) != 1 || len(names(t, f)) != 0 {
+		t.Errorf("Once() = %d, %v with %d sent and files %v; want 0, nil, 1 sent and no files", left, err, len(node.Messages()), names(t, f))
 	}
 }
 
@@ -141,11 +141,11 @@ func TestMessagesAreForwardedOnceNodeIsUp(t *testing.T) {
 			t.Errorf("Once() = %d, %v; want 0, nil and an empty directory", left, err)
 		}
 	}
-	if n := len(node.Mails()); n != 20 {
+	if n := len(node.Messages()); n != 20 {
 		t.Errorf("the node received %d messages, want 20", n)
 	}
-	if !strings.Contains(node.Mails()[0].Text, "Message-ID: <x1@h.example>") {
-		t.Errorf("message = %s, want Message-ID x1@h.example", node.Mails()[0].Text)
+	if !strings.Contains(node.Messages()[0].Text, "Message-ID: <x1@h.example>") {
+		t.Errorf("message = %s, want Message-ID x1@h.example", node.Messages()[0].Text)
 	}
 }
 
@@ -179,8 +179,8 @@ func TestAccountsDoNotWaitForEachOther(t *testing.T) {
 		}}}}
 	}}
 	release(2002, 20)
-	if left, err := fw.Once(t.Context()); err == nil || left == 0 || len(node.Mails()) != 20 {
-		t.Errorf("%d messages accepted, %d left, error %v; want 20 accepted and an error for the rest", len(node.Mails()), left, err)
+	if left, err := fw.Once(t.Context()); err == nil || left == 0 || len(node.Messages()) != 20 {
+		t.Errorf("%d messages accepted, %d left, error %v; want 20 accepted and an error for the rest", len(node.Messages()), left, err)
 	}
 	for range 20 {
 		<-offered
@@ -209,7 +209,7 @@ func TestPartialForwardDoesNotDuplicate(t *testing.T) {
 		}
 	}
 	var to []string
-	for _, m := range node.Mails() {
+	for _, m := range node.Messages() {
 		to = append(to, strings.Fields(m.From)[0]+" to "+strings.Join(m.To, " "))
 	}
 	slices.Sort(to)
@@ -253,8 +253,8 @@ func TestOnlyOneProcessForwards(t *testing.T) {
 	if waiting, err := second.scanIfLockHeld(); len(waiting) != 1 || err != nil {
 		t.Errorf("scanIfLockHeld() after the lock was released = %v, %v; want one account", waiting, err)
 	}
-	if left, err := second.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 1 {
-		t.Errorf("%d left, %d sent, error %v; want 0, 1, nil", left, len(node.Mails()), err)
+	if left, err := second.Once(t.Context()); left != 0 || err != nil || len(node.Messages()) != 1 {
+		t.Errorf("%d left, %d sent, error %v; want 0, 1, nil", left, len(node.Messages()), err)
 	}
 	second.recordBacklog(false, now)
 	if waits := second.BacklogAge(now); waits != 0 {
@@ -269,8 +269,8 @@ func TestUndeletedFileIsNotSentTwice(t *testing.T) {
 	node := &smtptest.FakeNode{MaxRecipients: 9}
 	fw := forwarder(t, f, node)
 	fw.markDone(name, []string{"bob"})
-	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Mails()) != 0 || len(names(t, f)) != 0 {
-		t.Errorf("Once() = %d, %v with %d sent; want 0, nil and none sent", left, err, len(node.Mails()))
+	if left, err := fw.Once(t.Context()); left != 0 || err != nil || len(node.Messages()) != 0 || len(names(t, f)) != 0 {
+		t.Errorf("Once() = %d, %v with %d sent; want 0, nil and none sent", left, err, len(node.Messages()))
 	}
 }
 

@@ -34,8 +34,8 @@ type Message struct {
 	Notify     string `json:"notify,omitempty"`
 	Return     string `json:"return,omitempty"`
 	EnvelopeID string `json:"envid,omitempty"`
-	// Queued asks the node to delay delivery, if it offers FUTURERELEASE.
-	Queued bool `json:"queued,omitempty"`
+	// QueueOnly asks the node to delay delivery, if it offers FUTURERELEASE.
+	QueueOnly bool `json:"queued,omitempty"`
 	// Unconfirmed lists sets of recipients whose transaction ended without a reply. Each set is retried in a
 	// transaction of its own, because a node recognizes a retry only if it has the same recipients.
 	Unconfirmed [][]string `json:"unconfirmed,omitempty"`
@@ -52,8 +52,8 @@ func (m *Message) retryToken() string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// Rest returns the message that remains to be sent after an attempt with the given result.
-func (m *Message) Rest(r Result) *Message {
+// Remainder returns the message that remains to be sent after an attempt with the given result.
+func (m *Message) Remainder(r Result) *Message {
 	rest := *m
 	rest.To = r.Remaining
 	rest.Unconfirmed = r.Unconfirmed
@@ -62,7 +62,7 @@ func (m *Message) Rest(r Result) *Message {
 
 // content is a message's header and body, ready to send.
 type content struct {
-	head     []byte
+	header   []byte
 	body     *io.SectionReader
 	eightBit bool
 }
@@ -85,22 +85,22 @@ func (m *Message) prepareContent(domain, host string) (*content, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules := submission.Rules{Domain: domain, Bare: domain == "", Remove: submission.BlindCopyFields()}
-	if rules.Bare {
+	rules := submission.Rules{Domain: domain, LeaveUnqualified: domain == "", Remove: submission.BlindCopyFields()}
+	if rules.LeaveUnqualified {
 		rules.Domain = host
 	}
 	c := &content{body: io.NewSectionReader(m.Content, at, m.Content.Size()-at)}
-	c.head = rules.Header(h, submission.Origin{From: from, Name: m.Name, ID: m.ID, At: m.At, UTF8: m.needsUTF8()}).Bytes()
-	c.eightBit, err = hasEightBit(io.MultiReader(bytes.NewReader(c.head), c.body))
+	c.header = rules.CompleteHeader(h, submission.Origin{From: from, Name: m.Name, ID: m.ID, At: m.At, UTF8: m.needsUTF8()}).Bytes()
+	c.eightBit, err = hasEightBit(io.MultiReader(bytes.NewReader(c.header), c.body))
 	return c, err
 }
 
 // size returns the length of the content in octets.
-func (c *content) size() int64 { return int64(len(c.head)) + c.body.Size() }
+func (c *content) size() int64 { return int64(len(c.header)) + c.body.Size() }
 
 // reader returns a new reader for the whole content.
 func (c *content) reader() io.Reader {
-	return io.MultiReader(bytes.NewReader(c.head), io.NewSectionReader(c.body, 0, c.body.Size()))
+	return io.MultiReader(bytes.NewReader(c.header), io.NewSectionReader(c.body, 0, c.body.Size()))
 }
 
 // hasEightBit reports whether r contains a non-ASCII byte.

@@ -215,7 +215,7 @@ func (s *session) mailCommand(m *Message, from mail.Address, c *content) string 
 	add("8BITMIME", "BODY=8BITMIME", c.eightBit)
 	add("SMTPUTF8", "SMTPUTF8", m.needsUTF8())
 	// FUTURERELEASE advertises the maximum hold interval, followed by the latest release time.
-	if maxHold, _, _ := strings.Cut(s.extensions["FUTURERELEASE"], " "); m.Queued && maxHold != "" {
+	if maxHold, _, _ := strings.Cut(s.extensions["FUTURERELEASE"], " "); m.QueueOnly && maxHold != "" {
 		if n, err := strconv.Atoi(maxHold); err == nil {
 			line += " HOLDFOR=" + strconv.Itoa(min(n, queueOnlyHoldSeconds))
 			add("XQUEUEONLY", "XQUEUEONLY", true) // so that "sendmail -q" can deliver it earlier

@@ -32,15 +32,15 @@ type Sender struct {
 	Host string
 	// Nodes are tried in order, except that a node whose greeting is late loses its turn to the next.
 	Nodes []Node
-	// GreetingLimit, unless it is 0, is how long to wait for greetings in all.
-	GreetingLimit time.Duration
+	// GreetingTimeout, unless it is 0, is how long to wait for greetings in all.
+	GreetingTimeout time.Duration
 }
 
 // Result is the outcome of submitting a message.
 type Result struct {
-	// Accepted lists the accepted recipients, and Refused the permanently rejected ones.
+	// Accepted lists the accepted recipients, and Rejected the permanently rejected ones.
 	Accepted []string
-	Refused  []RejectedRecipient
+	Rejected []RejectedRecipient
 	// Removed counts the recipients that were left out because they are arguments of "sendmail -t".
 	Removed int
 	// Remaining lists the recipients that no node has accepted yet, and Err is the last error.
@@ -50,8 +50,8 @@ type Result struct {
 	Unconfirmed [][]string
 	// Unreachable is true if no session could be opened, so that it is pointless to try other messages now.
 	Unreachable bool
-	// Late is true if Sender.GreetingLimit has ended the wait for a node.
-	Late bool
+	// GreetingTimedOut is true if Sender.GreetingTimeout has ended the wait for a node.
+	GreetingTimedOut bool
 }
 
 // RejectedRecipient is a permanently rejected recipient.
@@ -78,7 +78,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 	for _, to := range m.To {
 		a, err := parseAddress(to)
 		if err != nil || a.IsNull() {
-			total.Refused = append(total.Refused, RejectedRecipient{to, invalidAddressReply()})
+			total.Rejected = append(total.Rejected, RejectedRecipient{to, invalidAddressReply()})
 			continue
 		}
 		t.remaining = append(t.remaining, recipient{to, a})
@@ -98,7 +98,7 @@ func (s *Sender) Send(ctx context.Context, m *Message) (Result, error) {
 // submitToNodes submits the message to one node after the other until no recipient remains. It returns an error only if
 // the message cannot be prepared.
 func (s *Sender) submitToNodes(ctx context.Context, t *transfer, total *Result) error {
-	nodes := s.newGreetings(ctx)
+	nodes := s.newGreetingRace(ctx)
 	defer nodes.close()
 	for len(t.remaining) > 0 {
 		g, err := nodes.next()
@@ -106,7 +106,7 @@ func (s *Sender) submitToNodes(ctx context.Context, t *transfer, total *Result) 
 			return nil
 		}
 		if err != nil {
-			total.Late = true
+			total.GreetingTimedOut = true
 			total.Err = err
 			_, err = t.m.prepareContent(s.Nodes[0].Domain, s.Host) // an invalid message must not be spooled
 			return err
@@ -116,13 +116,13 @@ func (s *Sender) submitToNodes(ctx context.Context, t *transfer, total *Result) 
 			g.close()
 			return err
 		}
-		refused := len(total.Refused)
+		refused := len(total.Rejected)
 		broken, err := t.submitTo(ctx, g, s.Host, total)
 		if err != nil {
 			total.Err = fmt.Errorf("%s: %w", g.node.Name, err)
 		}
 		// A node ends a session that has had too many rejections. Each further one has fewer recipients.
-		if broken && len(total.Refused) > refused {
+		if broken && len(total.Rejected) > refused {
 			nodes.reconnect(g.node)
 		}
 	}
@@ -165,9 +165,9 @@ func (t *transfer) submitTo(ctx context.Context, g greetingResult, host string, 
 		return false, err
 	}
 	// Recipients beyond the node's limit are sent in further transactions.
-	for _, todo := range groupRecipients(t.remaining, total.Unconfirmed) {
-		for len(todo) > 0 && !s.broken {
-			if todo, err = t.runTransaction(s, todo, total); err != nil {
+	for _, pending := range groupRecipients(t.remaining, total.Unconfirmed) {
+		for len(pending) > 0 && !s.broken {
+			if pending, err = t.runTransaction(s, pending, total); err != nil {
 				cause = err
 			}
 		}
@@ -178,15 +178,15 @@ func (t *transfer) submitTo(ctx context.Context, g greetingResult, host string, 
 // groupRecipients returns the recipients that are in none of the sets, and then those of each set. A recipient in
 // several sets belongs to the first.
 func groupRecipients(all []recipient, sets [][]string) [][]recipient {
-	place := map[string]int{}
+	groupIndex := map[string]int{}
 	for i, set := range slices.Backward(sets) {
 		for _, to := range set {
-			place[to] = i + 1
+			groupIndex[to] = i + 1
 		}
 	}
 	groups := make([][]recipient, len(sets)+1)
 	for _, r := range all {
-		i := place[r.original]
+		i := groupIndex[r.original]
 		groups[i] = append(groups[i], r)
 	}
 	return groups
@@ -206,26 +206,26 @@ func (r *Result) addUnconfirmed(recipients []recipient) {
 
 // runTransaction runs one SMTP transaction and returns the recipients that exceeded the node's limit. The
 // error explains why any others remain.
-func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (deferred []recipient, cause error) {
+func (t *transfer) runTransaction(s *session, pending []recipient, total *Result) (deferred []recipient, cause error) {
 	defer t.dropFinished()
-	replies, err := t.sendEnvelope(s, todo)
+	replies, err := t.sendEnvelope(s, pending)
 	if err != nil {
 		s.broken = true
-		t.recordRejections(todo, replies, total)
+		t.recordRejections(pending, replies, total)
 		return nil, err
 	}
 	if first := replies[0]; !first.Positive() {
-		return nil, t.recordReply(todo, first, total)
+		return nil, t.recordReply(pending, first, total)
 	}
 	var accepted []recipient
 	for i, reply := range replies[1:] {
 		switch {
 		case reply.Positive():
-			accepted = append(accepted, todo[i])
+			accepted = append(accepted, pending[i])
 		case isOverLimit(reply) && len(accepted) > 0:
-			deferred = append(deferred, todo[i])
+			deferred = append(deferred, pending[i])
 		default:
-			if err := t.recordReply(todo[i:i+1], reply, total); err != nil {
+			if err := t.recordReply(pending[i:i+1], reply, total); err != nil {
 				cause = err
 			}
 		}
@@ -233,7 +233,7 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 	if s.broken { // the content has not been sent, so nothing is unconfirmed
 		return nil, cause
 	}
-	deferred = append(deferred, todo[len(replies)-1:]...)
+	deferred = append(deferred, pending[len(replies)-1:]...)
 	if len(accepted) == 0 {
 		_, err := s.runCommands("RSET")
 		s.broken = s.broken || err != nil
@@ -249,17 +249,17 @@ func (t *transfer) runTransaction(s *session, todo []recipient, total *Result) (
 }
 
 // recordRejections records the recipients that the replies to an incomplete envelope have rejected permanently.
-func (t *transfer) recordRejections(todo []recipient, replies []mail.Reply, total *Result) {
+func (t *transfer) recordRejections(pending []recipient, replies []mail.Reply, total *Result) {
 	if len(replies) == 0 {
 		return
 	}
 	if first := replies[0]; !first.Positive() {
-		_ = t.recordReply(todo, first, total) // the caller reports the lost connection
+		_ = t.recordReply(pending, first, total) // the caller reports the lost connection
 		return
 	}
 	for i, reply := range replies[1:] {
 		if reply.Permanent() {
-			_ = t.recordReply(todo[i:i+1], reply, total) // only a temporary failure is an error
+			_ = t.recordReply(pending[i:i+1], reply, total) // only a temporary failure is an error
 		}
 	}
 }
@@ -267,10 +267,10 @@ func (t *transfer) recordRejections(todo []recipient, replies []mail.Reply, tota
 // sendEnvelope sends MAIL and the RCPT commands, and returns their replies. It omits the rest of the recipients once
 // the transaction is full, because every further transaction would offer all of them again. With an error, it returns
 // the replies that have arrived.
-func (t *transfer) sendEnvelope(s *session, todo []recipient) (replies []mail.Reply, err error) {
+func (t *transfer) sendEnvelope(s *session, pending []recipient) (replies []mail.Reply, err error) {
 	commands := []string{s.mailCommand(t.m, t.from, t.content)}
 	accepted := false
-	for batch := range slices.Chunk(todo, maxPipelined-1) {
+	for batch := range slices.Chunk(pending, maxPipelined-1) {
 		for _, r := range batch {
 			commands = append(commands, s.rcptCommand(t.m, r.address))
 		}
@@ -312,7 +312,7 @@ func (t *transfer) recordReply(recipients []recipient, reply mail.Reply, total *
 		if reply.Positive() {
 			total.Accepted = append(total.Accepted, r.original)
 		} else {
-			total.Refused = append(total.Refused, RejectedRecipient{r.original, reply})
+			total.Rejected = append(total.Rejected, RejectedRecipient{r.original, reply})
 		}
 	}
 	return nil
@@ -325,7 +325,7 @@ func (s *Sender) Verify(ctx context.Context, from string, to []string) ([]mail.R
 	if err != nil {
 		return nil, err
 	}
-	nodes := s.newGreetings(ctx)
+	nodes := s.newGreetingRace(ctx)
 	defer nodes.close()
 	cause := errNoNodesLeft
 	var replies []mail.Reply

@@ -41,7 +41,7 @@ func TestSendSortsRecipientsByOutcome(t *testing.T) {
 	dead := submit.Node{Name: "dead", Dial: func(context.Context) (net.Conn, error) { return nil, errors.New("no route") }}
 	s := submit.Sender{Host: "web1.corp.example", Nodes: []submit.Node{dead, startNode(t, r)}}
 	m := newMessage(short, "bob", "no@x.example", "carol@x.example", "later@x.example", "dora@x.example", "a b", "x@y> NOTIFY=NEVER")
-	m.Notify, m.Return, m.EnvelopeID, m.Queued = "FAILURE,DELAY", "HDRS", "1 2", true
+	m.Notify, m.Return, m.EnvelopeID, m.QueueOnly = "FAILURE,DELAY", "HDRS", "1 2", true
 	got, err := s.Send(t.Context(), m)
 	if err != nil {
 		t.Fatal(err)
@@ -50,12 +50,12 @@ func TestSendSortsRecipientsByOutcome(t *testing.T) {
 		got.Unreachable || !strings.Contains(got.Err.Error(), "451 4.7.1 later") {
 		t.Errorf("Send() = %+v, want 3 recipients accepted and 1 deferred", got)
 	}
-	if len(got.Refused) != 3 || got.Refused[0].To != "a b" || got.Refused[2].Reply.String() != "550 5.1.1 nobody has\nthat name" {
-		t.Errorf("Refused = %+v, want 3 rejections with their replies", got.Refused)
+	if len(got.Rejected) != 3 || got.Rejected[0].To != "a b" || got.Rejected[2].Reply.String() != "550 5.1.1 nobody has\nthat name" {
+		t.Errorf("Refused = %+v, want 3 rejections with their replies", got.Rejected)
 	}
 	// Bare addresses are left for the node to qualify.
 	const want = "To: bob\nFrom: Ann Example <ann>\nDate: Mon, 21 Dec 2026 04:00:00 +0000\nMessage-ID: <x1@web1.corp.example>\n\n.x\n"
-	mails := r.Mails()
+	mails := r.Messages()
 	if len(mails) != 2 || !slices.Equal(mails[0].To, []string{"<bob> NOTIFY=FAILURE,DELAY", "<carol@x.example> NOTIFY=FAILURE,DELAY"}) ||
 		!slices.Equal(mails[1].To, []string{"<dora@x.example> NOTIFY=FAILURE,DELAY"}) {
 		t.Fatalf("the node received %+v, want 2 transactions with NOTIFY parameters", mails)
@@ -74,10 +74,10 @@ func TestBareAddressesAreQualifiedForRemoteNodes(t *testing.T) {
 	if got, err := s.Send(t.Context(), newMessage(short, "bob")); err != nil || len(got.Remaining) > 0 {
 		t.Fatalf("Send() = %+v, %v; want no recipients left", got, err)
 	}
-	if text := r.Mails()[0].Text; !strings.HasPrefix(text, "To: bob@web1.corp.example\nFrom: Ann Example <ann@web1.corp.example>\n") {
+	if text := r.Messages()[0].Text; !strings.HasPrefix(text, "To: bob@web1.corp.example\nFrom: Ann Example <ann@web1.corp.example>\n") {
 		t.Errorf("message = %q, want qualified To and From headers", text)
 	}
-	if m := r.Mails()[0]; !strings.HasPrefix(m.From, "<ann@web1.corp.example>") || !strings.HasPrefix(m.To[0], "<bob@web1.corp.example>") {
+	if m := r.Messages()[0]; !strings.HasPrefix(m.From, "<ann@web1.corp.example>") || !strings.HasPrefix(m.To[0], "<bob@web1.corp.example>") {
 		t.Errorf("envelope = %s %s, want qualified addresses", m.From, m.To)
 	}
 }
@@ -87,7 +87,7 @@ func TestFinalReplyAppliesToAllRecipients(t *testing.T) {
 		r := &smtptest.FakeNode{MaxRecipients: 9, Reply: reply}
 		s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, r)}}
 		got, err := s.Send(t.Context(), newMessage(short, "bob", "carol"))
-		if err != nil || (len(got.Refused) == 2) != refused || (len(got.Remaining) == 2) == refused || len(got.Accepted) > 0 {
+		if err != nil || (len(got.Rejected) == 2) != refused || (len(got.Remaining) == 2) == refused || len(got.Accepted) > 0 {
 			t.Errorf("Send() with reply %s = %+v, %v; want both recipients rejected (%t) or else deferred", reply, got, err, refused)
 		}
 	}
@@ -121,16 +121,16 @@ func TestBounceListsRejectedRecipients(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := m.NewBounce(got.Refused, "r1", s.Host, time.Unix(0, 0))
+	report := m.NewBounce(got.Rejected, "r1", s.Host, time.Unix(0, 0))
 	if got, err := s.Send(t.Context(), report); err != nil || len(got.Accepted) != 1 {
 		t.Fatalf("Send(bounce) = %+v, %v; want one accepted recipient", got, err)
 	}
-	if mail := r.Mails()[1]; mail.From[:2] != "<>" || !strings.Contains(mail.From, "BODY=8BITMIME") || mail.To[0] != "<ann>" || !strings.Contains(mail.Text, "\nFrom: MAILER-DAEMON\n") ||
+	if mail := r.Messages()[1]; mail.From[:2] != "<>" || !strings.Contains(mail.From, "BODY=8BITMIME") || mail.To[0] != "<ann>" || !strings.Contains(mail.Text, "\nFrom: MAILER-DAEMON\n") ||
 		!strings.Contains(mail.Text, "Final-Recipient: rfc822; no@x.example\nAction: failed\nStatus: 5.1.1\nDiagnostic-Code: smtp; 550 5.1.1 nobody has that name\n") ||
 		!strings.Contains(mail.Text, "Subject: Öl\n") || strings.Contains(mail.Text, "secret") || strings.Contains(mail.Text, "eve") {
 		t.Errorf("bounce = %+v, want a DSN with the original header, without Bcc or body", mail)
 	}
-	if report.NewBounce(got.Refused, "r2", s.Host, time.Unix(0, 0)) != nil {
+	if report.NewBounce(got.Rejected, "r2", s.Host, time.Unix(0, 0)) != nil {
 		t.Error("a bounce was generated for a bounce, want nil")
 	}
 }
@@ -151,7 +151,7 @@ func TestListenerSettingsApply(t *testing.T) {
 		if err != nil || len(r.Accepted)+r.Removed != 2 {
 			t.Fatalf("%q: Send() = %+v, %v", extension, r, err)
 		}
-		if got := fmt.Sprint(len(n.Mails()[0].To), " ", strings.Split(n.Mails()[0].Text, "\n")[1]); got != want {
+		if got := fmt.Sprint(len(n.Messages()[0].To), " ", strings.Split(n.Messages()[0].Text, "\n")[1]); got != want {
 			t.Errorf("%q: the node received %q, want %q", extension, got, want)
 		}
 	}
@@ -172,7 +172,7 @@ func TestRetryRepeatsTheTokenAndTheRecipients(t *testing.T) {
 	}
 	m := newMessage(short, "bob", "carol")
 	m.At = time.Now()
-	saved, err := json.Marshal(m.Rest(send(first, m)))
+	saved, err := json.Marshal(m.Remainder(send(first, m)))
 	retry := &submit.Message{Content: m.Content}
 	if err := errors.Join(err, json.Unmarshal(saved, retry)); err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func TestRetryRepeatsTheTokenAndTheRecipients(t *testing.T) {
 		_, value, _ := strings.Cut(m.From, "XRETRYTOKEN=")
 		return value
 	}
-	lost, mails := first.Mails()[0], second.Mails()
+	lost, mails := first.Messages()[0], second.Messages()
 	if len(mails) != 3 || token(lost) == "" || token(mails[1]) != token(lost) || !slices.Equal(mails[1].To, lost.To) || token(mails[2]) == token(lost) {
 		t.Errorf("after %+v, the second node received %+v; want the same token and recipients again, and a new token for another message", lost, mails)
 	}
@@ -211,10 +211,10 @@ func TestManyRecipientsAreOfferedAboutOnce(t *testing.T) {
 	}
 	s := submit.Sender{Host: "h.example", Nodes: []submit.Node{startNode(t, n)}}
 	got, err := s.Send(t.Context(), newMessage(short, slices.Concat(to, []string{"no@x.example", "later@x.example"})...))
-	if err != nil || !slices.Equal(got.Accepted, to) || len(got.Refused) != 1 || !slices.Equal(got.Remaining, []string{"later@x.example"}) {
-		t.Fatalf("Send() accepted %d, rejected %v and left %d, %v; want 5000, 1 and 1", len(got.Accepted), got.Refused, len(got.Remaining), err)
+	if err != nil || !slices.Equal(got.Accepted, to) || len(got.Rejected) != 1 || !slices.Equal(got.Remaining, []string{"later@x.example"}) {
+		t.Fatalf("Send() accepted %d, rejected %v and left %d, %v; want 5000, 1 and 1", len(got.Accepted), got.Rejected, len(got.Remaining), err)
 	}
-	if len(n.Mails()) != 10 || n.RcptCommands() > 7000 {
-		t.Errorf("%d transactions took %d RCPT commands, want 10 and at most 7000", len(n.Mails()), n.RcptCommands())
+	if len(n.Messages()) != 10 || n.RcptCommands() > 7000 {
+		t.Errorf("%d transactions took %d RCPT commands, want 10 and at most 7000", len(n.Messages()), n.RcptCommands())
 	}
 }

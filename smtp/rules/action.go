@@ -9,9 +9,9 @@ import (
 	"quorumta/policy"
 )
 
-// evalVerdict evaluates the rule's Verdict expression and applies the resulting access table action to a.
-func (r *Rule) evalVerdict(f *policy.Input, a *ruleResult) error {
-	text, err := r.Verdict.Eval(f)
+// evalVerdict evaluates the rule's VerdictExpr expression and applies the resulting access table action to a.
+func (r *Rule) evalVerdict(input *policy.Input, result *ruleResult) error {
+	text, err := r.VerdictExpr.Eval(input)
 	if err != nil {
 		return err
 	}
@@ -20,34 +20,34 @@ func (r *Rule) evalVerdict(f *policy.Input, a *ruleResult) error {
 		return err
 	}
 	if len(x.Restrictions) > 0 {
-		return r.Restrictions.apply(r.Name, x.Restrictions, f, a)
+		return r.Restrictions.apply(r.Name, x.Restrictions, input, result)
 	}
-	a.setVerdict(r.Name, &x)
-	a.note = x.LogText
-	a.warn = x.Warn
-	if x.Field != "" {
-		if !isHeaderField(x.Field) {
+	result.setVerdict(r.Name, &x)
+	result.logText = x.LogText
+	result.warn = x.Warn
+	if x.PrependField != "" {
+		if !isHeaderField(x.PrependField) {
 			return fmt.Errorf(`invalid action %q; expected "PREPEND Name: value"`, text)
 		}
-		a.effects.Handling.Add = append(a.effects.Handling.Add, x.Field)
+		result.effects.Handling.Add = append(result.effects.Handling.Add, x.PrependField)
 	}
-	if x.To+x.Copy+x.Next == "" {
+	if x.RedirectTo+x.Bcc+x.NextHop == "" {
 		return nil
 	}
 	// Reparse with taint markers, so that untrusted input can only be part of an address or name.
-	text, err = r.Verdict.Marked(f)
+	text, err = r.VerdictExpr.EvalMarked(input)
 	if err == nil {
 		x, err = policy.ParseAction(text)
 	}
 	if err != nil {
 		return err
 	}
-	return a.addRouting(&x)
+	return result.addRouting(&x)
 }
 
 // CheckAction returns an error if a rule cannot apply an action that has been parsed.
 func CheckAction(x *policy.Action) error {
-	if x.Field != "" && !isHeaderField(x.Field) {
+	if x.PrependField != "" && !isHeaderField(x.PrependField) {
 		return errors.New(`expected "PREPEND Name: value"`)
 	}
 	if err := new(ruleResult).addRouting(x); err != nil {
@@ -64,8 +64,8 @@ func isHeaderField(text string) bool {
 
 // setVerdict stores the verdict of an action, as conditional if the action is.
 func (r *ruleResult) setVerdict(rule string, x *policy.Action) {
-	d := policy.Decision{Rule: rule, Do: policy.Verdict(x.Do), Reply: x.Reply}
-	switch policy.Verdict(x.If) {
+	d := policy.Decision{Rule: rule, Verdict: policy.Verdict(x.Verdict), Reply: x.Reply}
+	switch policy.Verdict(x.IfLaterVerdict) {
 	case policy.Accept:
 		r.ifAccepted = d
 	case policy.Reject:
@@ -77,11 +77,11 @@ func (r *ruleResult) setVerdict(rule string, x *policy.Action) {
 
 // addRouting adds an action's REDIRECT, BCC and FILTER targets to the effects.
 func (r *ruleResult) addRouting(x *policy.Action) error {
-	to, err := policy.ParseAddresses(x.To)
+	to, err := policy.ParseAddresses(x.RedirectTo)
 	if err != nil {
 		return fmt.Errorf("REDIRECT: %w", err)
 	}
-	copies, err := policy.ParseAddresses(x.Copy)
+	copies, err := policy.ParseAddresses(x.Bcc)
 	if err != nil {
 		return fmt.Errorf("BCC: %w", err)
 	}
@@ -89,8 +89,8 @@ func (r *ruleResult) addRouting(x *policy.Action) error {
 		r.effects.To = to
 	}
 	r.effects.Copies = append(r.effects.Copies, copies...)
-	if x.Next != "" {
-		r.effects.Handling.Vars = r.effects.Handling.Vars.With(policy.FilterVar, x.Next)
+	if x.NextHop != "" {
+		r.effects.Handling.Vars = r.effects.Handling.Vars.With(policy.FilterVar, x.NextHop)
 	}
 	return nil
 }

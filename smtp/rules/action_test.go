@@ -10,8 +10,8 @@ import (
 
 func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 	b := newFixture(t)
-	verdict := Rule{Name: "table", Verdict: b.text(`client.helo`), Restrictions: NewRestrictions(b.env, nil)}
-	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}, "nothing": {Name: "end"}}
+	verdict := Rule{Name: "table", VerdictExpr: b.text(`client.helo`), Restrictions: NewRestrictions(b.env, nil)}
+	ends := map[string]Rule{"accept": {Name: "end", Verdict: policy.Accept}, "reject": {Name: "end", Verdict: policy.Reject}, "nothing": {Name: "end"}}
 	for _, test := range []struct {
 		text, end string
 		want      policy.Verdict
@@ -31,8 +31,8 @@ func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 		{"reject_non_fqdn_sender reject", "nothing", policy.Reject, "table"},
 	} {
 		o := b.decide([]Rule{verdict, ends[test.end]}, policy.Input{Helo: test.text, Rcpt: mail.Address{Local: "b", Domain: "corp.example"}})
-		if o.Do != test.want || o.Rule != test.by {
-			t.Errorf("%s before %s: %s by %q, want %s", test.text, test.end, o.Do, o.Rule, test.want)
+		if o.Verdict != test.want || o.Rule != test.by {
+			t.Errorf("%s before %s: %s by %q, want %s", test.text, test.end, o.Verdict, o.Rule, test.want)
 		}
 	}
 	for text, want := range map[string]string{
@@ -47,7 +47,7 @@ func TestAccessActionsBehaveAsInPostfix(t *testing.T) {
 // A rule that is not final relays nothing that later rules reject, and holds what they accept.
 func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
 	b := newFixture(t)
-	ends := map[string]Rule{"accept": {Name: "end", Do: policy.Accept}, "reject": {Name: "end", Do: policy.Reject}}
+	ends := map[string]Rule{"accept": {Name: "end", Verdict: policy.Accept}, "reject": {Name: "end", Verdict: policy.Reject}}
 	for _, test := range []struct {
 		text, end string
 		want      policy.Verdict
@@ -55,9 +55,9 @@ func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
 		{"HOLD", "accept", policy.Hold}, {"HOLD", "reject", policy.Reject}, {"RELAY", "reject", policy.Reject}, {"RELAY", "accept", policy.Accept},
 		{"REJECT", "accept", policy.Reject}, {"DISCARD", "reject", policy.Discard},
 	} {
-		table := Rule{Name: "table", Verdict: b.text(`client.helo`), Provisional: true}
-		if o := b.decide([]Rule{table, ends[test.end]}, policy.Input{Helo: test.text}); o.Do != test.want {
-			t.Errorf("%s before %s: %s, want %s", test.text, test.end, o.Do, test.want)
+		table := Rule{Name: "table", VerdictExpr: b.text(`client.helo`), Provisional: true}
+		if o := b.decide([]Rule{table, ends[test.end]}, policy.Input{Helo: test.text}); o.Verdict != test.want {
+			t.Errorf("%s before %s: %s, want %s", test.text, test.end, o.Verdict, test.want)
 		}
 	}
 }
@@ -66,23 +66,23 @@ func TestNonFinalRuleDefersToLaterRules(t *testing.T) {
 func TestTableActionsRedirectMail(t *testing.T) {
 	b := newFixture(t)
 	o := b.decide([]Rule{
-		{Name: "copy", Verdict: b.text(`"BCC " + rcpt.local + "@archive.example"`)},
-		{Name: "move", Verdict: b.text(`"REDIRECT ann@corp.example"`)},
-		{Name: "filter", Verdict: b.text(`"FILTER smtp:[127.0.0.1]:10025"`)},
-		{Name: "log", Verdict: b.text(`"WARN odd"`)},
-		{Name: "end", Do: policy.Accept},
+		{Name: "copy", VerdictExpr: b.text(`"BCC " + rcpt.local + "@archive.example"`)},
+		{Name: "move", VerdictExpr: b.text(`"REDIRECT ann@corp.example"`)},
+		{Name: "filter", VerdictExpr: b.text(`"FILTER smtp:[127.0.0.1]:10025"`)},
+		{Name: "log", VerdictExpr: b.text(`"WARN odd"`)},
+		{Name: "end", Verdict: policy.Accept},
 	}, policy.Input{Rcpt: mail.Address{Local: "a@b,c", Domain: "corp.example"}})
-	if len(o.Said) != 3 || o.Said[0].Copies[0] != (mail.Address{Local: "a@b,c", Domain: "archive.example"}) || o.Said[1].To[0].Local != "ann" {
-		t.Errorf("Said = %+v, want 3 effects, with a copy to the archive and a redirect to ann", o.Said)
+	if len(o.Effects) != 3 || o.Effects[0].Copies[0] != (mail.Address{Local: "a@b,c", Domain: "archive.example"}) || o.Effects[1].To[0].Local != "ann" {
+		t.Errorf("Said = %+v, want 3 effects, with a copy to the archive and a redirect to ann", o.Effects)
 	}
-	if got := o.Vars.Get(policy.FilterVar); got != "smtp:[127.0.0.1]:10025" || o.Do != policy.Accept {
-		t.Errorf("filter, verdict = %q, %s; want smtp:[127.0.0.1]:10025, accept", got, o.Do)
+	if got := o.Vars.Get(policy.FilterVar); got != "smtp:[127.0.0.1]:10025" || o.Verdict != policy.Accept {
+		t.Errorf("filter, verdict = %q, %s; want smtp:[127.0.0.1]:10025, accept", got, o.Verdict)
 	}
-	_, err := Decide([]Rule{{Name: "x", Verdict: b.text(`"REDIRECT nobody"`)}}, &policy.Input{}, nil)
+	_, err := Decide([]Rule{{Name: "x", VerdictExpr: b.text(`"REDIRECT nobody"`)}}, &policy.Input{}, nil)
 	if err == nil || !strings.Contains(err.Error(), `REDIRECT: "nobody" is not a valid address`) {
 		t.Error(err)
 	}
-	if len(o.Notes) != 1 || o.Notes[0].Text != "odd" || !o.Notes[0].Warn {
-		t.Errorf("Notes = %+v, want one warning \"odd\"", o.Notes)
+	if len(o.LogEntries) != 1 || o.LogEntries[0].Text != "odd" || !o.LogEntries[0].Warn {
+		t.Errorf("Notes = %+v, want one warning \"odd\"", o.LogEntries)
 	}
 }

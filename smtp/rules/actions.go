@@ -14,12 +14,12 @@ type RecipientActions struct {
 
 // Add records the actions in o for recipient n.
 func (t *RecipientActions) Add(n uint32, o *Outcome) {
-	for _, effects := range o.Said {
+	for _, effects := range o.Effects {
 		if !effects.Handling.IsZero() {
 			t.addAction(n, event.PolicyAction{Rule: effects.Rule, Handling: effects.Handling})
 		}
 	}
-	if o.Do == policy.Hold {
+	if o.Verdict == policy.Hold {
 		t.addAction(n, event.PolicyAction{Rule: o.Rule, Hold: true})
 	}
 }

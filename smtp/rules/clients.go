@@ -53,20 +53,20 @@ var unknownClients = [][]netip.Addr{
 }
 
 // IsOwn reports whether the client in f is ours, whatever mail it sends. f.Queries supplies the results of slow lookups.
-func (c *Clients) IsOwn(f *policy.Input) bool {
-	if f.Login != "" {
+func (c *Clients) IsOwn(input *policy.Input) bool {
+	if input.Login != "" {
 		return true
 	}
-	x := hypotheticalMail(f.ClientIP, f.Listener, f.Queries)
-	x.ClientName = f.ClientName
-	x.Certificate = f.Certificate
+	x := hypotheticalMail(input.ClientIP, input.Listener, input.Queries)
+	x.ClientName = input.ClientName
+	x.Certificate = input.Certificate
 	return c.mayRelayAnywhere(x) || c.isPrivilegedForSamples(x)
 }
 
 // IsOwnMail reports whether the mail in f shows that its client is ours. It finds the rights that depend on a sender,
 // a recipient or a lookup which IsOwn could not know.
-func (c *Clients) IsOwnMail(f *policy.Input) bool {
-	x := *f
+func (c *Clients) IsOwnMail(input *policy.Input) bool {
+	x := *input
 	x.Vars = nil // the rules set them again
 	return c.mayRelayAnywhere(x) || c.isPrivileged(x)
 }
@@ -86,41 +86,41 @@ func (c *Clients) IsOwnAddress(addr netip.Addr) bool {
 }
 
 // hypotheticalMail returns the variables for a message between unknown addresses.
-func hypotheticalMail(client netip.Addr, listener string, known *policy.QueryCache) policy.Input {
+func hypotheticalMail(client netip.Addr, listener string, queries *policy.QueryCache) policy.Input {
 	return policy.Input{
 		ClientIP: client, Listener: listener, Helo: unknownHost, TLS: true,
 		Sender: mail.Address{Local: "somebody", Domain: "stranger.invalid"}, Rcpt: unknownRecipient(),
-		Fields: policy.Fields{Queries: known},
+		Fields: policy.Fields{Queries: queries},
 	}
 }
 
 // mayRelayAnywhere reports whether the client may send the mail in f to an unknown domain. An acceptance that rests on
 // a guess counts only if that guess does not let everyone relay.
-func (c *Clients) mayRelayAnywhere(f policy.Input) bool {
-	f.Rcpt = unknownRecipient()
-	s := c.simulate(f)
-	return s.accepted && (!s.guessed || c.Listeners[f.Listener] || c.isPrivileged(f))
+func (c *Clients) mayRelayAnywhere(input policy.Input) bool {
+	input.Rcpt = unknownRecipient()
+	s := c.simulate(input)
+	return s.accepted && (!s.guessed || c.Listeners[input.Listener] || c.isPrivileged(input))
 }
 
 // isPrivilegedForSamples is like isPrivileged, and also tries the samples as sender and recipient.
-func (c *Clients) isPrivilegedForSamples(f policy.Input) bool {
-	return c.isPrivileged(f) || slices.ContainsFunc(c.Samples[:min(len(c.Samples), maxSamples)], func(sample mail.Address) bool {
-		outbound := f
+func (c *Clients) isPrivilegedForSamples(input policy.Input) bool {
+	return c.isPrivileged(input) || slices.ContainsFunc(c.Samples[:min(len(c.Samples), maxSamples)], func(sample mail.Address) bool {
+		outbound := input
 		outbound.Sender = sample
-		inbound := f
+		inbound := input
 		inbound.Rcpt = sample
 		return c.isPrivileged(outbound) || c.isPrivileged(inbound)
 	})
 }
 
 // isPrivileged reports whether the rules accept the mail in f, or name its application, because of who its client is.
-func (c *Clients) isPrivileged(f policy.Input) bool {
-	own := c.simulate(f)
+func (c *Clients) isPrivileged(input policy.Input) bool {
+	own := c.simulate(input)
 	if !own.accepted && own.application == "" {
 		return false
 	}
 	for _, addr := range unknownClients[0][:2] { // one of them might be blocked
-		other := c.simulate(fromUnknownClient(f, addr))
+		other := c.simulate(fromUnknownClient(input, addr))
 		if (other.accepted || !own.accepted) && (own.application == "" || own.application == other.application) {
 			return false
 		}
@@ -129,13 +129,13 @@ func (c *Clients) isPrivileged(f policy.Input) bool {
 }
 
 // fromUnknownClient returns the mail in f as a client at addr would send it, without any credentials.
-func fromUnknownClient(f policy.Input, addr netip.Addr) policy.Input {
-	f.ClientIP = addr
-	f.ClientName = unknownHost
-	f.Certificate = ""
-	f.Login = ""
-	f.Logins = nil
-	return f
+func fromUnknownClient(input policy.Input, addr netip.Addr) policy.Input {
+	input.ClientIP = addr
+	input.ClientName = unknownHost
+	input.Certificate = ""
+	input.Login = ""
+	input.Logins = nil
+	return input
 }
 
 // simulation is what the rules do with hypothetical mail.
@@ -143,34 +143,34 @@ type simulation struct {
 	accepted bool
 	// rule has decided, and application is the name that the rules have assigned.
 	rule, application string
-	// guessed is the result of policy.QueryCache.Guessed.
+	// guessed is the result of policy.QueryCache.HasAssumedAnswer.
 	guessed bool
 }
 
 // simulate evaluates the rules offline. Content rules only name the application, and only if f has content.
-func (c *Clients) simulate(f policy.Input) simulation {
-	f.Queries = policy.NewOfflineCache(f.Queries)
-	f.AssumeClientName(unknownHost)
-	if f.Assigned {
-		f.Assigned = false
-		f.Application = mail.Application{}
+func (c *Clients) simulate(input policy.Input) simulation {
+	input.Queries = policy.NewOfflineCache(input.Queries)
+	input.AssumeClientName(unknownHost)
+	if input.ApplicationAssigned {
+		input.ApplicationAssigned = false
+		input.Application = mail.Application{}
 	}
-	o, err := decideHypothetically(c.Connect, &f)
-	if err != nil || (o.Do != "" && !o.accepts()) {
+	o, err := decideHypothetically(c.Connect, &input)
+	if err != nil || (o.Verdict != "" && !o.accepts()) {
 		return simulation{}
 	}
-	o, err = c.decidePermission(&f)
-	s := simulation{accepted: err == nil && o.accepts(), rule: o.Rule, guessed: f.Queries.Guessed()}
-	if f.Content != nil {
-		_, _ = decideHypothetically(c.Content, &f) // a rule that fails assigns no name
+	o, err = c.decidePermission(&input)
+	s := simulation{accepted: err == nil && o.accepts(), rule: o.Rule, guessed: input.Queries.HasAssumedAnswer()}
+	if input.Content != nil {
+		_, _ = decideHypothetically(c.Content, &input) // a rule that fails assigns no name
 	}
-	if f.Assigned {
-		s.application = f.Application.Name
+	if input.ApplicationAssigned {
+		s.application = input.Application.Name
 	}
 	return s
 }
 
 // decideHypothetically evaluates rules for mail that is not being sent, as if it had passed greylisting.
-func decideHypothetically(rules []Rule, f *policy.Input) (Outcome, error) {
-	return (&evaluator{rules: rules, hypothetical: true}).decide(f)
+func decideHypothetically(rules []Rule, input *policy.Input) (Outcome, error) {
+	return (&evaluator{rules: rules, hypothetical: true}).decide(input)
 }

@@ -8,8 +8,8 @@ import (
 // ConnectionCounter counts this node's open connections. The zero value is ready to use, and it is safe for
 // concurrent use.
 type ConnectionCounter struct {
-	mu sync.Mutex
-	by map[string]int64
+	mu     sync.Mutex
+	counts map[string]int64
 }
 
 // add adds n to a key's count unless that would exceed maximum. A negative maximum means no limit, and a negative n
@@ -17,36 +17,36 @@ type ConnectionCounter struct {
 func (o *ConnectionCounter) add(set, key string, n, maximum int64) RateCount {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.by == nil {
-		o.by = map[string]int64{}
+	if o.counts == nil {
+		o.counts = map[string]int64{}
 	}
 	name := set + "\x00" + key
-	used := o.by[name]
+	used := o.counts[name]
 	if n > 0 && maximum >= 0 && used+n > maximum {
-		return RateCount{Used: used, Over: true}
+		return RateCount{Used: used, Exceeded: true}
 	}
 	used += n
 	if used <= 0 {
-		delete(o.by, name)
+		delete(o.counts, name)
 	} else {
-		o.by[name] = used
+		o.counts[name] = used
 	}
 	return RateCount{Used: used}
 }
 
-// add updates the cluster-wide counter for x, or the node's Open counter if x has no time window.
+// add updates the cluster-wide counter for x, or the node's OpenConnections counter if x has no time window.
 func (t *RateTable) add(ctx context.Context, x rateIncrement, maximum int64) (RateCount, error) {
-	if x.per == 0 {
-		return t.Open.add(x.set, x.key, x.n, maximum), nil
+	if x.window == 0 {
+		return t.OpenConnections.add(x.set, x.key, x.n, maximum), nil
 	}
-	return t.Counters.Add(ctx, x.set, x.key, x.n, x.per, maximum)
+	return t.Counters.Add(ctx, x.set, x.key, x.n, x.window, maximum)
 }
 
 // Release releases the concurrent counts in r when a connection closes.
 func (t *RateTable) Release(r RateReceipt) {
 	for _, x := range r {
-		if x.per == 0 {
-			t.Open.add(x.set, x.key, -x.n, -1)
+		if x.window == 0 {
+			t.OpenConnections.add(x.set, x.key, -x.n, -1)
 		}
 	}
 }

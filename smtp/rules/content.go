@@ -14,8 +14,8 @@ import (
 // Message holds the recipients of an inbound message and their policy actions.
 type Message struct {
 	Recipients []mail.Recipient
-	// Treatments refer to Recipients by index.
-	Treatments []event.PolicyAction
+	// PolicyActions refer to Recipients by index.
+	PolicyActions []event.PolicyAction
 }
 
 // ContentResult is the result of content rules for a message. The content gets a single reply, so a rejection for
@@ -24,20 +24,20 @@ type ContentResult struct {
 	// Decision rejects or defers the message, or is Discard if no recipient is left. Otherwise it is zero and
 	// Letter holds the recipients.
 	policy.Decision
-	Letter Message
-	// By lists the rules that decided or changed the recipients.
-	By []string
-	// Gone lists the silently discarded recipients.
-	Gone []DiscardedRecipient
+	Message Message
+	// Rules lists the rules that decided or changed the recipients.
+	Rules []string
+	// Discarded lists the silently discarded recipients.
+	Discarded []DiscardedRecipient
 	// Archives receive a journal report. There may be duplicates.
 	Archives []mail.Address
 	// CopyRules names the rules that have added a copy or an archive.
 	CopyRules []string
 	// Application is the first application name that a rule assigned, or "".
 	Application string
-	// Delay and Notes are as in Outcome.
-	Delay time.Duration
-	Notes []LogEntry
+	// Delay and LogEntries are as in Outcome.
+	Delay      time.Duration
+	LogEntries []LogEntry
 }
 
 // DiscardedRecipient is a discarded recipient and the rule that discarded it.
@@ -51,7 +51,7 @@ type DiscardedRecipient struct {
 //
 // It returns an error if ctx ends, or if a rule fails for some recipient and no rule rejects the message
 // permanently.
-func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Input, m Message, explain func(Step)) (ContentResult, error) {
+func EvaluateContent(ctx context.Context, rules []Rule, input *policy.Input, m Message, explain func(Step)) (ContentResult, error) {
 	d := &evaluator{rules: rules, explain: explain}
 	if len(m.Recipients) > 1 {
 		d.cache = make([]map[string]*ruleResult, len(rules))
@@ -63,29 +63,29 @@ func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Input, m Messa
 		if ctx.Err() != nil {
 			return result, context.Cause(ctx)
 		}
-		one := *f
-		one.Rcpt = m.Recipients[i].Address
-		one.Vars = m.Vars(uint32(i), f.Vars)
-		one.Assign(result.Application)
-		o, err := d.decide(&one)
-		if o.Do == "" && o.IfTaken.Do != "" {
-			o.Decision = o.IfTaken // no rule rejected it
+		recipientInput := *input
+		recipientInput.Rcpt = m.Recipients[i].Address
+		recipientInput.Vars = m.Vars(uint32(i), input.Vars)
+		recipientInput.AssignApplication(result.Application)
+		o, err := d.decide(&recipientInput)
+		if o.Verdict == "" && o.IfAccepted.Verdict != "" {
+			o.Decision = o.IfAccepted // no rule rejected it
 		}
 		outcomes[i] = o
-		result.Application = cmp.Or(result.Application, FirstApplication(o.Said))
+		result.Application = cmp.Or(result.Application, FirstApplication(o.Effects))
 		result.Delay = max(result.Delay, o.Delay)
-		result.Notes = append(result.Notes, o.Notes...)
+		result.LogEntries = append(result.LogEntries, o.LogEntries...)
 		switch {
 		case err != nil && unknown == nil:
 			unknown = err
-		case o.Do == policy.Reject:
+		case o.Verdict == policy.Reject:
 			result.Decision = o.Decision
 			return result, nil // regardless of the other recipients
-		case o.Do == policy.Defer && result.Do == "":
+		case o.Verdict == policy.Defer && result.Verdict == "":
 			result.Decision = o.Decision
 		}
 	}
-	if unknown != nil || result.Do != "" {
+	if unknown != nil || result.Verdict != "" {
 		return result, unknown
 	}
 	result.applyOutcomes(m, outcomes)
@@ -94,8 +94,8 @@ func EvaluateContent(ctx context.Context, rules []Rule, f *policy.Input, m Messa
 
 // Vars returns the connection's variables, all, combined with those set for recipient n.
 func (m *Message) Vars(n uint32, all mail.Vars) mail.Vars {
-	for i := range m.Treatments {
-		if t := &m.Treatments[i]; t.AppliesTo(n) {
+	for i := range m.PolicyActions {
+		if t := &m.PolicyActions[i]; t.AppliesTo(n) {
 			all = all.Merge(t.Handling.Vars)
 		}
 	}
@@ -104,13 +104,13 @@ func (m *Message) Vars(n uint32, all mail.Vars) mail.Vars {
 
 // applyOutcomes builds result.Letter from m by applying the discards, redirects and copies in outcomes.
 func (result *ContentResult) applyOutcomes(m Message, outcomes []Outcome) {
-	places := make([][]uint32, len(outcomes)) // new indexes of each recipient
+	newIndexes := make([][]uint32, len(outcomes)) // new indexes of each recipient
 	var copies []mail.Address
 	for i := range outcomes {
 		o := &outcomes[i]
 		r := m.Recipients[i]
 		to := []mail.Address{r.Address}
-		for _, effects := range o.Said {
+		for _, effects := range o.Effects {
 			copies = append(copies, effects.Copies...)
 			result.Archives = append(result.Archives, effects.Archives...)
 			if len(effects.To) > 0 {
@@ -124,28 +124,28 @@ func (result *ContentResult) applyOutcomes(m Message, outcomes []Outcome) {
 			}
 		}
 		result.addRule(o.Rule)
-		if o.Do == policy.Discard {
-			result.Gone = append(result.Gone, DiscardedRecipient{r.Address, o.Rule})
+		if o.Verdict == policy.Discard {
+			result.Discarded = append(result.Discarded, DiscardedRecipient{r.Address, o.Rule})
 			continue
 		}
 		for _, a := range to {
-			places[i] = append(places[i], uint32(len(result.Letter.Recipients)))
-			result.Letter.Recipients = append(result.Letter.Recipients, r.WithAddress(a))
+			newIndexes[i] = append(newIndexes[i], uint32(len(result.Message.Recipients)))
+			result.Message.Recipients = append(result.Message.Recipients, r.WithAddress(a))
 		}
 	}
-	actions := RecipientActions{List: reindexPolicyActions(m.Treatments, places)}
+	actions := RecipientActions{List: reindexPolicyActions(m.PolicyActions, newIndexes)}
 	for i := range outcomes {
-		for _, n := range places[i] {
+		for _, n := range newIndexes[i] {
 			actions.Add(n, &outcomes[i])
 		}
 	}
-	result.Letter.Treatments = actions.List
+	result.Message.PolicyActions = actions.List
 	for _, a := range copies {
 		// The sender must not get DSNs about copies.
-		result.Letter.addRecipient(mail.Recipient{Address: a, Notify: mail.NotifyNever, Copy: true})
+		result.Message.addRecipient(mail.Recipient{Address: a, Notify: mail.NotifyNever, Copy: true})
 	}
-	if len(result.Letter.Recipients) == 0 && len(result.Gone) > 0 {
-		result.Decision = policy.Decision{Do: policy.Discard, Rule: result.Gone[0].Rule}
+	if len(result.Message.Recipients) == 0 && len(result.Discarded) > 0 {
+		result.Decision = policy.Decision{Verdict: policy.Discard, Rule: result.Discarded[0].Rule}
 	}
 }
 
@@ -156,16 +156,16 @@ func (m Message) WithRedirects(effects [][]EvaluatedEffects) Message {
 	outcomes := make([]Outcome, len(effects))
 	for i, list := range effects {
 		for _, x := range list { // Handling is already in the policy actions
-			outcomes[i].Said = append(outcomes[i].Said, EvaluatedEffects{Rule: x.Rule, To: x.To, Copies: x.Copies})
+			outcomes[i].Effects = append(outcomes[i].Effects, EvaluatedEffects{Rule: x.Rule, To: x.To, Copies: x.Copies})
 		}
 	}
 	result.applyOutcomes(m, outcomes)
-	return result.Letter
+	return result.Message
 }
 
 // WithRecipientChanges returns m with the addresses in removed dropped and the recipients in added appended.
 func (m Message) WithRecipientChanges(removed []mail.Address, added []mail.Recipient) Message {
-	places := make([][]uint32, len(m.Recipients))
+	newIndexes := make([][]uint32, len(m.Recipients))
 	var to Message
 	isRemoved := map[mail.Address]bool{}
 	present := map[mail.Address]bool{}
@@ -175,11 +175,11 @@ func (m Message) WithRecipientChanges(removed []mail.Address, added []mail.Recip
 	for i, r := range m.Recipients {
 		if !isRemoved[r.Address] {
 			present[r.Address] = true
-			places[i] = []uint32{uint32(len(to.Recipients))}
+			newIndexes[i] = []uint32{uint32(len(to.Recipients))}
 			to.Recipients = append(to.Recipients, r)
 		}
 	}
-	to.Treatments = reindexPolicyActions(m.Treatments, places)
+	to.PolicyActions = reindexPolicyActions(m.PolicyActions, newIndexes)
 	for _, r := range added {
 		if !present[r.Address] {
 			present[r.Address] = true
@@ -198,27 +198,27 @@ func (m *Message) addRecipient(to mail.Recipient) {
 
 // addRule adds a rule name to result.By unless it is empty or already there.
 func (result *ContentResult) addRule(rule string) {
-	if rule != "" && !slices.Contains(result.By, rule) {
-		result.By = append(result.By, rule)
+	if rule != "" && !slices.Contains(result.Rules, rule) {
+		result.Rules = append(result.Rules, rule)
 	}
 }
 
 // reindexPolicyActions maps the recipient indexes in list through places, and drops policy actions whose recipients
 // are all gone.
-func reindexPolicyActions(list []event.PolicyAction, places [][]uint32) []event.PolicyAction {
-	var left []event.PolicyAction
+func reindexPolicyActions(list []event.PolicyAction, newIndexes [][]uint32) []event.PolicyAction {
+	var kept []event.PolicyAction
 	for _, t := range list {
 		if len(t.Recipients) > 0 {
 			var to []uint32
 			for _, n := range t.Recipients {
-				to = append(to, places[n]...)
+				to = append(to, newIndexes[n]...)
 			}
 			t.Recipients = to
 			if len(to) == 0 {
 				continue
 			}
 		}
-		left = append(left, t)
+		kept = append(kept, t)
 	}
-	return left
+	return kept
 }

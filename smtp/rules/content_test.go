@@ -27,7 +27,7 @@ func formatRecipients(l Message) string {
 	var list []string
 	for i, r := range l.Recipients {
 		text := r.Address.Local
-		for _, t := range l.Treatments {
+		for _, t := range l.PolicyActions {
 			if !t.AppliesTo(uint32(i)) {
 				continue
 			}
@@ -46,13 +46,13 @@ func formatRecipients(l Message) string {
 func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{
-		{Name: "no spam", If: b.condition(`rcpt.local == "strict" && client.helo == "spam"`), Own: true, Do: policy.Reject},
-		{Name: "later", If: b.condition(`rcpt.local == "later"`), Own: true, Do: policy.Defer},
-		{Name: "ill", If: b.condition(`rcpt.local == "ill" && {"a": 1}[client.helo] == 1`), Own: true, Do: policy.Accept},
-		{Name: "drop", If: b.condition(`vars.want == "nothing"`), Do: policy.Discard},
+		{Name: "no spam", If: b.condition(`rcpt.local == "strict" && client.helo == "spam"`), PerRecipient: true, Verdict: policy.Reject},
+		{Name: "later", If: b.condition(`rcpt.local == "later"`), PerRecipient: true, Verdict: policy.Defer},
+		{Name: "ill", If: b.condition(`rcpt.local == "ill" && {"a": 1}[client.helo] == 1`), PerRecipient: true, Verdict: policy.Accept},
+		{Name: "drop", If: b.condition(`vars.want == "nothing"`), Verdict: policy.Discard},
 		{Name: "junk", If: b.condition(`client.helo == "spam"`), Effects: Effects{Set: []Assignment{{"folder", b.template("junk")}}}},
-		{Name: "look", If: b.condition(`rcpt.local == "careful"`), Own: true, Do: policy.Hold},
-		{Name: "move", If: b.condition(`rcpt.local == "old"`), Own: true, Effects: Effects{To: b.template("new@example.org, ${rcpt.local}er@example.org"), Copy: b.template("archive@example.org")}},
+		{Name: "look", If: b.condition(`rcpt.local == "careful"`), PerRecipient: true, Verdict: policy.Hold},
+		{Name: "move", If: b.condition(`rcpt.local == "old"`), PerRecipient: true, Effects: Effects{To: b.template("new@example.org, ${rcpt.local}er@example.org"), Copy: b.template("archive@example.org")}},
 	}
 	for _, test := range []struct {
 		helo, to string
@@ -74,18 +74,18 @@ func TestPerRecipientVerdictsShareOneReply(t *testing.T) {
 		l := Message{Recipients: to(strings.Fields(test.to)...)}
 		for i, r := range l.Recipients {
 			if r.Address.Local == "nobody" {
-				l.Treatments = []event.PolicyAction{{Rule: "rcpt", Recipients: []uint32{uint32(i)}, Handling: mail.Handling{Vars: mail.Vars{{Name: "want", Text: "nothing"}}}}}
+				l.PolicyActions = []event.PolicyAction{{Rule: "rcpt", Recipients: []uint32{uint32(i)}, Handling: mail.Handling{Vars: mail.Vars{{Name: "want", Text: "nothing"}}}}}
 			}
 		}
-		before := slices.Clone(l.Treatments)
+		before := slices.Clone(l.PolicyActions)
 		j, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: test.helo}, l, nil)
 		if err != nil {
-			j.Do = "fails"
+			j.Verdict = "fails"
 		}
-		if got := formatRecipients(j.Letter); j.Do != test.do || got != test.want || j.Do != policy.Reject && strings.Join(j.By, " ") != test.by && test.by != "" {
-			t.Errorf("%s to %s: got %s %q by %q, %v; want %s %q by %q", test.helo, test.to, j.Do, got, j.By, err, test.do, test.want, test.by)
+		if got := formatRecipients(j.Message); j.Verdict != test.do || got != test.want || j.Verdict != policy.Reject && strings.Join(j.Rules, " ") != test.by && test.by != "" {
+			t.Errorf("%s to %s: got %s %q by %q, %v; want %s %q by %q", test.helo, test.to, j.Verdict, got, j.Rules, err, test.do, test.want, test.by)
 		}
-		if !reflect.DeepEqual(l.Treatments, before) {
+		if !reflect.DeepEqual(l.PolicyActions, before) {
 			t.Errorf("%s to %s: the original message's treatments were modified", test.helo, test.to)
 		}
 	}
@@ -102,8 +102,8 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 		{Address: mail.Address{Local: "new", Domain: "example.org"}, Notify: mail.NotifySuccess, Original: `rfc822;"a@b,c"@example.org`},
 		{Address: mail.Address{Local: "a@b,c", Domain: "archive.example"}, Notify: mail.NotifyNever, Copy: true},
 	}
-	if err != nil || !reflect.DeepEqual(j.Letter.Recipients, want) {
-		t.Errorf("recipients = %+v, %v; want %+v", j.Letter.Recipients, err, want)
+	if err != nil || !reflect.DeepEqual(j.Message.Recipients, want) {
+		t.Errorf("recipients = %+v, %v; want %+v", j.Message.Recipients, err, want)
 	}
 	rules[0].Effects.To = b.template("${client.helo}")
 	if _, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "nowhere"}, l, nil); err == nil || !strings.Contains(err.Error(), `rule move: redirect: "nowhere" is not a valid address`) {
@@ -115,14 +115,14 @@ func TestContentRulesRedirectAndCopy(t *testing.T) {
 func TestRecipientIndependentRulesRunOnce(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{
-		{Name: "all", If: b.condition(`client.helo == "x"`), Do: policy.Reject, Try: true},
-		{Name: "each", If: b.condition(`rcpt.local != "b"`), Own: true, Effects: Effects{Set: []Assignment{{"x", b.template("1")}}}},
-		{Name: "vars", If: b.condition(`vars.x == "1"`), Do: policy.Accept},
+		{Name: "all", If: b.condition(`client.helo == "x"`), Verdict: policy.Reject, DryRun: true},
+		{Name: "each", If: b.condition(`rcpt.local != "b"`), PerRecipient: true, Effects: Effects{Set: []Assignment{{"x", b.template("1")}}}},
+		{Name: "vars", If: b.condition(`vars.x == "1"`), Verdict: policy.Accept},
 	}
 	queried := map[string]int{}
 	j, err := EvaluateContent(t.Context(), rules, &policy.Input{Helo: "x"}, Message{Recipients: to("a", "b", "c", "d")}, func(s Step) { queried[fmt.Sprint(s.Rule, s.Rcpt.Local)]++ })
 	want := map[string]int{"all": 1, "eacha": 1, "eachb": 1, "eachc": 1, "eachd": 1, "vars": 2}
-	if err != nil || !reflect.DeepEqual(queried, want) || len(j.Notes) != 1 {
-		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.Notes, errors.Unwrap(err), want)
+	if err != nil || !reflect.DeepEqual(queried, want) || len(j.LogEntries) != 1 {
+		t.Errorf("evaluations = %v with notes %v, %v; want %v with one note", queried, j.LogEntries, errors.Unwrap(err), want)
 	}
 }

@@ -36,28 +36,28 @@ type Effects struct {
 
 // Assignment is a variable assignment.
 type Assignment struct {
-	Name string
-	To   *policy.Template
+	Name  string
+	Value *policy.Template
 }
 
 // HeaderField is a header field given as a template or as an expression. Exactly one is set.
 type HeaderField struct {
-	Written *policy.Template
-	Made    *policy.Text
+	Template   *policy.Template
+	Expression *policy.Text
 }
 
 // eval evaluates the effects for the mail in f.
-func (e *Effects) eval(f *policy.Input) (effects EvaluatedEffects, delay time.Duration, err error) {
+func (e *Effects) eval(input *policy.Input) (effects EvaluatedEffects, delay time.Duration, err error) {
 	h := &effects.Handling
 	for _, s := range e.Set {
-		text, err := s.To.Marked(f)
+		text, err := s.Value.EvalMarked(input)
 		if err != nil {
 			return effects, 0, fmt.Errorf("cannot set the variable %s: %w", s.Name, err)
 		}
 		h.Vars = h.Vars.With(s.Name, text)
 	}
 	for _, field := range e.Add {
-		text, err := field.eval(f)
+		text, err := field.eval(input)
 		if err != nil {
 			return effects, 0, fmt.Errorf("headers_add: %w", err)
 		}
@@ -66,32 +66,32 @@ func (e *Effects) eval(f *policy.Input) (effects EvaluatedEffects, delay time.Du
 		}
 	}
 	h.Remove = e.Remove
-	effects.To, err = e.To.Addresses(f)
+	effects.To, err = e.To.EvalAddresses(input)
 	if err != nil {
 		return effects, 0, fmt.Errorf("redirect: %w", err)
 	}
-	effects.Copies, err = e.Copy.Addresses(f)
+	effects.Copies, err = e.Copy.EvalAddresses(input)
 	if err != nil {
 		return effects, 0, fmt.Errorf("copy: %w", err)
 	}
-	effects.Archives, err = e.Journal.Addresses(f)
+	effects.Archives, err = e.Journal.EvalAddresses(input)
 	if err != nil {
 		return effects, 0, fmt.Errorf("journal: %w", err)
 	}
-	effects.Application, err = e.evalApplication(f)
+	effects.Application, err = e.evalApplication(input)
 	if err != nil {
 		return effects, 0, fmt.Errorf("application: %w", err)
 	}
-	delay, err = e.evalDelay(f)
+	delay, err = e.evalDelay(input)
 	return effects, delay, err
 }
 
 // evalApplication evaluates Application, in lowercase.
-func (e *Effects) evalApplication(f *policy.Input) (string, error) {
+func (e *Effects) evalApplication(input *policy.Input) (string, error) {
 	if e.Application == nil {
 		return "", nil
 	}
-	text, err := e.Application.Eval(f)
+	text, err := e.Application.Eval(input)
 	if err != nil {
 		return "", err
 	}
@@ -103,11 +103,11 @@ func (e *Effects) evalApplication(f *policy.Input) (string, error) {
 }
 
 // evalDelay evaluates Delay and caps it at MaxDelay.
-func (e *Effects) evalDelay(f *policy.Input) (delay time.Duration, err error) {
+func (e *Effects) evalDelay(input *policy.Input) (delay time.Duration, err error) {
 	if e.Delay == nil {
 		return 0, nil
 	}
-	text, err := e.Delay.Eval(f)
+	text, err := e.Delay.Eval(input)
 	if err == nil && text != "" {
 		delay, err = time.ParseDuration(text)
 	}
@@ -119,13 +119,13 @@ func (e *Effects) evalDelay(f *policy.Input) (delay time.Duration, err error) {
 
 // eval returns the header field, or "" for none. Untrusted input can only be part of the value, never the name
 // or a second field.
-func (fd *HeaderField) eval(f *policy.Input) (string, error) {
+func (fd *HeaderField) eval(input *policy.Input) (string, error) {
 	text := ""
 	err := error(nil)
-	if fd.Made != nil {
-		text, err = fd.Made.Marked(f)
+	if fd.Expression != nil {
+		text, err = fd.Expression.EvalMarked(input)
 	} else {
-		text, err = fd.Written.Marked(f)
+		text, err = fd.Template.EvalMarked(input)
 	}
 	if err != nil || text == "" {
 		return "", err

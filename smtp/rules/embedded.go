@@ -24,50 +24,50 @@ func HasEmbeddedDestination(a mail.Address) bool {
 
 // decideEmbedded is Decide for a recipient with an embedded destination. A next hop that trusts us would forward such
 // mail, so the rules must accept that destination too.
-func decideEmbedded(rules []Rule, f *policy.Input, explain func(Step)) (Outcome, error) {
-	before := *f
-	o, err := (&evaluator{rules: rules, explain: explain}).decideRecipient(f)
+func decideEmbedded(rules []Rule, input *policy.Input, explain func(Step)) (Outcome, error) {
+	before := *input
+	o, err := (&evaluator{rules: rules, explain: explain}).decideRecipient(input)
 	if err != nil || !o.accepts() {
 		return o, err
 	}
-	refusal, err := checkEmbedded(rules, before)
+	rejection, err := checkEmbedded(rules, before)
 	if err != nil {
 		return Outcome{}, err
 	}
-	if refusal.Do == "" {
+	if rejection.Verdict == "" {
 		return o, nil
 	}
 	if explain != nil {
-		explain(Step{Rule: embeddedRule, Holds: true, Decision: refusal})
+		explain(Step{Rule: embeddedRule, Matched: true, Decision: rejection})
 	}
-	o.Decision = refusal
+	o.Decision = rejection
 	return o, nil
 }
 
 // checkEmbedded returns the refusal of a destination in the local part of f.Rcpt, or the zero Decision if the client
 // may send to all of them.
-func checkEmbedded(rules []Rule, f policy.Input) (policy.Decision, error) {
-	denied := policy.Decision{Rule: embeddedRule, Do: policy.Reject, Reply: mail.Reply{
+func checkEmbedded(rules []Rule, input policy.Input) (policy.Decision, error) {
+	denied := policy.Decision{Rule: embeddedRule, Verdict: policy.Reject, Reply: mail.Reply{
 		Code: 550, Enhanced: "5.7.1", Text: "Relaying denied: the local part names another destination with %, ! or @",
 	}}
-	destinations := embeddedDestinations(f.Rcpt.Local)
-	trusted := (&Clients{Rcpt: rules}).mayRelayAnywhere(f)
+	destinations := embeddedDestinations(input.Rcpt.Local)
+	trusted := (&Clients{Rcpt: rules}).mayRelayAnywhere(input)
 	if !trusted && len(destinations) == 0 {
 		return denied, nil
 	}
 	if trusted {
 		// The text may not be meant as an address, as in list-ann%40example.com, so it need not exist.
-		f.Queries = policy.NewOfflineCache(f.Queries)
+		input.Queries = policy.NewOfflineCache(input.Queries)
 		destinations = slices.DeleteFunc(destinations, func(a mail.Address) bool { return !strings.Contains(a.Domain, ".") })
 	}
 	for _, to := range destinations {
-		x := f
+		x := input
 		x.Rcpt = to
 		o, err := (&evaluator{rules: rules, hypothetical: true}).decideRecipient(&x)
 		switch {
 		case err != nil:
 			return policy.Decision{}, err
-		case o.Do == policy.Defer:
+		case o.Verdict == policy.Defer:
 			return o.Decision, nil
 		case !o.accepts():
 			return denied, nil

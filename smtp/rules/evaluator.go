@@ -35,16 +35,16 @@ type ruleResult struct {
 	decision policy.Decision
 	// ifAccepted and ifRejected are as in Outcome.
 	ifAccepted, ifRejected policy.Decision
-	// note is logged.
-	note string
-	warn bool
-	err  error
+	// logText is logged.
+	logText string
+	warn    bool
+	err     error
 }
 
 // displayDecision returns the rule's verdict, or else its conditional verdict, for logs and explanations.
 func (r *ruleResult) displayDecision() policy.Decision {
 	for _, d := range []policy.Decision{r.decision, r.ifAccepted, r.ifRejected} {
-		if d.Do != "" {
+		if d.Verdict != "" {
 			return d
 		}
 	}
@@ -52,133 +52,133 @@ func (r *ruleResult) displayDecision() policy.Decision {
 }
 
 // decide implements Decide for the recipient in f.
-func (e *evaluator) decide(f *policy.Input) (Outcome, error) {
-	o := Outcome{Vars: f.Vars}
-	seen := e.cacheKey(f)
+func (e *evaluator) decide(input *policy.Input) (Outcome, error) {
+	o := Outcome{Vars: input.Vars}
+	cacheKey := e.cacheKey(input)
 	for i := range e.rules {
 		r := &e.rules[i]
-		a, again := e.evaluate(i, f, seen)
+		a, cached := e.evaluate(i, input, cacheKey)
 		switch {
 		case a == nil:
 			continue
 		case a.err != nil && !r.skipsOnError(a.err):
 			return Outcome{}, fmt.Errorf("rule %s: %w", r.Name, a.err)
-		case !again && a.err != nil:
-			o.Notes = append(o.Notes, LogEntry{Rule: r.Name, Err: a.err})
-		case !again && a.matched && r.Try:
-			o.Notes = append(o.Notes, LogEntry{Rule: r.Name, Would: a.displayDecision()})
-		case !again && a.note != "":
-			o.Notes = append(o.Notes, LogEntry{Rule: r.Name, Text: a.note, Warn: a.warn})
+		case !cached && a.err != nil:
+			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, Err: a.err})
+		case !cached && a.matched && r.DryRun:
+			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, DryRunDecision: a.displayDecision()})
+		case !cached && a.logText != "":
+			o.LogEntries = append(o.LogEntries, LogEntry{Rule: r.Name, Text: a.logText, Warn: a.warn})
 		}
-		if a.err != nil || !a.matched || r.Try {
+		if a.err != nil || !a.matched || r.DryRun {
 			continue // such a rule has no effects
 		}
 		o.merge(a)
-		if f.Assign(a.effects.Application) || len(a.effects.Handling.Vars) > 0 {
-			f.Vars = o.Vars
-			seen = e.cacheKey(f)
+		if input.AssignApplication(a.effects.Application) || len(a.effects.Handling.Vars) > 0 {
+			input.Vars = o.Vars
+			cacheKey = e.cacheKey(input)
 		}
-		if a.decision.Do != "" {
+		if a.decision.Verdict != "" {
 			break
 		}
 	}
-	o.Decision = o.Final(o.Decision)
+	o.Decision = o.FinalDecision(o.Decision)
 	return o, nil
 }
 
 // skipsOnError reports whether the rule is skipped after err. A sender can make a message unparsable on
 // purpose, so that never skips a rule that may reject. A replay never skips for missing inputs.
 func (r *Rule) skipsOnError(err error) bool {
-	admits := r.Do == policy.Accept || (r.Do == "" && r.Verdict == nil && r.Greylist == nil)
-	return r.Skip && !policy.IsNotRecorded(err) && (admits || (!errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong)))
+	admits := r.Verdict == policy.Accept || (r.Verdict == "" && r.VerdictExpr == nil && r.Greylist == nil)
+	return r.SkipOnError && !policy.IsNotRecorded(err) && (admits || (!errors.Is(err, parts.ErrMalformed) && !errors.Is(err, header.ErrTooLong)))
 }
 
-// Final returns d, or the conditional verdict (IfTaken or IfRefused) that replaces it.
-func (o *Outcome) Final(d policy.Decision) policy.Decision {
+// FinalDecision returns d, or the conditional verdict (IfAccepted or IfRejected) that replaces it.
+func (o *Outcome) FinalDecision(d policy.Decision) policy.Decision {
 	switch {
-	case d.Do == policy.Reject && o.IfRefused.Do != "":
-		return o.IfRefused
-	case (d.Do == policy.Accept || d.Do == policy.Hold || d.Do == policy.Discard) && o.IfTaken.Do != "":
-		return o.IfTaken
+	case d.Verdict == policy.Reject && o.IfRejected.Verdict != "":
+		return o.IfRejected
+	case (d.Verdict == policy.Accept || d.Verdict == policy.Hold || d.Verdict == policy.Discard) && o.IfAccepted.Verdict != "":
+		return o.IfAccepted
 	}
 	return d
 }
 
 // accepts reports whether the decision lets mail into the queue.
-func (o *Outcome) accepts() bool { return o.Do == policy.Accept || o.Do == policy.Hold }
+func (o *Outcome) accepts() bool { return o.Verdict == policy.Accept || o.Verdict == policy.Hold }
 
 // merge adds a rule's effects and verdicts to o.
-func (o *Outcome) merge(a *ruleResult) {
-	o.Vars = o.Vars.Merge(a.effects.Handling.Vars)
-	o.Delay += a.delay
-	if !a.effects.isZero() {
-		o.Said = append(o.Said, a.effects)
+func (o *Outcome) merge(result *ruleResult) {
+	o.Vars = o.Vars.Merge(result.effects.Handling.Vars)
+	o.Delay += result.delay
+	if !result.effects.isZero() {
+		o.Effects = append(o.Effects, result.effects)
 	}
-	if a.decision.Do != "" {
-		o.Decision = a.decision
+	if result.decision.Verdict != "" {
+		o.Decision = result.decision
 	}
-	if o.IfTaken.Do == "" {
-		o.IfTaken = a.ifAccepted
+	if o.IfAccepted.Verdict == "" {
+		o.IfAccepted = result.ifAccepted
 	}
-	if o.IfRefused.Do == "" {
-		o.IfRefused = a.ifRejected
+	if o.IfRejected.Verdict == "" {
+		o.IfRejected = result.ifRejected
 	}
 }
 
 // evaluate returns the result of rule i, and whether it came from the cache. The result is nil if the rule
 // does not match, and is valid until the next call.
-func (e *evaluator) evaluate(i int, f *policy.Input, seen string) (a *ruleResult, again bool) {
+func (e *evaluator) evaluate(i int, input *policy.Input, cacheKey string) (result *ruleResult, cached bool) {
 	r := &e.rules[i]
 	if e.hypothetical && r.Greylist != nil {
 		return nil, false
 	}
-	once := e.cache != nil && !r.Own
+	once := e.cache != nil && !r.PerRecipient
 	if once {
-		a, again = e.cache[i][seen]
-		if again {
-			return a, true
+		result, cached = e.cache[i][cacheKey]
+		if cached {
+			return result, true
 		}
 	}
-	a = r.evaluate(f, &e.last)
-	if e.skipsHolds && a != nil && a.displayDecision().Do == policy.Hold {
-		if a.decision.Do == policy.Hold && !r.Try {
+	result = r.evaluate(input, &e.last)
+	if e.skipsHolds && result != nil && result.displayDecision().Verdict == policy.Hold {
+		if result.decision.Verdict == policy.Hold && !r.DryRun {
 			e.skipped = append(e.skipped, i)
 		}
-		a.decision = policy.Decision{}
-		a.ifAccepted = policy.Decision{}
+		result.decision = policy.Decision{}
+		result.ifAccepted = policy.Decision{}
 	}
 	if once {
-		if a != nil {
-			a = new(*a)
+		if result != nil {
+			result = new(*result)
 		}
 		if e.cache[i] == nil {
 			e.cache[i] = map[string]*ruleResult{}
 		}
-		e.cache[i][seen] = a
+		e.cache[i][cacheKey] = result
 	}
 	if e.explain != nil {
 		step := Step{Rule: r.Name}
-		if a != nil {
-			step.Holds = a.matched
-			step.Decision = a.displayDecision()
-			step.Err = a.err
+		if result != nil {
+			step.Matched = result.matched
+			step.Decision = result.displayDecision()
+			step.Err = result.err
 		}
-		if e.cache != nil && r.Own {
-			step.Rcpt = f.Rcpt
+		if e.cache != nil && r.PerRecipient {
+			step.Rcpt = input.Rcpt
 		}
 		e.explain(step)
 	}
-	return a, false
+	return result, false
 }
 
 // cacheKey returns the cache key for the policy variables that rules can change: the application and the variables.
-func (e *evaluator) cacheKey(f *policy.Input) string {
-	if e.cache == nil || (len(f.Vars) == 0 && !f.Assigned) {
+func (e *evaluator) cacheKey(input *policy.Input) string {
+	if e.cache == nil || (len(input.Vars) == 0 && !input.ApplicationAssigned) {
 		return ""
 	}
 	var b strings.Builder
-	b.WriteString(f.Application.Name + "\x00")
-	for _, x := range f.Vars {
+	b.WriteString(input.Application.Name + "\x00")
+	for _, x := range input.Vars {
 		b.WriteString(x.Name + "\x00" + x.Text + "\x00")
 	}
 	return b.String()

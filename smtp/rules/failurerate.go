@@ -15,10 +15,10 @@ func (t *RateTable) CountOutcome(ctx context.Context, failed bool, f *policy.Inp
 		r := &t.Rates[i]
 		x, ok, err := r.limitFor(Failures, f)
 		if err == nil && ok {
-			_, err = t.add(ctx, rateIncrement{counterSetName(r.Name, TriedRecipients), x.key, 1, x.Per}, -1)
+			_, err = t.add(ctx, rateIncrement{counterSetName(r.Name, TriedRecipients), x.key, 1, x.Window}, -1)
 		}
 		if err == nil && ok && failed {
-			_, err = t.add(ctx, rateIncrement{x.set, x.key, 1, x.Per}, -1)
+			_, err = t.add(ctx, rateIncrement{x.set, x.key, 1, x.Window}, -1)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rate limit %s: %w", r.Name, err))
@@ -30,13 +30,13 @@ func (t *RateTable) CountOutcome(ctx context.Context, failed bool, f *policy.Inp
 // failureRateExceeded reports whether the share of failed recipients exceeds the limit. It reads the attempt
 // count only if necessary, since most senders have few failures.
 func (t *RateTable) failureRateExceeded(ctx context.Context, r *Rate, x counterLimit) (bool, error) {
-	if x.Most < 0 {
+	if x.Max < 0 {
 		return false, nil
 	}
-	failed, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Per}, -1)
-	if err != nil || failed.Used == 0 || failed.Used*100 <= x.Most*x.Least {
+	failed, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Window}, -1)
+	if err != nil || failed.Used == 0 || failed.Used*100 <= x.Max*x.MinCount {
 		return false, err
 	}
-	tried, err := t.add(ctx, rateIncrement{counterSetName(r.Name, TriedRecipients), x.key, 0, x.Per}, -1)
-	return err == nil && tried.Used >= x.Least && failed.Used*100 > x.Most*tried.Used, err
+	tried, err := t.add(ctx, rateIncrement{counterSetName(r.Name, TriedRecipients), x.key, 0, x.Window}, -1)
+	return err == nil && tried.Used >= x.MinCount && failed.Used*100 > x.Max*tried.Used, err
 }

@@ -15,9 +15,9 @@ import (
 // Greylist defers mail with a new combination of client network, sender and recipient. Spam software often
 // does not retry.
 type Greylist struct {
-	// For is how long a new combination is deferred.
-	For    time.Duration
-	Memory GreylistStore
+	// Delay is how long a new combination is deferred.
+	Delay time.Duration
+	Store GreylistStore
 }
 
 // GreylistStore is the cluster-wide greylist store. Calls return promptly even if a node is unresponsive.
@@ -38,21 +38,21 @@ const (
 )
 
 // decide defers mail that was first seen less than g.For ago.
-func (g *Greylist) decide(f *policy.Input) (policy.Decision, error) {
+func (g *Greylist) decide(input *policy.Input) (policy.Decision, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), greylistTimeout)
 	defer cancel()
-	key := greylistKey(f)
-	age, known, err := g.Memory.Seen(ctx, greylistSet, key, pendingTTL)
+	key := greylistKey(input)
+	age, known, err := g.Store.Seen(ctx, greylistSet, key, pendingTTL)
 	if err != nil {
 		return policy.Decision{}, fmt.Errorf("cannot look up the greylisting record: %w", err)
 	}
-	if !known || age < g.For {
-		left := max(g.For-max(age, 0), time.Second).Round(time.Second)
-		return policy.Decision{Do: policy.Defer, Reply: mail.Reply{
-			Code: 450, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, try again in %v", left),
+	if !known || age < g.Delay {
+		remaining := max(g.Delay-max(age, 0), time.Second).Round(time.Second)
+		return policy.Decision{Verdict: policy.Defer, Reply: mail.Reply{
+			Code: 450, Enhanced: "4.7.1", Text: fmt.Sprintf("Greylisted, try again in %v", remaining),
 		}}, nil
 	}
-	_, _, err = g.Memory.Seen(ctx, greylistSet, key, passedTTL)
+	_, _, err = g.Store.Seen(ctx, greylistSet, key, passedTTL)
 	return policy.Decision{}, err
 }
 
@@ -61,8 +61,8 @@ var digitsPattern = regexp.MustCompile(`[0-9]+`)
 
 // greylistKey returns the key for the mail in f: the client's network (large senders retry from other hosts),
 // the sender without its varying parts, and the recipient.
-func greylistKey(f *policy.Input) string {
-	x := normalizeForCounting(f)
+func greylistKey(input *policy.Input) string {
+	x := normalizeForCounting(input)
 	client := x.ClientIP.String()
 	if ip := x.ClientIP.Unmap(); ip.Is4() {
 		if net, err := ip.Prefix(24); err == nil {

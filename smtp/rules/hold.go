@@ -10,22 +10,22 @@ import (
 
 // decideRecipient evaluates the rules for f.Rcpt. A hold is final, but releasing the mail would relay it. It therefore
 // applies only if the other rules permit that; otherwise their decision stands.
-func (e *evaluator) decideRecipient(f *policy.Input) (Outcome, error) {
-	before := *f
-	o, err := e.decide(f)
-	if err != nil || o.Do != policy.Hold {
+func (e *evaluator) decideRecipient(input *policy.Input) (Outcome, error) {
+	before := *input
+	o, err := e.decide(input)
+	if err != nil || o.Verdict != policy.Hold {
 		return o, err
 	}
 	return checkHold(e.rules, before, o, e.explain)
 }
 
 // checkHold returns held if the client may send the mail in f, and otherwise the outcome without any holds.
-func checkHold(rules []Rule, f policy.Input, held Outcome, explain func(Step)) (Outcome, error) {
+func checkHold(rules []Rule, input policy.Input, held Outcome, explain func(Step)) (Outcome, error) {
 	// mayReach tries other addresses, but a broader entry counts only for this very mail.
-	if (&Clients{Rcpt: rules, keepsHeldEntries: true}).mayReach(f) {
+	if (&Clients{Rcpt: rules, keepsHeldEntries: true}).mayReach(input) {
 		return held, nil
 	}
-	o, err := (&Clients{Rcpt: rules}).decidePermission(&f)
+	o, err := (&Clients{Rcpt: rules}).decidePermission(&input)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -34,7 +34,7 @@ func checkHold(rules []Rule, f policy.Input, held Outcome, explain func(Step)) (
 	}
 	o.Decision = nameHold(o, held.Rule)
 	if explain != nil {
-		explain(Step{Rule: policy.HoldDeniesRelayNote, Holds: true, Decision: o.Decision})
+		explain(Step{Rule: policy.HoldDeniesRelayNote, Matched: true, Decision: o.Decision})
 	}
 	return o, nil
 }
@@ -42,12 +42,12 @@ func checkHold(rules []Rule, f policy.Input, held Outcome, explain func(Step)) (
 // nameHold returns the decision of o, which replaces the hold of a rule. A refusal names that rule.
 func nameHold(o Outcome, rule string) policy.Decision {
 	d := o.Decision
-	if d.Do == "" {
-		d = o.IfRefused
+	if d.Verdict == "" {
+		d = o.IfRejected
 	}
-	switch d.Do {
+	switch d.Verdict {
 	case "":
-		return policy.Decision{Rule: rule + " " + policy.HoldDeniesRelayNote, Do: policy.Reject, Reply: mail.RelayingDenied()}
+		return policy.Decision{Rule: rule + " " + policy.HoldDeniesRelayNote, Verdict: policy.Reject, Reply: mail.RelayingDenied()}
 	case policy.Reject, policy.Defer:
 		d.Rule += " (instead of the hold of rule " + rule + ")"
 	}
@@ -56,22 +56,22 @@ func nameHold(o Outcome, rule string) policy.Decision {
 
 // decidePermission is like decideHypothetically for the recipient rules, but skips holds, which permit nothing. Mail is
 // accepted if a later rule accepts it, or if it would be accepted without the entries of tables that hold it.
-func (c *Clients) decidePermission(f *policy.Input) (Outcome, error) {
-	before := *f
+func (c *Clients) decidePermission(input *policy.Input) (Outcome, error) {
+	before := *input
 	first := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
-	o, err := first.decide(f)
+	o, err := first.decide(input)
 	if o.accepts() || len(first.skipped) == 0 || c.keepsHeldEntries {
 		return o, err
 	}
 	unheld := before
-	unheld.WithoutHolds = true
+	unheld.SkipHoldEntries = true
 	second := evaluator{rules: c.Rcpt, hypothetical: true, skipsHolds: true}
 	broader, broaderErr := second.decide(&unheld)
 	heldByEntry := slices.ContainsFunc(first.skipped, func(rule int) bool { return !slices.Contains(second.skipped, rule) })
 	switch {
 	case !heldByEntry: // the word HOLD means something else in these tables
 		return o, err
-	case broader.accepts(), broader.Do == policy.Defer:
+	case broader.accepts(), broader.Verdict == policy.Defer:
 		return broader, nil
 	}
 	return o, cmp.Or(err, broaderErr)
@@ -79,22 +79,22 @@ func (c *Clients) decidePermission(f *policy.Input) (Outcome, error) {
 
 // mayReach reports whether it is certain, without I/O, that the client in f may relay or that anyone may write to the
 // recipient. A rule that refuses such mail has another reason than relaying.
-func (c *Clients) mayReach(f policy.Input) bool {
-	inbound := hypotheticalMail(unknownClients[0][0], f.Listener, nil)
-	inbound.Rcpt = f.Rcpt
+func (c *Clients) mayReach(input policy.Input) bool {
+	inbound := hypotheticalMail(unknownClients[0][0], input.Listener, nil)
+	inbound.Rcpt = input.Rcpt
 	if s := c.simulate(inbound); s.accepted && !s.guessed {
 		return true
 	}
-	f.Rcpt = unknownRecipient()
-	if c.hasOwnPermission(f) {
+	input.Rcpt = unknownRecipient()
+	if c.hasOwnPermission(input) {
 		return true
 	}
-	f.Sender = inbound.Sender
-	f.Helo = inbound.Helo
-	return c.hasOwnPermission(f)
+	input.Sender = inbound.Sender
+	input.Helo = inbound.Helo
+	return c.hasOwnPermission(input)
 }
 
 // hasOwnPermission reports whether the rules accept the mail in f, and would not accept it from an unknown client.
-func (c *Clients) hasOwnPermission(f policy.Input) bool {
-	return c.simulate(f).accepted && !c.simulate(fromUnknownClient(f, unknownClients[0][0])).accepted
+func (c *Clients) hasOwnPermission(input policy.Input) bool {
+	return c.simulate(input).accepted && !c.simulate(fromUnknownClient(input, unknownClients[0][0])).accepted
 }

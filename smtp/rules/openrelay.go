@@ -32,7 +32,7 @@ type RelayProbe struct {
 
 // TrustsAnyBalancer reports whether unknown clients may state their address, so that Forged matters.
 func (p RelayProbe) TrustsAnyBalancer() bool {
-	return p.IsBalancer != nil && p.holdsForUnknownClients(p.IsBalancer)
+	return p.IsBalancer != nil && p.passesForUnknownClients(p.IsBalancer)
 }
 
 // FindOpening reports whether unknown clients can send mail to a domain. They choose their sender, their HELO name and
@@ -43,14 +43,14 @@ func (c *Clients) FindOpening(p RelayProbe) (RelayOpening, bool) {
 	if p.Unroutable {
 		plain.Queries.AssumeUnroutable()
 	}
-	for _, a := range c.attempts(plain, p) {
+	for _, a := range c.relayAttempts(plain, p) {
 		found := RelayOpening{Claim: a.claim}
-		open := p.holdsForUnknownClients(func(addr netip.Addr) bool {
-			f := a.facts
-			if !f.ClientIP.IsValid() {
-				f.ClientIP = addr
+		open := p.passesForUnknownClients(func(addr netip.Addr) bool {
+			input := a.input
+			if !input.ClientIP.IsValid() {
+				input.ClientIP = addr
 			}
-			s := c.simulate(f)
+			s := c.simulate(input)
 			found.Rule = s.rule
 			return s.accepted
 		})
@@ -63,12 +63,12 @@ func (c *Clients) FindOpening(p RelayProbe) (RelayOpening, bool) {
 
 // relayAttempt is mail that an unknown client can send, and its RelayOpening.Claim.
 type relayAttempt struct {
-	facts policy.Input
+	input policy.Input
 	claim string
 }
 
-// attempts returns plain and its variations. They have a client address only if it is forged.
-func (c *Clients) attempts(plain policy.Input, p RelayProbe) []relayAttempt {
+// relayAttempts returns plain and its variations. They have a client address only if it is forged.
+func (c *Clients) relayAttempts(plain policy.Input, p RelayProbe) []relayAttempt {
 	cleartext := plain
 	cleartext.TLS = false
 	bounce := plain
@@ -77,28 +77,28 @@ func (c *Clients) attempts(plain policy.Input, p RelayProbe) []relayAttempt {
 	forged := policy.NewOfflineCache(plain.Queries)
 	forged.AssumeForgedSender()
 	for _, sample := range c.Samples {
-		f := plain
-		f.Sender = sample
+		input := plain
+		input.Sender = sample
 		if strings.Contains(sample.Domain, ".") && sample.Domain != plain.Sender.Domain {
-			f.Queries = forged
+			input.Queries = forged
 		}
-		list = append(list, relayAttempt{f, "the sender <" + sample.String() + ">"})
-		f.Helo = sample.Domain
-		list = append(list, relayAttempt{f, "the HELO name " + sample.Domain})
+		list = append(list, relayAttempt{input, "the sender <" + sample.String() + ">"})
+		input.Helo = sample.Domain
+		list = append(list, relayAttempt{input, "the HELO name " + sample.Domain})
 	}
 	if p.TrustsAnyBalancer() {
 		for _, addr := range p.Forged {
-			f := plain
-			f.ClientIP = addr
-			list = append(list, relayAttempt{f, "the address " + addr.String() + " in a PROXY header"})
+			input := plain
+			input.ClientIP = addr
+			list = append(list, relayAttempt{input, "the address " + addr.String() + " in a PROXY header"})
 		}
 	}
 	return list
 }
 
-// holdsForUnknownClients reports whether two of the unknown clients of one address family pass a test, and stops at the
+// passesForUnknownClients reports whether two of the unknown clients of one address family pass a test, and stops at the
 // second. A single one might be in a trusted network by chance.
-func (p RelayProbe) holdsForUnknownClients(test func(netip.Addr) bool) bool {
+func (p RelayProbe) passesForUnknownClients(test func(netip.Addr) bool) bool {
 	families := unknownClients
 	if len(p.From) > 0 {
 		families = [][]netip.Addr{p.From}

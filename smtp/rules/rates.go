@@ -36,37 +36,37 @@ type Rate struct {
 	Name string
 	// If selects the mail to count; nil means all.
 	If *policy.Condition
-	// Per computes the key. Each key has its own count, and the empty key is unlimited.
-	Per    *policy.Template
+	// Key computes the key. Each key has its own count, and the empty key is unlimited.
+	Key    *policy.Template
 	Limits []RateLimit
-	// Do is the verdict above a limit (default defer). Reply overrides the default reply, and Words computes
+	// Verdict is the verdict above a limit (default defer). Reply overrides the default reply, and ReplyText computes
 	// its text.
-	Do    policy.Verdict
-	Reply mail.Reply
-	Words *policy.Template
-	// Try only logs the verdict. Skip ignores the rate if it fails.
-	Try, Skip bool
+	Verdict   policy.Verdict
+	Reply     mail.Reply
+	ReplyText *policy.Template
+	// DryRun only logs the verdict. SkipOnError ignores the rate if it fails.
+	DryRun, SkipOnError bool
 }
 
 // RateLimit limits one quantity. The bound may depend on the mail.
 type RateLimit struct {
-	What Quantity
-	Of   func(*policy.Input) (RateBound, error)
+	Quantity Quantity
+	BoundFor func(*policy.Input) (RateBound, error)
 }
 
-// RateBound allows Most per time window Per, or concurrently if Per is 0. A negative Most is unlimited. For
-// Failures, Most is a percentage that applies after Least attempts.
+// RateBound allows Max per time window Per, or concurrently if Per is 0. A negative Max is unlimited. For
+// Failures, Max is a percentage that applies after MinCount attempts.
 type RateBound struct {
-	Most  int64
-	Per   time.Duration
-	Least int64
+	Max      int64
+	Window   time.Duration
+	MinCount int64
 }
 
 // RateCount is the state of a counter after an update.
 type RateCount struct {
-	Used int64
-	Over bool
-	Fits time.Time
+	Used     int64
+	Exceeded bool
+	RetryAt  time.Time
 }
 
 // RateCounters provides cluster-wide counters. Calls return promptly even if a node is unresponsive.
@@ -80,12 +80,12 @@ type RateCounters interface {
 type RateTable struct {
 	Rates    []Rate
 	Counters RateCounters
-	// Open is shared across reloads, since connections outlive the table.
-	Open *ConnectionCounter
+	// OpenConnections is shared across reloads, since connections outlive the table.
+	OpenConnections *ConnectionCounter
 }
 
 // counterSetName returns the name of the counter set for a rate and a quantity.
-func counterSetName(rate string, unit Quantity) string { return rate + "." + string(unit) }
+func counterSetName(rate string, quantity Quantity) string { return rate + "." + string(quantity) }
 
 // RateReceipt lists the increments made, so that Correct can correct them.
 type RateReceipt []rateIncrement
@@ -93,50 +93,50 @@ type RateReceipt []rateIncrement
 type rateIncrement struct {
 	set, key string
 	n        int64
-	per      time.Duration
+	window   time.Duration
 }
 
 // Count adds n of what to every matching rate. If a limit is exceeded, it rolls back and returns that rate's
 // decision. An error is a temporary failure.
-func (t *RateTable) Count(ctx context.Context, unit Quantity, n int64, f *policy.Input) (policy.Decision, RateReceipt, []LogEntry, error) {
+func (t *RateTable) Count(ctx context.Context, quantity Quantity, n int64, f *policy.Input) (policy.Decision, RateReceipt, []LogEntry, error) {
 	var done RateReceipt
-	var notes []LogEntry
+	var logEntries []LogEntry
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		d, x, err := t.countRate(ctx, r, unit, n, f)
+		d, x, err := t.countRate(ctx, r, quantity, n, f)
 		switch {
-		case err != nil && r.Skip && !policy.IsNotRecorded(err):
-			notes = append(notes, LogEntry{Rule: r.Name, Err: err})
+		case err != nil && r.SkipOnError && !policy.IsNotRecorded(err):
+			logEntries = append(logEntries, LogEntry{Rule: r.Name, Err: err})
 		case err != nil:
 			t.Correct(ctx, done, 0)
-			return d, nil, notes, fmt.Errorf("rate limit %s: %w", r.Name, err)
-		case d.Do == "":
+			return d, nil, logEntries, fmt.Errorf("rate limit %s: %w", r.Name, err)
+		case d.Verdict == "":
 			done = append(done, x...)
-		case r.Try:
-			notes = append(notes, LogEntry{Rule: r.Name, Would: d})
+		case r.DryRun:
+			logEntries = append(logEntries, LogEntry{Rule: r.Name, DryRunDecision: d})
 		default:
 			t.Correct(ctx, done, 0)
-			return d, nil, notes, nil
+			return d, nil, logEntries, nil
 		}
 	}
-	return policy.Decision{}, done, notes, nil
+	return policy.Decision{}, done, logEntries, nil
 }
 
 // CountMessage checks the failure limits, then counts one message and its size. The receipt covers the size and is
 // for CorrectSize.
-func (t *RateTable) CountMessage(ctx context.Context, size int64, f *policy.Input) (d policy.Decision, receipt RateReceipt, notes []LogEntry, err error) {
+func (t *RateTable) CountMessage(ctx context.Context, size int64, f *policy.Input) (d policy.Decision, receipt RateReceipt, logEntries []LogEntry, err error) {
 	for _, x := range []struct {
 		Quantity
 		n int64
 	}{{Failures, 0}, {Messages, 1}, {Bytes, size}} {
 		var more []LogEntry
 		d, receipt, more, err = t.Count(ctx, x.Quantity, x.n, f)
-		notes = append(notes, more...)
-		if err != nil || d.Do != "" {
-			return d, nil, notes, err
+		logEntries = append(logEntries, more...)
+		if err != nil || d.Verdict != "" {
+			return d, nil, logEntries, err
 		}
 	}
-	return d, receipt, notes, nil
+	return d, receipt, logEntries, nil
 }
 
 // CorrectSize corrects the counted size of a message to its actual size, or to zero if it was not accepted.
@@ -148,9 +148,9 @@ func (t *RateTable) CorrectSize(ctx context.Context, r RateReceipt, accepted boo
 }
 
 // HasLimit reports whether any rate limits unit.
-func (t *RateTable) HasLimit(unit Quantity) bool {
+func (t *RateTable) HasLimit(quantity Quantity) bool {
 	return slices.ContainsFunc(t.rates(), func(r Rate) bool {
-		return slices.ContainsFunc(r.Limits, func(l RateLimit) bool { return l.What == unit })
+		return slices.ContainsFunc(r.Limits, func(l RateLimit) bool { return l.Quantity == quantity })
 	})
 }
 
@@ -169,23 +169,23 @@ type counterLimit struct {
 }
 
 // limitFor returns the rate's limit on what for the mail in f. ok is false if none applies.
-func (r *Rate) limitFor(unit Quantity, f *policy.Input) (x counterLimit, ok bool, err error) {
+func (r *Rate) limitFor(quantity Quantity, f *policy.Input) (x counterLimit, ok bool, err error) {
 	for _, l := range r.Limits {
-		if l.What != unit || f.Resubmitted {
+		if l.Quantity != quantity || f.Resubmitted {
 			continue
 		}
 		if matches, err := r.If.Eval(f); err != nil || !matches {
 			return x, false, err
 		}
 		f = normalizeForCounting(f)
-		x.set = counterSetName(r.Name, unit)
-		x.key, err = r.Per.Eval(f)
-		if err != nil || (x.key == "" && r.Per != nil) {
+		x.set = counterSetName(r.Name, quantity)
+		x.key, err = r.Key.Eval(f)
+		if err != nil || (x.key == "" && r.Key != nil) {
 			return x, false, err
 		}
-		x.RateBound, err = l.Of(f)
+		x.RateBound, err = l.BoundFor(f)
 		if err != nil {
-			return x, false, fmt.Errorf("%s: %w", unit, err)
+			return x, false, fmt.Errorf("%s: %w", quantity, err)
 		}
 		return x, true, nil
 	}
@@ -193,53 +193,53 @@ func (r *Rate) limitFor(unit Quantity, f *policy.Input) (x counterLimit, ok bool
 }
 
 // countRate counts against a single rate and returns its decision.
-func (t *RateTable) countRate(ctx context.Context, r *Rate, unit Quantity, n int64, f *policy.Input) (policy.Decision, RateReceipt, error) {
-	x, ok, err := r.limitFor(unit, f)
+func (t *RateTable) countRate(ctx context.Context, r *Rate, quantity Quantity, n int64, f *policy.Input) (policy.Decision, RateReceipt, error) {
+	x, ok, err := r.limitFor(quantity, f)
 	if err != nil || !ok {
 		return policy.Decision{}, nil, err
 	}
-	if unit == Failures {
+	if quantity == Failures {
 		if exceeded, err := t.failureRateExceeded(ctx, r, x); err != nil || !exceeded {
 			return policy.Decision{}, nil, err
 		}
-		d, err := r.exceededDecision(unit, f)
+		d, err := r.exceededDecision(quantity, f)
 		return d, nil, err
 	}
-	counts := rateIncrement{x.set, x.key, n, x.Per}
-	count, err := t.add(ctx, counts, x.Most)
-	if err != nil || !count.Over {
-		return policy.Decision{}, RateReceipt{counts}, err
+	increment := rateIncrement{x.set, x.key, n, x.Window}
+	count, err := t.add(ctx, increment, x.Max)
+	if err != nil || !count.Exceeded {
+		return policy.Decision{}, RateReceipt{increment}, err
 	}
-	d, err := r.exceededDecision(unit, f)
+	d, err := r.exceededDecision(quantity, f)
 	return d, nil, err
 }
 
 // exceededDecision returns the decision for mail that exceeds the rate's limit.
-func (r *Rate) exceededDecision(unit Quantity, f *policy.Input) (d policy.Decision, err error) {
-	d = policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply, Limited: true}
-	if d.Do == "" {
-		d.Do = policy.Defer
+func (r *Rate) exceededDecision(quantity Quantity, f *policy.Input) (d policy.Decision, err error) {
+	d = policy.Decision{Rule: r.Name, Verdict: r.Verdict, Reply: r.Reply, RateLimited: true}
+	if d.Verdict == "" {
+		d.Verdict = policy.Defer
 	}
-	if r.Words != nil {
-		d.Reply.Text, err = r.Words.Reply(f)
+	if r.ReplyText != nil {
+		d.Reply.Text, err = r.ReplyText.EvalReply(f)
 		if err != nil {
 			return d, fmt.Errorf("reply: %w", err)
 		}
 	}
 	if d.Reply == (mail.Reply{}) {
-		d.Reply = defaultRateReply(d.Do, unit)
+		d.Reply = defaultRateReply(d.Verdict, quantity)
 	}
 	return d, nil
 }
 
 // defaultRateReply returns the reply for an exceeded limit if the rate configures none.
-func defaultRateReply(do policy.Verdict, unit Quantity) mail.Reply {
+func defaultRateReply(verdict policy.Verdict, quantity Quantity) mail.Reply {
 	text := map[Quantity]string{
 		Messages: "Message rate limit exceeded", Recipients: "Recipient rate limit exceeded", Bytes: "Data rate limit exceeded",
 		Connections: "Connection rate limit exceeded", FailedLogins: "Too many failed login attempts",
 		Failures: "Too many of your recent messages have failed",
-	}[unit]
-	switch do {
+	}[quantity]
+	switch verdict {
 	case policy.Defer:
 		return mail.Reply{Code: 450, Enhanced: "4.7.1", Text: text + ", try again later"}
 	case policy.Reject:
@@ -249,13 +249,13 @@ func defaultRateReply(do policy.Verdict, unit Quantity) mail.Reply {
 }
 
 // Record adds n of what to every matching rate without enforcing limits.
-func (t *RateTable) Record(ctx context.Context, unit Quantity, n int64, f *policy.Input) error {
+func (t *RateTable) Record(ctx context.Context, quantity Quantity, n int64, f *policy.Input) error {
 	var errs []error
 	for i := range t.rates() {
 		r := &t.Rates[i]
-		x, ok, err := r.limitFor(unit, f)
+		x, ok, err := r.limitFor(quantity, f)
 		if err == nil && ok {
-			_, err = t.add(ctx, rateIncrement{x.set, x.key, n, x.Per}, -1)
+			_, err = t.add(ctx, rateIncrement{x.set, x.key, n, x.Window}, -1)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("rate limit %s: %w", r.Name, err))
@@ -268,23 +268,23 @@ func (t *RateTable) Record(ctx context.Context, unit Quantity, n int64, f *polic
 func (t *RateTable) Correct(ctx context.Context, r RateReceipt, n int64) {
 	for _, x := range r {
 		if x.n != n {
-			_, _ = t.add(ctx, rateIncrement{x.set, x.key, n - x.n, x.per}, -1)
+			_, _ = t.add(ctx, rateIncrement{x.set, x.key, n - x.n, x.window}, -1)
 		}
 	}
 }
 
-// Used returns the current count of the named rate's first quantity for the mail in f.
-func (t *RateTable) Used(ctx context.Context, rate string, f *policy.Input) (int64, error) {
+// CurrentCount returns the current count of the named rate's first quantity for the mail in f.
+func (t *RateTable) CurrentCount(ctx context.Context, rate string, f *policy.Input) (int64, error) {
 	for i := range t.rates() {
 		r := &t.Rates[i]
 		if r.Name != rate || len(r.Limits) == 0 {
 			continue
 		}
-		x, ok, err := r.limitFor(r.Limits[0].What, f)
+		x, ok, err := r.limitFor(r.Limits[0].Quantity, f)
 		if err != nil || !ok {
 			return 0, err
 		}
-		count, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Per}, -1)
+		count, err := t.add(ctx, rateIncrement{x.set, x.key, 0, x.Window}, -1)
 		return count.Used, err
 	}
 	return 0, nil

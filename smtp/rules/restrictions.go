@@ -73,8 +73,8 @@ var permitConditions = map[string]string{
 }
 
 // apply evaluates the restrictions in words until one decides, and stores the result in a.
-func (rs *Restrictions) apply(rule string, words []string, f *policy.Input, a *ruleResult) error {
-	try := false
+func (rs *Restrictions) apply(rule string, words []string, input *policy.Input, result *ruleResult) error {
+	dryRun := false
 	for i := 0; i < len(words); i++ {
 		word := strings.ToLower(words[i])
 		argument := ""
@@ -84,41 +84,41 @@ func (rs *Restrictions) apply(rule string, words []string, f *policy.Input, a *r
 			argument = words[i]
 		}
 		if word == "warn_if_reject" {
-			try = true
+			dryRun = true
 			continue
 		}
-		x, ends, err := rs.evalRestriction(word, argument, last, f, a)
+		x, ends, err := rs.evalRestriction(word, argument, last, input, result)
 		switch {
 		case err != nil:
 			return err
 		case ends:
 			return nil
-		case x.Do != "" && try:
-			a.note = "would have rejected: " + x.Reply.String()
-			a.warn = true
-		case x.Do != "":
-			a.setVerdict(rule, &x)
+		case x.Verdict != "" && dryRun:
+			result.logText = "would have rejected: " + x.Reply.String()
+			result.warn = true
+		case x.Verdict != "":
+			result.setVerdict(rule, &x)
 			return nil
 		}
-		try = false
+		dryRun = false
 	}
 	return nil
 }
 
 // evalRestriction evaluates one restriction. It returns an action, or ends if the remaining restrictions are
 // to be skipped.
-func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *policy.Input, a *ruleResult) (x policy.Action, ends bool, err error) {
+func (rs *Restrictions) evalRestriction(word, argument string, last bool, input *policy.Input, result *ruleResult) (x policy.Action, ends bool, err error) {
 	if isAction(word) {
 		x, err = policy.ParseAction(word)
 		return x, false, err
 	}
 	if word == "sleep" {
 		seconds, err := strconv.Atoi(argument)
-		a.delay = min(a.delay+time.Duration(max(0, seconds))*time.Second, MaxDelay)
+		result.delay = min(result.delay+time.Duration(max(0, seconds))*time.Second, MaxDelay)
 		return x, false, err
 	}
 	if expr, ok := permitConditions[word]; ok {
-		ends, err = rs.evalCondition(expr, f)
+		ends, err = rs.evalCondition(expr, input)
 		return x, ends, err
 	}
 	r, ok := restrictions[word]
@@ -130,19 +130,19 @@ func (rs *Restrictions) evalRestriction(word, argument string, last bool, f *pol
 	case r.If == "":
 		return x, false, nil
 	}
-	matches, err := rs.evalCondition(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), f)
+	matches, err := rs.evalCondition(strings.Replace(r.If, "%s", strconv.Quote(argument), 1), input)
 	if matches {
-		x.Do = string(policy.Reject)
+		x.Verdict = string(policy.Reject)
 		x.Reply = r.Reply
 		if r.Reply.Code < 500 {
-			x.Do = string(policy.Defer)
+			x.Verdict = string(policy.Defer)
 		}
 	}
 	return x, false, err
 }
 
 // evalCondition evaluates expr, compiling and caching it on first use.
-func (rs *Restrictions) evalCondition(expr string, f *policy.Input) (bool, error) {
+func (rs *Restrictions) evalCondition(expr string, input *policy.Input) (bool, error) {
 	if rs == nil {
 		return false, fmt.Errorf("the restriction's condition %q cannot be evaluated at this stage of the SMTP session", expr)
 	}
@@ -161,7 +161,7 @@ func (rs *Restrictions) evalCondition(expr string, f *policy.Input) (bool, error
 		}
 		rs.mu.Unlock()
 	}
-	return c.Eval(f)
+	return c.Eval(input)
 }
 
 // checkRestrictions returns an error for the first of the words that apply does not support.

@@ -16,43 +16,43 @@ type Rule struct {
 	If *policy.Condition
 	// Effects are evaluated before the verdict.
 	Effects Effects
-	// Do is the verdict. "" leaves it to Verdict or to later rules.
-	Do policy.Verdict
-	// Verdict yields an access table action for policy.ParseAction. Restrictions evaluates the restrictions
+	// Verdict is the verdict. "" leaves it to VerdictExpr or to later rules.
+	Verdict policy.Verdict
+	// VerdictExpr yields an access table action for policy.ParseAction. Restrictions evaluates the restrictions
 	// that it may name.
-	Verdict      *policy.Text
+	VerdictExpr  *policy.Text
 	Restrictions *Restrictions
 	// Provisional makes an accept or hold depend on a later rule accepting the mail.
 	Provisional bool
 	// Greylist, if not nil, defers new mail.
 	Greylist *Greylist
-	// Reply overrides the default reply of a rejection, and Words computes its text.
-	Reply mail.Reply
-	Words *policy.Template
-	// Try makes this a trial rule, which only logs what it would do.
-	Try bool
-	// Skip treats an evaluation error as a non-match.
-	Skip bool
-	// Own marks a rule that depends on the recipient and is evaluated for each. Other rules are evaluated once
+	// Reply overrides the default reply of a rejection, and ReplyText computes its text.
+	Reply     mail.Reply
+	ReplyText *policy.Template
+	// DryRun makes this a trial rule, which only logs what it would do.
+	DryRun bool
+	// SkipOnError treats an evaluation error as a non-match.
+	SkipOnError bool
+	// PerRecipient marks a rule that depends on the recipient and is evaluated for each. Other rules are evaluated once
 	// per message.
-	Own bool
+	PerRecipient bool
 }
 
 // Outcome is the combined result of a stage's rules.
 type Outcome struct {
 	// Decision comes from the rule that ended the stage, and is zero if none did.
 	policy.Decision
-	// IfTaken and IfRefused replace a decision that accepts or rejects the mail. The caller applies them if it
+	// IfAccepted and IfRejected replace a decision that accepts or rejects the mail. The caller applies them if it
 	// makes that decision itself.
-	IfTaken, IfRefused policy.Decision
-	// Said holds the effects of the matching rules, in order.
-	Said []EvaluatedEffects
+	IfAccepted, IfRejected policy.Decision
+	// Effects holds the effects of the matching rules, in order.
+	Effects []EvaluatedEffects
 	// Vars holds the variables after the last rule.
 	Vars mail.Vars
 	// Delay is the reply delay.
 	Delay time.Duration
-	// Notes holds the entries to log.
-	Notes []LogEntry
+	// LogEntries holds the entries to log.
+	LogEntries []LogEntry
 }
 
 // EvaluatedEffects holds the evaluated effects of one matching rule.
@@ -85,8 +85,8 @@ func (e *EvaluatedEffects) isZero() bool {
 // LogEntry is a log entry about a rule.
 type LogEntry struct {
 	Rule string
-	// Would is the decision that a trial rule would have made.
-	Would policy.Decision
+	// DryRunDecision is the decision that a trial rule would have made.
+	DryRunDecision policy.Decision
 	// Err is why a rule was skipped.
 	Err error
 	// Text is a message logged by the rule, as a warning if Warn is set.
@@ -99,8 +99,8 @@ type Step struct {
 	Rule string
 	// Rcpt is set if the result may differ between the message's recipients.
 	Rcpt mail.Address
-	// Holds reports whether the rule matched.
-	Holds bool
+	// Matched reports whether the rule matched.
+	Matched bool
 	// Decision is its verdict, if it has one.
 	Decision policy.Decision
 	Err      error
@@ -109,51 +109,51 @@ type Step struct {
 // Decide evaluates rules until one ends the stage, updating f.Vars and f.Application as it goes. explain, if not
 // nil, receives the result of each rule. An error names the failing rule. A recipient that embeds another destination
 // is accepted only if the rules accept that destination too. A recipient is held only if the client may send to it.
-func Decide(rules []Rule, f *policy.Input, explain func(Step)) (Outcome, error) {
-	if HasEmbeddedDestination(f.Rcpt) {
-		return decideEmbedded(rules, f, explain)
+func Decide(rules []Rule, input *policy.Input, explain func(Step)) (Outcome, error) {
+	if HasEmbeddedDestination(input.Rcpt) {
+		return decideEmbedded(rules, input, explain)
 	}
-	if f.Rcpt.IsNull() {
-		return (&evaluator{rules: rules, explain: explain}).decide(f)
+	if input.Rcpt.IsNull() {
+		return (&evaluator{rules: rules, explain: explain}).decide(input)
 	}
-	return (&evaluator{rules: rules, explain: explain}).decideRecipient(f)
+	return (&evaluator{rules: rules, explain: explain}).decideRecipient(input)
 }
 
 // evaluate stores the rule's result in a and returns a, or returns nil if the rule does not match. It leaves f
 // unchanged.
-func (r *Rule) evaluate(f *policy.Input, a *ruleResult) *ruleResult {
-	matches, err := r.If.Eval(f)
+func (r *Rule) evaluate(input *policy.Input, result *ruleResult) *ruleResult {
+	matches, err := r.If.Eval(input)
 	if err == nil && !matches {
 		return nil
 	}
-	*a = ruleResult{matched: matches, err: err}
+	*result = ruleResult{matched: matches, err: err}
 	if err != nil {
-		return a
+		return result
 	}
-	a.effects, a.delay, a.err = r.Effects.eval(f)
-	if a.err != nil {
-		return a
+	result.effects, result.delay, result.err = r.Effects.eval(input)
+	if result.err != nil {
+		return result
 	}
-	a.effects.Rule = r.Name
-	before := f.Vars
-	f.Vars = f.Vars.Merge(a.effects.Handling.Vars) // the verdict sees the rule's own variables
-	if r.Verdict == nil {
-		a.decision, a.err = r.fixedDecision(f)
-	} else if err := r.evalVerdict(f, a); err != nil {
-		a.decision = policy.Decision{Rule: r.Name}
-		a.err = fmt.Errorf("verdict: %w", err)
+	result.effects.Rule = r.Name
+	before := input.Vars
+	input.Vars = input.Vars.Merge(result.effects.Handling.Vars) // the verdict sees the rule's own variables
+	if r.VerdictExpr == nil {
+		result.decision, result.err = r.fixedDecision(input)
+	} else if err := r.evalVerdict(input, result); err != nil {
+		result.decision = policy.Decision{Rule: r.Name}
+		result.err = fmt.Errorf("verdict: %w", err)
 	}
-	f.Vars = before
+	input.Vars = before
 	if r.Provisional {
-		a.makeProvisional()
+		result.makeProvisional()
 	}
-	return a
+	return result
 }
 
 // makeProvisional clears an accept or hold verdict, so that later rules decide. A hold still applies if they
 // accept.
 func (r *ruleResult) makeProvisional() {
-	switch d := r.decision; d.Do {
+	switch d := r.decision; d.Verdict {
 	case policy.Hold:
 		r.ifAccepted = d
 		fallthrough
@@ -162,28 +162,28 @@ func (r *ruleResult) makeProvisional() {
 	}
 }
 
-// fixedDecision returns the decision of a rule without a Verdict expression, from Do or Greylist.
-func (r *Rule) fixedDecision(f *policy.Input) (policy.Decision, error) {
-	d := policy.Decision{Rule: r.Name, Do: r.Do, Reply: r.Reply}
+// fixedDecision returns the decision of a rule without a VerdictExpr expression, from Verdict or Greylist.
+func (r *Rule) fixedDecision(input *policy.Input) (policy.Decision, error) {
+	d := policy.Decision{Rule: r.Name, Verdict: r.Verdict, Reply: r.Reply}
 	if r.Greylist != nil {
-		greylisted, err := r.Greylist.decide(f)
-		d.Do = greylisted.Do
-		if err != nil || d.Do == "" {
+		greylisted, err := r.Greylist.decide(input)
+		d.Verdict = greylisted.Verdict
+		if err != nil || d.Verdict == "" {
 			return d, err
 		}
 		if d.Reply == (mail.Reply{}) {
 			d.Reply = greylisted.Reply
 		}
 	}
-	if r.Words != nil {
-		text, err := r.Words.Reply(f)
+	if r.ReplyText != nil {
+		text, err := r.ReplyText.EvalReply(input)
 		if err != nil {
 			return d, fmt.Errorf("reply: %w", err)
 		}
 		d.Reply.Text = text
 	}
 	if d.Reply == (mail.Reply{}) {
-		d.Reply = d.Do.Reply()
+		d.Reply = d.Verdict.Reply()
 	}
 	return d, nil
 }

@@ -68,15 +68,15 @@ func (b fixture) decide(rules []Rule, f policy.Input) Outcome {
 func TestFirstVerdictWins(t *testing.T) {
 	b := newFixture(t)
 	rules := []Rule{
-		{Name: "slow", If: b.condition(`client.helo == "slow"`), Do: policy.Defer},
-		{Name: "bad", If: b.condition(`client.helo == "bad"`), Do: policy.Reject, Reply: mail.Reply{Code: 554, Enhanced: "5.7.0", Text: "Go"}},
+		{Name: "slow", If: b.condition(`client.helo == "slow"`), Verdict: policy.Defer},
+		{Name: "bad", If: b.condition(`client.helo == "bad"`), Verdict: policy.Reject, Reply: mail.Reply{Code: 554, Enhanced: "5.7.0", Text: "Go"}},
 		{Name: "mark", If: b.condition(`client.helo != "plain"`), Effects: Effects{
 			Set: []Assignment{{"helo", b.template("is ${client.helo}")}}, Delay: b.template("250ms"),
-			Add: []HeaderField{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`client.helo == "worse" ? "X-Worse: yes" : ""`)}}, Remove: []string{"X-Old"},
+			Add: []HeaderField{{Template: b.template("X-Helo: ${client.helo}")}, {Expression: b.text(`client.helo == "worse" ? "X-Worse: yes" : ""`)}}, Remove: []string{"X-Old"},
 		}},
-		{Name: "worse", If: b.condition(`vars.helo == "is worse"`), Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "${client.helo}"}, Words: b.template("${client.helo} is not welcome")},
-		{Name: "table", If: b.condition(`client.helo.startsWith("says ")`), Verdict: b.text(`client.helo.substring(5)`)},
-		{Name: "inside", If: b.condition(`client.ip in nets.trusted`), Do: policy.Accept},
+		{Name: "worse", If: b.condition(`vars.helo == "is worse"`), Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "${client.helo}"}, ReplyText: b.template("${client.helo} is not welcome")},
+		{Name: "table", If: b.condition(`client.helo.startsWith("says ")`), VerdictExpr: b.text(`client.helo.substring(5)`)},
+		{Name: "inside", If: b.condition(`client.ip in nets.trusted`), Verdict: policy.Accept},
 	}
 	for _, test := range []struct {
 		helo, ip, rule string
@@ -94,17 +94,17 @@ func TestFirstVerdictWins(t *testing.T) {
 		{"says HOLD", "10.20.0.1", "table", policy.Hold, ""},
 	} {
 		got := b.decide(rules, policy.Input{Helo: test.helo, ClientIP: netip.MustParseAddr(test.ip)})
-		if got.Rule != test.rule || got.Do != test.do || test.reply != "" && !strings.HasPrefix(got.Reply.String(), test.reply) {
+		if got.Rule != test.rule || got.Verdict != test.do || test.reply != "" && !strings.HasPrefix(got.Reply.String(), test.reply) {
 			t.Errorf("%s from %s: Decide() = %+v, want %q from rule %q", test.helo, test.ip, got, test.do, test.rule)
 		}
-		if marked := len(got.Said) == 1 && got.Delay == 250*time.Millisecond; marked == (test.helo == "slow" || test.helo == "bad") {
-			t.Errorf("%s: effects = %+v with delay %v, want one effect and 250ms except for slow and bad", test.helo, got.Said, got.Delay)
+		if marked := len(got.Effects) == 1 && got.Delay == 250*time.Millisecond; marked == (test.helo == "slow" || test.helo == "bad") {
+			t.Errorf("%s: effects = %+v with delay %v, want one effect and 250ms except for slow and bad", test.helo, got.Effects, got.Delay)
 		}
 	}
 	got := b.decide(rules, policy.Input{Helo: "worse", ClientIP: netip.MustParseAddr("192.0.2.1")})
 	want := []EvaluatedEffects{{Rule: "mark", Handling: mail.Handling{Vars: mail.Vars{{Name: "helo", Text: "is worse"}}, Add: []string{"X-Helo: worse", "X-Worse: yes"}, Remove: []string{"X-Old"}}}}
-	if !reflect.DeepEqual(got.Said, want) {
-		t.Errorf("effects = %+v, want %+v", got.Said, want)
+	if !reflect.DeepEqual(got.Effects, want) {
+		t.Errorf("effects = %+v, want %+v", got.Effects, want)
 	}
 }
 
@@ -113,27 +113,27 @@ func TestVerdictsAddFields(t *testing.T) {
 	b := newFixture(t)
 	f := policy.Input{Helo: "one\nX-Two: 2"}
 	o := b.decide([]Rule{
-		{Name: "service", Verdict: b.text(`"PREPEND X-Greylist: delayed by " + client.helo`)},
-		{Name: "all", Do: policy.Accept},
+		{Name: "service", VerdictExpr: b.text(`"PREPEND X-Greylist: delayed by " + client.helo`)},
+		{Name: "all", Verdict: policy.Accept},
 	}, f)
-	if o.Rule != "all" || len(o.Said) != 1 || len(o.Said[0].Handling.Add) != 1 || strings.Contains(o.Said[0].Handling.Add[0], "\n") {
+	if o.Rule != "all" || len(o.Effects) != 1 || len(o.Effects[0].Handling.Add) != 1 || strings.Contains(o.Effects[0].Handling.Add[0], "\n") {
 		t.Errorf("Decide() = %+v, want rule all and one added field on a single line", o)
 	}
-	if _, err := Decide([]Rule{{Name: "service", Verdict: b.text(`"PREPEND nothing"`)}}, &f, nil); err == nil {
+	if _, err := Decide([]Rule{{Name: "service", VerdictExpr: b.text(`"PREPEND nothing"`)}}, &f, nil); err == nil {
 		t.Error("Decide() accepted a field without a name, want an error")
 	}
 }
 
 func TestUntrustedInputCannotAddHeaderLines(t *testing.T) {
 	b := newFixture(t)
-	rules := []Rule{{Name: "mark", Effects: Effects{Add: []HeaderField{{Written: b.template("X-Helo: ${client.helo}")}, {Made: b.text(`"X-Login: " + client.login`)}}}}}
+	rules := []Rule{{Name: "mark", Effects: Effects{Add: []HeaderField{{Template: b.template("X-Helo: ${client.helo}")}, {Expression: b.text(`"X-Login: " + client.login`)}}}}}
 	f := policy.Input{Helo: "a\r\nBcc: b@example.com", Login: "x\r\n\r\nbody"}
-	for _, field := range b.decide(rules, f).Said[0].Handling.Add {
+	for _, field := range b.decide(rules, f).Effects[0].Handling.Add {
 		if strings.ContainsAny(field, "\r\n") {
 			t.Errorf("added field = %q, want a single line", field)
 		}
 	}
-	rules[0].Effects.Add = []HeaderField{{Written: b.template("${client.helo}: x")}}
+	rules[0].Effects.Add = []HeaderField{{Template: b.template("${client.helo}: x")}}
 	if _, err := Decide(rules, &f, nil); err == nil || !strings.Contains(err.Error(), "rule mark: headers_add") {
 		t.Errorf("Decide() with an untrusted field name: error = %v, want one about headers_add", err)
 	}
@@ -145,16 +145,16 @@ func TestTrialAndFailingRulesHaveNoEffect(t *testing.T) {
 	broken := b.condition(`{"a": 1}[client.helo] == 1`)
 	set := Effects{Set: []Assignment{{"x", b.template("1")}}}
 	rules := []Rule{
-		{Name: "trial", Effects: set, Do: policy.Reject, Try: true},
-		{Name: "broken", If: broken, Effects: set, Do: policy.Reject, Skip: true},
-		{Name: "late", Effects: set, Verdict: b.text(`client.helo`), Skip: true},
-		{Name: "unset", If: b.condition(`vars.x == ""`), Do: policy.Accept},
+		{Name: "trial", Effects: set, Verdict: policy.Reject, DryRun: true},
+		{Name: "broken", If: broken, Effects: set, Verdict: policy.Reject, SkipOnError: true},
+		{Name: "late", Effects: set, VerdictExpr: b.text(`client.helo`), SkipOnError: true},
+		{Name: "unset", If: b.condition(`vars.x == ""`), Verdict: policy.Accept},
 	}
 	got := b.decide(rules, policy.Input{Helo: "no verdict"})
-	if got.Rule != "unset" || len(got.Said) > 0 || len(got.Notes) != 3 || got.Notes[0].Would.Do != policy.Reject || got.Notes[1].Err == nil || got.Notes[2].Err == nil {
+	if got.Rule != "unset" || len(got.Effects) > 0 || len(got.LogEntries) != 3 || got.LogEntries[0].DryRunDecision.Verdict != policy.Reject || got.LogEntries[1].Err == nil || got.LogEntries[2].Err == nil {
 		t.Errorf("Decide() = %+v, want rule unset, no effects, one trial note and two error notes", got)
 	}
-	rules[1].Skip = false
+	rules[1].SkipOnError = false
 	if _, err := Decide(rules, &policy.Input{}, nil); err == nil || !strings.HasPrefix(err.Error(), "rule broken: ") || errors.Unwrap(err) == nil {
 		t.Errorf("Decide() error = %v, want a wrapped error that names the rule", err)
 	}

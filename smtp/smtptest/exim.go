@@ -84,7 +84,7 @@ func removeOverridden(conf, overrides string) string {
 // StartExim starts an StartExim that relays to relay (host:port), with CHUNKING if offered, and rejects no@them.example.
 // Debian's package conflicts with StartPostfix, so a copy of its files and the user Debian-exim are sufficient.
 // more[0] holds settings that override the defaults, and more[1] authenticators.
-func StartExim(t testing.TB, relay string, more ...string) *ExternalServer {
+func StartExim(t testing.TB, relay string, settings ...string) *ExternalServer {
 	t.Helper()
 	server := requireRootProgram(t, "exim4-daemon-light", "exim4")
 	testenv.RequireUser(t, "exim4-base", "Debian-exim")
@@ -101,8 +101,8 @@ func StartExim(t testing.TB, relay string, more ...string) *ExternalServer {
 	}
 	port := testenv.ReservePort(t)
 	conf := filepath.Join(dir, "exim.conf")
-	more = append(more, "", "")
-	writeFile(t, conf, removeOverridden(eximConf, more[0]), dir, port, host, to, server, more[0], more[1])
+	settings = append(settings, "", "")
+	writeFile(t, conf, removeOverridden(eximConf, settings[0]), dir, port, host, to, server, settings[0], settings[1])
 	startProgram(t, filepath.Join(dir, "said"), nil, server, "-C", conf, "-bdf", "-q1s")
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -22,8 +22,8 @@ type Arrival struct {
 
 // FailingHop is an SMTP server that can fail at every step. The zero value accepts all mail. It is safe for concurrent use.
 type FailingHop struct {
-	// Everyday, unless nil, returns the negative reply to a step that the failure does not affect, or "".
-	Everyday func(SessionStep, Transaction) string
+	// DefaultReply, unless nil, returns the negative reply to a step that the failure does not affect, or "".
+	DefaultReply func(SessionStep, Transaction) string
 
 	mu       sync.Mutex // guards all below
 	failure  Failure
@@ -33,10 +33,10 @@ type FailingHop struct {
 
 // FailureCost is the traffic that a hop has seen during a failure.
 type FailureCost struct {
-	// Refusals counts the negative replies and stalls that the failure has caused, and Transmissions those of them that
+	// Rejections counts the negative replies and stalls that the failure has caused, and Transmissions those of them that
 	// followed the content.
-	Refusals, Transmissions int
-	Connections             int
+	Rejections, Transmissions int
+	Connections               int
 }
 
 // Cost returns the traffic since the failure was set.
@@ -54,22 +54,22 @@ func (c *FailureCost) add(step SessionStep, negative string) {
 	if negative == "" {
 		return
 	}
-	c.Refusals++
+	c.Rejections++
 	if step == StepFinalDot {
 		c.Transmissions++
 	}
 }
 
-// Set makes the hop fail.
-func (h *FailingHop) Set(f Failure) {
+// SetFailure makes the hop fail.
+func (h *FailingHop) SetFailure(f Failure) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.failure = f
 	h.cost = FailureCost{}
 }
 
-// Repair ends the failure. Sessions that have stalled stay stalled.
-func (h *FailingHop) Repair() { h.Set(Failure{}) }
+// ClearFailure ends the failure. Sessions that have stalled stay stalled.
+func (h *FailingHop) ClearFailure() { h.SetFailure(Failure{}) }
 
 // Arrivals returns the transmissions so far.
 func (h *FailingHop) Arrivals() []Arrival {
@@ -148,8 +148,8 @@ func (s *failingSession) reply(step SessionStep, positive string) bool {
 	}
 	s.greeted = s.greeted || step == StepHello
 	s.hop.mu.Unlock()
-	if negative == "" && s.hop.Everyday != nil {
-		negative = s.hop.Everyday(step, s.mail)
+	if negative == "" && s.hop.DefaultReply != nil {
+		negative = s.hop.DefaultReply(step, s.mail)
 	}
 	if negative == Stall {
 		_, _ = io.Copy(io.Discard, s.conn.R)

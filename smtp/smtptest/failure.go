@@ -141,5 +141,5 @@ func (f Failure) ReplyTo(step SessionStep, m Transaction) string {
 	return ""
 }
 
-// Permanent reports whether the reply is a 5xx reply.
-func (f Failure) Permanent() bool { return strings.HasPrefix(f.Reply, "5") }
+// IsPermanent reports whether the reply is a 5xx reply.
+func (f Failure) IsPermanent() bool { return strings.HasPrefix(f.Reply, "5") }

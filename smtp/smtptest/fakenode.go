@@ -27,9 +27,9 @@ type FakeNode struct {
 	// Extension is an additional line of the EHLO reply, or "".
 	Extension string
 
-	mu    sync.Mutex
-	mails []NodeMessage
-	rcpts atomic.Int64
+	mu       sync.Mutex
+	messages []NodeMessage
+	rcpts    atomic.Int64
 }
 
 // RcptCommands returns the number of RCPT commands so far.
@@ -41,11 +41,11 @@ type NodeMessage struct {
 	To         []string
 }
 
-// Mails returns the messages accepted so far.
-func (n *FakeNode) Mails() []NodeMessage {
+// Messages returns the messages accepted so far.
+func (n *FakeNode) Messages() []NodeMessage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.Clone(n.mails)
+	return slices.Clone(n.messages)
 }
 
 // Start serves SMTP on a TCP or Unix address. It returns the bound address and a function that stops the
@@ -56,19 +56,19 @@ func (n *FakeNode) Start(t testing.TB, network, address string) (string, func())
 	if err != nil {
 		t.Fatal(err)
 	}
-	var open sync.WaitGroup
-	open.Go(func() {
+	var sessions sync.WaitGroup
+	sessions.Go(func() {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
 				return
 			}
-			open.Go(func() { n.Serve(conn) })
+			sessions.Go(func() { n.Serve(conn) })
 		}
 	})
 	end := func() {
 		_ = l.Close()
-		open.Wait()
+		sessions.Wait()
 	}
 	t.Cleanup(end)
 	return l.Addr().String(), end
@@ -130,13 +130,13 @@ func endSession(conn net.Conn) {
 }
 
 // rcptReply returns the reply to RCPT, given the number of recipients already accepted.
-func (n *FakeNode) rcptReply(to string, have int) string {
+func (n *FakeNode) rcptReply(to string, acceptedCount int) string {
 	switch {
 	case strings.HasPrefix(to, "<no@"), strings.HasPrefix(to, "<no>"):
 		return "550-5.1.1 nobody has\r\n550 5.1.1 that name"
 	case strings.HasPrefix(to, "<later"):
 		return "451 4.7.1 later"
-	case have == n.MaxRecipients:
+	case acceptedCount == n.MaxRecipients:
 		return "452 4.5.3 too many"
 	}
 	return "250 2.1.5 Ok"
@@ -157,8 +157,8 @@ func (n *FakeNode) receiveData(c *textproto.Conn, m *NodeMessage) string {
 	m.Text = string(text)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.mails = append(n.mails, *m)
-	if len(n.mails) <= n.LostReplies {
+	n.messages = append(n.messages, *m)
+	if len(n.messages) <= n.LostReplies {
 		return ""
 	}
 	return "250 2.0.0 Ok: queued as x1"

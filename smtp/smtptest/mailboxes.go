@@ -176,11 +176,11 @@ func (m *Mailboxes) POP3(t testing.TB, user string) []string {
 func runClient(t testing.TB, script string, port int, user string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "python3", "-c", script, fmt.Sprint(port), user)
-	var failed bytes.Buffer
-	cmd.Stderr = &failed
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("the client of %s: %v\n%s", user, err, &failed)
+		t.Fatalf("the client of %s: %v\n%s", user, err, &stderr)
 	}
 	var messages []string
 	if err := json.Unmarshal(out, &messages); err != nil {

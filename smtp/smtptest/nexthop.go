@@ -109,8 +109,8 @@ func (s *NextHop) WithSubject(subject string) []Message {
 	return slices.DeleteFunc(s.Messages(), func(m Message) bool { return m.Subject() != subject })
 }
 
-// Take returns the accepted messages and removes them from the server.
-func (s *NextHop) Take() []Message {
+// TakeMessages returns the accepted messages and removes them from the server.
+func (s *NextHop) TakeMessages() []Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	messages := s.messages

@@ -68,7 +68,7 @@ func TestOnlyAcceptedMailIsRecorded(t *testing.T) {
 		if len(s.Messages()) != 1 || len(s.WithSubject("accepted")) != 1 || len(s.WithSubject("deferred")) != 0 {
 			t.Fatalf("%s: recorded %+v, want only the accepted message", hello, s.Messages())
 		}
-		m := s.Take()[0]
+		m := s.TakeMessages()[0]
 		got := []string{m.From, m.MailOptions.EnvelopeID, strings.Join(m.To, " "), m.RcptOptions[0].OriginalRecipient, m.Content}
 		want := []string{"ann@x.example", "7", "bob@x.example", "b@x.example", "Subject: accepted\r\n\r\n.\r\n"}
 		if !slices.Equal(got, want) {

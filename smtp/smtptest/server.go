@@ -33,8 +33,8 @@ type ExternalServer struct {
 	inbox  string
 }
 
-// Arrivals waits until the mailbox has n messages and returns all of them, unordered, with LF line endings.
-func (s *ExternalServer) Arrivals(t testing.TB, n int) []string {
+// AwaitMessages waits until the mailbox has n messages and returns all of them, unordered, with LF line endings.
+func (s *ExternalServer) AwaitMessages(t testing.TB, n int) []string {
 	t.Helper()
 	var contents []string
 	waitUntil(t, fmt.Sprintf("%d messages in the mailbox", n), func() bool {
@@ -70,7 +70,7 @@ func requireRootProgram(t testing.TB, debian, name string) string {
 }
 
 // startProgram runs a program in the foreground until the test ends. end, if not nil, is called to stop it.
-func startProgram(t testing.TB, log string, end func(), name string, args ...string) {
+func startProgram(t testing.TB, log string, stop func(), name string, args ...string) {
 	t.Helper()
 	out, err := os.Create(log)
 	if err != nil {
@@ -83,8 +83,8 @@ func startProgram(t testing.TB, log string, end func(), name string, args ...str
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if end != nil {
-			end()
+		if stop != nil {
+			stop()
 		}
 		_ = cmd.Process.Signal(os.Interrupt)
 		killTimer := time.AfterFunc(waitTimeout, func() { _ = cmd.Process.Kill() })
@@ -174,7 +174,7 @@ func isListening(t testing.TB, socket string) bool {
 func WriteKeyPair(t testing.TB, name string) (cert, key string) {
 	t.Helper()
 	issued := testenv.SelfSignedCert(t, name, "127.0.0.1")
-	secret, err := x509.MarshalECPrivateKey(issued.Key.(*ecdsa.PrivateKey))
+	keyBytes, err := x509.MarshalECPrivateKey(issued.Key.(*ecdsa.PrivateKey))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -182,6 +182,6 @@ func WriteKeyPair(t testing.TB, name string) (cert, key string) {
 	cert = filepath.Join(dir, "cert.pem")
 	key = filepath.Join(dir, "key.pem")
 	writeFile(t, cert, "%s", issued.CertPEM)
-	writeFile(t, key, "%s", pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: secret}))
+	writeFile(t, key, "%s", pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: keyBytes}))
 	return cert, key
 }

@@ -30,11 +30,11 @@ func (c *Conn) Login() string { return c.login }
 // Mechanism returns the SASL mechanism. It is meaningful only if Login is not empty.
 func (c *Conn) Mechanism() string { return c.mechanism }
 
-// LoggedIn returns the time of the client's password login, or the zero time.
-func (c *Conn) LoggedIn() time.Time { return c.since }
+// LoginTime returns the time of the client's password login, or the zero time.
+func (c *Conn) LoginTime() time.Time { return c.loggedInAt }
 
-// Identify sets the login of a client that is known without a password. It must be called before Serve.
-func (c *Conn) Identify(login string) {
+// SetLogin sets the login of a client that is known without a password. It must be called before Serve.
+func (c *Conn) SetLogin(login string) {
 	c.login = login
 	c.mechanism = mechanismExternal
 }
@@ -42,31 +42,31 @@ func (c *Conn) Identify(login string) {
 // AllowPlaintextAuth lets the client authenticate without TLS, unless Options.RequireTLS is set. It must be called
 // before Serve.
 func (c *Conn) AllowPlaintextAuth() {
-	c.clearAuth = !c.o.RequireTLS
-	c.in.logins = c.authAvailable()
+	c.plaintextAuth = !c.o.RequireTLS
+	c.in.allowsAuthLines = c.isAuthAvailable()
 }
 
-// authAvailable reports whether AUTH is offered.
-func (c *Conn) authAvailable() bool { return c.o.Login != nil && (c.tls != nil || c.clearAuth) }
+// isAuthAvailable reports whether AUTH is offered.
+func (c *Conn) isAuthAvailable() bool { return c.o.Login != nil && (c.tls != nil || c.plaintextAuth) }
 
 // discardPasswordLogin undoes a successful AUTH. What a client said before STARTTLS must not carry over into the
 // TLS session (RFC 3207, section 4.2).
 func (c *Conn) discardPasswordLogin() {
-	if !c.since.IsZero() {
+	if !c.loggedInAt.IsZero() {
 		c.login = ""
-		c.since = time.Time{}
+		c.loggedInAt = time.Time{}
 	}
 }
 
-// auth handles AUTH (RFC 4954). The client's password never appears in logs or replies.
-func (c *Conn) auth(arg string) {
-	c.claimed = ""
+// handleAuth handles AUTH (RFC 4954). The client's password never appears in logs or replies.
+func (c *Conn) handleAuth(arg string) {
+	c.claimedUser = ""
 	switch {
 	case c.o.Login == nil:
 		c.replyStatus(502, 5, 5, 1, "Command not implemented")
 	case c.tls == nil && c.o.RequireTLS:
 		c.replyStatus(530, 5, 7, 0, "Send STARTTLS first")
-	case !c.authAvailable():
+	case !c.isAuthAvailable():
 		c.replyStatus(538, 5, 7, 11, "Authentication requires TLS")
 	case !c.hello.extended && !c.tolerant:
 		c.replyStatus(503, 5, 5, 1, "Send EHLO first")
@@ -97,10 +97,10 @@ func (c *Conn) authExtension() string {
 
 // certificateLogin returns the login that the client's certificate entitles it to, or "".
 func (c *Conn) certificateLogin() string {
-	if c.o.Certified == nil || c.tls == nil {
+	if c.o.CertificateLogin == nil || c.tls == nil {
 		return ""
 	}
-	return c.o.Certified(c.tls)
+	return c.o.CertificateLogin(c.tls)
 }
 
 // authExternal authenticates the client by its certificate (RFC 4422, appendix A).
@@ -115,7 +115,7 @@ func (c *Conn) authExternal(initial string) {
 		return
 	}
 	if as != "" && !strings.EqualFold(as, login) { // acting as another user is not supported
-		c.claimed = login
+		c.claimedUser = login
 		c.rejectLogin()
 	} else {
 		c.login = login
@@ -198,7 +198,7 @@ func (c *Conn) checkPassword(name, password string) {
 		return
 	}
 	if isValidUserName(name) {
-		c.claimed = name
+		c.claimedUser = name
 	}
 	login := ""
 	err := error(nil)
@@ -214,7 +214,7 @@ func (c *Conn) checkPassword(name, password string) {
 		c.rejectLogin()
 	default:
 		c.login = login
-		c.since = time.Now()
+		c.loggedInAt = time.Now()
 		c.replyStatus(235, 2, 7, 0, "Authentication successful")
 	}
 }
@@ -226,15 +226,15 @@ func isValidUserName(s string) bool {
 
 // rejectLogin replies to a failed login after an increasing delay, to slow down password guessing.
 func (c *Conn) rejectLogin() {
-	c.failures++
-	timer := time.NewTimer(time.Duration(c.failures) * failureDelay)
+	c.failedLogins++
+	timer := time.NewTimer(time.Duration(c.failedLogins) * failureDelay)
 	defer timer.Stop()
 	select {
 	case <-timer.C:
 	case <-c.ctx.Done():
 	}
 	c.replyStatus(535, 5, 7, 8, "Invalid user name or password")
-	if c.failures >= maxFailures {
+	if c.failedLogins >= maxFailures {
 		c.replyStatus(421, 4, 7, 0, "Too many failed logins, closing")
 	}
 }

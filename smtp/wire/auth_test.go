@@ -62,7 +62,7 @@ func (d *authBackend) logIn(t *testing.T, input string, step int) (replies, logg
 		conn := &scripted{in: []byte(input), step: step}
 		c := NewConn(t.Context(), conn, o)
 		c.tls = &tls.ConnectionState{}
-		c.in.logins = true
+		c.in.allowsAuthLines = true
 		start := time.Now()
 		c.Serve()
 		replies, elapsed = conn.out.String(), time.Since(start)

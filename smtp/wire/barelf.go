@@ -58,12 +58,12 @@ func (v *contentValidator) scanToDot(p []byte) int {
 	last := len(p) - 1
 	switch {
 	case p[last] != '\n':
-		v.at = midLine
-	case bytes.HasSuffix(p, []byte("\r\n")), last == 0 && v.cr:
-		v.at = afterCRLF
+		v.lineStart = midLine
+	case bytes.HasSuffix(p, []byte("\r\n")), last == 0 && v.afterCR:
+		v.lineStart = afterCRLF
 	default:
-		v.at = afterLF
+		v.lineStart = afterLF
 	}
-	v.cr = p[last] == '\r'
+	v.afterCR = p[last] == '\r'
 	return len(p)
 }

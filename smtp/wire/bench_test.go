@@ -45,7 +45,7 @@ func BenchmarkMessage(b *testing.B) {
 			message := "MAIL FROM:<a@example.org>\r\nRCPT TO:<b@example.org>\r\n" + body
 			b.Run(fmt.Sprintf("%s/%d", name, size), func(b *testing.B) {
 				o := testOptions(&sink{buf: make([]byte, 32<<10)})
-				o.MaxMessage = 1 << 30
+				o.MaxMessageBytes = 1 << 30
 				conn := &repeated{message: []byte(message), left: b.N}
 				b.SetBytes(int64(size))
 				b.ReportAllocs()
@@ -115,7 +115,7 @@ func cpuTime() time.Duration {
 }
 
 func benchReader() *reader {
-	return &reader{before: func() error { return nil }, buf: make([]byte, largeBufferBytes)}
+	return &reader{beforeRead: func() error { return nil }, buf: make([]byte, largeBufferBytes)}
 }
 
 // repeated is a connection that delivers the same message endlessly.

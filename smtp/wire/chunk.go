@@ -13,23 +13,23 @@ var errReset = errors.New("the client aborted the message")
 // chunkReader concatenates BDAT chunks (RFC 3030). Between chunks it sends the reply and reads the next
 // command. It appends CRLF to content that lacks a final one, so that it can be relayed with DATA.
 type chunkReader struct {
-	c         *Conn
-	validator contentValidator
-	left      int64 // unread bytes of the current chunk
-	size      int64 // size of the current chunk
-	last      bool  // the current chunk is the last
-	err       error // connection error or errReset
-	appended  int   // bytes of a missing final CRLF that have been read
+	c           *Conn
+	validator   contentValidator
+	unreadBytes int64 // unread bytes of the current chunk
+	size        int64 // size of the current chunk
+	isLast      bool  // the current chunk is the last
+	err         error // connection error or errReset
+	appended    int   // bytes of a missing final CRLF that have been read
 }
 
-// bdat handles a BDAT command and the following ones up to LAST.
-func (c *Conn) bdat(arg string) {
+// handleBDAT handles a BDAT command and the following ones up to LAST.
+func (c *Conn) handleBDAT(arg string) {
 	size, last, ok := parseChunk(arg)
 	if !ok || c.allowsBareLF() { // CHUNKING has not been offered
 		c.rejectInvalidChunk()
 		return
 	}
-	r := &chunkReader{c: c, validator: newContentValidator(c.o.MaxMessage, c.o.MaxLine)}
+	r := &chunkReader{c: c, validator: newContentValidator(c.o.MaxMessageBytes, c.o.MaxLineBytes)}
 	withheld := c.offers().Withholds("CHUNKING")
 	if !c.tx.open || c.tx.recipients == 0 || withheld {
 		// The chunk follows whatever the reply is (RFC 3030, section 2).
@@ -47,14 +47,14 @@ func (c *Conn) bdat(arg string) {
 	}
 	c.in.useLargeBuffer()
 	r.beginChunk(size, last)
-	err := requireFullRead(c.session.Data(c.contentForSession(r, &r.validator)), r.last && r.left == 0)
+	err := requireFullRead(c.session.Data(c.contentForSession(r, &r.validator)), r.isLast && r.unreadBytes == 0)
 	c.current = currentCommand{verb: "DOT"}
-	switch broken := r.discardRest(); {
+	switch readErr := r.discardRest(); {
 	case r.err == errReset:
 		// The command that aborted the message is pending and is handled next.
 		c.reset()
-	case broken != nil:
-		c.abortContent(broken, r.validator.violation)
+	case readErr != nil:
+		c.abortContent(readErr, r.validator.violation)
 	default:
 		c.replyToContent(err, r.validator.violation)
 	}
@@ -78,18 +78,18 @@ func (c *Conn) rejectInvalidChunk() {
 
 // beginChunk starts a chunk and checks its size against the message size limit.
 func (r *chunkReader) beginChunk(size int64, last bool) {
-	r.left = size
+	r.unreadBytes = size
 	r.size = size
-	r.last = last
+	r.isLast = last
 	r.c.startTimeout(true)
-	if size > r.validator.max-r.validator.size {
+	if size > r.validator.maxBytes-r.validator.size {
 		r.validator.fail(tooBig)
 	}
 }
 
 // Read implements io.Reader.
 func (r *chunkReader) Read(p []byte) (int, error) {
-	for r.left == 0 && !r.last && r.err == nil && r.validator.violation == noError {
+	for r.unreadBytes == 0 && !r.isLast && r.err == nil && r.validator.violation == noError {
 		r.err = r.nextChunk()
 	}
 	switch {
@@ -97,7 +97,7 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 		return 0, r.validator.violation.reply()
 	case r.err != nil:
 		return 0, r.err
-	case r.left == 0:
+	case r.unreadBytes == 0:
 		return r.readEnd(p)
 	}
 	n, err := r.readChunk(p)
@@ -115,7 +115,7 @@ func (r *chunkReader) readEnd(p []byte) (int, error) {
 		return 0, r.validator.violation.reply()
 	}
 	rest := "\r\n"[r.appended:]
-	if r.validator.col == 0 || rest == "" || r.validator.repaired { // a repair adds it only to text
+	if r.validator.col == 0 || rest == "" || r.validator.willRepair { // a repair adds it only to text
 		return 0, io.EOF
 	}
 	n := copy(p, rest)
@@ -133,11 +133,11 @@ func (r *chunkReader) readChunk(p []byte) (int, error) {
 		}
 	}
 	b := in.buffered()
-	b = b[:min(int64(len(b)), int64(len(p)), r.left)]
+	b = b[:min(int64(len(b)), int64(len(p)), r.unreadBytes)]
 	r.validator.scan(b)
 	copy(p, b)
 	in.advance(len(b))
-	r.left -= int64(len(b))
+	r.unreadBytes -= int64(len(b))
 	return len(b), nil
 }
 
@@ -178,14 +178,14 @@ func (r *chunkReader) discardRest() error {
 	if r.err != nil {
 		return r.err
 	}
-	if r.validator.violation != noError && r.left > r.c.discardLimit() {
+	if r.validator.violation != noError && r.unreadBytes > r.c.discardLimit() {
 		return errExcessData
 	}
-	if r.left == 0 {
+	if r.unreadBytes == 0 {
 		return nil
 	}
 	scratch := make([]byte, 4<<10)
-	for r.left > 0 {
+	for r.unreadBytes > 0 {
 		if _, err := r.readChunk(scratch); err != nil {
 			return err
 		}

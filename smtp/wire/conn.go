@@ -42,22 +42,22 @@ type Conn struct {
 	tls   *tls.ConnectionState // nil without TLS
 	login string
 	// mechanism is the SASL mechanism used (RFC 4422).
-	mechanism string
-	claimed   string    // the user name given to the current AUTH command
-	since     time.Time // time of a password login, or zero
-	failures  int       // failed logins
-	clearAuth bool      // AUTH does not require TLS
-	tolerant  bool      // malformed commands are repaired
-	repairs   bool      // bare CR and NUL in content are repaired
+	mechanism      string
+	claimedUser    string    // the user name given to the current AUTH command
+	loggedInAt     time.Time // time of a password login, or zero
+	failedLogins   int       // failed logins
+	plaintextAuth  bool      // AUTH does not require TLS
+	tolerant       bool      // malformed commands are repaired
+	repairsContent bool      // bare CR and NUL in content are repaired
 
-	tx      transaction
-	pending *command // read between BDAT chunks and not yet handled
-	errors  int      // 5xx replies since the last accepted message
-	closing bool
-	peer    peerState
-	current currentCommand
-	wait    readWait
-	gate    drainGate
+	tx         transaction
+	pending    *command // read between BDAT chunks and not yet handled
+	errorCount int      // 5xx replies since the last accepted message
+	closing    bool
+	peer       peerState
+	current    currentCommand
+	wait       readWait
+	gate       drainGate
 
 	progress   progress
 	transcript transcriber
@@ -84,18 +84,18 @@ type transaction struct {
 
 // readWait describes the current wait for input, from which read deadlines are computed.
 type readWait struct {
-	content bool
-	since   time.Time
-	before  int64 // bytes read before the wait began
+	isContent   bool
+	startedAt   time.Time
+	startOffset int64 // bytes read before the wait began
 }
 
 // drainGate holds the state that lets Drain interrupt a connection between transactions.
 type drainGate struct {
-	mu       sync.Mutex
-	conn     net.Conn
-	idle     bool
-	draining bool
-	ended    bool // only waiting for the client to close
+	mu        sync.Mutex
+	conn      net.Conn
+	idle      bool
+	draining  bool
+	lingering bool // only waiting for the client to close
 }
 
 // NewConn returns a connection for Serve. For implicit TLS, conn is a *tls.Conn and Serve performs the
@@ -103,7 +103,7 @@ type drainGate struct {
 func NewConn(ctx context.Context, conn net.Conn, o *Options) *Conn {
 	conn, socket := wrapSocket(conn)
 	c := &Conn{o: o, ctx: ctx, conn: conn}
-	c.in = reader{src: conn, socket: socket, before: c.beforeRead, pools: &o.buffers, smallSize: max(smallBufferBytes, o.MaxCommand)}
+	c.in = reader{src: conn, socket: socket, beforeRead: c.beforeRead, pools: &o.buffers, smallSize: max(smallBufferBytes, o.MaxCommandBytes)}
 	c.out = replyWriter{conn: conn}
 	c.gate = drainGate{conn: conn, idle: true}
 	c.transcript.Session = transcript.FromContext(ctx)
@@ -132,12 +132,12 @@ func (c *Conn) Drain() {
 	c.gate.mu.Lock()
 	defer c.gate.mu.Unlock()
 	c.gate.draining = true
-	if c.gate.ended {
+	if c.gate.lingering {
 		return
 	}
 	until := time.Unix(1, 0)
 	if !c.gate.idle {
-		until = time.Now().Add(min(c.o.Idle, drainingIdleTimeout))
+		until = time.Now().Add(min(c.o.IdleTimeout, drainingIdleTimeout))
 	}
 	_ = c.gate.conn.SetReadDeadline(until) // affects a read in progress
 }
@@ -196,7 +196,7 @@ func (c *Conn) readCommand() (command, error) {
 	c.in.releaseLargeBuffer()
 	for !c.closing {
 		c.current = currentCommand{verb: "?"}
-		cmd, err := c.parseLine(c.in.readLine(c.o.MaxCommand))
+		cmd, err := c.parseLine(c.in.readLine(c.o.MaxCommandBytes))
 		switch err {
 		case nil:
 			c.current = currentCommand{verbLabel(cmd.verb), cmd.arg}
@@ -241,7 +241,7 @@ func (c *Conn) rejectLine(err error) {
 	c.transcribeCommand(&command{})
 	text := "Syntax error: " + err.Error()
 	if err == errTooLong {
-		text = fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommand)
+		text = fmt.Sprintf("Line too long: at most %d octets", c.o.MaxCommandBytes)
 	}
 	c.replyStatus(500, 5, 5, 2, text)
 }
@@ -256,7 +256,7 @@ func (c *Conn) handleReadError(err error) bool {
 	c.progress.readError = err
 	var timeout net.Error
 	switch {
-	case errors.Is(err, errDraining), c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded):
+	case errors.Is(err, errDraining), c.gate.isDrainingAndIdle() && errors.Is(err, os.ErrDeadlineExceeded):
 		c.replyStatus(421, 4, 3, 2, c.o.Hostname+" is shutting down, try another server")
 	case errors.Is(err, errEndlessLine):
 		c.replyStatus(500, 5, 5, 2, "Line too long, closing")
@@ -288,17 +288,17 @@ func (c *Conn) reply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	if code < 500 || c.closing {
 		return
 	}
-	c.errors++
-	if c.tooManyErrors() {
+	c.errorCount++
+	if c.hasTooManyErrors() {
 		c.reply(421, gosmtp.EnhancedCode{4, 7, 0}, "Too many errors, closing")
 	}
 }
 
-// tooManyErrors reports whether the client has reached the error limit. Every two recipients that the current
+// hasTooManyErrors reports whether the client has reached the error limit. Every two recipients that the current
 // transaction has accepted raise it by one, because a long list has some outdated addresses, whereas a client
 // that guesses addresses is mostly wrong.
-func (c *Conn) tooManyErrors() bool {
-	return c.o.MaxErrors > 0 && c.errors >= c.o.MaxErrors+c.tx.recipients/2
+func (c *Conn) hasTooManyErrors() bool {
+	return c.o.MaxErrors > 0 && c.errorCount >= c.o.MaxErrors+c.tx.recipients/2
 }
 
 // replyStatus is reply with the enhanced status code given as three numbers.
@@ -314,14 +314,14 @@ func (c *Conn) replyError(err error) {
 		c.replyStatus(451, 4, 3, 0, "Internal error, try again later")
 		return
 	}
-	c.transcript.foreignReply = !slices.Contains(errorReplies[:], *e)
+	c.transcript.untrustedReply = !slices.Contains(errorReplies[:], *e)
 	c.reply(e.Code, enhancedCode(e), e.Message)
-	c.transcript.foreignReply = false
+	c.transcript.untrustedReply = false
 }
 
 // startTimeout starts the timeout for a command, or for content.
 func (c *Conn) startTimeout(content bool) {
-	c.wait = readWait{content: content, since: time.Now(), before: c.in.total}
+	c.wait = readWait{isContent: content, startedAt: time.Now(), startOffset: c.in.totalBytes}
 }
 
 // beforeRead flushes the replies and sets the deadline of the next read.
@@ -334,15 +334,15 @@ func (c *Conn) beforeRead() error {
 	if c.gate.draining && c.gate.idle {
 		return errDraining
 	}
-	timeout := c.o.Idle
+	timeout := c.o.IdleTimeout
 	if c.gate.draining {
 		timeout = min(timeout, drainingIdleTimeout)
 	}
-	deadline := c.wait.since.Add(timeout)
-	if c.wait.content {
+	deadline := c.wait.startedAt.Add(timeout)
+	if c.wait.isContent {
 		now := time.Now()
-		allowance := (c.in.total - c.wait.before) / c.o.minRate()
-		deadline = c.wait.since.Add(c.o.Idle + time.Duration(allowance)*time.Second)
+		allowance := (c.in.totalBytes - c.wait.startOffset) / c.o.minRate()
+		deadline = c.wait.startedAt.Add(c.o.IdleTimeout + time.Duration(allowance)*time.Second)
 		if now.After(deadline) {
 			return errSlow
 		}
@@ -353,18 +353,18 @@ func (c *Conn) beforeRead() error {
 	return c.conn.SetReadDeadline(deadline)
 }
 
-// drainingBetween reports whether the connection is draining and has no open transaction.
-func (g *drainGate) drainingBetween() bool {
+// isDrainingAndIdle reports whether the connection is draining and has no open transaction.
+func (g *drainGate) isDrainingAndIdle() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.draining && g.idle
 }
 
 // set records whether the connection is between transactions, and the net.Conn that Drain must interrupt.
-func (g *drainGate) set(between bool, conn net.Conn) {
+func (g *drainGate) set(idle bool, conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.idle = between
+	g.idle = idle
 	g.conn = conn
 }
 
@@ -377,7 +377,7 @@ func (c *Conn) linger() {
 		return
 	}
 	c.gate.mu.Lock()
-	c.gate.ended = true
+	c.gate.lingering = true
 	err := c.conn.SetReadDeadline(time.Now().Add(timeout))
 	c.gate.mu.Unlock()
 	if err == nil {

@@ -15,7 +15,7 @@ const maxOwnClientExcessBytes = 1 << 30
 // discardLimit returns how much of a rejected message is read. A client sees the reply only after it has sent the whole
 // message, so a scanner that is cut off reports a network error instead of the size limit.
 func (c *Conn) discardLimit() int64 {
-	limit := 2*c.o.MaxMessage + largeBufferBytes
+	limit := 2*c.o.MaxMessageBytes + largeBufferBytes
 	if c.session != nil && c.session.IsOwnClient() {
 		limit += maxOwnClientExcessBytes
 	}
@@ -36,20 +36,20 @@ const (
 // contentValidator checks the size, line lengths, line endings and NUL bytes of content. It keeps the first
 // fault.
 type contentValidator struct {
-	max       int64 // maximum content size
-	line      int   // maximum line length, including CRLF
-	size      int64
-	col       int  // length of the current line so far
-	cr        bool // the previous byte was CR
-	at        lineStart
-	violation protocolError
-	// repaired is set if a repair follows, so that bare CR and NUL are not faults.
-	repaired bool
+	maxBytes     int64 // maximum content size
+	maxLineBytes int   // maximum line length, including CRLF
+	size         int64
+	col          int  // length of the current line so far
+	afterCR      bool // the previous byte was CR
+	lineStart    lineStart
+	violation    protocolError
+	// willRepair is set if a repair follows, so that bare CR and NUL are not faults.
+	willRepair bool
 }
 
 // newContentValidator returns a validator with the given limits on content size and line length.
 func newContentValidator(size int64, line int) contentValidator {
-	return contentValidator{max: size, line: line, at: afterCRLF}
+	return contentValidator{maxBytes: size, maxLineBytes: line, lineStart: afterCRLF}
 }
 
 // scan validates the next bytes of the content.
@@ -67,7 +67,7 @@ func (v *contentValidator) scan(p []byte) {
 // scanLine is needed. With dots, it stops before a line that starts with a dot. It makes one search per line
 // and detects bare LFs by counting all LFs.
 func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
-	if v.cr || v.violation != noError {
+	if v.afterCR || v.violation != noError {
 		return 0
 	}
 	n := 0
@@ -78,7 +78,7 @@ func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
 		if i < 0 {
 			i = len(p) - n
 		}
-		if col+i+len("\r\n") > v.line {
+		if col+i+len("\r\n") > v.maxLineBytes {
 			break
 		}
 		if n+i+1 >= len(p) { // the line is incomplete
@@ -103,9 +103,9 @@ func (v *contentValidator) scanValidLines(p []byte, dots bool) int {
 	if n > 0 {
 		v.checkSizeAndNUL(p[:n])
 		v.col = col
-		v.at = midLine
+		v.lineStart = midLine
 		if col == 0 {
-			v.at = afterCRLF
+			v.lineStart = afterCRLF
 		}
 	}
 	return n
@@ -121,17 +121,17 @@ func (v *contentValidator) scanLine(p []byte) int {
 	}
 	v.checkSizeAndNUL(p[:i+1])
 	v.scanText(p[:i])
-	v.at = afterCRLF
-	if !v.cr {
-		v.at = afterLF
+	v.lineStart = afterCRLF
+	if !v.afterCR {
+		v.lineStart = afterLF
 		v.fail(bareLF)
 	}
 	v.col++
-	if v.col > v.line {
+	if v.col > v.maxLineBytes {
 		v.fail(longLine)
 	}
 	v.col = 0
-	v.cr = false
+	v.afterCR = false
 	return i + 1
 }
 
@@ -140,13 +140,13 @@ func (v *contentValidator) scanText(p []byte) {
 	if len(p) == 0 {
 		return
 	}
-	if v.cr || bytes.IndexByte(p[:len(p)-1], '\r') >= 0 {
+	if v.afterCR || bytes.IndexByte(p[:len(p)-1], '\r') >= 0 {
 		v.fail(bareCR)
 	}
-	v.cr = p[len(p)-1] == '\r'
-	v.at = midLine
+	v.afterCR = p[len(p)-1] == '\r'
+	v.lineStart = midLine
 	v.col += len(p)
-	if v.col > v.line {
+	if v.col > v.maxLineBytes {
 		v.fail(longLine)
 	}
 }
@@ -154,7 +154,7 @@ func (v *contentValidator) scanText(p []byte) {
 // checkSizeAndNUL adds p to the size and performs the checks that do not depend on lines.
 func (v *contentValidator) checkSizeAndNUL(p []byte) {
 	v.size += int64(len(p))
-	if v.size > v.max {
+	if v.size > v.maxBytes {
 		v.fail(tooBig)
 	}
 	if bytes.IndexByte(p, 0) >= 0 {
@@ -164,14 +164,14 @@ func (v *contentValidator) checkSizeAndNUL(p []byte) {
 
 // checkEnd rejects content that ends with a bare CR.
 func (v *contentValidator) checkEnd() {
-	if v.cr {
+	if v.afterCR {
 		v.fail(bareCR)
 	}
 }
 
 // fail records f unless there is an earlier fault.
 func (v *contentValidator) fail(f protocolError) {
-	if v.violation == noError && !(v.repaired && (f == bareCR || f == nulByte)) {
+	if v.violation == noError && !(v.willRepair && (f == bareCR || f == nulByte)) {
 		v.violation = f
 	}
 }
@@ -249,7 +249,7 @@ func (d *dotReader) decode(p []byte) (int, error) {
 				break
 			}
 		}
-		if d.validator.at != midLine && d.handleDot() {
+		if d.validator.lineStart != midLine && d.handleDot() {
 			continue
 		}
 		n += d.copyLines(p[n:])
@@ -267,8 +267,8 @@ func (d *dotReader) decode(p []byte) (int, error) {
 
 // handleDot handles a dot at the start of a line. It reports whether the content ended or an error occurred.
 func (d *dotReader) handleDot() bool {
-	at := d.validator.at
-	d.validator.at = midLine
+	at := d.validator.lineStart
+	d.validator.lineStart = midLine
 	b := d.in.buffered()
 	if b[0] != '.' {
 		return false

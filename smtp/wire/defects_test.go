@@ -45,7 +45,7 @@ func TestQuotedLocalParts(t *testing.T) {
 func TestChunkWithoutLineEnd(t *testing.T) {
 	b := &recorder{}
 	o := testOptions(b)
-	o.MaxLine = 10_000
+	o.MaxLineBytes = 10_000
 	chunk := strings.Repeat("x", 6000)
 	replies, _ := runSession(begin4+fmt.Sprintf("BDAT %d LAST\r\n%sQUIT\r\n", len(chunk), chunk), 1<<20, o)
 	if codes(replies) != opened+"250/2.0.0 221/2.0.0" || b.all()[0].content != chunk+"\r\n" {

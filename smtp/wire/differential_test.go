@@ -26,8 +26,8 @@ func FuzzBesideTextproto(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte, step int) {
 		in := &reader{
-			src:    &scripted{in: data, step: max(1, step%5000)},
-			before: func() error { return nil }, buf: make([]byte, 8<<10),
+			src:        &scripted{in: data, step: max(1, step%5000)},
+			beforeRead: func() error { return nil }, buf: make([]byte, 8<<10),
 		}
 		d := newDotReader(in, 1<<20, 1<<20)
 		content, err := io.ReadAll(d)
@@ -67,7 +67,7 @@ func TestRepliesComparedWithPostfix(t *testing.T) {
 		sent += queuedBy(t, postfix.Address, stream)
 	}
 	theirs, accepted := map[int][]string{}, 0
-	for _, content := range postfix.Arrivals(t, sent) {
+	for _, content := range postfix.AwaitMessages(t, sent) {
 		for n := range streams {
 			if strings.Contains(content, fmt.Sprintf("X-Stream: %d\n", n)) {
 				theirs[n] = append(theirs[n], bodyOf(content))

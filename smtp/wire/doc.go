@@ -7,7 +7,7 @@
 //
 //   - Only CRLF ends a line, and only CRLF "." CRLF ends content. Bare CR, bare LF and NUL are rejected
 //     everywhere, so that no other server can parse the same bytes as a different message. Conn.AllowBareLF,
-//     Conn.Tolerate and Conn.RepairContent repair them instead; a session never sees them.
+//     Conn.TolerateMalformedCommands and Conn.RepairContent repair them instead; a session never sees them.
 //   - Replies are flushed just before the connection waits for input, so one write answers a pipelined group.
 //   - A connection's memory is bounded whatever the client sends, and small while it is idle.
 //   - Every wait has a deadline. A command must arrive within the idle timeout. Content must meet the idle

@@ -24,15 +24,15 @@ type progress struct {
 	count  int
 	// accepted is set once a message has been accepted.
 	accepted bool
-	// reported is set if Options.Refused has received a rejection since the last accepted message. firstError is the
+	// reported is set if Options.OnRejected has received a rejection since the last accepted message. firstError is the
 	// first other error reply since then.
 	reported   bool
 	firstError string
 	// inContent is set if the connection ended inside a message.
 	inContent bool
 	readError error
-	// handshake explains a failed TLS handshake.
-	handshake string
+	// handshakeFailure explains a failed TLS handshake.
+	handshakeFailure string
 }
 
 // last returns the latest exchange, or the zero value.
@@ -66,8 +66,8 @@ func (c *Conn) trackReply(code int, enhanced gosmtp.EnhancedCode, text string) {
 		p.firstError = ""
 	case code < 400, p.firstError != "": // only the first error is recorded
 	case p.accepted && stageByVerb[c.current.verb] == "": // some devices send an empty line after the dot
-	case c.transcript.foreignReply: // a filter may quote an unknown command
-		p.firstError = formatReply(code, enhanced, transcript.KnownWords(text))
+	case c.transcript.untrustedReply: // a filter may quote an unknown command
+		p.firstError = formatReply(code, enhanced, transcript.MaskUnknownWords(text))
 	default:
 		p.firstError = formatReply(code, enhanced, text)
 	}
@@ -79,7 +79,7 @@ func (c *Conn) reportEnd() {
 	if c.in.clientHello && c.tls == nil {
 		c.reportHandshakeFailure(errUnexpectedTLS)
 	}
-	failure := Rejection{Stage: "tls", Reply: c.progress.handshake}
+	failure := Rejection{Stage: "tls", Reply: c.progress.handshakeFailure}
 	if cause := c.failureCause(); failure.Reply == "" && cause != "" {
 		failure = Rejection{Stage: "session", Reply: cause + c.progress.describe()}
 	}
@@ -88,8 +88,8 @@ func (c *Conn) reportEnd() {
 		return
 	}
 	c.transcript.Add(transcript.Note, "connection closed: "+failure.Reply)
-	if c.o.Failed != nil {
-		c.o.Failed(c, failure)
+	if c.o.OnFailed != nil {
+		c.o.OnFailed(c, failure)
 	}
 }
 
@@ -99,7 +99,7 @@ func (c *Conn) failureCause() string {
 	p := &c.progress
 	ending := "Connection lost"
 	switch {
-	case c.ctx.Err() != nil, c.gate.drainingBetween() && errors.Is(p.readError, os.ErrDeadlineExceeded), errors.Is(p.readError, errDraining):
+	case c.ctx.Err() != nil, c.gate.isDrainingAndIdle() && errors.Is(p.readError, os.ErrDeadlineExceeded), errors.Is(p.readError, errDraining):
 		ending = "The node shut down"
 	case errors.Is(p.readError, errSlow):
 		ending = "Data rate too low"

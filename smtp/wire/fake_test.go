@@ -125,8 +125,8 @@ func rejection(code, a, b, c int, text string) error {
 func testOptions(b Backend) *Options {
 	return &Options{
 		Hostname: "mx.example.org", Backend: b,
-		MaxMessage: 10_000, MaxRecipients: 3, MaxCommand: 512, MaxLine: 1000, MaxErrors: 5,
-		Idle: time.Minute,
+		MaxMessageBytes: 10_000, MaxRecipients: 3, MaxCommandBytes: 512, MaxLineBytes: 1000, MaxErrors: 5,
+		IdleTimeout: time.Minute,
 	}
 }
 

@@ -48,7 +48,7 @@ func FuzzDataNeverSmuggles(f *testing.F) {
 		NewConn(context.Background(), conn, o).Serve()
 
 		got := b.all()
-		want, _, ended, valid := strict(string(data), o.MaxLine, int(o.MaxMessage))
+		want, _, ended, valid := strict(string(data), o.MaxLineBytes, int(o.MaxMessageBytes))
 		switch {
 		case ended && valid && (len(got) == 0 || got[0].content != want):
 			t.Fatalf("the sound message %q was not taken; taken: %q", want, got)

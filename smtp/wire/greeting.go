@@ -10,30 +10,30 @@ import (
 
 // Greeting specifies how to greet a client. The zero value greets it immediately.
 type Greeting struct {
-	// Refuse, if not nil, is sent instead of the greeting.
-	Refuse *gosmtp.SMTPError
-	// Silence delays the greeting. Early talkers are rejected.
-	Silence time.Duration
+	// Rejection, if not nil, is sent instead of the greeting.
+	Rejection *gosmtp.SMTPError
+	// Delay delays the greeting. Early talkers are rejected.
+	Delay time.Duration
 }
 
-// sendGreeting greets or rejects the client, as Options.Meet decides.
+// sendGreeting greets or rejects the client, as Options.Greet decides.
 func (c *Conn) sendGreeting() {
 	defer func() { c.handlePanic(recover()) }()
 	c.current = currentCommand{verb: "CONNECT"}
 	var g Greeting
-	if c.o.Meet != nil {
-		g = c.o.Meet(c)
+	if c.o.Greet != nil {
+		g = c.o.Greet(c)
 	}
 	switch {
-	case g.Refuse != nil:
+	case g.Rejection != nil:
 		// RFC 5321, sections 4.2.4.2 and 3.8: only these codes can reject a connection.
 		code := 554
-		if g.Refuse.Code/100 == 4 {
+		if g.Rejection.Code/100 == 4 {
 			code = 421
 		}
-		c.reply(code, enhancedCode(g.Refuse), g.Refuse.Message)
+		c.reply(code, enhancedCode(g.Rejection), g.Rejection.Message)
 		c.closing = true
-	case g.Silence > 0 && !c.awaitSilence(g.Silence):
+	case g.Delay > 0 && !c.awaitSilence(g.Delay):
 		if startsProxyHeader(c.in.firstBytes()) {
 			c.rejectProxyHeader()
 			return
@@ -48,9 +48,9 @@ func (c *Conn) sendGreeting() {
 // awaitSilence waits for the given time and reports whether the client sent nothing.
 func (c *Conn) awaitSilence(timeout time.Duration) bool {
 	until := time.Now().Add(timeout)
-	before := c.in.before
-	c.in.before = func() error { return c.conn.SetReadDeadline(until) }
-	defer func() { c.in.before = before }()
+	before := c.in.beforeRead
+	c.in.beforeRead = func() error { return c.conn.SetReadDeadline(until) }
+	defer func() { c.in.beforeRead = before }()
 	err := c.in.fill()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return true

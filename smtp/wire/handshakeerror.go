@@ -32,7 +32,7 @@ const (
 func (c *Conn) reportHandshakeFailure(err error) {
 	cause := c.explainHandshakeError(err)
 	c.o.log().InfoContext(c.ctx, "tls handshake failed", "client", c.conn.RemoteAddr().String(), "error", err, "cause", cause)
-	c.progress.handshake = "TLS handshake failed: " + cause + " (" + err.Error() + ")"
+	c.progress.handshakeFailure = "TLS handshake failed: " + cause + " (" + err.Error() + ")"
 }
 
 // explainHandshakeError returns the likely cause of a failed handshake.

@@ -24,25 +24,25 @@ type Offers struct {
 	Withheld []string
 	// Auth allows the AUTH parameter (RFC 4954, section 5).
 	Auth bool
-	// Hold is the longest future release (RFC 4865), in whole seconds.
-	Hold time.Duration
+	// MaxHold is the longest future release (RFC 4865), in whole seconds.
+	MaxHold time.Duration
 	// Priority allows MT-PRIORITY (RFC 6710).
 	Priority bool
-	// DeliverBy allows BY (RFC 2852). Least is its minimum time in return mode.
-	DeliverBy bool
-	Least     time.Duration
-	// Private is the EHLO line of a private extension that has no commands or parameters, or "".
-	Private string
+	// DeliverBy allows BY (RFC 2852). MinDeliverBy is its minimum time in return mode.
+	DeliverBy    bool
+	MinDeliverBy time.Duration
+	// PrivateExtension is the EHLO line of a private extension that has no commands or parameters, or "".
+	PrivateExtension string
 	// RetryToken allows the private parameter XRETRYTOKEN.
 	RetryToken bool
 }
 
 // ExtraMailOptions holds the MAIL parameters that go-smtp's MailOptions lacks.
 type ExtraMailOptions struct {
-	// Release is the release time (RFC 4865); zero means immediately.
-	Release time.Time
+	// ReleaseAt is the release time (RFC 4865); zero means immediately.
+	ReleaseAt time.Time
 	// QueueOnly is the private parameter XQUEUEONLY, which "sendmail -odq" sends: a queue run
-	// may deliver the message before Release.
+	// may deliver the message before ReleaseAt.
 	QueueOnly bool
 	// RetryToken is the private parameter XRETRYTOKEN: a secret that the sendmail command sends with every attempt
 	// to submit one message.
@@ -71,12 +71,12 @@ func (o Offers) allows(p esmtpParameter) bool {
 // Extensions returns the EHLO lines for the optional extensions at the time now.
 func (o Offers) Extensions(now time.Time) []string {
 	var list []string
-	if o.Hold > 0 {
-		hold := min(o.Hold, maxHold).Truncate(time.Second)
+	if o.MaxHold > 0 {
+		hold := min(o.MaxHold, maxHold).Truncate(time.Second)
 		list = append(list, "FUTURERELEASE "+strconv.FormatInt(int64(hold/time.Second), 10)+" "+now.Add(hold).UTC().Format(time.RFC3339), "XQUEUEONLY")
 	}
-	if o.Private != "" {
-		list = append(list, o.Private)
+	if o.PrivateExtension != "" {
+		list = append(list, o.PrivateExtension)
 	}
 	if o.RetryToken {
 		list = append(list, "XRETRYTOKEN")
@@ -84,7 +84,7 @@ func (o Offers) Extensions(now time.Time) []string {
 	if o.Priority {
 		list = append(list, "MT-PRIORITY")
 	}
-	switch minimum := o.Least / time.Second; {
+	switch minimum := o.MinDeliverBy / time.Second; {
 	case o.DeliverBy && minimum > 0:
 		list = append(list, "DELIVERBY "+strconv.FormatInt(int64(minimum), 10))
 	case o.DeliverBy:
@@ -107,19 +107,19 @@ func (o Offers) parseOptional(extra *ExtraMailOptions, p esmtpParameter, now tim
 			extra.Author = identity
 		}
 		return nil
-	case p.keyword == "HOLDFOR" && o.Hold > 0:
+	case p.keyword == "HOLDFOR" && o.MaxHold > 0:
 		seconds, err := strconv.ParseUint(p.value, 10, 32)
 		if err != nil || len(p.value) > 9 || seconds == 0 {
 			return badHoldFor.reply()
 		}
 		return o.setRelease(extra, now.Add(time.Duration(seconds)*time.Second), now)
-	case p.keyword == "HOLDUNTIL" && o.Hold > 0:
+	case p.keyword == "HOLDUNTIL" && o.MaxHold > 0:
 		until, err := time.Parse(time.RFC3339, p.value)
 		if err != nil {
 			return badHoldUntil.reply()
 		}
 		return o.setRelease(extra, until.UTC(), now)
-	case p.keyword == "XQUEUEONLY" && o.Hold > 0 && p.value == "":
+	case p.keyword == "XQUEUEONLY" && o.MaxHold > 0 && p.value == "":
 		extra.QueueOnly = true
 		return nil
 	case p.keyword == "XRETRYTOKEN" && o.RetryToken && len(p.value) >= minRetryTokenLen:
@@ -142,12 +142,12 @@ func (o Offers) parseOptional(extra *ExtraMailOptions, p esmtpParameter, now tim
 // message may have been delayed.
 func (o Offers) setRelease(extra *ExtraMailOptions, until, now time.Time) *gosmtp.SMTPError {
 	switch {
-	case !extra.Release.IsZero():
+	case !extra.ReleaseAt.IsZero():
 		return paramDuplicate.reply() // RFC 4865, section 4: only one of HOLDFOR and HOLDUNTIL
-	case until.Sub(now) > o.Hold:
+	case until.Sub(now) > o.MaxHold:
 		return releaseTooLate.reply()
 	}
-	extra.Release = until
+	extra.ReleaseAt = until
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (o Offers) parseDeliverBy(extra *ExtraMailOptions, value string, now time.T
 	switch {
 	case mode == "R" && seconds <= 0:
 		return badBy.reply()
-	case mode == "R" && time.Duration(seconds)*time.Second < o.Least:
+	case mode == "R" && time.Duration(seconds)*time.Second < o.MinDeliverBy:
 		return deadlineTooSoon.reply()
 	}
 	return nil
@@ -173,7 +173,7 @@ func (o Offers) parseDeliverBy(extra *ExtraMailOptions, value string, now time.T
 // validate rejects a future release time that is not before the delivery deadline, in either mode (RFC 4865,
 // section 5.2.2).
 func (extra *ExtraMailOptions) validate(now time.Time) *gosmtp.SMTPError {
-	if !extra.DeliverBy.IsZero() && extra.Release.After(now) && !extra.Release.Before(extra.DeliverBy.At) {
+	if !extra.DeliverBy.IsZero() && extra.ReleaseAt.After(now) && !extra.ReleaseAt.Before(extra.DeliverBy.At) {
 		return deadlineBeforeRelease.reply()
 	}
 	return nil

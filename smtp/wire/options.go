@@ -46,38 +46,38 @@ type Options struct {
 	// connection's goroutine with a timeout, and must log rejections itself. An error is a temporary failure.
 	// If Login is nil, AUTH is disabled.
 	Login func(ctx context.Context, name, password string) (login string, err error)
-	// Certified, if not nil, returns the login that a client certificate grants through AUTH EXTERNAL, or "".
-	Certified func(*tls.ConnectionState) (login string)
+	// CertificateLogin, if not nil, returns the login that a client certificate grants through AUTH EXTERNAL, or "".
+	CertificateLogin func(*tls.ConnectionState) (login string)
 	// Offers, if not nil, returns the client-specific extensions for a connection's context.
 	Offers func(context.Context) Offers
-	// Meet, if not nil, decides how to greet a client. With implicit TLS it is called after the handshake.
-	Meet func(*Conn) Greeting
+	// Greet, if not nil, decides how to greet a client. With implicit TLS it is called after the handshake.
+	Greet func(*Conn) Greeting
 	// Now is the wall clock (default time.Now).
 	Now func() time.Time
-	// MaxMessage is the maximum content size in bytes, announced by SIZE.
-	MaxMessage int64
+	// MaxMessageBytes is the maximum content size in bytes, announced by SIZE.
+	MaxMessageBytes int64
 	// MaxRecipients is announced by LIMITS. Further recipients get 452 4.5.3.
 	MaxRecipients int
-	// MaxCommand is the maximum length of a command line, including CRLF.
-	MaxCommand int
-	// MaxLine is the maximum length of a content line, including CRLF.
-	MaxLine int
+	// MaxCommandBytes is the maximum length of a command line, including CRLF.
+	MaxCommandBytes int
+	// MaxLineBytes is the maximum length of a content line, including CRLF.
+	MaxLineBytes int
 	// MaxErrors is the number of 5xx replies since the last accepted message that closes the connection.
 	// Accepted recipients raise it for their transaction. Zero means no limit.
 	MaxErrors int
-	// Idle is the timeout for a command or for the next bytes of content.
-	Idle time.Duration
-	// MinRate is the minimum average rate of content in bytes per second, after a grace period of Idle
+	// IdleTimeout is the timeout for a command or for the next bytes of content.
+	IdleTimeout time.Duration
+	// MinBytesPerSecond is the minimum average rate of content in bytes per second, after a grace period of IdleTimeout
 	// (default 500).
-	MinRate int64
-	// Observe, if not nil, is called for each reply. verb is a known uppercase verb, "CONNECT" for the
+	MinBytesPerSecond int64
+	// OnReply, if not nil, is called for each reply. verb is a known uppercase verb, "CONNECT" for the
 	// greeting, "DOT" for the reply to content, or "?".
-	Observe func(verb string, code int)
-	// Refused, if not nil, is called on the connection's goroutine for each reply that rejects or defers mail.
-	Refused func(*Conn, Rejection)
-	// Failed, if not nil, is called on the connection's goroutine at the end of a connection that failed for another
+	OnReply func(verb string, code int)
+	// OnRejected, if not nil, is called on the connection's goroutine for each reply that rejects or defers mail.
+	OnRejected func(*Conn, Rejection)
+	// OnFailed, if not nil, is called on the connection's goroutine at the end of a connection that failed for another
 	// reason. The stage is tls or session, and Reply holds the cause.
-	Failed func(*Conn, Rejection)
+	OnFailed func(*Conn, Rejection)
 	// Log receives session panics and failed handshakes (default slog.Default).
 	Log *slog.Logger
 
@@ -90,14 +90,14 @@ const (
 	handshakeTimeout = 30 * time.Second
 	// writeTimeout limits a write of replies.
 	writeTimeout = time.Minute
-	// drainingIdleTimeout caps Idle while the server is draining.
+	// drainingIdleTimeout caps IdleTimeout while the server is draining.
 	drainingIdleTimeout = 30 * time.Second
 )
 
-// minRate returns MinRate or its default.
+// minRate returns MinBytesPerSecond or its default.
 func (o *Options) minRate() int64 {
-	if o.MinRate > 0 {
-		return o.MinRate
+	if o.MinBytesPerSecond > 0 {
+		return o.MinBytesPerSecond
 	}
 	return defaultMinRate
 }
@@ -137,9 +137,9 @@ func (o *Options) log() *slog.Logger {
 	return slog.Default()
 }
 
-// observe passes a reply to Observe, if it is set.
+// observe passes a reply to OnReply, if it is set.
 func (o *Options) observe(verb string, code int) {
-	if o.Observe != nil {
-		o.Observe(verb, code)
+	if o.OnReply != nil {
+		o.OnReply(verb, code)
 	}
 }

@@ -60,21 +60,21 @@ func isParameterKeyword(s string) bool {
 // is the reply to send.
 func ParseMailParameters(s string, offers Offers, now time.Time) (*gosmtp.MailOptions, ExtraMailOptions, *gosmtp.SMTPError) {
 	var params ExtraMailOptions
-	list, refused := parseParameters(s)
-	if refused != nil {
-		return nil, params, refused
+	list, rejection := parseParameters(s)
+	if rejection != nil {
+		return nil, params, rejection
 	}
 	opts := &gosmtp.MailOptions{}
 	for _, p := range list {
-		refused := unknownParameterReply()
+		rejection := unknownParameterReply()
 		if offers.allows(p) {
-			refused = setMailOption(opts, p)
+			rejection = setMailOption(opts, p)
 		}
-		if refused == &paramErrorReplies[paramUnknown] {
-			refused = offers.parseOptional(&params, p, now)
+		if rejection == &paramErrorReplies[paramUnknown] {
+			rejection = offers.parseOptional(&params, p, now)
 		}
-		if refused != nil {
-			return nil, params, refused
+		if rejection != nil {
+			return nil, params, rejection
 		}
 	}
 	return opts, params, params.validate(now)
@@ -127,9 +127,9 @@ func setMailOption(opts *gosmtp.MailOptions, p esmtpParameter) *gosmtp.SMTPError
 
 // ParseRcptParameters parses the parameters of RCPT for a client with the given offers. An error is the reply to send.
 func ParseRcptParameters(s string, offers Offers) (*gosmtp.RcptOptions, *gosmtp.SMTPError) {
-	list, refused := parseParameters(s)
-	if refused != nil {
-		return nil, refused
+	list, rejection := parseParameters(s)
+	if rejection != nil {
+		return nil, rejection
 	}
 	opts := &gosmtp.RcptOptions{}
 	for _, p := range list {

@@ -13,7 +13,7 @@ var now = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
 // Only clients that were offered FUTURERELEASE can set a hold time (RFC 4865).
 func TestFutureReleaseParameters(t *testing.T) {
-	offers := Offers{Hold: 24 * time.Hour}
+	offers := Offers{MaxHold: 24 * time.Hour}
 	for _, c := range []struct {
 		input   string
 		refused string // the expected rejection, or "" for none
@@ -38,8 +38,8 @@ func TestFutureReleaseParameters(t *testing.T) {
 		{"HOLDFOREVER=1", "555 5.5.4", time.Time{}},
 	} {
 		wantReply(t, c.input, offers, c.refused)
-		if _, params, refused := ParseMailParameters(c.input, offers, now); refused == nil && !params.Release.Equal(c.release) {
-			t.Errorf("Mail(%s): Release = %v, want %v", c.input, params.Release, c.release)
+		if _, params, refused := ParseMailParameters(c.input, offers, now); refused == nil && !params.ReleaseAt.Equal(c.release) {
+			t.Errorf("Mail(%s): Release = %v, want %v", c.input, params.ReleaseAt, c.release)
 		}
 		if !strings.HasPrefix(c.input, "HOLDFOREVER") {
 			wantReply(t, c.input[strings.Index(strings.ToUpper(c.input), "HOLD"):], Offers{}, "555 5.5.4", "501 5.5.4 Duplicate parameter")
@@ -65,7 +65,7 @@ func TestPriority(t *testing.T) {
 		wantReply(t, input, offers, "501 5.5.4 MT-PRIORITY")
 		wantReply(t, input, Offers{}, "555 5.5.4")
 	}
-	if got := (Offers{Hold: time.Hour, Priority: true}).Extensions(now); len(got) != 3 || got[2] != "MT-PRIORITY" {
+	if got := (Offers{MaxHold: time.Hour, Priority: true}).Extensions(now); len(got) != 3 || got[2] != "MT-PRIORITY" {
 		t.Errorf("Extensions() = %q, want MT-PRIORITY as the third", got)
 	}
 }
@@ -89,7 +89,7 @@ func wantReply(t *testing.T, input string, offers Offers, want ...string) {
 
 // Clients that were offered DELIVERBY can set a deadline and the action when it passes (RFC 2852).
 func TestDeliverByParameter(t *testing.T) {
-	offers := Offers{DeliverBy: true, Least: time.Minute, Hold: time.Hour}
+	offers := Offers{DeliverBy: true, MinDeliverBy: time.Minute, MaxHold: time.Hour}
 	in := func(d time.Duration, back, trace bool) mail.DeliverBy {
 		return mail.DeliverBy{At: now.Add(d), Return: back, Trace: trace}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// smallBufferBytes is the buffer size for commands, unless MaxCommand is larger.
+	// smallBufferBytes is the buffer size for commands, unless MaxCommandBytes is larger.
 	smallBufferBytes = 4 << 10
 	// largeBufferBytes is the buffer size for content.
 	largeBufferBytes = 64 << 10
@@ -40,21 +40,21 @@ type buffers struct {
 // reader buffers a client's input. Before each read that may block it calls before, which flushes replies and
 // sets the deadline.
 type reader struct {
-	src       io.Reader
-	socket    *socket // underlies src if it supports waiting without a buffer
-	before    func() error
-	pools     *buffers
-	smallSize int  // size of the small buffer; holds a command line
-	logins    bool // AUTH lines may be maxAuthLine long
-	endings   lineEndings
-	ready     func(fd uintptr) bool // tryRead
-	failed    error                 // result of tryRead
+	src             io.Reader
+	socket          *socket // underlies src if it supports waiting without a buffer
+	beforeRead      func() error
+	pools           *buffers
+	smallSize       int  // size of the small buffer; holds a command line
+	allowsAuthLines bool // AUTH lines may be maxAuthLine long
+	endings         lineEndings
+	tryReadFunc     func(fd uintptr) bool // tryRead
+	readErr         error                 // result of tryRead
 
-	buf   []byte
-	held  *[]byte // buf, if it came from a pool
-	large bool
-	r, w  int   // buf[r:w] is unread
-	total int64 // bytes read so far
+	buf        []byte
+	pooledBuf  *[]byte // buf, if it came from a pool
+	large      bool
+	r, w       int   // buf[r:w] is unread
+	totalBytes int64 // bytes read so far
 	// readAt is when the latest of them were read.
 	readAt time.Time
 	// clientHello is set if the input began with a TLS handshake record.
@@ -86,13 +86,13 @@ func (r *reader) fill() error {
 	if r.w == len(r.buf) {
 		return errNoBuffer
 	}
-	if err := r.before(); err != nil {
+	if err := r.beforeRead(); err != nil {
 		return err
 	}
 	for range 100 {
 		n, err := r.src.Read(r.buf[r.w:])
 		r.w += n
-		r.total += int64(n)
+		r.totalBytes += int64(n)
 		if n > 0 {
 			r.readAt = time.Now()
 			return nil
@@ -116,17 +116,17 @@ func (r *reader) ensureBuffered(n int) error {
 
 // awaitInput waits for input without holding a buffer, since most connections are idle most of the time.
 func (r *reader) awaitInput() error {
-	if err := r.before(); err != nil {
+	if err := r.beforeRead(); err != nil {
 		return err
 	}
 	r.release()
-	if r.ready == nil {
-		r.ready = r.tryRead
+	if r.tryReadFunc == nil {
+		r.tryReadFunc = r.tryRead
 	}
-	if err := r.socket.raw.Read(r.ready); err != nil {
+	if err := r.socket.raw.Read(r.tryReadFunc); err != nil {
 		return err
 	}
-	return r.failed
+	return r.readErr
 }
 
 // tryRead makes a nonblocking read and reports whether it got data or an error. If not, it releases the
@@ -145,8 +145,8 @@ func (r *reader) tryRead(fd uintptr) bool {
 		return false
 	}
 	r.w = n
-	r.total += int64(n)
-	r.failed = err
+	r.totalBytes += int64(n)
+	r.readErr = err
 	return true
 }
 
@@ -159,21 +159,21 @@ func (r *reader) swapBuffer(pool *sync.Pool, size int) {
 	}
 	n := copy(*p, r.buffered())
 	r.release()
-	r.held = p
+	r.pooledBuf = p
 	r.buf = *p
 	r.w = n
 }
 
 // release returns the buffer to its pool and drops any unread bytes.
 func (r *reader) release() {
-	if r.held != nil {
+	if r.pooledBuf != nil {
 		if r.large {
-			r.pools.large.Put(r.held)
+			r.pools.large.Put(r.pooledBuf)
 		} else {
-			r.pools.small.Put(r.held)
+			r.pools.small.Put(r.pooledBuf)
 		}
 	}
-	r.held = nil
+	r.pooledBuf = nil
 	r.buf = nil
 	r.large = false
 	r.r = 0
@@ -237,7 +237,7 @@ func (r *reader) detectClientHello() {
 
 // firstBytes returns the start of the input, or nil if the buffer no longer has it.
 func (r *reader) firstBytes() []byte {
-	if r.total != int64(r.w) {
+	if r.totalBytes != int64(r.w) {
 		return nil
 	}
 	return r.buf[:r.w]
@@ -246,7 +246,7 @@ func (r *reader) firstBytes() []byte {
 // lineLimit returns the maximum length of a line that starts with b. AUTH lines may be longer than limit.
 func (r *reader) lineLimit(b []byte, limit int) int {
 	const auth = "AUTH "
-	if r.logins && len(b) >= len(auth) && strings.EqualFold(string(b[:len(auth)]), auth) {
+	if r.allowsAuthLines && len(b) >= len(auth) && strings.EqualFold(string(b[:len(auth)]), auth) {
 		return max(limit, maxAuthLine)
 	}
 	return limit

@@ -25,11 +25,11 @@ var stageByVerb = map[string]string{
 	"CONNECT": "connect", "EHLO": "ehlo", "HELO": "ehlo", "AUTH": "auth", "MAIL": "mail", "RCPT": "rcpt", "DATA": "data", "BDAT": "data", "DOT": "data",
 }
 
-// reportRejection passes a rejection to Options.Refused. It ignores follow-up errors, such as those for RCPT and
+// reportRejection passes a rejection to Options.OnRejected. It ignores follow-up errors, such as those for RCPT and
 // DATA pipelined after a rejected MAIL.
 func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text string) {
-	tooMany := code == 421 && c.tooManyErrors() // the command's own reply was already reported
-	if code < 400 || code == 503 || tooMany || c.o.Refused == nil {
+	tooMany := code == 421 && c.hasTooManyErrors() // the command's own reply was already reported
+	if code < 400 || code == 503 || tooMany || c.o.OnRejected == nil {
 		return
 	}
 	r := Rejection{Stage: stageByVerb[c.current.verb], Reply: formatReply(code, enhanced, text)}
@@ -42,7 +42,7 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 	c.progress.reported = true
 	if keyword := map[string]string{"mail": "FROM:", "rcpt": "TO:"}[r.Stage]; keyword != "" {
 		switch address, _, ok := c.cutPath(c.current.arg, keyword); {
-		case !ok && c.transcript.outOfStep: // probably a line of a message
+		case !ok && c.transcript.desynchronized: // probably a line of a message
 		case !ok:
 			r.Address = c.current.arg
 		case address == "":
@@ -53,13 +53,13 @@ func (c *Conn) reportRejection(code int, enhanced gosmtp.EnhancedCode, text stri
 	}
 	switch {
 	case r.Stage == "auth":
-		r.User = c.claimed
+		r.User = c.claimedUser
 	case r.Stage == "mail":
 		r.Size = c.tx.declaredSize
 	case r.Stage == "data" && text == tooBig.reply().Message:
-		r.Size = c.o.MaxMessage
+		r.Size = c.o.MaxMessageBytes
 	}
-	c.o.Refused(c, r)
+	c.o.OnRejected(c, r)
 }
 
 // formatReply returns a reply as one string.

@@ -13,7 +13,7 @@ func runTolerant(t *testing.T, input string, step int) (replies string, contents
 	b := &recorder{}
 	conn := &scripted{in: []byte(input), step: step}
 	c := NewConn(t.Context(), conn, testOptions(b))
-	c.Tolerate()
+	c.TolerateMalformedCommands()
 	c.RepairContent()
 	c.Serve()
 	for _, m := range b.all() {

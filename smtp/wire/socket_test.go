@@ -27,8 +27,8 @@ func TestDataReadWithAnErrorIsKept(t *testing.T) {
 		{finalReadConn{"", io.EOF}, true, io.EOF},
 	} {
 		r := reader{src: c.finalReadConn, socket: &socket{}, pools: new(buffers), smallSize: smallBufferBytes}
-		if ready := r.tryRead(0); ready != c.ready || string(r.buffered()) != c.text || r.failed != c.failed {
-			t.Errorf("%+v: tryRead() = %v with buffer %q and error %v, want %v, %q, %v", c.finalReadConn, ready, r.buffered(), r.failed, c.ready, c.text, c.failed)
+		if ready := r.tryRead(0); ready != c.ready || string(r.buffered()) != c.text || r.readErr != c.failed {
+			t.Errorf("%+v: tryRead() = %v with buffer %q and error %v, want %v, %q, %v", c.finalReadConn, ready, r.buffered(), r.readErr, c.ready, c.text, c.failed)
 		}
 	}
 }

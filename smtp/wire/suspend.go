@@ -48,7 +48,7 @@ func (c *Conn) Suspend(transport net.Conn) (gone <-chan struct{}, resume func() 
 		defer c.gate.mu.Unlock()
 		_ = transport.SetReadDeadline(time.Unix(1, 0))
 		<-ended
-		c.wait.since = c.wait.since.Add(time.Since(start))
+		c.wait.startedAt = c.wait.startedAt.Add(time.Since(start))
 		if watcher.PeerClosed() {
 			c.peer = c.classifyClose(watcher, wasOpen)
 		}

@@ -66,7 +66,7 @@ func TestStalledContentTimesOut(t *testing.T) {
 func TestContentRequiresMinimumRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := testOptions(&recorder{})
-		o.MaxMessage = 1 << 20
+		o.MaxMessageBytes = 1 << 20
 		p, _ := newPeer(t, o)
 		p.write(begin4 + "DATA\r\n")
 		for range 20 { // 1000 octets in 1.9 s: more than 500 a second

@@ -60,7 +60,7 @@ func (c *Conn) handshake(conn *tls.Conn) bool {
 	defer cancel()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	if err := conn.HandshakeContext(ctx); err != nil {
-		drained := c.gate.drainingBetween() && errors.Is(err, os.ErrDeadlineExceeded)
+		drained := c.gate.isDrainingAndIdle() && errors.Is(err, os.ErrDeadlineExceeded)
 		if implicit := c.current.verb == ""; drained || (implicit && isHealthCheck(conn, err)) {
 			c.o.log().DebugContext(c.ctx, "tls handshake failed", "client", conn.RemoteAddr().String(), "error", err)
 			c.transcript.Add(transcript.Note, "this port expects a TLS handshake, which was not completed")
@@ -86,7 +86,7 @@ func isHealthCheck(conn *tls.Conn, err error) bool {
 // TLS session.
 func (c *Conn) AssumeTLS(state *tls.ConnectionState) {
 	c.tls = state
-	c.in.logins = c.authAvailable()
+	c.in.allowsAuthLines = c.isAuthAvailable()
 }
 
 // RejectConnection sends a 421 reply and closes conn, within timeout. Only a *tls.Conn can block, for its handshake; a

@@ -11,12 +11,12 @@ import (
 	"quorumta/mail"
 )
 
-// Tolerate makes the connection accept the malformed commands that devices and scripts send, and that Postfix
+// TolerateMalformedCommands makes the connection accept the malformed commands that devices and scripts send, and that Postfix
 // accepts by default. It does not change which content is accepted. It must be called before Serve.
-func (c *Conn) Tolerate() { c.tolerant = true }
+func (c *Conn) TolerateMalformedCommands() { c.tolerant = true }
 
-// Tolerant reports whether Tolerate has been called.
-func (c *Conn) Tolerant() bool { return c.tolerant }
+// IsTolerant reports whether TolerateMalformedCommands has been called.
+func (c *Conn) IsTolerant() bool { return c.tolerant }
 
 // trimLine takes a result of readLine. For a tolerated client it allows CR and NUL, and removes them from the end
 // of the line.
@@ -46,8 +46,8 @@ func repairCommand(line []byte) []byte {
 func repairParameters(s string) string {
 	words := slices.Compact(strings.Fields(s))
 	for i, word := range words {
-		keyword, value, valued := strings.Cut(word, "=")
-		if !valued {
+		keyword, value, hasValue := strings.Cut(word, "=")
+		if !hasValue {
 			continue
 		}
 		switch strings.ToUpper(keyword) {

@@ -16,13 +16,13 @@ import (
 // the client sends them unasked.
 type transcriber struct {
 	*transcript.Session
-	// outOfStep is set from a line that is not a command to the next lone dot. The client may be sending a message,
+	// desynchronized is set from a line that is not a command to the next lone dot. The client may be sending a message,
 	// some of whose lines resemble commands.
-	outOfStep bool
+	desynchronized bool
 	// shown is set if the transcript has the whole current command.
 	shown bool
-	// foreignReply is set while a reply is sent whose text a rule or filter may have written.
-	foreignReply bool
+	// untrustedReply is set while a reply is sent whose text a rule or filter may have written.
+	untrustedReply bool
 }
 
 // isUnsupportedVerb reports whether verb is a command of other mail servers.
@@ -35,7 +35,7 @@ func (c *Conn) transcribeCommand(cmd *command) {
 	t := &c.transcript
 	t.shown = false
 	if verbLabel(cmd.verb) == "?" && !isUnsupportedVerb(cmd.verb) {
-		t.outOfStep = cmd.verb != "." || cmd.arg != ""
+		t.desynchronized = cmd.verb != "." || cmd.arg != ""
 		t.Add(transcript.Client, "[not a valid command; withheld]")
 		return
 	}
@@ -43,7 +43,7 @@ func (c *Conn) transcribeCommand(cmd *command) {
 		return
 	}
 	arg := transcript.Withheld
-	if cmd.arg == "" || !t.outOfStep {
+	if cmd.arg == "" || !t.desynchronized {
 		arg = describeArgument(cmd)
 	}
 	t.shown = !strings.Contains(arg, transcript.Withheld)
@@ -108,7 +108,7 @@ func envelopeEnd(arg, keyword string) int {
 func (c *Conn) transcribeReply(code int, enhanced gosmtp.EnhancedCode, text string) {
 	t := &c.transcript
 	if c.current.verb == "AUTH" || c.current.verb == "CONNECT" {
-		t.SetLogin(mail.FoldLogin(cmp.Or(c.login, c.claimed)))
+		t.SetLogin(mail.FoldLogin(cmp.Or(c.login, c.claimedUser)))
 	}
 	if !t.Active() {
 		return
@@ -119,8 +119,8 @@ func (c *Conn) transcribeReply(code int, enhanced gosmtp.EnhancedCode, text stri
 	if c.current.verb == "DOT" {
 		t.Add(transcript.Client, "[content withheld]")
 	}
-	if t.foreignReply && code >= 400 && (!t.shown || c.current.verb == "DOT") {
-		text = transcript.KnownWords(text)
+	if t.untrustedReply && code >= 400 && (!t.shown || c.current.verb == "DOT") {
+		text = transcript.MaskUnknownWords(text)
 	}
 	for line := range strings.Lines(string(appendReply(nil, code, enhanced, text))) {
 		t.Add(transcript.Server, strings.TrimSpace(line))

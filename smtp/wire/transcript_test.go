@@ -37,14 +37,14 @@ func transcribe(t *testing.T, selector transcript.Selector, input string, prepar
 		}
 		return name, nil
 	}
-	o.Refused = func(*Conn, Rejection) {}
-	o.Failed = func(_ *Conn, f Rejection) { failures += f.Stage + ": " + f.Reply }
+	o.OnRejected = func(*Conn, Rejection) {}
+	o.OnFailed = func(_ *Conn, f Rejection) { failures += f.Stage + ": " + f.Reply }
 	ctx := transcript.NewContext(t.Context(), r.Open(transcript.Peer{Addr: netip.MustParseAddrPort("192.0.2.7:0"), Listener: "mx"}))
 	c := NewConn(ctx, &scripted{in: []byte(strings.ReplaceAll(input, "|", "\r\n")), step: 7}, o)
 	prepare(c)
 	c.Serve()
 	for _, line := range r.Read("a", 0).Lines {
-		text += line.Marked() + "|"
+		text += line.TextWithMarker() + "|"
 	}
 	return text, failures
 }
@@ -89,7 +89,7 @@ func checkSecretsAreWithheld(t *testing.T) {
 		"Mail me %s", "VRFY %s", "XCLIENT LOGIN=%s", "GET /?key=%s", "EHLO x\rAUTH PLAIN %s", "MAIL FROM:<a@x.example> AUTH=%s",
 		"MAIL FROM:<a@x.example> %s", "RCPT TO:<b %s", "Subject: x||HELO %s", "Subject: x||RSET|MAIL FROM:<%s@x.example>", strings.Repeat("x", 600) + "%s",
 	}
-	for _, prepare := range []func(*Conn){func(*Conn) {}, overTLS, (*Conn).Tolerate} {
+	for _, prepare := range []func(*Conn){func(*Conn) {}, overTLS, (*Conn).TolerateMalformedCommands} {
 		for _, state := range states {
 			for _, form := range forms {
 				for _, secret := range secrets {
@@ -109,9 +109,9 @@ func TestHealthCheckIsNotAnEarlyTalker(t *testing.T) {
 	for input, want := range map[string]int{"": 0, "EHLO early\r\n": 1} {
 		records := 0
 		o := testOptions(&recorder{})
-		o.Meet = func(*Conn) Greeting { return Greeting{Silence: time.Minute} }
-		o.Refused = func(*Conn, Rejection) { records++ }
-		o.Failed = o.Refused
+		o.Greet = func(*Conn) Greeting { return Greeting{Delay: time.Minute} }
+		o.OnRejected = func(*Conn, Rejection) { records++ }
+		o.OnFailed = o.OnRejected
 		runSession(input, 100, o)
 		if records != want {
 			t.Errorf("%q leaves %d records, want %d", input, records, want)

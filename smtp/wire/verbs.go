@@ -15,13 +15,13 @@ func (c *Conn) handle(cmd command) {
 	case "EHLO", "HELO":
 		c.handleHello(cmd)
 	case "MAIL":
-		c.mail(cmd.arg)
+		c.handleMail(cmd.arg)
 	case "RCPT":
-		c.rcpt(cmd.arg)
+		c.handleRcpt(cmd.arg)
 	case "DATA":
-		c.data(cmd)
+		c.handleData(cmd)
 	case "BDAT":
-		c.bdat(cmd.arg)
+		c.handleBDAT(cmd.arg)
 	case "RSET":
 		if c.requireNoArgument(cmd) {
 			c.reset()
@@ -41,7 +41,7 @@ func (c *Conn) handle(cmd command) {
 	case "HELP":
 		c.replyStatus(214, 2, 0, 0, "See RFC 5321")
 	case "AUTH":
-		c.auth(cmd.arg)
+		c.handleAuth(cmd.arg)
 	case "EXPN", "ETRN":
 		c.replyStatus(502, 5, 5, 1, "Command not implemented")
 	default:
@@ -113,7 +113,7 @@ func (c *Conn) extensions() []string {
 	offers := c.offers()
 	list := []string{
 		"PIPELINING",
-		fmt.Sprintf("SIZE %d", c.o.MaxMessage),
+		fmt.Sprintf("SIZE %d", c.o.MaxMessageBytes),
 		"8BITMIME",
 		"SMTPUTF8",
 		"CHUNKING",
@@ -125,7 +125,7 @@ func (c *Conn) extensions() []string {
 	if c.tls != nil && c.o.mayRequireTLS() {
 		list = append(list, "REQUIRETLS") // RFC 8689, section 2: over TLS only
 	}
-	if c.authAvailable() && c.login == "" {
+	if c.isAuthAvailable() && c.login == "" {
 		list = append(list, c.authExtension())
 	}
 	list = append(list, "ENHANCEDSTATUSCODES", fmt.Sprintf("LIMITS RCPTMAX=%d", c.o.MaxRecipients))
@@ -139,15 +139,15 @@ func (c *Conn) extensions() []string {
 // offers returns the client-specific extensions for this connection.
 func (c *Conn) offers() Offers {
 	offers := c.o.offers(c.ctx)
-	offers.Auth = c.authAvailable() || c.tolerant
+	offers.Auth = c.isAuthAvailable() || c.tolerant
 	if c.allowsBareLF() {
 		offers.Withheld = append(offers.Withheld, "CHUNKING") // such clients cannot be relied on to count bytes
 	}
 	return offers
 }
 
-// mail handles the MAIL command.
-func (c *Conn) mail(arg string) {
+// handleMail handles the MAIL command.
+func (c *Conn) handleMail(arg string) {
 	c.tx.declaredSize = 0
 	switch {
 	case !c.ensureSession():
@@ -165,9 +165,9 @@ func (c *Conn) mail(arg string) {
 		return
 	}
 	offers := c.offers()
-	opts, params, refused := ParseMailParameters(rest, offers, c.o.now())
-	if refused != nil {
-		c.replyError(refused)
+	opts, params, rejection := ParseMailParameters(rest, offers, c.o.now())
+	if rejection != nil {
+		c.replyError(rejection)
 		return
 	}
 	c.tx.declaredSize = opts.Size
@@ -178,7 +178,7 @@ func (c *Conn) mail(arg string) {
 	case !opts.UTF8 && c.lacksSMTPUTF8(from, rest, offers):
 		c.replyError(needsUTF8.reply())
 		return
-	case opts.Size > c.o.MaxMessage:
+	case opts.Size > c.o.MaxMessageBytes:
 		c.replyError(tooBig.reply())
 		return
 	}
@@ -192,8 +192,8 @@ func (c *Conn) mail(arg string) {
 	c.replyStatus(250, 2, 1, 0, "Ok")
 }
 
-// rcpt handles the RCPT command.
-func (c *Conn) rcpt(arg string) {
+// handleRcpt handles the RCPT command.
+func (c *Conn) handleRcpt(arg string) {
 	if !c.tx.open {
 		c.replyStatus(503, 5, 5, 1, "Send MAIL first")
 		return
@@ -207,10 +207,10 @@ func (c *Conn) rcpt(arg string) {
 		c.replyStatus(452, 4, 5, 3, "Too many recipients, send the rest in another transaction")
 		return
 	}
-	opts, refused := ParseRcptParameters(rest, c.tx.offers)
+	opts, rejection := ParseRcptParameters(rest, c.tx.offers)
 	switch {
-	case refused != nil:
-		c.replyError(refused)
+	case rejection != nil:
+		c.replyError(rejection)
 		return
 	case !c.tx.utf8 && c.lacksSMTPUTF8(to, rest, c.tx.offers):
 		c.replyError(needsUTF8.reply())
@@ -243,8 +243,8 @@ func (c *Conn) requireRecipients() bool {
 	return false
 }
 
-// data handles the DATA command and the content that follows.
-func (c *Conn) data(cmd command) {
+// handleData handles the DATA command and the content that follows.
+func (c *Conn) handleData(cmd command) {
 	if !c.requireNoArgument(cmd) || !c.requireRecipients() {
 		return
 	}
@@ -252,11 +252,11 @@ func (c *Conn) data(cmd command) {
 	c.in.useLargeBuffer()
 	c.startTimeout(true)
 	c.current = currentCommand{verb: "DOT"}
-	d := newDotReader(&c.in, c.o.MaxMessage, c.o.MaxLine)
-	d.doubledCR = cmd.doubledCR && c.repairs
+	d := newDotReader(&c.in, c.o.MaxMessageBytes, c.o.MaxLineBytes)
+	d.doubledCR = cmd.doubledCR && c.repairsContent
 	err := requireFullRead(c.session.Data(c.contentForSession(d, &d.validator)), d.done)
-	if broken := d.discardRest(c.discardLimit()); broken != nil {
-		c.abortContent(broken, d.validator.violation)
+	if readErr := d.discardRest(c.discardLimit()); readErr != nil {
+		c.abortContent(readErr, d.validator.violation)
 		return
 	}
 	c.replyToContent(err, d.validator.violation)
@@ -264,8 +264,8 @@ func (c *Conn) data(cmd command) {
 
 // requireFullRead returns errUnread if a session accepted content without reading all of it, and err
 // otherwise.
-func requireFullRead(err error, ended bool) error {
-	if !ended && isAccepted(err) {
+func requireFullRead(err error, fullyRead bool) error {
+	if !fullyRead && isAccepted(err) {
 		return errUnread
 	}
 	return err
@@ -282,7 +282,7 @@ func isAccepted(err error) bool {
 // precedence over the session's result.
 func (c *Conn) replyToContent(err error, f protocolError) {
 	if f == noError && isAccepted(err) {
-		c.errors = 0
+		c.errorCount = 0
 	}
 	switch {
 	case f != noError:

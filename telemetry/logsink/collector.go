@@ -35,8 +35,8 @@ type dnsAnswer struct {
 func resolve(ctx context.Context, lookup lookupFunc, host string) *dnsAnswer {
 	answer := &dnsAnswer{}
 	for _, network := range []string{"ip4", "ip6"} {
-		bounded, cancel := context.WithTimeout(ctx, resolveTimeout)
-		addresses, err := lookup(bounded, network, host)
+		lookupCtx, cancel := context.WithTimeout(ctx, resolveTimeout)
+		addresses, err := lookup(lookupCtx, network, host)
 		cancel()
 		if err != nil && !isNoAddress(err) {
 			answer.failed = append(answer.failed, network)
@@ -67,10 +67,10 @@ func (a *dnsAnswer) replaces(address netip.Addr) bool {
 
 // Follow implements Follower. If the old server is switched off, writes never fail over UDP, and only after many minutes
 // over TCP.
-func (s *syslog) Follow(ctx context.Context) {
+func (s *syslogSink) Follow(ctx context.Context) {
 	host, _, err := net.SplitHostPort(s.address)
-	_, notLiteral := netip.ParseAddr(host)
-	if s.network == "unix" || err != nil || host == "" || notLiteral == nil {
+	_, parseErr := netip.ParseAddr(host)
+	if s.network == "unix" || err != nil || host == "" || parseErr == nil {
 		return
 	}
 	ticker := time.NewTicker(resolveInterval)
@@ -87,7 +87,7 @@ func (s *syslog) Follow(ctx context.Context) {
 }
 
 // Reopen implements Sink.
-func (s *syslog) Reopen() {
+func (s *syslogSink) Reopen() {
 	select {
 	case s.reopened <- struct{}{}:
 	default: // a lookup is already due
@@ -96,7 +96,7 @@ func (s *syslog) Reopen() {
 
 // reconnectIfMoved replaces the connection if its address has left the latest DNS answer. While the new address accepts
 // no connection, the old one stays in use.
-func (s *syslog) reconnectIfMoved() {
+func (s *syslogSink) reconnectIfMoved() {
 	answer := s.answer.Swap(nil)
 	if answer == nil || s.conn == nil {
 		return

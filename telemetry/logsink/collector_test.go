@@ -102,7 +102,7 @@ func TestSyslogFollowsItsServersName(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &collectors{addresses: map[string]string{"ip4": old}, refusing: x.refusing}
-			s := newSyslog(Options{}, "udp", "logs.example:514")
+			s := newSyslogSink(Options{}, "udp", "logs.example:514")
 			s.lookup = c.lookup
 			s.connect = c.connect
 			go s.Follow(t.Context())

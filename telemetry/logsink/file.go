@@ -15,8 +15,8 @@ import (
 // rotationCheckInterval is how often the file is checked for rotation.
 const rotationCheckInterval = time.Second
 
-// file is a log file that is reopened after an external tool, such as logrotate, renames it.
-type file struct {
+// fileSink is a log file that is reopened after an external tool, such as logrotate, renames it.
+type fileSink struct {
 	path      string
 	reopen    atomic.Bool
 	f         *os.File
@@ -24,28 +24,28 @@ type file struct {
 }
 
 // openFile returns an outlet that appends to the file at path or, until that can be opened, to standard error.
-func openFile(path string) *file {
+func openFile(path string) *fileSink {
 	f, err := openForAppend(path)
 	if err != nil {
 		f = os.Stderr
 		fmt.Fprintf(f, "%v; logging to standard error until it can be opened\n", err)
 	}
-	return &file{path: path, f: f, lastCheck: time.Now()}
+	return &fileSink{path: path, f: f, lastCheck: time.Now()}
 }
 
 // CheckWritable returns an error if a destination is a file that this process could not open. It creates nothing.
-func CheckWritable(to string) error {
-	if !filepath.IsAbs(to) {
+func CheckWritable(destination string) error {
+	if !filepath.IsAbs(destination) {
 		return nil
 	}
-	err := unix.Access(to, unix.W_OK)
+	err := unix.Access(destination, unix.W_OK)
 	if errors.Is(err, fs.ErrNotExist) {
-		err = unix.Access(filepath.Dir(to), unix.W_OK)
-	} else if info, _ := os.Stat(to); info != nil && info.IsDir() {
+		err = unix.Access(filepath.Dir(destination), unix.W_OK)
+	} else if info, _ := os.Stat(destination); info != nil && info.IsDir() {
 		err = unix.EISDIR
 	}
 	if err != nil {
-		return fmt.Errorf("the log goes to standard error after a start, because the node cannot write %s: %w", to, err)
+		return fmt.Errorf("the log goes to standard error after a start, because the node cannot write %s: %w", destination, err)
 	}
 	return nil
 }
@@ -70,10 +70,10 @@ func openForAppend(path string) (*os.File, error) {
 }
 
 // Reopen implements Sink.
-func (lf *file) Reopen() { lf.reopen.Store(true) }
+func (lf *fileSink) Reopen() { lf.reopen.Store(true) }
 
 // Write implements io.Writer.
-func (lf *file) Write(p []byte) (int, error) {
+func (lf *fileSink) Write(p []byte) (int, error) {
 	if now := time.Now(); lf.reopen.Swap(false) || now.Sub(lf.lastCheck) >= rotationCheckInterval {
 		lf.lastCheck = now
 		lf.reopenIfRotated()
@@ -83,12 +83,12 @@ func (lf *file) Write(p []byte) (int, error) {
 
 // reopenIfRotated reopens the path if it no longer refers to the open file. If that fails, the old file stays
 // in use, so that no lines are lost.
-func (lf *file) reopenIfRotated() {
-	have, err := lf.f.Stat()
+func (lf *fileSink) reopenIfRotated() {
+	opened, err := lf.f.Stat()
 	if err != nil {
 		return
 	}
-	if current, err := os.Stat(lf.path); err == nil && os.SameFile(have, current) {
+	if current, err := os.Stat(lf.path); err == nil && os.SameFile(opened, current) {
 		return
 	}
 	if f, err := openForAppend(lf.path); err == nil {

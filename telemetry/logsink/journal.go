@@ -13,19 +13,19 @@ import (
 // journalSocket is the systemd journal's socket for structured entries.
 const journalSocket = "/run/systemd/journal/socket"
 
-// journal sends each line to the systemd journal as one entry (systemd.journal-fields(7)). The keys of a JSON
+// journalSink sends each line to the systemd journal as one entry (systemd.journal-fields(7)). The keys of a JSON
 // line become fields, such as QUORUMTA_ID and QUORUMTA_FROM.
-type journal struct {
+type journalSink struct {
 	Options
 	socket string
 	conn   net.Conn
 }
 
 // Reopen implements Sink.
-func (*journal) Reopen() {}
+func (*journalSink) Reopen() {}
 
 // Write implements io.Writer.
-func (j *journal) Write(p []byte) (int, error) {
+func (j *journalSink) Write(p []byte) (int, error) {
 	deadline := time.Now().Add(retryTimeout)
 	return j.forEachLine(p, func(l line) error {
 		entry := encodeJournalEntry(l)
@@ -43,7 +43,7 @@ func (j *journal) Write(p []byte) (int, error) {
 }
 
 // send writes one entry, connecting first if necessary. After an error the next call reconnects.
-func (j *journal) send(entry []byte) (err error) {
+func (j *journalSink) send(entry []byte) (err error) {
 	if j.conn == nil {
 		if j.conn, err = net.DialTimeout("unixgram", j.socket, dialTimeout); err != nil {
 			j.conn = nil

@@ -37,11 +37,11 @@ const (
 	Syslog  = "syslog"
 )
 
-// Check returns "" if to is a valid log destination, and otherwise a hint that lists the valid forms.
-func Check(to string) string {
-	scheme, rest, found := strings.Cut(to, "://")
+// DestinationHint returns "" if to is a valid log destination, and otherwise a hint that lists the valid forms.
+func DestinationHint(destination string) string {
+	scheme, rest, found := strings.Cut(destination, "://")
 	switch {
-	case to == "", to == Stderr, to == Journal, to == Syslog, !found && strings.Contains(to, "/"):
+	case destination == "", destination == Stderr, destination == Journal, destination == Syslog, !found && strings.Contains(destination, "/"):
 		return ""
 	case found && scheme == "unix" && strings.HasPrefix(rest, "/"):
 		return ""
@@ -52,27 +52,27 @@ func Check(to string) string {
 }
 
 // NeedsPriority reports whether lines for the destination must start with their syslog priority.
-func NeedsPriority(to string) bool {
-	return to == Journal || to == Syslog || strings.Contains(to, "://")
+func NeedsPriority(destination string) bool {
+	return destination == Journal || destination == Syslog || strings.Contains(destination, "://")
 }
 
 // Open opens a log destination. It returns nil for standard error.
-func Open(to string, o Options) (Sink, error) {
-	if problem := Check(to); problem != "" {
-		return nil, fmt.Errorf("invalid log destination %q: %s", to, problem)
+func Open(destination string, o Options) (Sink, error) {
+	if problem := DestinationHint(destination); problem != "" {
+		return nil, fmt.Errorf("invalid log destination %q: %s", destination, problem)
 	}
-	network, address, found := strings.Cut(to, "://")
+	network, address, found := strings.Cut(destination, "://")
 	switch {
-	case to == "" || to == Stderr:
+	case destination == "" || destination == Stderr:
 		return nil, nil
-	case to == Journal:
-		return &journal{Options: o, socket: journalSocket}, nil
-	case to == Syslog:
-		return newSyslog(o, "unix", "/dev/log"), nil
+	case destination == Journal:
+		return &journalSink{Options: o, socket: journalSocket}, nil
+	case destination == Syslog:
+		return newSyslogSink(o, "unix", "/dev/log"), nil
 	case found:
-		return newSyslog(o, network, address), nil
+		return newSyslogSink(o, network, address), nil
 	}
-	return openFile(to), nil
+	return openFile(destination), nil
 }
 
 // defaultProgram is the program name for lines without a tag.
@@ -92,8 +92,8 @@ const mailFacility = 2
 // forEachLine parses the priority and tag of each line in text and calls f, stopping at the first error. It
 // returns the number of bytes in the lines before that error, as io.Writer requires.
 func (o Options) forEachLine(text []byte, f func(line) error) (n int, err error) {
-	for one := range bytes.Lines(text) {
-		l := line{severity: 6, program: defaultProgram, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(one, []byte("\n"))}
+	for rawLine := range bytes.Lines(text) {
+		l := line{severity: 6, program: defaultProgram, pid: fmt.Sprint(os.Getpid()), text: bytes.TrimSuffix(rawLine, []byte("\n"))}
 		if len(l.text) > 3 && l.text[0] == '<' && l.text[2] == '>' {
 			l.severity, l.text = int(l.text[1]-'0'), l.text[3:]
 		}
@@ -105,7 +105,7 @@ func (o Options) forEachLine(text []byte, f func(line) error) (n int, err error)
 		if err := f(l); err != nil {
 			return n, err
 		}
-		n += len(one)
+		n += len(rawLine)
 	}
 	return n, nil
 }

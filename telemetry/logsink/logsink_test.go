@@ -50,7 +50,7 @@ func TestFileIsReopenedAfterRotation(t *testing.T) {
 	o.Reopen()
 	write(t, o, "b\n")
 	move("2")
-	o.(*file).lastCheck = time.Now().Add(-rotationCheckInterval)
+	o.(*fileSink).lastCheck = time.Now().Add(-rotationCheckInterval)
 	write(t, o, "c\n")
 	if a, b, c := read(t, filepath.Join(dir, "1")), read(t, filepath.Join(dir, "2")), read(t, path); a+b+c != "a\nb\nc\n" {
 		t.Errorf("files contain %q, %q, %q; want a, b and c", a, b, c)
@@ -190,7 +190,7 @@ func TestSyslogFormatsAndReconnects(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = o.(*syslog).conn.Close()
+	_ = o.(*syslogSink).conn.Close()
 	text, err := io.ReadAll(c)
 	if err != nil {
 		t.Fatal(err)
@@ -206,7 +206,7 @@ func TestSyslogFormatsAndReconnects(t *testing.T) {
 func TestJournalHasFields(t *testing.T) {
 	path := socket(t)
 	_, next := datagrams(t, "unixgram", path)
-	j := &journal{socket: path}
+	j := &journalSink{socket: path}
 	write(t, j, `<4>{"time":"x","level":"WARN","msg":"deferred","id":"06h9","attempt":12345678,"in-doubt":false,"reply":"a\nPRIORITY=0"}`+"\n")
 	entry := "\n" + next()
 	for _, want := range []string{"PRIORITY=4", "SYSLOG_IDENTIFIER=quorumta", "MESSAGE=deferred", "QUORUMTA_ID=06h9", "QUORUMTA_ATTEMPT=12345678",
@@ -215,7 +215,7 @@ func TestJournalHasFields(t *testing.T) {
 			t.Errorf("no %q in %q", want, entry)
 		}
 	}
-	write(t, &journal{socket: path, Options: Options{Tagged: true}}, "<6>postfix/qmgr[7]: x\n")
+	write(t, &journalSink{socket: path, Options: Options{Tagged: true}}, "<6>postfix/qmgr[7]: x\n")
 	if entry := next(); !strings.Contains(entry, "SYSLOG_IDENTIFIER=postfix/qmgr\nSYSLOG_PID=7\nMESSAGE=x\n") {
 		t.Errorf("entry = %q, want the tag as identifier and PID", entry)
 	}
@@ -225,7 +225,7 @@ func TestJournalHasFields(t *testing.T) {
 func TestJournalTruncatesLongLines(t *testing.T) {
 	path := socket(t)
 	_, next := datagrams(t, "unixgram", path)
-	write(t, &journal{socket: path}, `<4>{"msg":"refused","reply":"`+strings.Repeat("a", 1<<20)+"\"}\n<6>{\"msg\":\"next\"}\n")
+	write(t, &journalSink{socket: path}, `<4>{"msg":"refused","reply":"`+strings.Repeat("a", 1<<20)+"\"}\n<6>{\"msg\":\"next\"}\n")
 	if entry := next(); !strings.Contains(entry, "PRIORITY=4\n") || !strings.Contains(entry, `MESSAGE={"msg":"refused"`) {
 		t.Errorf("entry = %.200q, want the truncated line as its message", entry)
 	}
@@ -239,7 +239,7 @@ func TestDestinationNamesAreValidated(t *testing.T) {
 		"": true, "stderr": true, "journal": true, "syslog": true, "udp://h:514": true, "tcp://[::1]:514": true, "unix:///dev/log": true, "/x/y": true,
 		"file": false, "udp://h": false, "http://h:1": false, "unix://x": false, "tls://h:1": false,
 	} {
-		if problem := Check(to); (problem == "") != good {
+		if problem := DestinationHint(to); (problem == "") != good {
 			t.Errorf("Check(%q) = %q, want valid: %t", to, problem, good)
 		}
 	}
@@ -253,7 +253,7 @@ func TestFailedSyslogWriteCountsBytes(t *testing.T) {
 			_, _ = server.Read(make([]byte, 1024))
 			_ = server.Close()
 		}()
-		s := newSyslog(Options{}, "unix", filepath.Join(t.TempDir(), "absent"))
+		s := newSyslogSink(Options{}, "unix", filepath.Join(t.TempDir(), "absent"))
 		s.conn = client
 		if n, err := s.Write([]byte("<6>first\n<6>second\n")); n != len("<6>first\n") || err == nil {
 			t.Errorf("Write() = %d, %v; want the length of the first line and an error", n, err)

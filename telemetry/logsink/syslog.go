@@ -19,23 +19,23 @@ const (
 	// between attempts.
 	retryTimeout  = 30 * time.Second
 	retryInterval = 250 * time.Millisecond
-	// settleTime is how long a TCP connection is kept at least, unless the server resets it.
-	settleTime = time.Second
+	// minConnLifetime is how long a TCP connection is kept at least, unless the server resets it.
+	minConnLifetime = time.Second
 	// maxLineLength is the line length in bytes that still fits in a datagram.
 	maxLineLength = 60_000
 )
 
-// syslog writes to a syslog server. It uses the syslog(3) format on local sockets and RFC 5424 over the
+// syslogSink writes to a syslog server. It uses the syslog(3) format on local sockets and RFC 5424 over the
 // network, with octet counting on TCP (RFC 6587, section 3.4.1).
-type syslog struct {
+type syslogSink struct {
 	Options
 	// network is unix, udp or tcp.
 	network, address string
 	conn             net.Conn
 	// stream is true for a Unix stream socket, on which lines need a terminator.
 	stream bool
-	// dialed is when conn was opened. halfClosed is set if the server has closed its side, but goes on reading.
-	dialed     time.Time
+	// dialedAt is when conn was opened. halfClosed is set if the server has closed its side, but goes on reading.
+	dialedAt   time.Time
 	halfClosed bool
 	buf        []byte
 
@@ -46,18 +46,18 @@ type syslog struct {
 	answer   atomic.Pointer[dnsAnswer]
 }
 
-var _ Follower = (*syslog)(nil)
+var _ Follower = (*syslogSink)(nil)
 
-// newSyslog returns a sink that connects at its first write.
-func newSyslog(o Options, network, address string) *syslog {
-	return &syslog{
+// newSyslogSink returns a sink that connects at its first write.
+func newSyslogSink(o Options, network, address string) *syslogSink {
+	return &syslogSink{
 		Options: o, network: network, address: address,
 		lookup: net.DefaultResolver.LookupNetIP, connect: net.DialTimeout, reopened: make(chan struct{}, 1),
 	}
 }
 
 // Write implements io.Writer.
-func (s *syslog) Write(p []byte) (int, error) {
+func (s *syslogSink) Write(p []byte) (int, error) {
 	deadline := time.Now().Add(retryTimeout)
 	return s.forEachLine(p, func(l line) error {
 		s.formatLine(l, time.Now())
@@ -75,7 +75,7 @@ func (s *syslog) Write(p []byte) (int, error) {
 }
 
 // formatLine formats a line as a syslog message in s.buf.
-func (s *syslog) formatLine(l line, now time.Time) {
+func (s *syslogSink) formatLine(l line, now time.Time) {
 	if len(l.text) > maxLineLength {
 		l.text = l.text[:maxLineLength]
 	}
@@ -95,7 +95,7 @@ func (s *syslog) formatLine(l line, now time.Time) {
 }
 
 // send writes s.buf, connecting first if necessary. After an error the next call reconnects.
-func (s *syslog) send() error {
+func (s *syslogSink) send() error {
 	s.reconnectIfMoved()
 	if s.conn == nil {
 		if err := s.dial(); err != nil {
@@ -119,7 +119,7 @@ func (s *syslog) send() error {
 }
 
 // write writes b to the connection.
-func (s *syslog) write(b []byte) error {
+func (s *syslogSink) write(b []byte) error {
 	_ = s.conn.SetWriteDeadline(time.Now().Add(sendTimeout))
 	_, err := s.conn.Write(b)
 	return err
@@ -129,11 +129,11 @@ func (s *syslog) write(b []byte) error {
 var errClosed = errors.New("the server has closed the connection")
 
 // writeTCP is like write, but fails if the server has closed the connection, where the first write would still succeed.
-func (s *syslog) writeTCP(b []byte) error {
+func (s *syslogSink) writeTCP(b []byte) error {
 	if s.halfClosed || !hasEvent(s.conn, unix.POLLRDHUP) {
 		return s.write(b)
 	}
-	if time.Since(s.dialed) > settleTime {
+	if time.Since(s.dialedAt) > minConnLifetime {
 		return errClosed
 	}
 	// Some servers close their side at once because they have nothing to send. Unlike one that has stopped, they do
@@ -163,7 +163,7 @@ func hasEvent(conn net.Conn, event int16) bool {
 }
 
 // dial connects to the syslog server.
-func (s *syslog) dial() error {
+func (s *syslogSink) dial() error {
 	if s.network != "unix" {
 		return s.dialNetwork()
 	}
@@ -178,13 +178,13 @@ func (s *syslog) dial() error {
 }
 
 // dialNetwork connects over UDP or TCP. If that fails, it leaves s.conn as it is.
-func (s *syslog) dialNetwork() error {
+func (s *syslogSink) dialNetwork() error {
 	conn, err := s.connect(s.network, s.address, dialTimeout)
 	if err != nil {
 		return err
 	}
 	s.conn = conn
-	s.dialed = time.Now()
+	s.dialedAt = time.Now()
 	s.halfClosed = false
 	return nil
 }

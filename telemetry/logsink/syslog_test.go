@@ -37,11 +37,11 @@ func TestSyslogLosesNoLineWhenTheServerCloses(t *testing.T) {
 				t.Cleanup(func() { _ = conn.Close() })
 				return conn
 			}
-			s := newSyslog(Options{}, "tcp", l.Addr().String())
+			s := newSyslogSink(Options{}, "tcp", l.Addr().String())
 			if err := s.dial(); err != nil {
 				t.Fatal(err)
 			}
-			s.dialed = s.dialed.Add(-c.age)
+			s.dialedAt = s.dialedAt.Add(-c.age)
 			server := accept()
 			if err := c.close(server); err != nil {
 				t.Fatal(err)

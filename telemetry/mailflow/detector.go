@@ -29,12 +29,12 @@ const (
 	minorPercent = 10
 	// coverPercent is the share of an incident's failures that a scope must contain to describe it.
 	coverPercent = 90
-	// The scope of an incident is undecided for as long as patienceMessages other messages usually take to arrive, but
-	// at most for maxPatience.
-	patienceMessages = 8
-	maxPatience      = 15 * time.Minute
+	// The scope of an incident is undecided for as long as undecidedMessages other messages usually take to arrive, but
+	// at most for maxUndecidedPeriod.
+	undecidedMessages  = 8
+	maxUndecidedPeriod = 15 * time.Minute
 	// A pause of quietGap, such as a night, says nothing about how soon the next message arrives.
-	quietGap = 2 * maxPatience
+	quietGap = 2 * maxUndecidedPeriod
 )
 
 // Incident is a scope in which most recent mail does not get through.
@@ -55,53 +55,53 @@ type Incident struct {
 	Isolated, Undecided bool
 }
 
-// Context is what the caller of Incidents knows. Its functions must not use the Record.
-type Context struct {
+// IncidentQuery is what the caller of Incidents knows. Its functions must not use the Tracker.
+type IncidentQuery struct {
 	Now time.Time
-	// IsOpen reports whether a scope has an alert.
-	IsOpen func(Scope) bool
-	// Sites holds the next hops that have an alert, in the forms of Failure.Site.
-	Sites map[string]bool
+	// HasAlert reports whether a scope has an alert.
+	HasAlert func(Scope) bool
+	// AlertedHops holds the next hops that have an alert, in the forms of Failure.Destination.
+	AlertedHops map[string]bool
 	// IsQueued reports whether mail for a domain may still be queued.
 	IsQueued func(domain string) bool
 }
 
 // Incidents returns the open incidents that continue, followed by new ones for the failures that those do not
 // explain. Failures that an alert covers never start another incident, even after that alert has ended.
-func (r *Record) Incidents(c Context) []Incident {
+func (r *Tracker) Incidents(c IncidentQuery) []Incident {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	j := judge{Context: c, record: r}
-	var troubled, candidates []*window
+	j := detector{IncidentQuery: c, tracker: r}
+	var failing, candidates []*window
 	for _, kind := range kinds {
-		first := len(troubled)
+		first := len(failing)
 		for _, w := range r.windows[kind] {
 			w.expire(c.Now)
-			if w.failures > 0 && c.Now.Sub(lastFailure(w.samples)) <= incidentTTL {
-				troubled = append(troubled, w)
+			if w.failures > 0 && c.Now.Sub(lastFailureTime(w.samples)) <= incidentTTL {
+				failing = append(failing, w)
 			}
 		}
-		slices.SortFunc(troubled[first:], func(a, b *window) int { return compareScopes(a.scope, b.scope) })
+		slices.SortFunc(failing[first:], func(a, b *window) int { return compareScopes(a.scope, b.scope) })
 	}
-	for _, w := range troubled {
+	for _, w := range failing {
 		if w.failures < minMessages {
 			continue
 		}
-		if !c.IsOpen(w.scope) {
+		if !c.HasAlert(w.scope) {
 			candidates = append(candidates, w)
 		} else if episode := j.findEpisode(j.currentSamples(w), isStillFailing); episode != nil {
-			j.report(w, episode)
+			j.addIncident(w, episode)
 		}
 	}
-	for _, w := range troubled {
+	for _, w := range failing {
 		j.markReported(w)
 	}
 	for _, w := range candidates {
 		if episode := j.findNewEpisode(w); episode != nil {
-			j.report(j.narrow(w, episode))
+			j.addIncident(j.narrowScope(w, episode))
 		}
 	}
-	return j.found
+	return j.incidents
 }
 
 // compareScopes orders two scopes of one kind as their texts would be, without building these.
@@ -115,11 +115,11 @@ func compareScopes(a, b Scope) int {
 	return -1
 }
 
-// Unrepaired returns the last result of each router and provider, if that is a failure that may still apply.
-func (r *Record) Unrepaired(c Context) (last []Result) {
+// UnresolvedFailures returns the last result of each router and provider, if that is a failure that may still apply.
+func (r *Tracker) UnresolvedFailures(c IncidentQuery) (last []Result) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	j := judge{Context: c, record: r}
+	j := detector{IncidentQuery: c, tracker: r}
 	for _, kind := range []Kind{Router, Provider} {
 		for _, w := range r.windows[kind] {
 			if w.failures == 0 || w.scope.Inbound {
@@ -129,7 +129,7 @@ func (r *Record) Unrepaired(c Context) (last []Result) {
 			if len(samples) == 0 {
 				continue
 			}
-			if f := samples[len(samples)-1].Failed; f != nil && (f.Queued || c.Now.Sub(f.Seen) <= recentPeriod) {
+			if f := samples[len(samples)-1].Failed; f != nil && (f.Queued || c.Now.Sub(f.LastFailedAt) <= recentPeriod) {
 				last = append(last, Result{Mail: f.Mail, Failure: new(f.Failure)})
 			}
 		}
@@ -137,19 +137,19 @@ func (r *Record) Unrepaired(c Context) (last []Result) {
 	return last
 }
 
-// judge is one call of Incidents, which holds the record's mutex.
-type judge struct {
-	Context
-	record *Record
-	found  []Incident
+// detector is one call of Incidents, which holds the record's mutex.
+type detector struct {
+	IncidentQuery
+	tracker   *Tracker
+	incidents []Incident
 	// episodes holds the samples of each incident in found.
 	episodes [][]sample
 }
 
 // isExplained reports whether a failure in w belongs to one of the incidents found so far.
-func (j *judge) isExplained(w *window, f *failed) bool {
-	for i := range j.found {
-		if f.isIn(j.found[i].Scope) && !failsSeparately(w.scope, f, j.episodes[i]) {
+func (j *detector) isExplained(w *window, f *failedAttempt) bool {
+	for i := range j.incidents {
+		if f.isIn(j.incidents[i].Scope) && !failsSeparately(w.scope, f, j.episodes[i]) {
 			return true
 		}
 	}
@@ -157,18 +157,18 @@ func (j *judge) isExplained(w *window, f *failed) bool {
 }
 
 // isExplainedByHop reports whether a failure in w belongs to the alert about its next hop.
-func (j *judge) isExplainedByHop(w *window, f *failed) bool {
-	if !j.Sites[f.Site] {
+func (j *detector) isExplainedByHop(w *window, f *failedAttempt) bool {
+	if !j.AlertedHops[f.Destination] {
 		return false
 	}
-	all := j.record.windowLocked(Scope{Kind: All}).samples
-	atHop := without(all, func(s sample) bool { return s.isSuccess() || s.Failed.Site != f.Site })
+	all := j.tracker.windowLocked(Scope{Kind: All}).samples
+	atHop := withoutSamples(all, func(s sample) bool { return s.isSuccess() || s.Failed.Destination != f.Destination })
 	return len(atHop) == 0 || !failsSeparately(w.scope, f, atHop)
 }
 
 // failsSeparately reports whether f shows that an application, client or sender has a problem of its own amid an
 // episode: none of its mail has the episode's cause, and no other mail has that of f.
-func failsSeparately(scope Scope, f *failed, episode []sample) bool {
+func failsSeparately(scope Scope, f *failedAttempt, episode []sample) bool {
 	if !scope.Kind.isOrigin() {
 		return false
 	}
@@ -179,7 +179,7 @@ func failsSeparately(scope Scope, f *failed, episode []sample) bool {
 	}
 	sameProvider := false
 	senders := map[string]bool{}
-	for _, s := range without(episode, sample.isSuccess) {
+	for _, s := range withoutSamples(episode, sample.isSuccess) {
 		cause := s.Failed.cause()
 		inScope := s.Failed.isIn(scope)
 		if (cause == common && inScope) || (cause == own && !inScope) {
@@ -195,48 +195,48 @@ func failsSeparately(scope Scope, f *failed, episode []sample) bool {
 }
 
 // markReported marks the failures that an alert covers.
-func (j *judge) markReported(w *window) {
+func (j *detector) markReported(w *window) {
 	for i := range w.samples {
 		s := &w.samples[i]
 		if s.isSuccess() || s.Reported {
 			continue
 		}
 		if j.isExplainedByHop(w, s.Failed) || j.isExplained(w, s.Failed) {
-			j.record.version++
+			j.tracker.version++
 			s.Reported = true
-			s.version = j.record.version
-			w.version = j.record.version
+			s.version = j.tracker.version
+			w.version = j.tracker.version
 		}
 	}
 }
 
 // currentSamples returns a window's samples without the deferrals of mail that has left the queue by another way,
 // and without the refusals of an untrusted client since which the real sender has succeeded.
-func (j *judge) currentSamples(w *window) []sample {
+func (j *detector) currentSamples(w *window) []sample {
 	var lastSuccess int64
 	for _, s := range w.samples {
 		if s.isSuccess() {
 			lastSuccess = s.AtMicros
 		}
 	}
-	return without(w.samples, func(s sample) bool {
+	return withoutSamples(w.samples, func(s sample) bool {
 		f := s.Failed
 		if f == nil {
 			return false
 		}
 		// Queued mail is retried within incidentTTL. After that, it is other mail that waits for the domain.
-		age := j.Now.Sub(f.Seen)
+		age := j.Now.Sub(f.LastFailedAt)
 		gone := f.Queued && age > recentPeriod && (age > incidentTTL || !j.IsQueued(f.Domain))
 		return gone || (f.Untrusted && !f.Local && s.AtMicros < lastSuccess)
 	})
 }
 
 // findEpisode returns the latest samples if they satisfy isFailing, and otherwise nil.
-func (j *judge) findEpisode(samples []sample, isFailing func([]sample) bool) []sample {
+func (j *detector) findEpisode(samples []sample, isFailing func([]sample) bool) []sample {
 	if episode := j.sinceRecovery(samples); isFailing(episode) {
 		return episode
 	}
-	if recent := without(samples, func(s sample) bool { return j.Now.Sub(s.at()) > recentPeriod }); isFailing(recent) {
+	if recent := withoutSamples(samples, func(s sample) bool { return j.Now.Sub(s.at()) > recentPeriod }); isFailing(recent) {
 		return recent
 	}
 	return nil
@@ -244,7 +244,7 @@ func (j *judge) findEpisode(samples []sample, isFailing func([]sample) bool) []s
 
 // sinceRecovery returns the samples from the first failure after the last recovery. That is a run of successes or,
 // if mail is rare, a single success on a path that was failing.
-func (j *judge) sinceRecovery(samples []sample) []sample {
+func (j *detector) sinceRecovery(samples []sample) []sample {
 	start := 0
 	run := 0
 	for i, s := range samples {
@@ -292,14 +292,14 @@ func isMostlyFailing(samples []sample) bool {
 	if successes := len(samples) - failures; failures < successes+minFailures {
 		return false
 	}
-	recipients := countDistinct(samples, func(f *failed) uint32 { return f.Recipient })
+	recipients := countDistinct(samples, func(f *failedAttempt) uint32 { return f.Recipient })
 	messages := countMessages(samples)
 	switch f := commonestFailure(samples); {
 	case recipients >= minFailures:
 		return recipients >= massFailures || messages >= minMessages
 	case f.Inbound && strings.HasPrefix(f.Reply, "4"): // a client's retries look like new messages
 		return false
-	case IsNamed(f.Application):
+	case IsNamedApplication(f.Application):
 		return messages >= minFailures
 	}
 	return messages >= repeatedMessages
@@ -307,11 +307,11 @@ func isMostlyFailing(samples []sample) bool {
 
 // countMessages returns the number of messages that have failed.
 func countMessages(samples []sample) int {
-	return countDistinct(samples, func(f *failed) uint32 { return f.Message })
+	return countDistinct(samples, func(f *failedAttempt) uint32 { return f.Message })
 }
 
 // countDistinct returns the number of values that an attribute has among the failures.
-func countDistinct[T comparable](samples []sample, attribute func(*failed) T) int {
+func countDistinct[T comparable](samples []sample, attribute func(*failedAttempt) T) int {
 	values := map[T]bool{}
 	for _, s := range samples {
 		if !s.isSuccess() {
@@ -322,26 +322,26 @@ func countDistinct[T comparable](samples []sample, attribute func(*failed) T) in
 }
 
 // findNewEpisode is findEpisode for a scope without an alert. It ignores the failures that are already explained.
-func (j *judge) findNewEpisode(w *window) []sample {
-	samples := without(j.currentSamples(w), func(s sample) bool {
+func (j *detector) findNewEpisode(w *window) []sample {
+	samples := withoutSamples(j.currentSamples(w), func(s sample) bool {
 		return !s.isSuccess() && (s.Reported || j.isExplained(w, s.Failed))
 	})
 	episode := j.findEpisode(samples, isMostlyFailing)
-	if episode == nil || !j.matters(w, samples, episode) {
+	if episode == nil || !j.warrantsIncident(w, samples, episode) {
 		return nil
 	}
 	return episode
 }
 
-// matters reports whether an episode, which ends the given samples of w, is worth a new incident.
-func (j *judge) matters(w *window, samples, episode []sample) bool {
+// warrantsIncident reports whether an episode, which ends the given samples of w, is worth a new incident.
+func (j *detector) warrantsIncident(w *window, samples, episode []sample) bool {
 	f := commonestFailure(episode)
 	switch kind := w.scope.Kind; {
-	case f.Local && f.Inbound && kind != All && f.Seen.Sub(episode[0].at()) < recentPeriod/2:
+	case f.Local && f.Inbound && kind != All && f.LastFailedAt.Sub(episode[0].at()) < recentPeriod/2:
 		return false // a brief failure that other clients have outlived
 	case kind == Domain || kind == Provider:
-		return j.isMajor(w, f) || (w.worked && !f.Queued && isSteady(episode))
-	case f.Provider != "" && countDistinct(episode, func(f *failed) string { return f.Provider }) == 1:
+		return j.isMajor(w, f) || (w.hasSucceeded && !f.Queued && isSteady(episode))
+	case f.Provider != "" && countDistinct(episode, func(f *failedAttempt) string { return f.Provider }) == 1:
 		// A few messages in a row for one third party say little about mail for others.
 		return !hasOtherPaths(samples) || (isMostlyFailing(samples) && 2*countFailures(samples) > len(samples))
 	}
@@ -358,10 +358,10 @@ func hasOtherPaths(samples []sample) bool {
 }
 
 // isMajor reports whether a domain or provider that fails with f gets a large share of all mail.
-func (j *judge) isMajor(w *window, f *failed) bool {
-	all := j.record.windowLocked(Scope{Kind: All}).samples
+func (j *detector) isMajor(w *window, f *failedAttempt) bool {
+	all := j.tracker.windowLocked(Scope{Kind: All}).samples
 	percent := 100 * countShared(all, w.samples) / max(1, len(all))
-	refuses := w.worked && (ReplyCodes(f.Reply) != "" || f.Error == "timeout") // as opposed to being unreachable
+	refuses := w.hasSucceeded && (ReplyCodes(f.Reply) != "" || f.Error == "timeout") // as opposed to being unreachable
 	return percent >= majorPercent || (refuses && percent >= minorPercent)
 }
 
@@ -375,30 +375,30 @@ func countShared(a, b []sample) (n int) {
 	return n
 }
 
-// narrow returns the failing scope that best describes an episode of w, and its own episode. That scope has nearly all
+// narrowScope returns the failing scope that best describes an episode of w, and its own episode. That scope has nearly all
 // of the failures, and the fewest of the successes.
-func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode []sample) {
+func (j *detector) narrowScope(w *window, episode []sample) (best *window, bestEpisode []sample) {
 	best = w
 	bestEpisode = episode
 	example := commonestFailure(episode)
-	failures := without(episode, sample.isSuccess)
+	failures := withoutSamples(episode, sample.isSuccess)
 	if example.Local && len(failures) == len(episode) {
 		return best, bestEpisode
 	}
-	successes := without(w.samples, func(s sample) bool { return !s.isSuccess() })
+	successes := withoutSamples(w.samples, func(s sample) bool { return !s.isSuccess() })
 	fewest := len(successes)
 	for _, kind := range kinds {
 		scope, _ := example.scope(kind)
-		other := j.record.windows[kind][scope]
-		covered := without(failures, func(s sample) bool { return !s.Failed.isIn(scope) })
+		other := j.tracker.windows[kind][scope]
+		covered := withoutSamples(failures, func(s sample) bool { return !s.Failed.isIn(scope) })
 		if other == nil || 100*len(covered) < coverPercent*len(failures) {
 			continue
 		}
-		missed := without(failures, func(s sample) bool { return s.Failed.isIn(scope) || s.Failed.cause() != example.cause() })
+		missed := withoutSamples(failures, func(s sample) bool { return s.Failed.isIn(scope) || s.Failed.cause() != example.cause() })
 		if kind == Outside && len(missed) > 0 && !slices.ContainsFunc(successes, missed[0].precedes) {
 			continue // internal mail fails in the same way, and is merely rare
 		}
-		if (kind == Domain || kind == Provider) && best.scope.Kind.isOrigin() && singlesOut(other, best, failures) {
+		if (kind == Domain || kind == Provider) && best.scope.Kind.isOrigin() && failsOnlyForOrigin(other, best, failures) {
 			continue
 		}
 		shared := countShared(successes, other.samples)
@@ -413,72 +413,72 @@ func (j *judge) narrow(w *window, episode []sample) (best *window, bestEpisode [
 	return best, bestEpisode
 }
 
-// singlesOut reports whether a destination has had other mail since an origin's failures began, and none of it has
+// failsOnlyForOrigin reports whether a destination has had other mail since an origin's failures began, and none of it has
 // failed in the same way.
-func singlesOut(destination, origin *window, failures []sample) bool {
+func failsOnlyForOrigin(destination, origin *window, failures []sample) bool {
 	cause := commonestFailure(failures).cause()
 	failsAlike := func(s sample) bool { return !s.isSuccess() && s.Failed.cause() == cause }
 	first := failures[slices.IndexFunc(failures, failsAlike)]
-	others := without(destination.samples, func(s sample) bool { return s.precedes(first) || countShared([]sample{s}, origin.samples) > 0 })
+	others := withoutSamples(destination.samples, func(s sample) bool { return s.precedes(first) || countShared([]sample{s}, origin.samples) > 0 })
 	return len(others) > 0 && !slices.ContainsFunc(others, failsAlike)
 }
 
 // commonestFailure returns the latest failure with the commonest reply codes. The samples must include a failure.
-func commonestFailure(samples []sample) (commonest *failed) {
+func commonestFailure(samples []sample) (commonest *failedAttempt) {
 	counts := map[string]int{}
-	most := 0
+	maxCount := 0
 	for _, s := range samples {
 		if s.isSuccess() {
 			continue
 		}
 		key := s.Failed.cause()
 		counts[key]++
-		if counts[key] >= most {
-			most = counts[key]
+		if counts[key] >= maxCount {
+			maxCount = counts[key]
 			commonest = s.Failed
 		}
 	}
 	return commonest
 }
 
-// report adds the incident for an episode of w.
-func (j *judge) report(w *window, episode []sample) {
+// addIncident adds the incident for an episode of w.
+func (j *detector) addIncident(w *window, episode []sample) {
 	f := commonestFailure(episode)
 	episode = episode[slices.IndexFunc(episode, func(s sample) bool { return !s.isSuccess() }):]
 	in := Incident{
 		Scope: w.scope, Failed: countFailures(episode), Total: len(episode), Since: episode[0].at(), Failure: f.Failure, Example: f.Mail,
-		Last: lastFailure(episode), Critical: j.isCritical(w, without(episode, sample.isSuccess)),
+		Last: lastFailureTime(episode), Critical: j.isCritical(w, withoutSamples(episode, sample.isSuccess)),
 	}
-	if countDistinct(episode, func(f *failed) string { return f.Application }) == 1 {
+	if countDistinct(episode, func(f *failedAttempt) string { return f.Application }) == 1 {
 		in.Application = f.Application
 	}
 	if !f.Inbound && !f.Local && slices.Contains([]Kind{Application, Sender, Provider, Domain}, in.Kind) {
-		j.compare(&in, w, episode)
+		j.compareWithRouter(&in, w, episode)
 	}
-	j.found = append(j.found, in)
+	j.incidents = append(j.incidents, in)
 	j.episodes = append(j.episodes, episode)
 }
 
-// compare sets the fields of an incident in w that follow from the other mail of its router.
-func (j *judge) compare(in *Incident, w *window, episode []sample) {
-	router := j.record.windows[Router][Scope{Kind: Router, Name: in.Example.Router}]
+// compareWithRouter sets the fields of an incident in w that follow from the other mail of its router.
+func (j *detector) compareWithRouter(incident *Incident, w *window, episode []sample) {
+	router := j.tracker.windows[Router][Scope{Kind: Router, Name: incident.Example.Router}]
 	if router == nil {
 		return
 	}
-	others := without(router.samples, func(s sample) bool { return !s.isSuccess() || countShared([]sample{s}, w.samples) > 0 })
+	others := withoutSamples(router.samples, func(s sample) bool { return !s.isSuccess() || countShared([]sample{s}, w.samples) > 0 })
 	if len(others) == 0 {
 		return
 	}
 	last := others[len(others)-1].at()
-	in.Isolated = last.After(in.Since)
-	senders := countDistinct(episode, func(f *failed) string { return f.Sender })
-	domains := countDistinct(episode, func(f *failed) string { return f.Domain })
+	incident.Isolated = last.After(incident.Since)
+	senders := countDistinct(episode, func(f *failedAttempt) string { return f.Sender })
+	domains := countDistinct(episode, func(f *failedAttempt) string { return f.Domain })
 	probed := slices.ContainsFunc(episode, func(s sample) bool { return !s.isSuccess() && s.Failed.AnySender })
-	if probed && domains > 1 && in.Kind.isOrigin() {
+	if probed && domains > 1 && incident.Kind.isOrigin() {
 		return
 	}
-	if !in.Isolated || (senders == 1 && domains == 1) {
-		in.Undecided = j.Now.Sub(in.Since) < min(patienceMessages*usualInterval(others), maxPatience)
+	if !incident.Isolated || (senders == 1 && domains == 1) {
+		incident.Undecided = j.Now.Sub(incident.Since) < min(undecidedMessages*usualInterval(others), maxUndecidedPeriod)
 	}
 }
 

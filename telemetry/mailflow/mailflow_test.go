@@ -13,9 +13,9 @@ import (
 	"quorumta/policy/providers"
 )
 
-// relay feeds a Record, and opens an alert for each incident that lasts for 30 seconds.
+// relay feeds a Tracker, and opens an alert for each incident that lasts for 30 seconds.
 type relay struct {
-	*Record
+	*Tracker
 	random   *rand.Rand
 	now      time.Time
 	messages int
@@ -29,7 +29,7 @@ type relay struct {
 }
 
 func newRelay(seed uint64) *relay {
-	return &relay{Record: NewRecord(), random: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1_800_000_000, 0)}
+	return &relay{Tracker: NewTracker(), random: rand.New(rand.NewPCG(seed, 0)), now: time.Unix(1_800_000_000, 0)}
 }
 
 // newResult returns the success of a random message. A quarter of all mail goes to the provider "big".
@@ -68,7 +68,7 @@ func (r *relay) wait(d time.Duration) {
 	r.now = r.now.Add(d)
 	open := map[Scope]bool{}
 	found := map[Scope]time.Time{}
-	for _, in := range r.Incidents(Context{Now: r.now, IsOpen: func(s Scope) bool { return r.open[s] }, IsQueued: func(string) bool { return true }}) {
+	for _, in := range r.Incidents(IncidentQuery{Now: r.now, HasAlert: func(s Scope) bool { return r.open[s] }, IsQueued: func(string) bool { return true }}) {
 		found[in.Scope] = cmp.Or(r.found[in.Scope], r.now.Add(-d))
 		if r.now.Sub(found[in.Scope]) < 30*time.Second {
 			continue
@@ -91,7 +91,7 @@ func (r *relay) restart(t *testing.T) {
 	if err != nil || json.Unmarshal(text, &updates) != nil {
 		t.Fatalf("cannot save and load %s: %v", text, err)
 	}
-	r.Record = NewRecord()
+	r.Tracker = NewTracker()
 	r.Merge(updates)
 }
 
@@ -110,7 +110,7 @@ func TestNormalWeekHasNoIncident(t *testing.T) {
 	for seed, interval := range []time.Duration{2 * time.Minute, 20 * time.Minute, 3 * time.Hour} {
 		r := newRelay(uint64(seed))
 		var deferred []Result
-		follower := NewRecord()
+		follower := NewTracker()
 		for day := range 7 {
 			r.send(int(24*time.Hour/interval), interval, func(x *Result) {
 				r.failing()(x)
@@ -126,7 +126,7 @@ func TestNormalWeekHasNoIncident(t *testing.T) {
 			if day%2 == 0 {
 				r.restart(t)
 			} else { // an election, whose winner lacks the latest successes
-				r.Record, follower = follower, r.Record
+				r.Tracker, follower = follower, r.Tracker
 			}
 			for _, x := range deferred {
 				r.Add(x, r.now)
@@ -216,7 +216,7 @@ func TestReturnPathsDoNotEvictKnownSenders(t *testing.T) {
 	for i := range 5 * maxScopes {
 		r.Add(Result{Message: fmt.Sprint("v", i), Mail: Mail{Sender: fmt.Sprint("bounce", i)}}, r.now)
 	}
-	if n := len(r.windows[Sender]); n > maxScopes || !r.hasWorkedLocked(&Mail{Sender: "shop1@corp.example"}, Sender) {
+	if n := len(r.windows[Sender]); n > maxScopes || !r.hasSucceededLocked(&Mail{Sender: "shop1@corp.example"}, Sender) {
 		t.Errorf("%d senders are known, want the regular ones among at most %d", n, maxScopes)
 	}
 }
@@ -244,7 +244,7 @@ func TestSteadyFailureToOneRecipient(t *testing.T) {
 					r.send(1, 0, r.sendAs(application, provider, 1, &Failure{Reply: "554 5.7.1 No"}))
 				}
 				r.wait(time.Minute)
-				if len(r.log) != 1 || r.critical != IsNamed(application) {
+				if len(r.log) != 1 || r.critical != IsNamedApplication(application) {
 					t.Errorf("%s to %q every %v: alerts for %v, critical: %t", application, provider, interval, r.log, r.critical)
 				}
 				r.send(1, 2*time.Minute, r.sendAs(application, provider, 1, nil))

@@ -13,14 +13,14 @@ import (
 
 var (
 	replyCodes = regexp.MustCompile(`^[2-5]\d\d\b(?:[- ][245]\.\d+\.\d+)?`)
-	// word matches a run of letters and digits.
-	word = regexp.MustCompile(`[\pL\pN]+`)
+	// wordPattern matches a run of letters and digits.
+	wordPattern = regexp.MustCompile(`[\pL\pN]+`)
 	// asciiWord matches what remains of a word if a server replaces other characters.
 	asciiWord = regexp.MustCompile(`[a-z0-9]+`)
 	// shortWord matches the words that often occur inside others by chance.
 	shortWord = regexp.MustCompile(`^[a-z]{1,4}$`)
-	// objection matches the words with which a deferral objects to us or to our mail.
-	objection = regexp.MustCompile(`(?i) (reputation|blocked|spam|unsolicited|complaints|spf|dkim|dmarc)\b`)
+	// objectionPattern matches the words with which a deferral objects to us or to our mail.
+	objectionPattern = regexp.MustCompile(`(?i) (reputation|blocked|spam|unsolicited|complaints|spf|dkim|dmarc)\b`)
 	// bareDeferral matches a normalized reply that only asks for another attempt. Postfix's postscreen defers a new
 	// client with "Service currently unavailable", and Exim's default for a deferral is "Temporary local problem".
 	bareDeferral = regexp.MustCompile(`(?i)^45[01] (4\.\d\.[01] |4\.3\.2 )?(<@>: recipient address rejected: )?` +
@@ -31,9 +31,9 @@ var (
 // ReplyCodes returns the code and the enhanced code at the start of a reply, or "".
 func ReplyCodes(reply string) string { return replyCodes.FindString(reply) }
 
-// IsEveryday reports whether a reply is one that working servers give all the time: it is about an unknown user, a
+// IsRoutineFailure reports whether a reply is one that working servers give all the time: it is about an unknown user, a
 // full mailbox or greylisting, or only splits a transaction.
-func IsEveryday(r mail.Reply, c providers.Class) bool {
+func IsRoutineFailure(r mail.Reply, c providers.Class) bool {
 	switch c.Meaning {
 	case "greylisted", providers.TooManyRecipients, providers.TooManyMessages:
 		return true
@@ -48,9 +48,9 @@ func IsEveryday(r mail.Reply, c providers.Class) bool {
 func MayBeGreylisting(r mail.Reply, c providers.Class) bool {
 	line := providers.Normalize(r)
 	if c.Meaning == providers.Later {
-		return !objection.MatchString(line)
+		return !objectionPattern.MatchString(line)
 	}
-	return !c.Custom && !c.Action.Slows() && bareDeferral.MatchString(line)
+	return !c.Custom && !c.Action.ReducesRate() && bareDeferral.MatchString(line)
 }
 
 // IsUnknownDomain reports whether a reply says that the recipient's domain has no mail service (RFC 3463, RFC 7505).
@@ -72,13 +72,13 @@ func WithoutSubject(r mail.Reply, subject string) mail.Reply {
 	r.Text, _, _ = strings.Cut(r.Text, "=?") // an encoded word
 	var forms []string
 	for _, text := range []string{subject, header.DecodeWords(subject)} {
-		for _, pattern := range []*regexp.Regexp{word, asciiWord} {
+		for _, pattern := range []*regexp.Regexp{wordPattern, asciiWord} {
 			forms = append(forms, " "+strings.Join(pattern.FindAllString(strings.ToLower(text), -1), " ")+" ")
 		}
 	}
-	words := word.FindAllString(r.Text, -1)
+	words := wordPattern.FindAllString(r.Text, -1)
 	i := -1
-	r.Text = word.ReplaceAllStringFunc(r.Text, func(w string) string {
+	r.Text = wordPattern.ReplaceAllStringFunc(r.Text, func(w string) string {
 		i++
 		if slices.ContainsFunc(forms, func(form string) bool { return isQuoted(words, i, form) }) {
 			return "*"
@@ -97,7 +97,7 @@ func isQuoted(words []string, i int, subject string) bool {
 	switch w := strings.ToLower(words[i]); {
 	case hasPair(i-1) || hasPair(i):
 		return true
-	case transcript.KnownWords(w) == w:
+	case transcript.MaskUnknownWords(w) == w:
 		return subject == " "+w+" "
 	case shortWord.MatchString(w):
 		return strings.Contains(subject, " "+w)

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// IsNamed reports whether a rule or an API key has named an application, as opposed to its login or address.
-func IsNamed(application string) bool {
+// IsNamedApplication reports whether a rule or an API key has named an application, as opposed to its login or address.
+func IsNamedApplication(application string) bool {
 	return application != "" && !strings.Contains(application, ":")
 }
 
 // isCritical reports whether the failures of an incident in w need somebody to act at once.
-func (j *judge) isCritical(w *window, failures []sample) bool {
+func (j *detector) isCritical(w *window, failures []sample) bool {
 	f := commonestFailure(failures)
 	switch kind := w.scope.Kind; {
 	case f.Local || j.stopsApplication(f):
@@ -26,54 +26,54 @@ func (j *judge) isCritical(w *window, failures []sample) bool {
 	}
 	// A relay may have only one sender. No mistake in a message makes several domains refuse it unseen.
 	unseen := !f.Inbound && f.Error != "content" && f.Error != "sender"
-	domains := countDistinct(failures, func(f *failed) string { return f.Domain })
-	return hasSeveralSenders(failures) || (unseen && domains >= minMessages && j.record.hasWorkedLocked(&f.Mail, Sender))
+	domains := countDistinct(failures, func(f *failedAttempt) string { return f.Domain })
+	return hasSeveralSenders(failures) || (unseen && domains >= minMessages && j.tracker.hasSucceededLocked(&f.Mail, Sender))
 }
 
 // hasSeveralSenders reports whether the failures are more than those of one sender and a stray one.
 func hasSeveralSenders(failures []sample) bool {
 	counts := map[string]int{}
-	most := 0
+	maxCount := 0
 	for _, s := range failures {
 		counts[s.Failed.Sender]++
-		most = max(most, counts[s.Failed.Sender])
+		maxCount = max(maxCount, counts[s.Failed.Sender])
 	}
-	return len(failures)-most > 1
+	return len(failures)-maxCount > 1
 }
 
 // stopsApplication reports whether f belongs to a named application that fails as a whole.
 // A rule can also name the mail of a group of people, so a few failures of one of several senders do not suffice.
-func (j *judge) stopsApplication(f *failed) bool {
-	application := j.record.findLocked(&f.Mail, Application)
-	if !IsNamed(f.Application) || application == nil {
+func (j *detector) stopsApplication(f *failedAttempt) bool {
+	application := j.tracker.findLocked(&f.Mail, Application)
+	if !IsNamedApplication(f.Application) || application == nil {
 		return false
 	}
 	episode := j.findEpisode(j.currentSamples(application), isStillFailing)
 	if episode == nil {
 		return false
 	}
-	if !application.worked { // a few failures are usual while it is being set up
+	if !application.hasSucceeded { // a few failures are usual while it is being set up
 		return !f.Inbound && countMessages(episode) >= repeatedMessages
 	}
-	sender := j.record.findLocked(&f.Mail, Sender)
+	sender := j.tracker.findLocked(&f.Mail, Sender)
 	return sender == nil || countShared(application.samples, sender.samples) == len(application.samples) || countMessages(episode) >= massFailures
 }
 
-// IsPersonal reports whether all that a next hop has refused since a time is the content of a few messages of one
-// person. sites holds the hop's names, in the forms of Failure.Site.
-func (r *Record) IsPersonal(sites []string, since time.Time) bool {
+// RejectsOnlyOneSender reports whether all that a next hop has refused since a time is the content of a few messages of one
+// person. sites holds the hop's names, in the forms of Failure.Destination.
+func (r *Tracker) RejectsOnlyOneSender(destinations []string, since time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	all := r.findLocked(&Mail{}, All)
 	if all == nil {
 		return false
 	}
-	failures := without(all.samples, func(s sample) bool {
-		return s.isSuccess() || s.Failed.Seen.Before(since) || !slices.Contains(sites, s.Failed.Site)
+	failures := withoutSamples(all.samples, func(s sample) bool {
+		return s.isSuccess() || s.Failed.LastFailedAt.Before(since) || !slices.Contains(destinations, s.Failed.Destination)
 	})
 	for _, s := range failures {
 		f := s.Failed
-		if f.Sender != failures[0].Failed.Sender || IsNamed(f.Application) || f.Error != "content" || !strings.HasPrefix(f.Reply, "5") {
+		if f.Sender != failures[0].Failed.Sender || IsNamedApplication(f.Application) || f.Error != "content" || !strings.HasPrefix(f.Reply, "5") {
 			return false
 		}
 	}

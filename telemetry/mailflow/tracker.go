@@ -33,10 +33,10 @@ type Failure struct {
 	// Reply must not quote the message. Error is the kind of a delivery error.
 	Reply string `json:"reply"`
 	Error string `json:"error,omitempty"`
-	// Source names the filter, rule, resolver or host behind the reply. Site is the key of a configured next hop
+	// Source names the filter, rule, resolver or host behind the reply. Destination is the key of a configured next hop
 	// or, if no attempt was made there, its host and port.
-	Source string `json:"source,omitempty"`
-	Site   string `json:"site,omitempty"`
+	Source      string `json:"source,omitempty"`
+	Destination string `json:"site,omitempty"`
 	// Queued is set if the relay will try again.
 	Queued bool `json:"queued,omitempty"`
 	// Local is set if a service or setting of the relay has failed, whoever the client and the recipient are.
@@ -47,17 +47,17 @@ type Failure struct {
 	UnknownDomain bool `json:"-"`
 }
 
-// Record holds the recent results of all scopes. It is safe for concurrent use.
-type Record struct {
+// Tracker holds the recent results of all scopes. It is safe for concurrent use.
+type Tracker struct {
 	mu      sync.Mutex // guards all below
 	windows map[Kind]map[Scope]*window
 	// version counts the changes. It starts at the time, so that it does not repeat after a restart.
 	version int64
 }
 
-// NewRecord returns an empty Record.
-func NewRecord() *Record {
-	r := &Record{windows: map[Kind]map[Scope]*window{}, version: time.Now().UnixNano()}
+// NewTracker returns an empty Tracker.
+func NewTracker() *Tracker {
+	r := &Tracker{windows: map[Kind]map[Scope]*window{}, version: time.Now().UnixNano()}
 	for _, kind := range kinds {
 		r.windows[kind] = map[Scope]*window{}
 	}
@@ -65,16 +65,16 @@ func NewRecord() *Record {
 }
 
 // Add records a result at the time now.
-func (r *Record) Add(x Result, now time.Time) {
-	s := newSample(&x, now)
+func (r *Tracker) Add(result Result, now time.Time) {
+	s := newSample(&result, now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if x.Failure != nil && x.Failure.UnknownDomain && !r.hasWorkedLocked(&x.Mail, Domain) {
+	if result.Failure != nil && result.Failure.UnknownDomain && !r.hasSucceededLocked(&result.Mail, Domain) {
 		return
 	}
 	r.version++
 	for _, kind := range kinds {
-		if scope, ok := x.scope(kind); ok && r.countsLocked(&x, kind) {
+		if scope, ok := result.scope(kind); ok && r.countsLocked(&result, kind) {
 			r.windowLocked(scope).add(s, r.version)
 		}
 	}
@@ -83,35 +83,35 @@ func (r *Record) Add(x Result, now time.Time) {
 // countsLocked reports whether a result counts in its scope of a kind. Untrusted clients must not be able to cause
 // an incident, so their mail counts only if it succeeds or the relay is at fault. The exception is a client that
 // seems to have lost its permission: its address was ours, or is private and uses one of our senders.
-func (r *Record) countsLocked(x *Result, kind Kind) bool {
+func (r *Tracker) countsLocked(result *Result, kind Kind) bool {
 	switch {
-	case !x.Untrusted:
+	case !result.Untrusted:
 		return true
-	case x.Failure == nil || x.Failure.Local:
+	case result.Failure == nil || result.Failure.Local:
 		return kind == All || kind == Router
-	case !x.Inbound:
+	case !result.Inbound:
 		return false
 	case kind == Sender:
-		address, _ := netip.ParseAddr(x.Client)
-		return (address.IsPrivate() || address.IsLoopback()) && r.hasWorkedLocked(&x.Mail, Sender)
+		address, _ := netip.ParseAddr(result.Client)
+		return (address.IsPrivate() || address.IsLoopback()) && r.hasSucceededLocked(&result.Mail, Sender)
 	}
-	return kind == Client && r.hasWorkedLocked(&x.Mail, Client)
+	return kind == Client && r.hasSucceededLocked(&result.Mail, Client)
 }
 
-// hasWorkedLocked reports whether the mail's scope of a kind has had a success.
-func (r *Record) hasWorkedLocked(m *Mail, kind Kind) bool {
+// hasSucceededLocked reports whether the mail's scope of a kind has had a success.
+func (r *Tracker) hasSucceededLocked(m *Mail, kind Kind) bool {
 	w := r.findLocked(m, kind)
-	return w != nil && w.worked
+	return w != nil && w.hasSucceeded
 }
 
 // findLocked returns the window of the mail's scope of a kind, or nil.
-func (r *Record) findLocked(m *Mail, kind Kind) *window {
+func (r *Tracker) findLocked(m *Mail, kind Kind) *window {
 	scope, _ := m.scope(kind)
 	return r.windows[kind][scope]
 }
 
 // windowLocked returns the window of a scope, which it creates if necessary.
-func (r *Record) windowLocked(s Scope) *window {
+func (r *Tracker) windowLocked(s Scope) *window {
 	windows := r.windows[s.Kind]
 	if w := windows[s]; w != nil {
 		return w
@@ -145,19 +145,19 @@ func evict(windows map[Scope]*window) {
 // Update holds new results of a scope, for another node or a later process.
 type Update struct {
 	Scope
-	Worked  bool     `json:"worked,omitempty"`
-	Samples []sample `json:"samples,omitempty"`
+	HasSucceeded bool     `json:"worked,omitempty"`
+	Samples      []sample `json:"samples,omitempty"`
 }
 
 // Cursor returns a number that changes whenever the record does.
-func (r *Record) Cursor() int64 {
+func (r *Tracker) Cursor() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.version
 }
 
 // Changes returns what has changed since a cursor, and the next cursor. The first cursor is 0.
-func (r *Record) Changes(cursor int64) (updates []Update, next int64) {
+func (r *Tracker) Changes(cursor int64) (updates []Update, next int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if cursor > r.version {
@@ -166,7 +166,7 @@ func (r *Record) Changes(cursor int64) (updates []Update, next int64) {
 	for _, windows := range r.windows {
 		for _, w := range windows {
 			if w.version > cursor {
-				updates = append(updates, Update{w.scope, w.worked, w.changes(cursor)})
+				updates = append(updates, Update{w.scope, w.hasSucceeded, w.changes(cursor)})
 			}
 		}
 	}
@@ -174,7 +174,7 @@ func (r *Record) Changes(cursor int64) (updates []Update, next int64) {
 }
 
 // Merge adds the results of another node or an earlier process.
-func (r *Record) Merge(updates []Update) {
+func (r *Tracker) Merge(updates []Update) {
 	for _, u := range updates {
 		if slices.Contains(kinds, u.Kind) { // a later version may have more
 			r.mergeUpdate(u)
@@ -183,12 +183,12 @@ func (r *Record) Merge(updates []Update) {
 }
 
 // mergeUpdate adds the results of one scope.
-func (r *Record) mergeUpdate(u Update) {
+func (r *Tracker) mergeUpdate(u Update) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.version++
 	w := r.windowLocked(u.Scope)
-	w.worked = w.worked || u.Worked
+	w.hasSucceeded = w.hasSucceeded || u.HasSucceeded
 	for _, s := range u.Samples {
 		w.add(s, r.version)
 	}

@@ -21,40 +21,40 @@ type sample struct {
 	// AtMicros is the Unix time of the first attempt.
 	AtMicros int64 `json:"at"`
 	// Failed is nil for a success. It is never modified.
-	Failed *failed `json:"failed,omitempty"`
+	Failed *failedAttempt `json:"failed,omitempty"`
 	// Reported is set once an alert has covered the failure.
 	Reported bool `json:"reported,omitempty"`
 
-	// version is that of the Record after the last change.
+	// version is that of the Tracker after the last change.
 	version int64
 }
 
-// failed describes the last attempt of a sample that has not succeeded.
-type failed struct {
+// failedAttempt describes the last attempt of a sample that has not succeeded.
+type failedAttempt struct {
 	Failure
 	Mail
 	// Message and Recipient are hashes.
-	Message   uint32    `json:"message"`
-	Recipient uint32    `json:"recipient"`
-	Seen      time.Time `json:"seen"`
+	Message      uint32    `json:"message"`
+	Recipient    uint32    `json:"recipient"`
+	LastFailedAt time.Time `json:"seen"`
 }
 
 // cause returns a text that is equal for similar failures.
-func (f *failed) cause() string { return f.Error + ReplyCodes(f.Reply) }
+func (f *failedAttempt) cause() string { return f.Error + ReplyCodes(f.Reply) }
 
 // hash returns a checksum of two strings that is the same on all nodes.
 func hash(a, b string) uint32 { return crc32.ChecksumIEEE([]byte(a + "\x00" + b)) }
 
 // newSample converts a result.
-func newSample(x *Result, now time.Time) sample {
-	s := sample{ID: hash(x.Message, x.Domain), Path: hash(x.Sender, x.Domain)}
-	s.AtMicros = min(cmp.Or(x.FirstTried, now).UnixMicro(), now.UnixMicro())
-	if x.Failure == nil {
+func newSample(result *Result, now time.Time) sample {
+	s := sample{ID: hash(result.Message, result.Domain), Path: hash(result.Sender, result.Domain)}
+	s.AtMicros = min(cmp.Or(result.FirstTried, now).UnixMicro(), now.UnixMicro())
+	if result.Failure == nil {
 		return s
 	}
-	f := &failed{Failure: *x.Failure, Mail: x.Mail, Message: hash(x.Message, ""), Seen: now.Round(0)}
-	f.Recipient = hash(mail.Fold(x.To.String()), "")
-	if f.Local || x.To.IsNull() { // the failure cannot be about the recipient
+	f := &failedAttempt{Failure: *result.Failure, Mail: result.Mail, Message: hash(result.Message, ""), LastFailedAt: now.Round(0)}
+	f.Recipient = hash(mail.Fold(result.To.String()), "")
+	if f.Local || result.To.IsNull() { // the failure cannot be about the recipient
 		f.Recipient = f.Message
 	}
 	for _, text := range []*string{&f.Application, &f.Sender, &f.Domain, &f.Provider} {
@@ -82,27 +82,27 @@ func (s sample) supersedes(old sample) bool {
 		return false
 	case s.isSuccess():
 		return true
-	case s.Failed.Seen.Equal(old.Failed.Seen):
+	case s.Failed.LastFailedAt.Equal(old.Failed.LastFailedAt):
 		return s.Reported && !old.Reported
 	}
-	return s.Failed.Seen.After(old.Failed.Seen)
+	return s.Failed.LastFailedAt.After(old.Failed.LastFailedAt)
 }
 
-// window holds the latest results of a scope. The Record's mutex guards it.
+// window holds the latest results of a scope. The Tracker's mutex guards it.
 type window struct {
 	scope Scope
 	// samples is in the order of first attempts, and failures counts those that have not succeeded.
 	samples  []sample
 	failures int
-	// worked is set if the scope has ever had a success.
-	worked bool
-	// version is that of the Record after the last change, and cleanVersion after the last that found no failures.
+	// hasSucceeded is set if the scope has ever had a success.
+	hasSucceeded bool
+	// version is that of the Tracker after the last change, and cleanVersion after the last that found no failures.
 	version, cleanVersion int64
 }
 
 // add inserts or updates a sample, unless it is outdated.
 func (w *window) add(s sample, version int64) {
-	w.worked = w.worked || s.isSuccess()
+	w.hasSucceeded = w.hasSucceeded || s.isSuccess()
 	if i := slices.IndexFunc(w.samples, func(old sample) bool { return old.ID == s.ID }); i >= 0 {
 		if !s.supersedes(w.samples[i]) {
 			return
@@ -142,7 +142,7 @@ func (w *window) changes(cursor int64) []sample {
 	if isBaseline || (w.failures > 0 && w.cleanVersion > cursor) {
 		return slices.Clone(w.samples) // including the successes that were left out below
 	}
-	changed := without(w.samples, func(s sample) bool { return s.version <= cursor })
+	changed := withoutSamples(w.samples, func(s sample) bool { return s.version <= cursor })
 	if w.failures == 0 && w.cleanVersion == w.version {
 		return changed[max(0, len(changed)-recoveryRun):]
 	}
@@ -155,7 +155,7 @@ func (w *window) expire(now time.Time) {
 		return
 	}
 	w.samples = slices.DeleteFunc(w.samples, func(s sample) bool {
-		return s.at().Sub(now) > recentPeriod || (!s.isSuccess() && now.Sub(s.Failed.Seen) > failureTTL)
+		return s.at().Sub(now) > recentPeriod || (!s.isSuccess() && now.Sub(s.Failed.LastFailedAt) > failureTTL)
 	})
 	w.failures = countFailures(w.samples)
 }
@@ -170,17 +170,17 @@ func countFailures(samples []sample) (n int) {
 	return n
 }
 
-// lastFailure returns the time of the latest failed attempt.
-func lastFailure(samples []sample) (last time.Time) {
+// lastFailureTime returns the time of the latest failed attempt.
+func lastFailureTime(samples []sample) (last time.Time) {
 	for _, s := range samples {
-		if !s.isSuccess() && s.Failed.Seen.After(last) {
-			last = s.Failed.Seen
+		if !s.isSuccess() && s.Failed.LastFailedAt.After(last) {
+			last = s.Failed.LastFailedAt
 		}
 	}
 	return last
 }
 
-// without returns a copy of the samples that lacks those that match.
-func without(samples []sample, match func(sample) bool) []sample {
+// withoutSamples returns a copy of the samples that lacks those that match.
+func withoutSamples(samples []sample, match func(sample) bool) []sample {
 	return slices.DeleteFunc(slices.Clone(samples), match)
 }

@@ -17,9 +17,9 @@ const maxWeight = maxCached / 10
 
 // messageState holds the details of a message that later log lines repeat.
 type messageState struct {
-	from mail.Address
-	at   time.Time
-	to   []recipient
+	from       mail.Address
+	acceptedAt time.Time
+	to         []recipient
 	// term is the Raft term in which the entry was built. Events from other leaders are only in the history.
 	term uint64
 }
@@ -29,7 +29,7 @@ type recipient struct {
 	address string
 	// replaces is the index, plus one, of the recipient that this one replaces, or 0 for an original recipient.
 	replaces int
-	open     bool
+	pending  bool
 }
 
 // weight returns how much the message counts toward maxCached.
@@ -55,7 +55,7 @@ func (m *messageState) bouncedRecipients(e *event.Bounced) []uint32 {
 	}
 	var list []uint32
 	for n := range m.to {
-		if m.to[n].open {
+		if m.to[n].pending {
 			list = append(list, uint32(n))
 		}
 	}
@@ -66,17 +66,17 @@ func (m *messageState) bouncedRecipients(e *event.Bounced) []uint32 {
 func (m *messageState) apply(r state.Record) {
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		m.from, m.at = e.Envelope.From, r.At
+		m.from, m.acceptedAt = e.Envelope.From, r.At
 		for i := range e.Envelope.Recipients {
-			m.to = append(m.to, recipient{address: e.Envelope.Recipients[i].Address.String(), open: true})
+			m.to = append(m.to, recipient{address: e.Envelope.Recipients[i].Address.String(), pending: true})
 		}
 	case *event.Expanded:
-		for i := range e.Into {
-			name := e.Into[i].Item
+		for i := range e.Children {
+			name := e.Children[i].Item
 			if name == "" {
-				name = e.Into[i].Address.String()
+				name = e.Children[i].Address.String()
 			}
-			m.to = append(m.to, recipient{address: name, replaces: m.index(e.Recipient) + 1, open: true})
+			m.to = append(m.to, recipient{address: name, replaces: m.index(e.Recipient) + 1, pending: true})
 		}
 		if !e.More {
 			m.markDone([]uint32{e.Recipient})
@@ -84,8 +84,8 @@ func (m *messageState) apply(r state.Record) {
 	case *event.Edited:
 		m.markDone(e.Drop)
 		for i := range e.Add {
-			one := recipient{address: e.Add[i].Address.String(), open: true}
-			if n := e.Add[i].Instead; n > 0 {
+			one := recipient{address: e.Add[i].Address.String(), pending: true}
+			if n := e.Add[i].Replaces; n > 0 {
 				one.replaces = m.index(n-1) + 1
 				m.markDone([]uint32{n - 1})
 			}
@@ -114,7 +114,7 @@ func (m *messageState) index(n uint32) int {
 func (m *messageState) markDone(list []uint32) {
 	for _, n := range list {
 		if int(n) < len(m.to) {
-			m.to[n].open = false
+			m.to[n].pending = false
 		}
 	}
 }
@@ -132,13 +132,13 @@ type messageCache struct {
 // necessary.
 func (c *messageCache) stateAfter(r state.Record) *messageState {
 	if m := c.all[r.ID]; m != nil && m.term == r.Term {
-		before := m.weight()
+		oldWeight := m.weight()
 		m.apply(r)
-		c.size += m.weight() - before
+		c.size += m.weight() - oldWeight
 		return m
 	}
 	c.evict(r.ID)
-	m := &messageState{at: r.ID.Time(), term: r.Term}
+	m := &messageState{acceptedAt: r.ID.Time(), term: r.Term}
 	if _, accepted := r.Event.(*event.Accepted); !accepted {
 		c.replayHistory(m, r)
 	}
@@ -171,13 +171,13 @@ func (c *messageCache) insert(id mail.MessageID, m *messageState) {
 		c.order = c.order[1:]
 	}
 	if len(c.order) > 2*len(c.all)+maxCached/10 { // most entries in order are stale
-		left := c.order[:0]
+		remaining := c.order[:0]
 		for _, id := range c.order {
 			if c.all[id] != nil {
-				left = append(left, id)
+				remaining = append(remaining, id)
 			}
 		}
-		c.order = left
+		c.order = remaining
 	}
 }
 

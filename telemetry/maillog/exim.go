@@ -15,13 +15,13 @@ import (
 type eximFormat struct{}
 
 // linePrefix returns the timestamp and tag that start a line in Exim format.
-func (eximFormat) linePrefix(at time.Time, _, program string, bare bool) string {
+func (eximFormat) linePrefix(at time.Time, _, program string, omitPrefix bool) string {
 	switch {
-	case program == ownProgram && bare:
+	case program == ownProgram && omitPrefix:
 		return syslogTag(ownProgram)
 	case program == ownProgram: // eximstats and exigrep expect a space after the date, so they skip this line
 		return at.Format("2006-01-02T15:04:05.000Z07:00 ") + ownProgram + ": "
-	case bare:
+	case omitPrefix:
 		return syslogTag(Exim) + at.Format("2006-01-02 15:04:05 ")
 	}
 	return at.Format("2006-01-02 15:04:05 ")
@@ -41,7 +41,7 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 	}
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		emit("<= %s", ef.arrival(e))
+		emit("<= %s", ef.arrivalFields(e))
 	case *event.Delivered:
 		flag := "=>"
 		for _, n := range e.Recipients {
@@ -64,7 +64,7 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 			emit("** %s%s: retry timeout exceeded", eximRecipient(m, n), eximRouteFields(&e.Attempt))
 		}
 	case *event.Expanded:
-		if e.Nobody {
+		if e.IntentionallyEmpty {
 			emit("=> :blackhole: <%s> R=%s", eximRecipient(m, e.Recipient), escapeWord(e.Router))
 		}
 	case *event.Bounced:
@@ -97,8 +97,8 @@ func (ef eximFormat) eventLines(m *messageState, r state.Record) []logLine {
 	return list
 }
 
-// arrival returns the fields of Exim's "<=" line: the sender, client, protocol and size.
-func (eximFormat) arrival(e *event.Accepted) string {
+// arrivalFields returns the fields of Exim's "<=" line: the sender, client, protocol and size.
+func (eximFormat) arrivalFields(e *event.Accepted) string {
 	var b strings.Builder
 	b.WriteString(cmp.Or(escapeWord(e.Envelope.From.String()), "<>"))
 	c := &e.Client

@@ -43,8 +43,8 @@ type handler struct {
 }
 
 // Handler returns the handler for the node's own log, and directs all of l's output to put.
-func (l *Log) Handler(put Put, o *slog.HandlerOptions) slog.Handler {
-	l.put = put
+func (l *Log) Handler(put WriteFunc, o *slog.HandlerOptions) slog.Handler {
+	l.write = put
 	plain := *o
 	plain.ReplaceAttr = func(groups []string, a slog.Attr) slog.Attr {
 		if len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime {

@@ -39,14 +39,14 @@ type Options struct {
 	OnDropped func(int64)
 }
 
-// Put receives one line, including its newline. It must not block.
-type Put func(level slog.Level, line []byte)
+// WriteFunc receives one line, including its newline. It must not block.
+type WriteFunc func(level slog.Level, line []byte)
 
 // Log writes a mail log. Add and the handler are safe for concurrent use.
 type Log struct {
 	o      Options
 	format logFormat
-	put    Put
+	write  WriteFunc
 	// cache belongs to Run.
 	cache messageCache
 
@@ -59,8 +59,8 @@ type Log struct {
 // eventBatch holds the arguments of one Add call. A batch without records marks a gap, after which the cached
 // message state is unreliable.
 type eventBatch struct {
-	records []state.Record
-	ended   []mail.MessageID
+	records   []state.Record
+	completed []mail.MessageID
 }
 
 // logLine is the text of a line without its prefix, and the program that it is attributed to.
@@ -75,7 +75,7 @@ type logFormat interface {
 	// rejectionLines returns the lines for a rejection, or none if the format has no equivalent.
 	rejectionLines(message string, f logAttrs) []logLine
 	// linePrefix returns the start of a line.
-	linePrefix(at time.Time, host, program string, bare bool) string
+	linePrefix(at time.Time, host, program string, omitPrefix bool) string
 }
 
 // New returns a Log. Handler must be called before the Log can write.
@@ -88,12 +88,12 @@ func New(o Options) *Log {
 }
 
 // Add queues events, in order, and the IDs of the messages that they complete. It never blocks.
-func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
+func (l *Log) Add(records []state.Record, completed []mail.MessageID) {
 	if l.o.Level.Level() > slog.LevelInfo {
 		l.markGap()
 		return
 	}
-	if !l.enqueue(eventBatch{records, slices.Clone(ended)}) {
+	if !l.enqueue(eventBatch{records, slices.Clone(completed)}) {
 		l.o.OnDropped(int64(len(records)))
 		return
 	}
@@ -104,15 +104,15 @@ func (l *Log) Add(records []state.Record, ended []mail.MessageID) {
 }
 
 // enqueue buffers a batch. If the buffer is full, it marks a gap and returns false.
-func (l *Log) enqueue(h eventBatch) bool {
+func (l *Log) enqueue(batch eventBatch) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.records+len(h.records) > maxQueuedRecords {
+	if l.records+len(batch.records) > maxQueuedRecords {
 		l.markGapLocked()
 		return false
 	}
-	l.records += len(h.records)
-	l.waiting = append(l.waiting, h)
+	l.records += len(batch.records)
+	l.waiting = append(l.waiting, batch)
 	return true
 }
 
@@ -159,7 +159,7 @@ func (l *Log) writeQueued() {
 			}
 			l.writeLines(r.At, slog.LevelInfo, l.format.eventLines(l.cache.stateAfter(r), r))
 		}
-		for _, id := range h.ended {
+		for _, id := range h.completed {
 			l.writeLines(h.records[len(h.records)-1].At, slog.LevelInfo, []logLine{l.format.completedLine(id)})
 			l.cache.evict(id)
 		}
@@ -170,7 +170,7 @@ func (l *Log) writeQueued() {
 func (l *Log) writeLines(at time.Time, level slog.Level, lines []logLine) {
 	for _, s := range lines {
 		if s.text != "" {
-			l.put(level, []byte(l.format.linePrefix(at.Local(), l.o.Host, s.program, l.o.OmitPrefix)+s.text+"\n"))
+			l.write(level, []byte(l.format.linePrefix(at.Local(), l.o.Host, s.program, l.o.OmitPrefix)+s.text+"\n"))
 		}
 	}
 }
@@ -205,9 +205,9 @@ func escapeWord(s string) string {
 }
 
 // escapeHost is like escapeWord for a host name. It also escapes square brackets, which enclose IP addresses.
-func escapeHost(name string) string { return brackets.Replace(escapeWord(name)) }
+func escapeHost(name string) string { return bracketEscaper.Replace(escapeWord(name)) }
 
-var brackets = strings.NewReplacer("[", `\x5b`, "]", `\x5d`)
+var bracketEscaper = strings.NewReplacer("[", `\x5b`, "]", `\x5d`)
 
 // maxTextLength is the number of bytes at which free text, such as a reply, is truncated.
 const maxTextLength = 500
@@ -219,8 +219,8 @@ func escapeText(s string) string {
 	if len(s) > maxTextLength {
 		s = strings.ToValidUTF8(s[:maxTextLength], "") + "…"
 	}
-	return misleading.Replace(s)
+	return misleadingPhraseEscaper.Replace(s)
 }
 
-// misleading alters the phrases by which exigrep and pflogsumm recognize events.
-var misleading = strings.NewReplacer("Completed", "completed", "SMTP data timeout", "SMTP data time-out", "forwarded as ", "Forwarded as ")
+// misleadingPhraseEscaper alters the phrases by which exigrep and pflogsumm recognize events.
+var misleadingPhraseEscaper = strings.NewReplacer("Completed", "completed", "SMTP data timeout", "SMTP data time-out", "forwarded as ", "Forwarded as ")

@@ -30,7 +30,7 @@ func TestMissedEventsAreLoadedFromHistory(t *testing.T) {
 	}
 	to := func(text string) []mail.Recipient { return []mail.Recipient{{Address: parsed(t, text)}} }
 	accepted := &event.Accepted{ID: id, Envelope: mail.Envelope{From: parsed(t, "ann@corp.example"), Recipients: to("staff@corp.example")}}
-	expanded := &event.Expanded{Into: []event.Child{{Recipient: to("bob@corp.example")[0]}}}
+	expanded := &event.Expanded{Children: []event.Child{{Recipient: to("bob@corp.example")[0]}}}
 	delivered := &event.Delivered{Recipients: []uint32{1}}
 	level := new(slog.LevelVar)
 	for name, c := range map[string]struct {

@@ -35,8 +35,8 @@ func (p postfixFormat) uid(login string) string {
 }
 
 // linePrefix returns the syslog-style timestamp, host and tag that start a line.
-func (postfixFormat) linePrefix(at time.Time, host, program string, bare bool) string {
-	if bare {
+func (postfixFormat) linePrefix(at time.Time, host, program string, omitPrefix bool) string {
+	if omitPrefix {
 		return syslogTag(program)
 	}
 	return at.Format(time.Stamp) + " " + host + " " + syslogTag(program)
@@ -55,12 +55,12 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 	}
 	outcomes := func(to []uint32, a *event.Attempt, status string) {
 		for _, n := range to {
-			emit(deliveryAgent(a), "to=<%s>%s", postfixRecipient(m, n), p.outcome(m, a, r.At, status))
+			emit(deliveryAgent(a), "to=<%s>%s", postfixRecipient(m, n), p.outcomeFields(m, a, r.At, status))
 		}
 	}
 	switch e := r.Event.(type) {
 	case *event.Accepted:
-		return p.arrival(e)
+		return p.arrivalLines(e)
 	case *event.Delivered:
 		outcomes(e.Recipients, &e.Attempt, "sent")
 	case *event.Deferred:
@@ -73,11 +73,11 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 		}
 		emit("qmgr", "from=<%s>, status=expired, returned to sender", escapeWord(m.from.String()))
 	case *event.Expanded:
-		if e.Nobody {
+		if e.IntentionallyEmpty {
 			outcomes([]uint32{e.Recipient}, &event.Attempt{Reply: mail.Reply{Text: "discarded"}}, "sent")
 		}
 	case *event.Bounced:
-		outcomes(m.bouncedRecipients(e), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Why}}, "bounced")
+		outcomes(m.bouncedRecipients(e), &event.Attempt{Reply: mail.Reply{Enhanced: "5.0.0", Text: "returned by " + e.By + ": " + e.Reason}}, "bounced")
 	case *event.Held:
 		if len(e.Recipients) == 0 {
 			emit("postsuper", "placed on hold")
@@ -95,8 +95,8 @@ func (p postfixFormat) eventLines(m *messageState, r state.Record) []logLine {
 	return list
 }
 
-// arrival returns the lines that Postfix's daemons log for a new message.
-func (p postfixFormat) arrival(e *event.Accepted) []logLine {
+// arrivalLines returns the lines that Postfix's daemons log for a new message.
+func (p postfixFormat) arrivalLines(e *event.Accepted) []logLine {
 	id, c := e.ID.Hex(), &e.Client
 	var list []logLine
 	if e.Cause == "" {
@@ -138,14 +138,14 @@ func deliveryAgent(a *event.Attempt) string {
 	return "error"
 }
 
-// outcome returns the relay, delay, dsn and status fields of a delivery line.
-func (postfixFormat) outcome(m *messageState, a *event.Attempt, at time.Time, status string) string {
+// outcomeFields returns the relay, delay, dsn and status fields of a delivery line.
+func (postfixFormat) outcomeFields(m *messageState, a *event.Attempt, at time.Time, status string) string {
 	relay := cmp.Or(escapeHost(a.Host), escapeWord(a.Transport), "none")
 	if a.IP != "" {
 		relay += "[" + escapeWord(a.IP) + "]"
 	}
-	delay := max(0, at.Sub(m.at))
-	elapsed := min(a.Took, delay)
+	delay := max(0, at.Sub(m.acceptedAt))
+	elapsed := min(a.Duration, delay)
 	enhanced := a.Reply.Enhanced
 	if enhanced == "" {
 		enhanced = map[string]string{"sent": "2.0.0", "deferred": "4.0.0", "bounced": "5.0.0"}[status]

@@ -25,9 +25,9 @@ const vocabulary = " a accept accepted access account address after again ahead 
 	"temporarily temporary tenant the this timeout tls to token too transaction transmission try unable unauthenticated " +
 	"unavailable unknown unrecognized unsuccessful unsupported user username verified virus was welcome were with wrong you your "
 
-// KnownWords returns text with only the words of a fixed vocabulary. It is for replies that may quote credentials
+// MaskUnknownWords returns text with only the words of a fixed vocabulary. It is for replies that may quote credentials
 // or content, in any encoding, which a search for the original could not find.
-func KnownWords(text string) string {
+func MaskUnknownWords(text string) string {
 	return maskWords(text, func(word string) bool {
 		return !strings.Contains(vocabulary, " "+strings.ToLower(strings.TrimRight(word, ".,:;"))+" ")
 	})
@@ -55,10 +55,10 @@ func WithoutSecrets(text string, secrets []string) string {
 }
 
 // maskWords replaces each run of hidden words with an ellipsis.
-func maskWords(text string, hidden func(word string) bool) string {
+func maskWords(text string, isHidden func(word string) bool) string {
 	words := strings.Fields(text)
 	for i, word := range words {
-		if hidden(word) {
+		if isHidden(word) {
 			words[i] = ellipsis
 		}
 	}

@@ -29,8 +29,8 @@ type Line struct {
 	Text    string `json:"text"`
 }
 
-// Marked returns the text after a marker of its kind, as in the examples of RFC 5321.
-func (l *Line) Marked() string {
+// TextWithMarker returns the text after a marker of its kind, as in the examples of RFC 5321.
+func (l *Line) TextWithMarker() string {
 	switch l.Kind {
 	case Client:
 		return "C: " + l.Text
@@ -77,8 +77,8 @@ type Session struct {
 	serial uint64
 	// checked is the list of captures for which numbers and awaitsLogin are valid.
 	checked *[]*recording
-	// numbers holds the captures that select the session, each with the session's number or, before its first line, 0.
-	numbers map[*recording]int
+	// numberByRecording holds the captures that select the session, each with the session's number or, before its first line, 0.
+	numberByRecording map[*recording]int
 	// awaitsLogin is set while a capture may yet select the session by its login. backlog has the lines until then.
 	awaitsLogin bool
 	backlog     []Line
@@ -104,20 +104,20 @@ func (s *Session) isSelected() bool {
 	if running != nil && running != s.checked {
 		s.checked = running
 		s.awaitsLogin = false
-		if s.numbers == nil {
-			s.numbers = map[*recording]int{}
+		if s.numberByRecording == nil {
+			s.numberByRecording = map[*recording]int{}
 		}
-		maps.DeleteFunc(s.numbers, func(x *recording, _ int) bool { return !slices.Contains(*running, x) })
+		maps.DeleteFunc(s.numberByRecording, func(x *recording, _ int) bool { return !slices.Contains(*running, x) })
 		for _, x := range *running {
-			if s.numbers[x] == 0 && x.matches(&s.peer, s.login) {
-				s.numbers[x] = 0
+			if s.numberByRecording[x] == 0 && x.matches(&s.peer, s.login) {
+				s.numberByRecording[x] = 0
 			}
 			if x.Login != "" && s.login == "" && !s.peer.isNextHop() {
 				s.awaitsLogin = true
 			}
 		}
 	}
-	return len(s.numbers) > 0 || (s.awaitsLogin && len(s.backlog) < maxBacklogLines)
+	return len(s.numberByRecording) > 0 || (s.awaitsLogin && len(s.backlog) < maxBacklogLines)
 }
 
 // SetLogin sets the folded name that the client has or claims. It selects captures and is never recorded, because it
@@ -138,10 +138,10 @@ func (s *Session) Add(kind Kind, text string) {
 		text = strings.ToValidUTF8(text[:maxLineBytes], "") + ellipsis
 	}
 	line := Line{At: time.Now(), Kind: kind, Text: strings.Clone(text)}
-	for x, number := range s.numbers {
+	for x, number := range s.numberByRecording {
 		if number == 0 {
-			number = s.recorder.add(x, 0, s.opening(x, line.At)...)
-			s.numbers[x] = number
+			number = s.recorder.add(x, 0, s.openingLines(x, line.At)...)
+			s.numberByRecording[x] = number
 		}
 		s.recorder.add(x, number, line)
 	}
@@ -157,8 +157,8 @@ func (s *Session) AddTLS(state *tls.ConnectionState) {
 	}
 }
 
-// opening returns the lines with which the session begins in a recording.
-func (s *Session) opening(x *recording, now time.Time) []Line {
+// openingLines returns the lines with which the session begins in a recording.
+func (s *Session) openingLines(x *recording, now time.Time) []Line {
 	first := Line{At: now, Kind: Note, Text: s.peer.describe()}
 	if x.serial > s.serial {
 		first.Text += ", opened before the capture"

@@ -31,30 +31,30 @@ type Change struct{ Old, New string }
 
 // Check compares offered with the baseline file named list, and fails the test for each item that is missing
 // or has changed its meaning. An item is either "name: meaning" or just a name.
-func Check(t testing.TB, list string, offered []string, changes ...Change) {
+func Check(t testing.TB, baselineName string, offered []string, changes ...Change) {
 	t.Helper()
-	for _, problem := range compare(readBaseline(t, list, offered, changes...), offered) {
+	for _, problem := range compare(readBaseline(t, baselineName, offered, changes...), offered) {
 		t.Error(problem)
 	}
 }
 
 // readBaseline returns the lines of the baseline file, with the changes applied. If COMPAT_WRITE is set, it first
 // overwrites the file with offered.
-func readBaseline(t testing.TB, list string, offered []string, changes ...Change) []string {
+func readBaseline(t testing.TB, baselineName string, offered []string, changes ...Change) []string {
 	t.Helper()
 	if os.Getenv("COMPAT_WRITE") != "" {
 		lines := slices.Compact(slices.Sorted(slices.Values(offered)))
-		if err := os.WriteFile(list, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(baselineName, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	text, err := os.ReadFile(list)
+	text, err := os.ReadFile(baselineName)
 	if err != nil {
 		t.Fatal(err)
 	}
 	lines, err := applyChanges(strings.Split(strings.TrimSpace(string(text)), "\n"), offered, changes)
 	if err != nil {
-		t.Fatalf("%s: %v", list, err)
+		t.Fatalf("%s: %v", baselineName, err)
 	}
 	return lines
 }
@@ -104,11 +104,11 @@ func compare(old, current []string) (problems []string) {
 
 // isCompatible reports whether an item's current meaning, now, still works for users who rely on its old
 // meaning.
-func isCompatible(now, meaning string) bool {
+func isCompatible(current, oldMeaning string) bool {
 	for _, condition := range relaxableSuffixes {
-		if free, ok := strings.CutSuffix(meaning, condition); ok {
-			return strings.HasPrefix(now, free)
+		if free, ok := strings.CutSuffix(oldMeaning, condition); ok {
+			return strings.HasPrefix(current, free)
 		}
 	}
-	return now == meaning
+	return current == oldMeaning
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // cost is the number of statements executed and bytes allocated by an operation.
-type cost struct{ statements, octets uint64 }
+type cost struct{ statements, allocatedBytes uint64 }
 
 // measureCost calls do and returns the number of statements that it executed and bytes that it allocated.
 func measureCost(do func()) cost {

@@ -22,11 +22,11 @@ import (
 // noLimit is a limit larger than any input used here.
 const noLimit = 1 << 30
 
-// messageReaders returns the test cases for message parsers, each with a header field or MIME part of
+// messageCases returns the test cases for message parsers, each with a header field or MIME part of
 // unbounded length.
-func messageReaders() []reader {
+func messageCases() []parserCase {
 	message := newMessageParser(rewriteAllRules())
-	list := []reader{
+	list := []parserCase{
 		{name: "headers", shapes: append([]string{"From: #@b.example\r\n", "Authentication-Results: #; a=b\r\n", "DKIM-Signature: #=#\r\n", "ARC-Seal: i=1; #=#\r\n", "Content-Type: a/b; name=#.#\r\n", "Received: by #\r\n"}, lineShapes...), suffix: "\r\n\r\nx\r\n", read: message},
 		{name: "parts", shapes: append([]string{"--e\r\n\r\n", "--e\r\nContent-Type: a/b; name=#.#\r\n\r\n#\r\n", "--e\r\nContent-Type: message/rfc822\r\n\r\n", "--e--\r\n", "--#\r\n"}, lineShapes...), prefix: "Content-Type: multipart/mixed; boundary=e\r\n\r\n", read: message},
 		{name: "nesting parts", shapes: []string{"Content-Type: multipart/mixed; boundary=#\r\n\r\n--#\r\n", "Content-Type: message/rfc822\r\n\r\n", "Content-Type: message/rfc822\r\nContent-Transfer-Encoding: quoted-printable\r\n\r\n"}, read: message},
@@ -37,12 +37,12 @@ func messageReaders() []reader {
 		"From: a@b.example ", "From: <", "To: ", "Subject: ", "Received: ", "Authentication-Results: ", "ARC-Authentication-Results: i=1; ", "Message-ID: ", "X-Ü: ", "Content-Transfer-Encoding: ",
 		"Content-Type: a/b; name=", `Content-Type: a/b; name="`, "Content-Disposition: a; filename*=", "Content-Disposition: a; filename*0*=a.b; ", "Content-Type: multipart/mixed; ",
 	} {
-		list = append(list, reader{name: begin, shapes: append([]string{"name*#=#;", "name=.#;", "filename*1=.#;"}, hostileShapes...), prefix: begin, suffix: "\r\n\r\nx\r\n", read: message})
+		list = append(list, parserCase{name: begin, shapes: append([]string{"name*#=#;", "name=.#;", "filename*1=.#;"}, hostileShapes...), prefix: begin, suffix: "\r\n\r\nx\r\n", read: message})
 	}
 	signature := "DKIM-Signature: v=1; a=rsa-sha256; d=b.example; s=s; bh=YQ==; b=YQ==; h=From:"
 	return append(list,
-		reader{name: "signed fields", shapes: append([]string{"#:", "X:"}, hostileShapes...), prefix: signature, suffix: "\r\nFrom: a@b.example\r\n\r\nx\r\n", read: message},
-		reader{name: "fields that are signed", shapes: []string{"X: #\r\n", "#: #\r\n"}, prefix: signature + strings.Repeat(":X", 2000) + "\r\n", suffix: "\r\n\r\nx\r\n", read: message},
+		parserCase{name: "signed fields", shapes: append([]string{"#:", "X:"}, hostileShapes...), prefix: signature, suffix: "\r\nFrom: a@b.example\r\n\r\nx\r\n", read: message},
+		parserCase{name: "fields that are signed", shapes: []string{"X: #\r\n", "#: #\r\n"}, prefix: signature + strings.Repeat(":X", 2000) + "\r\n", suffix: "\r\n\r\nx\r\n", read: message},
 	)
 }
 
@@ -60,7 +60,7 @@ func rewriteAllRules() rewrite.Rules {
 	if err != nil {
 		panic(err)
 	}
-	return rewrite.Rules{{Name: "all", If: all, To: to, In: rewrite.Headers}}
+	return rewrite.Rules{{Name: "all", If: all, To: to, Places: rewrite.Headers}}
 }
 
 // newMessageParser returns a function that processes a message as SMTP sessions, filters and deliveries do.
@@ -73,8 +73,8 @@ func newMessageParser(rewrites rewrite.Rules) func(text string) {
 		}
 		parseFields(h)
 		rules := submission.Rules{Domain: "b.example"}
-		completed := rules.Header(h, submission.Origin{ID: "1", From: mail.Address{Local: "a", Domain: "b.example"}})
-		changed, _, _ := rewrites.Header(&policy.Input{}, completed, false)
+		completed := rules.CompleteHeader(h, submission.Origin{ID: "1", From: mail.Address{Local: "a", Domain: "b.example"}})
+		changed, _, _ := rewrites.RewriteHeader(&policy.Input{}, completed, false)
 		_, _ = io.Copy(io.Discard, header.ApplyEdits(strings.NewReader(text), header.Diff(h, changed)))
 		r := authresults.Results{Hostname: "b.example", ARC: authresults.ARC{Result: authresults.Fail}}
 		verifySignatures(r.Stamp(h))

@@ -18,8 +18,8 @@ import (
 	"quorumta/mail/header"
 )
 
-// limit is a test case for the maximum input size of a parser.
-type limit struct {
+// limitCase is a test case for the maximum input size of a parser.
+type limitCase struct {
 	name     string
 	maxBytes int
 	// The input is prefix, then shape repeated, then suffix.
@@ -30,10 +30,10 @@ type limit struct {
 	readsAll bool
 }
 
-// limits returns the size limits of the parsers of untrusted input.
-func limits() []limit {
+// limitCases returns the size limits of the parsers of untrusted input.
+func limitCases() []limitCase {
 	mail := "EHLO a\r\nMAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\nDATA\r\n"
-	return []limit{
+	return []limitCase{
 		{name: "headers", maxBytes: 1 << 20, shape: "X: a\r\n", suffix: "\r\n", read: func(r io.Reader) error {
 			_, err := header.Read(bufio.NewReader(r), 1<<20)
 			return err
@@ -48,13 +48,13 @@ func limits() []limit {
 		{name: "a line of a message", maxBytes: maxLine, prefix: mail, shape: "a", suffix: "\r\n.\r\n", read: checkSMTPSession, readsAll: true},
 		{name: "a message", maxBytes: maxMessage, prefix: mail, shape: "a\r\n", suffix: ".\r\n", read: checkSMTPSession, readsAll: true},
 		{name: "a PROXY header", maxBytes: 107, prefix: "PROXY UNKNOWN ", shape: "a", suffix: "\r\n", read: readProxyHeader},
-		{name: "a milter's packet", maxBytes: 1 << 20, prefix: milterNegotiation, shape: milterPacket('h', "X\x00aaa\x00"), suffix: milterPacket('c', ""), read: fromMilter},
-		{name: "spamd's answer", maxBytes: 64 << 10, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", shape: "A,", read: fromSpamd},
-		{name: "clamd's answer", maxBytes: 4 << 10, prefix: "stream: ", shape: "a", suffix: " FOUND\x00", read: fromClamd},
-		{name: "rspamd's answer", maxBytes: 1 << 20, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, shape: `"A":{},`, suffix: `"B":{}}}`, read: fromRspamd},
-		{name: "a policy service's answer", maxBytes: 16 << 10, shape: "action=a\n", suffix: "\n", read: fromPolicyService},
-		{name: "a policy service's line", maxBytes: 4 << 10, prefix: "action=", shape: "a", suffix: "\n\n", read: fromPolicyService},
-		{name: "Dovecot's line", maxBytes: 16 << 10, prefix: "VERSION\t1\t1\n", shape: "a", suffix: "\nMECH\tPLAIN\nDONE\n", read: fromDovecot},
+		{name: "a milter's packet", maxBytes: 1 << 20, prefix: milterNegotiation, shape: milterPacket('h', "X\x00aaa\x00"), suffix: milterPacket('c', ""), read: runMilterClient},
+		{name: "spamd's answer", maxBytes: 64 << 10, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", shape: "A,", read: runSpamdClient},
+		{name: "clamd's answer", maxBytes: 4 << 10, prefix: "stream: ", shape: "a", suffix: " FOUND\x00", read: runClamdClient},
+		{name: "rspamd's answer", maxBytes: 1 << 20, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, shape: `"A":{},`, suffix: `"B":{}}}`, read: runRspamdClient},
+		{name: "a policy service's answer", maxBytes: 16 << 10, shape: "action=a\n", suffix: "\n", read: runPolicyClient},
+		{name: "a policy service's line", maxBytes: 4 << 10, prefix: "action=", shape: "a", suffix: "\n\n", read: runPolicyClient},
+		{name: "Dovecot's line", maxBytes: 16 << 10, prefix: "VERSION\t1\t1\n", shape: "a", suffix: "\nMECH\tPLAIN\nDONE\n", read: runDovecotClient},
 		{name: "a request", maxBytes: 1 << 20, prefix: `{"query":"`, shape: "a", suffix: `"}`, read: serveRequest},
 	}
 }
@@ -142,7 +142,7 @@ func (c *countingReader) Read(b []byte) (int, error) {
 // check verifies that input below the limit is accepted, and that input ten times the limit is rejected
 // without being buffered or, unless readsAll is set, read in full. It returns a description of the violation,
 // or "".
-func (l *limit) check() string {
+func (l *limitCase) check() string {
 	const allowance = 1 << 19 // allowance for buffers and sockets
 	text := func(length int) string { return l.prefix + strings.Repeat(l.shape, length/len(l.shape)) + l.suffix }
 	short, err := strings.NewReader(text(l.maxBytes*8/10)), error(nil)
@@ -157,8 +157,8 @@ func (l *limit) check() string {
 		return fmt.Sprintf("accepted %d bytes, want at most %d", long.octets, l.maxBytes)
 	case long.octets > 2*l.maxBytes+allowance && !l.readsAll:
 		return fmt.Sprintf("read %d bytes before rejecting the input: %v", long.octets, err)
-	case cost.octets > 2*baseline.octets+allowance:
-		return fmt.Sprintf("allocated %d bytes for rejected input, but only %d for accepted input: %v", cost.octets, baseline.octets, err)
+	case cost.allocatedBytes > 2*baseline.allocatedBytes+allowance:
+		return fmt.Sprintf("allocated %d bytes for rejected input, but only %d for accepted input: %v", cost.allocatedBytes, baseline.allocatedBytes, err)
 	}
 	return ""
 }

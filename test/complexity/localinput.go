@@ -22,14 +22,14 @@ import (
 	"quorumta/sendmail"
 )
 
-// localInputReaders returns the test cases for parsers of input from operators, local programs and
+// localInputCases returns the test cases for parsers of input from operators, local programs and
 // applications.
-func localInputReaders() []reader {
+func localInputCases() []parserCase {
 	env, err := policy.NewEnv(nil, nil)
 	if err != nil {
 		panic(err)
 	}
-	return []reader{
+	return []parserCase{
 		{name: "conditions", shapes: append([]string{`|| sender.local == "#" `, `+ "#"`, "&& true "}, hostileShapes...), prefix: "true ", read: func(s string) { _, _ = env.Condition(s) }},
 		{name: "templates", shapes: append([]string{"${sender}", "$${", "${'#'}"}, hostileShapes...), read: func(s string) { _, _ = env.Template(s) }},
 		{name: "tables", shapes: append(lineShapes, hostileShapes...), read: parseTables},
@@ -87,8 +87,8 @@ func parseMailLog(s string) {
 
 // parseTables parses s in every lookup table format.
 func parseTables(s string) {
-	for _, o := range []table.Options{{}, {Form: table.Nets}, {Form: table.Patterns}, {Single: true, Subdomains: true, Locals: true}} {
-		_, _ = table.Pairs(s, o)
+	for _, o := range []table.Options{{}, {Form: table.Nets}, {Form: table.Patterns}, {SingleLine: true, Subdomains: true, BareLocalParts: true}} {
+		_, _ = table.ParsePairs(s, o)
 		withTempFile(s, func(path string) { _, _ = table.Open(path, o) })
 	}
 }

@@ -27,8 +27,8 @@ func main() {
 	length := flag.Int("length", 0, "print the CPU time for an input of this many `bytes` instead of checking growth")
 	of := flag.String("of", "", "run only the parsers whose name contains this `text`")
 	flag.Parse()
-	bad := 0
-	for _, r := range allReaders() {
+	failures := 0
+	for _, r := range allCases() {
 		if !strings.Contains(r.name, *of) || r.name == planted && *of == "" {
 			continue
 		}
@@ -40,26 +40,26 @@ func main() {
 		for _, shape := range r.shapes {
 			if problem := r.checkGrowth(shape); problem != "" {
 				fmt.Printf("%s: %q: %s\n", r.name, shape, problem)
-				bad++
+				failures++
 			}
 		}
 	}
-	for _, l := range limits() {
+	for _, l := range limitCases() {
 		if !strings.Contains(l.name, *of) || *length > 0 {
 			continue
 		}
 		if problem := l.check(); problem != "" {
 			fmt.Printf("size limit of %s: %s\n", l.name, problem)
-			bad++
+			failures++
 		}
 	}
-	if bad > 0 {
+	if failures > 0 {
 		os.Exit(1)
 	}
 }
 
-// reader is a test case: a parser and the input shapes to try on it.
-type reader struct {
+// parserCase is a test case: a parser and the input shapes to try on it.
+type parserCase struct {
 	name string
 	read func(text string)
 	// The input is prefix, then a repeated shape, then suffix. Each repetition replaces # in the shape with a
@@ -70,7 +70,7 @@ type reader struct {
 }
 
 // buildInput repeats shape until it fills at least length bytes, between the reader's prefix and suffix.
-func (r *reader) buildInput(shape string, length int) string {
+func (r *parserCase) buildInput(shape string, length int) string {
 	var b strings.Builder
 	b.WriteString(r.prefix)
 	for i := 0; b.Len() < len(r.prefix)+length; i++ {
@@ -91,7 +91,7 @@ func nthWord(i int) string {
 
 // checkGrowth compares the cost of parsing a short and a long input of the given shape. It describes the costs
 // if they grow faster than linearly, and returns "" otherwise.
-func (r *reader) checkGrowth(shape string) string {
+func (r *parserCase) checkGrowth(shape string) string {
 	small, large := r.buildInput(shape, shortLength), r.buildInput(shape, lengthFactor*shortLength)
 	if !r.warmedUp { // exclude one-time initialization
 		r.warmedUp = true
@@ -103,7 +103,7 @@ func (r *reader) checkGrowth(shape string) string {
 		unit              string
 		none, small, more uint64
 		few               uint64
-	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"bytes allocated", none.octets, a.octets, b.octets, 4 << 20}} {
+	}{{"statements", none.statements, a.statements, b.statements, 200_000}, {"bytes allocated", none.allocatedBytes, a.allocatedBytes, b.allocatedBytes, 4 << 20}} {
 		growth := float64(x.more-min(x.more, x.none)) / float64(max(x.small, x.none+1)-x.none)
 		if x.more > x.few && growth > 1.6*lengthFactor {
 			return fmt.Sprintf("cost grows faster than the input: %d %s for %d input bytes, %d for %d", x.small, x.unit, len(small), x.more, len(large))
@@ -113,18 +113,18 @@ func (r *reader) checkGrowth(shape string) string {
 }
 
 // slowestShape returns the shape that takes the most CPU time to parse at the given length.
-func (r *reader) slowestShape(length int) (of string) {
+func (r *parserCase) slowestShape(length int) (slowest string) {
 	longest := time.Duration(-1)
 	for _, shape := range r.shapes {
 		if cost := r.timeParse(shape, length); cost > longest {
-			longest, of = cost, shape
+			longest, slowest = cost, shape
 		}
 	}
-	return of
+	return slowest
 }
 
 // timeParse returns the CPU time needed to parse one input of the given shape and length.
-func (r *reader) timeParse(shape string, length int) time.Duration {
+func (r *parserCase) timeParse(shape string, length int) time.Duration {
 	text := r.buildInput(shape, length)
 	start := cpuTime()
 	r.read(text)

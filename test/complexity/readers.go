@@ -34,10 +34,10 @@ var lineShapes = []string{
 // detected.
 const planted = "planted"
 
-// allReaders returns the test cases for all parsers of untrusted or operator-written text.
-func allReaders() []reader {
+// allCases returns the test cases for all parsers of untrusted or operator-written text.
+func allCases() []parserCase {
 	table := providers.Default()
-	list := []reader{
+	list := []parserCase{
 		{name: planted, shapes: []string{"a"}, read: func(s string) {
 			for i := range s {
 				strings.Count(s[i:], "b")
@@ -62,18 +62,18 @@ func allReaders() []reader {
 		{name: "MTA-STS policies", shapes: append([]string{"mx: #.example\r\n"}, lineShapes...), prefix: "version: STSv1\r\nmode: enforce\r\n", read: func(s string) { _, _ = mtasts.ParsePolicy([]byte(s)) }},
 		{name: "TLS report records", shapes: append([]string{"mailto:#@b.example,"}, hostileShapes...), prefix: "v=TLSRPTv1; rua=", read: func(s string) { _, _ = tlsrpt.ParseRecord([]string{s}) }},
 	}
-	return slices.Concat(list, messageReaders(), recordReaders(), localInputReaders(), smtpReaders(), replyReaders(), feedbackReaders())
+	return slices.Concat(list, messageCases(), recordCases(), localInputCases(), smtpCases(), replyCases(), feedbackCases())
 }
 
-// feedbackReaders returns the test cases for parsing bounces and complaints.
-func feedbackReaders() []reader {
+// feedbackCases returns the test cases for parsing bounces and complaints.
+func feedbackCases() []parserCase {
 	const report = "Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\nContent-Type: "
 	read := func(s string) { _, _ = feedback.Read(strings.NewReader(s)) }
 	shapes := append([]string{
 		"<#@b.example>:\r\n", "a@b.example 550 5.1.1 #\r\n", "Received: by a id #\r\n", "Original-Rcpt-To: #@b.example\r\n",
 		"Final-Recipient: rfc822; #@b.example\r\nAction: failed\r\n", "--b\r\n\r\n", "a@", "mail to ",
 	}, lineShapes...)
-	return []reader{
+	return []parserCase{
 		{name: "bounces in plain text", shapes: shapes, prefix: "From: MAILER-DAEMON\r\nSubject: failure\r\n\r\n", read: read},
 		{name: "status notifications", shapes: shapes, prefix: report + "message/delivery-status\r\n\r\n", read: read},
 		{name: "feedback reports", shapes: shapes, prefix: report + "message/feedback-report\r\n\r\nFeedback-Type: abuse\r\n", read: read},

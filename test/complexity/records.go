@@ -14,9 +14,9 @@ import (
 	"quorumta/security/spf"
 )
 
-// recordReaders returns the test cases for parsers of DKIM, SPF and DMARC records.
-func recordReaders() []reader {
-	return []reader{
+// recordCases returns the test cases for parsers of DKIM, SPF and DMARC records.
+func recordCases() []parserCase {
+	return []parserCase{
 		{name: "DKIM records", shapes: hostileShapes, prefix: "v=DKIM1; p=", read: func(s string) { _, _ = dkim.ParseRecord(s) }},
 		{name: "SPF records", shapes: append([]string{"ip4:192.0.2.1 ", "a:#.b.example ", "exists:%{l1r+}.b.example ", "#=%{s} "}, zoneFileSafe(hostileShapes)...), prefix: "v=spf1 ", read: func(s string) {
 			withTXTRecord(s, func(resolver dns.ClientResolver) {
@@ -63,6 +63,6 @@ func withZone(records string, query func(dns.ClientResolver)) {
 			log.Fatal(err)
 		}
 		defer r.Close()
-		query(r.Clients())
+		query(r.ForClients())
 	})
 }

@@ -18,28 +18,28 @@ import (
 	"quorumta/security/login"
 )
 
-// replyReaders returns the test cases for parsers of replies from filters, policy services, authentication
+// replyCases returns the test cases for parsers of replies from filters, policy services, authentication
 // backends and DNS.
-func replyReaders() []reader {
+func replyCases() []parserCase {
 	read := func(f func(io.Reader) error) func(string) {
 		return func(s string) { _ = f(strings.NewReader(s)) }
 	}
-	return []reader{
+	return []parserCase{
 		{name: "milters' answers", shapes: []string{
 			milterPacket('+', "a#@b.example\x00"), milterPacket('-', "a#@b.example\x00"), milterPacket('2', "a#@b.example\x00A=B\x00"), milterPacket('h', "X\x00#\x00"), milterPacket('i', "\x00\x00\x00\x00X\x00#\x00"),
 			milterPacket('m', "\x00\x00\x00\x01X\x00#\x00"), milterPacket('m', "\x00\x00\x00\x01X\x00\x00"), milterPacket('m', "\x00\x00\x00\x01#\x00\x00"), milterPacket('b', "#\r\n"), milterPacket('p', ""), milterPacket('q', "#\x00"),
-		}, prefix: milterNegotiation, suffix: milterPacket('c', ""), read: read(fromMilter)},
+		}, prefix: milterNegotiation, suffix: milterPacket('c', ""), read: read(runMilterClient)},
 		{name: "a milter's reply", shapes: append([]string{"550-5.7.1 #\r\n"}, hostileShapes...), read: func(s string) {
-			_ = fromMilter(strings.NewReader(milterNegotiation + milterPacket('y', "550-5.7.1 a\r\n"+strings.ReplaceAll(s, "\x00", "")+"\r\n550 5.7.1 a\x00")))
+			_ = runMilterClient(strings.NewReader(milterNegotiation + milterPacket('y', "550-5.7.1 a\r\n"+strings.ReplaceAll(s, "\x00", "")+"\r\n550 5.7.1 a\x00")))
 		}},
-		{name: "spamd's answers", shapes: append([]string{"#,"}, lineShapes...), prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n", suffix: "\r\n\r\nA,B", read: read(fromSpamd)},
-		{name: "spamd's tests", shapes: hostileShapes, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", read: read(fromSpamd)},
-		{name: "clamd's answers", shapes: hostileShapes, prefix: "stream: ", suffix: " FOUND\x00", read: read(fromClamd)},
-		{name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`}, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, suffix: `"a":{}}}`, read: read(fromRspamd)},
-		{name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, hostileShapes...), prefix: "action=", suffix: "\n\n", read: read(fromPolicyService)},
-		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\n", read: read(fromDovecot)},
-		{name: "saslauthd's answers", shapes: hostileShapes, prefix: "\xff\xffNO ", read: read(fromSaslauthd)},
-		{name: "answers of the DNS", shapes: []string{"b MX 1 #.\n", "b MX 1 #.example.\n", "b MX 1 #.example.\n#.example. A 192.0.2.1\n", "b TXT #\n", "b TXT # # #\n"}, read: fromDNS},
+		{name: "spamd's answers", shapes: append([]string{"#,"}, lineShapes...), prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n", suffix: "\r\n\r\nA,B", read: read(runSpamdClient)},
+		{name: "spamd's tests", shapes: hostileShapes, prefix: "SPAMD/1.1 0 EX_OK\r\nSpam: True ; 9 / 5\r\n\r\n", read: read(runSpamdClient)},
+		{name: "clamd's answers", shapes: hostileShapes, prefix: "stream: ", suffix: " FOUND\x00", read: read(runClamdClient)},
+		{name: "rspamd's answers", shapes: []string{`"#":{"score":1},`, `"#":{"score":1,"options":["#"]},`, `"":{},`}, prefix: "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n" + `{"action":"reject","symbols":{`, suffix: `"a":{}}}`, read: read(runRspamdClient)},
+		{name: "answers of policy services", shapes: append([]string{"#=#\n", "action=#\n"}, hostileShapes...), prefix: "action=", suffix: "\n\n", read: read(runPolicyClient)},
+		{name: "Dovecot's answers", shapes: []string{"MECH\t#\n", "\t", "#\t", "#\n", "MECH\tPLAIN\nDONE\n", "OK\t1\t#\n", "FAIL\t1\t#=#\n"}, prefix: "VERSION\t1\t1\n", suffix: "\nMECH\tPLAIN\nDONE\n", read: read(runDovecotClient)},
+		{name: "saslauthd's answers", shapes: hostileShapes, prefix: "\xff\xffNO ", read: read(runSaslauthdClient)},
+		{name: "answers of the DNS", shapes: []string{"b MX 1 #.\n", "b MX 1 #.example.\n", "b MX 1 #.example.\n#.example. A 192.0.2.1\n", "b TXT #\n", "b TXT # # #\n"}, read: runDNSLookups},
 	}
 }
 
@@ -75,20 +75,28 @@ func runFilter(f filter.Filter) error {
 	return err
 }
 
-// fromMilter runs the milter client against a server that sends the given bytes.
-func fromMilter(script io.Reader) error { return runFilter(milter.New(scriptedServers(script), "")) }
+// runMilterClient runs the milter client against a server that sends the given bytes.
+func runMilterClient(script io.Reader) error {
+	return runFilter(milter.New(scriptedServers(script), ""))
+}
 
-// fromSpamd runs the spamd client against a server that sends the given bytes.
-func fromSpamd(script io.Reader) error { return runFilter(scanner.NewSpamd(scriptedServers(script))) }
+// runSpamdClient runs the spamd client against a server that sends the given bytes.
+func runSpamdClient(script io.Reader) error {
+	return runFilter(scanner.NewSpamd(scriptedServers(script)))
+}
 
-// fromClamd runs the clamd client against a server that sends the given bytes.
-func fromClamd(script io.Reader) error { return runFilter(scanner.NewClamd(scriptedServers(script))) }
+// runClamdClient runs the clamd client against a server that sends the given bytes.
+func runClamdClient(script io.Reader) error {
+	return runFilter(scanner.NewClamd(scriptedServers(script)))
+}
 
-// fromRspamd runs the rspamd client against a server that sends the given bytes.
-func fromRspamd(script io.Reader) error { return runFilter(scanner.NewRspamd(scriptedServers(script))) }
+// runRspamdClient runs the rspamd client against a server that sends the given bytes.
+func runRspamdClient(script io.Reader) error {
+	return runFilter(scanner.NewRspamd(scriptedServers(script)))
+}
 
-// fromPolicyService queries a policy service that sends the given bytes.
-func fromPolicyService(script io.Reader) error {
+// runPolicyClient queries a policy service that sends the given bytes.
+func runPolicyClient(script io.Reader) error {
 	return withScriptedSocket(script, func(path string) error {
 		c := filter.NewPolicyClient()
 		defer c.Close()
@@ -97,9 +105,9 @@ func fromPolicyService(script io.Reader) error {
 	})
 }
 
-// fromDovecot attempts a login against a Dovecot server that sends the given bytes, and rejects the login once
+// runDovecotClient attempts a login against a Dovecot server that sends the given bytes, and rejects the login once
 // it is requested. The client reads in the background and would discard an earlier response.
-func fromDovecot(script io.Reader) error {
+func runDovecotClient(script io.Reader) error {
 	serve := func(c net.Conn) {
 		_, _ = io.Copy(c, script) // the client may disconnect early
 		for lines := bufio.NewScanner(c); lines.Scan(); {
@@ -117,8 +125,8 @@ func fromDovecot(script io.Reader) error {
 	})
 }
 
-// fromSaslauthd attempts a login against a saslauthd server that sends the given bytes.
-func fromSaslauthd(script io.Reader) error {
+// runSaslauthdClient attempts a login against a saslauthd server that sends the given bytes.
+func runSaslauthdClient(script io.Reader) error {
 	return withScriptedSocket(script, func(path string) error {
 		_, err := login.NewSaslauthd(path).Check(context.Background(), login.Attempt{Login: "a", Password: "b"})
 		return err
@@ -160,8 +168,8 @@ func withSocket(serve func(net.Conn), query func(path string) error) (err error)
 	return err
 }
 
-// fromDNS looks up the MX, address and TXT records of b.example in a zone with the given records.
-func fromDNS(records string) {
+// runDNSLookups looks up the MX, address and TXT records of b.example in a zone with the given records.
+func runDNSLookups(records string) {
 	withZone(records, func(resolver dns.ClientResolver) {
 		ctx := context.Background()
 		_, _ = resolver.LookupMX(ctx, "b.example")

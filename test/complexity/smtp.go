@@ -14,10 +14,10 @@ import (
 	"quorumta/smtp/wire"
 )
 
-// smtpReaders returns the test cases for the SMTP server, the SMTP client and the PROXY protocol.
-func smtpReaders() []reader {
+// smtpCases returns the test cases for the SMTP server, the SMTP client and the PROXY protocol.
+func smtpCases() []parserCase {
 	hello := "EHLO a\r\n"
-	return []reader{
+	return []parserCase{
 		{name: "commands", shapes: append([]string{"NOOP\r\n", "MAIL FROM:<a@b.example>\r\nRSET\r\n", "MAIL FROM:<#@b.example> #=#\r\n", "RCPT TO:<#@b.example>\r\n", "AUTH #\r\n"}, lineShapes...), prefix: hello, read: sendToServer},
 		{name: "a command", shapes: hostileShapes, prefix: hello + "MAIL FROM:<a@b.example> ", suffix: "\r\n", read: sendToServer},
 		{name: "content", shapes: append([]string{".\r\n.", "..\r\n", "\r\n.", "\n.\r\n"}, lineShapes...), prefix: hello + "MAIL FROM:<a@b.example>\r\nRCPT TO:<a@b.example>\r\nDATA\r\n", suffix: "\r\n.\r\n", read: sendToServer},
@@ -72,7 +72,7 @@ func sendToServer(text string) { serveSMTP(strings.NewReader(text), io.Discard) 
 // serveSMTP runs one SMTP server session that reads commands from input and writes replies to output.
 func serveSMTP(input io.Reader, output io.Writer) {
 	wire.NewConn(context.Background(), scriptedConn{Reader: input, output: output}, &wire.Options{
-		Hostname: "b.example", Backend: acceptAll{}, MaxMessage: maxMessage, MaxRecipients: noLimit, MaxCommand: maxCommand, MaxLine: maxLine, Idle: time.Minute, Log: slog.New(slog.DiscardHandler),
+		Hostname: "b.example", Backend: acceptAll{}, MaxMessageBytes: maxMessage, MaxRecipients: noLimit, MaxCommandBytes: maxCommand, MaxLineBytes: maxLine, IdleTimeout: time.Minute, Log: slog.New(slog.DiscardHandler),
 	}).Serve()
 }
 

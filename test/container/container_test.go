@@ -106,7 +106,7 @@ func testRestore(h *host, run string) {
 		h.run(execute + "queue release --restored; " + execute + "queue retry --all; " + execute + "check")
 		h.awaitMessage("saved")
 		h.run("docker rm -f -t 0 relay; docker volume rm restored")
-		h.smarthost.Take()
+		h.smarthost.TakeMessages()
 	}
 }
 

@@ -361,9 +361,9 @@ func TestCARotationUnderLoad(t *testing.T) {
 	stop()
 	report := <-loaded
 	if report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Rejections)
 	}
-	if v := awaitVerdict(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
+	if v := awaitVerdict(t, tr); v.Lost > 0 || v.UnexplainedDuplicates > 0 {
 		t.Errorf("verdict after the rotation = %+v, want no loss or unexplained duplicates", v)
 	}
 }

@@ -47,11 +47,11 @@ func TestNodesShareACertificate(t *testing.T) {
 	t.Parallel()
 	ca := acmetest.Start(t)
 	for i := range 3 {
-		ca.Lead(t, fmt.Sprintf("mx%d.corp.example", i+1), fmt.Sprintf("127.0.0.%d", i+1))
+		ca.SetAddress(t, fmt.Sprintf("mx%d.corp.example", i+1), fmt.Sprintf("127.0.0.%d", i+1))
 	}
-	ca.Lead(t, "elsewhere.corp.example", "127.0.0.9")
+	ca.SetAddress(t, "elsewhere.corp.example", "127.0.0.9")
 	c := startCluster(t, harness.ClusterOptions{Nodes: 3, Edit: func(node string, config []byte) []byte {
-		text := replaceOnce(t, string(config), "key: mx.key}", fmt.Sprintf("key: mx.key, acme: {http: '127.0.0.%s:%d'}}", node[1:], ca.HTTP))
+		text := replaceOnce(t, string(config), "key: mx.key}", fmt.Sprintf("key: mx.key, acme: {http: '127.0.0.%s:%d'}}", node[1:], ca.HTTPPort))
 		text = replaceOnce(t, text, "tls: offer,", "tls: offer, certificate: public,")
 		return fmt.Appendf([]byte(text), `acme:
   directory: %s
@@ -60,7 +60,7 @@ func TestNodesShareACertificate(t *testing.T) {
   certificates:
     - {name: public, names: [mx1.corp.example, mx2.corp.example, mx3.corp.example]}
     - {name: other, names: [elsewhere.corp.example]}
-`, ca.Directory, ca.Roots)
+`, ca.DirectoryURL, ca.RootsFile)
 	}})
 	waitFor(t, "all nodes to present the same ACME certificate", func(context.Context) bool {
 		first := presentedCertificate(t, c.Nodes[0].SMTP)
@@ -95,7 +95,7 @@ func TestCertificateThroughDNS(t *testing.T) {
 	hop, presented := hopThatRequestsCertificates(t)
 	section := func(ca *acmetest.CA) string {
 		return fmt.Sprintf("acme: {directory: '%s', terms: accepted, ca: %s, dns: {server: '%s', key_file: %s, wait: 0s}, certificates: [{name: public, names: [mx.corp.example]}]}\n",
-			ca.Directory, ca.Roots, ns.Address, ns.KeyFile)
+			ca.DirectoryURL, ca.RootsFile, ns.Address, ns.KeyFile)
 	}
 	var base string
 	n := startCluster(t, harness.ClusterOptions{Nodes: 1, Smarthost: hop, Edit: func(_ string, config []byte) []byte {
@@ -114,7 +114,7 @@ func TestCertificateThroughDNS(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitFor(t, "the delivery and its key exchange in the log", func(context.Context) bool {
-		count, _ := n.Logged(`"key_exchange":"X25519MLKEM768"`)
+		count, _ := n.CountInLog(`"key_exchange":"X25519MLKEM768"`)
 		return count > 0
 	})
 	if !issued.Equal(presented.Load()) {

@@ -143,7 +143,7 @@ func (p *playbook) startLoad(perSecond float64) (stop func() load.Report) {
 		r := <-result
 		t.Logf("%d messages accepted during the rollouts", r.Acknowledged)
 		if r.Acknowledged == 0 || r.Transient+r.Permanent+r.Unknown > 0 {
-			t.Errorf("the rollouts rejected mail: %+v, %+v", r.Tally, r.Refusals)
+			t.Errorf("the rollouts rejected mail: %+v, %+v", r.Tally, r.Rejections)
 		}
 		return r
 	}

@@ -49,7 +49,7 @@ func TestQueueBounceReturnsMailToSenders(t *testing.T) {
 		t.Errorf("queue bounce --domain printed %q, want 1 message", out)
 	}
 	reported := 0
-	for _, text := range server.Arrivals(t, 3) {
+	for _, text := range server.AwaitMessages(t, 3) {
 		if !strings.Contains(text, "Action: failed") || !strings.Contains(text, "a@away.example") {
 			t.Errorf("DSN is\n%s\nwant a failure for a@away.example", text)
 		}
@@ -113,7 +113,7 @@ func TestDSNSettingsShapeBouncesSentToPostfix(t *testing.T) {
 	}
 	waitEmpty(t, c)
 	got := map[string]int{}
-	for _, text := range server.Arrivals(t, 5) {
+	for _, text := range server.AwaitMessages(t, 5) {
 		var output []string
 		for _, field := range []string{"Delivered-To", "References", "Subject"} {
 			_, value, _ := strings.Cut(text, "\n"+field+": ")

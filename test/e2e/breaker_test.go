@@ -68,7 +68,7 @@ sites: [{name: short, messages_per_connection: 3}]
 		send()
 		return statusShows(ctx, c.Nodes[0], "554 5.7.1 Relay access denied")
 	})
-	hop.Arrivals(t, len(want))
+	hop.AwaitMessages(t, len(want))
 	setMynetworks(t, hop, "127.0.0.0/8")
 	for range 6 {
 		send()
@@ -77,7 +77,7 @@ sites: [{name: short, messages_per_connection: 3}]
 	slices.Sort(want)
 	for _, s := range []*smtptest.ExternalServer{internet, hop} {
 		var got []string
-		for _, content := range s.Arrivals(t, len(want)) {
+		for _, content := range s.AwaitMessages(t, len(want)) {
 			got = append(got, strings.TrimSpace(smtptest.MessageBody(content)))
 		}
 		slices.Sort(got)
@@ -119,5 +119,5 @@ transports: [{name: connector, smtp: {tls: {cert: %q, key: %q}}}]
 	mustFail(t, 1, "not valid until", "check", "--config", n.Config)
 	reissue(-1, 90)
 	must(t, "queue", "retry", "--all", "--config", n.Config)
-	hop.Arrivals(t, 1)
+	hop.AwaitMessages(t, 1)
 }

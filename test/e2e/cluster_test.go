@@ -157,7 +157,7 @@ func TestKillNineLosesNothing(t *testing.T) {
 	}
 	go func() { loaded <- l.Run(t.Context()) }()
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 500 })
-	victim, err := tr.Busiest(t.Context())
+	victim, err := tr.BusiestNode(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestKillNineLosesNothing(t *testing.T) {
 	report := <-loaded
 	for _, target := range report.Targets {
 		if target.Address != victim.SMTP && target.Refused > 0 {
-			t.Errorf("a surviving node refused %d messages, want 0: %v", target.Refused, report.Refusals)
+			t.Errorf("a surviving node refused %d messages, want 0: %v", target.Refused, report.Rejections)
 		}
 	}
 	v := awaitVerdict(t, tr)
@@ -328,7 +328,7 @@ func checkNeverDelivered(t *testing.T, tr *harness.Trial, refused string) {
 	})
 	waitFor(t, "the new message to arrive", func(context.Context) bool { return tr.Sink.Stats().Messages > 0 })
 	awaitVerdict(t, tr)
-	err := tr.Sink.Each(func(s sink.Seen) error {
+	err := tr.Sink.Each(func(s sink.Arrival) error {
 		if s.ID == refused {
 			return fmt.Errorf("%s got 451 and has arrived", refused)
 		}
@@ -400,9 +400,9 @@ func TestDrainRefusesNothing(t *testing.T) {
 	}
 	report := <-loaded
 	if report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("while draining: %d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("while draining: %d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Rejections)
 	}
-	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.Duplicates > 0 {
 		t.Errorf("verdict after draining = %+v, want no loss or duplicates", v)
 	}
 }
@@ -417,7 +417,7 @@ func TestPausedLeaderSendsNoDuplicate(t *testing.T) {
 	}
 	go func() { loaded <- l.Run(t.Context()) }()
 	waitFor(t, "load to flow", func(context.Context) bool { return l.Report().Acknowledged > 100 })
-	victim, err := tr.Busiest(t.Context())
+	victim, err := tr.BusiestNode(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -103,8 +103,8 @@ func TestLoneNodeStopsWithoutWarning(t *testing.T) {
 	if err := n.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	stopped, err := n.Logged("node stopped")
-	warned, failed := n.Logged("failed to transfer leadership of some shards")
+	stopped, err := n.CountInLog("node stopped")
+	warned, failed := n.CountInLog("failed to transfer leadership of some shards")
 	if err != nil || failed != nil || stopped != 1 || warned != 0 {
 		t.Errorf("logged the stop %d times and the warning %d times (errors: %v, %v), want 1 and 0", stopped, warned, err, failed)
 	}

@@ -79,7 +79,7 @@ func TestConfigurationIsPushedUnderLoad(t *testing.T) {
 	flows()
 	stop()
 	if report := <-loaded; report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Rejections)
 	}
 	for _, displayed := range []string{must(t, "cluster", "config", "show", "--config", first.Config), logTails(filepath.Dir(filepath.Dir(first.Config)))} {
 		if strings.Contains(displayed, "open-sesame") {

@@ -32,7 +32,7 @@ func TestNodeAsProcessOneReapsOrphans(t *testing.T) {
 	})
 	run(t, "kill", first)
 	waitFor(t, "the node to drain and exit", func(context.Context) bool {
-		n, err := c.Nodes[0].Logged("node stopped")
+		n, err := c.Nodes[0].CountInLog("node stopped")
 		return err == nil && n == 1
 	})
 }

@@ -51,7 +51,7 @@ func (e *exchanger) listen25(t *testing.T, addr netip.Addr, config *tls.Config) 
 func startDANEZones(t *testing.T, e *exchanger) *dnstest.Servers {
 	t.Helper()
 	testenv.RequireRoot(t, "MX records lead to port 25")
-	secret, clear := dnstest.Address(), dnstest.Address()
+	secret, clear := dnstest.RandomLoopback(), dnstest.RandomLoopback()
 	cert := testenv.NewCert(t, testenv.CertSpec{NotAfter: time.Now().Add(-time.Hour)}) // DANE-EE ignores names and expiry
 	digest := fmt.Sprintf("%x", sha256.Sum256(cert.Leaf.RawSubjectPublicKeyInfo))
 	e.listen25(t, secret, cert.Config())

@@ -53,7 +53,7 @@ func TestDeliverByIsPassedToNextHop(t *testing.T) {
 	d.sendMessage("me@them.example", "r@them.example", " BY=3600;R", "Subject: back\r\n\r\nx")
 	d.sendMessage("me@them.example", "n@them.example", " BY=3600;N", "Subject: told\r\n\r\nx")
 	var arrived []string
-	for _, text := range server.Arrivals(t, 3) {
+	for _, text := range server.AwaitMessages(t, 3) {
 		switch {
 		case strings.Contains(text, "Action: failed"):
 			arrived = append(arrived, "failed")

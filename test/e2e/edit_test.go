@@ -60,7 +60,7 @@ func TestRecipientsAreEdited(t *testing.T) {
 		t.Fatalf("queue retry: status %d: %s", status, stderr)
 	}
 	var to []string
-	for _, text := range server.Arrivals(t, 2) {
+	for _, text := range server.AwaitMessages(t, 2) {
 		for line := range strings.Lines(text) {
 			if rest, ok := strings.CutPrefix(line, "Delivered-To: "); ok {
 				to = append(to, strings.TrimSpace(rest))

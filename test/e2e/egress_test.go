@@ -70,7 +70,7 @@ func TestTransportSelectsLoginSourceAndHeloBySender(t *testing.T) {
 		}
 	}
 	seen := map[string]int{}
-	for _, content := range server.Arrivals(t, 2*each) {
+	for _, content := range server.AwaitMessages(t, 2*each) {
 		if !strings.Contains(content, "using TLSv1.3") || !strings.Contains(content, `Client CN "us.example", Issuer "us.example" (verified OK)`) {
 			t.Errorf("message was not sent over TLS 1.3 with our certificate:\n%s", content)
 		}
@@ -94,14 +94,14 @@ func TestTransportSelectsLoginSourceAndHeloBySender(t *testing.T) {
 		t.Errorf("messages by source = %v, want all of us.example's and mill.example's, some from address a", seen)
 	}
 	waitFor(t, "the refused login in the log", func(context.Context) bool {
-		n, err := c.Nodes[0].Logged("login as anna@us.example: ")
+		n, err := c.Nodes[0].CountInLog("login as anna@us.example: ")
 		return err == nil && n > 0
 	})
 	var count harness.QueueCount
 	if err := c.Query(t.Context(), &count, "queue", "count"); err != nil || count.Total != each {
 		t.Errorf("queue count = %+v, want %d in total (error %v)", count, each, err)
 	}
-	if n, err := c.Nodes[0].Logged("geheim"); n > 0 || err != nil {
+	if n, err := c.Nodes[0].CountInLog("geheim"); n > 0 || err != nil {
 		t.Errorf("a password is in the log, or reading it failed: %v", err)
 	}
 }
@@ -120,7 +120,7 @@ func TestEightBitMailIsConvertedForPostfix(t *testing.T) {
 	if err := testSubmit(c.Nodes[0].SMTP, "me@us.example", "a@them.example", text); err != nil {
 		t.Fatal(err)
 	}
-	got := server.Arrivals(t, 1)[0]
+	got := server.AwaitMessages(t, 1)[0]
 	body, err := io.ReadAll(quotedprintable.NewReader(strings.NewReader(smtptest.MessageBody(got))))
 	if err != nil || string(body) != "grün\n"+long+"\n" || !strings.Contains(got, "\nContent-Transfer-Encoding: quoted-printable\n") {
 		t.Errorf("decoding returned %v; want the original text in quoted-printable: %s", err, got)

@@ -91,7 +91,7 @@ func TestEncryptionKeysInARunningCluster(t *testing.T) {
 	waitFor(t, "the witness to vote", func(ctx context.Context) bool {
 		var s harness.ClusterStatus
 		err := first.Query(ctx, &s, "cluster", "status")
-		votes, _ := s.Votes(witness.Name)
+		votes, _ := s.CountReplicas(witness.Name)
 		return err == nil && votes == len(s.Shards)
 	})
 	writeSecret(t, pushed, fmt.Sprintf(inlineSecretConfig, o.Smarthost))

@@ -177,7 +177,7 @@ func startMarkerCluster(t *testing.T, hop *deferringHop) *harness.Cluster {
 	waitFor(t, "the witness to vote", func(ctx context.Context) bool {
 		var s harness.ClusterStatus
 		err := c.Nodes[0].Query(ctx, &s, "cluster", "status")
-		votes, _ := s.Votes(witness.Name)
+		votes, _ := s.CountReplicas(witness.Name)
 		return err == nil && votes == len(s.Shards)
 	})
 	return c

@@ -66,7 +66,7 @@ routers:
 	decode(t, must(t, "queue", "show", id, "--routes", "--config", c.Nodes[2].Config, "--json"), &show)
 	var trace explain.Trace
 	decode(t, string(show.Message.Recipients[0].Route), &trace)
-	if trace.Router != "rest" || len(trace.Steps) != 2 || len(trace.Hosts) != 1 || trace.Hosts[0].TLS.Level != "encrypted" || trace.Hosts[0].Bad == "" {
+	if trace.Router != "rest" || len(trace.Steps) != 2 || len(trace.Hosts) != 1 || trace.Hosts[0].TLS.Level != "encrypted" || trace.Hosts[0].Failure == "" {
 		t.Errorf("route = %+v, want router rest, 2 steps and one failing host that requires encryption", trace)
 	}
 	must(t, "site", "resume", "127.0.0.1", "--config", c.Nodes[1].Config)

@@ -182,7 +182,7 @@ func TestQueueListAtShowsPastState(t *testing.T) {
 	got.Messages = append(got.Messages, list("--at", at, "--cursor", got.Cursor).Messages...)
 	for i := range got.Messages {
 		r := &got.Messages[i].Recipients[0]
-		if held := got.Messages[i].Held; !held && (r.WaitReason == nil || r.WaitReason.For != "time" || !strings.Contains(r.WaitReason.Reason, r.Reply)) {
+		if held := got.Messages[i].Held; !held && (r.WaitReason == nil || r.WaitReason.Kind != "time" || !strings.Contains(r.WaitReason.Reason, r.Reply)) {
 			t.Errorf("recipient %+v has wait reason %+v, want its next attempt with the last reply", r, r.WaitReason)
 		}
 		r.WaitReason = nil

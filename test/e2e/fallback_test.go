@@ -60,7 +60,7 @@ func TestStatusReportsAnInactiveFallbackQueue(t *testing.T) {
 	awaitWarnings(3)
 	waitFor(t, "the cluster map to record the new versions", func(ctx context.Context) bool {
 		var u api.Upgrade
-		return c.Nodes[0].Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Ready == event.NewestVersion
+		return c.Nodes[0].Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.CommonFormatVersion == event.NewestVersion
 	})
 	eventually(t, c.Nodes[0], "cluster", "upgrade", "finish")
 	awaitWarnings(0)
@@ -74,7 +74,7 @@ func TestNoCommandDiscardsFallbackMail(t *testing.T) {
 	for _, n := range tr.Cluster.Nodes { // a new cluster accepts mail before it has committed its membership
 		waitFor(t, "the first committed cluster map", func(ctx context.Context) bool {
 			var status api.Status
-			return n.Query(ctx, &status, "cluster", "status") == nil && status.Map > 0
+			return n.Query(ctx, &status, "cluster", "status") == nil && status.MapVersion > 0
 		})
 	}
 	checkReplicasEqual(t, "--config", recovered.Config)

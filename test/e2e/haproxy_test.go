@@ -203,8 +203,8 @@ func (c *balancedCluster) awaitRecovery(survivor *harness.Node) {
 	for _, observer := range nodes {
 		waitFor(c.t, observer.Name+" to see all replicas catch up", func(ctx context.Context) bool {
 			var now harness.ClusterStatus
-			return observer.Query(ctx, &now, "cluster", "status") == nil && now.Missing(len(nodes), len(nodes)) == "" &&
-				!slices.ContainsFunc(nodes, func(n *harness.Node) bool { return now.Behind(before, n.Name) != "" })
+			return observer.Query(ctx, &now, "cluster", "status") == nil && now.DescribeInstability(len(nodes), len(nodes)) == "" &&
+				!slices.ContainsFunc(nodes, func(n *harness.Node) bool { return now.DescribeLag(before, n.Name) != "" })
 		})
 	}
 }
@@ -221,14 +221,14 @@ func TestFailoverBehindHAProxy(t *testing.T) {
 	defer stop()
 	sending.Go(func() { c.sendUntil(ctx) })
 	var tolerated []period
-	c.Cluster.Use(binary)
+	c.Cluster.SetBinary(binary)
 	for i, n := range c.Cluster.Nodes {
 		c.outage(i, func() error { return n.Stop(ctx) }, n.Start)
 	}
 	for i, n := range c.Cluster.Nodes {
 		killing, _ := c.outage(i, func() error { n.Kill(); return nil }, n.Start)
 		peers := c.lab.Others(c.lab.Hosts[i], c.lab.Hosts[3])
-		_, undetected := c.outage(i, func() error { return c.lab.Cut(ctx, inject.PathsBetween(c.lab.Hosts[i], peers...)...) }, func() error { return c.lab.Heal(ctx) })
+		_, undetected := c.outage(i, func() error { return c.lab.Partition(ctx, inject.PathsBetween(c.lab.Hosts[i], peers...)...) }, func() error { return c.lab.Heal(ctx) })
 		t.Logf("HAProxy avoided %s %v after its partition", n.Name, undetected.to.Sub(undetected.from).Round(time.Millisecond))
 		tolerated = append(tolerated, killing, undetected)
 	}
@@ -242,7 +242,7 @@ func TestFailoverBehindHAProxy(t *testing.T) {
 	}
 	waitFor(t, "all acknowledged mail to be delivered", func(context.Context) bool {
 		delivered := map[string]bool{}
-		_ = c.Sink.Each(func(s sink.Seen) error { delivered[s.ID] = true; return nil })
+		_ = c.Sink.Each(func(s sink.Arrival) error { delivered[s.ID] = true; return nil })
 		return !slices.ContainsFunc(c.accepted, func(id string) bool { return !delivered[id] })
 	})
 }
@@ -252,7 +252,7 @@ func TestClientWaitsBehindHAProxy(t *testing.T) {
 	t.Parallel()
 	c := startBalancedCluster(t)
 	hosts := c.lab.Hosts
-	if err := c.lab.Cut(t.Context(), slices.Concat(inject.PathsBetween(hosts[0], hosts[1], hosts[2]), inject.PathsBetween(hosts[1], hosts[2]))...); err != nil {
+	if err := c.lab.Partition(t.Context(), slices.Concat(inject.PathsBetween(hosts[0], hosts[1], hosts[2]), inject.PathsBetween(hosts[1], hosts[2]))...); err != nil {
 		t.Fatal(err)
 	}
 	for i := range c.Cluster.Nodes {

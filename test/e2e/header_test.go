@@ -32,7 +32,7 @@ routers:
 	}
 	waitEmpty(t, c)
 	var got []string
-	for _, text := range server.Arrivals(t, 2) {
+	for _, text := range server.AwaitMessages(t, 2) {
 		if header, _, _ := strings.Cut(text, "\n\n"); !strings.Contains(header, "\nX-For: a") || strings.Contains(strings.ToLower(header), "x-team") {
 			t.Errorf("Postfix received the header\n%s\nwant X-For and no X-Team", header)
 		}

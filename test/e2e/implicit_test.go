@@ -22,7 +22,7 @@ func TestImplicitTLS(t *testing.T) {
 	hop := startPostfix(t, "hop.test", "sink.example", "", "none",
 		"smtpd_tls_security_level = may", "smtpd_tls_received_header = yes", "smtpd_tls_cert_file = "+cert, "smtpd_tls_key_file = "+key)
 	hop.set(t, "smtpd_tls_wrappermode = yes") // only now, because startPostfix waits for a plaintext greeting
-	in, out := netip.AddrPortFrom(dnstest.Address(), 465).String(), netip.AddrPortFrom(dnstest.Address(), 465).String()
+	in, out := netip.AddrPortFrom(dnstest.RandomLoopback(), 465).String(), netip.AddrPortFrom(dnstest.RandomLoopback(), 465).String()
 	shutGate(t, out, hop.address).open.Store(true)
 	startCluster(t, harness.ClusterOptions{Nodes: 1, Smarthost: out, Edit: func(_ string, config []byte) []byte {
 		return []byte(replaceOnce(t, string(config), "listeners:\n", "listeners:\n  - {name: smtps, address: \""+in+"\", tls: implicit}\n"))

@@ -108,10 +108,10 @@ func withFloatingAddress(t *testing.T, path string, routerIDs map[string]int) st
 	in, err := backup.NewReader(bytes.NewReader(original))
 	check(err)
 	head := in.Header()
-	kept, err := store.AddFloatingAddresses(head.Kept, routerIDs)
+	kept, err := store.AddFloatingAddresses(head.Metadata, routerIDs)
 	check(err)
 	var copied bytes.Buffer
-	out := backup.NewWriter(t.Context(), &copied, backup.Options{Cluster: head.Cluster, Made: head.Made, Kept: kept, Attachment: read(in.Attachment())})
+	out := backup.NewWriter(t.Context(), &copied, backup.Options{Cluster: head.Cluster, CreatedAt: head.CreatedAt, Metadata: kept, Attachment: read(in.Attachment())})
 	for section, err := in.Next(); !errors.Is(err, io.EOF); section, err = in.Next() {
 		check(err)
 		_, err = out.Add(read(section))
@@ -144,7 +144,7 @@ func TestRestoreNamesTheFloatingAddress(t *testing.T) {
 			t.Errorf("%v: status %d: %s%s; want the advice to run %s", args, status, out, warnings, advice)
 		}
 	}
-	pair, err := textfile.KeyPair(dir+"/n1/mx.pem", dir+"/n1/mx.key")
+	pair, err := textfile.LoadKeyPair(dir+"/n1/mx.pem", dir+"/n1/mx.key")
 	if err == nil {
 		err = errors.Join(pair.Leaf.VerifyHostname("10.0.0.10"), pair.Leaf.VerifyHostname("127.0.0.1"))
 	}

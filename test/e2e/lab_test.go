@@ -123,7 +123,7 @@ mail.corp.example and else.example need no login, nor does smtp.isp.example:25.
 `, os.Getpid(), l.pid, scripts, worldWebhook)
 	for ctx.Err() == nil {
 		time.Sleep(time.Second)
-		for _, m := range slices.Concat(l.mail.Take(), l.provider.Take()) {
+		for _, m := range slices.Concat(l.mail.TakeMessages(), l.provider.TakeMessages()) {
 			fmt.Printf("--- from %v to %v, login %s\n%s\n", m.From, m.To, cmp.Or(m.Login, "none"), m.Content)
 		}
 	}

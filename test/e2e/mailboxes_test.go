@@ -53,7 +53,7 @@ func TestLocalMailSurvivesFailureOfAcceptingNode(t *testing.T) {
 	}
 	victim := c.Nodes[0]
 	waitFor(t, "attempts that find no Dovecot", func(context.Context) bool {
-		n, err := victim.Logged(boxes.Socket)
+		n, err := victim.CountInLog(boxes.Socket)
 		return err == nil && n > 0
 	})
 	victim.Kill()

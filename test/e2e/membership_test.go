@@ -219,9 +219,9 @@ func TestGrowsAndShrinksUnderLoad(t *testing.T) {
 	stop()
 	report := <-loaded
 	if report.Transient+report.Permanent > 0 {
-		t.Errorf("%d deferred and %d rejected during membership changes, want none: %v", report.Transient, report.Permanent, report.Refusals)
+		t.Errorf("%d deferred and %d rejected during membership changes, want none: %v", report.Transient, report.Permanent, report.Rejections)
 	}
-	if v := awaitVerdict(t, tr); v.Lost > 0 || v.OutsideDoubt > 0 {
+	if v := awaitVerdict(t, tr); v.Lost > 0 || v.UnexplainedDuplicates > 0 {
 		t.Errorf("verdict after growing and shrinking = %+v, want no loss or unexplained duplicates", v)
 	}
 	checkReplicasEqual(t, "--deep", "--config", first.Config)

@@ -33,7 +33,7 @@ func startSTSDomains(t *testing.T, at netip.Addr, other string, domains map[stri
 		presented = append(presented, cert.TLS())
 		trusted = append(trusted, cert.CertPEM...)
 	}
-	web := dnstest.Web(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	web := dnstest.ServeHTTPS(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		policy := domains[strings.Split(r.Host, ".")[1]]
 		w.Header().Set("Content-Type", "text/plain")
 		_, _ = fmt.Fprintf(w, "version: STSv1\nmode: %s\nmx: %s.sts.example\nmax_age: 86400\n", policy[0], policy[1])
@@ -55,7 +55,7 @@ func TestMTASTS(t *testing.T) {
 	right, key := smtptest.WriteKeyPair(t, "mx.enforced.sts.example")
 	p := startPostfix(t, "mx.sts.example", "enforced.sts.example, testing.sts.example, elsewhere.sts.example", "", "none",
 		"smtpd_tls_security_level = may", "smtpd_tls_received_header = yes", "smtpd_tls_cert_file = "+wrong, "smtpd_tls_key_file = "+itsKey)
-	host := dnstest.Address()
+	host := dnstest.RandomLoopback()
 	servers, roots := startSTSDomains(t, host, right, map[string][2]string{
 		"enforced": {"enforce", "mx.enforced"}, "testing": {"testing", "mx.testing"}, "elsewhere": {"enforce", "mx.enforced"},
 	})

@@ -52,8 +52,8 @@ func TestProvidersRecipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	microsoft, google := w.tokenServers["login.microsoftonline.com"], w.tokenServers["oauth2.googleapis.com"]
-	microsoft.ClientID, microsoft.Secret, microsoft.Life = "CLIENT", "sesame", time.Hour
-	google.ClientID, google.Key, google.Life = "relay@corp.iam.gserviceaccount.com", key.Public(), time.Hour
+	microsoft.ClientID, microsoft.Secret, microsoft.Lifetime = "CLIENT", "sesame", time.Hour
+	google.ClientID, google.Key, google.Lifetime = "relay@corp.iam.gserviceaccount.com", key.Public(), time.Hour
 	account, _ := json.Marshal(map[string]string{"client_email": google.ClientID, "private_key": privatePEM(t, key)}) // strings cannot fail to marshal
 	writeSecret(t, filepath.Join(w.dir, "mx1/root/google.json"), string(account))
 	writeSecret(t, filepath.Join(w.dir, "mx1/root/microsoft.secret"), "sesame\n")
@@ -78,7 +78,7 @@ func TestProvidersRecipe(t *testing.T) {
 	w.follow("mx1", recipes(t)[0])
 	w.follow("mx1", page[slices.IndexFunc(page, func(r *recipe) bool { return r.title == "OAuth" })])
 
-	microsoft.Break(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	microsoft.SetFault(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 	microsoft.Revoke()
 	w.follow("mx1", &recipe{steps: []step{
 		{command: "quorumta events | grep -c '\"delivered\".*smtp.office365.com'", prints: []string{"1"}},
@@ -121,7 +121,7 @@ func startTokenTrial(t *testing.T, lifetime time.Duration) *tokenTrial {
 	if err != nil {
 		t.Fatal(err)
 	}
-	x := &tokenTrial{t: t, server: &oauthtest.Server{ClientID: "relay", Key: key.Public(), Refresh: "refresh-first", Life: lifetime, Skew: -time.Minute}}
+	x := &tokenTrial{t: t, server: &oauthtest.Server{ClientID: "relay", Key: key.Public(), Refresh: "refresh-first", Lifetime: lifetime, Skew: -time.Minute}}
 	web, dir := httptest.NewTLSServer(x.server), t.TempDir()
 	t.Cleanup(web.Close)
 	writeSecret(t, filepath.Join(dir, "ca"), string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw})))
@@ -153,7 +153,7 @@ func (x *tokenTrial) send(n int, over time.Duration) {
 		waitFor(x.t, "a node to take a message", func(context.Context) bool {
 			turn++
 			node := x.Nodes[turn%len(x.Nodes)]
-			return node.Running() && testSubmit(node.SMTP, "me@corp.example", "you@else.example", text) == nil
+			return node.IsRunning() && testSubmit(node.SMTP, "me@corp.example", "you@else.example", text) == nil
 		})
 		x.sent++
 		time.Sleep(over / time.Duration(n))
@@ -163,7 +163,7 @@ func (x *tokenTrial) send(n int, over time.Duration) {
 // breakOnce makes fault handle the token server's next request.
 func (x *tokenTrial) breakOnce(fault http.HandlerFunc) {
 	x.broken.Store(true)
-	x.server.Break(func(w http.ResponseWriter, r *http.Request) {
+	x.server.SetFault(func(w http.ResponseWriter, r *http.Request) {
 		if x.broken.Swap(false) {
 			fault(w, r)
 		} else {
@@ -174,7 +174,7 @@ func (x *tokenTrial) breakOnce(fault http.HandlerFunc) {
 
 // survivor returns a running node.
 func (x *tokenTrial) survivor() *harness.Node {
-	return x.Nodes[slices.IndexFunc(x.Nodes, (*harness.Node).Running)]
+	return x.Nodes[slices.IndexFunc(x.Nodes, (*harness.Node).IsRunning)]
 }
 
 // Mail flows across token renewals while the token server sends invalid responses, is slow and revokes tokens,
@@ -242,7 +242,7 @@ func (x *tokenTrial) checkAllArrived() {
 	forms, granted := x.server.Requests()
 	x.t.Logf("%d messages, %d accepted, %d copies; %d in doubt, %d deferred, %d failed; %d requests, %d tokens, %d logins rejected",
 		x.sent, count("accepted"), copies, count("in_doubt"), count("deferred"), count("failed")+count("expired"), len(forms), granted, x.rejected.Load())
-	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("in_doubt") || !slices.ContainsFunc(x.Nodes, func(n *harness.Node) bool { return !n.Running() }) {
+	if count("failed")+count("expired") > 0 || copies > count("accepted")+count("in_doubt") || !slices.ContainsFunc(x.Nodes, func(n *harness.Node) bool { return !n.IsRunning() }) {
 		x.t.Error("want no failed mail, no unexplained duplicates and one dead node")
 	}
 }
@@ -251,7 +251,7 @@ func (x *tokenTrial) checkAllArrived() {
 // metrics report it.
 func (x *tokenTrial) checkFailureIsShown() {
 	x.t.Helper()
-	x.server.Break(func(w http.ResponseWriter, _ *http.Request) {
+	x.server.SetFault(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusUnauthorized)
 		_, _ = io.WriteString(w, `{"error":"invalid_client"}`)
@@ -281,7 +281,7 @@ func (x *tokenTrial) checkFailureIsShown() {
 	}
 	for _, n := range x.Nodes {
 		for _, secret := range []string{"access-", "refresh-"} {
-			if lines, err := n.Logged(secret); lines > 0 || err != nil {
+			if lines, err := n.CountInLog(secret); lines > 0 || err != nil {
 				x.t.Errorf("a token is in the log of %s, or reading it failed: %v", n.Name, err)
 			}
 		}

@@ -39,7 +39,7 @@ func awaitNewestFormat(t *testing.T, c *harness.Cluster) {
 	for _, n := range c.Nodes {
 		waitFor(t, "the newest format version", func(ctx context.Context) bool {
 			var u api.Upgrade
-			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.Level == event.NewestVersion
+			return n.Query(ctx, &u, "cluster", "upgrade", "status") == nil && u.FormatVersion == event.NewestVersion
 		})
 	}
 }

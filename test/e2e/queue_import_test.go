@@ -35,12 +35,12 @@ func TestMailOfOtherNodesIsImportedAfterRecovery(t *testing.T) {
 	mustFail(t, 1, "could not be imported because a node is running on it", "queue", "import", dataOf(newer), "--config", newer.Config)
 	tr.Cluster.Kill()
 
-	id, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: dataOf(old), Name: old.Name})
+	id, err := identity.Open(identity.Options{FS: vfs.Default, Dir: dataOf(old), Name: old.Name})
 	if err == nil {
-		err = id.Set(identity.Damaged, 0, 1)
+		err = id.SetStage(identity.StageDamaged, 0, 1)
 	}
 	if err == nil {
-		err = id.Set(identity.Diverged, 2)
+		err = id.SetStage(identity.StageDiverged, 2)
 	}
 	if err != nil {
 		t.Fatal(err)

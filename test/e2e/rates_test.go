@@ -51,7 +51,7 @@ func TestRateLimitsApplyAcrossNodes(t *testing.T) {
 		}
 		cancel()
 	}
-	if err := tr.WaitLed(t.Context()); err != nil {
+	if err := tr.WaitBalanced(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := accepted(); got > slack {
@@ -99,7 +99,7 @@ func TestFailingSenderIsStopped(t *testing.T) {
 	}
 	for _, n := range tr.Cluster.Nodes {
 		r, err := tr.Load(t.Context(), load.Options{Targets: []string{n.SMTP}, Sessions: 1, Count: 1, From: "bad@bench.example"})
-		if err != nil || r.Transient != 1 || !strings.Contains(fmt.Sprint(r.Refusals), "Too many of your recent messages have failed") {
+		if err != nil || r.Transient != 1 || !strings.Contains(fmt.Sprint(r.Rejections), "Too many of your recent messages have failed") {
 			t.Errorf("load on %s = %+v, %v; want one deferral for too many failures", n.Name, r, err)
 		}
 	}

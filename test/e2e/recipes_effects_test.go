@@ -185,7 +185,9 @@ func (s *recipeSite) verifyMailbox() {
 
 func (s *recipeSite) startRspamd() {
 	for _, node := range s.nodes {
-		s.within(node, func() { filtertest.Rspamd(s.t, `worker "normal" { bind_socket = "127.0.0.1:11333"; count = 1; }`, "") })
+		s.within(node, func() {
+			filtertest.StartRspamd(s.t, `worker "normal" { bind_socket = "127.0.0.1:11333"; count = 1; }`, "")
+		})
 	}
 	for _, node := range s.nodes {
 		s.awaitOutput("ssh "+node+" curl -s http://127.0.0.1:11333/ping", "pong")

@@ -71,7 +71,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	client := api.DialSocket(filepath.Join(filepath.Dir(second.Config), "admin.sock"))
 	defer client.Close()
 	waitFor(t, "the queue of the domain to be counted", func(ctx context.Context) bool {
-		chart, err := client.Chart(ctx, api.ChartRequest{Of: "domain", Name: "slow.example", Last: "hour"})
+		chart, err := client.Chart(ctx, api.ChartRequest{Kind: "domain", Name: "slow.example", Period: "hour"})
 		return err == nil && chart.Total.Deferred == 3 && chart.Points[59].Queue != nil && *chart.Points[59].Queue == 3
 	})
 	first.Kill()
@@ -80,7 +80,7 @@ func TestRejectionsStatisticsAndAuditLogAreRecorded(t *testing.T) {
 	decode(t, eventually(t, second, "top", "--by", "sender", "--last", "day", "--json"), &top)
 	var rows []string
 	for _, r := range top.Rows {
-		rows = append(rows, fmt.Sprint(r.Name, " ", r.Messages, r.Recipients, r.Delivered, r.Failed, r.Refused))
+		rows = append(rows, fmt.Sprint(r.Name, " ", r.Messages, r.Recipients, r.Delivered, r.Failed, r.Rejected))
 	}
 	if want := []string{
 		"me@us.example 4 5 4 1 0", "shop@us.example 3 3 0 0 0", "<> 1 1 1 0 0", "junk@other.example 1 1 0 0 0", "ann@partner.example 0 0 0 0 2", "big@big.example 0 0 0 0 1",

@@ -278,7 +278,7 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	})
 	data := filepath.Join(filepath.Dir(survivor.Config), "data")
 	told451 := fmt.Appendf(nil, `{"id":%q,"node":"n2","boot":1,"seq":1}`, mail.NewMessageID(time.Now(), 1, [5]byte{}))
-	if err := os.WriteFile(filepath.Join(data, unconfirmed.File), told451, 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(data, unconfirmed.FileName), told451, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	before := fileDigests(t, data)
@@ -299,7 +299,7 @@ func TestRecoverRebuildsClusterFromOneNode(t *testing.T) {
 	for _, s := range reported.Shards {
 		total += s.Messages
 	}
-	if text, err := os.ReadFile(filepath.Join(data, unconfirmed.File)); err != nil || !bytes.Equal(text, told451) {
+	if text, err := os.ReadFile(filepath.Join(data, unconfirmed.FileName)); err != nil || !bytes.Equal(text, told451) {
 		t.Errorf("after recovery, the file of messages answered with 451 = %s, %v; want it unchanged", text, err)
 	}
 	if total != count || reported.Was == reported.Cluster || len(reported.Lost) != 2 {

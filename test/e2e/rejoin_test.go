@@ -50,7 +50,7 @@ func restart(t *testing.T, nodes ...*harness.Node) {
 func awaitLog(t *testing.T, n *harness.Node, text string) {
 	t.Helper()
 	waitFor(t, n.Name+" to log "+text, func(context.Context) bool {
-		count, _ := n.Logged(text)
+		count, _ := n.CountInLog(text)
 		return count > 0
 	})
 }

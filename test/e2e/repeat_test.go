@@ -71,7 +71,7 @@ func TestCommandsCanBeRepeated(t *testing.T) {
 	repeatMembership(t, n)
 
 	expectChanged(t, true, "cluster", "drain", "n1", "--ensure", local)
-	waitFor(t, "the node to exit", func(context.Context) bool { return !n.Running() })
+	waitFor(t, "the node to exit", func(context.Context) bool { return !n.IsRunning() })
 	expectChanged(t, false, "cluster", "drain", "n1", "--ensure", local)
 	mustFail(t, 1, "cannot reach", "cluster", "drain", "n1", local)
 	mustFail(t, 1, "cannot reach", "cluster", "drain", "n9", "--ensure", local)

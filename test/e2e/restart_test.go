@@ -38,7 +38,7 @@ func TestPlannedRestartsRefuseNothing(t *testing.T) {
 	}
 	stop()
 	report := <-loaded
-	for _, r := range report.Refusals {
+	for _, r := range report.Rejections {
 		if r.Code != 0 && r.Code != 421 {
 			t.Errorf("%s replied at %s with %d %s, want only 421", r.Target, r.Stage, r.Code, r.Text)
 		}
@@ -50,7 +50,7 @@ func TestPlannedRestartsRefuseNothing(t *testing.T) {
 	if report.LongestGap.Seconds > 5 { // on an idle machine it is below 0.9 s, the time of an election
 		t.Errorf("no mail was accepted for %.2f s, want at most 5 s", report.LongestGap.Seconds)
 	}
-	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.Duplicates > 0 {
 		t.Errorf("verdict after the restarts = %+v, want no loss or duplicates", v)
 	}
 }

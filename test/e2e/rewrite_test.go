@@ -87,7 +87,7 @@ func TestRewritesEnvelopeAndHeader(t *testing.T) {
 	}
 	for _, line := range []string{"rewrite rule broken, broken@else.example", `"from_given":"ann@old.example"`, `"rule":"canonical`} {
 		waitFor(t, "in the log: "+line, func(context.Context) bool {
-			n, err := c.Nodes[0].Logged(line)
+			n, err := c.Nodes[0].CountInLog(line)
 			return err == nil && n > 0
 		})
 	}

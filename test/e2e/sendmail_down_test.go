@@ -92,7 +92,7 @@ func TestSendmailWhileNoNodeRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 	copies := map[string]int{}
-	if err := tr.Sink.Each(func(s sink.Seen) error {
+	if err := tr.Sink.Each(func(s sink.Arrival) error {
 		copies[s.ID] += s.Copies
 		return nil
 	}); err != nil {

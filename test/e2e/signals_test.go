@@ -50,7 +50,7 @@ func TestNodeSurvivesSIGHUPDuringStartup(t *testing.T) {
 		t.Errorf("sent SIGHUP %d times during startup, want at least 10", n)
 	}
 	waitFor(t, "the configuration to be read again", func(context.Context) bool {
-		n, err := c.Nodes[0].Logged("configuration reloaded")
+		n, err := c.Nodes[0].CountInLog("configuration reloaded")
 		return err == nil && n > 0
 	})
 }

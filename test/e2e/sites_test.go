@@ -63,7 +63,7 @@ func TestSuspensionSurvivesRestarts(t *testing.T) {
 	if out := must(t, "events", "--config", config); !strings.Contains(out, `"suspend/domain/sink.example"`) || !strings.Contains(out, "unnoted") {
 		t.Error("the events lack the suspension or its end")
 	}
-	if v := awaitVerdict(t, tr); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, tr); !v.OK() || v.Duplicates > 0 {
 		t.Errorf("verdict = %+v, want no loss or duplicates", v)
 	}
 	if _, _, status := command(t, "site", "suspend", "x", "--sender", "--login", "--config", config); status != 2 {

@@ -146,7 +146,7 @@ func TestAddressCommandAgreesWithNode(t *testing.T) {
 			lacksTLS := awaitAttempts(t, n)
 			var got []string
 			for i, server := range servers {
-				for _, m := range server.Take() {
+				for _, m := range server.TakeMessages() {
 					for _, to := range m.To {
 						got = append(got, describeDelivery(m.From, to, hops[i], m.TLS))
 					}

@@ -57,7 +57,7 @@ func TestDeliveryTestAgainstPostfix(t *testing.T) {
 		t.Fatalf("the message was not followed to its delivery: %+v", m)
 	}
 	id := string(report.Message.ID)
-	if got := hop.Arrivals(t, 1); len(got) != 1 || !strings.Contains(got[0], id) {
+	if got := hop.AwaitMessages(t, 1); len(got) != 1 || !strings.Contains(got[0], id) {
 		t.Errorf("Postfix has received %q, want only message %s", got, id)
 	}
 	waitFor(t, "the audit record", func(context.Context) bool {

@@ -20,7 +20,7 @@ import (
 )
 
 // lenientRelease is the last release that only warned about defects.
-var lenientRelease = testenv.Release{Commit: "721ca739", Format: 13}
+var lenientRelease = testenv.Release{Commit: "721ca739", FormatVersion: 13}
 
 // The parts of a configuration that has every kind of defect, and every key whose default has changed since
 // lenientRelease. PORT stands for the port of the next hop that gets all mail except the load.
@@ -102,7 +102,7 @@ func startFaultyCluster(t *testing.T, program string) faultyCluster {
 		return shortDrain(node, []byte(strings.ReplaceAll(text, "PORT", port)))
 	}
 	c := faultyCluster{startTrialWith(t, program, harness.TrialOptions{Dir: dir, Nodes: 3, Edit: edit}), hop, writeFiles}
-	c.awaitFormat(t, lenientRelease.Format)
+	c.awaitFormat(t, lenientRelease.FormatVersion)
 	return c
 }
 
@@ -145,8 +145,8 @@ func upgradeWithDefects(t *testing.T, old string, stored bool) {
 	expectBounceIsSkipped(t, first, shared)
 	expectDefects(t, first, "n1, n2")
 	sendTwiceWithSendmail(t, last)
-	c.Cluster.Use(binary) // for the joining node
-	last.Use(old)
+	c.Cluster.SetBinary(binary) // for the joining node
+	last.SetBinary(old)
 	if !stored {
 		c.writeFiles("n4")
 	}

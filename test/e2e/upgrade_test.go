@@ -25,7 +25,7 @@ func upgradeSources() []testenv.Release {
 		return testenv.Releases
 	}
 	newest := testenv.Releases[0]
-	older := slices.IndexFunc(testenv.Releases, func(r testenv.Release) bool { return r.Format < newest.Format })
+	older := slices.IndexFunc(testenv.Releases, func(r testenv.Release) bool { return r.FormatVersion < newest.FormatVersion })
 	return []testenv.Release{newest, testenv.Releases[older]}
 }
 
@@ -78,7 +78,7 @@ func restartWith(t *testing.T, n *harness.Node, program string) {
 	if err := n.Stop(ctx); err != nil {
 		t.Errorf("stop %s: %v", n.Name, err)
 	}
-	n.Use(program)
+	n.SetBinary(program)
 	if err := n.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -203,9 +203,9 @@ func (s *steadyLoad) verify(t *testing.T) {
 	s.stop()
 	report := <-s.report
 	if report.Transient+report.Permanent+report.Unknown > 0 {
-		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Refusals)
+		t.Errorf("%d deferred, %d rejected, %d unknown, want none: %v", report.Transient, report.Permanent, report.Unknown, report.Rejections)
 	}
-	if v := awaitVerdict(t, s.trial); !v.OK() || v.SecondCopies > 0 {
+	if v := awaitVerdict(t, s.trial); !v.OK() || v.Duplicates > 0 {
 		t.Errorf("verdict after the upgrade = %+v, want no loss or duplicates", v)
 	}
 }

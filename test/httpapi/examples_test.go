@@ -19,7 +19,7 @@ func TestDocumentedAPIExamplesRun(t *testing.T) {
 	languages := map[string][]string{
 		"sh": {"sh", "-c"}, "python": {testenv.RequireProgram(t, "python3", "python3"), "-c"}, "js": {testenv.RequireProgram(t, "nodejs", "node"), "--no-warnings", "--input-type=module", "-e"},
 	}
-	page, err := os.ReadFile("../docs/api.md")
+	page, err := os.ReadFile("../../docs/api.md")
 	if err != nil {
 		t.Fatal(err)
 	}

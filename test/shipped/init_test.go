@@ -79,7 +79,7 @@ func TestLinkedDSNTemplates(t *testing.T) {
 	}
 	f, err := config.Load(path, "")
 	must(t, err)
-	needs := f.Needs()
+	needs := f.FileRefs()
 	files, err := needs[slices.IndexFunc(needs, func(n config.FileRef) bool { return n.Key == "dsn.templates" })].Files()
 	if err != nil || !slices.Equal(files, []string{dir + "/templates/fr/failure.txt"}) {
 		t.Errorf("Files() = %q, %v, want the template", files, err)

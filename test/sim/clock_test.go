@@ -114,7 +114,7 @@ func (k *clocks) start(c *Cluster, in *load) {
 	}
 	q := c.process(c.names[0]).queue
 	for range 20 { // notes need the format version, which the new cluster may still be agreeing on
-		if q.Note(context.Background(), probeKey, "x", q.Time().Add(10*time.Second)) == nil {
+		if q.SetEntry(context.Background(), probeKey, "x", q.Now().Add(10*time.Second)) == nil {
 			break
 		}
 		time.Sleep(500 * time.Millisecond)
@@ -148,7 +148,7 @@ func (k *clocks) check(c *Cluster, in *load, sink *sink) {
 		return
 	}
 	q := c.process(node).queue
-	if _, noted := q.LookupNote(probeKey); noted {
+	if _, noted := q.GetEntry(probeKey); noted {
 		c.log.complain("CLOCK: a note with a TTL of 10 s still exists")
 	}
 	c.log.complainAll(checkListed(q, l))

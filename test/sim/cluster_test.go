@@ -189,7 +189,7 @@ func (c *Cluster) minFormatVersion(upgraded bool) int {
 	minimum, runs := event.NewestVersion, false
 	for _, name := range names {
 		if p := c.process(name); p != nil {
-			minimum, runs = min(minimum, p.node.Map().Level), true
+			minimum, runs = min(minimum, p.node.Map().FormatVersion), true
 		} else if upgraded {
 			return 0
 		}
@@ -207,7 +207,7 @@ func (c *Cluster) Start(name string) {
 		return
 	}
 	p, err := c.open(m)
-	if err != nil && (m.disk.Filled() || errors.Is(err, syscall.ENOSPC)) { // the disk may have free space again by now
+	if err != nil && (m.disk.HasSpaceLimit() || errors.Is(err, syscall.ENOSPC)) { // the disk may have free space again by now
 		c.log.logf("%s does not start, for its disk is full: %v", name, err)
 		if errors.Is(err, store.ErrNoFlush) { // the process exits, which releases its lock
 			c.log.leftBehind.Store(true)
@@ -274,7 +274,7 @@ func (c *Cluster) Stop(name string) {
 	for _, r := range p.components {
 		// Stopping the store fails the writes that wait for space. Pebble may then end the process, which
 		// here would end all nodes.
-		if r.name == "cluster" && c.machines[name].disk.Filled() || !c.stopAndWait(name, r) {
+		if r.name == "cluster" && c.machines[name].disk.HasSpaceLimit() || !c.stopAndWait(name, r) {
 			c.Crash(name)
 			return
 		}
@@ -282,7 +282,7 @@ func (c *Cluster) Stop(name string) {
 			c.log.complain("%s of %s: %v", r.name, name, r.err)
 		}
 	}
-	if c.machines[name].disk.Hangs() { // the final flush would never finish, so the process is killed
+	if c.machines[name].disk.IsHung() { // the final flush would never finish, so the process is killed
 		c.Crash(name)
 		return
 	}
@@ -314,7 +314,7 @@ func (c *Cluster) stopAndWait(name string, r *component) bool {
 			}
 		}
 	}
-	if disk := c.machines[name].disk; !disk.Hangs() && !disk.Filled() {
+	if disk := c.machines[name].disk; !disk.IsHung() && !disk.HasSpaceLimit() {
 		c.log.complain("%s of %s does not stop", r.name, name)
 		_ = pprof.Lookup("goroutine").WriteTo(c.log, 1) // the log does not fail
 	}
@@ -351,7 +351,7 @@ func (c *Cluster) kill(name string, keepPercent int) {
 	old := m.disk
 	m.disk = old.PowerLoss(keepPercent, c.random)
 	old.Resume()
-	old.Empty()
+	old.RemoveSpaceLimit()
 	for _, r := range p.components {
 		r.stop()
 	}
@@ -450,8 +450,8 @@ func (c *Cluster) open(m *machine) (*process, error) {
 		Name: m.name, Listen: m.seeds[m.name], Members: m.seeds, FirstStart: &m.first,
 		ClusterID: "c1", Dir: "data", FS: m.disk, Network: host, MemoryBytes: 8 << 20,
 		SnapshotBytes: 128 << 10, TrailingBytes: 64 << 10, // so that snapshots are taken and sent
-		Version: "sim", Level: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "", Witness: m.witness, Keys: &m.keys, FreeDisk: minFreeBytes,
-		Fatal: func(err error) {
+		Version: "sim", MaxFormatVersion: m.level, Log: log, Zone: m.zone, AcrossZones: m.zone != "", Witness: m.witness, Keys: &m.keys, MinFreeBytes: minFreeBytes,
+		OnFatal: func(err error) {
 			if p.fatal.CompareAndSwap(nil, &err) && !p.dead.Load() {
 				log.Error("fatal", "error", err)
 			}
@@ -470,7 +470,7 @@ func (c *Cluster) open(m *machine) (*process, error) {
 	}
 	queueOptions := queue.Options{
 		UploadTimeout: 2 * time.Minute, SpoolDir: c.t.TempDir(), Log: log, Now: c.clocks.forNode(m.name),
-		Level: func() int { return max(1, p.node.Map().Level) }, Keys: p.node.Keys(),
+		FormatVersion: func() int { return max(1, p.node.Map().FormatVersion) }, Keys: p.node.Keys(),
 		Retention: func() queue.Retention { return queue.Retention{History: 24 * time.Hour, Undelivered: keepUndelivered} },
 	}
 	if c.figures != nil {
@@ -499,7 +499,7 @@ func newDelivery(p *process, view nodeView, log *slog.Logger, graph *mailGraph) 
 	minute := time.Minute
 	return delivery.New(delivery.Options{
 		Process: p.queue.Process(), Queue: p.queue, Peers: p.node,
-		May: func(shard uint16, term uint64) bool {
+		MayDeliver: func(shard uint16, term uint64) bool {
 			held, ok := p.node.Term(shard)
 			return ok && held == term && p.node.Healthy()
 		},
@@ -511,7 +511,7 @@ func newDelivery(p *process, view nodeView, log *slog.Logger, graph *mailGraph) 
 			SMTP: smtpclient.Options{Hostname: "us.example", Timeouts: smtpclient.Timeouts{
 				Greeting: minute, Hello: minute, Mail: minute, Rcpt: minute, Data: minute, Block: minute, Dot: minute,
 			}},
-			Suspend: time.Second, SuspendMost: 10 * time.Second,
+			InitialBackoff: time.Second, MaxBackoff: 10 * time.Second,
 			Dial: view.dial,
 		},
 		Log: log,
@@ -551,8 +551,8 @@ func (zone) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin
 	return nil, dns.Origin{}, dns.ErrNotFound
 }
 
-// LookupNamed implements route.Resolver.
-func (z zone) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (z zone) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := z.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
@@ -566,7 +566,7 @@ func newReception(q *queue.Queue, name string, host *sim.Host, log *slog.Logger)
 		Queue: q, Hostname: name + ".us.example",
 		Listeners: []smtp.Listener{{Name: "mx", Address: name + ":25"}},
 		Limits:    smtp.Limits{PerClient: 2000},
-		Policy:    smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "all", Do: policy.Accept}}},
+		Policy:    smtp.Policy{Env: env, Rcpt: smtp.Rules{{Name: "all", Verdict: policy.Accept}}},
 		Listen: func(address string) (net.Listener, error) {
 			l, err := host.Listen(address)
 			return clients{l}, err

@@ -33,28 +33,28 @@ type pipe struct {
 
 // segment is data in transit.
 type segment struct {
-	data    []byte
-	arrives time.Time
+	data      []byte
+	arrivesAt time.Time
 }
 
 // sendLocked delivers data at once, or schedules it if the link has a delay.
 func (p *pipe) sendLocked(data []byte) {
-	late := p.delayLocked(data)
-	if late <= 0 && len(p.inTransit) == 0 {
+	delay := p.delayLocked(data)
+	if delay <= 0 && len(p.inTransit) == 0 {
 		p.data = append(p.data, data...)
 		p.changed.Broadcast()
 		return
 	}
-	arrives := p.arrivalLocked(late)
+	arrives := p.arrivalLocked(delay)
 	p.inTransit = append(p.inTransit, segment{bytes.Clone(data), arrives})
 	p.wakeAt(arrives)
 }
 
 // arrivalLocked returns when data sent now with the delay late arrives. It never overtakes earlier data.
-func (p *pipe) arrivalLocked(late time.Duration) time.Time {
-	arrives := time.Now().Add(late)
-	if n := len(p.inTransit); n > 0 && p.inTransit[n-1].arrives.After(arrives) {
-		arrives = p.inTransit[n-1].arrives
+func (p *pipe) arrivalLocked(delay time.Duration) time.Time {
+	arrives := time.Now().Add(delay)
+	if n := len(p.inTransit); n > 0 && p.inTransit[n-1].arrivesAt.After(arrives) {
+		arrives = p.inTransit[n-1].arrivesAt
 	}
 	return arrives
 }
@@ -73,17 +73,17 @@ func (p *pipe) delayLocked(data []byte) time.Duration {
 	if p == p.forward && p.opening == nil {
 		p.opening = bytes.Clone(data[:min(len(data), openingLimit)])
 	}
-	length := p.net.latencyLocked(p.from, p.to)
-	late := p.net.delays[p.to]
-	if late == nil {
-		return length
+	transit := p.net.latencyLocked(p.from, p.to)
+	delay := p.net.delays[p.to]
+	if delay == nil {
+		return transit
 	}
-	return length + late(Sent{From: p.from, To: p.to, Opening: p.forward.opening, Data: data, Back: p != p.forward})
+	return transit + delay(Sent{From: p.from, To: p.to, Opening: p.forward.opening, Data: data, FromListener: p != p.forward})
 }
 
 // receiveArrivedLocked moves the segments that have arrived into the read buffer.
 func (p *pipe) receiveArrivedLocked() {
-	for now := time.Now(); len(p.inTransit) > 0 && !p.inTransit[0].arrives.After(now); p.inTransit = p.inTransit[1:] {
+	for now := time.Now(); len(p.inTransit) > 0 && !p.inTransit[0].arrivesAt.After(now); p.inTransit = p.inTransit[1:] {
 		p.data = append(p.data, p.inTransit[0].data...)
 	}
 }
@@ -94,14 +94,14 @@ type conn struct {
 	in, out       *pipe
 	local, remote net.Addr
 	closed        bool
-	reset         time.Time // when this end sees the connection reset; zero if it has not been
-	readBy        deadline
-	writeBy       deadline
+	resetAt       time.Time // when this end sees the connection reset; zero if it has not been
+	readDeadline  deadline
+	writeDeadline deadline
 }
 
 // resetLocked makes this end fail with ECONNRESET from the given time.
 func (c *conn) resetLocked(at time.Time) {
-	c.reset = at
+	c.resetAt = at
 	c.in.changed.Broadcast()
 	c.out.changed.Broadcast()
 	if at.After(time.Now()) {
@@ -111,7 +111,7 @@ func (c *conn) resetLocked(at time.Time) {
 }
 
 // brokenLocked reports whether the reset has reached this end.
-func (c *conn) brokenLocked() bool { return !c.reset.IsZero() && !time.Now().Before(c.reset) }
+func (c *conn) brokenLocked() bool { return !c.resetAt.IsZero() && !time.Now().Before(c.resetAt) }
 
 // deadline is a point in time after which reads or writes fail.
 type deadline struct {
@@ -151,7 +151,7 @@ func (c *conn) Read(p []byte) (int, error) {
 			return 0, net.ErrClosed
 		case c.brokenLocked() && (len(in.data) == 0 || n.stoppedLocked(in)):
 			return 0, syscall.ECONNRESET
-		case c.readBy.passed():
+		case c.readDeadline.passed():
 			return 0, os.ErrDeadlineExceeded
 		case n.stoppedLocked(in): // wait until traffic resumes
 		case len(in.data) > 0:
@@ -181,7 +181,7 @@ func (c *conn) AwaitPeerClose() error {
 		if c.closed {
 			return net.ErrClosed
 		}
-		if c.readBy.passed() {
+		if c.readDeadline.passed() {
 			return os.ErrDeadlineExceeded
 		}
 		c.in.changed.Wait()
@@ -211,7 +211,7 @@ func (c *conn) Write(p []byte) (int, error) {
 			return done, io.ErrClosedPipe
 		case done == len(p):
 			return done, nil
-		case c.writeBy.passed():
+		case c.writeDeadline.passed():
 			return done, os.ErrDeadlineExceeded
 		}
 		capacity := pipeLimit - len(out.data)
@@ -244,8 +244,8 @@ func (c *conn) closeLocked() {
 	c.closed = true
 	c.out.closed = true
 	c.in.readerClosed = true
-	c.readBy.setLocked(c.in, time.Time{})
-	c.writeBy.setLocked(c.out, time.Time{})
+	c.readDeadline.setLocked(c.in, time.Time{})
+	c.writeDeadline.setLocked(c.out, time.Time{})
 	delete(c.net.conns, c)
 }
 
@@ -259,8 +259,8 @@ func (c *conn) RemoteAddr() net.Addr { return c.remote }
 func (c *conn) SetDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.readBy.setLocked(c.in, t)
-	c.writeBy.setLocked(c.out, t)
+	c.readDeadline.setLocked(c.in, t)
+	c.writeDeadline.setLocked(c.out, t)
 	return nil
 }
 
@@ -268,7 +268,7 @@ func (c *conn) SetDeadline(t time.Time) error {
 func (c *conn) SetReadDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.readBy.setLocked(c.in, t)
+	c.readDeadline.setLocked(c.in, t)
 	return nil
 }
 
@@ -276,6 +276,6 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.net.mu.Lock()
 	defer c.net.mu.Unlock()
-	c.writeBy.setLocked(c.out, t)
+	c.writeDeadline.setLocked(c.out, t)
 	return nil
 }

@@ -21,12 +21,12 @@ import (
 type Disk struct {
 	vfs.FS
 	mem    *vfs.MemFS
-	stalls *Stalls
+	stalls *StallResolver
 
-	mu    sync.Mutex    // guards the fields below
-	waits chan struct{} // closed by Resume; nil unless the disk hangs
-	slow  time.Duration // how long each sync takes
-	free  int64         // free bytes; negative means unlimited
+	mu        sync.Mutex    // guards the fields below
+	resumed   chan struct{} // closed by Resume; nil unless the disk hangs
+	syncDelay time.Duration // how long each sync takes
+	freeBytes int64         // freeBytes bytes; negative means unlimited
 	// unblockedAt is the instant of virtual time during which the faults are suspended; see unblockDisks.
 	unblockedAt time.Time
 	// exitingAt is when a store last stopped waiting for space because its node was exiting.
@@ -38,10 +38,12 @@ type Disk struct {
 // nominalCapacity is the size in bytes that a disk reports.
 const nominalCapacity = 1 << 40
 
-// NewDisk returns an empty disk. For one that will hang or fill up, use Stalls.NewDisk.
-func NewDisk() *Disk { return new(Stalls).NewDisk() }
+// NewDisk returns an empty disk. For one that will hang or fill up, use StallResolver.NewDisk.
+func NewDisk() *Disk { return new(StallResolver).NewDisk() }
 
-func (s *Stalls) newDisk(mem *vfs.MemFS) *Disk { return &Disk{FS: mem, mem: mem, stalls: s, free: -1} }
+func (s *StallResolver) newDisk(mem *vfs.MemFS) *Disk {
+	return &Disk{FS: mem, mem: mem, stalls: s, freeBytes: -1}
+}
 
 // PowerLoss returns the disk as found after a power failure. Synced data survives, and each unsynced block and
 // directory entry survives with probability keepPercent, in percent. A value of 100 simulates a killed process.
@@ -52,41 +54,41 @@ func (d *Disk) PowerLoss(keepPercent int, r *rand.Rand) *Disk {
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	found.free = d.free
+	found.freeBytes = d.freeBytes
 	return found
 }
 
-// Fill limits the free space to free bytes. Writes consume it and removing files returns it.
-func (d *Disk) Fill(free int64) {
+// LimitFreeSpace limits the free space to free bytes. Writes consume it and removing files returns it.
+func (d *Disk) LimitFreeSpace(free int64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.free = free
+	d.freeBytes = free
 }
 
-// Empty removes the limit set by Fill.
-func (d *Disk) Empty() { d.Fill(-1) }
+// RemoveSpaceLimit removes the limit set by LimitFreeSpace.
+func (d *Disk) RemoveSpaceLimit() { d.LimitFreeSpace(-1) }
 
-// Filled reports whether free space is limited by Fill.
-func (d *Disk) Filled() bool {
+// HasSpaceLimit reports whether free space is limited by LimitFreeSpace.
+func (d *Disk) HasSpaceLimit() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.free >= 0
+	return d.freeBytes >= 0
 }
 
 // consumeSpace subtracts bytes from the free space, or fails with ENOSPC. A negative value frees space.
 func (d *Disk) consumeSpace(bytes int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.free < 0 {
+	if d.freeBytes < 0 {
 		return nil
 	}
-	if d.free < bytes {
+	if d.freeBytes < bytes {
 		if d.unblockedAt.Equal(time.Now()) {
 			return nil
 		}
 		return fmt.Errorf("write %d bytes: %w", bytes, syscall.ENOSPC)
 	}
-	d.free -= bytes
+	d.freeBytes -= bytes
 	return nil
 }
 
@@ -115,17 +117,17 @@ func (d *Disk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	free := uint64(nominalCapacity)
-	if d.free >= 0 {
-		free = uint64(d.free)
+	if d.freeBytes >= 0 {
+		free = uint64(d.freeBytes)
 	}
 	return vfs.DiskUsage{AvailBytes: free, TotalBytes: nominalCapacity, UsedBytes: nominalCapacity - free}, nil
 }
 
 // Remove implements vfs.FS.
 func (d *Disk) Remove(name string) error {
-	info, missing := d.mem.Stat(name)
+	info, statErr := d.mem.Stat(name)
 	err := d.mem.Remove(name)
-	if err == nil && missing == nil {
+	if err == nil && statErr == nil {
 		err = d.consumeSpace(-info.Size())
 	}
 	return err
@@ -136,53 +138,53 @@ func (d *Disk) Remove(name string) error {
 func (d *Disk) Hang() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.waits == nil {
-		d.waits = make(chan struct{})
+	if d.resumed == nil {
+		d.resumed = make(chan struct{})
 	}
 }
 
-// Hangs reports whether the disk is currently hung.
-func (d *Disk) Hangs() bool {
+// IsHung reports whether the disk is currently hung.
+func (d *Disk) IsHung() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.waits != nil
+	return d.resumed != nil
 }
 
 // Resume ends Hang.
 func (d *Disk) Resume() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.waits != nil {
-		close(d.waits)
-		d.waits = nil
+	if d.resumed != nil {
+		close(d.resumed)
+		d.resumed = nil
 	}
 }
 
-// Slow sets the duration of each sync.
-func (d *Disk) Slow(sync time.Duration) {
+// SetSyncDelay sets the duration of each sync.
+func (d *Disk) SetSyncDelay(sync time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.slow = sync
+	d.syncDelay = sync
 }
 
 // waitSync blocks while the disk hangs and then for the duration of a sync.
 func (d *Disk) waitSync() {
-	d.wait()
+	d.waitWhileHung()
 	d.mu.Lock()
-	delay := d.slow
+	delay := d.syncDelay
 	d.mu.Unlock()
 	if delay > 0 {
 		d.block(time.After(delay), nil)
 	}
 }
 
-// wait blocks while the disk hangs.
-func (d *Disk) wait() {
+// waitWhileHung blocks while the disk hangs.
+func (d *Disk) waitWhileHung() {
 	d.mu.Lock()
-	waits := d.waits
+	resumed := d.resumed
 	d.mu.Unlock()
-	if waits != nil {
-		d.block(nil, waits)
+	if resumed != nil {
+		d.block(nil, resumed)
 	}
 }
 
@@ -227,7 +229,7 @@ type diskFile struct {
 
 // Write implements vfs.File.
 func (f *diskFile) Write(p []byte) (int, error) {
-	f.disk.wait()
+	f.disk.waitWhileHung()
 	err := f.disk.consumeSpace(int64(len(p)))
 	if _, isWAL := f.File.(*logFile); isWAL && err != nil && f.disk.isExiting() {
 		err = nil // otherwise haltRotation could block the rest of the node on Pebble's commit lock
@@ -258,7 +260,7 @@ func haltRotation() { select {} }
 
 // WriteAt implements vfs.File.
 func (f *diskFile) WriteAt(p []byte, at int64) (int, error) {
-	f.disk.wait()
+	f.disk.waitWhileHung()
 	if info, err := f.Stat(); err == nil {
 		if err := f.disk.consumeSpace(max(at+int64(len(p))-info.Size(), 0)); err != nil {
 			return 0, err
@@ -281,6 +283,6 @@ func (f *diskFile) SyncData() error {
 
 // SyncTo implements vfs.File.
 func (f *diskFile) SyncTo(n int64) (bool, error) {
-	f.disk.wait()
+	f.disk.waitWhileHung()
 	return f.File.SyncTo(n)
 }

@@ -72,7 +72,7 @@ func (f *figures) configure(p *process, o *queue.Options) {
 	retention := o.Retention()
 	retention.Content = time.Hour
 	o.Retention = func() queue.Retention { return retention }
-	o.Folded = func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
+	o.OnApplied = func(shard uint16, index uint64, records []state.Record, changes []state.Change) {
 		p.stats.OnApplied(shard, index, records, changes)
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -89,14 +89,14 @@ func (f *figures) wire(c *Cluster, p *process, log *slog.Logger) {
 	names := slices.Clone(c.names)
 	peers := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == p.node.Name() })
 	p.stats = stats.New(stats.Options{
-		Dir: c.t.TempDir(), Process: p.node.Boot(), Shards: p.queue.Hosted, View: p.queue.View,
-		Peers: func() []string { return peers }, Call: p.node.Call, Now: p.queue.Time, Log: log,
+		Dir: c.t.TempDir(), Process: p.node.Boot(), Shards: p.queue.HostedShards, View: p.queue.View,
+		Peers: func() []string { return peers }, Call: p.node.Call, Now: p.queue.Now, Log: log,
 	})
 	rpc.Register(p.node, p.stats.Handlers())
 	server := admin.NewServer(p.node, p.queue, func() {})
 	server.SetLogger(log)
 	server.SetRecords(admin.Records{Stats: p.stats})
-	server.Bounce(func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
+	server.SetBouncer(func(ctx context.Context, id mail.MessageID, only []uint32, by, reason string) error {
 		err := delivery.ErrNotLeader
 		for _, name := range names {
 			if other := c.process(name); other != nil && errors.Is(err, delivery.ErrNotLeader) && other.gate.enter() {

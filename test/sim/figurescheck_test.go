@@ -145,7 +145,7 @@ func (e *expectation) checkRecipient(a *event.Accepted, r *api.RecipientState) {
 
 // checkSummary compares what a message's summary says about each address with what the next hop has received.
 func (e *expectation) checkSummary(a *event.Accepted, show *api.ShowResponse) {
-	summary := presenter.MessageOf(presenter.Clock{Now: time.Now(), Zone: time.UTC}, a.ID, show, false).StatusSummary
+	summary := presenter.NewMessagePage(presenter.Clock{Now: time.Now(), Zone: time.UTC}, a.ID, show, false).StatusSummary
 	for _, r := range a.Envelope.Recipients {
 		address := r.Address.String()
 		targets := figureAliases[address]
@@ -206,26 +206,26 @@ func (n *nodeFigures) compareCounts(what string, name figureName, c api.Counts) 
 
 // checkCharts compares the totals of the charts, and the sums of their points.
 func (n *nodeFigures) checkCharts() {
-	requests := []api.ChartRequest{{Last: api.PeriodLive}, {Last: "hour"}, {Last: "week"}, {Last: "hour", Of: "sender", Name: "<>"}}
+	requests := []api.ChartRequest{{Period: api.PeriodLive}, {Period: "hour"}, {Period: "week"}, {Period: "hour", Kind: "sender", Name: "<>"}}
 	for name := range n.tallies {
 		if name.by == "application" || name.by == "domain" {
-			requests = append(requests, api.ChartRequest{Last: "hour", Of: name.by, Name: name.name})
+			requests = append(requests, api.ChartRequest{Period: "hour", Kind: name.by, Name: name.name})
 		}
 	}
 	for _, q := range requests {
 		chart := mustSucceed(n.client.Chart(n.cluster.t.Context(), q))
-		name := figureName{q.Of, q.Name}
-		if q.Last == api.PeriodLive { // it counts no messages
+		name := figureName{q.Kind, q.Name}
+		if q.Period == api.PeriodLive { // it counts no messages
 			chart.Total.Messages = uint64(n.tallies[name].messages)
 		}
-		n.compareCounts("the chart of the last "+q.Last, name, chart.Total)
+		n.compareCounts("the chart of the last "+q.Period, name, chart.Total)
 		sum := api.Counts{Messages: chart.Total.Messages}
 		for i := range chart.Points {
 			sum.AddFlow(&chart.Points[i].Counts)
 		}
-		n.compareCounts("the points of the last "+q.Last, name, sum)
+		n.compareCounts("the points of the last "+q.Period, name, sum)
 	}
-	host := mustSucceed(n.client.Chart(n.cluster.t.Context(), api.ChartRequest{Of: "host", Name: figureHop}))
+	host := mustSucceed(n.client.Chart(n.cluster.t.Context(), api.ChartRequest{Kind: "host", Name: figureHop}))
 	n.compare("the deliveries to the host", int64(host.Total.Delivered), n.tallies[figureName{}].delivered)
 }
 
@@ -239,7 +239,7 @@ func (n *nodeFigures) checkRankings() {
 					rows[name] = api.Counts{}
 				}
 			}
-			for _, row := range mustSucceed(n.client.Top(n.cluster.t.Context(), api.TopRequest{By: by, Last: last, Limit: 1000})).Rows {
+			for _, row := range mustSucceed(n.client.Top(n.cluster.t.Context(), api.TopRequest{GroupBy: by, Period: last, Limit: 1000})).Rows {
 				rows[figureName{by, row.Name}] = row.Counts
 			}
 			for name, counts := range rows {
@@ -278,10 +278,10 @@ func (n *nodeFigures) checkQueue() {
 	ctx := n.cluster.t.Context()
 	all := mustSucceed(n.client.Count(ctx, api.CountRequest{}))
 	n.compare("the queued and the held messages", [2]uint64{all.Total, all.Held}, [2]uint64{n.queued, n.queued})
-	points := mustSucceed(n.client.Chart(ctx, api.ChartRequest{Last: "hour"})).Points
+	points := mustSucceed(n.client.Chart(ctx, api.ChartRequest{Period: "hour"})).Points
 	n.compare("the chart of the queue", *points[len(points)-1].Queue, n.queued)
 	queued := map[string]int64{}
-	for _, group := range mustSucceed(n.client.Count(ctx, api.CountRequest{By: "domain"})).Ages.Groups {
+	for _, group := range mustSucceed(n.client.Count(ctx, api.CountRequest{GroupBy: "domain"})).Ages.Groups {
 		for _, count := range group.Recipients {
 			queued[group.Name] += int64(count)
 		}

@@ -37,8 +37,8 @@ func (d *Disk) copyTree(to vfs.FS, path string, pause func()) error {
 	return syncDir(to, path)
 }
 
-func syncDir(on vfs.FS, path string) error {
-	dir, err := on.OpenDir(path)
+func syncDir(fs vfs.FS, path string) error {
+	dir, err := fs.OpenDir(path)
 	if err != nil {
 		return err
 	}

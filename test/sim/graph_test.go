@@ -49,7 +49,7 @@ func newMailGraph(seed uint64) *mailGraph {
 		r := route.Router{Name: name, If: mustSucceed(env.Condition(condition))}
 		r.Redirect = &route.Redirect{Data: mustSucceed(env.Text(strconv.Quote(strings.Join(targets, ", ")))), Unseen: unseen}
 		if owner != "" {
-			r.Say.Errors = mustSucceed(env.Text(strconv.Quote(owner)))
+			r.Recipient.ErrorsTo = mustSucceed(env.Text(strconv.Quote(owner)))
 		}
 		g.routers = append(g.routers, r)
 		fmt.Fprintf(&g.text, "  %s: %v, owner %q, copy %t\n", name, targets, owner, unseen)
@@ -71,7 +71,7 @@ func newMailGraph(seed uint64) *mailGraph {
 	}
 	g.routers = append(g.routers, route.Router{
 		Name: "upstreams", If: mustSucceed(env.Condition(`rcpt.local == "blocked"`)),
-		Find: route.HostOptions{WaysOut: []route.Upstream{{Hosts: [][]string{{"192.0.2.1"}}}, {Hosts: [][]string{{backupUpstream}}}}},
+		HostOptions: route.HostOptions{Upstreams: []route.Upstream{{Hosts: [][]string{{"192.0.2.1"}}}, {Hosts: [][]string{{backupUpstream}}}}},
 	}, route.Router{Name: "internet", MX: true})
 	if g.random.IntN(3) == 0 {
 		g.copyTo = parse(g.address())
@@ -105,9 +105,9 @@ func (g *mailGraph) addresses(limit int) (list []string) {
 func (g *mailGraph) configure(view nodeView, r delivery.Rules) delivery.Rules {
 	if g != nil {
 		r.Router = view.newRouter(graphZone{graph: g}, g.routers)
-		r.DSN.DoubleBounces, r.DSN.Copy = true, g.copyTo
-		r.Tried = func(_ context.Context, f *policy.Input, failed bool) {
-			if f.Report && failed {
+		r.DSN.DoubleBounces, r.DSN.BounceCopyTo = true, g.copyTo
+		r.OnResult = func(_ context.Context, f *policy.Input, failed bool) {
+			if f.IsDSN && failed {
 				g.rejected.Add(1)
 			}
 		}
@@ -179,12 +179,12 @@ func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error 
 	s.Envelope.Recipients = []mail.Recipient{{Address: parse(g.address())}}
 	switch i % 4 {
 	case 1: // scheduled, then retried and edited
-		s.Release = time.Now().Add(between(g.random, 5*time.Second, 20*time.Second))
+		s.ReleaseAt = time.Now().Add(between(g.random, 5*time.Second, 20*time.Second))
 		add := queue.RecipientEdit{Add: []mail.Address{parse("graph-added" + graphDomain)}}
 		return func(ctx context.Context, q *queue.Queue) error {
 			id, err := submitGraphMessage(q, s)
 			if err == nil {
-				err = q.Operate(ctx, queue.ActionRetry, id, "op", "")
+				err = q.ApplyAction(ctx, queue.ActionRetry, id, "op", "")
 			}
 			if err == nil {
 				err = q.Edit(ctx, id, add, "op", "")
@@ -194,7 +194,7 @@ func (g *mailGraph) drawScript(i int) func(context.Context, *queue.Queue) error 
 	case 3: // rejected by one upstream while the other is suspended
 		s.Envelope.Recipients[0].Address = parse("blocked" + graphDomain)
 		return func(ctx context.Context, q *queue.Queue) error {
-			err := q.Note(ctx, suspension.Key(suspension.OfSite, backupUpstream), "", time.Now().Add(12*time.Second))
+			err := q.SetEntry(ctx, suspension.Key(suspension.SubjectSite, backupUpstream), "", time.Now().Add(12*time.Second))
 			if err == nil {
 				time.Sleep(time.Second) // of virtual time, for the other nodes to learn of it
 				_, err = submitGraphMessage(q, s)

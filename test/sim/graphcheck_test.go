@@ -54,7 +54,7 @@ func checkHistory(c *Cluster) error {
 		return fmt.Errorf("%s is not running", c.names[0])
 	}
 	histories := map[mail.MessageID][]state.Record{}
-	err := p.queue.Events(context.Background(), "", false, func(r state.Record) bool {
+	err := p.queue.EachRecord(context.Background(), "", false, func(r state.Record) bool {
 		if a, ok := r.Event.(*event.Accepted); ok && a.ID == r.ID || len(histories[r.ID]) > 0 {
 			histories[r.ID] = append(histories[r.ID], r)
 		}

@@ -176,7 +176,7 @@ func heartbeatsFirst(shard cluster.ShardID) func(sim.Sent) time.Duration {
 		switch {
 		case !bytes.Contains(s.Opening, ours), greeting:
 			return 0
-		case s.Back:
+		case s.FromListener:
 			next = next.Add(apart)
 			return time.Until(next)
 		case bytes.Contains(s.Opening, []byte(`"appends":true`)) && bytes.HasSuffix(s.Data, make([]byte, 4)):

@@ -57,7 +57,7 @@ func (c *Cluster) checkIdentities() {
 			continue
 		}
 		id, disk, m := name+"/"+p.node.Incarnation(), c.machines[name].diskID, p.node.Map()
-		if !m.Current(id) {
+		if !m.IsCurrentIncarnation(id) {
 			continue
 		}
 		if owner, used := c.lineage.owners[id]; used && owner != disk {
@@ -65,12 +65,12 @@ func (c *Cluster) checkIdentities() {
 		}
 		c.lineage.owners[id] = disk
 		if c.lineage.founders == nil {
-			c.lineage.founders = m.Control.Founders
+			c.lineage.founders = m.Control.InitialReplicas
 		}
-		if !slices.Equal(c.lineage.founders, m.Control.Founders) {
-			c.log.complain("%s belongs to a second cluster of %v; the first is of %v", id, m.Control.Founders, c.lineage.founders)
+		if !slices.Equal(c.lineage.founders, m.Control.InitialReplicas) {
+			c.log.complain("%s belongs to a second cluster of %v; the first is of %v", id, m.Control.InitialReplicas, c.lineage.founders)
 		}
-		if m.Level == 0 {
+		if m.FormatVersion == 0 {
 			c.log.complain("%s has bootstrapped without knowing the format version", id)
 		}
 	}

@@ -125,7 +125,7 @@ func (c *Cluster) awaitStable() bool {
 // awaitLeaders waits until every group has an active leader.
 func (c *Cluster) awaitLeaders() bool {
 	return c.await("leaders", func() error {
-		lacking := func(s control.Shard) bool { return s.Sealed == 0 && !c.hasLeader(s.ID) }
+		lacking := func(s control.Shard) bool { return s.SealedVersion == 0 && !c.hasLeader(s.ID) }
 		return errorUnless(!slices.ContainsFunc(c.newestMap().Groups(), lacking), "a group has none")
 	})
 }
@@ -142,7 +142,7 @@ func (c *Cluster) resize(least, most, witnesses int) bool {
 			c.operator.shrink(others[0])
 		case len(full) > most:
 			c.operator.shrink(full[1+c.random.IntN(len(full)-1)])
-		case len(others) < witnesses && c.newestMap().Level < control.CertifiedLevel:
+		case len(others) < witnesses && c.newestMap().FormatVersion < control.CertificatesVersion:
 			c.operator.upgrade() // the scheduled upgrade is skipped if the operator is busy
 		case len(others) < witnesses:
 			c.operator.addWitness()

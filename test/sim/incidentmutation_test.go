@@ -21,7 +21,7 @@ func init() {
 		name:      "addresses spread only through the cluster map",
 		violation: "UNAVAILABLE: ",
 		plant: []edit{
-			{"cluster/addresses.go", `	if r.Address == "" || !m.Current(caller) {`, "	if true {"},
+			{"cluster/addresses.go", "\tif r.Address == \"\" || !m.IsCurrentIncarnation(caller) {", "	if true {"},
 			{"cluster/startup.go", "	if moved && waited < moveTimeout &&", "	if false &&"},
 		},
 		run: "^TestSchedules$", args: incidentSchedule(3),

@@ -45,12 +45,12 @@ func (c *Cluster) checkInvariants() {
 func (c *Cluster) checkMajoritiesServe() {
 	before := c.invariants.leaderless
 	c.invariants.leaderless = map[cluster.ShardID]time.Time{}
-	faulty := func(name string) bool { return c.machines[name].disk.Hangs() || c.machines[name].disk.Filled() }
+	faulty := func(name string) bool { return c.machines[name].disk.IsHung() || c.machines[name].disk.HasSpaceLimit() }
 	if !c.net.Healthy() || slices.ContainsFunc(c.names, faulty) {
 		return
 	}
 	for _, s := range c.newestMap().Groups() {
-		if s.Sealed != 0 || c.hasLeader(s.ID) || !c.majorityRuns(s.ID) {
+		if s.SealedVersion != 0 || c.hasLeader(s.ID) || !c.majorityRuns(s.ID) {
 			continue
 		}
 		since, known := before[s.ID]
@@ -116,7 +116,7 @@ type probe struct {
 // checkFollowersStore reports a replica that follows its leader and claims to have applied an entry whose
 // message it does not have (PROTOCOL 23).
 func (c *Cluster) checkFollowersStore() {
-	if slices.ContainsFunc(c.names, func(name string) bool { return c.machines[name].disk.Hangs() }) || !c.net.Healthy() {
+	if slices.ContainsFunc(c.names, func(name string) bool { return c.machines[name].disk.IsHung() }) || !c.net.Healthy() {
 		clear(c.invariants.probes) // a read could block, or a replica may not hear from its leader
 		return
 	}
@@ -190,7 +190,7 @@ func (c *Cluster) checkSoleMembers() {
 	newest := c.newestMap()
 	for _, name := range c.names {
 		p := c.process(name)
-		if p == nil || !c.net.Healthy() || c.machines[name].disk.Hangs() {
+		if p == nil || !c.net.Healthy() || c.machines[name].disk.IsHung() {
 			continue
 		}
 		if m := p.node.Map(); len(m.Members) == 1 && m.Version < newest.Version && p.leadsControl() && p.isReady() {

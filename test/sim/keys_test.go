@@ -155,7 +155,7 @@ func (a *keyAdmin) makeMistake(c *Cluster) {
 func (a *keyAdmin) healthyProcess(c *Cluster) *process {
 	full := c.fullMembers()
 	name := full[a.random.IntN(len(full))]
-	if disk := c.machines[name].disk; disk.Hangs() || disk.Filled() || !c.process(name).isReady() {
+	if disk := c.machines[name].disk; disk.IsHung() || disk.HasSpaceLimit() || !c.process(name).isReady() {
 		return nil
 	}
 	return c.process(name)
@@ -164,7 +164,7 @@ func (a *keyAdmin) healthyProcess(c *Cluster) *process {
 // storeSecret makes one attempt to store the secret, unless the cluster has it.
 func (a *keyAdmin) storeSecret(c *Cluster) {
 	p := a.healthyProcess(c)
-	if p == nil || p.node.Map().CheckItemsSupported() != nil || p.node.Map().Newest(secretName).Number != 0 || !p.gate.enter() {
+	if p == nil || p.node.Map().CheckItemsSupported() != nil || p.node.Map().NewestItem(secretName).Number != 0 || !p.gate.enter() {
 		return
 	}
 	go func() {
@@ -209,7 +209,7 @@ func (a *keyAdmin) stop(c *Cluster) {
 
 // check expects a healthy cluster with an empty queue. The newest key must then become the only one in use.
 func (a *keyAdmin) check(c *Cluster) {
-	if a == nil || c.log.failed() || c.newestMap().Level < control.EncryptionLevel { // the upgrade may have been skipped
+	if a == nil || c.log.failed() || c.newestMap().FormatVersion < control.EncryptionVersion { // the upgrade may have been skipped
 		return
 	}
 	if len(a.lines) == 0 { // the run was too short
@@ -225,7 +225,7 @@ func (a *keyAdmin) check(c *Cluster) {
 	if !settled || !a.secret.Load() {
 		return
 	}
-	x := node.Map().Newest(secretName)
+	x := node.Map().NewestItem(secretName)
 	if text, err := node.Content(context.Background(), x); err != nil || string(text) != secretText || x.Key != newest {
 		c.log.complain("LOST SECRET: it is %q under key %s, want it under %s: %v", text, x.Key, newest, err)
 	}

@@ -202,7 +202,7 @@ func (s *load) submitDirect(l *testMessage) {
 		return
 	}
 	defer p.gate.inside.Done()
-	l.keyless = l.keyless || p.node.Map().Level < event.RequiredVersion(&event.Accepted{Key: event.DedupKey{1}})
+	l.keyless = l.keyless || p.node.Map().FormatVersion < event.RequiredVersion(&event.Accepted{DedupKey: event.DedupKey{1}})
 	s.cluster.noteKeys(l)
 	id, err := submit(p.queue, l)
 	s.cluster.noteKeys(l)
@@ -242,7 +242,7 @@ func submit(q *queue.Queue, l *testMessage) (mail.MessageID, error) {
 		u.Abort()
 		return "", err
 	}
-	return u.Commit(intake.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, Release: l.release, Client: event.Client{IP: "192.0.2.9"}})
+	return u.Commit(intake.Submission{Envelope: e, HeaderID: "<" + l.id + "@sim>", Subject: l.id, ReleaseAt: l.release, Client: event.Client{IP: "192.0.2.9"}})
 }
 
 func parse(s string) mail.Address {

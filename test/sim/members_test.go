@@ -146,7 +146,7 @@ func (o *operator) join(name string, witness bool) []step {
 			return true
 		},
 		o.command(name, func(ctx context.Context, node *cluster.Node) error {
-			return node.Join(ctx, control.Member{Name: name, Incarnation: fmt.Sprintf("j%d", o.joined), Address: m.seeds[name], Version: "sim", Level: m.level, Zone: m.zone, Witness: witness})
+			return node.Join(ctx, control.Member{Name: name, Incarnation: fmt.Sprintf("j%d", o.joined), Address: m.seeds[name], Version: "sim", MaxFormatVersion: m.level, Zone: m.zone, Witness: witness})
 		}),
 		do(func() { m.idle = false; o.cluster.Start(name) }),
 	}
@@ -212,8 +212,8 @@ func finishUpgrade(ctx context.Context, node *cluster.Node) error {
 	if err := node.FinishUpgrade(ctx); err != nil {
 		return err
 	}
-	if m := node.Map(); m.Level < event.NewestVersion {
-		return fmt.Errorf("the format version is still %d; members: %+v", m.Level, m.Members)
+	if m := node.Map(); m.FormatVersion < event.NewestVersion {
+		return fmt.Errorf("the format version is still %d; members: %+v", m.FormatVersion, m.Members)
 	}
 	return nil
 }
@@ -376,7 +376,7 @@ func (c *Cluster) checkPlacement() error {
 		}
 	}
 	for _, s := range m.Groups() {
-		if err := checkGroup(m, s, led[s.ID]); err != nil && s.Sealed == 0 {
+		if err := checkGroup(m, s, led[s.ID]); err != nil && s.SealedVersion == 0 {
 			return fmt.Errorf("group %d: %w", s.ID, err)
 		}
 	}

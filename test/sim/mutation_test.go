@@ -40,8 +40,8 @@ var asynchronous = []edit{{
 	"beside.Store(t, f)",
 }, {
 	"cluster/transport/serve.go",
-	"	select {\n	case t.appends <- raft.RPC{Command: whole, RespChan: responses}:",
-	"	to, rpc := t.appends, raft.RPC{Command: whole, RespChan: responses}\n	if f, ok := beside.Load(t); ok && isHeartbeat(whole) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
+	"\tselect {\n\tcase t.appends <- raft.RPC{Command: merged, RespChan: responses}:",
+	"	to, rpc := t.appends, raft.RPC{Command: merged, RespChan: responses}\n	if f, ok := beside.Load(t); ok && isHeartbeat(merged) {\n		f.(func(raft.RPC))(rpc)\n		to = make(chan raft.RPC, 1)\n	}\n" +
 		"	select {\n	case to <- rpc:",
 }}
 
@@ -62,8 +62,8 @@ var mutations = []mutation{
 		violation: "replicas of .* differ|the replica has diverged",
 		plant: append([]edit{{
 			"cluster/group/propose.go",
-			"	if err == nil && (!r.isActiveLeader(term) || !r.transfers.Propose()) {",
-			"	if err == nil && !r.transfers.Propose() {",
+			"\tif err == nil && (!r.isActiveLeader(term) || !r.transfers.BeginProposal()) {",
+			"	if err == nil && !r.transfers.BeginProposal() {",
 		}}, asynchronous...),
 		run: "^TestNothingIsWrittenInAnothersTerm$",
 	},
@@ -99,8 +99,8 @@ var mutations = []mutation{
 		violation: "does not use the timeout that was promised",
 		plant: []edit{{
 			"cluster/group/timeout.go",
-			"func (f timeoutFollower) Wait() { f.setTimeouts(unscaled) }",
-			"func (f timeoutFollower) Wait() {}",
+			"func (f timeoutFollower) ApplyTimeout() { f.setTimeouts(unscaled) }",
+			"func (f timeoutFollower) ApplyTimeout() {}",
 		}},
 		room: "cluster/group",
 		run:  "^TestLeaderToleratesSilenceUpToAgreedTimeout$",
@@ -110,8 +110,8 @@ var mutations = []mutation{
 		violation: "are valid at the same time",
 		plant: []edit{{
 			"cluster/group/replica.go",
-			"config.HeartbeatTimeout = g.promise.Timeout()",
-			"config.HeartbeatTimeout = g.o.Heartbeat",
+			"config.HeartbeatTimeout = g.timeoutPromise.Timeout()",
+			"config.HeartbeatTimeout = g.o.HeartbeatTimeout",
 		}},
 		room: "cluster/group",
 		run:  "^TestNoTwoLeasesRun$",
@@ -131,7 +131,7 @@ var mutations = []mutation{
 		violation: "for an unknown leader",
 		plant: []edit{{
 			"cluster/group/replica.go",
-			`r.promises.extend("", r.grace)`,
+			"r.promises.extend(\"\", r.noVoteBefore)",
 			`r.promises.extend("", time.Now())`,
 		}},
 		room: "cluster/group",
@@ -142,7 +142,7 @@ var mutations = []mutation{
 		violation: "but the follower waits only",
 		plant: []edit{{
 			"cluster/group/timeoutrequester.go",
-			"	l.lease.Shorten(length)\n",
+			"\tl.lease.Shorten(timeout)\n",
 			"",
 		}},
 		room: "cluster/group",
@@ -153,8 +153,8 @@ var mutations = []mutation{
 		violation: "replicas of .* differ",
 		plant: []edit{{
 			"queue/state/draft.go",
-			"d.records = append(d.records, ap.encodeRecord(at, &ap.bare))",
-			"d.records = append(d.records, ap.encodeRecord(time.Now(), &ap.bare))",
+			"d.records = append(d.records, ap.encodeRecord(at, &ap.acceptedWithoutContent))",
+			"d.records = append(d.records, ap.encodeRecord(time.Now(), &ap.acceptedWithoutContent))",
 		}},
 		run:  "^TestSchedules$",
 		args: shortSchedule(1, "10s"),
@@ -178,8 +178,8 @@ var mutations = []mutation{
 		violation: "disk usage: .* bytes of bulk files",
 		plant: []edit{{
 			"cluster/group/compact.go",
-			"applied > label && !r.hasPendingSnapshot() {",
-			"applied > label+1<<60 && !r.hasPendingSnapshot() {",
+			"applied > snapshotIndex && !r.hasPendingSnapshot() {",
+			"applied > snapshotIndex+1<<60 && !r.hasPendingSnapshot() {",
 		}, {
 			"cluster/store/bulk.go",
 			"		case !moveEntries:\n",
@@ -213,8 +213,8 @@ var mutations = []mutation{
 		violation: "replicas of .* differ",
 		plant: []edit{{
 			"cluster/store/snapshots.go",
-			"\tnow.StreamPosition = snapshotHeader(view.header())\n",
-			"	view.head.Applied = st.Durable()\n	now.StreamPosition = snapshotHeader(view.header())\n",
+			"\tlive.StreamPosition = snapshotHeader(view.header())\n",
+			"	view.head.Applied = st.Durable()\n	live.StreamPosition = snapshotHeader(view.header())\n",
 		}},
 		run: "^TestSnapshotsAreNotFoldedAgain$",
 	},
@@ -223,8 +223,8 @@ var mutations = []mutation{
 		violation: "has no content",
 		plant: []edit{{
 			"queue/state/draft.go",
-			"	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))\n",
-			"	ap.shard.counts.add(d.st.counts(sum, ap.shard.era))\n	if !d.isNew() && sum.Flying == 0 {\n		for n := range d.st.parts {\n			ap.w.Delete(ap.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
+			"\tap.shard.counts.add(d.status.counts(sum, ap.shard.era))\n",
+			"	ap.shard.counts.add(d.status.counts(sum, ap.shard.era))\n	if !d.isNew() && sum.InFlight == 0 {\n		for n := range d.status.parts {\n			ap.w.Delete(ap.key.Numbered(keys.Content, d.id, n))\n		}\n	}\n",
 		}},
 		run:  "^TestSchedules$",
 		args: shortSchedule(1, "60s"),
@@ -234,7 +234,7 @@ var mutations = []mutation{
 		violation: "waiting for: the replica has what the others have",
 		plant: []edit{{
 			"cluster/group/logstore.go",
-			"\t\tif j.pausedForSpace() {\n\t\t\treturn errLowDiskSpace\n\t\t}\n\t\tj.replaces = true\n",
+			"\t\tif j.pausedForSpace() {\n\t\t\treturn errLowDiskSpace\n\t\t}\n\t\tj.replacingTail = true\n",
 			"",
 		}},
 		room: "cluster/group",
@@ -268,7 +268,7 @@ var mutations = []mutation{
 		plant: []edit{{
 			"queue/leader/commit.go",
 			`if first := l.findOriginal(w.Group); first != "" {`,
-			`if first := l.findOriginal(w.Group); first != "" && false {`,
+			`if first := l.findOriginal(w.StampGroup); first != "" && false {`,
 		}},
 		room: "queue/leader",
 		run:  "^TestWhatNobodyWasToldOfIsWithdrawn$",
@@ -289,8 +289,8 @@ var mutations = []mutation{
 		violation: "would resend without recording a doubt",
 		plant: []edit{{
 			"queue/leader/attempttable.go",
-			"		e.dots--\n",
-			"		e.dots = 0\n",
+			"\t\te.dotsSent--\n",
+			"		e.dotsSent = 0\n",
 		}},
 		room: "queue/leader",
 		run:  "^TestTheDotToAnEarlierHostWasSent$",
@@ -298,7 +298,7 @@ var mutations = []mutation{
 	{
 		name:      "a claim returned while the lease of its leader may be valid",
 		violation: "dot sent = true: committed",
-		plant:     []edit{{"queue/leader/orphans.go", "&& !l.settling.exclusive {", "&& false {"}},
+		plant:     []edit{{"queue/leader/orphans.go", "&& !l.orphanResolution.exclusive {", "&& false {"}},
 		room:      "queue/leader",
 		run:       "^TestClaimIsNotReturnedWhileItsLeaseMayBeValid$",
 	},

@@ -104,25 +104,25 @@ type Sent struct {
 	// Opening holds up to 256 bytes of the dialer's first write, which may be Data itself.
 	Opening []byte
 	Data    []byte
-	// Back is set if To dialed the connection.
-	Back bool
+	// FromListener is set if To dialed the connection.
+	FromListener bool
 }
 
 // Delay delays each later write to host by the duration that late returns, preserving order within a
 // connection. late must not retain its argument or use the network. It is never called concurrently.
-func (n *Network) Delay(host string, late func(Sent) time.Duration) {
+func (n *Network) Delay(host string, delay func(Sent) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.delays[host] = late
+	n.delays[host] = delay
 }
 
 // SetLatency sets the one-way latency between hosts. It applies to data, dials and resets, preserves order
 // within a connection, and is not undone by Heal. length must not use the network. It is never called
 // concurrently.
-func (n *Network) SetLatency(length func(from, to string) time.Duration) {
+func (n *Network) SetLatency(latency func(from, to string) time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.latency = length
+	n.latency = latency
 }
 
 // latencyLocked returns the one-way latency of a link.
@@ -277,10 +277,10 @@ func (h *Host) waitRoundTrip(ctx context.Context, address string) {
 // connectLocked creates a connection, queues one end for l to accept and returns the dialer's end.
 func (n *Network) connectLocked(from string, l *listener) net.Conn {
 	forward := n.newPipe(from, l.host)
-	back := n.newPipe(l.host, from)
-	forward.forward, back.forward = forward, forward
-	near := &conn{net: n, in: back, out: forward, local: addr(from), remote: addr(l.address)}
-	far := &conn{net: n, in: forward, out: back, local: addr(l.address), remote: addr(from)}
+	reverse := n.newPipe(l.host, from)
+	forward.forward, reverse.forward = forward, forward
+	near := &conn{net: n, in: reverse, out: forward, local: addr(from), remote: addr(l.address)}
+	far := &conn{net: n, in: forward, out: reverse, local: addr(l.address), remote: addr(from)}
 	n.conns[near], n.conns[far] = struct{}{}, struct{}{}
 	l.waiting = append(l.waiting, far)
 	n.changed.Broadcast()

@@ -77,7 +77,7 @@ func TestDelayAppliesPerWrite(t *testing.T) {
 		_, _ = near.Write([]byte("hello"))
 		for _, host := range []string{"a", "b"} {
 			n.Delay(host, func(s Sent) time.Duration {
-				if s.To != host || s.From == host || s.Back != (host == "a") || string(s.Opening) != "hello" {
+				if s.To != host || s.From == host || s.FromListener != (host == "a") || string(s.Opening) != "hello" {
 					t.Errorf("Delay callback for %s got %+v, want matching hosts, direction and opening", host, s)
 				}
 				if string(s.Data) == "late" {

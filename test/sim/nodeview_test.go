@@ -86,8 +86,8 @@ func (v nodeView) Get(_ context.Context, key string) (string, bool, error) {
 // Find implements policy.Table.
 func (v nodeView) Find(ctx context.Context, key string) (string, bool, error) { return v.Get(ctx, key) }
 
-// Waits implements policy.Table.
-func (nodeView) Waits() bool { return true }
+// MayBlock implements policy.Table.
+func (nodeView) MayBlock() bool { return true }
 
 // resolve returns the address of a destination. known is false for other names.
 func (v nodeView) resolve(name string) (address netip.Addr, known bool, err error) {
@@ -119,8 +119,8 @@ func (v nodeView) LookupHost(ctx context.Context, name string) ([]netip.Addr, dn
 	return []netip.Addr{address}, dns.Origin{Name: name}, nil
 }
 
-// LookupNamed implements route.Resolver.
-func (v nodeView) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (v nodeView) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addresses, _, err := v.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addresses}, err
 }

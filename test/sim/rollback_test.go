@@ -32,7 +32,7 @@ func drawSnapshots(r *rand.Rand, lasts time.Duration) schedule {
 func (c *Cluster) snapshot(name string) *sim.Disk {
 	c.log.logf("take a snapshot of %s", name)
 	disk := c.machines[name].disk.PowerLoss(100*c.random.IntN(2), c.random)
-	disk.Empty()
+	disk.RemoveSpaceLimit()
 	return disk
 }
 

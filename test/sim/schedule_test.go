@@ -167,12 +167,12 @@ func fillLeaderDisk(shard int, free int64) fault {
 	return leaderFault(fmt.Sprintf("%d kB are left on the disk of the leader", free>>10), shard,
 		func(c *Cluster, name string) {
 			if m := c.machines[name]; m != nil && !*sleepless {
-				m.disk.Fill(free)
+				m.disk.LimitFreeSpace(free)
 			}
 		},
 		func(c *Cluster, name string) {
 			if m := c.machines[name]; m != nil {
-				m.disk.Empty()
+				m.disk.RemoveSpaceLimit()
 				c.Start(name)
 			}
 		})
@@ -261,7 +261,7 @@ func (s schedule) play(c *Cluster, k *sink) {
 		if d := agenda[0]; d.at <= time.Since(start) {
 			agenda = agenda[1:]
 			// Skip hung disks: reading a state could block on one, and only this goroutine resumes it.
-			c.log.complainAll(c.checkCountersOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.Hangs() })))
+			c.log.complainAll(c.checkCountersOn(slices.DeleteFunc(slices.Clone(c.names), func(name string) bool { return c.machines[name].disk.IsHung() })))
 			c.log.logf("%s", d.description)
 			d.do()
 			continue
@@ -277,7 +277,7 @@ func (c *Cluster) heal(k *sink) {
 	k.setBehavior(normalBehavior)
 	for _, name := range c.names {
 		c.Resume(name)
-		c.machines[name].disk.Empty()
+		c.machines[name].disk.RemoveSpaceLimit()
 	}
 	c.Reap()
 	for _, name := range c.names {

@@ -16,7 +16,7 @@ import (
 )
 
 // stalls unblocks the simulated disks when virtual time stalls.
-var stalls sim.Stalls
+var stalls sim.StallResolver
 
 var (
 	seeds      = flag.Int("seeds", 4, "number of consecutive seeds to run instead of the fixed ones")

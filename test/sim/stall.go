@@ -19,18 +19,18 @@ const (
 // so one of its threads is always runnable. Load on the machine cannot look like a stall: a thread that waits
 // for a CPU or for a page from disk is not sleeping, and samples are counted instead of elapsed time.
 type stallWatch struct {
-	pid  int
-	used string // CPU time at the last sample
-	idle int    // consecutive samples in which all threads were sleeping and no CPU time had been used
+	pid     int
+	cpuTime string // CPU time at the last sample
+	idle    int    // consecutive samples in which all threads were sleeping and no CPU time had been used
 }
 
 // sample inspects the process, and reports whether it has stalled.
 func (w *stallWatch) sample() bool {
 	_, used := readStat(fmt.Sprintf("/proc/%d/stat", w.pid))
-	if used == w.used && allThreadsSleep(w.pid) {
+	if used == w.cpuTime && allThreadsSleep(w.pid) {
 		w.idle++
 	} else {
-		w.used, w.idle = used, 0
+		w.cpuTime, w.idle = used, 0
 	}
 	return w.idle >= stallSamples
 }

@@ -32,7 +32,7 @@ const (
 // are slow, hung or full. Virtual time stalls if one goroutine waits for the disk while it holds a mutex that
 // another one needs. If that mutex may be held during a write, the disks are unblocked for an instant and the test
 // continues. Any other stall fails the test, and so does one that persists.
-func (s *Stalls) InSubprocess(t *testing.T, run func()) {
+func (s *StallResolver) InSubprocess(t *testing.T, run func()) {
 	t.Helper()
 	if os.Getenv(childVariable) != "" {
 		stalls := make(chan os.Signal, 1)
@@ -55,7 +55,7 @@ func (s *Stalls) InSubprocess(t *testing.T, run func()) {
 
 // resolve unblocks the disks after each signal. If they are not the cause, it prints all goroutines and ends
 // the process.
-func (s *Stalls) resolve(stalls <-chan os.Signal) {
+func (s *StallResolver) resolve(stalls <-chan os.Signal) {
 	unexplained := 0
 	for range stalls {
 		var dump strings.Builder

@@ -15,7 +15,7 @@ import (
 )
 
 // stalls unblocks the simulated disks when virtual time stalls.
-var stalls Stalls
+var stalls StallResolver
 
 // writeUnderLock stalls virtual time: it waits for a lock that is held during a write to a faulty disk.
 func writeUnderLock(t *testing.T, fault func(*Disk), writer, waiter sync.Locker) {
@@ -24,7 +24,7 @@ func writeUnderLock(t *testing.T, fault func(*Disk), writer, waiter sync.Locker)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ballast.Wait()
+	ballast.EnableWaiting()
 	f, err := ballast.FS().Create("file", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		t.Fatal(err)
@@ -51,8 +51,10 @@ func TestStallsAreResolvedOrFail(t *testing.T) {
 		want string
 	}{
 		"hung": {func(t *testing.T) { writeUnderLock(t, (*Disk).Hang, &store, store.RLocker()) }, "PASS"},
-		"slow": {func(t *testing.T) { writeUnderLock(t, func(d *Disk) { d.Slow(time.Hour) }, &store, store.RLocker()) }, "PASS"},
-		"full": {func(t *testing.T) { writeUnderLock(t, func(d *Disk) { d.Fill(0) }, &store, store.RLocker()) }, "PASS"},
+		"slow": {func(t *testing.T) {
+			writeUnderLock(t, func(d *Disk) { d.SetSyncDelay(time.Hour) }, &store, store.RLocker())
+		}, "PASS"},
+		"full": {func(t *testing.T) { writeUnderLock(t, func(d *Disk) { d.LimitFreeSpace(0) }, &store, store.RLocker()) }, "PASS"},
 		"deadlock": {func(t *testing.T) {
 			store.Lock()
 			writeUnderLock(t, (*Disk).Hang, &other, store.RLocker())

@@ -8,16 +8,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Stalls resolves the stalls of virtual time that its disks cause. The zero value is ready, and it is safe for
+// StallResolver resolves the stalls of virtual time that its disks cause. The zero value is ready, and it is safe for
 // concurrent use.
-type Stalls struct {
+type StallResolver struct {
 	mu sync.Mutex
 	// waiters holds a channel for each goroutine that is waiting for a disk. Closing it unblocks that disk.
 	waiters map[chan struct{}]bool
 }
 
 // NewDisk returns an empty disk that InSubprocess can unblock.
-func (s *Stalls) NewDisk() *Disk { return s.newDisk(vfs.NewCrashableMem()) }
+func (s *StallResolver) NewDisk() *Disk { return s.newDisk(vfs.NewCrashableMem()) }
 
 // block waits until timeout or done is ready, or the disk is unblocked. Either channel may be nil.
 func (d *Disk) block(timeout <-chan time.Time, done <-chan struct{}) {
@@ -49,7 +49,7 @@ func (d *Disk) block(timeout <-chan time.Time, done <-chan struct{}) {
 
 // unblockDisks suspends the faults of every disk that a goroutine is waiting for, until virtual time advances. It
 // reports whether there was such a disk, and is called from outside the bubble.
-func (s *Stalls) unblockDisks() bool {
+func (s *StallResolver) unblockDisks() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	found := len(s.waiters) > 0

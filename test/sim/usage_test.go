@@ -72,7 +72,7 @@ func (c *Cluster) checkDiskUsage() {
 func (c *Cluster) inOneZone() bool {
 	zone := c.machines[c.names[0]].zone
 	const zonedLevel = 7
-	if p := c.process(c.names[0]); zone != "" && p != nil && p.node.Map().Level < zonedLevel {
+	if p := c.process(c.names[0]); zone != "" && p != nil && p.node.Map().FormatVersion < zonedLevel {
 		return true
 	}
 	if zone != "" && len(c.fullMembers()) == 1 {

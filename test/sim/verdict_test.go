@@ -60,7 +60,7 @@ func (c *Cluster) readHistory(name string) (*record, error) {
 	rec := newRecord()
 	envelopes := map[mail.MessageID]mail.Envelope{}
 	messages := map[mail.MessageID]string{}
-	err := c.process(name).queue.Events(context.Background(), "", false, func(r state.Record) bool {
+	err := c.process(name).queue.EachRecord(context.Background(), "", false, func(r state.Record) bool {
 		switch e := r.Event.(type) {
 		case *event.Accepted:
 			if e.ID != r.ID {
@@ -76,7 +76,7 @@ func (c *Cluster) readHistory(name string) (*record, error) {
 			messages[e.ID] = id
 		case *event.Removed:
 			rec.removed[r.ID] = true
-			if strings.HasPrefix(e.Why, "no other zone") { // withdrawn before the client got a reply
+			if strings.HasPrefix(e.Reason, "no other zone") { // withdrawn before the client got a reply
 				id := messages[r.ID]
 				rec.queueIDs[id] = slices.DeleteFunc(rec.queueIDs[id], func(id mail.MessageID) bool { return id == r.ID })
 			}
@@ -205,7 +205,7 @@ func checkState(r state.Reader) (faults []string) {
 	state.EachQueued(r, "", func(id mail.MessageID) bool {
 		m, _ := state.Load(r, id)
 		c.Messages++
-		c.Content += uint64(m.Accepted.Size)
+		c.ContentBytes += uint64(m.Accepted.Size)
 		if _, ok := state.Content(r, id, max(m.Accepted.Parts, 1)-1); !ok {
 			faults = append(faults, fmt.Sprintf("%s has no content", id))
 		}

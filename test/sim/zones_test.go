@@ -74,7 +74,7 @@ func TestSurvivingZoneHasAllAcknowledgedMail(t *testing.T) {
 			c.PowerLoss(name, 0)
 		}
 		disk := c.machines["n3"].disk.PowerLoss(100, rand.New(rand.NewPCG(1, 1)))
-		s, err := store.Open(store.Options{Dir: "data", FS: disk, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), Fatal: func(err error) { c.log.complain("%v", err) }})
+		s, err := store.Open(store.Options{Dir: "data", FS: disk, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { c.log.complain("%v", err) }})
 		if err != nil {
 			c.log.complain("open what is left: %v", err)
 			return

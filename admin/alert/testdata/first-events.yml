@@ -1,5 +1,5 @@
 # A counter appears only with its first event. That first event must fire the alert.
-rule_files: [../../../../deploy/prometheus/alerts.yml]
+rule_files: [../../../deploy/prometheus/alerts.yml]
 evaluation_interval: 30s
 tests:
   - interval: 30s

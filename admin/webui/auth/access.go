@@ -22,9 +22,9 @@ import (
 // The stored values of the viewer, operator and admin roles, as in the admin API. A user with neither a role
 // nor a team has no access.
 const (
-	Viewer   = "look"
-	Operator = "operate"
-	Admin    = "administer"
+	RoleViewer   = "look"
+	RoleOperator = "operate"
+	RoleAdmin    = "administer"
 )
 
 // User is a user of the web UI.
@@ -66,12 +66,12 @@ func (r Roles) permissions(t ticket) api.Permissions {
 
 // highestRole returns the highest role that applies to t, or "".
 func (r Roles) highestRole(t ticket) string {
-	for _, one := range []struct {
+	for _, candidate := range []struct {
 		role    string
 		members []string
-	}{{Admin, r.Admin}, {Operator, r.Operator}, {Viewer, r.Viewer}} {
-		if slices.ContainsFunc(one.members, t.matches) {
-			return one.role
+	}{{RoleAdmin, r.Admin}, {RoleOperator, r.Operator}, {RoleViewer, r.Viewer}} {
+		if slices.ContainsFunc(candidate.members, t.matches) {
+			return candidate.role
 		}
 	}
 	return ""
@@ -118,16 +118,16 @@ type Options struct {
 	Roles Roles
 	// Passwords is a file of password hashes. Check verifies passwords against other backends: it returns the
 	// user's name, "" if the password is wrong, or an error if the result is unknown.
-	Passwords *File
+	Passwords *PasswordFile
 	Check     func(ctx context.Context, client netip.Addr, name, password string) (string, error)
 	// Fingerprint returns a fingerprint of the stored credentials of a user whom Check accepted, or "" if they
 	// cannot be checked again. FingerprintValid reports whether a fingerprint is still valid. Both are nil if Check is.
 	Fingerprint      func(name string) string
 	FingerprintValid func(ctx context.Context, name, proof string) bool
 	OpenID           *OpenID
-	// Entitled reports whether an administrator who created a login link at the given time still has access.
+	// HasAccess reports whether an administrator who created a login link at the given time still has access.
 	// If it is nil, all do.
-	Entitled func(name string, since time.Time) bool
+	HasAccess func(name string, since time.Time) bool
 	// Revoked returns the time until which a user's sessions have been revoked, and whether the user must not log
 	// in either. If it is nil, nobody has been revoked.
 	Revoked func(name string) (at time.Time, blocked bool)
@@ -139,7 +139,7 @@ type Options struct {
 	// FailedLogins counts failed logins; if it is nil, a private table is used. Lockouts optionally supplies the
 	// cluster-wide lockouts.
 	FailedLogins *login.Lockout
-	Lockouts     func() Bars
+	Lockouts     func() LockoutTracker
 	// ShareFailure passes a failed login to CountFailure on the other nodes. It may be nil.
 	ShareFailure func(ctx context.Context, client string)
 	// Secure is true if browsers connect over TLS.
@@ -152,8 +152,8 @@ type Authenticator struct {
 	o Options
 
 	mu sync.Mutex // guards the fields below
-	// proofs records when each credential fingerprint was last confirmed.
-	proofs map[string]time.Time
+	// confirmedAt records when each credential fingerprint was last confirmed.
+	confirmedAt map[string]time.Time
 	// loggedIn holds the folded names with which users have logged in by password on this node.
 	loggedIn map[string]bool
 }
@@ -183,22 +183,22 @@ type ticket struct {
 	GroupsOnly bool `json:"o,omitempty"`
 	// Since is when the user logged in, or when the login link was created. Older versions omit it.
 	Since time.Time `json:"s,omitzero"`
-	// Unproven means that the credentials cannot be checked again, which shortens the session.
-	Unproven bool      `json:"-"`
-	Until    time.Time `json:"u"`
-	// Proof is the fingerprint from Options.Proof. Older versions ignore it.
-	Proof string `json:"p,omitempty"`
+	// NotRecheckable means that the credentials cannot be checked again, which shortens the session.
+	NotRecheckable bool      `json:"-"`
+	Until          time.Time `json:"u"`
+	// CredentialFingerprint is the fingerprint from Options.Proof. Older versions ignore it.
+	CredentialFingerprint string `json:"p,omitempty"`
 	// FileFingerprint is the fingerprint of the password file entry used to log in. Role is set for login links.
 	FileFingerprint string `json:"m,omitempty"`
 	Role            string `json:"r,omitempty"`
 	// Root refers to the cookie with which a session began, if it has been handed over to another host.
-	Root reference `json:"t,omitzero"`
+	Root tokenReference `json:"t,omitzero"`
 }
 
 const (
-	cookie = "quorumta"
+	sessionCookie = "quorumta"
 	// Signing purposes.
-	forSession, forLink, forHandover = "session", "link", "handover"
+	purposeSession, purposeLink, purposeHandover = "session", "link", "handover"
 	// linkLifetime is how long a login link is valid.
 	linkLifetime = 5 * time.Minute
 )
@@ -208,7 +208,7 @@ func (a *Authenticator) Authenticate(r *http.Request) User {
 	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 && a.o.PermissionsOf != nil {
 		cert := r.TLS.PeerCertificates[0]
 		if p := a.o.PermissionsOf(cert); !p.IsZero() {
-			a.record(r, api.WebLogin{User: cert.Subject.CommonName, Method: "certificate", Continuous: true}, nil)
+			a.recordLogin(r, api.WebLogin{User: cert.Subject.CommonName, Method: "certificate", Continuous: true}, nil)
 			return User{Name: cert.Subject.CommonName, Permissions: p}
 		}
 	}
@@ -221,8 +221,8 @@ func (a *Authenticator) Authenticate(r *http.Request) User {
 
 // sessionOf returns the content of the session cookie of r, always with a Root, and whether its signature is valid.
 func (a *Authenticator) sessionOf(r *http.Request) (t ticket, ok bool) {
-	c, err := r.Cookie(cookie)
-	if err != nil || a.o.Keys.open(r.Context(), forSession, c.Value, &t) != nil {
+	c, err := r.Cookie(sessionCookie)
+	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeSession, c.Value, &t) != nil {
 		return t, false
 	}
 	t.Root = cmp.Or(t.Root, referenceTo(c.Value))
@@ -237,10 +237,10 @@ func (a *Authenticator) userOf(ctx context.Context, t ticket) User {
 	if t.FileFingerprint != "" && (a.o.Passwords == nil || a.o.Passwords.fingerprint(t.Name) != t.FileFingerprint) {
 		return User{} // the password was changed or the user was removed
 	}
-	if t.Proof != "" && !a.credentialsValid(ctx, t) {
+	if t.CredentialFingerprint != "" && !a.credentialsValid(ctx, t) {
 		return User{}
 	}
-	if t.Role != "" && a.o.Entitled != nil && !a.o.Entitled(t.Name, t.Until.Add(-sessionLifetime)) {
+	if t.Role != "" && a.o.HasAccess != nil && !a.o.HasAccess(t.Name, t.Until.Add(-sessionLifetime)) {
 		return User{}
 	}
 	user := User{Name: t.Name, Permissions: api.Permissions{Role: t.Role}, CanLogOut: true}
@@ -269,8 +269,8 @@ func (a *Authenticator) isBlocked(name string) bool {
 	return blocked
 }
 
-// record passes a login, which failed unless err is nil, or a logout to the audit log.
-func (a *Authenticator) record(r *http.Request, l api.WebLogin, err error) {
+// recordLogin passes a login, which failed unless err is nil, or a logout to the audit log.
+func (a *Authenticator) recordLogin(r *http.Request, l api.WebLogin, err error) {
 	if a.o.Record == nil {
 		return
 	}
@@ -293,50 +293,50 @@ func ClientAddress(r *http.Request) string {
 }
 
 const (
-	// proofTTL is how long a confirmed credential fingerprint is cached.
-	proofTTL = 30 * time.Second
-	// maxProofs is the size at which that cache is cleared.
-	maxProofs = 10_000
+	// fingerprintTTL is how long a confirmed credential fingerprint is cached.
+	fingerprintTTL = 30 * time.Second
+	// maxFingerprints is the size at which that cache is cleared.
+	maxFingerprints = 10_000
 )
 
 // credentialsValid reports whether the credentials that started the session are still valid. It caches
-// positive results for proofTTL.
+// positive results for fingerprintTTL.
 func (a *Authenticator) credentialsValid(ctx context.Context, t ticket) bool {
 	if a.o.FingerprintValid == nil {
 		return false
 	}
-	now, key := time.Now(), t.Name+" "+t.Proof
+	now, key := time.Now(), t.Name+" "+t.CredentialFingerprint
 	a.mu.Lock()
-	at, known := a.proofs[key]
+	at, known := a.confirmedAt[key]
 	a.mu.Unlock()
-	if known && now.Sub(at) < proofTTL {
+	if known && now.Sub(at) < fingerprintTTL {
 		return true
 	}
-	valid := a.o.FingerprintValid(ctx, t.Name, t.Proof)
+	valid := a.o.FingerprintValid(ctx, t.Name, t.CredentialFingerprint)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.proofs == nil || len(a.proofs) >= maxProofs {
-		a.proofs = map[string]time.Time{}
+	if a.confirmedAt == nil || len(a.confirmedAt) >= maxFingerprints {
+		a.confirmedAt = map[string]time.Time{}
 	}
-	if delete(a.proofs, key); valid {
-		a.proofs[key] = now
+	if delete(a.confirmedAt, key); valid {
+		a.confirmedAt[key] = now
 	}
 	return valid
 }
 
 // LoginLink returns a path that logs a user in with the given role. It works once, within linkLifetime.
 func (a *Authenticator) LoginLink(name, role string) string {
-	return "/enter?key=" + a.o.Keys.seal(forLink, ticket{Name: name, Role: role, Since: time.Now(), Until: time.Now().Add(linkLifetime)})
+	return "/enter?key=" + a.o.Keys.signToken(purposeLink, ticket{Name: name, Role: role, Since: time.Now(), Until: time.Now().Add(linkLifetime)})
 }
 
 // LoginWithLink starts a session from a login link, and reports whether the link was valid.
 func (a *Authenticator) LoginWithLink(w http.ResponseWriter, r *http.Request) bool {
 	var t ticket
-	if a.o.Keys.open(r.Context(), forLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
+	if a.o.Keys.verifyToken(r.Context(), purposeLink, r.FormValue("key"), &t) != nil || time.Now().After(t.Until) {
 		return false
 	}
-	if a.isRevoked(t) || a.o.Entitled != nil && !a.o.Entitled(t.Name, t.Until.Add(-linkLifetime)) {
-		a.record(r, api.WebLogin{User: t.Name, Method: "link"}, ErrRevoked)
+	if a.isRevoked(t) || a.o.HasAccess != nil && !a.o.HasAccess(t.Name, t.Until.Add(-linkLifetime)) {
+		a.recordLogin(r, api.WebLogin{User: t.Name, Method: "link"}, ErrRevoked)
 		return false
 	}
 	if !a.o.Keys.revoke(context.WithoutCancel(r.Context()), referenceTo(r.FormValue("key")), t.Until) {
@@ -352,30 +352,30 @@ func (a *Authenticator) startSession(w http.ResponseWriter, r *http.Request, t t
 		t.Since = time.Now()
 	}
 	t.ID, t.Until = rand.Text(), time.Now().Add(sessionLifetime).Truncate(time.Second)
-	if t.Unproven {
-		t.Until = time.Now().Add(unprovenLifetime).Truncate(time.Second)
+	if t.NotRecheckable {
+		t.Until = time.Now().Add(uncheckedSessionLifetime).Truncate(time.Second)
 	}
 	a.setSessionCookie(w, r, t, method)
 }
 
 // setSessionCookie logs and records the login, and sets a signed session cookie.
 func (a *Authenticator) setSessionCookie(w http.ResponseWriter, r *http.Request, t ticket, method string) {
-	a.record(r, api.WebLogin{User: t.Name, Method: method}, nil)
+	a.recordLogin(r, api.WebLogin{User: t.Name, Method: method}, nil)
 	a.o.Log.InfoContext(r.Context(), "web UI login succeeded", "by", t.Name, "peer", r.RemoteAddr)
-	http.SetCookie(w, a.cookie(cookie, a.o.Keys.seal(forSession, t), sessionLifetime, http.SameSiteStrictMode))
+	http.SetCookie(w, a.newCookie(sessionCookie, a.o.Keys.signToken(purposeSession, t), sessionLifetime, http.SameSiteStrictMode))
 }
 
 // Logout ends the session in the browser and revokes it on all nodes.
 func (a *Authenticator) Logout(w http.ResponseWriter, r *http.Request) {
 	if t, ok := a.sessionOf(r); ok {
 		a.o.Keys.revoke(context.WithoutCancel(r.Context()), t.Root, t.Until)
-		a.record(r, api.WebLogin{User: t.Name, Logout: true}, nil)
+		a.recordLogin(r, api.WebLogin{User: t.Name, Logout: true}, nil)
 	}
-	http.SetCookie(w, a.cookie(cookie, "", -1, http.SameSiteStrictMode))
+	http.SetCookie(w, a.newCookie(sessionCookie, "", -1, http.SameSiteStrictMode))
 }
 
-// cookie builds an HttpOnly cookie. A negative lifetime deletes it.
-func (a *Authenticator) cookie(name, value string, lifetime time.Duration, site http.SameSite) *http.Cookie {
+// newCookie builds an HttpOnly cookie. A negative lifetime deletes it.
+func (a *Authenticator) newCookie(name, value string, lifetime time.Duration, site http.SameSite) *http.Cookie {
 	c := &http.Cookie{Name: name, Value: value, Path: "/", HttpOnly: true, Secure: a.o.Secure, SameSite: site, MaxAge: int(lifetime / time.Second)}
 	if lifetime < 0 {
 		c.MaxAge = -1

@@ -55,7 +55,7 @@ func TestPasswordLogin(t *testing.T) {
 		}
 	}
 	write("# who may look\nlena:" + secret + "\ntom:" + secret + "\n")
-	file, err := OpenFile(path)
+	file, err := OpenPasswordFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -81,7 +81,7 @@ func TestPasswordLogin(t *testing.T) {
 		name, password, role string
 		err                  error
 	}{
-		{"LENA", "secret", Operator, nil}, {"tom", "secret", Viewer, nil}, {"ann", "elsewhere", Viewer, nil},
+		{"LENA", "secret", RoleOperator, nil}, {"tom", "secret", RoleViewer, nil}, {"ann", "elsewhere", RoleViewer, nil},
 		{"tom", "wrong", "", ErrBadCredentials}, {"eve", "secret", "", ErrBadCredentials}, {"eve", "elsewhere", "", ErrNoRole}, {"down", "x", "", ErrBackendUnavailable}, {"", "", "", ErrBadCredentials},
 	} {
 		v, err := login(x.name, x.password)
@@ -172,7 +172,7 @@ func TestConcurrentGuessesAreLimited(t *testing.T) {
 func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	known := &bars{}
 	d := New(Options{
-		Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Roles: Roles{Viewer: []string{"*"}}, Lockouts: func() Bars { return known },
+		Keys: NewKeys(noPeers), Log: slog.New(slog.DiscardHandler), Roles: Roles{Viewer: []string{"*"}}, Lockouts: func() LockoutTracker { return known },
 		Check: func(_ context.Context, _ netip.Addr, name, password string) (string, error) {
 			if password == "right" {
 				return name, nil
@@ -204,17 +204,17 @@ func TestLockoutIsPerClientAndSharedWithSMTP(t *testing.T) {
 	}
 }
 
-// bars is a Bars that locks out one address.
+// bars is a LockoutTracker that locks out one address.
 type bars struct {
 	barred netip.Addr
 	wrong  int
 }
 
-func (b *bars) Barred(_ context.Context, client netip.Addr, _ string) (bool, error) {
+func (b *bars) IsLockedOut(_ context.Context, client netip.Addr, _ string) (bool, error) {
 	return client == b.barred, nil
 }
 
-func (b *bars) Tried(_ context.Context, _ netip.Addr, _ string, right bool) {
+func (b *bars) RecordAttempt(_ context.Context, _ netip.Addr, _ string, right bool) {
 	if !right {
 		b.wrong++
 	}
@@ -234,16 +234,16 @@ func TestSessionsAreValidOnOtherNodes(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	v, w := &visitor{}, httptest.NewRecorder()
 	a, b := New(Options{Keys: first, Log: log}), New(Options{Keys: second, Log: log})
-	r := httptest.NewRequest(http.MethodGet, a.LoginLink("root", Admin), nil)
+	r := httptest.NewRequest(http.MethodGet, a.LoginLink("root", RoleAdmin), nil)
 	if !a.LoginWithLink(w, r) {
 		t.Fatal("Enter rejected a valid link")
 	}
 	v.keep(w)
-	if user := b.Authenticate(v.request()); user.Role != Admin || user.Name != "root" {
+	if user := b.Authenticate(v.request()); user.Role != RoleAdmin || user.Name != "root" {
 		t.Errorf("Authenticate() on another node = %+v, want root as admin", user)
 	}
 	first = nil
-	if user := b.Authenticate(v.request()); user.Role != Admin {
+	if user := b.Authenticate(v.request()); user.Role != RoleAdmin {
 		t.Errorf("Authenticate() after the first node failed = %+v, want an admin", user)
 	}
 	v.jar[0].Value = v.jar[0].Value[:len(v.jar[0].Value)-4] + "AAAA"
@@ -278,12 +278,12 @@ func TestSessionsOfRemovedMembersAreRejected(t *testing.T) {
 	n1, n2 := all.add("n1"), all.add("n2")
 	begin := func(d *Authenticator) *visitor {
 		v, w := &visitor{}, httptest.NewRecorder()
-		d.startSession(w, v.request(), ticket{Name: "nobody", Role: Admin}, "link")
+		d.startSession(w, v.request(), ticket{Name: "nobody", Role: RoleAdmin}, "link")
 		v.keep(w)
 		return v
 	}
 	before := begin(n2)
-	if user := n1.Authenticate(before.request()); user.Role != Admin {
+	if user := n1.Authenticate(before.request()); user.Role != RoleAdmin {
 		t.Fatalf("Authenticate() with a member's session = %+v, want an admin", user)
 	}
 	for _, key := range all["n1"].Merge(nil) {
@@ -310,7 +310,7 @@ func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 		v, w := &visitor{}, httptest.NewRecorder()
 		n1.startSession(w, v.request(), ticket{Name: "lena"}, "password")
 		v.keep(w)
-		if user := n2.Authenticate(v.request()); user.Role != Viewer {
+		if user := n2.Authenticate(v.request()); user.Role != RoleViewer {
 			t.Fatalf("Authenticate() = %+v, want a viewer", user)
 		}
 		sessions = append(sessions, v)
@@ -325,7 +325,7 @@ func TestLogoutEndsSessionOnAllNodes(t *testing.T) {
 		if user := d.Authenticate(sessions[0].request()); user.Role != "" {
 			t.Errorf("%s: Authenticate() after logout = %+v, want no role", name, user)
 		}
-		if user := d.Authenticate(sessions[1].request()); user.Role != Viewer {
+		if user := d.Authenticate(sessions[1].request()); user.Role != RoleViewer {
 			t.Errorf("%s: Authenticate() for another session = %+v, want a viewer", name, user)
 		}
 	}
@@ -368,7 +368,7 @@ func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 					return stored
 				},
 				FingerprintValid: func(_ context.Context, _, proof string) bool { return proof == stored },
-				Entitled:         func(string, time.Time) bool { return entitled },
+				HasAccess:        func(string, time.Time) bool { return entitled },
 			})
 		}
 		first, second := authenticator(), authenticator()
@@ -381,7 +381,7 @@ func TestSessionsEndWhenAccessIsRevoked(t *testing.T) {
 			return v
 		}
 		ann, eve, linked, w := begin("ann"), begin("eve"), &visitor{}, httptest.NewRecorder()
-		if !first.LoginWithLink(w, httptest.NewRequest(http.MethodGet, first.LoginLink("certificate tom", Admin), nil)) {
+		if !first.LoginWithLink(w, httptest.NewRequest(http.MethodGet, first.LoginLink("certificate tom", RoleAdmin), nil)) {
 			t.Fatal("Enter rejected a valid link")
 		}
 		linked.keep(w)

@@ -48,8 +48,8 @@ func (c claims) list(name string) (all []string) {
 			all = append(all, strings.TrimSpace(part))
 		}
 	case []any:
-		for _, one := range value {
-			if text, ok := one.(string); ok {
+		for _, item := range value {
+			if text, ok := item.(string); ok {
 				all = append(all, text)
 			}
 		}
@@ -59,9 +59,9 @@ func (c claims) list(name string) (all []string) {
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 
-// incomplete reports whether the name claim, the groups claim or the email address's verification status is
+// isIncomplete reports whether the name claim, the groups claim or the email address's verification status is
 // missing.
-func (c claims) incomplete(name, groups string) bool {
+func (c claims) isIncomplete(name, groups string) bool {
 	return c.text(name) == "" || c.find(groups) == nil || c.text(emailClaim) != "" && c.verification() == nil
 }
 
@@ -93,17 +93,17 @@ func (c claims) verification() any {
 	return nil
 }
 
-// verified reports whether the provider says that it has verified the address.
-func (c claims) verified() bool { return isTrue(c.verification()) }
+// isVerified reports whether the provider says that it has verified the address.
+func (c claims) isVerified() bool { return isTrue(c.verification()) }
 
 // isTrue reports whether a claim is true. Some providers send a string or a number.
 func isTrue(value any) bool {
 	return slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(fmt.Sprint(value)))
 }
 
-// omits reports whether the provider has left out the groups because there are too many. Entra ID then only refers
+// omitsGroups reports whether the provider has left out the groups because there are too many. Entra ID then only refers
 // to them (OpenID Connect Core 1.0, section 5.6.2).
-func (c claims) omits(groups string) bool {
+func (c claims) omitsGroups(groups string) bool {
 	return c.find(groups) == nil && (c.find("_claim_names."+groups) != nil || groups == defaultGroupClaim && isTrue(c["hasgroups"]))
 }
 

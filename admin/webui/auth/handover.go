@@ -29,19 +29,19 @@ func (a *Authenticator) HandoverToken(r *http.Request) string {
 	if !ok {
 		return ""
 	}
-	return a.o.Keys.seal(forHandover, handover{Session: t, Host: r.Host, Until: time.Now().Add(handoverLifetime)})
+	return a.o.Keys.signToken(purposeHandover, handover{Session: t, Host: r.Host, Until: time.Now().Add(handoverLifetime)})
 }
 
 // AcceptsHandover reports whether ResumeSession would succeed. It does not use up the token.
 func (a *Authenticator) AcceptsHandover(r *http.Request) bool {
-	_, ok := a.openHandover(r)
+	_, ok := a.verifyHandover(r)
 	return ok
 }
 
 // ResumeSession sets the cookie of the session whose handover token r posts, and reports whether that was valid. The
 // session keeps its expiry time, and logging out of any of its cookies ends all of them.
 func (a *Authenticator) ResumeSession(w http.ResponseWriter, r *http.Request) bool {
-	h, ok := a.openHandover(r)
+	h, ok := a.verifyHandover(r)
 	if !ok || !a.o.Keys.revoke(context.WithoutCancel(r.Context()), referenceTo(r.PostFormValue("token")), h.Until) {
 		return false
 	}
@@ -49,11 +49,11 @@ func (a *Authenticator) ResumeSession(w http.ResponseWriter, r *http.Request) bo
 	return true
 }
 
-// openHandover verifies the token that r posts, its origin and its session.
-func (a *Authenticator) openHandover(r *http.Request) (handover, bool) {
+// verifyHandover verifies the token that r posts, its origin and its session.
+func (a *Authenticator) verifyHandover(r *http.Request) (handover, bool) {
 	var h handover
 	origin, err := url.Parse(r.Header.Get("Origin"))
-	if err != nil || a.o.Keys.open(r.Context(), forHandover, r.PostFormValue("token"), &h) != nil {
+	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeHandover, r.PostFormValue("token"), &h) != nil {
 		return h, false
 	}
 	return h, origin.Host == h.Host && time.Now().Before(h.Until) && !a.userOf(r.Context(), h.Session).IsZero()

@@ -59,7 +59,7 @@ func TestHandoverWorksOnceAndOnlyFromItsPage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const page = "https://n1.example"
 		n := twoNodes()
-		session := enter(n[0], n[0].LoginLink("lena", Operator))
+		session := enter(n[0], n[0].LoginLink("lena", RoleOperator))
 		token := n[0].HandoverToken(session)
 		for _, origin := range []string{"", "null", "https://n1.example.org"} {
 			if resume(n[1], token, origin) != nil {
@@ -69,7 +69,7 @@ func TestHandoverWorksOnceAndOnlyFromItsPage(t *testing.T) {
 		time.Sleep(time.Second)
 		late := n[0].HandoverToken(session)
 		resumed := resume(n[1], token, page)
-		if resumed == nil || n[1].Authenticate(resumed).Role != Operator {
+		if resumed == nil || n[1].Authenticate(resumed).Role != RoleOperator {
 			t.Fatal("the session was not resumed with its role")
 		}
 		if resume(n[0], token, page) != nil || resume(n[1], token, page) != nil || enter(n[1], "/enter?key="+late) != nil {
@@ -89,7 +89,7 @@ func TestHandoverWorksOnceAndOnlyFromItsPage(t *testing.T) {
 func TestLogoutEndsASessionOnAllHosts(t *testing.T) {
 	for leaving := range 2 {
 		n := twoNodes()
-		first := enter(n[0], n[0].LoginLink("lena", Operator))
+		first := enter(n[0], n[0].LoginLink("lena", RoleOperator))
 		sessions := []*http.Request{first, resume(n[1], n[0].HandoverToken(first), "https://n1.example")}
 		unused := n[1].HandoverToken(sessions[1])
 		n[leaving].Logout(httptest.NewRecorder(), sessions[leaving])
@@ -101,7 +101,7 @@ func TestLogoutEndsASessionOnAllHosts(t *testing.T) {
 
 func TestLoginLinkWorksOnce(t *testing.T) {
 	n := twoNodes()
-	link := n[0].LoginLink("lena", Admin)
+	link := n[0].LoginLink("lena", RoleAdmin)
 	if enter(n[1], link) == nil || enter(n[1], link) != nil || enter(n[0], link) != nil {
 		t.Error("want only the first use of the link to log in")
 	}

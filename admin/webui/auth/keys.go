@@ -30,11 +30,11 @@ type Key struct {
 }
 
 const (
-	// sessionLifetime is the lifetime of a session, and unprovenLifetime that of one whose credentials cannot be
+	// sessionLifetime is the lifetime of a session, and uncheckedSessionLifetime that of one whose credentials cannot be
 	// checked again. rotationInterval is how long a key signs new sessions.
-	sessionLifetime  = 12 * time.Hour
-	unprovenLifetime = time.Hour
-	rotationInterval = 24 * time.Hour
+	sessionLifetime          = 12 * time.Hour
+	uncheckedSessionLifetime = time.Hour
+	rotationInterval         = 24 * time.Hour
 	// maxKeys limits the keys accepted from other nodes. A key is rotated once it has maxRevoked revoked
 	// sessions.
 	maxKeys    = 1000
@@ -84,30 +84,30 @@ func (k *Keys) Merge(remote []Key) []Key {
 	defer k.mu.Unlock()
 	now := time.Now()
 	k.signingKeyLocked(now)
-	for _, one := range remote {
-		k.learnLocked(one, now)
+	for _, key := range remote {
+		k.addKeyLocked(key, now)
 	}
-	maps.DeleteFunc(k.known, func(_ string, one Key) bool { return !one.Until.After(now) })
+	maps.DeleteFunc(k.known, func(_ string, key Key) bool { return !key.Until.After(now) })
 	all := make([]Key, 0, len(k.known))
-	for _, one := range k.known {
-		all = append(all, one)
+	for _, key := range k.known {
+		all = append(all, key)
 	}
 	return all
 }
 
-// learnLocked adds a new key if it is valid, or merges the revocations of a known one.
-func (k *Keys) learnLocked(one Key, now time.Time) {
-	known, ok := k.known[one.ID]
+// addKeyLocked adds a new key if it is valid, or merges the revocations of a known one.
+func (k *Keys) addKeyLocked(remoteKey Key, now time.Time) {
+	known, ok := k.known[remoteKey.ID]
 	if !ok {
-		if len(k.known) >= maxKeys || len(one.Public) != ed25519.PublicKeySize || !one.Until.After(now) || !one.Until.Before(now.Add(2*(rotationInterval+sessionLifetime))) {
+		if len(k.known) >= maxKeys || len(remoteKey.Public) != ed25519.PublicKeySize || !remoteKey.Until.After(now) || !remoteKey.Until.Before(now.Add(2*(rotationInterval+sessionLifetime))) {
 			return
 		}
-		one.private = nil
-		k.known[one.ID] = one
+		remoteKey.private = nil
+		k.known[remoteKey.ID] = remoteKey
 		return
 	}
-	if bytes.Equal(known.Public, one.Public) {
-		k.revokeLocked(known, one.Revoked, now)
+	if bytes.Equal(known.Public, remoteKey.Public) {
+		k.revokeLocked(known, remoteKey.Revoked, now)
 	}
 }
 
@@ -130,13 +130,13 @@ func (k *Keys) exchange(ctx context.Context) {
 	local := k.Merge(nil)
 	remote := k.syncPeers(ctx, local)
 	count := map[string]bool{}
-	for _, one := range remote {
-		count[one.ID] = true
+	for _, key := range remote {
+		count[key.ID] = true
 	}
 	k.mu.Lock()
-	for _, one := range local {
-		if one.private == nil && !count[one.ID] {
-			delete(k.known, one.ID)
+	for _, key := range local {
+		if key.private == nil && !count[key.ID] {
+			delete(k.known, key.ID)
 		}
 	}
 	k.mu.Unlock()
@@ -156,8 +156,8 @@ func (k *Keys) signingKeyLocked(now time.Time) Key {
 
 var errUnsigned = errors.New("the login token has expired or was not issued by this cluster; log in again")
 
-// seal returns v as a signed token that is valid only for the given purpose.
-func (k *Keys) seal(purpose string, v any) string {
+// signToken returns v as a signed token that is valid only for the given purpose.
+func (k *Keys) signToken(purpose string, v any) string {
 	k.mu.Lock()
 	key := k.signingKeyLocked(time.Now())
 	k.mu.Unlock()
@@ -169,9 +169,9 @@ func (k *Keys) seal(purpose string, v any) string {
 // signedBytes returns the bytes that a token's signature covers.
 func signedBytes(purpose, body string) []byte { return []byte(purpose + "\x00" + body) }
 
-// open verifies a token sealed by any node and decodes it into v. If its key is unknown, it tries one exchange
+// verifyToken verifies a token sealed by any node and decodes it into v. If its key is unknown, it tries one exchange
 // with the other nodes.
-func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
+func (k *Keys) verifyToken(ctx context.Context, purpose, sealed string, v any) error {
 	i := strings.LastIndexByte(sealed, '.')
 	id, _, ok := strings.Cut(sealed, ".")
 	if i < 0 || !ok || i <= len(id) {
@@ -187,7 +187,7 @@ func (k *Keys) open(ctx context.Context, purpose, sealed string, v any) error {
 	if err != nil || !known || !ed25519.Verify(key.Public, signedBytes(purpose, body), signature) {
 		return errUnsigned
 	}
-	if _, ended := key.Revoked[fingerprint(body)]; ended {
+	if _, isRevoked := key.Revoked[fingerprint(body)]; isRevoked {
 		return errUnsigned
 	}
 	text, err := base64.RawURLEncoding.DecodeString(body[len(id)+1:])
@@ -203,37 +203,37 @@ func fingerprint(body string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// reference identifies a token without being usable as one.
-type reference struct {
+// tokenReference identifies a token without being usable as one.
+type tokenReference struct {
 	Key         string `json:"k"`
 	Fingerprint string `json:"f"`
 }
 
 // referenceTo returns the reference to a sealed token.
-func referenceTo(sealed string) reference {
+func referenceTo(sealed string) tokenReference {
 	id, _, _ := strings.Cut(sealed, ".")
-	return reference{Key: id, Fingerprint: fingerprint(sealed[:max(0, strings.LastIndexByte(sealed, '.'))])}
+	return tokenReference{Key: id, Fingerprint: fingerprint(sealed[:max(0, strings.LastIndexByte(sealed, '.'))])}
 }
 
 // isValid reports whether the key of a token is known, and the token has not been revoked.
-func (k *Keys) isValid(token reference) bool {
+func (k *Keys) isValid(token tokenReference) bool {
 	key, known := k.find(token.Key)
-	_, ended := key.Revoked[token.Fingerprint]
-	return known && !ended
+	_, isRevoked := key.Revoked[token.Fingerprint]
+	return known && !isRevoked
 }
 
 // revoke invalidates a token on all nodes, and reports whether it was still valid here. Nodes that do not respond now
 // learn of it in a later exchange.
-func (k *Keys) revoke(ctx context.Context, token reference, until time.Time) bool {
+func (k *Keys) revoke(ctx context.Context, token tokenReference, until time.Time) bool {
 	k.mu.Lock()
 	key, known := k.known[token.Key]
-	_, ended := key.Revoked[token.Fingerprint]
+	_, isRevoked := key.Revoked[token.Fingerprint]
 	if known {
 		k.revokeLocked(key, map[string]time.Time{token.Fingerprint: until}, time.Now())
 	}
 	k.mu.Unlock()
 	k.exchange(ctx)
-	return known && !ended
+	return known && !isRevoked
 }
 
 // find returns the key with the given ID, and whether it is known and unexpired.

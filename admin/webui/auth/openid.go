@@ -55,7 +55,7 @@ type authState struct {
 
 const (
 	authStateCookie   = "quorumta-openid"
-	forAuthState      = "openid"
+	purposeAuthState  = "openid"
 	authStateLifetime = 10 * time.Minute
 	// defaultGroupClaim holds the groups unless another claim is configured. Okta and Dex send it only if the scope of
 	// the same name is requested.
@@ -110,7 +110,7 @@ func (a *Authenticator) BeginOpenID(w http.ResponseWriter, r *http.Request, to s
 		config.Scopes, e.GroupScope = append(config.Scopes, scope), true
 	}
 	// The return from the provider is cross-site, so a Strict cookie would be withheld.
-	http.SetCookie(w, a.cookie(authStateCookie, a.o.Keys.seal(forAuthState, e), authStateLifetime, http.SameSiteLaxMode))
+	http.SetCookie(w, a.newCookie(authStateCookie, a.o.Keys.signToken(purposeAuthState, e), authStateLifetime, http.SameSiteLaxMode))
 	http.Redirect(w, r, config.AuthCodeURL(e.State, oidc.Nonce(e.Nonce), oauth2.S256ChallengeOption(e.Verifier)), http.StatusSeeOther)
 	return nil
 }
@@ -120,10 +120,10 @@ func (a *Authenticator) BeginOpenID(w http.ResponseWriter, r *http.Request, to s
 func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to string, err error) {
 	var e authState
 	c, err := r.Cookie(authStateCookie)
-	if err != nil || a.o.Keys.open(r.Context(), forAuthState, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
+	if err != nil || a.o.Keys.verifyToken(r.Context(), purposeAuthState, c.Value, &e) != nil || time.Now().After(e.Until) || e.State != r.FormValue("state") {
 		return "", errors.New("this login timed out or was started in another browser; log in again")
 	}
-	http.SetCookie(w, a.cookie(authStateCookie, "", -1, http.SameSiteLaxMode))
+	http.SetCookie(w, a.newCookie(authStateCookie, "", -1, http.SameSiteLaxMode))
 	if e.GroupScope && r.FormValue("error") == "invalid_scope" {
 		return "/login/openid?" + url.Values{"to": {e.To}, plainParameter: {"1"}}.Encode(), nil
 	}
@@ -139,11 +139,11 @@ func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to
 		method += " with an unverified address"
 	}
 	if err == nil {
-		err = a.admit(t, claimsErr)
+		err = a.checkOpenIDUser(t, claimsErr)
 	}
 	if err != nil {
 		if t.Name != "" { // anyone can cause the other errors
-			a.record(r, api.WebLogin{User: t.Name, Method: method}, err)
+			a.recordLogin(r, api.WebLogin{User: t.Name, Method: method}, err)
 		}
 		return "", err
 	}
@@ -151,8 +151,8 @@ func (a *Authenticator) FinishOpenID(w http.ResponseWriter, r *http.Request) (to
 	return e.To, nil
 }
 
-// admit returns the reason why an OpenID user cannot log in, if there is one. claimsErr is from identify.
-func (a *Authenticator) admit(t ticket, claimsErr error) error {
+// checkOpenIDUser returns the reason why an OpenID user cannot log in, if there is one. claimsErr is from identify.
+func (a *Authenticator) checkOpenIDUser(t ticket, claimsErr error) error {
 	switch {
 	case a.isBlocked(t.Name):
 		return ErrRevoked
@@ -196,14 +196,14 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 		return t, nil, fmt.Errorf("cannot parse the claims from OpenID provider %s: %w", o.Name(), err)
 	}
 	name, groups := cmp.Or(o.NameClaim, emailClaim), cmp.Or(o.GroupClaim, defaultGroupClaim)
-	if received.incomplete(name, groups) && provider.UserInfoEndpoint() != "" {
+	if received.isIncomplete(name, groups) && provider.UserInfoEndpoint() != "" {
 		more, err := o.fetchUserInfo(ctx, provider, token, id.Subject)
 		if err != nil {
 			claimsErr = fmt.Errorf("cannot fetch missing user or group claims from OpenID provider %s: %w", o.Name(), err)
 		}
 		received.add(more)
 	}
-	if received.omits(groups) {
+	if received.omitsGroups(groups) {
 		claimsErr = fmt.Errorf("OpenID provider %s has left out your groups because there are too many; "+
 			"ask an administrator to make it send only the groups that are assigned to this application", o.Name())
 	}
@@ -215,9 +215,9 @@ func (o *OpenID) identify(ctx context.Context, code string, e *authState) (t tic
 	case t.Name == "":
 		return t, nil, fmt.Errorf("OpenID provider %s did not return the claim %q; set web.openid.name to a claim that it returns", o.Name(), name)
 	}
-	t.GroupsOnly = t.Name == address && received.verification() != nil && !received.verified()
-	t.Unverified = t.GroupsOnly || (name == emailClaim && !received.verified())
-	t.SelfAsserted = name != "sub" && (t.Name != address || !received.verified())
+	t.GroupsOnly = t.Name == address && received.verification() != nil && !received.isVerified()
+	t.Unverified = t.GroupsOnly || (name == emailClaim && !received.isVerified())
+	t.SelfAsserted = name != "sub" && (t.Name != address || !received.isVerified())
 	return t, claimsErr, nil
 }
 

@@ -107,11 +107,11 @@ func TestOpenID(t *testing.T) {
 		role         string
 		err          string
 	}{
-		{value: claim{"email": "lena@corp.example", "email_verified": true}, role: Operator},
-		{value: claim{"email": "Lena@CORP.example", "email_verified": "true"}, role: Operator},
-		{value: claim{"email": "tom@corp.example", "groups": []string{"staff", "football"}}, role: Viewer},
-		{value: claim{"email": "tom@corp.example", "groups": "staff"}, role: Viewer},
-		{value: claim{"email": "tom@corp.example", "groups": "football, staff"}, role: Viewer},
+		{value: claim{"email": "lena@corp.example", "email_verified": true}, role: RoleOperator},
+		{value: claim{"email": "Lena@CORP.example", "email_verified": "true"}, role: RoleOperator},
+		{value: claim{"email": "tom@corp.example", "groups": []string{"staff", "football"}}, role: RoleViewer},
+		{value: claim{"email": "tom@corp.example", "groups": "staff"}, role: RoleViewer},
+		{value: claim{"email": "tom@corp.example", "groups": "football, staff"}, role: RoleViewer},
 		{value: claim{"email": "eve@corp.example", "email_verified": true, "groups": []string{}}, role: "", err: "has no role"},
 		{value: claim{"email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
 		{value: claim{"email": "lena@corp.example", "email_verified": "False"}, err: "has not verified"},
@@ -119,47 +119,47 @@ func TestOpenID(t *testing.T) {
 		{value: claim{"email": "lena@corp.example", "aud": "another"}, err: "verify the ID token"},
 
 		// Claims missing from the token are fetched from UserInfo.
-		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": true}, role: Operator},
+		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": true}, role: RoleOperator},
 		{info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
 		{info: claim{"sub": "2", "email": "lena@corp.example", "email_verified": true}, err: "different user"},
 		{value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "lena@corp.example", "email_verified": false}, err: "has not verified"},
-		{value: claim{"email": "tom@corp.example"}, info: claim{"sub": "1", "groups": []string{"staff"}}, role: Viewer},
+		{value: claim{"email": "tom@corp.example"}, info: claim{"sub": "1", "groups": []string{"staff"}}, role: RoleViewer},
 		{err: "fetch missing user or group claims"},
 		{value: claim{"email": "tom@corp.example"}, err: "fetch missing user or group claims"},
 
 		// An address that the provider does not call verified gets no role of its own.
-		{value: claim{"email": "lena@corp.example", "email_verified": false, "groups": []string{"staff"}}, role: Viewer},
-		{name: "upn", value: claim{"upn": "max", "email": "max", "email_verified": false, "groups": []string{"staff"}}, role: Viewer},
+		{value: claim{"email": "lena@corp.example", "email_verified": false, "groups": []string{"staff"}}, role: RoleViewer},
+		{name: "upn", value: claim{"upn": "max", "email": "max", "email_verified": false, "groups": []string{"staff"}}, role: RoleViewer},
 		{value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1"}, err: "does not say that it has verified"},
 		{value: claim{"email": "max"}, info: claim{"sub": "1"}, err: "does not say that it has verified"},
-		{value: claim{"email": "lena@corp.example", "groups": []string{"staff"}}, role: Viewer},
+		{value: claim{"email": "lena@corp.example", "groups": []string{"staff"}}, role: RoleViewer},
 		{value: claim{"email_verified": true}, info: claim{"sub": "1", "email": "lena@corp.example"}, err: "does not say that it has verified"},
 		{value: claim{"email": "lena@corp.example"}, info: claim{"sub": "1", "email": "eve@corp.example", "email_verified": true}, err: "does not say that it has verified"},
 		{name: "upn", value: claim{"upn": "lena@corp.example", "email": "lena@corp.example"}, info: claim{"sub": "1"}, err: "has no role"},
 
 		// Entra ID and Keycloak.
-		{value: claim{"email": "lena@corp.example", "xms_edov": true}, role: Operator},
+		{value: claim{"email": "lena@corp.example", "xms_edov": true}, role: RoleOperator},
 		{value: claim{"email": "lena@corp.example", "xms_edov": false}, err: "has not verified"},
 		{value: claim{"email": "tom@corp.example", "_claim_names": claim{"groups": "src1"}, "_claim_sources": claim{"src1": claim{"endpoint": p.URL}}}, info: claim{"sub": "1"}, err: "too many"},
 		{value: claim{"email": "tom@corp.example", "hasgroups": true}, info: claim{"sub": "1"}, err: "too many"},
-		{value: claim{"email": "tom@corp.example", "groups": []string{"/staff", "/guests/mail-admins"}}, role: Viewer},
+		{value: claim{"email": "tom@corp.example", "groups": []string{"/staff", "/guests/mail-admins"}}, role: RoleViewer},
 
 		{value: claim{"email": "gone@corp.example", "email_verified": true, "groups": []string{"staff"}}, err: "revoked"},
 
 		// Nested claims, and claims with dots in their names.
-		{groups: "realm_access.roles", value: claim{"email": "tom@corp.example", "realm_access": claim{"roles": []string{"staff"}}}, role: Viewer},
-		{groups: "https://corp.example/groups", value: claim{"email": "tom@corp.example", "https://corp.example/groups": []string{"staff"}}, role: Viewer},
-		{groups: "project.roles", value: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: Viewer},
+		{groups: "realm_access.roles", value: claim{"email": "tom@corp.example", "realm_access": claim{"roles": []string{"staff"}}}, role: RoleViewer},
+		{groups: "https://corp.example/groups", value: claim{"email": "tom@corp.example", "https://corp.example/groups": []string{"staff"}}, role: RoleViewer},
+		{groups: "project.roles", value: claim{"email": "tom@corp.example", "project.roles": claim{"staff": claim{}}}, role: RoleViewer},
 
 		// A user named like a group does not get its role, nor a group named like a user.
 		{name: "preferred_username", value: claim{"preferred_username": "staff", "groups": []string{}}, err: "add it to web.roles as user:staff"},
 		{name: "preferred_username", value: claim{"preferred_username": "Staff", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", value: claim{"preferred_username": "mail-admins", "groups": []string{}}, err: "has no role"},
 		{name: "preferred_username", value: claim{"preferred_username": "lena@corp.example", "groups": []string{}}, err: "has no role"},
-		{name: "preferred_username", value: claim{"preferred_username": "max", "groups": []string{}}, role: Admin},
+		{name: "preferred_username", value: claim{"preferred_username": "max", "groups": []string{}}, role: RoleAdmin},
 		{value: claim{"email": "tom@corp.example", "email_verified": true, "groups": []string{"max"}}, err: "has no role"},
-		{value: claim{"email": "tom@corp.example", "groups": []string{"mail-admins"}}, role: Admin},
-		{name: "sub", value: claim{"groups": []string{}}, role: Viewer},
+		{value: claim{"email": "tom@corp.example", "groups": []string{"mail-admins"}}, role: RoleAdmin},
+		{name: "sub", value: claim{"groups": []string{}}, role: RoleViewer},
 	} {
 		d := New(Options{
 			Roles: Roles{Viewer: []string{"staff", "1"}, Operator: []string{"lena@corp.example"}, Admin: []string{"user:max", "group:mail-admins"}},
@@ -229,7 +229,7 @@ func TestGroupScope(t *testing.T) {
 
 func TestWildcardExcludesAddressThatIsCalledUnverified(t *testing.T) {
 	everyone := Roles{Admin: []string{"*"}, Viewer: []string{"staff"}}
-	if got := everyone.highestRole(ticket{Name: "eve@corp.example", Groups: []string{"staff"}, Unverified: true, GroupsOnly: true}); got != Viewer {
+	if got := everyone.highestRole(ticket{Name: "eve@corp.example", Groups: []string{"staff"}, Unverified: true, GroupsOnly: true}); got != RoleViewer {
 		t.Errorf("role = %q, want only that of the group", got)
 	}
 }

@@ -23,11 +23,11 @@ import (
 	"quorumta/security/login"
 )
 
-// File is a password file with one NAME:HASH per line, as written by htpasswd or with "openssl passwd". It is
+// PasswordFile is a password file with one NAME:HASH per line, as written by htpasswd or with "openssl passwd". It is
 // reloaded when it changes.
-type File struct {
-	check *login.Passwords
-	log   *slog.Logger // nil disables logging of invalid lines
+type PasswordFile struct {
+	verifier *login.Passwords
+	log      *slog.Logger // nil disables logging of invalid lines
 
 	mu       sync.Mutex // guards the fields below
 	path     string
@@ -36,10 +36,10 @@ type File struct {
 	parseErr error // describes the invalid lines
 }
 
-// OpenFile loads a password file. Invalid lines are skipped, and reported by Mistakes.
-func OpenFile(path string) (*File, error) {
-	f := &File{path: path}
-	f.check = login.NewPasswords(login.PasswordsOptions{
+// OpenPasswordFile loads a password file. Invalid lines are skipped, and reported by Mistakes.
+func OpenPasswordFile(path string) (*PasswordFile, error) {
+	f := &PasswordFile{path: path}
+	f.verifier = login.NewPasswords(login.PasswordsOptions{
 		Name: "view", Limiter: login.NewHashLimiter(), Cache: login.NewSuccessCache(time.Now),
 		Find: func(_ context.Context, name string) (string, error) { return f.lookupHash(name) },
 	})
@@ -48,14 +48,14 @@ func OpenFile(path string) (*File, error) {
 }
 
 // SetPath makes the passwords come from another file, starting with the next login.
-func (f *File) SetPath(path string) {
+func (f *PasswordFile) SetPath(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.path = path
 }
 
 // setLogger sets the logger for invalid lines, and logs the current ones.
-func (f *File) setLogger(log *slog.Logger) {
+func (f *PasswordFile) setLogger(log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.log = log
@@ -63,7 +63,7 @@ func (f *File) setLogger(log *slog.Logger) {
 }
 
 // reportLocked logs the invalid lines, if there are any and a logger is set.
-func (f *File) reportLocked() {
+func (f *PasswordFile) reportLocked() {
 	if f.parseErr != nil && f.log != nil {
 		f.log.Error("ignoring invalid lines in the web UI password file", "file", f.path, "error", f.parseErr)
 	}
@@ -101,7 +101,7 @@ func ReadHashes(text []byte) (map[string]string, error) {
 
 // lookupHash returns a user's password hash, or "" if there is none. It first reloads the file if that has
 // changed.
-func (f *File) lookupHash(name string) (string, error) {
+func (f *PasswordFile) lookupHash(name string) (string, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	stamp, err := fileutil.ReadStamp(f.path)
@@ -121,13 +121,13 @@ func (f *File) lookupHash(name string) (string, error) {
 }
 
 // Has reports whether the file has a password for the name.
-func (f *File) Has(name string) (bool, error) {
+func (f *PasswordFile) Has(name string) (bool, error) {
 	hash, err := f.lookupHash(name)
 	return hash != "", err
 }
 
 // fingerprint returns a short value that changes with the user's password hash without revealing it.
-func (f *File) fingerprint(name string) string {
+func (f *PasswordFile) fingerprint(name string) string {
 	hash, err := f.lookupHash(name)
 	if err != nil || hash == "" {
 		return "none"
@@ -157,7 +157,7 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 	}
 	t, err := a.checkUnlessLockedOut(r.Context(), client, name, password)
 	if err != nil || t.Name != "" {
-		a.o.FailedLogins.Forgive(key, start)
+		a.o.FailedLogins.CancelAttempt(key, start)
 	}
 	switch {
 	case errors.Is(err, ErrLockedOut):
@@ -180,7 +180,7 @@ func (a *Authenticator) Login(w http.ResponseWriter, r *http.Request, name, pass
 		a.startSession(w, r, t, "password")
 		return nil
 	}
-	a.record(r, api.WebLogin{User: cmp.Or(t.Name, a.RecordedName(name)), Method: "password"}, err)
+	a.recordLogin(r, api.WebLogin{User: cmp.Or(t.Name, a.RecordedName(name)), Method: "password"}, err)
 	return err
 }
 
@@ -233,7 +233,7 @@ func (a *Authenticator) addLoggedIn(name string) {
 // name if the password is wrong.
 func (a *Authenticator) checkPassword(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if f := a.o.Passwords; f != nil {
-		result, err := f.check.Check(ctx, login.Attempt{Login: mail.FoldLogin(name), Password: password, Client: client})
+		result, err := f.verifier.Check(ctx, login.Attempt{Login: mail.FoldLogin(name), Password: password, Client: client})
 		if err != nil || result.Login != "" {
 			return ticket{Name: result.Login, FileFingerprint: f.fingerprint(result.Login)}, err
 		}
@@ -241,31 +241,31 @@ func (a *Authenticator) checkPassword(ctx context.Context, client netip.Addr, na
 	if a.o.Check != nil {
 		t.Name, err = a.o.Check(ctx, client, name, password)
 		if t.Name != "" && a.o.Fingerprint != nil {
-			t.Proof = a.o.Fingerprint(t.Name)
-			t.Unproven = t.Proof == ""
+			t.CredentialFingerprint = a.o.Fingerprint(t.Name)
+			t.NotRecheckable = t.CredentialFingerprint == ""
 		}
 	}
 	return t, err
 }
 
-// Bars tracks cluster-wide lockouts after failed logins.
-type Bars interface {
-	Barred(ctx context.Context, client netip.Addr, name string) (bool, error)
-	Tried(ctx context.Context, client netip.Addr, name string, right bool)
+// LockoutTracker tracks cluster-wide lockouts after failed logins.
+type LockoutTracker interface {
+	IsLockedOut(ctx context.Context, client netip.Addr, name string) (bool, error)
+	RecordAttempt(ctx context.Context, client netip.Addr, name string, right bool)
 }
 
 // checkUnlessLockedOut calls checkPassword unless the client is locked out cluster-wide, and reports the attempt
-// to Bars.
+// to LockoutTracker.
 func (a *Authenticator) checkUnlessLockedOut(ctx context.Context, client netip.Addr, name, password string) (t ticket, err error) {
 	if a.o.Lockouts == nil {
 		return a.checkPassword(ctx, client, name, password)
 	}
-	bars := a.o.Lockouts()
-	if lockedOut, err := bars.Barred(ctx, client, name); lockedOut || err != nil {
+	lockouts := a.o.Lockouts()
+	if lockedOut, err := lockouts.IsLockedOut(ctx, client, name); lockedOut || err != nil {
 		return t, cmp.Or(err, ErrLockedOut)
 	}
 	if t, err = a.checkPassword(ctx, client, name, password); err == nil {
-		bars.Tried(ctx, client, name, t.Name != "")
+		lockouts.RecordAttempt(ctx, client, name, t.Name != "")
 	}
 	return t, err
 }

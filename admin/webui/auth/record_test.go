@@ -22,7 +22,7 @@ func TestLoginRecordFallsBackToPeerAddress(t *testing.T) {
 		if r.RemoteAddr = "127.0.0.1:4000"; forwarded != "" {
 			r.Header.Set("X-Forwarded-For", forwarded)
 		}
-		if a.record(r, api.WebLogin{}, nil); got != want {
+		if a.recordLogin(r, api.WebLogin{}, nil); got != want {
 			t.Errorf("client with X-Forwarded-For %q = %q, want %q", forwarded, got, want)
 		}
 	}
@@ -33,7 +33,7 @@ func TestPasswordTypedAsNameIsNotRecorded(t *testing.T) {
 	if err := os.WriteFile(path, []byte("listed:{SHA}AAAAAAAAAAAAAAAAAAAAAAAAAAA=\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	passwords, err := OpenFile(path)
+	passwords, err := OpenPasswordFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}

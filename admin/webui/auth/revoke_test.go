@@ -37,7 +37,7 @@ func TestRevokedName(t *testing.T) {
 			return v, err
 		}
 		before, _ := logIn("right")
-		link, err := url.Parse(a.LoginLink("lena", Admin))
+		link, err := url.Parse(a.LoginLink("lena", RoleAdmin))
 		if _, wrong := logIn("wrong"); err != nil || wrong == nil || a.Authenticate(before.request()).IsZero() {
 			t.Fatalf("before the revocation: %v, %v, want a session only for the right password", err, wrong)
 		}

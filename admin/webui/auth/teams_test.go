@@ -26,7 +26,7 @@ func TestPasswordsOfTeams(t *testing.T) {
 		Check: func(_ context.Context, _ netip.Addr, name, _ string) (string, error) { return name, nil },
 	})
 	for name, want := range map[string]api.Permissions{
-		"ann": {View: []string{"shop"}, Operate: []string{"billing"}}, "max": {Role: Viewer, Operate: []string{"shop"}}, "support": {},
+		"ann": {View: []string{"shop"}, Operate: []string{"billing"}}, "max": {Role: RoleViewer, Operate: []string{"shop"}}, "support": {},
 	} {
 		v, w := &visitor{}, httptest.NewRecorder()
 		err := d.Login(w, v.request(), name, "secret")

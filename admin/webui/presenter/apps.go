@@ -57,45 +57,45 @@ type SuppressionRow struct {
 // AppURL returns the path of an application's page.
 func AppURL(name string) string { return "/app/" + escape(name) }
 
-// AppsOf builds the applications page, with failing webhooks and mail counts. responded is whether any node
+// NewAppsPage builds the applications page, with failing webhooks and mail counts. responded is whether any node
 // serves the HTTP API.
-func AppsOf(c Clock, all []AppInput, responded bool) Apps {
-	out := Apps{Headline: Of("Applications that use the HTTP API")}
+func NewAppsPage(c Clock, all []AppInput, responded bool) Apps {
+	out := Apps{Headline: NewLine("Applications that use the HTTP API")}
 	for i := range all {
 		a := &all[i]
 		for j := range a.Webhooks {
 			if w := &a.Webhooks[j]; webhookFailing(w) {
 				out.Issues = append(out.Issues, Issue{
-					Class: "failed", Title: Of("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing"),
-					Text: Of(": ", webhookFailure(w)), Link: Of(TextLink(AppURL(a.Name), "View application")),
+					Class: "failed", Title: NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing"),
+					Text: NewLine(": ", webhookFailure(w)), Link: NewLine(TextLink(AppURL(a.Name), "View application")),
 				})
 			}
 		}
 		sent, failed := a.mailCounts()
 		out.Rows = append(out.Rows, AppRow{
-			Name: Of(NameLink(AppURL(a.Name), a.Name)), Sent: sent, Failed: failed, Webhooks: a.webhookStatus(),
-			Suppressed: Count(uint64(a.Suppressed)), Keys: a.Keys,
+			Name: NewLine(NameLink(AppURL(a.Name), a.Name)), Sent: sent, Failed: failed, Webhooks: a.webhookStatus(),
+			Suppressed: FormatCount(uint64(a.Suppressed)), Keys: a.Keys,
 		})
 	}
 	switch n := len(out.Issues); {
 	case len(all) == 0 && !responded:
-		out.Headline = Of("The HTTP API is not enabled")
-		out.Detail = Of("To let applications send mail over HTTP, add an api section to the configuration and create a key with “quorumta api key”.")
+		out.Headline = NewLine("The HTTP API is not enabled")
+		out.Detail = NewLine("To let applications send mail over HTTP, add an api section to the configuration and create a key with “quorumta api key”.")
 	case len(all) == 0:
-		out.Headline, out.Detail = Of("No application has an API key"), Of("Create a key with “quorumta api key”.")
+		out.Headline, out.Detail = NewLine("No application has an API key"), NewLine("Create a key with “quorumta api key”.")
 	case n == 1:
-		out.Headline = Of("1 webhook is failing")
+		out.Headline = NewLine("1 webhook is failing")
 	case n > 1:
-		out.Headline = Of(n, " webhooks are failing")
+		out.Headline = NewLine(n, " webhooks are failing")
 	}
 	return out
 }
 
-// AppOf builds an application's page, with its webhooks, mail counts and suppressions.
-func AppOf(c Clock, a *AppInput) App {
-	out := App{Headline: Of(Untrusted(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
+// NewAppPage builds an application's page, with its webhooks, mail counts and suppressions.
+func NewAppPage(c Clock, a *AppInput) App {
+	out := App{Headline: NewLine(Untrusted(a.Name), " receives delivery events by webhook"), Others: a.Suppressed - len(a.Suppressions)}
 	if len(a.Webhooks) == 0 {
-		out.Headline, out.Detail = Of(Untrusted(a.Name), " has no webhook"), Of("The application can poll the API for delivery events instead.")
+		out.Headline, out.Detail = NewLine(Untrusted(a.Name), " has no webhook"), NewLine("The application can poll the API for delivery events instead.")
 	}
 	for i := range a.Webhooks {
 		w := &a.Webhooks[i]
@@ -105,8 +105,8 @@ func AppOf(c Clock, a *AppInput) App {
 			row.State, row.At = State("No events yet/next"), "–"
 		case webhookFailing(w):
 			row.State = State("Failing/failed")
-			out.Headline = Of("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")
-			out.Detail = Of(Untrusted(w.Host), ": ", webhookFailure(w))
+			out.Headline = NewLine("Webhook ", Untrusted(w.Name), " of ", Untrusted(a.Name), " is failing")
+			out.Detail = NewLine(Untrusted(w.Host), ": ", webhookFailure(w))
 		}
 		if w.At != nil {
 			row.At = c.At(w.At.Time)
@@ -114,13 +114,13 @@ func AppOf(c Clock, a *AppInput) App {
 		out.Webhooks = append(out.Webhooks, row)
 	}
 	sent, failed := a.mailCounts()
-	out.Facts = []Fact{{"Sent in the last 24 hours", Of(sent, " (recipients)")}, {"Failed", failed}, {"API keys", Of(a.Keys)}}
+	out.Facts = []Fact{{"Sent in the last 24 hours", NewLine(sent, " (recipients)")}, {"Failed", failed}, {"API keys", NewLine(a.Keys)}}
 	out.Actions = []Button{{Name: "View messages", To: SearchURL("app:" + a.Name)}, {Name: "View failed messages", To: SearchURL("app:" + a.Name + " is:failed")}, {Name: "Charts", To: ChartsURL("app", a.Name, "day")}}
 	for i := range a.Suppressions {
 		x := &a.Suppressions[i]
-		row := SuppressionRow{Plain: x.Address, Address: Of(NameLink(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
+		row := SuppressionRow{Plain: x.Address, Address: NewLine(NameLink(SearchURL("app:"+a.Name+" "+x.Address), x.Address)), Since: c.At(x.Since.Time), Until: "–"}
 		if x.Reason != "" {
-			row.Reason = Of(Quoted(x.Reason))
+			row.Reason = NewLine(Quoted(x.Reason))
 		}
 		if x.Until != nil {
 			row.Until = c.At(x.Until.Time)
@@ -134,7 +134,7 @@ func AppOf(c Clock, a *AppInput) App {
 // ranking may lack some.
 func (a *AppInput) mailCounts() (sent, failed Line) {
 	if a.Mail == nil {
-		return Of("unknown"), Of("unknown")
+		return NewLine("unknown"), NewLine("unknown")
 	}
 	var counts api.Counts
 	i := slices.IndexFunc(a.Mail.Rows, func(r api.TopRow) bool { return strings.EqualFold(r.Name, a.Name) })
@@ -142,14 +142,14 @@ func (a *AppInput) mailCounts() (sent, failed Line) {
 		counts = a.Mail.Rows[i].Counts
 	}
 	link := func(n uint64, query string) Line {
-		text := Count(n)
-		if a.Mail.Partial || (i < 0 && a.Mail.Names > len(a.Mail.Rows)) {
+		text := FormatCount(n)
+		if a.Mail.Partial || (i < 0 && a.Mail.NameCount > len(a.Mail.Rows)) {
 			text = "at least " + text
 		}
 		if text == "0" {
-			return Of(text)
+			return NewLine(text)
 		}
-		return Of(TextLink(SearchURL("app:"+a.Name+query), text))
+		return NewLine(TextLink(SearchURL("app:"+a.Name+query), text))
 	}
 	return link(counts.Recipients, " since:1d"), link(counts.Failed, " since:1d is:failed")
 }
@@ -157,14 +157,14 @@ func (a *AppInput) mailCounts() (sent, failed Line) {
 // webhookStatus summarizes an application's webhooks, naming the first that is failing.
 func (a *AppInput) webhookStatus() Line {
 	if len(a.Webhooks) == 0 {
-		return Of("none")
+		return NewLine("none")
 	}
 	for i := range a.Webhooks {
 		if w := &a.Webhooks[i]; webhookFailing(w) {
-			return Of(Untrusted(w.Name), ": ", decisiveResponse(w))
+			return NewLine(Untrusted(w.Name), ": ", decisiveResponse(w))
 		}
 	}
-	return Of(Plural(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
+	return NewLine(Plural(uint64(len(a.Webhooks)), "webhook, OK", "webhooks, OK"))
 }
 
 // webhookFailing reports whether events await a retry, or the latest delivery to a webhook has failed.
@@ -180,9 +180,9 @@ func webhookFailure(w *api.ApplicationWebhook) Line {
 	}
 	response := decisiveResponse(w)
 	if response == nil {
-		response = Of("the events cannot be posted")
+		response = NewLine("the events cannot be posted")
 	}
-	return Of(response, ". ", events, " are retried until their history expires.")
+	return NewLine(response, ". ", events, " are retried until their history expires.")
 }
 
 // decisiveResponse returns the response to a webhook's oldest waiting event or, if there is none, its latest. It may be
@@ -192,11 +192,11 @@ func decisiveResponse(w *api.ApplicationWebhook) Line {
 	if w.Waiting == 0 {
 		response = w.LastResponse
 	}
-	if _, detail, found := strings.Cut(response, ": "); found && !code.MatchString(response) { // no HTTP status
-		return Of(replyText("", detail))
+	if _, detail, found := strings.Cut(response, ": "); found && !replyCodePattern.MatchString(response) { // no HTTP status
+		return NewLine(replyText("", detail))
 	}
 	if response == "" {
 		return nil
 	}
-	return Of(Quoted(response))
+	return NewLine(Quoted(response))
 }

@@ -29,20 +29,20 @@ func TestApplications(t *testing.T) {
 		{app(api.ApplicationWebhook{Name: "new"}), "Applications that use the HTTP API", "shop receives delivery events by webhook | "},
 		{app(), "Applications that use the HTTP API", "shop has no webhook | The application can poll the API for delivery events instead."},
 	} {
-		list, page := AppsOf(noon(), []AppInput{x.app}, true), AppOf(noon(), &x.app)
+		list, page := NewAppsPage(noon(), []AppInput{x.app}, true), NewAppPage(noon(), &x.app)
 		if got := page.Headline.String() + " | " + page.Detail.String(); got != x.page || list.Headline.String() != x.list {
 			t.Errorf("headlines = %q and %q, want %q and %q", list.Headline, got, x.list, x.page)
 		}
 	}
 	for responded, want := range map[bool]string{true: "No application has an API key", false: "The HTTP API is not enabled"} {
-		if got := AppsOf(noon(), nil, responded).Headline.String(); got != want {
+		if got := NewAppsPage(noon(), nil, responded).Headline.String(); got != want {
 			t.Errorf("AppsOf(no applications).Headline = %q, want %q", got, want)
 		}
 	}
 	rows := []api.TopRow{{Name: "news"}, {Name: "shop", Counts: api.Counts{Recipients: 1105, Failed: 5}}}
 	for want, top := range map[string]*api.TopResponse{
-		"1,105 | 5": {Rows: rows, Names: 3}, "at least 1,105 | at least 5": {Rows: rows, Partial: true},
-		"0 | 0": {Rows: rows[:1], Names: 1}, "at least 0 | at least 0": {Rows: rows[:1], Names: 2}, "unknown | unknown": nil,
+		"1,105 | 5": {Rows: rows, NameCount: 3}, "at least 1,105 | at least 5": {Rows: rows, Partial: true},
+		"0 | 0": {Rows: rows[:1], NameCount: 1}, "at least 0 | at least 0": {Rows: rows[:1], NameCount: 2}, "unknown | unknown": nil,
 	} {
 		busy := app()
 		busy.Mail = top

@@ -36,9 +36,9 @@ var auditDays = []struct{ day, button, description string }{{"", "All", ""}, {"t
 // auditClasses lists the class filters with their URL values and button labels.
 var auditClasses = []struct{ classes, button string }{{"", "Everything"}, {"admin,mail,denied,loss", "Actions"}, {"login,failed-login", "Logins"}, {"read", "Reads"}}
 
-// AuditOf builds the audit log page. day ("", "today" or "yesterday"), class and description are the filters that
+// NewAuditPage builds the audit log page. day ("", "today" or "yesterday"), class and description are the filters that
 // were applied.
-func AuditOf(c Clock, day, class, description string, all *api.AuditResponse) Audit {
+func NewAuditPage(c Clock, day, class, description string, all *api.AuditResponse) Audit {
 	out := Audit{Day: day, Class: class, Query: description}
 	page := func(day, class string) string {
 		return "/audit?" + url.Values{"day": {day}, "class": {class}, "words": {description}}.Encode()
@@ -49,7 +49,7 @@ func AuditOf(c Clock, day, class, description string, all *api.AuditResponse) Au
 	for _, d := range auditDays {
 		out.Days = append(out.Days, Filter{Name: d.button, To: page(d.day, class), Current: d.day == day})
 		if d.day == day {
-			out.Headline = Of("Audit log", d.description)
+			out.Headline = NewLine("Audit log", d.description)
 		}
 	}
 	last := ""
@@ -61,55 +61,55 @@ func AuditOf(c Clock, day, class, description string, all *api.AuditResponse) Au
 		out.Rows = append(out.Rows, row)
 	}
 	if all.More {
-		out.PageLinks = []Button{{Name: "Show older", To: page(day, class) + "&before=" + escape(all.Records[len(all.Records)-1].At.UTC().Format(TimeInURL))}}
+		out.PageLinks = []Button{{Name: "Show older", To: page(day, class) + "&before=" + escape(all.Records[len(all.Records)-1].At.UTC().Format(URLTimeLayout))}}
 	}
-	out.Note = Of("The audit log is replicated and cannot be edited. The keep.audit and keep.audit_size settings control its retention.")
+	out.Note = NewLine("The audit log is replicated and cannot be edited. The keep.audit and keep.audit_size settings control its retention.")
 	if len(all.Missing) > 0 {
-		out.Note = Of("Results may be incomplete: ", Untrusted(strings.Join(all.Missing, "; ")), ". ", out.Note)
+		out.Note = NewLine("Results may be incomplete: ", Untrusted(strings.Join(all.Missing, "; ")), ". ", out.Note)
 	}
 	return out
 }
 
-// TimeInURL is the layout of times in URLs.
-const TimeInURL = "2006-01-02T15:04:05.000Z07:00"
+// URLTimeLayout is the layout of times in URLs.
+const URLTimeLayout = "2006-01-02T15:04:05.000Z07:00"
 
 // auditRow formats one audit record.
 func auditRow(c Clock, a *api.AuditRecord) AuditRow {
-	row := AuditRow{Time: c.WithSeconds(a.At.Time), Node: a.Node, User: Of(Untrusted(a.By)), Action: Of(Quoted(a.Command()))}
-	if wording := a.Wording(); wording != "" {
-		row.Action = Of(wording)
+	row := AuditRow{Time: c.WithSeconds(a.At.Time), Node: a.Node, User: NewLine(Untrusted(a.By)), Action: NewLine(Quoted(a.Command()))}
+	if wording := a.PastTenseAction(); wording != "" {
+		row.Action = NewLine(wording)
 	}
-	var touched []Piece
+	var affected []Piece
 	for _, name := range a.Affected {
 		piece := Untrusted(name)
 		if id, err := mail.ParseMessageID(name); err == nil {
 			piece = NameLink(MessageURL(string(id)), name)
 		}
-		touched = append(touched, piece)
+		affected = append(affected, piece)
 	}
 	switch {
-	case a.Action == "queue resend" && len(touched) == 2 && a.Count < 2:
-		row.Action = Of(row.Action, " ", touched[0], " as ", touched[1])
+	case a.Action == "queue resend" && len(affected) == 2 && a.Count < 2:
+		row.Action = NewLine(row.Action, " ", affected[0], " as ", affected[1])
 	case a.Class == "loss" && a.Count > 0:
-		row.Action = Of("Lost ", strconv.Itoa(a.Count), " audit records")
-	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || len(touched) == 0 && a.Error == "" && a.Class != "read"):
-		row.Action = Of(row.Action, " ", Messages(uint64(a.Count)))
-		if shown := touched[:min(len(touched), maxShownNames)]; len(shown) == a.Count && a.Count > 0 {
-			row.Action = Of(row.Action, ": ", joinList(maxShownNames, shown))
+		row.Action = NewLine("Lost ", strconv.Itoa(a.Count), " audit records")
+	case strings.HasPrefix(a.Action, "queue ") && a.Action != "queue release --restored" && (a.Count > 1 || len(affected) == 0 && a.Error == "" && a.Class != "read"):
+		row.Action = NewLine(row.Action, " ", FormatMessageCount(uint64(a.Count)))
+		if shown := affected[:min(len(affected), maxShownNames)]; len(shown) == a.Count && a.Count > 0 {
+			row.Action = NewLine(row.Action, ": ", joinList(maxShownNames, shown))
 		} else if len(shown) > 0 {
-			row.Action = Of(row.Action, ", including ", joinList(maxShownNames, shown))
+			row.Action = NewLine(row.Action, ", including ", joinList(maxShownNames, shown))
 		}
-	case len(touched) > 0:
-		row.Action = Of(row.Action, " ", joinList(maxShownNames, touched))
+	case len(affected) > 0:
+		row.Action = NewLine(row.Action, " ", joinList(maxShownNames, affected))
 	}
 	if a.Reason != "" {
-		row.Action = Of(row.Action, ": ", Quoted(a.Reason))
+		row.Action = NewLine(row.Action, ": ", Quoted(a.Reason))
 	}
 	if detail := strings.Trim(a.Arguments+"; "+strings.Join(a.Notes(), "; "), "; "); detail != "" {
-		row.Detail = Of(Untrusted(c.Localize(detail)))
+		row.Detail = NewLine(Untrusted(c.Localize(detail)))
 	}
 	if a.Error != "" {
-		row.Failed, row.Unknown = Of(Reported(a.Error)), a.Unknown
+		row.Failed, row.Unknown = NewLine(DiagnosticText(a.Error)), a.OutcomeUnknown
 	}
 	return row
 }

@@ -48,12 +48,12 @@ const stepWidth = 10
 type series string
 
 const (
-	queued          series = "Messages"
+	queuedSeries    series = "Messages"
 	acceptedSeries  series = "Accepted"
 	deliveredSeries series = "Delivered"
-	deferrals       series = "Deferred"
-	failures        series = "Failed"
-	rejections      series = "Rejected"
+	deferredSeries  series = "Deferred"
+	failedSeries    series = "Failed"
+	rejectedSeries  series = "Rejected"
 	medianLatency   series = "Median"
 	p95Latency      series = "p95"
 )
@@ -61,7 +61,7 @@ const (
 // value returns the series' value at p, and whether it is known.
 func (s series) value(p *api.ChartPoint) (n uint64, known bool) {
 	switch s {
-	case queued:
+	case queuedSeries:
 		if p.Queue == nil {
 			return 0, false
 		}
@@ -70,12 +70,12 @@ func (s series) value(p *api.ChartPoint) (n uint64, known bool) {
 		return p.Recipients, true
 	case deliveredSeries:
 		return p.Delivered, true
-	case deferrals:
+	case deferredSeries:
 		return p.Deferred, true
-	case failures:
+	case failedSeries:
 		return p.Failed, true
-	case rejections:
-		return p.Refused, true
+	case rejectedSeries:
+		return p.Rejected, true
 	case medianLatency:
 		return uint64(p.MedianMS), p.MedianMS > 0
 	}
@@ -84,7 +84,7 @@ func (s series) value(p *api.ChartPoint) (n uint64, known bool) {
 
 // scale maps values to heights between 0 and 1, and formats them.
 type scale struct {
-	marks  [3]string
+	labels [3]string
 	height func(uint64) float64
 	text   func(uint64) string
 }
@@ -96,7 +96,7 @@ func linearScale(_, highest uint64) scale {
 		unit *= 10
 	}
 	top := max(2, (highest+2*unit-1)/(2*unit)*2*unit)
-	return scale{[3]string{Count(top), Count(top / 2), "0"}, func(n uint64) float64 { return float64(n) / float64(top) }, Count}
+	return scale{[3]string{FormatCount(top), FormatCount(top / 2), "0"}, func(n uint64) float64 { return float64(n) / float64(top) }, FormatCount}
 }
 
 // logScale returns a base-2 logarithmic scale for milliseconds.
@@ -136,21 +136,21 @@ func formatLatencyBound(ms uint64) string {
 // dayStep is the step of a month's charts, whose days are in UTC.
 const dayStep = 24 * time.Hour
 
-// frame is the time range and data that a set of charts shares.
-type frame struct {
+// chartFrame is the time range and data that a set of charts shares.
+type chartFrame struct {
 	clock  Clock
 	points []api.ChartPoint
 	step   time.Duration
 	// slots is the number of steps on the x axis. A week extends to the coming midnight.
 	slots int
 	days  bool
-	// ended means that the last step is complete.
-	ended bool
+	// lastStepComplete means that the last step is complete.
+	lastStepComplete bool
 }
 
-// frameOf returns the frame for data. A week starts at midnight so that its days line up with their labels.
-func frameOf(c Clock, data *api.Chart) frame {
-	f := frame{clock: c, points: data.Points, step: time.Duration(data.StepSeconds) * time.Second, slots: len(data.Points)}
+// newChartFrame returns the frame for data. A week starts at midnight so that its days line up with their labels.
+func newChartFrame(c Clock, data *api.Chart) chartFrame {
+	f := chartFrame{clock: c, points: data.Points, step: time.Duration(data.StepSeconds) * time.Second, slots: len(data.Points)}
 	if f.days = f.step*time.Duration(f.slots) > 2*24*time.Hour; f.days {
 		f.points = f.points[max(0, slices.IndexFunc(f.points, func(p api.ChartPoint) bool { return c.daysFromToday(p.At.Time) > -7 })):]
 	}
@@ -158,7 +158,7 @@ func frameOf(c Clock, data *api.Chart) frame {
 }
 
 // axis returns the x axis labels: seven weekdays, or five evenly spaced times.
-func (f *frame) axis() (list []string) {
+func (f *chartFrame) axis() (list []string) {
 	if f.days {
 		for day := -6; day <= 0; day++ {
 			list = append(list, f.clock.Now.In(f.clock.Zone).AddDate(0, 0, day).Format("Mon"))
@@ -177,7 +177,7 @@ func (f *frame) axis() (list []string) {
 
 // format formats t with seconds if the steps are shorter than a minute, as a date if they are days, and with
 // otherwise if they are in between.
-func (f *frame) format(t time.Time, otherwise func(time.Time) string) string {
+func (f *chartFrame) format(t time.Time, otherwise func(time.Time) string) string {
 	if f.step < time.Minute {
 		return f.clock.WithSeconds(t)
 	}
@@ -189,7 +189,7 @@ func (f *frame) format(t time.Time, otherwise func(time.Time) string) string {
 
 // draw builds a chart with the first series as bars and the second, if any, as a line. Further series must be
 // deferrals and failures.
-func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, all ...series) *Chart {
+func (f *chartFrame) draw(title string, scaled func(lowest, highest uint64) scale, all ...series) *Chart {
 	var lowest, highest uint64
 	chart := &Chart{Title: title, Axis: f.axis(), Days: f.days, Width: f.slots * stepWidth}
 	for _, s := range all {
@@ -210,11 +210,11 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 	if stacked {
 		chart.Failed, chart.Deferred = f.drawUndelivered(sc)
 	}
-	chart.Scale = sc.marks
+	chart.Scale = sc.labels
 	var bars, line strings.Builder
 	for i, drawing := 0, false; i < len(f.points); i++ {
 		step := Step{X: i * stepWidth, At: f.format(f.points[i].At.Time, f.clock.At)}
-		if i == len(f.points)-1 && !f.ended {
+		if i == len(f.points)-1 && !f.lastStepComplete {
 			step.At, chart.Bars = step.At+", so far", bars.String()
 		}
 		step.Tip = step.At
@@ -243,7 +243,7 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 		}
 		chart.Steps = append(chart.Steps, step)
 	}
-	if f.ended {
+	if f.lastStepComplete {
 		chart.Bars = bars.String()
 	}
 	chart.Open, chart.Line = bars.String()[len(chart.Bars):], line.String()
@@ -255,7 +255,7 @@ func (f *frame) draw(title string, scaled func(lowest, highest uint64) scale, al
 }
 
 // drawUndelivered returns the paths of the bars for failed recipients, and for deferred ones on top of them.
-func (f *frame) drawUndelivered(sc scale) (failed, deferred string) {
+func (f *chartFrame) drawUndelivered(sc scale) (failed, deferred string) {
 	var paths [2]strings.Builder
 	for i := range f.points {
 		bottom := 100.0
@@ -272,7 +272,7 @@ func (f *frame) drawUndelivered(sc scale) (failed, deferred string) {
 }
 
 // sum returns the total of a series, its peak value and the time of the peak.
-func (f *frame) sum(s series) (total, highest uint64, at time.Time) {
+func (f *chartFrame) sum(s series) (total, highest uint64, at time.Time) {
 	for i := range f.points {
 		n, _ := s.value(&f.points[i])
 		if total += n; n > highest {
@@ -283,11 +283,11 @@ func (f *frame) sum(s series) (total, highest uint64, at time.Time) {
 }
 
 // describeTotals returns a sentence with the total of each series and the peak of the first.
-func (f *frame) describeTotals(all ...series) string {
+func (f *chartFrame) describeTotals(all ...series) string {
 	var parts []string
 	for _, s := range all {
 		total, _, _ := f.sum(s)
-		parts = append(parts, Count(total)+" "+strings.ToLower(string(s)))
+		parts = append(parts, FormatCount(total)+" "+strings.ToLower(string(s)))
 	}
 	text := strings.Join(parts, ", ") + "."
 	if _, highest, at := f.sum(all[0]); highest > 0 {
@@ -295,13 +295,13 @@ func (f *frame) describeTotals(all ...series) string {
 		if f.step == dayStep {
 			when = "on " + f.format(at, f.clock.At)
 		}
-		text += " Peak: " + Count(highest) + " " + strings.ToLower(string(all[0])) + " " + when + "."
+		text += " Peak: " + FormatCount(highest) + " " + strings.ToLower(string(all[0])) + " " + when + "."
 	}
 	return text
 }
 
 // countChart builds a chart of counts per step on a linear scale.
-func (f *frame) countChart(title string, all ...series) *Chart {
+func (f *chartFrame) countChart(title string, all ...series) *Chart {
 	unit := " per hour"
 	switch {
 	case f.step == dayStep:
@@ -320,19 +320,19 @@ func (f *frame) countChart(title string, all ...series) *Chart {
 
 // queueChart builds the chart of the queue length. If the queue has tripled, its caption says when the growth
 // began.
-func (f *frame) queueChart() *Chart {
+func (f *chartFrame) queueChart() *Chart {
 	const long = 20
 	title := "Messages in the queue"
 	if f.step > time.Minute {
 		title += " (hourly maximum)"
 	}
-	chart := f.draw(title, linearScale, queued)
+	chart := f.draw(title, linearScale, queuedSeries)
 	chart.Sentence = "The queue was empty in every sample."
-	if _, highest, at := f.sum(queued); highest > 0 {
-		chart.Sentence = "Peak: " + Count(highest) + " " + f.clock.In(at) + "."
+	if _, highest, at := f.sum(queuedSeries); highest > 0 {
+		chart.Sentence = "Peak: " + FormatCount(highest) + " " + f.clock.In(at) + "."
 	}
-	now, _ := queued.value(&f.points[len(f.points)-1])
-	length := func(i int) (uint64, bool) { return queued.value(&f.points[i]) }
+	now, _ := queuedSeries.value(&f.points[len(f.points)-1])
+	length := func(i int) (uint64, bool) { return queuedSeries.value(&f.points[i]) }
 	for i := len(f.points) - 2; i >= 0 && now >= long; i-- {
 		if n, known := length(i); known && n <= now/3 {
 			for ; i > 0; i-- { // go back to the start of the rise
@@ -349,15 +349,15 @@ func (f *frame) queueChart() *Chart {
 }
 
 // flowChart builds the chart of accepted and delivered recipients. A host has only deliveries.
-func (f *frame) flowChart(of string) *Chart {
-	if of == "host" {
+func (f *chartFrame) flowChart(kind string) *Chart {
+	if kind == "host" {
 		return f.countChart("Recipients", deliveredSeries)
 	}
 	return f.countChart("Recipients", acceptedSeries, deliveredSeries)
 }
 
 // latencyChart builds the chart of median and p95 delivery latency.
-func (f *frame) latencyChart(total *api.Counts) *Chart {
+func (f *chartFrame) latencyChart(total *api.Counts) *Chart {
 	chart := f.draw("Delivery latency", logScale, medianLatency, p95Latency)
 	chart.Sentence = "Nothing was delivered."
 	if _, highest, at := f.sum(medianLatency); highest > 0 {

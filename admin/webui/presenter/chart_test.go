@@ -22,7 +22,7 @@ func steps(c Clock, n int, step time.Duration, f func(i int, p *api.ChartPoint))
 
 func TestChartHasScaleAndValues(t *testing.T) {
 	c := Clock{Now: time.Date(2026, 12, 17, 9, 59, 30, 0, time.UTC), Zone: time.UTC}
-	all := ChartsOf(c, api.ChartRequest{Last: "hour"}, steps(c, 60, time.Minute, func(i int, p *api.ChartPoint) {
+	all := NewChartsPage(c, api.ChartRequest{Period: "hour"}, steps(c, 60, time.Minute, func(i int, p *api.ChartPoint) {
 		if i > 0 {
 			p.Queue = new(uint64(max(0, i-39) * 5001))
 		}
@@ -47,7 +47,7 @@ func TestChartHasScaleAndValues(t *testing.T) {
 
 func TestWeekBeginsAtMidnight(t *testing.T) {
 	c := Clock{Now: time.Date(2026, 12, 17, 9, 30, 0, 0, time.UTC), Zone: time.FixedZone("", -5*3600)}
-	chart := ChartsOf(c, api.ChartRequest{Last: "week"}, steps(c, 168, time.Hour, func(int, *api.ChartPoint) {}), false).Charts[0]
+	chart := NewChartsPage(c, api.ChartRequest{Period: "week"}, steps(c, 168, time.Hour, func(int, *api.ChartPoint) {}), false).Charts[0]
 	if first := chart.Steps[len(chart.Steps)-1]; first.At != "Fri 0:00" || first.X != 0 || chart.Axis[0] != "Fri" || chart.Axis[6] != "Thu" {
 		t.Errorf("first step = %+v, axis = %q, want Friday midnight to Thursday", first, chart.Axis)
 	}
@@ -55,18 +55,18 @@ func TestWeekBeginsAtMidnight(t *testing.T) {
 
 func TestTopListReportsAnomalies(t *testing.T) {
 	row := func(name string, recipients, before uint64, elapsed, tookBefore int64) api.TopRow {
-		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, MedianMS: elapsed}, Before: &api.Counts{Recipients: before, MedianMS: tookBefore}}
+		return api.TopRow{Name: name, Counts: api.Counts{Recipients: recipients, MedianMS: elapsed}, Previous: &api.Counts{Recipients: before, MedianMS: tookBefore}}
 	}
 	rows := []api.TopRow{row("more", 900, 300, 80, 20), row("slower", 500, 400, 5120, 640), row("few", 9, 1, 2560, 1280)}
 	for by, want := range map[string]string{"app": "more sent more than in the previous day", "domain": "slower is slower than in the previous day"} {
-		if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: by, Last: "day"}, &api.TopResponse{Rows: rows}).Issues; len(todo) != 1 || todo[0].Title.String() != want {
+		if todo := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: by, Period: "day"}, &api.TopResponse{Rows: rows}).Issues; len(todo) != 1 || todo[0].Title.String() != want {
 			t.Errorf("TopOf(by %s).Todo = %+v, want only %q", by, todo, want)
 		}
 	}
-	if todo := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: "app", Last: "day"}, &api.TopResponse{Rows: []api.TopRow{row("first day", 900, 0, 0, 0)}}).Issues; todo != nil {
+	if todo := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "app", Period: "day"}, &api.TopResponse{Rows: []api.TopRow{row("first day", 900, 0, 0, 0)}}).Issues; todo != nil {
 		t.Errorf("Todo without earlier counts = %+v, want none", todo)
 	}
-	if name := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: "sender"}, &api.TopResponse{Rows: []api.TopRow{{Name: "xn--a@xn--bcher-kva.example"}}}).Rows[0].Name; name.String() != "xn--a@bücher.example" {
+	if name := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "sender"}, &api.TopResponse{Rows: []api.TopRow{{Name: "xn--a@xn--bcher-kva.example"}}}).Rows[0].Name; name.String() != "xn--a@bücher.example" {
 		t.Errorf("displayed name = %q, want only its domain in Unicode", name)
 	}
 }

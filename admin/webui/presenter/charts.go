@@ -20,10 +20,10 @@ type Charts struct {
 var spans = []struct{ last, button, description string }{{"hour", "Hour", "the last hour"}, {"day", "Day", "the last 24 hours"}, {"week", "Week", "the last week"}}
 
 // spanFilters returns the buttons for choosing a period, and the wording of the chosen one.
-func spanFilters(last string, to func(last string) string) (list []Filter, description string) {
+func spanFilters(period string, to func(period string) string) (list []Filter, description string) {
 	for _, s := range spans {
-		list = append(list, Filter{Name: s.button, To: to(s.last), Current: s.last == last})
-		if s.last == last {
+		list = append(list, Filter{Name: s.button, To: to(s.last), Current: s.last == period})
+		if s.last == period {
 			description = s.description
 		}
 	}
@@ -38,59 +38,59 @@ var subjectLabels = map[string]struct{ description, key string }{
 }
 
 // ChartsURL returns the path of the charts for a name, or for all mail if of is "".
-func ChartsURL(of, name, last string) string {
-	if of == "" {
-		return "/charts?last=" + last
+func ChartsURL(kind, name, period string) string {
+	if kind == "" {
+		return "/charts?last=" + period
 	}
-	return "/charts?" + url.Values{"of": {of}, "name": {name}, "last": {last}}.Encode()
+	return "/charts?" + url.Values{"of": {kind}, "name": {name}, "last": {period}}.Encode()
 }
 
-// ChartsOf builds the charts page. may is whether the user can perform actions.
-func ChartsOf(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool) Charts {
+// NewChartsPage builds the charts page. may is whether the user can perform actions.
+func NewChartsPage(c Clock, q api.ChartRequest, data *api.Chart, canOperate bool) Charts {
 	var out Charts
-	var during string
-	out.Spans, during = spanFilters(q.Last, func(last string) string { return ChartsURL(q.Of, q.Name, last) })
-	out.Headline = Of("All mail in ", during)
-	out.Actions = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{By: "sender", Last: q.Last})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
-	if w, named := subjectLabels[q.Of]; named {
+	var periodPhrase string
+	out.Spans, periodPhrase = spanFilters(q.Period, func(last string) string { return ChartsURL(q.Kind, q.Name, last) })
+	out.Headline = NewLine("All mail in ", periodPhrase)
+	out.Actions = []Button{{Name: "Top senders", To: TopURL(api.TopRequest{GroupBy: "sender", Period: q.Period})}, {Name: "Rejected mail", To: SearchURL("is:refused")}}
+	if w, named := subjectLabels[q.Kind]; named {
 		term := Term(w.key, q.Name)
-		out.Headline = Of(w.description, Untrusted(displayName(q.Name)), " in ", during)
+		out.Headline = NewLine(w.description, Untrusted(displayName(q.Name)), " in ", periodPhrase)
 		out.Actions = []Button{{Name: "View messages", To: SearchURL(term)}}
-		if q.Of != "host" {
+		if q.Kind != "host" {
 			out.Actions = append(out.Actions, Button{Name: "Rejected mail", To: SearchURL(term + " is:refused")})
 		}
-		if q.Of == "domain" || q.Of == "host" {
+		if q.Kind == "domain" || q.Kind == "host" {
 			out.Actions = append(out.Actions, Button{Name: "View destination", To: SiteURL(q.Name)})
 		} else if canOperate {
 			out.Actions = append(out.Actions, suspendButtons(term)...)
 		}
 	}
-	if q.Of == "" {
-		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.PeriodLive), Current: q.Last == api.PeriodLive})
+	if q.Kind == "" {
+		out.Spans = slices.Insert(out.Spans, 0, Filter{Name: "15 minutes", To: ChartsURL("", "", api.PeriodLive), Current: q.Period == api.PeriodLive})
 	}
-	if q.Last == api.PeriodLive {
-		out.Headline, out.Charts = Of("All mail in the last 15 minutes"), liveCharts(c, data)
-		out.Actions[0].To = TopURL(api.TopRequest{By: "sender", Last: "hour"})
-		out.Note = Of("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
+	if q.Period == api.PeriodLive {
+		out.Headline, out.Charts = NewLine("All mail in the last 15 minutes"), liveCharts(c, data)
+		out.Actions[0].To = TopURL(api.TopRequest{GroupBy: "sender", Period: "hour"})
+		out.Note = NewLine("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress.")
 		return out
 	}
-	f := frameOf(c, data)
-	out.Charts = []*Chart{f.queueChart(), f.flowChart(q.Of), f.countChart("Deferred and failed recipients", deferrals, failures), f.latencyChart(&data.Total)}
-	if q.Of != "host" {
-		out.Charts = append(out.Charts, f.countChart("Rejections", rejections))
+	f := newChartFrame(c, data)
+	out.Charts = []*Chart{f.queueChart(), f.flowChart(q.Kind), f.countChart("Deferred and failed recipients", deferredSeries, failedSeries), f.latencyChart(&data.Total)}
+	if q.Kind != "host" {
+		out.Charts = append(out.Charts, f.countChart("Rejections", rejectedSeries))
 	}
-	out.Note = Of("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partialNote(data.Partial))
+	out.Note = NewLine("Data as of ", c.WithSeconds(data.AsOf.Time), ". The last bar is hollow because its interval is still in progress. Latencies are rounded up, by at most a factor of two.", partialNote(data.Partial))
 	return out
 }
 
 // NameApplications says in the headline that the charts of all mail cover only the given applications.
-func (c *Charts) NameApplications(applications []string, last string) {
+func (c *Charts) NameApplications(applications []string, period string) {
 	var names []Piece
 	for _, name := range applications {
 		names = append(names, Untrusted(name))
 	}
-	_, during := spanFilters(last, func(string) string { return "" })
-	c.Headline = Of("Mail from ", joinList(maxShownNames, names), " in ", during)
+	_, periodPhrase := spanFilters(period, func(string) string { return "" })
+	c.Headline = NewLine("Mail from ", joinList(maxShownNames, names), " in ", periodPhrase)
 }
 
 // partialNote returns a warning about incomplete counts if partial is set, and "" otherwise.
@@ -103,12 +103,12 @@ func partialNote(partial bool) string {
 
 // dayChart builds the mail flow chart of the last 24 hours for use on other pages. It returns nil if there is
 // no data or no mail.
-func dayChart(c Clock, of string, data *api.Chart) *Chart {
+func dayChart(c Clock, kind string, data *api.Chart) *Chart {
 	if data == nil || len(data.Points) == 0 || data.Total.Recipients+data.Total.Delivered == 0 {
 		return nil
 	}
-	f := frameOf(c, data)
-	chart := f.flowChart(of)
+	f := newChartFrame(c, data)
+	chart := f.flowChart(kind)
 	chart.Sentence += " Data as of " + c.WithSeconds(data.AsOf.Time) + "."
 	return chart
 }
@@ -120,13 +120,13 @@ func dayOutcomes(data *api.Chart) (all []Outcome) {
 	}
 	t := &data.Total
 	if t.MedianMS > 0 {
-		all = append(all, Outcome{delivered, Of("with a median latency of ", formatLatencyBound(uint64(t.MedianMS)), ", p95 ", formatLatencyBound(uint64(t.P95MS)))})
+		all = append(all, Outcome{stateDelivered, NewLine("with a median latency of ", formatLatencyBound(uint64(t.MedianMS)), ", p95 ", formatLatencyBound(uint64(t.P95MS)))})
 	}
 	if t.Failed > 0 {
-		all = append(all, Outcome{hasFailed, Of("for ", TextLink(SearchURL("is:failed since:1d"), Plural(t.Failed, "recipient", "recipients")))})
+		all = append(all, Outcome{stateFailed, NewLine("for ", TextLink(SearchURL("is:failed since:1d"), Plural(t.Failed, "recipient", "recipients")))})
 	}
-	if t.Refused > 0 {
-		all = append(all, Outcome{refused, Of(TextLink(SearchURL("is:refused since:1d"), Plural(t.Refused, "time", "times")))})
+	if t.Rejected > 0 {
+		all = append(all, Outcome{stateRejected, NewLine(TextLink(SearchURL("is:refused since:1d"), Plural(t.Rejected, "time", "times")))})
 	}
 	return all
 }

@@ -28,14 +28,14 @@ const (
 	maxFoldedSenders = 100
 )
 
-// ClientsOf builds the clients page.
-func ClientsOf(c Clock, list *api.ClientList) Clients {
+// NewClientsPage builds the clients page.
+func NewClientsPage(c Clock, list *api.ClientList) Clients {
 	var out Clients
-	for _, note := range list.Basis(time.UTC) {
+	for _, note := range list.DescribeCoverage(time.UTC) {
 		out.Notes = append(out.Notes, c.Localize(note))
 	}
 	if len(list.Clients) > maxClientRows {
-		out.Notes = append(out.Notes, "Showing the busiest "+Count(maxClientRows)+" clients. The command quorumta clients lists all.")
+		out.Notes = append(out.Notes, "Showing the busiest "+FormatCount(maxClientRows)+" clients. The command quorumta clients lists all.")
 	}
 	for i := range list.Clients[:min(len(list.Clients), maxClientRows)] {
 		out.Rows = append(out.Rows, clientRow(c, &list.Clients[i]))
@@ -46,16 +46,16 @@ func ClientsOf(c Clock, list *api.ClientList) Clients {
 // clientRow builds the row of a client.
 func clientRow(c Clock, m *api.MailClient) ClientRow {
 	row := ClientRow{
-		Address: Of("Local program"), Name: Of(Untrusted(m.Name)), Login: Of(Untrusted(cmp.Or(m.Credential(), "–"))),
-		TLS: m.TLSUse(), Messages: Count(m.Messages), Recipients: Count(m.Recipients), Last: c.At(m.Last.Time),
+		Address: NewLine("Local program"), Name: NewLine(Untrusted(m.Name)), Login: NewLine(Untrusted(cmp.Or(m.Credential(), "–"))),
+		TLS: m.TLSUse(), Messages: FormatCount(m.Messages), Recipients: FormatCount(m.Recipients), Last: c.At(m.Last.Time),
 	}
 	if m.Address != "" {
-		row.Address = Of(NameLink(SearchURL(Term("client", m.Address)), m.Address))
+		row.Address = NewLine(NameLink(SearchURL(Term("client", m.Address)), m.Address))
 	}
 	if m.Name == "" && m.Helo != "" {
-		row.Name = Of("HELO ", Untrusted(m.Helo))
+		row.Name = NewLine("HELO ", Untrusted(m.Helo))
 	}
-	row.Owner = Of(NameLink(SearchURL(Term("application", m.Owner)), m.Owner))
+	row.Owner = NewLine(NameLink(SearchURL(Term("application", m.Owner)), m.Owner))
 	senders := make([]Piece, len(m.Senders))
 	for i, s := range m.Senders {
 		senders[i] = Untrusted(s.String())

@@ -18,12 +18,12 @@ type Clock struct {
 // At formats t briefly: "9:31", "Wed 9:31" or "10 Dec 9:31".
 func (c Clock) At(t time.Time) string { return c.dayPrefix(t) + c.timeOfDay(t) }
 
-// timestamp matches a time in the text of an alert, note or audit record, with the word before it.
-var timestamp = lazyregexp.New(`(\S+) (\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z|[+-]\d\d:\d\d| UTC))`)
+// timestampPattern matches a time in the text of an alert, note or audit record, with the word before it.
+var timestampPattern = lazyregexp.New(`(\S+) (\d{4}-\d\d-\d\d[T ][\d:.]+(?:Z|[+-]\d\d:\d\d| UTC))`)
 
 // Localize replaces the timestamps in a node's text with the form of At. It leaves the values of flags alone.
 func (c Clock) Localize(text string) string {
-	return timestamp.ReplaceAllStringFunc(text, func(found string) string {
+	return timestampPattern.ReplaceAllStringFunc(text, func(found string) string {
 		word, stamp, _ := strings.Cut(found, " ")
 		for _, layout := range []string{time.RFC3339, "2006-01-02 15:04 MST", "2006-01-02 15:04:05 MST"} {
 			t, err := time.Parse(layout, stamp)
@@ -149,21 +149,21 @@ func FormatDuration(d time.Duration) string {
 	case d < time.Hour:
 		return fmt.Sprintf("%d min", int(d.Minutes()))
 	case d < 24*time.Hour:
-		return twoUnits(int(d.Hours()), "h", int(d.Minutes())%60, "min")
+		return formatTwoUnits(int(d.Hours()), "h", int(d.Minutes())%60, "min")
 	}
-	return twoUnits(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
+	return formatTwoUnits(int(d.Hours())/24, "d", int(d.Hours())%24, "h")
 }
 
-// twoUnits formats two amounts with their units, omitting the second if it is zero.
-func twoUnits(a int, ua string, b int, ub string) string {
+// formatTwoUnits formats two amounts with their units, omitting the second if it is zero.
+func formatTwoUnits(a int, ua string, b int, ub string) string {
 	if b == 0 {
 		return fmt.Sprintf("%d %s", a, ua)
 	}
 	return fmt.Sprintf("%d %s %d %s", a, ua, b, ub)
 }
 
-// Count formats n with thousands separators: "1,204".
-func Count(n uint64) string {
+// FormatCount formats n with thousands separators: "1,204".
+func FormatCount(n uint64) string {
 	s := strconv.FormatUint(n, 10)
 	for i := len(s) - 3; i > 0; i -= 3 {
 		s = s[:i] + "," + s[i:]
@@ -176,14 +176,14 @@ func Plural(n uint64, one, plural string) string {
 	if n == 1 {
 		return "1 " + one
 	}
-	return Count(n) + " " + plural
+	return FormatCount(n) + " " + plural
 }
 
-// Messages formats n as a number of messages.
-func Messages(n uint64) string { return Plural(n, "message", "messages") }
+// FormatMessageCount formats n as a number of messages.
+func FormatMessageCount(n uint64) string { return Plural(n, "message", "messages") }
 
-// Size formats a size in bytes with a decimal unit: "18 KB".
-func Size(n int64) string {
+// FormatSize formats a size in bytes with a decimal unit: "18 KB".
+func FormatSize(n int64) string {
 	units := []string{"B", "KB", "MB", "GB", "TB"}
 	v, i := float64(n), 0
 	for v >= 1000 && i < len(units)-1 {

@@ -54,13 +54,13 @@ const NodeDownAlert = "QuorumtaNodeDown"
 // severityRank sorts nodes by state class, worst first.
 var severityRank = map[string]int{"failed": 0, "deferred": 1, "delivered": 2}
 
-// NodesOf returns the rows of the node table, unhealthy nodes first.
-func NodesOf(c Clock, s *api.Status) []Node {
+// NodeRows returns the rows of the node table, unhealthy nodes first.
+func NodeRows(c Clock, s *api.Status) []Node {
 	var rows []Node
 	for _, n := range s.Nodes {
 		row := Node{Name: n.Name, State: State("Up/delivered"), LeaderOf: formatShards(n.LeaderOf), Free: "–", Version: cmp.Or(n.Version, "–")}
-		if n.Free > 0 {
-			row.Free = Size(int64(n.Free))
+		if n.FreeBytes > 0 {
+			row.Free = FormatSize(int64(n.FreeBytes))
 		}
 		switch {
 		case !n.Alive:
@@ -74,7 +74,7 @@ func NodesOf(c Clock, s *api.Status) []Node {
 			row.State = State("Leaving/deferred")
 		case n.Draining:
 			row.State = State("Draining/deferred")
-		case n.Low:
+		case n.LowDisk:
 			row.State = State("Disk full/failed")
 		case n.SlowDisk:
 			row.State = State("Slow disk/deferred")
@@ -114,11 +114,11 @@ func stopVerdict(s *api.Status, n api.Node) string {
 	return "Yes"
 }
 
-// ClusterOf builds the cluster page, whose headline says which nodes can be stopped safely, unless a shard has no
+// NewClusterPage builds the cluster page, whose headline says which nodes can be stopped safely, unless a shard has no
 // leader.
-func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
-	out := Cluster{Nodes: NodesOf(c, s), Addresses: s.FloatingAddresses, Drift: driftOf(s)}
-	var yes, no, down []Piece
+func NewClusterPage(c Clock, s *api.Status, canOperate bool) Cluster {
+	out := Cluster{Nodes: NodeRows(c, s), Addresses: s.FloatingAddresses, Drift: describeDrift(s)}
+	var safeToStop, no, down []Piece
 	reason := ""
 	for i := range out.Nodes {
 		n := &out.Nodes[i]
@@ -126,7 +126,7 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 		case n.State.Label() == "Down":
 			down = append(down, Piece{Text: n.Name})
 		case n.Stop == "Yes":
-			yes = append(yes, Piece{Text: n.Name})
+			safeToStop = append(safeToStop, Piece{Text: n.Name})
 			if canOperate {
 				n.StopURL = "/node/" + n.Name + "/stop"
 			}
@@ -135,33 +135,33 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 		}
 	}
 	switch {
-	case len(no) == 0 && len(yes) > 1:
-		out.Headline = Of("Any one node can be stopped safely")
-		out.Detail = Of("The other nodes take over its work. Wait until it has restarted and caught up before you stop the next one.")
-	case len(yes) > 0:
-		out.Headline = Of(joinList(9, yes), " can be stopped safely, but ", joinList(9, no), " cannot")
-		out.Detail = Of("Stopping a required node would interrupt mail flow: ", reason, ".")
+	case len(no) == 0 && len(safeToStop) > 1:
+		out.Headline = NewLine("Any one node can be stopped safely")
+		out.Detail = NewLine("The other nodes take over its work. Wait until it has restarted and caught up before you stop the next one.")
+	case len(safeToStop) > 0:
+		out.Headline = NewLine(joinList(9, safeToStop), " can be stopped safely, but ", joinList(9, no), " cannot")
+		out.Detail = NewLine("Stopping a required node would interrupt mail flow: ", reason, ".")
 	case len(no) > 0:
-		out.Headline = Of("No node can be stopped safely")
-		out.Detail = Of("Stopping a node would interrupt mail flow: ", reason, ".")
+		out.Headline = NewLine("No node can be stopped safely")
+		out.Detail = NewLine("Stopping a node would interrupt mail flow: ", reason, ".")
 		if len(down) > 0 {
-			out.Detail = Of("Start ", joinList(9, down), " first. Stopping another node would interrupt mail flow: ", reason, ".")
+			out.Detail = NewLine("Start ", joinList(9, down), " first. Stopping another node would interrupt mail flow: ", reason, ".")
 		}
 	default:
-		out.Headline = Of("No node is responding")
+		out.Headline = NewLine("No node is responding")
 	}
 	out.Stop = out.Headline
 	if slices.ContainsFunc(s.Shards, func(sh api.Shard) bool { return sh.Leader == "" }) {
-		out.Headline, out.Detail = Of(Visible(s.Verdict())), Of(out.Stop, ". ", out.Detail)
+		out.Headline, out.Detail = NewLine(RevealHidden(s.Verdict())), NewLine(out.Stop, ". ", out.Detail)
 	}
-	out.Alerts = trialIssues(c, s)
+	out.Alerts = unconfirmedPushIssues(c, s)
 	for _, a := range mergeNodeNotices(s.Problems) {
 		if !a.Notice || a.Node != "" { // the overview has the notices about mail
-			out.Alerts = append(out.Alerts, alertTodo(c, s, &a))
+			out.Alerts = append(out.Alerts, alertIssue(c, s, &a))
 		}
 	}
 	for _, z := range s.Zones {
-		out.Zones = append(out.Zones, Of("If zone ", z.Name, " fails: "+z.LossImpact(len(s.Shards))+"."))
+		out.Zones = append(out.Zones, NewLine("If zone ", z.Name, " fails: "+z.LossImpact(len(s.Shards))+"."))
 	}
 	for _, sh := range s.Shards {
 		out.Shards = append(out.Shards, shardRow(s, &sh))
@@ -169,31 +169,31 @@ func ClusterOf(c Clock, s *api.Status, canOperate bool) Cluster {
 	return out
 }
 
-// alertTodo converts an alert to an issue.
-func alertTodo(c Clock, s *api.Status, a *api.Alert) Issue {
+// alertIssue converts an alert to an issue.
+func alertIssue(c Clock, s *api.Status, a *api.Alert) Issue {
 	own := strings.TrimSuffix(a.Summary, a.Reply) // a reply is quoted unchanged
 	summary := c.Localize(own) + a.Summary[len(own):]
-	t := Issue{Class: "deferred", Title: Of(Reported(siteKey.ReplaceAllString(summary, "$1"))), Advice: Of(c.Localize(a.Action))}
+	t := Issue{Class: "deferred", Title: NewLine(DiagnosticText(siteKeyPattern.ReplaceAllString(summary, "$1"))), Advice: NewLine(c.Localize(a.Action))}
 	if a.Critical || a.Name == NodeDownAlert {
 		t.Class = "failed"
 	}
-	t.Text = Of(" (", c.Since(a.Since.Time))
+	t.Text = NewLine(" (", c.Since(a.Since.Time))
 	if a.Node != "" && a.Name != NodeDownAlert && len(s.Nodes) > 1 {
-		t.Text = Of(t.Text, ", reported by ", a.Node)
+		t.Text = NewLine(t.Text, ", reported by ", a.Node)
 	}
 	if a.Unconfirmed {
-		t.Text = Of(t.Text, ", currently unconfirmed")
+		t.Text = NewLine(t.Text, ", currently unconfirmed")
 	}
-	t.Text = Of(t.Text, ").")
+	t.Text = NewLine(t.Text, ").")
 	if !strings.Contains(a.Summary, a.Reply) {
-		t.Text = Of(t.Text, " Last reply: ", Quoted(a.Reply))
+		t.Text = NewLine(t.Text, " Last reply: ", Quoted(a.Reply))
 	}
 	return t
 }
 
 // shardRow returns the table row of a shard, naming the replicas that are down or lagging.
 func shardRow(s *api.Status, sh *api.Shard) Shard {
-	row := Shard{ID: sh.ID, Leader: sh.Leader, Messages: Count(sh.Queued)}
+	row := Shard{ID: sh.ID, Leader: sh.Leader, Messages: FormatCount(sh.Queued)}
 	if sh.QueuedUnknown {
 		row.Messages = "unknown"
 	}
@@ -207,13 +207,13 @@ func shardRow(s *api.Status, sh *api.Shard) Shard {
 		switch {
 		case down[r.Node]:
 			late = append(late, r.Node+" is down")
-		case !r.Follows(sh):
-			late = append(late, fmt.Sprintf("%s is %s log entries behind", r.Node, Count(sh.Applied-r.Applied)))
+		case !r.IsCaughtUp(sh):
+			late = append(late, fmt.Sprintf("%s is %s log entries behind", r.Node, FormatCount(sh.Applied-r.Applied)))
 		}
 	}
 	row.Replicas, row.Lag = strings.Join(names, ", "), cmp.Or(strings.Join(late, ", "), "none")
 	return row
 }
 
-// siteKey matches the transport and TLS policy after the port in a destination key.
-var siteKey = lazyregexp.New(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)
+// siteKeyPattern matches the transport and TLS policy after the port in a destination key.
+var siteKeyPattern = lazyregexp.New(`(:\d+) \S+ (?:off|try|require|verify)(?: dane)?\b`)

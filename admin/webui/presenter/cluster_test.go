@@ -35,7 +35,7 @@ func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
 		// With n2 behind, n1 and n3 are the majority that is up to date.
 		{"", "n2", "n2 can be stopped safely, but n1 and n3 cannot"},
 	} {
-		if got := ClusterOf(noon(), cluster(x.down, x.late), true).Headline.String(); got != x.want {
+		if got := NewClusterPage(noon(), cluster(x.down, x.late), true).Headline.String(); got != x.want {
 			t.Errorf("gone %q, late %q: %q, want %q", x.down, x.late, got, x.want)
 		}
 	}
@@ -45,7 +45,7 @@ func TestHeadlineNamesNodesThatCanStop(t *testing.T) {
 func TestLastNodeOfZoneCannotStop(t *testing.T) {
 	s := cluster("", "")
 	s.Zones = []api.Zone{{Name: "ber", Nodes: []string{"n3"}, Rejecting: []uint16{1, 2}}, {Name: "fra", Nodes: []string{"n1", "n2"}, Stopped: []uint16{1, 2}}}
-	if got := ClusterOf(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.Detail.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
+	if got := NewClusterPage(noon(), s, true); got.Headline.String() != "n1 and n2 can be stopped safely, but n3 cannot" || got.Detail.String() != "Stopping a required node would interrupt mail flow: new mail must be stored in two zones." {
 		t.Errorf("ClusterOf() says %q, %q, want n3 required because of its zone", got.Headline, got.Detail)
 	}
 }
@@ -74,7 +74,7 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 		"Mail is flowing.": cluster("", ""), "The cluster is not accepting mail: n2 and n3 are down": headless, "Mail in shard 2 is delayed: n2 is down": one,
 		"Mail is being accepted, but delivery is stalled": stuck, "Mail status is unknown: the cluster is not responding": nil,
 	} {
-		o := OverviewOf(noon(), &OverviewInput{Status: s, Totals: &api.QueueTotals{}})
+		o := NewOverviewPage(noon(), &OverviewInput{Status: s, Totals: &api.QueueTotals{}})
 		if got := o.Headline.String(); got != want {
 			t.Errorf("OverviewOf().Headline = %q, want %q", got, want)
 		}
@@ -84,7 +84,7 @@ func TestOverviewHeadlineReportsMailFlow(t *testing.T) {
 func TestOverviewShowsNodeThatIsNotReady(t *testing.T) {
 	s := cluster("", "")
 	s.Nodes[2].NotReady = &api.NotReady{Reason: "starting", Detail: "waiting"}
-	o := OverviewOf(noon(), &OverviewInput{Status: s, Totals: &api.QueueTotals{}})
+	o := NewOverviewPage(noon(), &OverviewInput{Status: s, Totals: &api.QueueTotals{}})
 	if first := o.Nodes[0]; first.Name != "n3" || first.State.Label() != "Not ready" || o.Headline.String() != "Mail is flowing." {
 		t.Errorf("first row = %+v under %q, want n3 not ready while mail is flowing", first, o.Headline)
 	}
@@ -92,7 +92,7 @@ func TestOverviewShowsNodeThatIsNotReady(t *testing.T) {
 
 // Missing data is reported as missing and never shown as zero.
 func TestMissingDataIsReported(t *testing.T) {
-	o := OverviewOf(noon(), &OverviewInput{Status: cluster("", ""), Sites: SitesByNode{"n1": {}, "n3": nil}})
+	o := NewOverviewPage(noon(), &OverviewInput{Status: cluster("", ""), Sites: SitesByNode{"n1": {}, "n3": nil}})
 	var notes []string
 	for _, n := range o.Notes {
 		notes = append(notes, n.String())
@@ -100,11 +100,11 @@ func TestMissingDataIsReported(t *testing.T) {
 	if got := strings.Join(notes, " "); !strings.Contains(got, "the shards are not responding") || !strings.Contains(got, "n3 is not responding") || len(o.Figures) > 0 || o.BacklogNote != "Counting queued mail…" {
 		t.Errorf("notes = %q, figures = %v, backlog note = %q; want the missing data named and no figures", got, o.Figures, o.BacklogNote)
 	}
-	f := SearchPageOf(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
+	f := NewSearchPage(noon(), "a@x.example", &api.Search{Missing: []string{"shard 2: no answer"}}, false)
 	if got := f.Headline.String() + " " + f.Completeness.String(); !strings.Contains(got, "some shards did not respond") || !strings.Contains(got, "shard 2: no answer") {
 		t.Errorf("SearchPageOf() says %q, want the missing shard named", got)
 	}
-	site := SiteOf(noon(), &SiteInput{Name: "x.example", Open: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
+	site := NewSitePage(noon(), &SiteInput{Name: "x.example", Queued: &api.Search{Missing: []string{"shard 2: no answer"}}}, false)
 	if got := site.Detail.String(); strings.Contains(got, "No message") || !strings.Contains(got, "shard 2: no answer") {
 		t.Errorf("SiteOf() says %q, want the missing shard named", got)
 	}
@@ -131,16 +131,16 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 	next := at("12:06:00")
 	operation := []api.SiteSuspension{{Subject: "site", Name: "mx.x.example", By: "tom", At: at("09:00:00"), Reason: "they move"}}
 	all := SitesByNode{
-		"n1": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, Suspended: &next, Reason: "mx.x.example: connection refused"}}},
+		"n1": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 3, BackoffUntil: &next, Reason: "mx.x.example: connection refused"}}},
 		"n2": {Suspensions: operation, Sites: []api.Site{{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Waiting: 4}}},
 	}
 	var todo []string
-	for _, x := range SitesOf(noon(), SitesByNode{"n1": {Suspensions: []api.SiteSuspension{{Subject: "login", Name: "lena"}}}}, nil, false).Issues {
+	for _, x := range NewSitesPage(noon(), SitesByNode{"n1": {Suspensions: []api.SiteSuspension{{Subject: "login", Name: "lena"}}}}, nil, false).Issues {
 		if to := x.Link[0].To; to != "/messages?q=login%3Alena+is%3Aopen" {
 			t.Errorf("link for a viewer = %s, want a message search", to)
 		}
 	}
-	for _, x := range SitesOf(noon(), all, waitingFor("mx.x.example:25 smtp try", 60), true).Issues {
+	for _, x := range NewSitesPage(noon(), all, waitingFor("mx.x.example:25 smtp try", 60), true).Issues {
 		todo = append(todo, x.Title.String()+x.Text.String())
 	}
 	want := "mx.x.example is refusing connections. 60 messages wait. Next attempt at 12:06. Last error: connection refused|Mail to destination mx.x.example has been suspended by tom since 9:00: they move"
@@ -151,7 +151,7 @@ func TestDestinationsAreMergedAcrossNodes(t *testing.T) {
 
 func TestClusterPageNamesDrift(t *testing.T) {
 	s := &api.Status{Drift: &api.Drift{Files: []api.FileDrift{{File: "dkim/a.pem", Missing: []string{"n2"}}}}}
-	if lines := ClusterOf(Clock{}, s, false).Drift; len(lines) != 1 || lines[0].String() != "The file dkim/a.pem is missing on n2." {
+	if lines := NewClusterPage(Clock{}, s, false).Drift; len(lines) != 1 || lines[0].String() != "The file dkim/a.pem is missing on n2." {
 		t.Errorf("Drift = %v, want the file and the node", lines)
 	}
 }
@@ -163,7 +163,7 @@ func TestLastHolderOfTheFloatingAddressCannotStop(t *testing.T) {
 	}
 	s.Nodes[0].FloatingAddresses[0] = api.NodeAddress{Address: "10.0.0.10", State: api.AddressReady, Holds: true}
 	s.FillFloatingAddresses()
-	page := ClusterOf(noon(), s, true)
+	page := NewClusterPage(noon(), s, true)
 	if got := page.Headline.String(); got != "n2 and n3 can be stopped safely, but n1 cannot" {
 		t.Errorf("the headline is %q", got)
 	}

@@ -28,26 +28,26 @@ type PushedRow struct {
 	At, By, Nodes, Changes string
 }
 
-// ConfigurationsOf builds the list of pushed configurations, newest first.
-func ConfigurationsOf(c Clock, status *api.Status) Configurations {
-	out := Configurations{Headline: Of("Configuration")}
+// NewConfigurationsPage builds the list of pushed configurations, newest first.
+func NewConfigurationsPage(c Clock, status *api.Status) Configurations {
+	out := Configurations{Headline: NewLine("Configuration")}
 	newest, _ := status.Configuration(status.NewestConfiguration())
 	switch u := status.Unconfirmed; {
 	case status.ManagedByFiles():
-		out.Detail = Of("This cluster is managed by its files (cluster.managed_by). You can preview a configuration, but not push it.")
+		out.Detail = NewLine("This cluster is managed by its files (cluster.managed_by). You can preview a configuration, but not push it.")
 	case status.Outdated:
-		out.Detail = Of("The latest pushed configuration is outdated: the nodes' files have replaced it.")
+		out.Detail = NewLine("The latest pushed configuration is outdated: the nodes' files have replaced it.")
 	case u != nil && u.RollbackReason != "":
-		out.Headline, out.Detail = Of("Configuration ", u.Number, " was rolled back"), Of("Reason: ", Reported(u.RollbackReason), ".")
+		out.Headline, out.Detail = NewLine("Configuration ", u.Number, " was rolled back"), NewLine("Reason: ", DiagnosticText(u.RollbackReason), ".")
 	case u != nil:
-		out.Headline, out.Unconfirmed = Of("Configuration ", u.Number, " is awaiting confirmation"), u.Number
-		out.Detail = Of(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
-			c.In(u.Until.Time), 100*u.Limits.Refused, 100*u.Limits.Undelivered))
+		out.Headline, out.Unconfirmed = NewLine("Configuration ", u.Number, " is awaiting confirmation"), u.Number
+		out.Detail = NewLine(fmt.Sprintf("Unless you confirm it, it is rolled back %s. It is rolled back sooner if more than %.0f%% of recipients and logins are rejected or more than %.0f%% of first delivery attempts fail.",
+			c.In(u.Until.Time), 100*u.Limits.Rejected, 100*u.Limits.Undelivered))
 	case newest.ConfirmedBy != "":
-		out.Headline = Of("Configuration ", newest.Number, " is confirmed")
-		out.Detail = Of(Untrusted(newest.ConfirmedBy), " confirmed it, so it stays in effect.")
+		out.Headline = NewLine("Configuration ", newest.Number, " is confirmed")
+		out.Detail = NewLine(Untrusted(newest.ConfirmedBy), " confirmed it, so it stays in effect.")
 	case newest.Number != 0:
-		out.Headline = Of("Configuration ", newest.Number, " is the current one")
+		out.Headline = NewLine("Configuration ", newest.Number, " is the current one")
 	}
 	for _, p := range slices.Backward(status.Configurations) {
 		var nodes []string
@@ -56,7 +56,7 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 				nodes = append(nodes, n.Name)
 			}
 		}
-		out.Rows = append(out.Rows, PushedRow{Of(VersionLink(p.Number)), c.At(p.At.Time), Visible(p.By), strings.Join(nodes, ", "), Visible(p.Changes)})
+		out.Rows = append(out.Rows, PushedRow{NewLine(VersionLink(p.Number)), c.At(p.At.Time), RevealHidden(p.By), strings.Join(nodes, ", "), RevealHidden(p.Changes)})
 	}
 	return out
 }
@@ -64,39 +64,39 @@ func ConfigurationsOf(c Clock, status *api.Status) Configurations {
 // maxDriftLines limits the files that the cluster page names.
 const maxDriftLines = 20
 
-// driftOf describes the files and the pushed configuration in which nodes differ.
-func driftOf(s *api.Status) (lines []Line) {
+// describeDrift describes the files and the pushed configuration in which nodes differ.
+func describeDrift(s *api.Status) (lines []Line) {
 	if modes := s.MixedModes(); modes != "" {
-		lines = append(lines, Of("cluster.managed_by must be the same on all nodes: ", modes, "."))
+		lines = append(lines, NewLine("cluster.managed_by must be the same on all nodes: ", modes, "."))
 	}
-	for _, notice := range s.LackingKeys() {
-		lines = append(lines, Of(notice, "; ", api.MissingTLSKeyAdvice, "."))
+	for _, notice := range s.DescribeMissingTLSKeys() {
+		lines = append(lines, NewLine(notice, "; ", api.MissingTLSKeyAdvice, "."))
 	}
 	for _, n := range s.Nodes {
 		if c := n.Configuration; c != nil && s.FollowsPush(n.LocalStatus) && c.Digest != s.Configurations[len(s.Configurations)-1].Digest {
-			lines = append(lines, Of(n.Name, " is not running the latest pushed configuration."))
+			lines = append(lines, NewLine(n.Name, " is not running the latest pushed configuration."))
 		}
 		if n.Configuration != nil {
 			for _, text := range n.Configuration.Warnings() {
-				lines = append(lines, Of(n.Name, ": ", Reported(text), "."))
+				lines = append(lines, NewLine(n.Name, ": ", DiagnosticText(text), "."))
 			}
 		}
 	}
 	for _, text := range s.DescribeDefects() {
-		lines = append(lines, Of(Reported(text), "."))
+		lines = append(lines, NewLine(DiagnosticText(text), "."))
 	}
 	if s.Drift == nil {
 		return lines
 	}
 	for i, f := range s.Drift.Files {
 		if i == maxDriftLines {
-			lines = append(lines, Of("And ", Plural(uint64(len(s.Drift.Files)-i), "more file", "more files"), "."))
+			lines = append(lines, NewLine("And ", Plural(uint64(len(s.Drift.Files)-i), "more file", "more files"), "."))
 			break
 		}
-		lines = append(lines, Of("The file ", Untrusted(f.File), " ", f.Problem(), "."))
+		lines = append(lines, NewLine("The file ", Untrusted(f.File), " ", f.Problem(), "."))
 	}
 	if len(s.Drift.Unknown) > 0 {
-		lines = append(lines, Of("The files of ", strings.Join(s.Drift.Unknown, ", "), " were not compared: no response, or an older version."))
+		lines = append(lines, NewLine("The files of ", strings.Join(s.Drift.Unknown, ", "), " were not compared: no response, or an older version."))
 	}
 	return lines
 }
@@ -135,23 +135,23 @@ type Effect struct {
 // DiffLine is one line of the diff. Its class is "in" (added), "out" (removed) or "".
 type DiffLine struct{ Class, Text string }
 
-// PreviewOf builds the page for a completed impact preview.
-func PreviewOf(c Clock, f *api.Preview) Preview {
+// NewPreviewPage builds the page for a completed impact preview.
+func NewPreviewPage(c Clock, f *api.Preview) Preview {
 	out := Preview{Summary: "Replayed the mail recorded " + c.Since(f.Since.Time) + ": " + f.Summary}
 	for _, note := range f.Notes {
 		out.Notes = append(out.Notes, c.Localize(note))
 	}
 	switch {
 	case f.Changed > 0:
-		out.Headline = Of(Plural(uint64(f.Changed), "decision", "decisions"), " would change")
+		out.Headline = NewLine(Plural(uint64(f.Changed), "decision", "decisions"), " would change")
 	case len(f.Unevaluated) > 0:
-		out.Headline = Of("No changes found, but some settings were not evaluated")
+		out.Headline = NewLine("No changes found, but some settings were not evaluated")
 	case f.Decisions == 0:
-		out.Headline = Of("No mail was recorded in this period")
+		out.Headline = NewLine("No mail was recorded in this period")
 	case f.Unknown > 0:
-		out.Headline = Of("No changes found, but some decisions cannot be predicted")
+		out.Headline = NewLine("No changes found, but some decisions cannot be predicted")
 	default:
-		out.Headline = Of("Nothing would change for this mail")
+		out.Headline = NewLine("Nothing would change for this mail")
 	}
 	out.LosesMail = f.LosesMail()
 	losses := slices.DeleteFunc(slices.Clone(f.Changes), func(e api.PreviewEffect) bool { return !e.LosesMail })
@@ -162,7 +162,7 @@ func PreviewOf(c Clock, f *api.Preview) Preview {
 	}{{"Mail that would be lost, misdirected or exposed", "failed", losses}, {"What would change", "deferred", others}, {"What cannot be predicted", "doubt", f.Unknowns}} {
 		effects := Effects{Title: section.title}
 		for i := range section.list {
-			effects.List = append(effects.List, effectOf(c, &section.list[i], section.class))
+			effects.List = append(effects.List, formatEffect(c, &section.list[i], section.class))
 		}
 		if len(effects.List) > 0 {
 			out.Sections = append(out.Sections, effects)
@@ -176,22 +176,22 @@ func PreviewOf(c Clock, f *api.Preview) Preview {
 func diffLines(diff string) (lines []DiffLine) {
 	for i, line := range slices.Collect(strings.Lines(diff)) {
 		if i >= 2 { // skip the two header lines of the diff
-			lines = append(lines, DiffLine{map[byte]string{'+': "in", '-': "out"}[line[0]], Visible(strings.TrimSuffix(line, "\n"))})
+			lines = append(lines, DiffLine{map[byte]string{'+': "in", '-': "out"}[line[0]], RevealHidden(strings.TrimSuffix(line, "\n"))})
 		}
 	}
 	return lines
 }
 
-// effectOf formats one effect, with links to its examples.
-func effectOf(c Clock, e *api.PreviewEffect, class string) Effect {
-	out := Effect{Class: class, Text: Of(Untrusted(e.Text))}
+// formatEffect formats one effect, with links to its examples.
+func formatEffect(c Clock, e *api.PreviewEffect, class string) Effect {
+	out := Effect{Class: class, Text: NewLine(Untrusted(e.Text))}
 	for i := range e.Examples {
 		d := &e.Examples[i]
 		link := NameLink(MessageURL(d.ID), d.ID)
 		if d.ID == "" {
 			link = TextLink("/messages?q="+escape(strings.TrimSpace(d.Client+" is:refused")), "rejected "+c.In(d.At.Time))
 		}
-		out.Examples = append(out.Examples, Of(link, " ", Untrusted(d.Describe(e.Kind))))
+		out.Examples = append(out.Examples, NewLine(link, " ", Untrusted(d.Describe(e.Kind))))
 	}
 	return out
 }

@@ -32,20 +32,20 @@ func versionURL(number uint64) string { return fmt.Sprint("/config/version/", nu
 // VersionLink returns the number of a stored configuration, linked to its page.
 func VersionLink(number uint64) Piece { return TextLink(versionURL(number), fmt.Sprint(number)) }
 
-// VersionOf builds the page of the configuration shown. current is the one that the cluster runs.
-func VersionOf(c Clock, status *api.Status, shown, current *api.ShownConfiguration) Version {
+// NewVersionPage builds the page of the configuration shown. current is the one that the cluster runs.
+func NewVersionPage(c Clock, status *api.Status, shown, current *api.ShownConfiguration) Version {
 	p := shown.Pushed
-	out := Version{Headline: Of("Configuration ", p.Number), Files: shown.Files, After: status.NewestConfiguration()}
+	out := Version{Headline: NewLine("Configuration ", p.Number), Files: shown.Files, After: status.NewestConfiguration()}
 	for line := range strings.Lines(shown.Text) {
-		out.Text = append(out.Text, Visible(strings.TrimSuffix(line, "\n")))
+		out.Text = append(out.Text, RevealHidden(strings.TrimSuffix(line, "\n")))
 	}
-	out.Detail = Of("Stored ", c.In(p.At.Time), " by ", Untrusted(p.By), ".")
+	out.Detail = NewLine("Stored ", c.In(p.At.Time), " by ", Untrusted(p.By), ".")
 	switch {
 	case p.Number == 0:
-		out.Headline = Of("Current configuration")
-		out.Detail = Of("This node runs it from its own files.")
+		out.Headline = NewLine("Current configuration")
+		out.Detail = NewLine("This node runs it from its own files.")
 	case p.Number == current.Pushed.Number:
-		out.Headline = Of("Configuration ", p.Number, " is the current one")
+		out.Headline = NewLine("Configuration ", p.Number, " is the current one")
 	case !status.ManagedByFiles():
 		out.Rollback = versionURL(p.Number)
 		out.Diff = diffLines(udiff.Unified("current", "earlier", current.Text, shown.Text))
@@ -60,11 +60,11 @@ func VersionOf(c Clock, status *api.Status, shown, current *api.ShownConfigurati
 
 // describeVersion says who stored a configuration, and what it changed.
 func describeVersion(p api.StoredConfiguration) Line {
-	line := Of("Configuration ", VersionLink(p.Number), " by ", Untrusted(p.By))
+	line := NewLine("Configuration ", VersionLink(p.Number), " by ", Untrusted(p.By))
 	if p.Changes == "" {
 		return line
 	}
-	return append(line, Of(": ", Untrusted(p.Changes))...)
+	return append(line, NewLine(": ", Untrusted(p.Changes))...)
 }
 
 // Refusal says why the cluster refuses a push or a rollback. It has no reasons if nothing objects.
@@ -86,8 +86,8 @@ func cutForceAdvice(text string) (string, bool) {
 	return text, false
 }
 
-// RefusalByError returns the refusal that the text of an error states.
-func RefusalByError(text string) Refusal {
+// RefusalFromError returns the refusal that the text of an error states.
+func RefusalFromError(text string) Refusal {
 	text, overridable := cutForceAdvice(text)
 	return Refusal{Reasons: strings.Split(text, "\n"), Overridable: overridable}
 }
@@ -122,10 +122,10 @@ func (f *findings) list(locate func(string) string) (all []string) {
 
 // RefusalOf separates the nodes' objections to a push from their warnings, and states each once. locate rewrites the
 // positions in a line.
-func RefusalOf(done *api.PushResponse, locate func(string) string) Refusal {
+func RefusalOf(response *api.PushResponse, locate func(string) string) Refusal {
 	var reasons, warnings findings
 	overridable := true
-	for _, n := range done.Nodes {
+	for _, n := range response.Nodes {
 		objects := slices.ContainsFunc(n.Output, func(line string) bool { _, found := cutForceAdvice(line); return found })
 		hasErrors := n.Invalid && !objects // a node looks for objections only in a valid configuration
 		overridable = overridable && !hasErrors

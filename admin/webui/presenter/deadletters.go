@@ -28,17 +28,17 @@ func ResendFailedButton(query string) Button {
 	return Button{Name: "Resend to failed recipients…", To: retainedActionURL("resend-failed", query)}
 }
 
-// DeadLettersOf builds the list of dead letters.
-func DeadLettersOf(c Clock, query string, found *api.DeadLetters) DeadLetters {
-	out := DeadLetters{Headline: Of("No dead letters"), Query: query}
+// NewDeadLettersPage builds the list of dead letters.
+func NewDeadLettersPage(c Clock, query string, found *api.DeadLetters) DeadLetters {
+	out := DeadLetters{Headline: NewLine("No dead letters"), Query: query}
 	if found.Total == 0 {
 		if query != "" {
-			out.Headline = Of("No dead letters match ", Untrusted(query))
-			out.Note = Of("The filter needs a whole address, local part or domain. ", TextLink(DeadLettersURL(""), "Show all dead letters"), ".")
+			out.Headline = NewLine("No dead letters match ", Untrusted(query))
+			out.Note = NewLine("The filter needs a whole address, local part or domain. ", TextLink(DeadLettersURL(""), "Show all dead letters"), ".")
 		}
 		return out
 	}
-	out.Headline = Of(Plural(uint64(found.Total), "dead letter", "dead letters"))
+	out.Headline = NewLine(Plural(uint64(found.Total), "dead letter", "dead letters"))
 	out.Actions = []Button{
 		{Name: "Resend…", To: retainedActionURL("resend-dead-letters", query), Main: true},
 		{Name: "Dismiss…", To: retainedActionURL("dismiss", query), Destructive: true},
@@ -51,12 +51,12 @@ func DeadLettersOf(c Clock, query string, found *api.DeadLetters) DeadLetters {
 			To: []string{first.Address}, Recipients: m.FailedRecipients, Host: first.Host, Reply: first.Reply,
 		})
 		if m.RetainedUntil != nil {
-			row.Reason = Of("Retained until ", c.At(m.RetainedUntil.Time))
+			row.Reason = NewLine("Retained until ", c.At(m.RetainedUntil.Time))
 		}
 		out.Rows = append(out.Rows, row)
 	}
 	if found.Total > len(found.Messages) {
-		out.Note = Of("Only the newest ", Count(uint64(len(found.Messages))), " are listed. The actions apply to all of them.")
+		out.Note = NewLine("Only the newest ", FormatCount(uint64(len(found.Messages))), " are listed. The actions apply to all of them.")
 	}
 	return out
 }
@@ -79,6 +79,6 @@ func (d *DeadLetters) SuggestAddresses(all *api.DeadLetters) {
 		links = append(links, NameLink(DeadLettersURL(a), a))
 	}
 	if len(links) > 0 {
-		d.Note = Of(d.Note, " Addresses that contain your text: ", joinList(maxShownNames, links), ".")
+		d.Note = NewLine(d.Note, " Addresses that contain your text: ", joinList(maxShownNames, links), ".")
 	}
 }

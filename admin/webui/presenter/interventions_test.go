@@ -62,7 +62,7 @@ func TestOperatorActionsAreInTheStory(t *testing.T) {
 		{story(list{{Address: a, State: "expanded"}, {Address: b, State: "delivered", Replaces: a}}), "Delivered to " + b, "", a + ": delivered on 17 Dec 2026 at 9:40.", a},
 		{story(list{{Address: a, State: "failed"}}, byLena("dismissed")), "Failed for " + a, "lena dismissed the dead letter at 9:35. That deleted", a + ": not delivered", a},
 	} {
-		m := MessageOf(noon(), id, c.show, false)
+		m := NewMessagePage(noon(), id, c.show, false)
 		if !strings.HasPrefix(m.Headline.String(), c.headline) || !strings.Contains(m.Detail.String(), c.detail) || !strings.Contains(m.StatusSummary, c.summary) {
 			t.Errorf("got %q, %q and the summary %q\nwant %q, %q and %q", m.Headline, m.Detail, m.StatusSummary, c.headline, c.detail, c.summary)
 		}
@@ -71,7 +71,7 @@ func TestOperatorActionsAreInTheStory(t *testing.T) {
 		}
 	}
 	rows := Timeline(noon(), id, []api.Event{byLena("dismissed")}, false)
-	if len(rows) != 1 || rows[0].State != dismissed {
+	if len(rows) != 1 || rows[0].State != stateDismissed {
 		t.Errorf("the timeline of a dismissal is %+v, want a row for it", rows)
 	}
 }
@@ -81,7 +81,7 @@ func TestSummaryNamesAllRecipientsButNoCopy(t *testing.T) {
 	for i := range 9 {
 		recipients = append(recipients, api.RecipientState{Address: fmt.Sprint("to", i, "@x.example"), State: "delivered"})
 	}
-	if summary := MessageOf(noon(), id, story(recipients), false).StatusSummary; strings.Count(summary, ": delivered.") != 9 || strings.Contains(summary, "vault") {
+	if summary := NewMessagePage(noon(), id, story(recipients), false).StatusSummary; strings.Count(summary, ": delivered.") != 9 || strings.Contains(summary, "vault") {
 		t.Errorf("summary = %q, want nine recipients and no copy", summary)
 	}
 }
@@ -100,7 +100,7 @@ func TestSummaryClaimsOnlyWhatIsKnown(t *testing.T) {
 		},
 		a + ": we combined it": {{Address: a, State: "removed", Merged: true}},
 	} {
-		if summary := MessageOf(noon(), id, story(recipients), false).StatusSummary; !strings.Contains(summary, want) {
+		if summary := NewMessagePage(noon(), id, story(recipients), false).StatusSummary; !strings.Contains(summary, want) {
 			t.Errorf("summary = %q, want %q", summary, want)
 		}
 	}
@@ -108,8 +108,8 @@ func TestSummaryClaimsOnlyWhatIsKnown(t *testing.T) {
 
 func TestSummaryOfSuspendedMail(t *testing.T) {
 	show := story([]api.RecipientState{{Address: "a@x.example", State: "due"}})
-	show.Message = &api.Message{Recipients: []api.Recipient{{Address: "a@x.example", State: "pending", WaitReason: &api.WaitReason{For: "order"}}}}
-	if summary := MessageOf(noon(), id, show, false).StatusSummary; !strings.Contains(summary, "we have suspended the delivery") {
+	show.Message = &api.Message{Recipients: []api.Recipient{{Address: "a@x.example", State: "pending", WaitReason: &api.WaitReason{Kind: "order"}}}}
+	if summary := NewMessagePage(noon(), id, show, false).StatusSummary; !strings.Contains(summary, "we have suspended the delivery") {
 		t.Errorf("summary = %q, want the suspension", summary)
 	}
 }

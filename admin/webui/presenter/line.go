@@ -31,8 +31,8 @@ const (
 	Diagnostic      // a node's error or note, which may contain untrusted names and commands
 )
 
-// Of concatenates strings, pieces and lines into a Line. Strings and other values count as trusted text.
-func Of(parts ...any) Line {
+// NewLine concatenates strings, pieces and lines into a Line. Strings and other values count as trusted text.
+func NewLine(parts ...any) Line {
 	var l Line
 	for _, p := range parts {
 		switch p := p.(type) {
@@ -52,8 +52,8 @@ func Of(parts ...any) Line {
 // Untrusted returns a piece for an untrusted name.
 func Untrusted(text string) Piece { return Piece{Text: text, Kind: Name} }
 
-// Reported returns a piece for a node's error or note.
-func Reported(text string) Piece { return Piece{Text: text, Kind: Diagnostic} }
+// DiagnosticText returns a piece for a node's error or note.
+func DiagnosticText(text string) Piece { return Piece{Text: text, Kind: Diagnostic} }
 
 // Emphasized returns a piece for an untrusted name that is emphasized.
 func Emphasized(text string) Piece { return Piece{Text: text, Kind: Strong} }
@@ -71,14 +71,14 @@ func NameLink(url, text string) Piece { return Piece{Text: text, Kind: Anchor, T
 func (l Line) String() string {
 	var b strings.Builder
 	for _, p := range l {
-		b.WriteString(Visible(p.Text))
+		b.WriteString(RevealHidden(p.Text))
 	}
 	return b.String()
 }
 
-// Visible replaces invisible and bidirectional control characters with their code points, so that untrusted
+// RevealHidden replaces invisible and bidirectional control characters with their code points, so that untrusted
 // text cannot disguise itself. Tabs and line breaks become spaces.
-func Visible(text string) string {
+func RevealHidden(text string) string {
 	if !strings.ContainsFunc(text, isHidden) {
 		return text
 	}
@@ -113,7 +113,7 @@ func joinList(limit int, all []Piece) Line {
 	for i, p := range all {
 		switch {
 		case i == limit:
-			return append(l, Piece{Text: " and " + Count(uint64(len(all)-limit)) + " more"})
+			return append(l, Piece{Text: " and " + FormatCount(uint64(len(all)-limit)) + " more"})
 		case i > 0 && i == len(all)-1:
 			l = append(l, Piece{Text: " and "})
 		case i > 0:

@@ -9,30 +9,30 @@ import (
 )
 
 const (
-	// liveStep is the step of the 15-minute charts, in seconds. The last zoomSeconds are also shown by the
+	// liveStepSeconds is the step of the 15-minute charts, in seconds. The last zoomSeconds are also shown by the
 	// second, because a failover takes about that long.
-	liveStep    = 5
-	zoomSeconds = 120
+	liveStepSeconds = 5
+	zoomSeconds     = 120
 	// maxShownLeaderChanges limits the times that a caption lists.
 	maxShownLeaderChanges = 3
 )
 
 // liveFrames returns the frames for the last 15 minutes and for the last zoomSeconds. data has one point per
 // second, and at least one.
-func liveFrames(c Clock, data *api.Chart) (whole, zoom frame) {
+func liveFrames(c Clock, data *api.Chart) (whole, zoom chartFrame) {
 	var steps []api.ChartPoint
 	for i := range data.Points {
 		p := &data.Points[i]
-		if i == 0 || p.At.Unix()%liveStep == 0 { // aligned, so that a finished bar keeps its height
+		if i == 0 || p.At.Unix()%liveStepSeconds == 0 { // aligned, so that a finished bar keeps its height
 			steps = append(steps, api.ChartPoint{At: p.At})
 		}
 		step := &steps[len(steps)-1]
 		step.AddFlow(&p.Counts)
 		step.NewLeaders += p.NewLeaders
 	}
-	steps = steps[max(0, len(steps)-max(1, len(data.Points)/liveStep)):]
+	steps = steps[max(0, len(steps)-max(1, len(data.Points)/liveStepSeconds)):]
 	last := data.Points[max(0, len(data.Points)-zoomSeconds):]
-	return frame{clock: c, points: steps, step: liveStep * time.Second, slots: len(steps)}, frame{clock: c, points: last, step: time.Second, slots: len(last)}
+	return chartFrame{clock: c, points: steps, step: liveStepSeconds * time.Second, slots: len(steps)}, chartFrame{clock: c, points: last, step: time.Second, slots: len(last)}
 }
 
 // liveFlowCharts builds the charts of accepted recipients and their outcomes for the last 15 and 2 minutes. It
@@ -42,7 +42,7 @@ func liveFlowCharts(c Clock, data *api.Chart) []*Chart {
 		return nil
 	}
 	whole, zoom := liveFrames(c, data)
-	shown := []series{acceptedSeries, deliveredSeries, deferrals, failures}
+	shown := []series{acceptedSeries, deliveredSeries, deferredSeries, failedSeries}
 	all := []*Chart{whole.countChart("Recipients", shown...), zoom.countChart("Recipients", shown...)}
 	all[0].Sentence += whole.describeLeaderChanges() + whole.describeStart(data.CountedSince.Time)
 	all[1].Sentence += zoom.describeLeaderChanges() + zoom.describeStart(data.CountedSince.Time)
@@ -57,7 +57,7 @@ func liveCharts(c Clock, data *api.Chart) []*Chart {
 		return nil
 	}
 	whole, _ := liveFrames(c, data)
-	more := []*Chart{whole.countChart("Deferred and failed recipients", deferrals, failures), whole.countChart("Rejections", rejections)}
+	more := []*Chart{whole.countChart("Deferred and failed recipients", deferredSeries, failedSeries), whole.countChart("Rejections", rejectedSeries)}
 	for _, chart := range more {
 		chart.Sentence += whole.describeStart(data.CountedSince.Time)
 	}
@@ -66,7 +66,7 @@ func liveCharts(c Clock, data *api.Chart) []*Chart {
 
 // describeStart returns a sentence with the start of the node, or "" if that precedes the frame. Earlier counts come
 // from other nodes and from the log.
-func (f *frame) describeStart(since time.Time) string {
+func (f *chartFrame) describeStart(since time.Time) string {
 	if !since.After(f.points[0].At.Time) {
 		return ""
 	}
@@ -74,7 +74,7 @@ func (f *frame) describeStart(since time.Time) string {
 }
 
 // describeLeaderChanges returns a sentence with the latest times at which shards got new leaders, or "".
-func (f *frame) describeLeaderChanges() string {
+func (f *chartFrame) describeLeaderChanges() string {
 	var times []string
 	for i := range f.points {
 		if f.points[i].NewLeaders > 0 {

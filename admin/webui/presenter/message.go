@@ -57,8 +57,8 @@ type Fact struct {
 // maxListed is the number of recipients per page.
 const maxListed = 50
 
-// MessageOf builds a message's page. expandRepeats lists every attempt instead of collapsing repeated ones.
-func MessageOf(c Clock, id mail.MessageID, show *api.ShowResponse, expandRepeats bool) Message {
+// NewMessagePage builds a message's page. expandRepeats lists every attempt instead of collapsing repeated ones.
+func NewMessagePage(c Clock, id mail.MessageID, show *api.ShowResponse, expandRepeats bool) Message {
 	f := recipientStatesOf(show)
 	m := Message{ID: id, Open: show.Message != nil, Held: show.Message != nil && (show.Message.Held || show.Message.Restored)}
 	m.Rows = Timeline(c, id, show.History, expandRepeats)
@@ -66,21 +66,21 @@ func MessageOf(c Clock, id mail.MessageID, show *api.ShowResponse, expandRepeats
 		m.PartlyHeld = len(f.inState("held")) > 0
 		m.Next = upcomingRows(c, show.Message)
 		m.Headline, m.Detail = queuedHeadline(c, show.Message, f)
-		m.Detail = Of(recentRetryNote(c, show.History), m.Detail)
+		m.Detail = NewLine(recentRetryNote(c, show.History), m.Detail)
 	} else {
 		m.Headline, m.Detail = completedHeadline(c, f, show.History)
 		m.findUnknownRecipient(f, acceptedEvent(id, show))
 	}
 	m.addResends(c, show, f)
 	if show.Notification != nil {
-		m.Detail = Of(endSentence(m.Detail), describeNotification(show.Notification))
+		m.Detail = NewLine(endSentence(m.Detail), describeNotification(show.Notification))
 	}
 	if retention := describeRetention(c, id, show, f); retention != nil {
-		m.Detail = Of(endSentence(m.Detail), retention)
+		m.Detail = NewLine(endSentence(m.Detail), retention)
 	}
 	security := securityByRecipient(show.History)
-	for _, one := range f.worstFirst() {
-		m.Recipients = append(m.Recipients, Recipient{Address: one.address, For: one.replaces, State: one.display(), Note: one.details.Note(), Security: security[one.address]})
+	for _, recipient := range f.worstFirst() {
+		m.Recipients = append(m.Recipients, Recipient{Address: recipient.address, For: recipient.replaces, State: recipient.displayState(), Note: recipient.details.Note(), Security: security[recipient.address]})
 	}
 	if b := acceptedEvent(id, show); b != nil {
 		m.Subject, m.Owner, m.Facts = b.Subject, b.Owner, messageFacts(id, b)
@@ -96,9 +96,9 @@ func endSentence(l Line) Line {
 	case text == "", strings.HasSuffix(text, ". "):
 		return l
 	case strings.HasSuffix(text, "."):
-		return Of(l, " ")
+		return NewLine(l, " ")
 	}
-	return Of(l, ". ")
+	return NewLine(l, ". ")
 }
 
 // ListFrom trims the recipients to the page that starts at offset first, and adds paging links.
@@ -113,22 +113,22 @@ func (m *Message) ListFrom(first int) {
 		return MessageURL(string(m.ID)) + "?recipients=" + strconv.Itoa(first) + "#recipients"
 	}
 	m.Recipients = m.Recipients[first:end]
-	m.Others = Of(Count(uint64(first+1)), " to ", Count(uint64(end)), " of ", Count(uint64(all)), ", failed recipients first.")
+	m.Others = NewLine(FormatCount(uint64(first+1)), " to ", FormatCount(uint64(end)), " of ", FormatCount(uint64(all)), ", failed recipients first.")
 	if first > 0 {
-		m.Others = Of(m.Others, " ", TextLink(page(max(first-maxListed, 0)), "Previous"))
+		m.Others = NewLine(m.Others, " ", TextLink(page(max(first-maxListed, 0)), "Previous"))
 	}
 	if end < all {
-		m.Others = Of(m.Others, " ", TextLink(page(end), "Next"))
+		m.Others = NewLine(m.Others, " ", TextLink(page(end), "Next"))
 	}
 }
 
 // findUnknownRecipient sets m.Failure from the failed recipients, unless the message has a null sender.
-func (m *Message) findUnknownRecipient(f *recipientStates, b *api.Event) {
-	failed := f.inState("failed", "expired")
+func (m *Message) findUnknownRecipient(recipients *recipientStates, b *api.Event) {
+	failed := recipients.inState("failed", "expired")
 	if len(failed) == 0 || b == nil || b.From == "" || b.From == "<>" {
 		return
 	}
-	if i := slices.IndexFunc(failed, func(one *recipientState) bool { return one.failureReason() == statusReasons["1.1"] }); i >= 0 {
+	if i := slices.IndexFunc(failed, func(recipient *recipientState) bool { return recipient.failureReason() == statusReasons["1.1"] }); i >= 0 {
 		m.Failure.Unknown = failed[i].address
 	}
 }
@@ -140,7 +140,7 @@ func (m *Message) AddSuggestions(addresses []string) {
 		all = append(all, NameLink(SearchURL(a), a))
 	}
 	if len(all) > 0 {
-		m.Detail = Of("Mail has been delivered to a similar address: ", joinList(len(all), all), ". ", m.Detail)
+		m.Detail = NewLine("Mail has been delivered to a similar address: ", joinList(len(all), all), ". ", m.Detail)
 	}
 }
 
@@ -157,29 +157,29 @@ func acceptedEvent(id mail.MessageID, show *api.ShowResponse) *api.Event {
 // messageFacts lists a message's subject, sender, IDs, size, client and rules.
 func messageFacts(id mail.MessageID, e *api.Event) []Fact {
 	b := e.Acceptance
-	all := []Fact{{"Subject", Of(Untrusted(b.Subject))}, {"From", Of(Untrusted(formatSender(b.From)))}, {"Queue ID", Of(Quoted(string(id)))}}
+	all := []Fact{{"Subject", NewLine(Untrusted(b.Subject))}, {"From", NewLine(Untrusted(formatSender(b.From)))}, {"Queue ID", NewLine(Quoted(string(id)))}}
 	if b.HeaderID != "" {
-		all = append(all, Fact{"Message-ID", Of(Quoted(b.HeaderID))})
+		all = append(all, Fact{"Message-ID", NewLine(Quoted(b.HeaderID))})
 	}
 	if b.Trace != "" {
-		all = append(all, Fact{"Trace ID", Of(Quoted(b.Trace))})
+		all = append(all, Fact{"Trace ID", NewLine(Quoted(b.Trace))})
 	}
-	all = append(all, Fact{"Size", Of(Size(b.Size))})
+	all = append(all, Fact{"Size", NewLine(FormatSize(b.Size))})
 	if b.Client != "" {
 		l := describeClient(b)
 		if b.Protocol != "" {
-			l = Of(l, ", ", Untrusted(b.Protocol))
+			l = NewLine(l, ", ", Untrusted(b.Protocol))
 		}
 		all = append(all, Fact{"Client", l})
 	}
 	if b.Owner != "" {
-		all = append(all, Fact{"Application", Of(Untrusted(b.Owner))})
+		all = append(all, Fact{"Application", NewLine(Untrusted(b.Owner))})
 	}
 	if len(b.Rules) > 0 {
-		all = append(all, Fact{"Rules", Of(Untrusted(strings.Join(b.Rules, ", ")))})
+		all = append(all, Fact{"Rules", NewLine(Untrusted(strings.Join(b.Rules, ", ")))})
 	}
 	if b.JournalReport != "" {
-		all = append(all, Fact{"Journal", Of(TextLink(MessageURL(string(b.JournalReport)), "View journal report"))})
+		all = append(all, Fact{"Journal", NewLine(TextLink(MessageURL(string(b.JournalReport)), "View journal report"))})
 	}
 	return all
 }
@@ -206,7 +206,7 @@ func upcomingRows(c Clock, m *api.Message) []TimelineRow {
 			recipients = append(recipients, Untrusted(r.Address))
 			attempt = earlier(attempt, until)
 		}
-		warning, failure = earlier(warning, r.WaitReason.Warns), earlier(failure, r.WaitReason.Expires)
+		warning, failure = earlier(warning, r.WaitReason.WarnAt), earlier(failure, r.WaitReason.Expires)
 	}
 	var rows []TimelineRow
 	add := func(t *api.Time, word string, text Line) {
@@ -214,12 +214,12 @@ func upcomingRows(c Clock, m *api.Message) []TimelineRow {
 			rows = append(rows, TimelineRow{At: t.Time, Time: c.At(t.Time), State: State(word + "/next"), Text: text})
 		}
 	}
-	add(attempt, "Retry", Of("For ", joinList(maxShownNames, recipients)))
+	add(attempt, "Retry", NewLine("For ", joinList(maxShownNames, recipients)))
 	if m.From != "" && m.From != "<>" {
-		add(warning, "Warning", Of(Untrusted(m.From), " is sent a delay warning"))
-		add(failure, "Expiry", Of("If still undelivered, the message is returned to ", Untrusted(m.From)))
+		add(warning, "Warning", NewLine(Untrusted(m.From), " is sent a delay warning"))
+		add(failure, "Expiry", NewLine("If still undelivered, the message is returned to ", Untrusted(m.From)))
 	} else {
-		add(failure, "Expiry", Of("If still undelivered, the message is discarded"))
+		add(failure, "Expiry", NewLine("If still undelivered, the message is discarded"))
 	}
 	return rows
 }
@@ -233,35 +233,35 @@ func earlier(a, b *api.Time) *api.Time {
 }
 
 // queuedHeadline returns the headline and details for a message that is still queued.
-func queuedHeadline(c Clock, m *api.Message, f *recipientStates) (head, more Line) {
+func queuedHeadline(c Clock, m *api.Message, recipientList *recipientStates) (headline, more Line) {
 	if m.Held {
-		return Of("Held by ", Untrusted(cmp.Or(m.HeldBy, "a rule"))), Of(otherOutcomes(f), reasonSentence(m.HeldReason))
+		return NewLine("Held by ", Untrusted(cmp.Or(m.HeldBy, "a rule"))), NewLine(otherOutcomes(recipientList), reasonSentence(m.HeldReason))
 	}
 	if m.Restored {
-		return Of("Held because it was restored from a backup"), Of("It may already have been delivered after the backup was taken. Release it to send it.")
+		return NewLine("Held because it was restored from a backup"), NewLine("It may already have been delivered after the backup was taken. Release it to send it.")
 	}
-	var open []*api.Recipient
+	var queued []*api.Recipient
 	for i := range m.Recipients {
 		switch m.Recipients[i].State {
 		case "pending", "in_flight", "held":
-			open = append(open, &m.Recipients[i])
+			queued = append(queued, &m.Recipients[i])
 		}
 	}
-	if len(open) == 0 {
-		return Of("Delivery is finishing"), nil
+	if len(queued) == 0 {
+		return NewLine("Delivery is finishing"), nil
 	}
-	first := open[0]
-	recipients := Of(Untrusted(first.Address))
-	if len(open) > 1 {
-		recipients = Of(Plural(uint64(len(open)), "recipient", "recipients"))
+	first := queued[0]
+	recipients := NewLine(Untrusted(first.Address))
+	if len(queued) > 1 {
+		recipients = NewLine(Plural(uint64(len(queued)), "recipient", "recipients"))
 	}
-	return waitHeadline(c, first, recipients), Of(otherOutcomes(f), nextAttemptNote(c, open))
+	return waitHeadline(c, first, recipients), NewLine(otherOutcomes(recipientList), nextAttemptNote(c, queued))
 }
 
 // recentRetryNote says that a manual retry in the last two minutes was deferred again. Otherwise it returns
 // nil.
 func recentRetryNote(c Clock, history []api.Event) Line {
-	const moment = 2 * time.Minute
+	const recentPeriod = 2 * time.Minute
 	var tried, firstDeferral *api.Event
 	for i := range history {
 		switch e := &history[i]; {
@@ -271,10 +271,10 @@ func recentRetryNote(c Clock, history []api.Event) Line {
 			firstDeferral = e
 		}
 	}
-	if tried == nil || firstDeferral == nil || c.Now.Sub(tried.At.Time) > moment {
+	if tried == nil || firstDeferral == nil || c.Now.Sub(tried.At.Time) > recentPeriod {
 		return nil
 	}
-	return Of("It was retried at ", c.WithSeconds(firstDeferral.At.Time), " and deferred again. ")
+	return NewLine("It was retried at ", c.WithSeconds(firstDeferral.At.Time), " and deferred again. ")
 }
 
 // reasonSentence returns "Reason: ...", or nil if why is empty.
@@ -282,34 +282,34 @@ func reasonSentence(reason string) Line {
 	if reason == "" {
 		return nil
 	}
-	return Of("Reason: ", Quoted(reason), ".")
+	return NewLine("Reason: ", Quoted(reason), ".")
 }
 
 // waitHeadline says why a queued recipient has not been delivered yet.
 func waitHeadline(c Clock, r *api.Recipient, recipients Line) Line {
 	description := ""
 	if r.WaitReason != nil {
-		description = r.WaitReason.For
+		description = r.WaitReason.Kind
 	}
 	switch {
 	case r.State == "held":
-		return Of("Held by ", Untrusted(cmp.Or(r.HeldBy, "a rule")), " for ", recipients)
+		return NewLine("Held by ", Untrusted(cmp.Or(r.HeldBy, "a rule")), " for ", recipients)
 	case r.State == "in_flight":
-		return Of("Being sent to ", recipients)
+		return NewLine("Being sent to ", recipients)
 	case description == "key":
-		return Of("Queued for ", recipients, ": the message’s encryption key is missing")
+		return NewLine("Queued for ", recipients, ": the message’s encryption key is missing")
 	case description == "order":
-		return Of("Queued for ", recipients, ": delivery is suspended")
+		return NewLine("Queued for ", recipients, ": delivery is suspended")
 	case description == "date" && r.WaitReason.Until != nil:
-		return Of("Scheduled for ", c.At(r.WaitReason.Until.Time), " at the sender’s request")
+		return NewLine("Scheduled for ", c.At(r.WaitReason.Until.Time), " at the sender’s request")
 	case description == "site":
-		return Of("Queued for ", recipients, ": ", backoffReason(r.WaitReason.Reason))
+		return NewLine("Queued for ", recipients, ": ", backoffReason(r.WaitReason.Reason))
 	case r.Error != "" || r.Reply != "":
-		return Of("Deferred for ", recipients, ": ", failureReasonAt(r.Host, r.Error, r.Reply))
+		return NewLine("Deferred for ", recipients, ": ", failureReasonAt(r.Host, r.Error, r.Reply))
 	case r.InDoubtAttempts > 0:
-		return Of("In doubt: ", recipients, " may already have received it")
+		return NewLine("In doubt: ", recipients, " may already have received it")
 	}
-	return Of("Queued for delivery to ", recipients)
+	return NewLine("Queued for delivery to ", recipients)
 }
 
 // backoffReason explains why a destination is backing off, given its last error.
@@ -321,36 +321,36 @@ func backoffReason(reason string) string {
 	if strings.Contains(host, " ") { // an explanation precedes the host
 		_, reply, _ = strings.Cut(reply, ": ")
 	}
-	if code.MatchString(reply) {
+	if replyCodePattern.MatchString(reply) {
 		return FailureReason("", reply)
 	}
 	return "the server " + describeFailure("", reply)
 }
 
 // otherOutcomes says how many other recipients were delivered, have failed, or were stopped by an operator.
-func otherOutcomes(f *recipientStates) Line {
-	text := deliveredNote(len(f.inState("delivered")))
-	if failed := len(f.inState("failed", "expired", "bounce_received")); failed > 0 {
-		text = Of(text, "Delivery failed for ", Plural(uint64(failed), "other recipient", "other recipients"), ". ")
+func otherOutcomes(recipients *recipientStates) Line {
+	text := deliveredNote(len(recipients.inState("delivered")))
+	if failed := len(recipients.inState("failed", "expired", "bounce_received")); failed > 0 {
+		text = NewLine(text, "Delivery failed for ", Plural(uint64(failed), "other recipient", "other recipients"), ". ")
 	}
-	return Of(text, stoppedNote(f))
+	return NewLine(text, stoppedNote(recipients))
 }
 
 // deliveredNote says how many other recipients were delivered, or returns nil if none were.
-func deliveredNote(have int) Line {
-	switch have {
+func deliveredNote(delivered int) Line {
+	switch delivered {
 	case 0:
 		return nil
 	case 1:
-		return Of("Delivered to 1 other recipient. ")
+		return NewLine("Delivered to 1 other recipient. ")
 	}
-	return Of("Delivered to ", Count(uint64(have)), " other recipients. ")
+	return NewLine("Delivered to ", FormatCount(uint64(delivered)), " other recipients. ")
 }
 
 // nextAttemptNote says when the next attempt is due and when the message expires.
-func nextAttemptNote(c Clock, open []*api.Recipient) Line {
+func nextAttemptNote(c Clock, queued []*api.Recipient) Line {
 	var next, last *api.Time
-	for _, r := range open {
+	for _, r := range queued {
 		if r.WaitReason == nil {
 			continue
 		}
@@ -363,48 +363,48 @@ func nextAttemptNote(c Clock, open []*api.Recipient) Line {
 	case next == nil || !next.After(c.Now):
 		return nil
 	case last == nil:
-		return Of("The next attempt is ", c.In(next.Time), ".")
+		return NewLine("The next attempt is ", c.In(next.Time), ".")
 	}
-	return Of("The next attempt is ", c.In(next.Time), ". The message expires ", c.In(last.Time), ".")
+	return NewLine("The next attempt is ", c.In(next.Time), ". The message expires ", c.In(last.Time), ".")
 }
 
 // completedHeadline returns the headline and details for a message that has left the queue.
-func completedHeadline(c Clock, f *recipientStates, history []api.Event) (head, more Line) {
-	have, failed := f.inState("delivered"), f.inState("failed", "expired")
-	all := f.finalCount()
+func completedHeadline(c Clock, recipients *recipientStates, history []api.Event) (headline, more Line) {
+	delivered, failed := recipients.inState("delivered"), recipients.inState("failed", "expired")
+	all := recipients.finalCount()
 	var end time.Time
 	for i := range history {
 		if history[i].Event == "delivered" {
 			end = history[i].At.Time
 		}
 	}
-	switch actions := f.inState("removed", "bounced"); {
+	switch actions := recipients.inState("removed", "bounced"); {
 	case len(history) == 0:
-		return Of("Message not found"), nil
+		return NewLine("Message not found"), nil
 	case len(failed) > 0:
-		head = Of("Failed for ", Plural(uint64(len(failed)), "recipient", "recipients"))
+		headline = NewLine("Failed for ", Plural(uint64(len(failed)), "recipient", "recipients"))
 		if len(failed) == 1 {
-			head = Of("Failed for ", Untrusted(failed[0].address), ": ", failed[0].failureReason())
+			headline = NewLine("Failed for ", Untrusted(failed[0].address), ": ", failed[0].failureReason())
 		}
-		return head, Of(deliveredNote(len(have)), stoppedNote(f))
-	case len(f.inState("bounce_received")) > 0:
-		head, more = bouncedHeadline(f.inState("bounce_received"), len(have))
-		return head, Of(stoppedNote(f), more)
+		return headline, NewLine(deliveredNote(len(delivered)), stoppedNote(recipients))
+	case len(recipients.inState("bounce_received")) > 0:
+		headline, more = bouncedHeadline(recipients.inState("bounce_received"), len(delivered))
+		return headline, NewLine(stoppedNote(recipients), more)
 	case len(actions) > 0:
-		return operatorHeadline(f, history)
-	case len(have) == 1 && all == 1:
-		return Of("Delivered to ", Untrusted(have[0].address), " ", c.In(have[0].last.At.Time)),
-			Of(deliveryHistoryNote(f, history), Untrusted(cmp.Or(attemptHost(have[0].last), "The local mailbox")), " accepted it: ", replyText("", have[0].last.Reply))
-	case len(have) == all && all > 0:
-		return Of("Delivered to all ", Count(uint64(all)), " recipients"), Of(deliveryHistoryNote(f, history), "The last delivery was ", c.In(end), ".")
+		return operatorHeadline(recipients, history)
+	case len(delivered) == 1 && all == 1:
+		return NewLine("Delivered to ", Untrusted(delivered[0].address), " ", c.In(delivered[0].lastAttempt.At.Time)),
+			NewLine(deliveryHistoryNote(recipients, history), Untrusted(cmp.Or(attemptHost(delivered[0].lastAttempt), "The local mailbox")), " accepted it: ", replyText("", delivered[0].lastAttempt.Reply))
+	case len(delivered) == all && all > 0:
+		return NewLine("Delivered to all ", FormatCount(uint64(all)), " recipients"), NewLine(deliveryHistoryNote(recipients, history), "The last delivery was ", c.In(end), ".")
 	}
-	return Of("No longer in the queue"), nil
+	return NewLine("No longer in the queue"), nil
 }
 
 // failureReason returns a short reason for the recipient's last failure.
 func (f *recipientState) failureReason() string {
-	if f.last == nil || f.last.AttemptDetails == nil {
+	if f.lastAttempt == nil || f.lastAttempt.AttemptDetails == nil {
 		return "delivery failed"
 	}
-	return failureReasonAt(f.last.Host, f.last.Error, f.last.Reply)
+	return failureReasonAt(f.lastAttempt.Host, f.lastAttempt.Error, f.lastAttempt.Reply)
 }

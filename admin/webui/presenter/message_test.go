@@ -60,7 +60,7 @@ func open() *api.ShowResponse {
 		{Address: "lena@shop.example", State: "delivered", Replaces: "orders@shop.example"}, {Address: "tom@shop.example", State: "delivered", Replaces: "orders@shop.example"},
 	}, Message: &api.Message{
 		ID: id, At: at("09:31:11"), State: "deferred", From: "billing@shop.example", Recipients: []api.Recipient{
-			{Address: "maria@campus.example", State: "pending", Due: &until, Error: "recipient", Reply: "452 4.2.2 Mailbox is full", WaitReason: &api.WaitReason{For: "time", Until: &until, Expires: &expires, Warns: &warns}},
+			{Address: "maria@campus.example", State: "pending", Due: &until, Error: "recipient", Reply: "452 4.2.2 Mailbox is full", WaitReason: &api.WaitReason{Kind: "time", Until: &until, Expires: &expires, WarnAt: &warns}},
 			{Address: "orders@shop.example", State: "expanded"}, {Address: "lena@shop.example", State: "delivered"}, {Address: "tom@shop.example", State: "delivered"},
 		},
 	}}
@@ -76,7 +76,7 @@ func completed(history ...api.Event) *api.ShowResponse {
 }
 
 func TestDeferredMessagePage(t *testing.T) {
-	m := MessageOf(noon(), id, open(), false)
+	m := NewMessagePage(noon(), id, open(), false)
 	if got := m.Headline.String(); got != "Deferred for maria@campus.example: the mailbox is full" {
 		t.Errorf("Headline = %q, want a deferral because the mailbox is full", got)
 	}
@@ -101,7 +101,7 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 	if got := strings.Join(rows, "\n"); got != want {
 		t.Errorf("the timeline is\n%s\nwant\n%s", got, want)
 	}
-	if n := len(MessageOf(noon(), id, open(), true).Rows); n != 10 {
+	if n := len(NewMessagePage(noon(), id, open(), true).Rows); n != 10 {
 		t.Errorf("each attempt: %d rows, want 10", n)
 	}
 	for _, part := range []string{"“Invoice 2217” from billing@shop.example on 17 Dec 2026 at 9:31", "maria@campus.example: not delivered yet, the mailbox is full. The receiving server replied on 17 Dec 2026 at 11:31: “452 4.2.2 Mailbox is full”. We will try again on 17 Dec 2026 at 12:31.", "Times are in Berlin time, UTC+1."} {
@@ -115,7 +115,7 @@ Mon 9:31 Expiry If still undelivered, the message is returned to billing@shop.ex
 func TestRetryResultIsShown(t *testing.T) {
 	show := open()
 	show.History = append(show.History, api.Event{Event: "retried", At: at("12:03:00"), ID: id, By: "lena"}, tried("deferred", "12:03:05", "maria@campus.example", "mx1.campus.example", "452 4.2.2 Mailbox is full", "n1"))
-	if got, want := MessageOf(noon(), id, show, false).Detail.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
+	if got, want := NewMessagePage(noon(), id, show, false).Detail.String(), "It was retried at 12:03:05 and deferred again. Delivered to 2"; !strings.HasPrefix(got, want) {
 		t.Errorf("More = %q, want the prefix %q", got, want)
 	}
 }
@@ -143,7 +143,7 @@ func TestCompletedMessageHeadlines(t *testing.T) {
 		"Removed by lena | Reason: test mail. The sender was not notified.": {acceptance, {Event: "removed", At: at("10:00:00"), ID: id, By: "lena", Reason: "test mail"}},
 		"Message not found | ": nil,
 	} {
-		m := MessageOf(noon(), id, completed(history...), false)
+		m := NewMessagePage(noon(), id, completed(history...), false)
 		if got := m.Headline.String() + " | " + m.Detail.String(); got != want {
 			t.Errorf("headline and details = %q, want %q", got, want)
 		}
@@ -156,7 +156,7 @@ func TestTimeAndNumberFormatting(t *testing.T) {
 		{c.At(at("09:31:00").Time), "9:31"}, {c.At(c.Now.AddDate(0, 0, -1)), "Wed 12:04"}, {c.At(c.Now.AddDate(0, 0, -10)), "7 Dec 12:04"},
 		{c.In(c.Now.AddDate(0, 0, 1)), "tomorrow at 12:04"}, {c.Since(c.Now.AddDate(0, 0, -1)), "since yesterday, 12:04"},
 		{FormatDuration(2*time.Hour + 51*time.Minute), "2 h 51 min"}, {FormatDuration(300 * time.Millisecond), "0.3 s"}, {FormatDuration(27 * time.Hour), "1 d 3 h"},
-		{Count(1204), "1,204"}, {Count(187480), "187,480"}, {Size(18_204), "18 KB"}, {Size(1_500_000), "1.5 MB"},
+		{FormatCount(1204), "1,204"}, {FormatCount(187480), "187,480"}, {FormatSize(18_204), "18 KB"}, {FormatSize(1_500_000), "1.5 MB"},
 	} {
 		if x.got != x.want {
 			t.Errorf("formatted value = %q, want %q", x.got, x.want)
@@ -166,7 +166,7 @@ func TestTimeAndNumberFormatting(t *testing.T) {
 
 // Invisible and bidirectional control characters are shown as code points.
 func TestVisibleRevealsControlCharacters(t *testing.T) {
-	if got := Visible("invoice\u202efdp.exe\x07\tb\u200d"); got != "invoice‹202E›fdp.exe‹0007› b\u200d" {
+	if got := RevealHidden("invoice\u202efdp.exe\x07\tb\u200d"); got != "invoice‹202E›fdp.exe‹0007› b\u200d" {
 		t.Errorf("Visible() = %q, want control characters as code points and the joiner kept", got)
 	}
 }
@@ -181,7 +181,7 @@ func TestCompletedMessageSentencesAreSeparated(t *testing.T) {
 	} {
 		show := completed(acceptance, last)
 		show.RetainedUntil = &kept
-		m := MessageOf(noon(), id, show, false)
+		m := NewMessagePage(noon(), id, show, false)
 		if got := m.Detail.String(); !strings.Contains(got, want) {
 			t.Errorf("More = %q, want it to contain %q", got, want)
 		}
@@ -197,7 +197,7 @@ func TestOnlyADeliveredBounceNotifies(t *testing.T) {
 		} {
 			show := completed(acceptance, failure)
 			show.Notification = &api.Notification{Bounces: []api.Bounce{{ID: report, To: "tom@shop.example", State: state}}}
-			m := MessageOf(noon(), id, show, false)
+			m := NewMessagePage(noon(), id, show, false)
 			text := m.Detail.String() + m.Rows[len(m.Rows)-1].Text.String()
 			if !strings.Contains(text, want) || strings.Contains(text, "was notified") != (state == api.BounceDelivered) {
 				t.Errorf("%s with a %s bounce: %q, want %q", failure.Event, state, text, want)
@@ -211,7 +211,7 @@ func TestMessageShowsItsTraceID(t *testing.T) {
 		show := open()
 		acceptedEvent(id, show).Trace = trace
 		shown := false
-		for _, f := range MessageOf(noon(), id, show, false).Facts {
+		for _, f := range NewMessagePage(noon(), id, show, false).Facts {
 			shown = shown || (f.Label == "Trace ID" && strings.Contains(f.Text.String(), trace))
 		}
 		if shown != (trace != "") {

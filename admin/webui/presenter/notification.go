@@ -13,19 +13,19 @@ const maxDescribedBounces = 3
 // describeNotification returns sentences that say whether the sender knows about a message's failures.
 func describeNotification(n *api.Notification) Line {
 	if len(n.Bounces) == 0 && !n.Incomplete {
-		return Of("The sender was not notified.")
+		return NewLine("The sender was not notified.")
 	}
 	rank := map[api.BounceState]int{api.BounceQueued: 1, api.BounceDelivered: 2}
 	worstFirst := slices.SortedStableFunc(slices.Values(n.Bounces), func(a, b api.Bounce) int { return cmp.Compare(rank[a.State], rank[b.State]) })
 	var text Line
 	for _, b := range worstFirst[:min(len(worstFirst), maxDescribedBounces)] {
-		text = Of(endSentence(text), describeBounce(b))
+		text = NewLine(endSentence(text), describeBounce(b))
 	}
 	if n.Incomplete || len(worstFirst) > maxDescribedBounces {
-		text = Of(endSentence(text), "There may be bounces that are not listed here.")
+		text = NewLine(endSentence(text), "There may be bounces that are not listed here.")
 	}
 	if n.DeadLetter {
-		text = Of(endSentence(text), "The message is retained as a ", TextLink(DeadLettersURL(""), "dead letter"), ".")
+		text = NewLine(endSentence(text), "The message is retained as a ", TextLink(DeadLettersURL(""), "dead letter"), ".")
 	}
 	return text
 }
@@ -35,13 +35,13 @@ func describeBounce(b api.Bounce) Line {
 	link := TextLink(MessageURL(string(b.ID)), "bounce message")
 	switch b.State {
 	case api.BounceDelivered:
-		return Of(Untrusted(b.To), " was notified with a ", link, ".")
+		return NewLine(Untrusted(b.To), " was notified with a ", link, ".")
 	case api.BounceQueued:
-		return Of("A ", link, " to ", Untrusted(b.To), " is still queued.")
+		return NewLine("A ", link, " to ", Untrusted(b.To), " is still queued.")
 	case api.BounceFailed:
-		return Of(Untrusted(b.To), " was not notified, because the ", link, " failed too.")
+		return NewLine(Untrusted(b.To), " was not notified, because the ", link, " failed too.")
 	case api.BounceRemoved:
-		return Of(Untrusted(b.To), " was not notified, because the ", link, " was removed.")
+		return NewLine(Untrusted(b.To), " was not notified, because the ", link, " was removed.")
 	}
-	return Of("It is not known whether the ", link, " was delivered.")
+	return NewLine("It is not known whether the ", link, " was delivered.")
 }

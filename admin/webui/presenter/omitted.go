@@ -11,23 +11,23 @@ import (
 func (m *Message) addOmitted(a *api.Acceptance) {
 	var list []Recipient
 	for _, x := range a.Omitted {
-		r := Recipient{Address: x.Address, State: refused}
+		r := Recipient{Address: x.Address, State: stateRejected}
 		if x.Reply == "" {
-			r.State = discarded
+			r.State = stateDiscarded
 		} else {
-			r.Security = append(r.Security, Of(Quoted(x.Reply)))
+			r.Security = append(r.Security, NewLine(Quoted(x.Reply)))
 		}
 		if strings.HasPrefix(x.Reply, "4") {
-			r.State = tempRejected
+			r.State = stateTempRejected
 		}
 		if x.Rule != "" {
-			r.Security = append(r.Security, Of("By the rule “", Untrusted(x.Rule), "”"))
+			r.Security = append(r.Security, NewLine("By the rule “", Untrusted(x.Rule), "”"))
 		}
 		list = append(list, r)
 	}
 	m.Recipients = append(list, m.Recipients...)
 	if note := omittedNote(a.Omitted, a.MoreOmitted); note != nil {
-		m.Detail = Of(endSentence(m.Detail), note, ".")
+		m.Detail = NewLine(endSentence(m.Detail), note, ".")
 	}
 }
 
@@ -37,15 +37,15 @@ func omittedNote(list []api.OmittedRecipient, more int) (note Line) {
 	if len(list)+more == 0 {
 		return nil
 	}
-	note = Of("Not queued: ")
+	note = NewLine("Not queued: ")
 	for i, x := range list[:min(len(list), maxShownNames)] {
 		if i > 0 {
-			note = Of(note, ", ")
+			note = NewLine(note, ", ")
 		}
-		note = Of(note, Untrusted(x.Address), " (", x.State, ")")
+		note = NewLine(note, Untrusted(x.Address), " (", x.State, ")")
 	}
 	if more += max(len(list)-maxShownNames, 0); more > 0 {
-		note = Of(note, " and ", Count(uint64(more)), " more")
+		note = NewLine(note, " and ", FormatCount(uint64(more)), " more")
 	}
 	return note
 }
@@ -53,7 +53,7 @@ func omittedNote(list []api.OmittedRecipient, more int) (note Line) {
 // writeOmitted adds the recipients that were rejected or discarded to a customer summary.
 func writeOmitted(b *strings.Builder, a *api.Acceptance) {
 	for _, x := range a.Omitted {
-		fmt.Fprintf(b, "%s: %s\n", Visible(x.Address), describeOmission(x.Reply))
+		fmt.Fprintf(b, "%s: %s\n", RevealHidden(x.Address), describeOmission(x.Reply))
 	}
 	if a.MoreOmitted > 0 {
 		fmt.Fprintf(b, "Also not accepted for delivery: %s.\n", Plural(uint64(a.MoreOmitted), "more recipient", "more recipients"))

@@ -17,8 +17,8 @@ func TestMessageShowsRecipientsThatWereNotQueued(t *testing.T) {
 	accepted := api.Event{Event: "accepted", ID: id, Acceptance: &api.Acceptance{To: []string{"bob@x.example"}, Omitted: omitted}}
 	delivered := api.Event{Event: "delivered", ID: id, Recipient: "bob@x.example", AttemptDetails: &api.AttemptDetails{Reply: "250 ok"}}
 	show := &api.ShowResponse{History: []api.Event{accepted, delivered}, Recipients: []api.RecipientState{{Address: "bob@x.example", State: "delivered"}}}
-	m := MessageOf(c, id, show, false)
-	if len(m.Recipients) != 3 || m.Recipients[0].State != refused || m.Recipients[1].State != discarded {
+	m := NewMessagePage(c, id, show, false)
+	if len(m.Recipients) != 3 || m.Recipients[0].State != stateRejected || m.Recipients[1].State != stateDiscarded {
 		t.Errorf("Recipients = %+v, want a rejected, a discarded and a delivered one", m.Recipients)
 	}
 	row := foundRow(c, &api.Found{ID: id, To: accepted.To, Omitted: omitted})

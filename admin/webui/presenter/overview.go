@@ -65,38 +65,38 @@ type Outcome struct {
 // maxShownSites limits the rows of the backlog table and the failing destinations that are listed.
 const maxShownSites = 5
 
-// OverviewOf builds the overview, which says whether mail is flowing and what needs attention.
-func OverviewOf(c Clock, k *OverviewInput) Overview {
-	sites := k.Sites.merged()
-	blocked, retried := backlogIssues(c, sites.Sites, k)
-	o := Overview{Live: liveFlowCharts(c, k.Live)}
-	for _, t := range slices.Concat(issues(c, k, sites, blocked), retried) {
+// NewOverviewPage builds the overview, which says whether mail is flowing and what needs attention.
+func NewOverviewPage(c Clock, input *OverviewInput) Overview {
+	sites := input.Sites.merged()
+	blocked, retried := backlogIssues(c, sites.Sites, input)
+	o := Overview{Live: liveFlowCharts(c, input.Live)}
+	for _, t := range slices.Concat(overviewIssues(c, input, sites, blocked), retried) {
 		if t.Class == noticeClass {
 			o.Notices = append(o.Notices, t)
 		} else {
 			o.Issues = append(o.Issues, t)
 		}
 	}
-	o.Headline = overviewHeadline(k.Status.Verdict(), len(o.Issues), len(retried) > 0)
-	if verdict := k.Status.Verdict(); verdict != api.VerdictFlowing {
+	o.Headline = overviewHeadline(input.Status.Verdict(), len(o.Issues), len(retried) > 0)
+	if verdict := input.Status.Verdict(); verdict != api.VerdictFlowing {
 		o.Class = "failed"
-		if k.Status != nil && slices.ContainsFunc(k.Status.Problems, func(a api.Alert) bool { return a.Impact == verdict && !a.Critical }) {
+		if input.Status != nil && slices.ContainsFunc(input.Status.Problems, func(a api.Alert) bool { return a.Impact == verdict && !a.Critical }) {
 			o.Class = "deferred"
 		}
-		if k.Status.IsSuspended() {
+		if input.Status.IsSuspended() {
 			o.Class = "deferred"
 		}
 	}
-	if k.Status != nil {
-		o.Nodes = NodesOf(c, k.Status)
-		o.Stop = Of(ClusterOf(c, k.Status, false).Stop, ". ", TextLink("/cluster", "View cluster"))
+	if input.Status != nil {
+		o.Nodes = NodeRows(c, input.Status)
+		o.Stop = NewLine(NewClusterPage(c, input.Status, false).Stop, ". ", TextLink("/cluster", "View cluster"))
 	}
-	if k.Totals != nil {
-		o.Figures = queueFigures(k.Totals, waitingOf(k.Backlog))
+	if input.Totals != nil {
+		o.Figures = queueFigures(input.Totals, waitingOf(input.Backlog))
 	}
-	o.Notes = missingDataNotes(k)
-	o.Waiting, o.BacklogNote = backlogRows(c, k.Backlog)
-	o.Day, o.Outcomes = dayChart(c, "", k.Day), dayOutcomes(k.Day)
+	o.Notes = missingDataNotes(input)
+	o.Waiting, o.BacklogNote = backlogRows(c, input.Backlog)
+	o.Day, o.Outcomes = dayChart(c, "", input.Day), dayOutcomes(input.Day)
 	return o
 }
 
@@ -107,11 +107,11 @@ func queueFigures(t *api.QueueTotals, w *api.WaitingMail) []Figure {
 		suspended = min(w.SuspendedDue, t.Due)
 	}
 	all := []Figure{
-		{"Messages in the queue", Count(t.Total), "", SearchURL("is:open")}, {"Deferred", Count(t.Deferred), "", SearchURL("is:deferred")},
-		{"Being sent", Count(t.InFlight), "", SearchURL("is:sending")}, {"Due now", Count(t.Due - suspended), "", SearchURL("is:due")}, {"Held", Count(t.Held), "", SearchURL("is:held")},
+		{"Messages in the queue", FormatCount(t.Total), "", SearchURL("is:open")}, {"Deferred", FormatCount(t.Deferred), "", SearchURL("is:deferred")},
+		{"Being sent", FormatCount(t.InFlight), "", SearchURL("is:sending")}, {"Due now", FormatCount(t.Due - suspended), "", SearchURL("is:due")}, {"Held", FormatCount(t.Held), "", SearchURL("is:held")},
 	}
 	if suspended > 0 {
-		all = append(all, Figure{"Suspended", Count(suspended), "", "/sites"})
+		all = append(all, Figure{"Suspended", FormatCount(suspended), "", "/sites"})
 	}
 	return all
 }
@@ -127,7 +127,7 @@ func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow, note string) {
 			break
 		}
 		row := WaitingRow{
-			Name: Of(NameLink(SiteURL(w.Domain), w.Domain)), Recipients: Count(uint64(w.Recipients)), Oldest: c.Ago(w.Oldest.Time), Next: c.formatDue(w.Next), Reply: replyLine(w.Reply),
+			Name: NewLine(NameLink(SiteURL(w.Domain), w.Domain)), Recipients: FormatCount(uint64(w.Recipients)), Oldest: c.Ago(w.Oldest.Time), Next: c.formatDue(w.NextAttempt), Reply: replyLine(w.Reply),
 		}
 		if isLocalKind(w.Error) {
 			row.Source = fromThisRelay
@@ -136,7 +136,7 @@ func backlogRows(c Clock, b *api.Backlog) (rows []WaitingRow, note string) {
 	}
 	switch {
 	case len(b.Missing) > 0:
-		note = "Results may be incomplete: " + Visible(strings.Join(b.Missing, "; "))
+		note = "Results may be incomplete: " + RevealHidden(strings.Join(b.Missing, "; "))
 	case len(rows) == 0:
 		note = "No mail is waiting."
 	}
@@ -152,11 +152,11 @@ func remainingDomainsRow(c Clock, b *api.Backlog) WaitingRow {
 		if w.Oldest.Before(oldest) {
 			oldest = w.Oldest.Time
 		}
-		next = earlier(next, w.Next)
+		next = earlier(next, w.NextAttempt)
 	}
 	return WaitingRow{
-		Name:       Of(TextLink(SearchURL("is:open"), fmt.Sprintf("%d more domains", max(b.Count, len(b.Domains))-maxShownSites))),
-		Recipients: Count(uint64(n)), Oldest: c.Ago(oldest), Next: c.formatDue(next),
+		Name:       NewLine(TextLink(SearchURL("is:open"), fmt.Sprintf("%d more domains", max(b.Count, len(b.Domains))-maxShownSites))),
+		Recipients: FormatCount(uint64(n)), Oldest: c.Ago(oldest), Next: c.formatDue(next),
 	}
 }
 
@@ -176,7 +176,7 @@ func replyLine(reply string) Line {
 	if reply == "" {
 		return nil
 	}
-	return Of(replyText("", reply))
+	return NewLine(replyText("", reply))
 }
 
 // overviewHeadline returns the verdict. If mail is flowing, it adds the number of issues, or whether remote hosts have
@@ -184,36 +184,36 @@ func replyLine(reply string) Line {
 func overviewHeadline(verdict string, issues int, deferrals bool) Line {
 	switch {
 	case verdict != api.VerdictFlowing:
-		return Of(Visible(verdict))
+		return NewLine(RevealHidden(verdict))
 	case issues > 0:
-		return Of(verdict, ". ", needAttention(issues), ".")
+		return NewLine(verdict, ". ", describeIssueCount(issues), ".")
 	case deferrals:
-		return Of(verdict, ". Some recipients are deferred.")
+		return NewLine(verdict, ". Some recipients are deferred.")
 	}
-	return Of(verdict, ".")
+	return NewLine(verdict, ".")
 }
 
-// needAttention words a number of issues as "2 issues need attention".
-func needAttention(n int) string {
+// describeIssueCount words a number of issues as "2 issues need attention".
+func describeIssueCount(n int) string {
 	return Plural(uint64(n), "issue needs", "issues need") + " attention"
 }
 
-// issues lists what needs attention: the cluster's problems, the given issues of the backlog,
+// overviewIssues lists what needs attention: the cluster's problems, the given issues of the backlog,
 // suspensions, a configuration on trial, and in-doubt or held messages.
-func issues(c Clock, k *OverviewInput, sites *api.Sites, backlog []Issue) (all []Issue) {
-	all = slices.Concat(problemIssues(c, k, sites.Sites), backlog, suspensionIssues(c, sites, waitingOf(k.Backlog), k.CanOperate), trialIssues(c, k.Status))
-	if d := k.InDoubt; d != nil && len(d.Messages) > 0 {
+func overviewIssues(c Clock, input *OverviewInput, sites *api.Sites, backlog []Issue) (all []Issue) {
+	all = slices.Concat(problemIssues(c, input, sites.Sites), backlog, suspensionIssues(c, sites, waitingOf(input.Backlog), input.CanOperate), unconfirmedPushIssues(c, input.Status))
+	if d := input.InDoubt; d != nil && len(d.Messages) > 0 {
 		all = append(all, Issue{
-			Class: "doubt", Title: Of(resultCount(d), " in doubt"), Text: Of(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
-			Link: Of(TextLink(SearchURL("is:in-doubt"), "Review messages")),
+			Class: "doubt", Title: NewLine(describeResultCount(d), " in doubt"), Text: NewLine(": a node stopped during delivery, so the outcome is unknown. Another attempt may create duplicates."),
+			Link: NewLine(TextLink(SearchURL("is:in-doubt"), "Review messages")),
 		})
 	}
-	if h := k.Held; h != nil && len(h.Messages) > 0 {
-		t := Issue{Class: "held", Title: Of(resultCount(h), " on hold"), Text: Of("."), Advice: Of("Held mail stays queued until it is released or removed."), Link: Of(TextLink(SearchURL("is:held"), "View messages"))}
+	if h := input.Held; h != nil && len(h.Messages) > 0 {
+		t := Issue{Class: "held", Title: NewLine(describeResultCount(h), " on hold"), Text: NewLine("."), Advice: NewLine("Held mail stays queued until it is released or removed."), Link: NewLine(TextLink(SearchURL("is:held"), "View messages"))}
 		if h.Cursor == "" {
-			t.Text = Of(". ", heldSince(c, h))
-		} else if k.Totals != nil && k.Totals.Held > 1 { // the search results are incomplete
-			t.Title = Of(Messages(k.Totals.Held), " are on hold")
+			t.Text = NewLine(". ", heldSince(c, h))
+		} else if input.Totals != nil && input.Totals.Held > 1 { // the search results are incomplete
+			t.Title = NewLine(FormatMessageCount(input.Totals.Held), " are on hold")
 		}
 		all = append(all, t)
 	}
@@ -229,27 +229,27 @@ func heldSince(c Clock, h *api.Search) string {
 	return "The oldest was accepted " + c.In(oldest) + "."
 }
 
-// resultCount words the number of results as "2 messages are" or "More than 100 messages are".
-func resultCount(s *api.Search) string {
+// describeResultCount words the number of results as "2 messages are" or "More than 100 messages are".
+func describeResultCount(s *api.Search) string {
 	n := uint64(len(s.Messages))
 	switch {
 	case s.Cursor != "":
-		return "More than " + Messages(n) + " are"
+		return "More than " + FormatMessageCount(n) + " are"
 	case n == 1:
 		return "1 message is"
 	}
-	return Messages(n) + " are"
+	return FormatMessageCount(n) + " are"
 }
 
 // missingDataNotes says which shards or nodes did not respond, so that partial numbers are not mistaken for
 // totals.
-func missingDataNotes(k *OverviewInput) (notes []Line) {
-	if k.Totals == nil {
-		notes = append(notes, Of("The queue size is unknown because the shards are not responding."))
-	} else if n := len(k.Totals.Stale); n > 0 {
-		notes = append(notes, Of("These counts may omit recent mail in ", Plural(uint64(n), "shard", "shards"), " without a leader."))
+func missingDataNotes(input *OverviewInput) (notes []Line) {
+	if input.Totals == nil {
+		notes = append(notes, NewLine("The queue size is unknown because the shards are not responding."))
+	} else if n := len(input.Totals.Stale); n > 0 {
+		notes = append(notes, NewLine("These counts may omit recent mail in ", Plural(uint64(n), "shard", "shards"), " without a leader."))
 	}
-	if l := k.Sites.unresponsiveNote(); len(l) > 0 {
+	if l := input.Sites.unresponsiveNote(); len(l) > 0 {
 		notes = append(notes, l)
 	}
 	return notes

@@ -21,11 +21,11 @@ func (f *SearchPage) SetPosition(query string, s *api.Search, at Position) {
 	if total := max(at.Total, end); total > 0 {
 		f.Headline = countPhrase(uint64(total), query)
 		if !at.Exact {
-			f.Headline = Of("At least ", f.Headline)
+			f.Headline = NewLine("At least ", f.Headline)
 		}
 	}
 	if len(s.Messages) > 0 {
-		f.Notes = append(f.Notes, Of("This page shows ", Count(uint64(at.Before+1)), " to ", Count(uint64(end)), "."))
+		f.Notes = append(f.Notes, NewLine("This page shows ", FormatCount(uint64(at.Before+1)), " to ", FormatCount(uint64(end)), "."))
 	}
 	counts := map[string]int{}
 	for i := range s.Messages {
@@ -40,11 +40,11 @@ func (f *SearchPage) SetPosition(query string, s *api.Search, at Position) {
 // OlderRecordsHeadline returns the headline of a later page of rejections or discards.
 func OlderRecordsHeadline(r *api.Rejections, discards bool) Line {
 	n := uint64(0)
-	for _, one := range r.All() {
-		n += uint64(one.Count)
+	for _, rejection := range r.All() {
+		n += uint64(rejection.Count)
 	}
 	if discards {
-		return Of(Plural(n, "older discard", "older discards"))
+		return NewLine(Plural(n, "older discard", "older discards"))
 	}
-	return Of(Plural(n, "older rejection", "older rejections"))
+	return NewLine(Plural(n, "older rejection", "older rejections"))
 }

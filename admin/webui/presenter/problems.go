@@ -14,14 +14,14 @@ import (
 const noticeClass = "plain"
 
 // problemIssues presents the cluster's list of problems.
-func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
-	if k.Status == nil {
+func problemIssues(c Clock, input *OverviewInput, known []api.Site) (all []Issue) {
+	if input.Status == nil {
 		return nil
 	}
 	sites := 0
-	for _, a := range mergeNodeNotices(k.Status.Problems) {
-		t := alertTodo(c, k.Status, &a)
-		t.Link = Of(problemLink(&a))
+	for _, a := range mergeNodeNotices(input.Status.Problems) {
+		t := alertIssue(c, input.Status, &a)
+		t.Link = NewLine(problemLink(&a))
 		switch {
 		case a.IsAboutSite():
 			sites++
@@ -29,11 +29,11 @@ func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 				continue
 			}
 			if i := slices.IndexFunc(known, func(x api.Site) bool { return x.Key == a.Subject && x.IsProblem() }); i >= 0 {
-				t = listedSiteIssue(c, &a, &known[i], known, k)
-			} else if amount := waitingOf(k.Backlog).ForHop(a.Subject); amount.Messages > 0 {
-				t.Text = Of(t.Text, " ", describeAmount(amount), ".")
+				t = listedSiteIssue(c, &a, &known[i], known, input)
+			} else if amount := waitingOf(input.Backlog).ForHop(a.Subject); amount.Messages > 0 {
+				t.Text = NewLine(t.Text, " ", describeAmount(amount), ".")
 			}
-		case strings.HasPrefix(a.ID, "QuorumtaMailBlocked/") && k.Backlog != nil: // backlogIssues has the details
+		case strings.HasPrefix(a.ID, "QuorumtaMailBlocked/") && input.Backlog != nil: // backlogIssues has the details
 			continue
 		}
 		if a.Notice && a.Impact == "" {
@@ -42,7 +42,7 @@ func problemIssues(c Clock, k *OverviewInput, known []api.Site) (all []Issue) {
 		all = append(all, t)
 	}
 	if sites > maxShownSites {
-		all = append(all, Issue{Class: noticeClass, Title: Of(Count(uint64(sites)), " destinations have problems in all"), Text: Of("."), Link: Of(TextLink("/sites", "View destinations"))})
+		all = append(all, Issue{Class: noticeClass, Title: NewLine(FormatCount(uint64(sites)), " destinations have problems in all"), Text: NewLine("."), Link: NewLine(TextLink("/sites", "View destinations"))})
 	}
 	return all
 }
@@ -81,16 +81,16 @@ func problemLink(a *api.Alert) Piece {
 }
 
 // listedSiteIssue presents the problem a with the details of its destination x.
-func listedSiteIssue(c Clock, a *api.Alert, x *api.Site, known []api.Site, k *OverviewInput) Issue {
-	t := siteIssue(c, x, a.Since.Time, known, k.Backlog)
+func listedSiteIssue(c Clock, a *api.Alert, site *api.Site, known []api.Site, input *OverviewInput) Issue {
+	t := siteIssue(c, site, a.Since.Time, known, input.Backlog)
 	if !a.Notice {
-		t.Advice = Of(c.Localize(a.Action))
+		t.Advice = NewLine(c.Localize(a.Action))
 	}
 	if a.Critical {
 		t.Class = "failed"
 	}
-	if last := x.LastFailure(); last != nil && !last.Permanent {
-		if number := rolledBackConfig(k.Status, last.Error, &last.At); number != 0 {
+	if last := site.LastFailure(); last != nil && !last.Permanent {
+		if number := rolledBackConfig(input.Status, last.Error, &last.At); number != 0 {
 			t.Advice = retryAdvice(number)
 		}
 	}
@@ -103,44 +103,44 @@ func problemSites(all []api.Site) []api.Site {
 }
 
 // siteIssue describes the problem of a destination, its effect and the next step.
-func siteIssue(c Clock, x *api.Site, since time.Time, known []api.Site, b *api.Backlog) Issue {
+func siteIssue(c Clock, site *api.Site, since time.Time, known []api.Site, b *api.Backlog) Issue {
 	index := indexSites(known)
-	name, page := Of(Untrusted(index.name(x))), index.page(x)
-	if domain := soleDomain(x, waitingOf(b)); domain != "" && x.Recent != nil && x.Recent.Configured {
-		name = Of(name, " (next hop for ", Untrusted(domain), ")")
+	name, page := NewLine(Untrusted(index.name(site))), index.pageURL(site)
+	if domain := soleDomain(site, waitingOf(b)); domain != "" && site.Recent != nil && site.Recent.Configured {
+		name = NewLine(name, " (next hop for ", Untrusted(domain), ")")
 	} else if domain != "" { // users know the domain better than its MX hosts
-		name, page = Of(Untrusted(domain)), SiteURL(domain)
+		name, page = NewLine(Untrusted(domain)), SiteURL(domain)
 	}
-	t := Issue{Class: "deferred", Title: Of(name, " ", describeProblem(x)), Advice: siteAdvice(x), Link: Of(TextLink(page, "View destination"))}
-	if t.Text = Of(". "); x.Failing != nil || x.Suspended == nil {
-		t.Text = Of(" (", c.Since(since), "). ")
+	t := Issue{Class: "deferred", Title: NewLine(name, " ", describeProblem(site)), Advice: siteAdvice(site), Link: NewLine(TextLink(page, "View destination"))}
+	if t.Text = NewLine(". "); site.FailingSince != nil || site.BackoffUntil == nil {
+		t.Text = NewLine(" (", c.Since(since), "). ")
 	}
-	if x.State() == api.SiteRejecting {
-		t.Class, t.Text = "failed", Of(t.Text, "It has accepted none of its last ", Count(uint64(x.Recent.Undelivered)), " recipients. ")
+	if site.State() == api.SiteRejecting {
+		t.Class, t.Text = "failed", NewLine(t.Text, "It has accepted none of its last ", FormatCount(uint64(site.Recent.Undelivered)), " recipients. ")
 	}
-	if amount := waitingOf(b).ForHop(x.Key); amount.MayHaveMail() {
-		t.Text = Of(t.Text, describeAmount(amount), ". ")
+	if amount := waitingOf(b).ForHop(site.Key); amount.MayHaveMail() {
+		t.Text = NewLine(t.Text, describeAmount(amount), ". ")
 	}
-	if x.Suspended != nil {
-		t.Text = Of(t.Text, "Next attempt ", c.In(x.Suspended.Time), ". ")
+	if site.BackoffUntil != nil {
+		t.Text = NewLine(t.Text, "Next attempt ", c.In(site.BackoffUntil.Time), ". ")
 	}
-	if _, reply := lastFailure(x); code.MatchString(reply) {
-		t.Text = Of(t.Text, "Last reply: ", Quoted(reply))
+	if _, reply := lastFailure(site); replyCodePattern.MatchString(reply) {
+		t.Text = NewLine(t.Text, "Last reply: ", Quoted(reply))
 	} else if reply != "" {
-		t.Text = Of(t.Text, "Last error: ", Quoted(reply))
+		t.Text = NewLine(t.Text, "Last error: ", Quoted(reply))
 	}
 	return t
 }
 
 // soleDomain returns the recipient domain that a destination's problem affects, or "" unless there is exactly
 // one.
-func soleDomain(x *api.Site, w *api.WaitingMail) string {
+func soleDomain(site *api.Site, w *api.WaitingMail) string {
 	var domains []string
-	if x.Recent != nil {
-		domains = slices.Clone(x.Recent.Domains)
+	if site.Recent != nil {
+		domains = slices.Clone(site.Recent.Domains)
 	}
-	if w.ForHop(x.Key).MayHaveMail() {
-		domains = append(domains, w.Hop(x.Key).Domain) // "" if there are several, or they are unknown
+	if w.ForHop(site.Key).MayHaveMail() {
+		domains = append(domains, w.Hop(site.Key).Domain) // "" if there are several, or they are unknown
 	}
 	slices.Sort(domains)
 	if domains = slices.Compact(domains); len(domains) != 1 {
@@ -150,38 +150,38 @@ func soleDomain(x *api.Site, w *api.WaitingMail) string {
 }
 
 // lastFailure returns the kind and text of the failure that explains a destination's state, if there is one.
-func lastFailure(x *api.Site) (kind, reply string) {
-	if isFailing(x) {
-		if x.Recent != nil {
-			kind = x.Recent.Error
+func lastFailure(site *api.Site) (kind, reply string) {
+	if isFailing(site) {
+		if site.Recent != nil {
+			kind = site.Recent.Error
 		}
-		_, reply, _ = strings.Cut(x.Reason, ": ")
-	} else if x.State() == api.SiteUnknown {
-		_, reply, _ = strings.Cut(x.LastReason(), ": ")
-	} else if last := x.LastFailure(); last != nil {
+		_, reply, _ = strings.Cut(site.Reason, ": ")
+	} else if site.State() == api.SiteUnknown {
+		_, reply, _ = strings.Cut(site.LastReason(), ": ")
+	} else if last := site.LastFailure(); last != nil {
 		kind, reply = last.Error, last.Reply
 	}
 	return kind, reply
 }
 
 // problemStart returns when a destination stopped accepting mail, or the zero time if it has not.
-func problemStart(x *api.Site) time.Time {
-	start := x.Failing
-	if x.Recent != nil && start == nil {
-		start = x.Recent.Since
+func problemStart(site *api.Site) time.Time {
+	start := site.FailingSince
+	if site.Recent != nil && start == nil {
+		start = site.Recent.Since
 	}
-	if start = cmp.Or(start, x.Suspended); start == nil {
+	if start = cmp.Or(start, site.BackoffUntil); start == nil {
 		return time.Time{}
 	}
 	return start.Time
 }
 
 // describeProblem returns a phrase such as "is rejecting mail" for a destination that has a problem.
-func describeProblem(x *api.Site) string {
-	switch kind, reply := lastFailure(x); {
-	case isFailing(x):
+func describeProblem(site *api.Site) string {
+	switch kind, reply := lastFailure(site); {
+	case isFailing(site):
 		return describeFailure(kind, reply)
-	case x.State() == api.SiteRejecting:
+	case site.State() == api.SiteRejecting:
 		return "is rejecting mail"
 	}
 	return "is deferring mail"
@@ -196,7 +196,7 @@ func describeFailure(kind, reply string) string {
 		return "does not accept the relay credentials"
 	case kind == "tls" || kind == "tls_required":
 		return "does not meet the TLS policy"
-	case code.MatchString(reply):
+	case replyCodePattern.MatchString(reply):
 		return "is not accepting mail: " + FailureReason("", reply)
 	case strings.Contains(reply, "refused"):
 		return "is refusing connections"
@@ -209,17 +209,17 @@ func describeFailure(kind, reply string) string {
 }
 
 // siteAdvice returns the next step for a destination that has a problem.
-func siteAdvice(x *api.Site) Line {
-	if x.State() == api.SiteRejecting {
-		return Of("These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it.")
+func siteAdvice(site *api.Site) Line {
+	if site.State() == api.SiteRejecting {
+		return NewLine("These recipients bounce. To keep further mail queued, suspend or reroute the destination. Then fix the cause that the reply names, and resume it.")
 	}
-	return Of(advice(lastFailure(x)))
+	return NewLine(deferralAdvice(lastFailure(site)))
 }
 
 // backlogIssues describes the deferred mail that no destination's problem explains, grouped by reason. Mail in
 // blocked could not be offered to a host and needs attention. Mail in retried was deferred by one.
-func backlogIssues(c Clock, sites []api.Site, k *OverviewInput) (blocked, retried []Issue) {
-	b := k.Backlog
+func backlogIssues(c Clock, sites []api.Site, input *OverviewInput) (blocked, retried []Issue) {
+	b := input.Backlog
 	if b == nil {
 		return nil, nil
 	}
@@ -236,7 +236,7 @@ func backlogIssues(c Clock, sites []api.Site, k *OverviewInput) (blocked, retrie
 		if w.Deferred == 0 || explained {
 			continue
 		}
-		reason := backlogReason{failureReasonAt(w.Host, w.Error, w.Reply), rolledBackConfig(k.Status, w.Error, w.Replied)}
+		reason := backlogReason{failureReasonAt(w.Host, w.Error, w.Reply), rolledBackConfig(input.Status, w.Error, w.RepliedAt)}
 		if groups[reason] == nil {
 			reasons = append(reasons, reason)
 		}
@@ -245,9 +245,9 @@ func backlogIssues(c Clock, sites []api.Site, k *OverviewInput) (blocked, retrie
 	for _, reason := range reasons {
 		switch group := groups[reason]; {
 		case !isRemoteKind(group[0].Error):
-			blocked = append(blocked, backlogIssue(c, reason, group, k.CanOperate))
+			blocked = append(blocked, backlogIssue(c, reason, group, input.CanOperate))
 		case len(retried) < maxShownNames:
-			retried = append(retried, backlogIssue(c, reason, group, k.CanOperate))
+			retried = append(retried, backlogIssue(c, reason, group, input.CanOperate))
 		}
 	}
 	return blocked, retried
@@ -266,29 +266,29 @@ func backlogIssue(c Clock, reason backlogReason, group []api.DomainBacklog, canO
 	var next *api.Time
 	recipients := uint64(0)
 	for _, w := range group {
-		domains, next, recipients = append(domains, Untrusted(w.Domain)), earlier(next, w.Next), recipients+uint64(w.Deferred)
+		domains, next, recipients = append(domains, Untrusted(w.Domain)), earlier(next, w.NextAttempt), recipients+uint64(w.Deferred)
 	}
 	first := &group[0]
-	t := Issue{Class: "deferred", Title: Of("Mail to ", joinList(maxShownNames, domains), " is deferred: ", reason.text), Advice: Of(advice(first.Error, first.Reply))}
-	t.Text = Of(". ", Plural(recipients, "recipient is", "recipients are"), " waiting. ")
+	t := Issue{Class: "deferred", Title: NewLine("Mail to ", joinList(maxShownNames, domains), " is deferred: ", reason.text), Advice: NewLine(deferralAdvice(first.Error, first.Reply))}
+	t.Text = NewLine(". ", Plural(recipients, "recipient is", "recipients are"), " waiting. ")
 	if next != nil && next.After(c.Now) {
-		t.Text = Of(t.Text, "Next attempt ", c.In(next.Time), ". ")
+		t.Text = NewLine(t.Text, "Next attempt ", c.In(next.Time), ". ")
 	}
 	if isRemoteKind(first.Error) {
 		t.Class = noticeClass
-		t.Text = Of(t.Text, "Last reply: ", Quoted(first.Reply))
+		t.Text = NewLine(t.Text, "Last reply: ", Quoted(first.Reply))
 	} else {
-		t.Text = Of(t.Text, "Last error: ", Quoted(first.Reply))
+		t.Text = NewLine(t.Text, "Last error: ", Quoted(first.Reply))
 	}
 	query := "is:open"
 	if len(group) == 1 {
 		query = Term("to", first.Domain) + " is:open"
 	}
-	t.Link = Of(TextLink(SearchURL(query), "View messages"))
+	t.Link = NewLine(TextLink(SearchURL(query), "View messages"))
 	if reason.rolledBack != 0 {
-		t.Title, t.Advice = Of("Mail to ", joinList(maxShownNames, domains), " is waiting for a retry"), retryAdvice(reason.rolledBack)
+		t.Title, t.Advice = NewLine("Mail to ", joinList(maxShownNames, domains), " is waiting for a retry"), retryAdvice(reason.rolledBack)
 		if canOperate {
-			t.Link = Of(TextLink("/act/retry?q="+escape(query), "Retry now…"))
+			t.Link = NewLine(TextLink("/act/retry?q="+escape(query), "Retry now…"))
 		}
 	}
 	return t

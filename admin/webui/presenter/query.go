@@ -10,12 +10,12 @@ import (
 	"quorumta/internal/lazyregexp"
 )
 
-// kind holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
+// statePhrase holds the words around "messages" that describe a state, as in "3 failed messages" or "3 messages in
 // doubt".
-type kind struct{ before, after string }
+type statePhrase struct{ before, after string }
 
-// kinds maps the states in a search to their wording.
-var kinds = map[string]kind{
+// statePhrases maps the states in a search to their wording.
+var statePhrases = map[string]statePhrase{
 	"open": {"", " in the queue"}, "ended": {"completed ", ""}, "due": {"", " due now"}, "sending": {"", " being sent"}, "deferred": {"deferred ", ""},
 	"in-doubt": {"", " in doubt"}, "held": {"held ", ""}, "delivered": {"delivered ", ""}, "failed": {"failed ", ""}, "expired": {"expired ", ""},
 	"bounced": {"bounced ", ""}, "removed": {"removed ", ""},
@@ -25,31 +25,31 @@ var kinds = map[string]kind{
 // the page.
 var prepositions = map[string]string{"to": " to ", "from": " from ", "login": " from user ", "api-key": " from API key ", "app": " from application ", "since": "", "until": ""}
 
-var clock = lazyregexp.New(`^\d{1,2}:\d\d$`)
+var clockPattern = lazyregexp.New(`^\d{1,2}:\d\d$`)
 
 // describeSearch returns the headline wording of a query: the kind of messages and a phrase for the other
 // terms. Terms that it cannot word are quoted as typed.
-func describeSearch(query string) (k kind, subject Line) {
+func describeSearch(query string) (k statePhrase, subject Line) {
 	if strings.Contains(query, `"`) {
-		return k, Of(" matching ", Untrusted(query))
+		return k, NewLine(" matching ", Untrusted(query))
 	}
 	var rest []string
 	for _, word := range strings.Fields(query) {
 		key, value, _ := strings.Cut(word, ":")
 		before, plain := prepositions[key]
-		switch one, known := kinds[value]; {
-		case key == "is" && known && k == kind{}:
-			k = one
-		case clock.MatchString(word):
-			subject = Of(subject, " around ", word)
+		switch phrase, known := statePhrases[value]; {
+		case key == "is" && known && k == statePhrase{}:
+			k = phrase
+		case clockPattern.MatchString(word):
+			subject = NewLine(subject, " around ", word)
 		case !plain || value == "":
 			rest = append(rest, word)
 		case before != "":
-			subject = Of(subject, before, Untrusted(value))
+			subject = NewLine(subject, before, Untrusted(value))
 		}
 	}
 	if len(rest) > 0 {
-		subject = Of(" matching ", Untrusted(strings.Join(rest, " ")), subject)
+		subject = NewLine(" matching ", Untrusted(strings.Join(rest, " ")), subject)
 	}
 	return k, subject
 }
@@ -57,27 +57,27 @@ func describeSearch(query string) (k kind, subject Line) {
 // DescribeQuery returns a phrase for the messages that a query matches, such as "the held messages to example.com".
 func DescribeQuery(query string) Line {
 	k, subject := describeSearch(query)
-	return Of("the ", k.before, "messages", k.after, subject)
+	return NewLine("the ", k.before, "messages", k.after, subject)
 }
 
 // countPhrase is like DescribeQuery, but with the count n, as in "3 held messages".
 func countPhrase(n uint64, query string) Line {
 	k, subject := describeSearch(query)
-	number, noun := Count(n), "messages"
+	number, noun := FormatCount(n), "messages"
 	switch n {
 	case 0:
 		number, noun = "No", "messages"
 	case 1:
 		noun = "message"
 	}
-	return Of(number, " ", k.before, noun, k.after, subject)
+	return NewLine(number, " ", k.before, noun, k.after, subject)
 }
 
 // interpretedTime matches a time in the interpretation of a query. The end of a range omits the date of its start.
 var interpretedTime = lazyregexp.New(`(\d{4}-\d\d-\d\d )?(\d\d:\d\d)`)
 
-// searchedFor says how a query was interpreted, including partial matches, with its times in the form of Clock.At.
-func searchedFor(c Clock, interpretation []string) Line {
+// describeInterpretation says how a query was interpreted, including partial matches, with its times in the form of Clock.At.
+func describeInterpretation(c Clock, interpretation []string) Line {
 	var terms []string
 	words := -1 // the index of the term that lists the words that may match any field
 	for _, term := range interpretation {
@@ -105,7 +105,7 @@ func searchedFor(c Clock, interpretation []string) Line {
 			return c.At(t)
 		}))
 	}
-	return Of("Searched for: ", Untrusted(strings.Join(terms, "; ")))
+	return NewLine("Searched for: ", Untrusted(strings.Join(terms, "; ")))
 }
 
 // periodTerm matches the interpretation of a term that gives a time.

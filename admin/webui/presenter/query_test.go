@@ -23,7 +23,7 @@ func TestQueriesAreWordedAsHeadlines(t *testing.T) {
 func TestInterpretationUsesTheTimeFormatOfThePage(t *testing.T) {
 	c := Clock{Now: time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC), Zone: time.FixedZone("CET", 3600)}
 	const want = `Searched for: accepted from Fri 8:00 to Fri 9:00; subject with "09:30"`
-	if got := searchedFor(c, []string{"accepted from 2027-01-01 08:00 to 09:00", `subject with "09:30"`}).String(); got != want {
+	if got := describeInterpretation(c, []string{"accepted from 2027-01-01 08:00 to 09:00", `subject with "09:30"`}).String(); got != want {
 		t.Errorf("searchedFor() = %q, want %q", got, want)
 	}
 }
@@ -37,7 +37,7 @@ func TestInterpretationNamesDaysAndPartialMatches(t *testing.T) {
 		exact + `"smith"`:                         `address, domain, login, application, client, subject or reply with "smith"`,
 		exact + `"550"`:                           exact + `"550"`, "not " + exact + `"smith"`: "not " + exact + `"smith"`,
 	} {
-		if got := searchedFor(c, []string{term}).String(); got != "Searched for: "+want {
+		if got := describeInterpretation(c, []string{term}).String(); got != "Searched for: "+want {
 			t.Errorf("searchedFor(%q) = %q, want %q", term, got, want)
 		}
 	}
@@ -46,7 +46,7 @@ func TestInterpretationNamesDaysAndPartialMatches(t *testing.T) {
 func TestInterpretationNamesTheFieldsOnce(t *testing.T) {
 	const exact = "local-part, login, subject or reply with "
 	const want = `Searched for: address, domain, login, application, client, subject or reply with "smith" and "invoice"; held`
-	if got := searchedFor(noon(), []string{exact + `"smith"`, "held", exact + `"invoice"`}).String(); got != want {
+	if got := describeInterpretation(noon(), []string{exact + `"smith"`, "held", exact + `"invoice"`}).String(); got != want {
 		t.Errorf("searchedFor() = %q, want %q", got, want)
 	}
 }

@@ -27,32 +27,32 @@ var errorReasons = map[string]string{
 	"auth_failed": "the server rejected the relay credentials", "internal": "internal error", "quota": "the mailbox is full",
 }
 
-var enhanced = lazyregexp.New(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
+var enhancedCodePattern = lazyregexp.New(`^[245]\d\d[- ][245]\.(\d{1,3}\.\d{1,3})\b`)
 
-// sendingLimit matches a reply that uses the status code for congestion to report a quota, as Gmail does.
-var sendingLimit = lazyregexp.New(`(?i)\b(daily|hourly|sending|relay)\b.*\b(limit|quota)`)
+// sendingLimitPattern matches a reply that uses the status code for congestion to report a quota, as Gmail does.
+var sendingLimitPattern = lazyregexp.New(`(?i)\b(daily|hourly|sending|relay)\b.*\b(limit|quota)`)
 
 // FailureReason returns a short reason for a failure, given the API's error kind and the server's reply.
 func FailureReason(kind, reply string) string { return failureReasonAt("", kind, reply) }
 
-// greylisting matches a host name, a space and a reply that means greylisting. Mimecast does not use the word.
-var greylisting = lazyregexp.New(`(?i)^\S* 4\d\d.*gr[ae]y-?\s?list|^\S*\.mimecast\.\S+ 451 .*internal resources? temporarily unavailable`)
+// greylistingPattern matches a host name, a space and a reply that means greylisting. Mimecast does not use the word.
+var greylistingPattern = lazyregexp.New(`(?i)^\S* 4\d\d.*gr[ae]y-?\s?list|^\S*\.mimecast\.\S+ 451 .*internal resources? temporarily unavailable`)
 
 // isGreylisting reports whether a reply from a host means greylisting. The host may be "".
 func isGreylisting(host, reply string) bool {
-	return greylisting.MatchString(host + " " + address.ReplaceAllString(reply, "@"))
+	return greylistingPattern.MatchString(host + " " + addressPattern.ReplaceAllString(reply, "@"))
 }
 
 // failureReasonAt is like FailureReason, and also recognizes the replies that are specific to the host's provider.
 func failureReasonAt(host, kind, reply string) string {
-	if kind == "internal" && code.MatchString(reply) { // the reply is our own
+	if kind == "internal" && replyCodePattern.MatchString(reply) { // the reply is our own
 		return "this relay could not prepare the message"
 	}
 	if isGreylisting(host, reply) { // its status code would suggest a refusal or a faulty mailbox
 		return "the server is greylisting the message"
 	}
-	if m := enhanced.FindStringSubmatch(reply); m != nil {
-		if m[1] == "4.5" && sendingLimit.MatchString(reply) {
+	if m := enhancedCodePattern.FindStringSubmatch(reply); m != nil {
+		if m[1] == "4.5" && sendingLimitPattern.MatchString(reply) {
 			return "a sending limit has been reached"
 		}
 		if reason := statusReasons[m[1]]; reason != "" {
@@ -82,8 +82,8 @@ func isRemoteKind(kind string) bool {
 	return kind == "sender" || kind == "recipient" || kind == "content" || kind == "quota"
 }
 
-// advice returns the next step for mail that is deferred with the given error kind and reply.
-func advice(kind, reply string) string {
+// deferralAdvice returns the next step for mail that is deferred with the given error kind and reply.
+func deferralAdvice(kind, reply string) string {
 	switch {
 	case api.AdviceFor(kind, reply) != "":
 		return api.AdviceFor(kind, reply)
@@ -91,13 +91,13 @@ func advice(kind, reply string) string {
 		return "No action is needed. A greylisting server accepts the mail on a later attempt."
 	case FailureReason(kind, reply) == errorReasons["quota"]:
 		return "Ask the recipient to free up space. Delivery is retried automatically."
-	case code.MatchString(reply):
+	case replyCodePattern.MatchString(reply):
 		return "Delivery is retried automatically. If the reply persists, contact the host’s administrator or reroute its mail."
 	}
 	return "Check that the host is running and reachable, or reroute its mail. Delivery resumes automatically."
 }
 
-var code = lazyregexp.New(`^[2-5]\d\d\b`)
+var replyCodePattern = lazyregexp.New(`^[2-5]\d\d\b`)
 
 // networkErrors maps the suffixes of network errors to their descriptions.
 var networkErrors = map[string]string{
@@ -107,7 +107,7 @@ var networkErrors = map[string]string{
 
 // replyText returns a server's reply as a quotation, or a description of the error that occurred instead.
 func replyText(kind, reply string) any {
-	if code.MatchString(reply) {
+	if replyCodePattern.MatchString(reply) {
 		return Quoted(reply)
 	}
 	if reason := errorReasons[kind]; reason != "" {

@@ -13,27 +13,27 @@ type recipientState struct {
 	state   string
 	// replaces is the recipient that this one replaced, or "" for an envelope recipient.
 	replaces string
-	// last is the latest event with the details of an attempt.
-	last *api.Event
+	// lastAttempt is the latest event with the details of an attempt.
+	lastAttempt *api.Event
 	// details has what operators have done to it.
 	details *api.RecipientState
 }
 
-// isLost reports whether the recipient has completed without getting the message.
-func (f *recipientState) isLost() bool {
-	return !f.open() && f.state != "delivered" && f.state != "expanded"
+// isUndelivered reports whether the recipient has completed without getting the message.
+func (f *recipientState) isUndelivered() bool {
+	return !f.isQueued() && f.state != "delivered" && f.state != "expanded"
 }
 
-// display returns the state to show for the recipient.
-func (f *recipientState) display() State {
+// displayState returns the state to show for the recipient.
+func (f *recipientState) displayState() State {
 	if f.details.ReplacedBy != "" {
-		return replaced
+		return stateReplaced
 	}
 	return StateOf(f.state)
 }
 
-// open reports whether the recipient is still queued.
-func (f *recipientState) open() bool {
+// isQueued reports whether the recipient is still queued.
+func (f *recipientState) isQueued() bool {
 	switch f.state {
 	case "pending", "deferred", "sending", "in_doubt", "held":
 		return true
@@ -64,21 +64,21 @@ func recipientStatesOf(show *api.ShowResponse) *recipientStates {
 	}
 	f := &recipientStates{byAddress: map[string]*recipientState{}}
 	for i, r := range show.Recipients {
-		one := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, last: last[r.Address], details: &show.Recipients[i]}
+		recipient := &recipientState{address: r.Address, state: cmp.Or(stateNames[r.State], r.State), replaces: r.Replaces, lastAttempt: last[r.Address], details: &show.Recipients[i]}
 		if r.AfterDelivery {
-			one.state = "bounce_received"
+			recipient.state = "bounce_received"
 		}
-		f.all, f.byAddress[r.Address] = append(f.all, one), cmp.Or(f.byAddress[r.Address], one)
+		f.all, f.byAddress[r.Address] = append(f.all, recipient), cmp.Or(f.byAddress[r.Address], recipient)
 	}
 	return f
 }
 
 // inState returns the recipients that are in any of the given states.
 func (f *recipientStates) inState(states ...string) (matching []*recipientState) {
-	for _, one := range f.all {
+	for _, recipient := range f.all {
 		for _, s := range states {
-			if one.state == s {
-				matching = append(matching, one)
+			if recipient.state == s {
+				matching = append(matching, recipient)
 			}
 		}
 	}
@@ -87,11 +87,11 @@ func (f *recipientStates) inState(states ...string) (matching []*recipientState)
 
 // worstFirst returns all recipients: undeliverable ones first, then queued ones, then the rest.
 func (f *recipientStates) worstFirst() []*recipientState {
-	rank := func(one *recipientState) int {
+	rank := func(recipient *recipientState) int {
 		switch {
-		case one.state == "delivered" || one.state == "expanded":
+		case recipient.state == "delivered" || recipient.state == "expanded":
 			return 2
-		case one.open():
+		case recipient.isQueued():
 			return 1
 		}
 		return 0

@@ -19,8 +19,8 @@ func rejectionURL(r *api.Rejection) string {
 	return "/record/" + kind + "/" + url.PathEscape(r.Node) + "/" + url.PathEscape(r.Cursor)
 }
 
-// RejectionOf builds the page of a rejection or discard.
-func RejectionOf(c Clock, r *api.Rejection) Message {
+// NewRejectionPage builds the page of a rejection or discard.
+func NewRejectionPage(c Clock, r *api.Rejection) Message {
 	row := rejectionRow(c, r)
 	m := Message{Headline: row.Reason, Detail: row.Last, StatusSummary: rejectionSummary(c, r, row.State)}
 	m.Rows = []TimelineRow{{Day: c.date(r.At.Time), At: r.At.Time, Time: c.timeOfDay(r.At.Time), State: row.State, Text: row.Reason, Node: r.Node}}
@@ -28,15 +28,15 @@ func RejectionOf(c Clock, r *api.Rejection) Message {
 		m.Recipients = append(m.Recipients, Recipient{Address: to, State: row.State})
 	}
 	if len(r.To) == 0 {
-		m.Others = Of("The client had not named a recipient.")
+		m.Others = NewLine("The client had not named a recipient.")
 	}
 	if r.From != "" {
-		m.Facts = append(m.Facts, Fact{"From", Of(Untrusted(formatSender(r.From)))})
+		m.Facts = append(m.Facts, Fact{"From", NewLine(Untrusted(formatSender(r.From)))})
 	}
 	m.Facts = append(m.Facts, Fact{"Client", describeRejectedClient(r)})
 	for _, f := range [][2]string{{"Message-ID", r.MessageID}, {"Listener", r.Listener}, {"Application", r.Owner}, {"Rule", r.Rule}} {
 		if f[1] != "" {
-			m.Facts = append(m.Facts, Fact{f[0], Of(Untrusted(f[1]))})
+			m.Facts = append(m.Facts, Fact{f[0], NewLine(Untrusted(f[1]))})
 		}
 	}
 	return m
@@ -44,7 +44,7 @@ func RejectionOf(c Clock, r *api.Rejection) Message {
 
 // describeRejectedClient names the client of a rejection or discard.
 func describeRejectedClient(r *api.Rejection) Line {
-	return Of(describeClient(&api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}))
+	return NewLine(describeClient(&api.Acceptance{Client: cmp.Or(r.Client, "this machine"), Helo: cmp.Or(r.ClientName, r.Helo), Login: r.Login}))
 }
 
 // rejectionSummary is customerSummary for a rejection or discard in the given state. It names no rule or node.
@@ -52,7 +52,7 @@ func rejectionSummary(c Clock, r *api.Rejection, state State) string {
 	var b strings.Builder
 	from := ""
 	if r.From != "" && r.From != "<>" {
-		from = " from " + Visible(r.From)
+		from = " from " + RevealHidden(r.From)
 	}
 	switch {
 	case r.Discarded:
@@ -63,11 +63,11 @@ func rejectionSummary(c Clock, r *api.Rejection, state State) string {
 		fmt.Fprintf(&b, "We were offered a message%s %s.\n\n", from, c.fullDate(r.At))
 	}
 	outcome := describeOmission(r.Reply)
-	if state == aborted {
+	if state == stateAborted {
 		outcome = "not delivered, the connection failed before we had accepted it."
 	}
 	for _, to := range r.To {
-		fmt.Fprintf(&b, "%s: %s\n", Visible(to), outcome)
+		fmt.Fprintf(&b, "%s: %s\n", RevealHidden(to), outcome)
 	}
 	if len(r.To) == 0 {
 		fmt.Fprintf(&b, "Result: %s\n", outcome)
@@ -81,7 +81,7 @@ var internalNote = lazyregexp.New(` \([^()]* failed\)$`)
 
 // describeOmission tells a customer why a recipient was not queued, given our reply, which is "" for a discard.
 func describeOmission(reply string) string {
-	quoted := Visible(internalNote.ReplaceAllString(reply, ""))
+	quoted := RevealHidden(internalNote.ReplaceAllString(reply, ""))
 	switch {
 	case reply == "":
 		return "not delivered, our mail policy discarded it."

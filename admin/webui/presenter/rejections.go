@@ -20,30 +20,30 @@ var stages = map[string]string{
 	"tls": "The TLS handshake", "session": "The session",
 }
 
-// RejectionsOf builds the results page of a search for rejections only.
-func RejectionsOf(c Clock, query string, interpretation []string, r *api.Rejections) SearchPage {
-	out := SearchPage{Refused: rejectionList(c, r), Notes: []Line{searchedFor(c, interpretation)}}
+// NewRejectionsPage builds the results page of a search for rejections only.
+func NewRejectionsPage(c Clock, query string, interpretation []string, r *api.Rejections) SearchPage {
+	out := SearchPage{Refused: rejectionList(c, r), Notes: []Line{describeInterpretation(c, interpretation)}}
 	n := uint64(0)
 	for i := range r.Rejections {
 		n += uint64(r.Rejections[i].Count)
 	}
-	switch out.Headline = Of(Plural(n, "rejection", "rejections")); {
+	switch out.Headline = NewLine(Plural(n, "rejection", "rejections")); {
 	case r.Cursor != "":
-		out.Headline = Of("The latest ", out.Headline)
+		out.Headline = NewLine("The latest ", out.Headline)
 		out.Refused.PageLinks = []Button{{Name: "Show older", To: SearchURL(query) + "&cursor=" + escape(r.Cursor)}}
 	case n == 0 && len(r.Missing) > 0:
-		out.Headline = Of("No rejections so far: some nodes did not respond")
+		out.Headline = NewLine("No rejections so far: some nodes did not respond")
 	case n == 0:
-		out.Headline = Of("No rejections")
+		out.Headline = NewLine("No rejections")
 	}
-	out.Actions = []Button{{Name: "Rejections over time", To: ChartsURL("", "", "week")}, {Name: "Most rejected clients", To: TopURL(api.TopRequest{By: "client", Last: "day", Order: "refused"})}}
+	out.Actions = []Button{{Name: "Rejections over time", To: ChartsURL("", "", "week")}, {Name: "Most rejected clients", To: TopURL(api.TopRequest{GroupBy: "client", Period: "day", Order: "refused"})}}
 	if n > 0 {
 		out.Actions = append(out.Actions, Button{Name: "Export CSV", To: "/messages.csv?q=" + escape(query)})
 	}
 	if r.Since != nil {
-		out.Refused.Note = Of(out.Refused.Note, " Rejections have been retained ", c.Since(r.Since.Time), ".")
+		out.Refused.Note = NewLine(out.Refused.Note, " Rejections have been retained ", c.Since(r.Since.Time), ".")
 	} else if n == 0 && len(r.Missing) == 0 {
-		out.Refused.Note = Of("Either this search cannot match rejections, or none are retained. The keep.refused setting controls their retention.")
+		out.Refused.Note = NewLine("Either this search cannot match rejections, or none are retained. The keep.refused setting controls their retention.")
 	}
 	return out
 }
@@ -63,9 +63,9 @@ func (f *SearchPage) AddRejections(c Clock, query string, r *api.Rejections) {
 	switch {
 	case len(f.Rows)+len(f.Partial.Rows) > 0:
 	case len(r.Discards) > 0:
-		f.Headline = Of("Mail matching ", Untrusted(query), " was discarded")
+		f.Headline = NewLine("Mail matching ", Untrusted(query), " was discarded")
 	case len(r.Rejections) > 0:
-		f.Headline = Of(f.Headline, ", but some mail was rejected")
+		f.Headline = NewLine(f.Headline, ", but some mail was rejected")
 	}
 }
 
@@ -75,27 +75,27 @@ func rejectionList(c Clock, r *api.Rejections) (out ResultList) {
 		out.Rows = append(out.Rows, rejectionRow(c, &r.Rejections[i]))
 	}
 	if len(r.Missing) > 0 {
-		out.Note = Of("Results may be incomplete: ", Untrusted(strings.Join(r.Missing, "; ")), ".")
+		out.Note = NewLine("Results may be incomplete: ", Untrusted(strings.Join(r.Missing, "; ")), ".")
 	}
 	return out
 }
 
 // rejectionRow formats one rejection.
 func rejectionRow(c Clock, r *api.Rejection) SearchRow {
-	row := SearchRow{State: refused, At: c.At(r.At.Time)}
+	row := SearchRow{State: stateRejected, At: c.At(r.At.Time)}
 	if strings.HasPrefix(r.Reply, "4") {
-		row.State = tempRejected
+		row.State = stateTempRejected
 	}
 	verb := " was rejected"
 	if isGreylisting("", r.Reply) {
-		row.State, verb = greylisted, " was greylisted"
+		row.State, verb = stateGreylisted, " was greylisted"
 	}
 	if r.Stage == "tls" || r.Stage == "session" {
-		row.State = aborted
+		row.State = stateAborted
 		verb = " failed"
 	}
 	if r.Discarded {
-		row.State = discarded
+		row.State = stateDiscarded
 		verb = " was discarded"
 	}
 	var to []Piece
@@ -104,25 +104,25 @@ func rejectionRow(c Clock, r *api.Rejection) SearchRow {
 	}
 	switch r.From {
 	case "":
-		row.Subject = Of(TextLink(rejectionURL(r), cmp.Or(stages[r.Stage], "A command")))
+		row.Subject = NewLine(TextLink(rejectionURL(r), cmp.Or(stages[r.Stage], "A command")))
 	case "<>":
-		row.Subject = Of(TextLink(rejectionURL(r), "Null sender"))
+		row.Subject = NewLine(TextLink(rejectionURL(r), "Null sender"))
 	default:
-		row.Subject = Of(NameLink(rejectionURL(r), r.From))
+		row.Subject = NewLine(NameLink(rejectionURL(r), r.From))
 	}
 	if len(to) > 0 {
-		row.Subject = Of(row.Subject, " to ", joinList(maxShownNames, to))
+		row.Subject = NewLine(row.Subject, " to ", joinList(maxShownNames, to))
 	}
-	row.Addresses = Of("From ", describeRejectedClient(r), " on node ", r.Node)
-	row.Last = Of(Quoted(r.Reply))
+	row.Addresses = NewLine("From ", describeRejectedClient(r), " on node ", r.Node)
+	row.Last = NewLine(Quoted(r.Reply))
 	if r.Discarded {
 		row.Last = discardNote(r)
 	}
-	if row.Reason = Of(cmp.Or(stages[r.Stage], "The command"), verb); r.Rule != "" {
-		row.Reason = Of(row.Reason, " by the rule “", Untrusted(r.Rule), "”")
+	if row.Reason = NewLine(cmp.Or(stages[r.Stage], "The command"), verb); r.Rule != "" {
+		row.Reason = NewLine(row.Reason, " by the rule “", Untrusted(r.Rule), "”")
 	}
 	if r.Count > 1 && r.Since != nil {
-		row.Reason = Of(row.Reason, ", the latest of ", Count(uint64(r.Count)), " similar rejections since ", c.WithSeconds(r.Since.Time))
+		row.Reason = NewLine(row.Reason, ", the latest of ", FormatCount(uint64(r.Count)), " similar rejections since ", c.WithSeconds(r.Since.Time))
 	}
 	return row
 }

@@ -12,9 +12,9 @@ import (
 )
 
 // rejectionRows returns the recent rejections of a domain's recipients, or those by a host's destinations.
-func rejectionRows(c Clock, k *SiteInput, sites []api.Site) (rows []Replies) {
-	if k.NameKind() == "domain" {
-		return groupReplies(c, k.Latest, k.Term+" since:1d", hasFailed, hasFailedState)
+func rejectionRows(c Clock, input *SiteInput, sites []api.Site) (rows []Replies) {
+	if input.NameKind() == "domain" {
+		return groupReplies(c, input.Latest, input.Term+" since:1d", stateFailed, hasFailedState)
 	}
 	index := indexSites(sites)
 	for i := range sites {
@@ -23,9 +23,9 @@ func rejectionRows(c Clock, k *SiteInput, sites []api.Site) (rows []Replies) {
 		}
 		for _, r := range sites[i].Recent.Replies {
 			if r.Permanent {
-				query := SearchURL(k.Term + " is:failed" + replyTerms(address.ReplaceAllString(r.Reply, "…@…")))
+				query := SearchURL(input.Term + " is:failed" + replyTerms(addressPattern.ReplaceAllString(r.Reply, "…@…")))
 				rows = append(rows, Replies{
-					State: hasFailed, Text: Of(replyText(r.Error, r.Reply)), Hosts: Of(Untrusted(index.name(&sites[i]))), Times: Of(TextLink(query, Count(uint64(r.Count)))), Last: c.At(r.At.Time),
+					State: stateFailed, Text: NewLine(replyText(r.Error, r.Reply)), Hosts: NewLine(Untrusted(index.name(&sites[i]))), Times: NewLine(TextLink(query, FormatCount(uint64(r.Count)))), Last: c.At(r.At.Time),
 				})
 			}
 		}
@@ -42,13 +42,13 @@ func pastDeferralRows(c Clock, sites []api.Site) (rows []Replies) {
 		if x.Recent == nil {
 			continue
 		}
-		host := Of(Untrusted(index.name(x)))
+		host := NewLine(Untrusted(index.name(x)))
 		if _, reply := lastFailure(x); reply != "" && len(x.Recent.Replies) == 0 { // no recipient was tried
-			rows = append(rows, Replies{State: deferred, Text: Of(replyText("", reply)), Hosts: host})
+			rows = append(rows, Replies{State: stateDeferred, Text: NewLine(replyText("", reply)), Hosts: host})
 		}
 		for _, r := range x.Recent.Replies {
 			if !r.Permanent {
-				rows = append(rows, Replies{State: deferred, Text: Of(replyText(r.Error, r.Reply)), Hosts: host, Times: Of(Count(uint64(r.Count))), Last: c.At(r.At.Time)})
+				rows = append(rows, Replies{State: stateDeferred, Text: NewLine(replyText(r.Error, r.Reply)), Hosts: host, Times: NewLine(FormatCount(uint64(r.Count))), Last: c.At(r.At.Time)})
 			}
 		}
 	}
@@ -73,7 +73,7 @@ func groupReplies(c Clock, found *api.Search, query string, state State, wanted 
 		if m.Reply == "" || !wanted(m) {
 			continue
 		}
-		normalized := address.ReplaceAllString(m.Reply, "…@…")
+		normalized := addressPattern.ReplaceAllString(m.Reply, "…@…")
 		g := groups[normalized]
 		if g == nil {
 			g = &group{reply: m.Reply}
@@ -99,17 +99,17 @@ func groupReplies(c Clock, found *api.Search, query string, state State, wanted 
 		for _, h := range g.hosts {
 			hosts = append(hosts, Untrusted(h))
 		}
-		row := Replies{State: state, Text: Of(replyText("", g.reply)), Hosts: joinList(maxShownNames, hosts), Times: Of(TextLink(SearchURL(query+replyTerms(g.reply)), Count(g.n))), Last: c.At(g.last)}
+		row := Replies{State: state, Text: NewLine(replyText("", g.reply)), Hosts: joinList(maxShownNames, hosts), Times: NewLine(TextLink(SearchURL(query+replyTerms(g.reply)), FormatCount(g.n))), Last: c.At(g.last)}
 		if len(hosts) == 0 {
-			row.Hosts = Of(fromThisRelay)
+			row.Hosts = NewLine(fromThisRelay)
 		}
 		rows = append(rows, row)
 	}
 	return rows
 }
 
-// address matches email addresses in a reply.
-var address = lazyregexp.New(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
+// addressPattern matches email addresses in a reply.
+var addressPattern = lazyregexp.New(`[^\s<>@"'(\[:;,]+@[^\s<>@"')\]:;,]+`)
 
 // replyTerms returns search terms that find a reply again: the first words before and after its first masked
 // address.
@@ -117,7 +117,7 @@ func replyTerms(reply string) (terms string) {
 	parts := strings.Split(reply, "…@…")
 	for _, part := range parts[:min(len(parts), 2)] {
 		description := strings.Fields(part)
-		if first := strings.Join(description[:min(len(description), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || code.MatchString(first) {
+		if first := strings.Join(description[:min(len(description), 6)], " "); strings.ContainsFunc(first, unicode.IsLetter) || replyCodePattern.MatchString(first) {
 			terms += " " + Term("reply", first)
 		}
 	}

@@ -35,27 +35,27 @@ type MonthOption struct {
 // maxReportRows is the number of applications that the page lists.
 const maxReportRows = 500
 
-// monthName is the layout of a month for readers.
-const monthName = "January 2006"
+// monthLayout is the layout of a month for readers.
+const monthLayout = "January 2006"
 
-// ReportOf builds the report page. It lists the days of one application or, if that is "", all applications.
-func ReportOf(c Clock, month time.Time, application string, report *api.MonthlyReport) MonthlyReport {
+// NewReportPage builds the report page. It lists the days of one application or, if that is "", all applications.
+func NewReportPage(c Clock, month time.Time, application string, report *api.MonthlyReport) MonthlyReport {
 	out := MonthlyReport{
-		Headline: Of("Report for ", month.Format(monthName)), Detail: reportDetail(report), Application: application, Kind: "Application",
+		Headline: NewLine("Report for ", month.Format(monthLayout)), Detail: reportDetail(report), Application: application, Kind: "Application",
 	}
 	rows := report.Applications[:min(len(report.Applications), maxReportRows)]
 	if application != "" {
-		out.Headline = Of(out.Headline, ": ", Untrusted(application))
+		out.Headline = NewLine(out.Headline, ": ", Untrusted(application))
 		out.Actions = append(out.Actions, Button{Name: "All applications", To: "/report?" + reportQuery(month, "")})
 		out.Kind = "Day"
 		rows = slices.DeleteFunc(slices.Clone(report.Days), func(r api.ReportRow) bool { return r.Messages == 0 })
 	}
 	for age := range totals.RetainedMonths + 1 {
 		m := totals.MonthOf(c.Now).AddDate(0, -age, 0)
-		out.Months = append(out.Months, MonthOption{Value: m.Format(api.MonthLayout), Name: m.Format(monthName), Current: m.Equal(month)})
+		out.Months = append(out.Months, MonthOption{Value: m.Format(api.MonthLayout), Name: m.Format(monthLayout), Current: m.Equal(month)})
 	}
 	for _, reason := range report.Missing {
-		out.Issues = append(out.Issues, Issue{Class: "deferred", Title: Of("The report is incomplete"), Text: Of(": ", c.Localize(reason), ".")})
+		out.Issues = append(out.Issues, Issue{Class: "deferred", Title: NewLine("The report is incomplete"), Text: NewLine(": ", c.Localize(reason), ".")})
 	}
 	if len(rows) == 0 {
 		return out
@@ -63,9 +63,9 @@ func ReportOf(c Clock, month time.Time, application string, report *api.MonthlyR
 	for i := range rows {
 		out.Rows = append(out.Rows, reportRow(reportRowName(month, &rows[i]), &rows[i]))
 	}
-	out.Rows = append(out.Rows, reportRow(Of(Emphasized("Total")), &report.Total))
+	out.Rows = append(out.Rows, reportRow(NewLine(Emphasized("Total")), &report.Total))
 	f := monthFrame(c, month, report)
-	out.Charts = []*Chart{f.countChart("Recipients", acceptedSeries, deliveredSeries), f.countChart("Failures", failures)}
+	out.Charts = []*Chart{f.countChart("Recipients", acceptedSeries, deliveredSeries), f.countChart("Failures", failedSeries)}
 	return out
 }
 
@@ -80,16 +80,16 @@ func reportQuery(month time.Time, application string) string {
 
 // reportDetail says which mail a report covers.
 func reportDetail(report *api.MonthlyReport) Line {
-	detail := Of("Mail")
+	detail := NewLine("Mail")
 	if len(report.Selected) > 0 {
-		detail = Of("Mail from ", Untrusted(strings.Join(report.Selected, ", ")))
+		detail = NewLine("Mail from ", Untrusted(strings.Join(report.Selected, ", ")))
 	}
-	detail = Of(detail, " is counted on the day that it was accepted, in UTC.")
+	detail = NewLine(detail, " is counted on the day that it was accepted, in UTC.")
 	if report.InProgress {
-		detail = Of(detail, " The month has not ended.")
+		detail = NewLine(detail, " The month has not ended.")
 	}
 	if len(report.Applications) > maxReportRows {
-		detail = Of(detail, " The table lists the busiest ", maxReportRows, " applications; the total and the CSV include all.")
+		detail = NewLine(detail, " The table lists the busiest ", maxReportRows, " applications; the total and the CSV include all.")
 	}
 	return detail
 }
@@ -97,17 +97,17 @@ func reportDetail(report *api.MonthlyReport) Line {
 // reportRowName returns a row's day, or its application with a link to that application's report.
 func reportRowName(month time.Time, r *api.ReportRow) Line {
 	if r.Day != "" {
-		return Of(r.Day)
+		return NewLine(r.Day)
 	}
 	if _, err := mail.ParseApplication(r.Application); err != nil { // the row combines many applications
-		return Of(Untrusted(r.Application))
+		return NewLine(Untrusted(r.Application))
 	}
-	return Of(NameLink("/report?"+reportQuery(month, r.Application), r.Application))
+	return NewLine(NameLink("/report?"+reportQuery(month, r.Application), r.Application))
 }
 
 // reportRow formats the counts of a row, in the order of the template's columns.
 func reportRow(name Line, r *api.ReportRow) TopRow {
-	count := func(n int64) string { return Count(uint64(n)) }
+	count := func(n int64) string { return FormatCount(uint64(n)) }
 	shares := r.Percentages("%", "–")
 	return TopRow{Name: name, Cells: []Cell{
 		{Text: count(r.Messages), Wide: true}, {Text: count(r.Accepted)}, {Text: count(r.Delivered), Wide: true}, {Text: count(r.Failed)},
@@ -117,8 +117,8 @@ func reportRow(name Line, r *api.ReportRow) TopRow {
 }
 
 // monthFrame returns the frame of a report's charts, with a step for each day of the month.
-func monthFrame(c Clock, month time.Time, report *api.MonthlyReport) frame {
-	f := frame{clock: c, step: dayStep, slots: month.AddDate(0, 1, -1).Day(), ended: !report.InProgress}
+func monthFrame(c Clock, month time.Time, report *api.MonthlyReport) chartFrame {
+	f := chartFrame{clock: c, step: dayStep, slots: month.AddDate(0, 1, -1).Day(), lastStepComplete: !report.InProgress}
 	for i, day := range report.Days {
 		f.points = append(f.points, api.ChartPoint{
 			At:     api.Time{Time: month.AddDate(0, 0, i)},

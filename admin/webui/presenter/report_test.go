@@ -13,7 +13,7 @@ import (
 func TestReportOfAPastMonth(t *testing.T) {
 	month := time.Date(2027, 2, 1, 0, 0, 0, 0, time.UTC)
 	row := api.ReportRow{Application: totals.OtherClients, Counts: totals.Counts{Messages: 1, Accepted: 2}}
-	page := ReportOf(Clock{Now: month.AddDate(0, 1, 30), Zone: time.FixedZone("", -5*3600)}, month, "", &api.MonthlyReport{
+	page := NewReportPage(Clock{Now: month.AddDate(0, 1, 30), Zone: time.FixedZone("", -5*3600)}, month, "", &api.MonthlyReport{
 		Applications: []api.ReportRow{row}, Days: slices.Repeat([]api.ReportRow{row}, 28), Missing: []string{"a reason"},
 	})
 	chart := page.Charts[0]
@@ -26,7 +26,7 @@ func TestReportOfAPastMonth(t *testing.T) {
 }
 
 func TestLatencyIsShownAsABound(t *testing.T) {
-	top := TopOf(Clock{Zone: time.UTC}, api.TopRequest{By: "host"}, &api.TopResponse{Rows: []api.TopRow{{Name: "mx", Counts: api.Counts{MedianMS: 163_840}}}})
+	top := NewTopPage(Clock{Zone: time.UTC}, api.TopRequest{GroupBy: "host"}, &api.TopResponse{Rows: []api.TopRow{{Name: "mx", Counts: api.Counts{MedianMS: 163_840}}}})
 	if got := top.Rows[0].Cells[1].Text; got != "at most 3 min" {
 		t.Errorf("median = %q, want at most 3 min", got)
 	}

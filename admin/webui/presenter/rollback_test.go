@@ -25,12 +25,12 @@ func TestOverviewAfterRollback(t *testing.T) {
 		s.Configurations = []api.StoredConfiguration{
 			{Number: 1, Digest: "good", At: at("10:00:00")}, {Number: 2, Digest: "bad", At: at("11:00:00")}, {Number: 3, Digest: "good", By: x.author, At: at("11:20:00")},
 		}
-		unsigned := OverviewOf(noon(), &OverviewInput{CanOperate: true, Status: s, Backlog: &api.Backlog{Domains: []api.DomainBacklog{
-			{Domain: "x.example", Recipients: 1, Deferred: 1, Oldest: failed, Replied: &failed, Error: "internal", Reply: "451 4.3.0 the signing key is missing"},
+		unsigned := NewOverviewPage(noon(), &OverviewInput{CanOperate: true, Status: s, Backlog: &api.Backlog{Domains: []api.DomainBacklog{
+			{Domain: "x.example", Recipients: 1, Deferred: 1, Oldest: failed, RepliedAt: &failed, Error: "internal", Reply: "451 4.3.0 the signing key is missing"},
 		}}})
 		s.Problems = []api.Alert{{ID: api.SiteProblemID("mx:25"), Subject: "mx:25", Since: failed}}
-		denied := OverviewOf(noon(), &OverviewInput{Status: s, Sites: SitesByNode{"n1": {Sites: []api.Site{{
-			Key: "mx:25", Hosts: []string{"mx"}, Failing: &failed, Reason: "mx: 535 5.7.8 no",
+		denied := NewOverviewPage(noon(), &OverviewInput{Status: s, Sites: SitesByNode{"n1": {Sites: []api.Site{{
+			Key: "mx:25", Hosts: []string{"mx"}, FailingSince: &failed, Reason: "mx: 535 5.7.8 no",
 			Recent: &api.SiteOutcomes{Undelivered: 1, Error: "auth_failed", Replies: []api.SiteReply{{Error: "auth_failed", Reply: "535 5.7.8 no", At: failed}}},
 		}}}}})
 		for _, o := range []Overview{unsigned, denied} {
@@ -55,8 +55,8 @@ func TestPagesMentionATrialAndItsRollback(t *testing.T) {
 		"deliveries failed": "Configuration 2 was rolled back: deliveries failed.",
 	} {
 		s.Unconfirmed = &api.UnconfirmedPush{Number: 2, Until: at("12:10:00"), RollbackReason: reason}
-		for _, issues := range [][]Issue{OverviewOf(noon(), &OverviewInput{Status: s}).Issues, ClusterOf(noon(), s, true).Alerts} {
-			if len(issues) != 1 || Of(issues[0].Title, issues[0].Text).String() != want {
+		for _, issues := range [][]Issue{NewOverviewPage(noon(), &OverviewInput{Status: s}).Issues, NewClusterPage(noon(), s, true).Alerts} {
+			if len(issues) != 1 || NewLine(issues[0].Title, issues[0].Text).String() != want {
 				t.Errorf("issues = %v, want %q", issues, want)
 			}
 		}

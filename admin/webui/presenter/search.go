@@ -79,24 +79,24 @@ var searchStates = []struct{ is, name string }{
 // resultState returns the State for a state name in a search result.
 func resultState(name string) State {
 	if name == "in doubt" {
-		return inDoubt
+		return stateInDoubt
 	}
 	return StateOf(name)
 }
 
-// SearchPageOf builds the results page of a search. may is whether the user can perform actions.
-func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchPage {
+// NewSearchPage builds the results page of a search. may is whether the user can perform actions.
+func NewSearchPage(c Clock, query string, s *api.Search, canOperate bool) SearchPage {
 	n := uint64(len(s.Messages))
 	out := SearchPage{Headline: countPhrase(n, query)}
 	switch {
 	case n == 0 && s.Cursor == "":
 		if len(s.Missing) > 0 {
-			out.Headline = Of(out.Headline, " so far: some shards did not respond")
+			out.Headline = NewLine(out.Headline, " so far: some shards did not respond")
 		}
 	case s.Cursor != "":
-		out.Headline = Of("The latest ", countPhrase(n, query))
+		out.Headline = NewLine("The latest ", countPhrase(n, query))
 		if n == 0 {
-			out.Headline = Of(countPhrase(n, query), " so far")
+			out.Headline = NewLine(countPhrase(n, query), " so far")
 		}
 	}
 	counts := map[string]int{}
@@ -106,7 +106,7 @@ func SearchPageOf(c Clock, query string, s *api.Search, canOperate bool) SearchP
 		out.Rows = append(out.Rows, foundRow(c, m))
 	}
 	if len(s.Interpretation) > 0 {
-		out.Notes = append(out.Notes, searchedFor(c, s.Interpretation))
+		out.Notes = append(out.Notes, describeInterpretation(c, s.Interpretation))
 	}
 	out.Filters = stateFilters(query, counts, int(n), s.Cursor != "")
 	if n > 0 {
@@ -133,10 +133,10 @@ func (f *SearchPage) AddPartial(c Clock, query string, s *api.Search) {
 		list.Rows = append(list.Rows, foundRow(c, &s.Messages[i]))
 	}
 	if len(s.Missing) > 0 {
-		list.Note = Of("The search for parts of names is incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ". ")
+		list.Note = NewLine("The search for parts of names is incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ". ")
 	}
 	if s.Cursor != "" {
-		list.Note = Of(list.Note, "Parts of names were searched only in mail accepted ", c.Since(mail.MessageID(s.Cursor).Time()), ". Add a day to search its mail.")
+		list.Note = NewLine(list.Note, "Parts of names were searched only in mail accepted ", c.Since(mail.MessageID(s.Cursor).Time()), ". Add a day to search its mail.")
 		list.PageLinks = []Button{{Name: "Search older mail for parts of names", To: SearchURL(query) + "&partial=" + escape(s.Cursor)}}
 	}
 	if n := uint64(len(list.Rows)); n > 0 {
@@ -144,9 +144,9 @@ func (f *SearchPage) AddPartial(c Clock, query string, s *api.Search) {
 		if len(list.Note) > 0 {
 			count += " so far"
 		}
-		f.Headline = Of(f.Headline, ", and ", TextLink("#partial", count))
+		f.Headline = NewLine(f.Headline, ", and ", TextLink("#partial", count))
 		if len(f.Rows) == 0 {
-			f.Headline = Of(count, " for ", Untrusted(query))
+			f.Headline = NewLine(count, " for ", Untrusted(query))
 		}
 	}
 }
@@ -161,7 +161,7 @@ func suspendButtons(query string) (actions []Button) {
 				ok = strings.ContainsAny(name, "@.") // the null sender and bare local parts cannot be suspended
 			}
 			if ok && name != "" && !strings.Contains(name, `"`) {
-				actions = append(actions, Button{Name: "Suspend all mail from " + Visible(name) + "…", To: SuspensionURL(subject, name, "suspend")})
+				actions = append(actions, Button{Name: "Suspend all mail from " + RevealHidden(name) + "…", To: SuspensionURL(subject, name, "suspend")})
 			}
 		}
 	}
@@ -173,22 +173,22 @@ func (f *SearchPage) AddSuggestions(queries []string) {
 	var all Line
 	for i, q := range queries {
 		if i > 0 {
-			all = Of(all, " or ")
+			all = NewLine(all, " or ")
 		}
 		all = append(all, NameLink(SearchURL(q), q))
 	}
 	if len(all) > 0 {
-		f.Error = Of(f.Error, " Did you mean ", all, "?")
+		f.Error = NewLine(f.Error, " Did you mean ", all, "?")
 	}
 	f.Help = searchExamples()
 }
 
 // LatestMailPage builds the search page for an empty query, from the results of that query.
 func LatestMailPage(c Clock, s *api.Search) SearchPage {
-	out := SearchPageOf(c, "", s, false) // bulk actions need a query
+	out := NewSearchPage(c, "", s, false) // bulk actions need a query
 	out.Notes, out.Filters, out.Help = nil, nil, searchExamples()
 	if len(s.Messages) > 0 {
-		out.Headline = Of("Latest mail")
+		out.Headline = NewLine("Latest mail")
 	}
 	out.Actions = append([]Button{
 		{Name: "In the queue", To: SearchURL("is:open")}, {Name: "Failed in the last 24 hours", To: SearchURL("is:failed since:1d")},
@@ -199,7 +199,7 @@ func LatestMailPage(c Clock, s *api.Search) SearchPage {
 
 // InvalidSearchPage builds the search page for an invalid query.
 func InvalidSearchPage(errorText string) SearchPage {
-	return SearchPage{Headline: Of("Invalid search"), Error: Of(Untrusted(errorText)), Help: searchExamples()}
+	return SearchPage{Headline: NewLine("Invalid search"), Error: NewLine(Untrusted(errorText)), Help: searchExamples()}
 }
 
 // searchExamples returns the hints with their links.
@@ -220,7 +220,7 @@ func stateFilters(query string, counts map[string]int, all int, more bool) []Fil
 	bare := strings.Join(strings.Fields(withoutStates(query)), " ")
 	list := []Filter{{Name: "All", To: SearchURL(bare), Current: !narrowed}}
 	if !narrowed && !more {
-		list[0].Name = "All " + Count(uint64(all))
+		list[0].Name = "All " + FormatCount(uint64(all))
 	}
 	for _, state := range searchStates {
 		n := counts[state.name]
@@ -229,7 +229,7 @@ func stateFilters(query string, counts map[string]int, all int, more bool) []Fil
 		}
 		f := Filter{Name: resultState(state.name).Label(), To: SearchURL(strings.TrimSpace(bare + " is:" + state.is)), Current: narrowed}
 		if !more {
-			f.Name += " " + Count(uint64(n))
+			f.Name += " " + FormatCount(uint64(n))
 		}
 		list = append(list, f)
 	}
@@ -251,42 +251,42 @@ func withoutStates(query string) string {
 // foundRow formats one search result.
 func foundRow(c Clock, m *api.Found) SearchRow {
 	subject := cmp.Or(strings.TrimSpace(m.Subject), "(no subject)")
-	r := SearchRow{State: resultState(m.State), At: c.At(m.At.Time), Subject: Of(NameLink(MessageURL(string(m.ID)), subject))}
+	r := SearchRow{State: resultState(m.State), At: c.At(m.At.Time), Subject: NewLine(NameLink(MessageURL(string(m.ID)), subject))}
 	var to []Piece
 	for _, a := range m.To {
 		to = append(to, Untrusted(a))
 	}
 	recipients := joinList(len(to), to)
 	if others := m.Recipients - len(to); others > 0 {
-		recipients = Of(recipients, " and ", Count(uint64(others)), " more")
+		recipients = NewLine(recipients, " and ", FormatCount(uint64(others)), " more")
 	}
-	from := Of(Untrusted(m.From))
+	from := NewLine(Untrusted(m.From))
 	if m.From == "" || m.From == "<>" {
-		from = Of("Null sender")
+		from = NewLine("Null sender")
 	}
-	if r.Addresses = Of(from, " to ", recipients); m.Owner != "" {
-		r.Addresses = Of(r.Addresses, " · ", Untrusted(m.Owner))
+	if r.Addresses = NewLine(from, " to ", recipients); m.Owner != "" {
+		r.Addresses = NewLine(r.Addresses, " · ", Untrusted(m.Owner))
 	}
 	if note := omittedNote(m.Omitted, m.MoreOmitted); note != nil {
-		r.Addresses = Of(r.Addresses, " · ", note)
+		r.Addresses = NewLine(r.Addresses, " · ", note)
 	}
 	if m.Reply != "" {
-		r.Last = Of(replyText("", m.Reply))
+		r.Last = NewLine(replyText("", m.Reply))
 		if m.Host != "" {
-			r.Last = Of(Untrusted(m.Host), ": ", r.Last)
+			r.Last = NewLine(Untrusted(m.Host), ": ", r.Last)
 		}
 	}
 	if note := m.Note(); note != "" {
-		r.Reason = Of(strings.ToUpper(note[:1]), note[1:])
+		r.Reason = NewLine(strings.ToUpper(note[:1]), note[1:])
 	}
 	if isGreylisting(m.Host, m.Reply) && m.Next != nil {
-		r.Reason = Of("Greylisted: the server asks new senders to try again later")
+		r.Reason = NewLine("Greylisted: the server asks new senders to try again later")
 	}
 	if m.Next != nil && m.Next.After(c.Now) {
 		if len(r.Last) > 0 {
-			r.Last = Of(r.Last, ". ")
+			r.Last = NewLine(r.Last, ". ")
 		}
-		r.Last = Of(r.Last, "Next attempt ", c.In(m.Next.Time))
+		r.Last = NewLine(r.Last, "Next attempt ", c.In(m.Next.Time))
 	}
 	return r
 }
@@ -296,17 +296,17 @@ func completenessNote(c Clock, s *api.Search) Line {
 	var l Line
 	switch {
 	case len(s.Missing) > 0:
-		l = Of("Results may be incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ".")
+		l = NewLine("Results may be incomplete: ", Untrusted(strings.Join(s.Missing, "; ")), ".")
 	case s.Cursor != "":
-		l = Of("There may be more results. Choose “Show older” to continue the search.")
+		l = NewLine("There may be more results. Choose “Show older” to continue the search.")
 	default:
-		l = Of("All shards responded.")
+		l = NewLine("All shards responded.")
 	}
 	if len(s.Interpretation) > 0 {
-		l = Of(l, " Display names, message bodies and attachments are not searched; subjects and replies match only whole words.")
+		l = NewLine(l, " Display names, message bodies and attachments are not searched; subjects and replies match only whole words.")
 	}
 	if s.Since != nil && !s.Since.IsZero() {
-		l = Of(l, " The history goes back to ", c.date(s.Since.Time), "; messages completed before then are no longer retained.")
+		l = NewLine(l, " The history goes back to ", c.date(s.Since.Time), "; messages completed before then are no longer retained.")
 	}
 	return l
 }

@@ -53,8 +53,8 @@ var (
 	nameWords = lazyregexp.New(`^[\pL\d'-]{2,}( +[\pL\d'-]+)+$`)
 )
 
-// verbatim starts a value of the Time field that holds whole terms, rather than the value of "since:".
-const verbatim = "="
+// verbatimPrefix starts a value of the Time field that holds whole terms, rather than the value of "since:".
+const verbatimPrefix = "="
 
 // takePeriod moves the words that give the period into the Time field f, and returns the others.
 func (f *SearchField) takePeriod(typed, interpretation []string) []string {
@@ -68,13 +68,13 @@ func (f *SearchField) takePeriod(typed, interpretation []string) []string {
 		f.Choices[0].Name = "As in the search" // other terms stand between the times
 		return typed
 	}
-	f.Value = verbatim + period
+	f.Value = verbatimPrefix + period
 	f.Choices = append(f.Choices, Choice{f.Value, period})
 	return rest
 }
 
-// SearchFormOf returns the form for a query. The first term with a field's key fills that field.
-func SearchFormOf(query string, interpretation, applications []string) SearchForm {
+// NewSearchForm returns the form for a query. The first term with a field's key fills that field.
+func NewSearchForm(query string, interpretation, applications []string) SearchForm {
 	fields := searchFields(applications)
 	var rest []string
 	terms := queryTerm.FindAllString(query, -1)
@@ -110,7 +110,7 @@ func FormQuery(parameters url.Values) (query string, submitted bool) {
 				value = strings.Join(strings.Fields(value), "-") // a partial match ignores punctuation
 			}
 		}
-		if period, ok := strings.CutPrefix(value, verbatim); ok && f.Key == "since" {
+		if period, ok := strings.CutPrefix(value, verbatimPrefix); ok && f.Key == "since" {
 			terms = append(terms, period)
 		} else if value != "" {
 			terms = append(terms, Term(f.Key, value))

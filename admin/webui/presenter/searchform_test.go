@@ -14,7 +14,7 @@ func TestSearchFormKeepsItsQuery(t *testing.T) {
 		"":                             "", "from:a@x.example to:y.example application:login:bob is:held since:1h": "", `from:"a b" since:wed`: "",
 		`"mailbox to:x is full" -is:held to:y.example`: `"mailbox to:x is full" -is:held`, "to: TO:x to:“a b”": "to: TO:x to:“a b”",
 	} {
-		form := SearchFormOf(query, nil, []string{"shop"})
+		form := NewSearchForm(query, nil, []string{"shop"})
 		sent := url.Values{"q": {form.Rest}}
 		for _, f := range form.Fields {
 			sent.Set(f.Key, f.Value)
@@ -44,7 +44,7 @@ func TestTimeFieldHoldsThePeriod(t *testing.T) {
 		{"since:2d until:1d", "T,T", "since:2d until:1d", ""}, {"ann", "w", "Any time", "ann"},
 		{"today ann 9:00", "T,w,T", "As in the search", "today ann 9:00"},
 	} {
-		form := SearchFormOf(x.query, interpreted(x.kinds), nil)
+		form := NewSearchForm(x.query, interpreted(x.kinds), nil)
 		field := form.Fields[len(form.Fields)-1]
 		got, _ := FormQuery(url.Values{"q": {form.Rest}, "since": {field.Value}})
 		if got != x.query || form.Rest != x.rest || !slices.Contains(field.Choices, Choice{field.Value, x.shown}) {

@@ -30,11 +30,11 @@ func describeTLS(a *api.AttemptDetails) Line {
 	last := strings.LastIndexByte(a.TLS, ' ')
 	switch how := verifications[a.TLS[last+1:]]; {
 	case how != "" && last > 0:
-		return Of(Untrusted(a.TLS[:last]), ", ", how)
+		return NewLine(Untrusted(a.TLS[:last]), ", ", how)
 	case a.TLS != "":
-		return Of(Untrusted(a.TLS))
+		return NewLine(Untrusted(a.TLS))
 	case a.IP != "":
-		return Of("Sent without TLS")
+		return NewLine("Sent without TLS")
 	}
 	return nil
 }
@@ -43,11 +43,11 @@ func describeTLS(a *api.AttemptDetails) Line {
 // signatures were not recorded.
 func describeDKIM(keys string) (lines []Line) {
 	if keys == api.Unsigned {
-		return []Line{Of("No DKIM signature added")}
+		return []Line{NewLine("No DKIM signature added")}
 	}
 	for name := range strings.FieldsSeq(keys) {
 		selector, domain, _ := strings.Cut(name, "._domainkey.")
-		lines = append(lines, Of("DKIM signature of ", Untrusted(domain), ", selector ", Untrusted(selector)))
+		lines = append(lines, NewLine("DKIM signature of ", Untrusted(domain), ", selector ", Untrusted(selector)))
 	}
 	return lines
 }

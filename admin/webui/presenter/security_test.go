@@ -37,7 +37,7 @@ func TestGreylistingIsNamed(t *testing.T) {
 	} {
 		reason := failureReasonAt(c.host, "recipient", c.reply)
 		state := deferralState(&api.Event{AttemptDetails: &api.AttemptDetails{Host: c.host, Reply: c.reply}})
-		if strings.Contains(reason, "greylisting") != c.want || (state == greylisted) != c.want {
+		if strings.Contains(reason, "greylisting") != c.want || (state == stateGreylisted) != c.want {
 			t.Errorf("%q from %q is shown as %s because %s, want greylisting: %t", c.reply, c.host, state.Label(), reason, c.want)
 		}
 	}

@@ -55,9 +55,9 @@ type SiteInput struct {
 	Name string
 	// Term is the search term for all its mail, by recipient domain or by the host that was tried.
 	Term string
-	// Nodes is each node's state for it, and Open the search result for its queued mail.
-	Nodes SitesByNode
-	Open  *api.Search
+	// Nodes is each node's state for it, and Queued the search result for its queued mail.
+	Nodes  SitesByNode
+	Queued *api.Search
 	// host is the host in Term, if it has one. shared is set if other destinations use that host too.
 	host   string
 	shared bool
@@ -133,7 +133,7 @@ func (k *SiteInput) NextHops() []string { return k.domainBacklog().NextHops }
 
 // ChartRequest returns the request for the page's chart.
 func (k *SiteInput) ChartRequest() api.ChartRequest {
-	return api.ChartRequest{Of: k.NameKind(), Name: cmp.Or(k.host, k.Name), Last: "day"}
+	return api.ChartRequest{Kind: k.NameKind(), Name: cmp.Or(k.host, k.Name), Period: "day"}
 }
 
 // NameKind returns "domain" or "host", depending on how the name is interpreted.
@@ -144,8 +144,8 @@ func (k *SiteInput) NameKind() string {
 	return "domain"
 }
 
-// OpenQuery returns the search query for the queued mail on the page.
-func (k *SiteInput) OpenQuery() string {
+// QueuedQuery returns the search query for the queued mail on the page.
+func (k *SiteInput) QueuedQuery() string {
 	if k.hopName != "" {
 		return Term("hop", k.hopName)
 	}
@@ -164,33 +164,33 @@ func (k *SiteInput) domainBacklog() api.DomainBacklog {
 
 // idleHeadline returns the headline for a page without queued mail or a failing destination. It says that mail
 // is accepted only if recent mail was delivered.
-func idleHeadline(k *SiteInput, name Piece, sites []api.Site) Line {
-	if k.Open == nil || len(k.Open.Missing) > 0 {
-		return Of("Information about ", name, " is currently incomplete")
+func idleHeadline(input *SiteInput, name Piece, sites []api.Site) Line {
+	if input.Queued == nil || len(input.Queued.Missing) > 0 {
+		return NewLine("Information about ", name, " is currently incomplete")
 	}
 	var last api.Outcomes
-	if k.Outcomes != nil {
-		for _, h := range k.Outcomes.Hours {
+	if input.Outcomes != nil {
+		for _, h := range input.Outcomes.Hours {
 			last = cmp.Or(h.Outcomes, last)
 		}
 	}
 	hostIs := func(state api.SiteState) bool {
-		return k.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
+		return input.NameKind() == "host" && slices.ContainsFunc(sites, func(x api.Site) bool { return x.State() == state })
 	}
-	switch run := failedRun(k.Latest); {
+	switch run := countConsecutiveFailures(input.Latest); {
 	case hostIs(api.SiteRejecting), run >= api.MinConsecutiveFailures, last.Delivered == 0 && last.Failed+last.Expired+uint64(run) > 0:
-		return Of("Recent mail to ", name, " failed")
+		return NewLine("Recent mail to ", name, " failed")
 	case hostIs(api.SiteUnknown):
-		return unknownHeadline(Of(name))
+		return unknownHeadline(NewLine(name))
 	case hostIs(api.SiteHealthy), last.Delivered > 0:
-		return Of(name, " is accepting mail")
+		return NewLine(name, " is accepting mail")
 	}
-	return Of("No mail is queued for ", name)
+	return NewLine("No mail is queued for ", name)
 }
 
-// failedRun returns how many of the newest messages in a search result, which may be nil, have failed since
+// countConsecutiveFailures returns how many of the newest messages in a search result, which may be nil, have failed since
 // the last one that was delivered.
-func failedRun(s *api.Search) (n int) {
+func countConsecutiveFailures(s *api.Search) (n int) {
 	for i := 0; s != nil && i < len(s.Messages) && s.Messages[i].State != "delivered"; i++ {
 		if hasFailedState(&s.Messages[i]) {
 			n++
@@ -204,63 +204,63 @@ func hasFailedState(m *api.Found) bool { return m.State == "failed" || m.State =
 
 // pageProblem returns the destination whose problem the page reports, or nil. A domain is affected if its
 // destination is failing, but not by replies to the recipients of other domains.
-func pageProblem(k *SiteInput, sites []api.Site) *api.Site {
+func pageProblem(input *SiteInput, sites []api.Site) *api.Site {
 	for i := range sites {
-		if x := &sites[i]; isFailing(x) || k.NameKind() == "host" && x.IsProblem() {
+		if x := &sites[i]; isFailing(x) || input.NameKind() == "host" && x.IsProblem() {
 			return x
 		}
 	}
 	return nil
 }
 
-// SiteOf builds a destination's page. may is whether the user can perform actions.
-func SiteOf(c Clock, k *SiteInput, canOperate bool) Site {
-	all := k.Nodes.merged()
+// NewSitePage builds a destination's page. may is whether the user can perform actions.
+func NewSitePage(c Clock, input *SiteInput, canOperate bool) Site {
+	all := input.Nodes.merged()
 	all.Suspensions = slices.DeleteFunc(slices.Clone(all.Suspensions), func(o api.SiteSuspension) bool { return o.Subject != "site" && o.Subject != "domain" })
-	name, problem := Untrusted(SiteName(k.Name)), pageProblem(k, all.Sites)
-	out := Site{Headline: idleHeadline(k, name, all.Sites), Limits: limitRows(k.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
+	name, problem := Untrusted(SiteName(input.Name)), pageProblem(input, all.Sites)
+	out := Site{Headline: idleHeadline(input, name, all.Sites), Limits: limitRows(input.Nodes, all.Sites), Overrides: describeOverrides(c, all)}
 	out.Hosts, out.Rules = hostRows(c, all.Sites)
-	hasMail := k.Open != nil && len(k.Open.Messages) > 0
-	deferrals := groupReplies(c, k.Open, k.OpenQuery(), deferred, func(*api.Found) bool { return true })
-	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, k, all.Sites)...), Of("No mail has recently been deferred or rejected here.")
-	if k.NameKind() == "host" && problem == nil && len(deferrals) == 0 {
+	hasMail := input.Queued != nil && len(input.Queued.Messages) > 0
+	deferrals := groupReplies(c, input.Queued, input.QueuedQuery(), stateDeferred, func(*api.Found) bool { return true })
+	out.Replies, out.NoReplies = append(deferrals, rejectionRows(c, input, all.Sites)...), NewLine("No mail has recently been deferred or rejected here.")
+	if input.NameKind() == "host" && problem == nil && len(deferrals) == 0 {
 		out.Replies = append(pastDeferralRows(c, all.Sites), out.Replies...)
 	}
-	if k.Open != nil && k.Open.Cursor != "" || k.Latest != nil && k.Latest.Cursor != "" {
+	if input.Queued != nil && input.Queued.Cursor != "" || input.Latest != nil && input.Latest.Cursor != "" {
 		out.Sample = "Based on the latest 100 messages."
 	}
 	limiting := slices.ContainsFunc(all.Sites, func(x api.Site) bool { return x.State() == api.SiteLimiting })
 	switch {
 	case len(all.Suspensions) > 0:
-		out.Headline = Of("Mail to ", name, " is suspended")
+		out.Headline = NewLine("Mail to ", name, " is suspended")
 	case len(all.Reroutes) > 0 && problem == nil:
-		out.Headline = Of("Mail to ", name, " is rerouted")
+		out.Headline = NewLine("Mail to ", name, " is rerouted")
 	case problem != nil:
-		if k.NameKind() == "host" && len(all.Sites) > 1 {
+		if input.NameKind() == "host" && len(all.Sites) > 1 {
 			name = Untrusted(indexSites(all.Sites).name(problem))
 		}
-		out.Headline = Of(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
+		out.Headline = NewLine(name, " ", describeProblem(problem), " (", c.Since(problemStart(problem)), ")")
 	case limiting:
-		out.Headline = Of(name, " is limiting our rate")
+		out.Headline = NewLine(name, " is limiting our rate")
 	case hasMail && len(deferrals) == 0 && isDelivering(all.Sites):
-		out.Headline = Of("Mail is being delivered to ", name)
+		out.Headline = NewLine("Mail is being delivered to ", name)
 	case hasMail:
-		out.Headline = Of("Mail waits for ", name)
+		out.Headline = NewLine("Mail waits for ", name)
 	}
 	var failing *api.Site
 	if problem != nil && isFailing(problem) {
 		host, reply, _ := strings.Cut(problem.Reason, ": ")
-		failing, out.NoReplies = problem, Of("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
+		failing, out.NoReplies = problem, NewLine("No host is available. The last attempt, at ", Untrusted(host), ", failed: ", replyText("", reply), ".")
 	}
-	out.Detail = siteDetails(c, k, failing)
+	out.Detail = siteDetails(c, input, failing)
 	if problem != nil {
-		out.Detail = Of(out.Detail, " ", siteAdvice(problem))
+		out.Detail = NewLine(out.Detail, " ", siteAdvice(problem))
 	} else if limiting {
-		out.Detail = Of(out.Detail, " ", api.RateLimitAdvice)
+		out.Detail = NewLine(out.Detail, " ", api.RateLimitAdvice)
 	}
-	out.Actions = siteButtons(k, all, canOperate)
-	if !k.shared { // the statistics have hosts without ports
-		out.Day = dayChart(c, k.NameKind(), k.Day)
+	out.Actions = siteButtons(input, all, canOperate)
+	if !input.shared { // the statistics have hosts without ports
+		out.Day = dayChart(c, input.NameKind(), input.Day)
 	}
 	return out
 }
@@ -278,14 +278,14 @@ func hostRows(c Clock, sites []api.Site) (rows []Host, rules Line) {
 		x := &sites[i]
 		state, _ := siteState(c, x)
 		if len(sites) > 1 || len(x.Hosts) < 2 {
-			rows = append(rows, Host{Of(index.link(x)), state})
+			rows = append(rows, Host{NewLine(index.link(x)), state})
 		} else {
 			for _, h := range x.Hosts {
-				rows = append(rows, Host{Of(Untrusted(h)), state})
+				rows = append(rows, Host{NewLine(Untrusted(h)), state})
 			}
 		}
 		if len(x.Rules) > 0 {
-			rules = Of("Limits set by rules: ", Untrusted(strings.Join(x.Rules, ", ")), ".")
+			rules = NewLine("Limits set by rules: ", Untrusted(strings.Join(x.Rules, ", ")), ".")
 		}
 	}
 	return rows, rules
@@ -301,9 +301,9 @@ func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
 		}
 		for i := range nodes[node].Sites {
 			x := &nodes[node].Sites[i]
-			row := Limit{Node: node, Connections: formatConnections(x), Waiting: Count(uint64(x.Waiting))}
+			row := Limit{Node: node, Connections: formatConnections(x), Waiting: FormatCount(uint64(x.Waiting))}
 			if len(all) > 1 {
-				row.Site = Of(Untrusted(index.name(x)))
+				row.Site = NewLine(Untrusted(index.name(x)))
 			}
 			rows = append(rows, row)
 		}
@@ -312,13 +312,13 @@ func limitRows(nodes SitesByNode, all []api.Site) (rows []Limit) {
 }
 
 // siteDetails says how much mail is queued for a destination and when it is tried next.
-func siteDetails(c Clock, k *SiteInput, failing *api.Site) Line {
-	l := domainDetails(c, k)
-	if k.NameKind() == "host" {
-		l = hopDetails(c, k)
+func siteDetails(c Clock, input *SiteInput, failing *api.Site) Line {
+	l := domainDetails(c, input)
+	if input.NameKind() == "host" {
+		l = hopDetails(c, input)
 	}
-	if failing != nil && failing.Suspended != nil {
-		l = Of(l, " One message will be tried ", c.In(failing.Suspended.Time), "; if it succeeds, the rest follow.")
+	if failing != nil && failing.BackoffUntil != nil {
+		l = NewLine(l, " One message will be tried ", c.In(failing.BackoffUntil.Time), "; if it succeeds, the rest follow.")
 	}
 	return l
 }
@@ -327,11 +327,11 @@ func siteDetails(c Clock, k *SiteInput, failing *api.Site) Line {
 const noQueuedMail, unknownQueuedMail = "No messages are queued for this destination.", "The amount of queued mail is currently unknown."
 
 // hopDetails says how much mail waits for each of the page's next hops.
-func hopDetails(c Clock, k *SiteInput) (l Line) {
-	w := waitingOf(k.Backlog)
-	hops := k.hops
+func hopDetails(c Clock, input *SiteInput) (l Line) {
+	w := waitingOf(input.Backlog)
+	hops := input.hops
 	if len(hops) == 0 {
-		hops = []string{k.Name}
+		hops = []string{input.Name}
 	}
 	unknown := false
 	for _, hop := range hops {
@@ -341,46 +341,46 @@ func hopDetails(c Clock, k *SiteInput) (l Line) {
 			continue
 		}
 		if len(l) > 0 {
-			l = Of(l, " ")
+			l = NewLine(l, " ")
 		}
-		l = Of(l, describeAmount(amount))
+		l = NewLine(l, describeAmount(amount))
 		if len(hops) > 1 {
-			l = Of(l, " for ", NameLink(SiteURL(hop), SiteName(hop)))
+			l = NewLine(l, " for ", NameLink(SiteURL(hop), SiteName(hop)))
 		}
-		l = Of(l, ", the oldest for ", c.Ago(w.Hop(hop).Oldest.Time), ".")
+		l = NewLine(l, ", the oldest for ", c.Ago(w.Hop(hop).Oldest.Time), ".")
 	}
 	switch {
 	case len(l) == 0 && unknown:
-		l = Of(unknownQueuedMail)
+		l = NewLine(unknownQueuedMail)
 	case len(l) == 0:
-		l = Of(noQueuedMail)
+		l = NewLine(noQueuedMail)
 	}
 	if w != nil {
-		l = Of(l, incompleteNote(w.Missing))
+		l = NewLine(l, incompleteNote(w.Missing))
 	}
-	return Of(l, backlogAgeNote(c, k.Backlog))
+	return NewLine(l, backlogAgeNote(c, input.Backlog))
 }
 
 // domainDetails says how much mail is queued for a domain.
-func domainDetails(c Clock, k *SiteInput) Line {
-	if k.Open == nil {
-		return Of(unknownQueuedMail)
+func domainDetails(c Clock, input *SiteInput) Line {
+	if input.Queued == nil {
+		return NewLine(unknownQueuedMail)
 	}
-	n := uint64(len(k.Open.Messages))
+	n := uint64(len(input.Queued.Messages))
 	var l Line
-	switch w := k.domainBacklog(); {
-	case n == 0 && len(k.Open.Missing) > 0:
-		l = Of(unknownQueuedMail)
+	switch w := input.domainBacklog(); {
+	case n == 0 && len(input.Queued.Missing) > 0:
+		l = NewLine(unknownQueuedMail)
 	case n == 0:
-		l = Of(noQueuedMail)
-	case k.Open.Cursor == "":
-		l = Of(describeAmount(api.WaitingCount{Messages: n, AtLeast: len(k.Open.Missing) > 0}), ", the oldest for ", c.Ago(k.Open.Messages[n-1].At.Time), ".")
+		l = NewLine(noQueuedMail)
+	case input.Queued.Cursor == "":
+		l = NewLine(describeAmount(api.WaitingCount{Messages: n, AtLeast: len(input.Queued.Missing) > 0}), ", the oldest for ", c.Ago(input.Queued.Messages[n-1].At.Time), ".")
 	case w.Recipients > 0:
-		l = Of("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, k.Backlog))
+		l = NewLine("Mail for ", Plural(uint64(w.Recipients), "recipient", "recipients"), " is queued, the oldest for ", c.Ago(w.Oldest.Time), ".", backlogAgeNote(c, input.Backlog))
 	default:
-		l = Of("More than ", Messages(n), " are queued.")
+		l = NewLine("More than ", FormatMessageCount(n), " are queued.")
 	}
-	return Of(l, incompleteNote(k.Open.Missing))
+	return NewLine(l, incompleteNote(input.Queued.Missing))
 }
 
 // incompleteNote names the shards that are missing from a result, or returns nil if none is.
@@ -388,38 +388,38 @@ func incompleteNote(missing []string) Line {
 	if len(missing) == 0 {
 		return nil
 	}
-	return Of(" Results may be incomplete: ", Untrusted(strings.Join(missing, "; ")), ".")
+	return NewLine(" Results may be incomplete: ", Untrusted(strings.Join(missing, "; ")), ".")
 }
 
 // siteButtons returns the actions and links of a destination's page.
-func siteButtons(k *SiteInput, all *api.Sites, canOperate bool) (actions []Button) {
-	isDomain := k.NameKind() == "domain"
-	hasMail := k.Open != nil && len(k.Open.Messages) > 0 && (isDomain || k.hopName != "")
-	query := escape(k.OpenQuery())
+func siteButtons(input *SiteInput, all *api.Sites, canOperate bool) (actions []Button) {
+	isDomain := input.NameKind() == "domain"
+	hasMail := input.Queued != nil && len(input.Queued.Messages) > 0 && (isDomain || input.hopName != "")
+	query := escape(input.QueuedQuery())
 	if canOperate {
 		if hasMail {
 			actions = append(actions, Button{Name: "Retry now…", To: "/act/retry?q=" + query})
 		}
-		actions = append(actions, suspensionButtons(k.Name, all.Suspensions)...)
-		if isDomain && !strings.ContainsAny(k.Name, " :") {
-			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(k.Name) + "/reroute"})
+		actions = append(actions, suspensionButtons(input.Name, all.Suspensions)...)
+		if isDomain && !strings.ContainsAny(input.Name, " :") {
+			actions = append(actions, Button{Name: "Reroute…", To: SiteURL(input.Name) + "/reroute"})
 		} else if hasMail {
 			actions = append(actions, Button{Name: "Reroute…", To: "/act/reroute?q=" + query})
 		}
 		if len(all.Reroutes) > 0 {
 			actions = append(actions, Button{Name: "Undo reroute…", To: SiteURL(all.Reroutes[0].Domain) + "/reroute?undo=1"})
 		}
-		if host := capturedHost(k, all.Sites); host != "" {
+		if host := capturedHost(input, all.Sites); host != "" {
 			actions = append(actions, Button{Name: "Transcript…", To: captureFormURL("next-hop", host)})
 		}
 	}
 	switch {
-	case hasMail && (k.Open.Cursor != "" || len(k.Open.Missing) > 0):
+	case hasMail && (input.Queued.Cursor != "" || len(input.Queued.Missing) > 0):
 		actions = append(actions, Button{Name: "View messages", To: "/messages?q=" + query})
 	case hasMail:
-		actions = append(actions, Button{Name: "View " + Messages(uint64(len(k.Open.Messages))), To: "/messages?q=" + query})
+		actions = append(actions, Button{Name: "View " + FormatMessageCount(uint64(len(input.Queued.Messages))), To: "/messages?q=" + query})
 	}
-	return append(actions, Button{Name: "Charts", To: ChartsURL(k.NameKind(), k.ChartRequest().Name, "day")})
+	return append(actions, Button{Name: "Charts", To: ChartsURL(input.NameKind(), input.ChartRequest().Name, "day")})
 }
 
 // suspensionButtons returns a button that ends each of the suspensions on the page of name and, unless one of them
@@ -430,7 +430,7 @@ func suspensionButtons(name string, all []api.SiteSuspension) (buttons []Button)
 		b := Button{Name: "Resume…", To: resumeURL(o)}
 		isOwn := strings.EqualFold(o.Name, name) || (o.Subject == "site" && (netutil.NextHopMatches(name, o.Name) || netutil.NextHopMatches(o.Name, name)))
 		if !isOwn || len(all) > 1 {
-			b.Name = "Resume " + Visible(SiteName(o.Name)) + "…"
+			b.Name = "Resume " + RevealHidden(SiteName(o.Name)) + "…"
 		}
 		suspended = suspended || isOwn
 		if !slices.Contains(buttons, b) {
@@ -444,16 +444,16 @@ func suspensionButtons(name string, all []api.SiteSuspension) (buttons []Button)
 }
 
 // capturedHost returns the host whose sessions carry the page's mail, or "" if none is known.
-func capturedHost(k *SiteInput, sites []api.Site) string {
-	if k.host != "" {
-		return k.host
+func capturedHost(input *SiteInput, sites []api.Site) string {
+	if input.host != "" {
+		return input.host
 	}
 	if len(sites) > 0 && len(sites[0].Hosts) > 0 {
 		return sites[0].Hosts[0]
 	}
-	if k.Latest != nil {
-		if i := slices.IndexFunc(k.Latest.Messages, func(m api.Found) bool { return m.Host != "" }); i >= 0 {
-			return k.Latest.Messages[i].Host
+	if input.Latest != nil {
+		if i := slices.IndexFunc(input.Latest.Messages, func(m api.Found) bool { return m.Host != "" }); i >= 0 {
+			return input.Latest.Messages[i].Host
 		}
 	}
 	return ""
@@ -462,10 +462,10 @@ func capturedHost(k *SiteInput, sites []api.Site) string {
 // describeOverrides describes a destination's suspensions, routing overrides and adaptive throttling.
 func describeOverrides(c Clock, s *api.Sites) (all []Line) {
 	for _, o := range s.Suspensions {
-		all = append(all, Of(describeSuspended(o), " has been suspended ", describeSuspension(c, o)))
+		all = append(all, NewLine(describeSuspended(o), " has been suspended ", describeSuspension(c, o)))
 	}
 	for i := range s.Reroutes {
-		all = append(all, Of("Rerouted ", describeReroute(c, &s.Reroutes[i])))
+		all = append(all, NewLine("Rerouted ", describeReroute(c, &s.Reroutes[i])))
 	}
 	for _, x := range s.Throttles {
 		var subject struct {
@@ -475,12 +475,12 @@ func describeOverrides(c Clock, s *api.Sites) (all []Line) {
 			Scale float64 `json:"Scale"`
 		}
 		_ = json.Unmarshal(x.Details, &subject)
-		l := Of("Throttled by the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
+		l := NewLine("Throttled by the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
 		switch {
 		case subject.Avoid != "":
-			l = Of("Not sending from source ", Untrusted(subject.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
+			l = NewLine("Not sending from source ", Untrusted(subject.Avoid), " ", c.Since(x.At.Time), ", after the reply ", Quoted(subject.Reply))
 		case subject.Scale > 0 && subject.Reply == "":
-			l = Of("Delivery is going well: limits have been at ", strconv.Itoa(int(100*subject.Scale)), "% of those in the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time))
+			l = NewLine("Delivery is going well: limits have been at ", strconv.Itoa(int(100*subject.Scale)), "% of those in the rule “", Untrusted(subject.Rule), "” ", c.Since(x.At.Time))
 		}
 		all = append(all, l)
 	}

@@ -12,7 +12,7 @@ import (
 // mail.
 func TestFailingDestinationIsNotShownAsAccepting(t *testing.T) {
 	since := at("09:00:00")
-	site := api.Site{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, Failing: &since, Reason: "mx.x.example: connection refused"}
+	site := api.Site{Key: "mx.x.example:25 smtp try", Hosts: []string{"mx.x.example"}, FailingSince: &since, Reason: "mx.x.example: connection refused"}
 	nodes := SitesByNode{"n1": {Sites: []api.Site{site}}}
 	day := func(all ...api.Outcomes) *api.OutcomeList {
 		list := &api.OutcomeList{}
@@ -22,21 +22,21 @@ func TestFailingDestinationIsNotShownAsAccepting(t *testing.T) {
 		return list
 	}
 	for want, k := range map[string]SiteInput{
-		"x is refusing connections (since 9:00)":      {Nodes: nodes, Open: &api.Search{}},
+		"x is refusing connections (since 9:00)":      {Nodes: nodes, Queued: &api.Search{}},
 		"Information about x is currently incomplete": {},
-		"No mail is queued for x":                     {Open: &api.Search{}},
-		"Recent mail to x failed":                     {Open: &api.Search{}, Outcomes: day(api.Outcomes{Delivered: 9}, api.Outcomes{Failed: 2})},
-		"x is accepting mail":                         {Open: &api.Search{}, Outcomes: day(api.Outcomes{Failed: 2}, api.Outcomes{Delivered: 9})},
+		"No mail is queued for x":                     {Queued: &api.Search{}},
+		"Recent mail to x failed":                     {Queued: &api.Search{}, Outcomes: day(api.Outcomes{Delivered: 9}, api.Outcomes{Failed: 2})},
+		"x is accepting mail":                         {Queued: &api.Search{}, Outcomes: day(api.Outcomes{Failed: 2}, api.Outcomes{Delivered: 9})},
 	} {
 		k.Name = "x"
-		if got := SiteOf(noon(), &k, true).Headline.String(); got != want {
+		if got := NewSitePage(noon(), &k, true).Headline.String(); got != want {
 			t.Errorf("SiteOf().Headline = %q, want %q", got, want)
 		}
 	}
 	counted := at("11:59:00")
 	backlog := waitingFor(site.Key, 30234)
 	backlog.Waiting.AsOf = &counted
-	all := SitesOf(noon(), nodes, backlog, true)
+	all := NewSitesPage(noon(), nodes, backlog, true)
 	row := all.Rows[0]
 	if row.State.Label() != "Failing" || row.Name[0].To != "/site/mx.x.example" || row.Waiting != "30,234 messages" || !strings.Contains(all.Note.String(), "counted at 11:59:00") {
 		t.Errorf("SitesOf() = %+v, want a failing destination with 30,234 messages and the time of the count", all)
@@ -44,11 +44,11 @@ func TestFailingDestinationIsNotShownAsAccepting(t *testing.T) {
 }
 
 func TestRepliesThatDifferByAnAddressAreOneRow(t *testing.T) {
-	k := &SiteInput{Term: "to:x.example", Open: &api.Search{}}
+	k := &SiteInput{Term: "to:x.example", Queued: &api.Search{}}
 	for _, reply := range []string{"450 4.2.0 <ann@x.example>: Greylisted", "450 4.2.0 <bob@x.example>: Greylisted", "452 4.2.2 <eve@x.example>: Full"} {
-		k.Open.Messages = append(k.Open.Messages, api.Found{Reply: reply})
+		k.Queued.Messages = append(k.Queued.Messages, api.Found{Reply: reply})
 	}
-	rows := SiteOf(noon(), k, true).Replies
+	rows := NewSitePage(noon(), k, true).Replies
 	if len(rows) != 2 || rows[0].Text.String() != "450 4.2.0 <…@…>: Greylisted" || rows[1].Text.String() != "452 4.2.2 <eve@x.example>: Full" {
 		t.Fatalf("groupReplies() = %+v, want the two greylisting replies merged", rows)
 	}
@@ -79,7 +79,7 @@ func long() *api.ShowResponse {
 func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 	var seen []Recipient
 	for first, more := 0, true; more; first += maxListed {
-		m := MessageOf(noon(), id, long(), false)
+		m := NewMessagePage(noon(), id, long(), false)
 		m.ListFrom(first)
 		seen, more = append(seen, m.Recipients...), m.Others[len(m.Others)-1].Text == "Next"
 	}
@@ -89,7 +89,7 @@ func TestAllRecipientsCanBeReachedFailedOnesFirst(t *testing.T) {
 }
 
 func TestCustomerSummaryHidesInternalDetails(t *testing.T) {
-	summary := MessageOf(noon(), id, long(), false).StatusSummary
+	summary := NewMessagePage(noon(), id, long(), false).StatusSummary
 	if strings.Contains(summary, "private.example") ||
 		!strings.Contains(summary, "all@club.example: delivered to some of the recipients behind this address; for the others: not delivered, no such mailbox.") {
 		t.Errorf("customer summary = %q, want a partial delivery without the list's members", summary)
@@ -99,7 +99,7 @@ func TestCustomerSummaryHidesInternalDetails(t *testing.T) {
 	away.History = append(away.History[:1], api.Event{
 		Event: "deferred", Recipient: "all@club.example", AttemptDetails: &api.AttemptDetails{Error: "refused", Reply: "dial tcp 10.0.0.7:25: connect: connection refused"},
 	})
-	if summary = MessageOf(noon(), id, away, false).StatusSummary; strings.Contains(summary, "10.0.0.7") || !strings.Contains(summary, "not delivered yet, connection refused") {
+	if summary = NewMessagePage(noon(), id, away, false).StatusSummary; strings.Contains(summary, "10.0.0.7") || !strings.Contains(summary, "not delivered yet, connection refused") {
 		t.Errorf("customer summary = %q, want the reason without the internal address", summary)
 	}
 }
@@ -118,8 +118,8 @@ func TestPageSelectsTheMailOfItsNextHop(t *testing.T) {
 		k.Backlog.Waiting.Hops = append(k.Backlog.Waiting.Hops, waitingFor("mx:25 isp verify", 1200).Waiting.Hops...)
 		k.Backlog.Waiting.Missing = []string{"shard 2 is not responding"}
 		k.UseHost(SitesByNode{"n1": {Sites: []api.Site{own, site(other)}}})
-		k.Open = &api.Search{Messages: make([]api.Found, 100), Cursor: "more"}
-		page := SiteOf(noon(), k, true)
+		k.Queued = &api.Search{Messages: make([]api.Found, 100), Cursor: "more"}
+		page := NewSitePage(noon(), k, true)
 		if got := page.Detail.String(); !strings.HasPrefix(got, "At least 1,200 messages wait") || !strings.Contains(got, "shard 2") || page.Headline.String() != "Mail waits for mx" {
 			t.Errorf("the page says %q and %q", page.Headline, got)
 		}
@@ -130,13 +130,13 @@ func TestPageSelectsTheMailOfItsNextHop(t *testing.T) {
 }
 
 func TestDomainPageOffersActionsThatWork(t *testing.T) {
-	k := &SiteInput{Name: "a.example", Open: &api.Search{}, Nodes: SitesByNode{"n1": {
+	k := &SiteInput{Name: "a.example", Queued: &api.Search{}, Nodes: SitesByNode{"n1": {
 		Sites:       []api.Site{{Key: "hop:25 smtp try", Hosts: []string{"hop"}, MailSuspended: true}},
 		Suspensions: []api.SiteSuspension{{Subject: "site", Name: "hop:25 smtp try"}},
 		Reroutes:    []api.Reroute{{Domain: "a.example", Hosts: []string{"hop"}}},
 	}}}
 	links := map[string]string{}
-	for _, b := range SiteOf(noon(), k, true).Actions {
+	for _, b := range NewSitePage(noon(), k, true).Actions {
 		links[b.Name] = b.To
 	}
 	for name, want := range map[string]string{

@@ -27,14 +27,14 @@ type SiteRow struct {
 	Waiting, Connections, Rules string
 }
 
-// SitesOf builds the list of destinations, those with problems first. b may be nil. may is whether the user
+// NewSitesPage builds the list of destinations, those with problems first. b may be nil. may is whether the user
 // can perform actions.
-func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
+func NewSitesPage(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	s := all.merged()
 	out := Sites{Issues: slices.Concat(siteIssues(c, s.Sites, b), suspensionIssues(c, s, waitingOf(b), canOperate))}
-	out.Headline = Of("No destination needs attention")
+	out.Headline = NewLine("No destination needs attention")
 	if len(out.Issues) > 0 {
-		out.Headline = Of(needAttention(len(out.Issues)))
+		out.Headline = NewLine(describeIssueCount(len(out.Issues)))
 	} else if unknown := unknownSites(s.Sites); len(unknown) > 0 {
 		out.Headline = unknownHeadline(joinList(maxShownNames, unknown))
 	}
@@ -59,19 +59,19 @@ func SitesOf(c Clock, all SitesByNode, b *api.Backlog, canOperate bool) Sites {
 	})
 	index := indexSites(sites)
 	if len(sites) > maxSiteRows {
-		out.Note = Of("Showing ", Count(maxSiteRows), " of ", Count(uint64(len(sites))), " active destinations, those with problems or queued mail first. Enter a name to open another. ")
+		out.Note = NewLine("Showing ", FormatCount(maxSiteRows), " of ", FormatCount(uint64(len(sites))), " active destinations, those with problems or queued mail first. Enter a name to open another. ")
 		sites = sites[:maxSiteRows]
 	}
 	for i := range sites {
 		x := &sites[i]
 		state, reason := siteState(c, x)
-		row := SiteRow{Name: Of(index.link(x)), State: state, Reason: reason, Waiting: formatAmount(waiting.ForHop(x.Key)), Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
+		row := SiteRow{Name: NewLine(index.link(x)), State: state, Reason: reason, Waiting: formatAmount(waiting.ForHop(x.Key)), Connections: formatConnections(x), Rules: strings.Join(x.Rules, ", ")}
 		if kind, reply := lastFailure(x); reply != "" && x.State() != api.SiteHealthy {
-			row.Reply = Of(replyText(kind, reply))
+			row.Reply = NewLine(replyText(kind, reply))
 		}
 		out.Rows = append(out.Rows, row)
 	}
-	out.Note = Of(out.Note, all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
+	out.Note = NewLine(out.Note, all.unresponsiveNote(), " A destination (a “site” in the configuration and on the command line) is a set of next hops with a port, TLS policy and source address. Its state shows what happened to its latest recipients.", backlogAgeNote(c, b))
 	return out
 }
 
@@ -88,18 +88,18 @@ func unknownSites(all []api.Site) (names []Piece) {
 
 // unknownHeadline returns the headline for the named next hops, which are in the state api.SiteUnknown.
 func unknownHeadline(names Line) Line {
-	return Of("The last attempt at ", names, " failed; the current state is unknown")
+	return NewLine("The last attempt at ", names, " failed; the current state is unknown")
 }
 
 // formatAmount formats an amount of waiting mail for a table.
 func formatAmount(a api.WaitingCount) string {
 	switch {
 	case !a.AtLeast:
-		return Messages(a.Messages)
+		return FormatMessageCount(a.Messages)
 	case a.Messages == 0:
 		return "unknown"
 	}
-	return "at least " + Messages(a.Messages)
+	return "at least " + FormatMessageCount(a.Messages)
 }
 
 // siteIssues describes the destinations that have a problem, largest backlog first. b may be nil.
@@ -108,7 +108,7 @@ func siteIssues(c Clock, known []api.Site, b *api.Backlog) (all []Issue) {
 	slices.SortStableFunc(sites, func(a, b api.Site) int { return cmp.Compare(b.Waiting, a.Waiting) })
 	for i := range sites {
 		if i == maxShownSites {
-			return append(all, Issue{Class: "deferred", Title: Of(Count(uint64(len(sites)-i)), " more destinations have problems"), Text: Of(".")})
+			return append(all, Issue{Class: "deferred", Title: NewLine(FormatCount(uint64(len(sites)-i)), " more destinations have problems"), Text: NewLine(".")})
 		}
 		all = append(all, siteIssue(c, &sites[i], problemStart(&sites[i]), known, b))
 	}
@@ -123,22 +123,22 @@ var siteStates = map[api.SiteState]State{
 }
 
 // siteState returns a destination's state and, if it is not working, a phrase with the relevant time.
-func siteState(c Clock, x *api.Site) (State, Line) {
-	switch state := x.State(); {
-	case state == api.SiteFailing && x.Hang != nil:
-		return "Not responding/failed", Of(" ", c.Since(problemStart(x)))
-	case (state == api.SiteFailing || state == api.SiteLimiting) && x.Suspended != nil:
-		return siteStates[state], Of(", next attempt ", c.In(x.Suspended.Time))
+func siteState(c Clock, site *api.Site) (State, Line) {
+	switch state := site.State(); {
+	case state == api.SiteFailing && site.Hang != nil:
+		return "Not responding/failed", NewLine(" ", c.Since(problemStart(site)))
+	case (state == api.SiteFailing || state == api.SiteLimiting) && site.BackoffUntil != nil:
+		return siteStates[state], NewLine(", next attempt ", c.In(site.BackoffUntil.Time))
 	case state == api.SiteFailing || state == api.SiteRejecting || state == api.SiteDeferring:
-		return siteStates[state], Of(" ", c.Since(problemStart(x)))
+		return siteStates[state], NewLine(" ", c.Since(problemStart(site)))
 	case state == api.SiteUnknown:
-		return siteStates[state], Of(", the last attempt failed")
+		return siteStates[state], NewLine(", the last attempt failed")
 	default:
 		return siteStates[state], nil
 	}
 }
 
 // formatConnections formats a destination's connections as "N of LIMIT".
-func formatConnections(x *api.Site) string {
-	return Count(uint64(x.Connections)) + " of " + Count(uint64(x.Limit))
+func formatConnections(site *api.Site) string {
+	return FormatCount(uint64(site.Connections)) + " of " + FormatCount(uint64(site.Limit))
 }

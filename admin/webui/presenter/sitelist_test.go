@@ -15,14 +15,14 @@ func manySites(count int) SitesByNode {
 		host := fmt.Sprintf("mx%05d.example", i)
 		sites[i] = api.Site{Key: host + ":25 smtp try", Hosts: []string{host}, Waiting: 1}
 	}
-	sites[count-1].Failing = &api.Time{}
+	sites[count-1].FailingSince = &api.Time{}
 	return SitesByNode{"n1": {Sites: sites}}
 }
 
 func TestDestinationListIsLinear(t *testing.T) {
 	allocations := func(count int) float64 {
 		all := manySites(count)
-		return testing.AllocsPerRun(1, func() { SitesOf(noon(), all, nil, true) })
+		return testing.AllocsPerRun(1, func() { NewSitesPage(noon(), all, nil, true) })
 	}
 	if few, many := allocations(50), allocations(500); many > 15*few {
 		t.Errorf("50 destinations take %.0f allocations, but 500 take %.0f", few, many)
@@ -30,7 +30,7 @@ func TestDestinationListIsLinear(t *testing.T) {
 }
 
 func TestLongDestinationListKeepsProblems(t *testing.T) {
-	page := SitesOf(noon(), manySites(5000), nil, true)
+	page := NewSitesPage(noon(), manySites(5000), nil, true)
 	if len(page.Rows) != maxSiteRows || !strings.Contains(fmt.Sprint(page.Rows[0].Name), "mx04999.example") {
 		t.Errorf("%d rows begin with %v, want %d that begin with the failing destination", len(page.Rows), page.Rows[0].Name, maxSiteRows)
 	}
@@ -44,19 +44,19 @@ func TestFailedNextHopWithoutMailIsUnknown(t *testing.T) {
 	failed := at("11:58:00")
 	for _, x := range []api.Site{
 		{Recent: &api.SiteOutcomes{Undelivered: 12, Replies: []api.SiteReply{{Host: "hop.example", Reply: reply, At: failed, Count: 12}}}},
-		{Recent: &api.SiteOutcomes{}, Failing: &failed, Reason: "hop.example: " + reply},
+		{Recent: &api.SiteOutcomes{}, FailingSince: &failed, Reason: "hop.example: " + reply},
 	} {
 		x.Key, x.Hosts = "hop.example:25 smtp try", []string{"hop.example"}
 		x.Recent.Stale, x.Recent.Configured = true, true
 		nodes := SitesByNode{"n1": {Sites: []api.Site{x}}}
 		const headline = "The last attempt at hop.example failed; the current state is unknown"
-		list := SitesOf(noon(), nodes, nil, true)
+		list := NewSitesPage(noon(), nodes, nil, true)
 		if list.Headline.String() != headline || len(list.Rows) != 1 || !strings.Contains(list.Rows[0].Reply.String(), reply) {
 			t.Errorf("SitesOf() = %+v, want the next hop with its last reply", list)
 		}
-		k := &SiteInput{Name: "hop.example", Nodes: nodes, Open: &api.Search{}}
+		k := &SiteInput{Name: "hop.example", Nodes: nodes, Queued: &api.Search{}}
 		k.UseHost(nodes)
-		page := SiteOf(noon(), k, true)
+		page := NewSitePage(noon(), k, true)
 		if page.Headline.String() != headline || page.Hosts[0].State.Label() != "Unknown" || len(page.Replies) != 1 || !strings.Contains(page.Replies[0].Text.String(), reply) {
 			t.Errorf("SiteOf() = %+v, want an unknown state and the last reply", page)
 		}

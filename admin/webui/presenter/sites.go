@@ -37,8 +37,8 @@ func (e SitesByNode) merged() *api.Sites {
 }
 
 // isFailing reports whether a destination for which mail is waiting cannot be used, whether or not it is suspended.
-func isFailing(x *api.Site) bool {
-	unsuspended := *x
+func isFailing(site *api.Site) bool {
+	unsuspended := *site
 	unsuspended.MailSuspended = false
 	return unsuspended.State() == api.SiteFailing
 }
@@ -64,20 +64,20 @@ func indexSites(all []api.Site) siteIndex {
 }
 
 // hasOtherKey reports whether keys includes a destination other than x.
-func hasOtherKey(keys []string, x *api.Site) bool {
-	return slices.ContainsFunc(keys, func(key string) bool { return key != x.Key })
+func hasOtherKey(keys []string, site *api.Site) bool {
+	return slices.ContainsFunc(keys, func(key string) bool { return key != site.Key })
 }
 
 // name returns a display name for a destination: its first two hosts, with their ports unless those are 25. If
 // another destination has the same hosts, it adds the transport or, if that is the same too, all settings.
-func (index siteIndex) name(x *api.Site) string {
-	name := hostList(x)
-	if !hasOtherKey(index.byName[name], x) {
+func (index siteIndex) name(site *api.Site) string {
+	name := hostList(site)
+	if !hasOtherKey(index.byName[name], site) {
 		return name
 	}
-	transport := netutil.NextHopTransport(x.Key)
-	if slices.ContainsFunc(index.byName[name], func(key string) bool { return key != x.Key && netutil.NextHopTransport(key) == transport }) {
-		_, settings, _ := strings.Cut(x.Key, " ")
+	transport := netutil.NextHopTransport(site.Key)
+	if slices.ContainsFunc(index.byName[name], func(key string) bool { return key != site.Key && netutil.NextHopTransport(key) == transport }) {
+		_, settings, _ := strings.Cut(site.Key, " ")
 		return name + " (" + settings + ")"
 	}
 	return name + " (transport " + transport + ")"
@@ -92,10 +92,10 @@ func SiteName(name string) string {
 }
 
 // hostList formats the first two hosts of a destination.
-func hostList(x *api.Site) string {
-	first, _, _ := strings.Cut(x.Key, " ")
+func hostList(site *api.Site) string {
+	first, _, _ := strings.Cut(site.Key, " ")
 	if first == "accept" { // a transport without hosts
-		return cmp.Or(strings.Join(x.Hosts, ", "), x.Key)
+		return cmp.Or(strings.Join(site.Hosts, ", "), site.Key)
 	}
 	hosts := strings.FieldsFunc(first, func(r rune) bool { return r == ',' || r == '|' })
 	for i := range hosts {
@@ -108,24 +108,26 @@ func hostList(x *api.Site) string {
 }
 
 // sharesHost reports whether another destination has a host in common with x.
-func (index siteIndex) sharesHost(x *api.Site) bool {
-	return slices.ContainsFunc(x.Hosts, func(host string) bool { return hasOtherKey(index.byHost[host], x) })
+func (index siteIndex) sharesHost(site *api.Site) bool {
+	return slices.ContainsFunc(site.Hosts, func(host string) bool { return hasOtherKey(index.byHost[host], site) })
 }
 
-// page returns the path of a destination's page. It is named after the first host if that identifies the
+// pageURL returns the path of a destination's page. It is named after the first host if that identifies the
 // destination, and after the key if not.
-func (index siteIndex) page(x *api.Site) string {
-	if len(x.Hosts) > 0 && x.Hosts[0] != "" && !strings.Contains(hostList(x), ":") && !index.sharesHost(x) {
-		return SiteURL(x.Hosts[0])
+func (index siteIndex) pageURL(site *api.Site) string {
+	if len(site.Hosts) > 0 && site.Hosts[0] != "" && !strings.Contains(hostList(site), ":") && !index.sharesHost(site) {
+		return SiteURL(site.Hosts[0])
 	}
-	return SiteURL(x.Key)
+	return SiteURL(site.Key)
 }
 
 // link returns a link to a destination's page.
-func (index siteIndex) link(x *api.Site) Piece { return NameLink(index.page(x), index.name(x)) }
+func (index siteIndex) link(site *api.Site) Piece {
+	return NameLink(index.pageURL(site), index.name(site))
+}
 
 // SiteLink returns a link to a destination's page. others lists the destinations to distinguish it from.
-func SiteLink(x *api.Site, others []api.Site) Piece { return indexSites(others).link(x) }
+func SiteLink(site *api.Site, others []api.Site) Piece { return indexSites(others).link(site) }
 
 // waitingOf returns the waiting mail of a backlog, or nil. b may be nil.
 func waitingOf(b *api.Backlog) *api.WaitingMail {
@@ -137,7 +139,7 @@ func waitingOf(b *api.Backlog) *api.WaitingMail {
 
 // describeAmount returns a sentence such as "At least 1,200 messages wait", without a final period.
 func describeAmount(a api.WaitingCount) string {
-	text := strings.Replace(a.String(), strconv.FormatUint(a.Messages, 10), Count(a.Messages), 1)
+	text := strings.Replace(a.String(), strconv.FormatUint(a.Messages, 10), FormatCount(a.Messages), 1)
 	return strings.ToUpper(text[:1]) + text[1:]
 }
 
@@ -154,7 +156,7 @@ func backlogAgeNote(c Clock, b *api.Backlog) Line {
 	if asOf == nil || c.Now.Sub(asOf.Time) < fresh {
 		return nil
 	}
-	return Of(" Queued mail was counted at ", c.WithSeconds(asOf.Time), ".")
+	return NewLine(" Queued mail was counted at ", c.WithSeconds(asOf.Time), ".")
 }
 
 // unresponsiveNote names the nodes that did not respond, or returns nil if all did.
@@ -169,9 +171,9 @@ func (e SitesByNode) unresponsiveNote() Line {
 	case 0:
 		return nil
 	case 1:
-		return Of(all[0], " is not responding, so its data is missing.")
+		return NewLine(all[0], " is not responding, so its data is missing.")
 	}
-	return Of(joinList(9, all), " are not responding, so their data is missing.")
+	return NewLine(joinList(9, all), " are not responding, so their data is missing.")
 }
 
 // HasMatch reports whether any node has a matching destination.

@@ -13,45 +13,45 @@ func (s State) Class() string { _, class, _ := strings.Cut(string(s), "/"); retu
 
 // The states.
 const (
-	accepted     State = "Accepted/accepted"
-	sending      State = "Sending/accepted"
-	delivered    State = "Delivered/delivered"
-	deferred     State = "Deferred/deferred"
-	waiting      State = "Queued/deferred"
-	inDoubt      State = "In doubt/doubt"
-	hasFailed    State = "Failed/failed"
-	expired      State = "Expired/failed"
-	bounced      State = "Bounced/failed"
-	bouncedLater State = "Bounced later/failed"
-	complaint    State = "Complaint/failed"
-	refused      State = "Rejected/failed"
-	tempRejected State = "Rejected (4xx)/deferred"
-	aborted      State = "Aborted/failed"
-	greylisted   State = "Greylisted/deferred"
-	held         State = "Held/held"
-	released     State = "Released/plain"
-	removed      State = "Removed/plain"
-	expanded     State = "Expanded/plain"
-	moved        State = "Moved/plain"
-	rerouted     State = "Rerouted/plain"
-	edited       State = "Edited/plain"
-	retried      State = "Retried/plain"
-	resent       State = "Resent/plain"
-	replaced     State = "Replaced/plain"
-	dismissed    State = "Dismissed/plain"
-	warned       State = "Warned/plain"
+	stateAccepted     State = "Accepted/accepted"
+	stateSending      State = "Sending/accepted"
+	stateDelivered    State = "Delivered/delivered"
+	stateDeferred     State = "Deferred/deferred"
+	stateQueued       State = "Queued/deferred"
+	stateInDoubt      State = "In doubt/doubt"
+	stateFailed       State = "Failed/failed"
+	stateExpired      State = "Expired/failed"
+	stateBounced      State = "Bounced/failed"
+	stateBouncedLater State = "Bounced later/failed"
+	stateComplaint    State = "Complaint/failed"
+	stateRejected     State = "Rejected/failed"
+	stateTempRejected State = "Rejected (4xx)/deferred"
+	stateAborted      State = "Aborted/failed"
+	stateGreylisted   State = "Greylisted/deferred"
+	stateHeld         State = "Held/held"
+	stateReleased     State = "Released/plain"
+	stateRemoved      State = "Removed/plain"
+	stateExpanded     State = "Expanded/plain"
+	stateMoved        State = "Moved/plain"
+	stateRerouted     State = "Rerouted/plain"
+	stateEdited       State = "Edited/plain"
+	stateRetried      State = "Retried/plain"
+	stateResent       State = "Resent/plain"
+	stateReplaced     State = "Replaced/plain"
+	stateDismissed    State = "Dismissed/plain"
+	stateWarned       State = "Warned/plain"
 )
 
-// states maps the API's state names to display states.
-var states = map[string]State{
-	"pending": waiting, "due": waiting, "deferred": deferred, "in_flight": sending, "sending": sending, "delivered": delivered, "failed": hasFailed,
-	"expired": expired, "removed": removed, "bounced": bounced, "expanded": expanded, "held": held, "in_doubt": inDoubt,
-	"bounce_received": bouncedLater,
+// statesByName maps the API's state names to display states.
+var statesByName = map[string]State{
+	"pending": stateQueued, "due": stateQueued, "deferred": stateDeferred, "in_flight": stateSending, "sending": stateSending, "delivered": stateDelivered, "failed": stateFailed,
+	"expired": stateExpired, "removed": stateRemoved, "bounced": stateBounced, "expanded": stateExpanded, "held": stateHeld, "in_doubt": stateInDoubt,
+	"bounce_received": stateBouncedLater,
 }
 
 // StateOf returns the display state for an API state name.
 func StateOf(name string) State {
-	if s, ok := states[name]; ok {
+	if s, ok := statesByName[name]; ok {
 		return s
 	}
 	return State(name + "/plain")

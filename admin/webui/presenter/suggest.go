@@ -25,10 +25,10 @@ func Suggest(typed string, names []string) []string {
 	if utf8.RuneCountInString(typed) > maxTypedRunes {
 		return nil
 	}
-	times, distances := map[string]int{}, map[string]int{}
+	frequency, distances := map[string]int{}, map[string]int{}
 	for _, name := range names {
 		name = strings.ToLower(name)
-		if times[name]++; times[name] > 1 {
+		if frequency[name]++; frequency[name] > 1 {
 			continue
 		}
 		if longer := utf8.RuneCountInString(name) - utf8.RuneCountInString(typed); max(longer, -longer) <= maxEdits {
@@ -43,39 +43,41 @@ func Suggest(typed string, names []string) []string {
 		}
 	}
 	slices.SortFunc(all, func(a, b string) int {
-		return cmp.Or(cmp.Compare(distances[a], distances[b]), cmp.Compare(times[b], times[a]), strings.Compare(a, b))
+		return cmp.Or(cmp.Compare(distances[a], distances[b]), cmp.Compare(frequency[b], frequency[a]), strings.Compare(a, b))
 	})
 	return all[:min(len(all), maxSuggestions)]
 }
 
-// spokenTimes translates the ways in which callers give a time, in order.
-var spokenTimes = []struct {
+// timePhrases translates the ways in which callers give a time, in order.
+var timePhrases = []struct {
 	phrase *lazyregexp.Regexp
 	terms  string
 }{
-	{phrase(`(?:at |around |about )*(?:noon|lunch ?time|lunch)`), "11:00..14:00"},
-	{phrase(`(?:at |around |about )+(\d.*)`), "$1"},
-	{phrase(`(?:in the )?(?:last|past) (\d+) ?([mhdw])(?:inutes?|ins?|ours?|ays?|eeks?)?`), "since:$1$2"},
-	{phrase(`(?:in the )?(?:last|past) hour|just now|(?:a few|\d+) min(?:ute)?s? ago`), "since:2h"},
-	{phrase(`(?:about )?(?:an|a few|\d+) hours? ago`), "since:1d"},
-	{phrase(`(?:last|this) week|(?:a few|\d+) days ago`), "since:2w"},
-	{phrase(`last night|overnight`), "yesterday 18:00..6:00"},
-	{phrase(`(?:on|last|earlier) (\w+day)`), "$1"},
-	{phrase(`this (morning|afternoon|evening)`), "today $1"},
-	{phrase(`(?:morning|afternoon|evening) (\d+:\d\d)`), "$1"},
-	{phrase(`morning`), "0:00..12:00"},
-	{phrase(`afternoon`), "12:00..18:00"},
-	{phrase(`evening`), "17:00..0:00"},
-	{phrase(`(?:between )?(\d+:\d\d)(?:-| - | to | and )(\d+:\d\d)`), "$1..$2"},
-	{phrase(`(?:since|after) (\d+:\d\d|\w+day)`), "since:$1"},
-	{phrase(`(?:until|before) (\d+:\d\d)`), "until:$1"},
+	{phrasePattern(`(?:at |around |about )*(?:noon|lunch ?time|lunch)`), "11:00..14:00"},
+	{phrasePattern(`(?:at |around |about )+(\d.*)`), "$1"},
+	{phrasePattern(`(?:in the )?(?:last|past) (\d+) ?([mhdw])(?:inutes?|ins?|ours?|ays?|eeks?)?`), "since:$1$2"},
+	{phrasePattern(`(?:in the )?(?:last|past) hour|just now|(?:a few|\d+) min(?:ute)?s? ago`), "since:2h"},
+	{phrasePattern(`(?:about )?(?:an|a few|\d+) hours? ago`), "since:1d"},
+	{phrasePattern(`(?:last|this) week|(?:a few|\d+) days ago`), "since:2w"},
+	{phrasePattern(`last night|overnight`), "yesterday 18:00..6:00"},
+	{phrasePattern(`(?:on|last|earlier) (\w+day)`), "$1"},
+	{phrasePattern(`this (morning|afternoon|evening)`), "today $1"},
+	{phrasePattern(`(?:morning|afternoon|evening) (\d+:\d\d)`), "$1"},
+	{phrasePattern(`morning`), "0:00..12:00"},
+	{phrasePattern(`afternoon`), "12:00..18:00"},
+	{phrasePattern(`evening`), "17:00..0:00"},
+	{phrasePattern(`(?:between )?(\d+:\d\d)(?:-| - | to | and )(\d+:\d\d)`), "$1..$2"},
+	{phrasePattern(`(?:since|after) (\d+:\d\d|\w+day)`), "since:$1"},
+	{phrasePattern(`(?:until|before) (\d+:\d\d)`), "until:$1"},
 }
 
 // twelveHourClock matches a time such as "3pm" or "3:30 PM".
 var twelveHourClock = lazyregexp.New(`(?i) \d\d?(?::\d\d)? ?[ap]m `)
 
-// phrase compiles a pattern that matches whole words of a query with a space at each end.
-func phrase(pattern string) *lazyregexp.Regexp { return lazyregexp.New(`(?i) (?:` + pattern + `) `) }
+// phrasePattern compiles a pattern that matches whole words of a query with a space at each end.
+func phrasePattern(pattern string) *lazyregexp.Regexp {
+	return lazyregexp.New(`(?i) (?:` + pattern + `) `)
+}
 
 // SuggestTimes returns query with phrases such as "this morning" or "around 3pm" in the search syntax, or nil if it
 // has none. The syntax itself reads them as words of a subject.
@@ -88,7 +90,7 @@ func SuggestTimes(query string) []string {
 		}
 		return typed
 	})
-	for _, s := range spokenTimes {
+	for _, s := range timePhrases {
 		text = s.phrase.ReplaceAllString(text, " "+s.terms+" ")
 	}
 	text = strings.TrimSpace(text)
@@ -98,8 +100,8 @@ func SuggestTimes(query string) []string {
 	return []string{text}
 }
 
-// searchable matches a word that means something in a query: text, the null sender or the dots of a range.
-var searchable = lazyregexp.New(`[\pL\pN]|<>|^\.\.$`)
+// searchablePattern matches a word that means something in a query: text, the null sender or the dots of a range.
+var searchablePattern = lazyregexp.New(`[\pL\pN]|<>|^\.\.$`)
 
 // SuggestCorrected returns an invalid query with its times translated and without words such as "&", or nil if it has
 // neither.
@@ -109,7 +111,7 @@ func SuggestCorrected(query string) []string {
 		query = translated[0]
 	}
 	typed := queryTerm.FindAllString(query, -1)
-	kept := slices.DeleteFunc(slices.Clone(typed), func(word string) bool { return !searchable.MatchString(word) })
+	kept := slices.DeleteFunc(slices.Clone(typed), func(word string) bool { return !searchablePattern.MatchString(word) })
 	if len(kept) == 0 || len(kept) == len(typed) {
 		return translated
 	}

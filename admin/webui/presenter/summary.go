@@ -14,28 +14,28 @@ const maxSummarized = 1000
 
 // customerSummary returns a plain-text account of a message's delivery that can be sent to a customer. It
 // names only addresses that the sender used or an operator has corrected, and no blind copies, nodes or operators.
-func customerSummary(c Clock, id mail.MessageID, show *api.ShowResponse, f *recipientStates) string {
+func customerSummary(c Clock, id mail.MessageID, show *api.ShowResponse, recipients *recipientStates) string {
 	var b strings.Builder
 	if e := acceptedEvent(id, show); e != nil {
 		b.WriteString("We received the message ")
 		if e.Subject != "" {
-			fmt.Fprintf(&b, "“%s” ", Visible(e.Subject))
+			fmt.Fprintf(&b, "“%s” ", RevealHidden(e.Subject))
 		}
 		if e.From != "" && e.From != "<>" {
-			fmt.Fprintf(&b, "from %s ", Visible(e.From))
+			fmt.Fprintf(&b, "from %s ", RevealHidden(e.From))
 		}
 		fmt.Fprintf(&b, "%s.\n\n", c.fullDate(e.At))
 		writeOmitted(&b, e.Acceptance)
 	}
-	s := newSummary(c, show, f)
-	for _, written := range s.addresses[:min(len(s.addresses), maxSummarized)] {
-		fmt.Fprintf(&b, "%s: %s\n", Visible(written), s.describeAddress(written))
+	s := newSummary(c, show, recipients)
+	for _, originalAddress := range s.addresses[:min(len(s.addresses), maxSummarized)] {
+		fmt.Fprintf(&b, "%s: %s\n", RevealHidden(originalAddress), s.describeAddress(originalAddress))
 	}
 	if others := len(s.addresses) - maxSummarized; others > 0 {
 		fmt.Fprintf(&b, "Not listed: %s.\n", Plural(uint64(others), "more recipient", "more recipients"))
 	}
-	for _, to := range f.newAddresses(show.Resends) {
-		fmt.Fprintf(&b, "We have also sent the message to %s: %s.\n", Visible(to.Address), resentTexts[to.Outcome])
+	for _, to := range recipients.newAddresses(show.Resends) {
+		fmt.Fprintf(&b, "We have also sent the message to %s: %s.\n", RevealHidden(to.Address), resentTexts[to.Outcome])
 	}
 	fmt.Fprintf(&b, "\n%s Our reference is %s.\n", c.ZoneNote(), id)
 	return b.String()
@@ -47,8 +47,8 @@ type summary struct {
 	*recipientStates
 	// addresses lists the addresses that the sender or an operator gave, those with problems first. behind has their
 	// final recipients, in the same order.
-	addresses []string
-	behind    map[string][]*recipientState
+	addresses       []string
+	finalRecipients map[string][]*recipientState
 	// queued has the recipients of a queued message, by address. held is set if the whole message is held.
 	queued map[string]*api.Recipient
 	held   bool
@@ -59,15 +59,15 @@ type summary struct {
 }
 
 // newSummary groups the recipients of a message, except for blind copies, by the addresses that led to them.
-func newSummary(c Clock, show *api.ShowResponse, f *recipientStates) *summary {
-	s := &summary{Clock: c, recipientStates: f, behind: map[string][]*recipientState{}, queued: map[string]*api.Recipient{}}
+func newSummary(c Clock, show *api.ShowResponse, recipients *recipientStates) *summary {
+	s := &summary{Clock: c, recipientStates: recipients, finalRecipients: map[string][]*recipientState{}, queued: map[string]*api.Recipient{}}
 	s.uncertain = map[string]bool{}
-	for _, one := range f.all {
-		if (one.details.MayBeDelivered || one.state == "in_doubt") && !one.details.Copy {
-			s.uncertain[f.originalAddress(one)] = true
+	for _, recipient := range recipients.all {
+		if (recipient.details.MayBeDelivered || recipient.state == "in_doubt") && !recipient.details.Copy {
+			s.uncertain[recipients.originalAddress(recipient)] = true
 		}
-		if one.details.ReplacedBy != "" {
-			s.redirected = append(s.redirected, one)
+		if recipient.details.ReplacedBy != "" {
+			s.redirected = append(s.redirected, recipient)
 		}
 	}
 	if m := show.Message; m != nil {
@@ -76,35 +76,35 @@ func newSummary(c Clock, show *api.ShowResponse, f *recipientStates) *summary {
 			s.queued[m.Recipients[i].Address] = &m.Recipients[i]
 		}
 	}
-	for _, one := range f.worstFirst() {
-		if one.state == "expanded" || one.details.Copy {
+	for _, recipient := range recipients.worstFirst() {
+		if recipient.state == "expanded" || recipient.details.Copy {
 			continue
 		}
-		written := f.originalAddress(one)
-		if s.behind[written] == nil {
-			s.addresses = append(s.addresses, written)
+		originalAddress := recipients.originalAddress(recipient)
+		if s.finalRecipients[originalAddress] == nil {
+			s.addresses = append(s.addresses, originalAddress)
 		}
-		s.behind[written] = append(s.behind[written], one)
+		s.finalRecipients[originalAddress] = append(s.finalRecipients[originalAddress], recipient)
 	}
 	return s
 }
 
 // originalAddress returns the envelope recipient from which a recipient was derived.
-func (f *recipientStates) originalAddress(one *recipientState) string {
+func (f *recipientStates) originalAddress(recipient *recipientState) string {
 	for range f.all { // bounded, because aliases may form a cycle
-		if f.byAddress[one.replaces] == nil {
+		if f.byAddress[recipient.replaces] == nil {
 			break
 		}
-		one = f.byAddress[one.replaces]
+		recipient = f.byAddress[recipient.replaces]
 	}
-	return one.address
+	return recipient.address
 }
 
 // replacementOf returns the address to which operators have redirected another, or that address itself.
 func (s *summary) replacementOf(address string) string {
-	for _, one := range s.redirected { // a replacement follows the recipient that it replaces
-		if one.address == address {
-			address = one.details.ReplacedBy
+	for _, recipient := range s.redirected { // a replacement follows the recipient that it replaces
+		if recipient.address == address {
+			address = recipient.details.ReplacedBy
 		}
 	}
 	return address
@@ -121,38 +121,38 @@ var resentTexts = map[api.ResentOutcome]string{
 }
 
 // describeAddress describes the delivery status of an address that the sender used.
-func (s *summary) describeAddress(written string) string {
-	all := s.behind[written]
-	one := all[0] // the worst
-	if i := slices.IndexFunc(all, func(other *recipientState) bool { return other.isLost() && !other.details.Resent.MayArrive() }); i >= 0 {
-		one = all[i]
+func (s *summary) describeAddress(originalAddress string) string {
+	all := s.finalRecipients[originalAddress]
+	worst := all[0] // the worst
+	if i := slices.IndexFunc(all, func(other *recipientState) bool { return other.isUndelivered() && !other.details.Resent.MayArrive() }); i >= 0 {
+		worst = all[i]
 	}
-	text := s.describeState(one)
-	current := s.replacementOf(written)
+	text := s.describeState(worst)
+	current := s.replacementOf(originalAddress)
 	// Quote only real SMTP replies: other text is an error from our network. A reply about an alias could
 	// reveal its members.
 	switch {
-	case one.last == nil || one.last.AttemptDetails == nil: // it has not been tried
-	case code.MatchString(one.last.Reply) && one.address == current:
-		text += fmt.Sprintf(". The receiving server replied %s: “%s”", s.fullDate(one.last.At), Visible(one.last.Reply))
-	case one.state == "delivered":
-		text += " " + s.fullDate(one.last.At)
+	case worst.lastAttempt == nil || worst.lastAttempt.AttemptDetails == nil: // it has not been tried
+	case replyCodePattern.MatchString(worst.lastAttempt.Reply) && worst.address == current:
+		text += fmt.Sprintf(". The receiving server replied %s: “%s”", s.fullDate(worst.lastAttempt.At), RevealHidden(worst.lastAttempt.Reply))
+	case worst.state == "delivered":
+		text += " " + s.fullDate(worst.lastAttempt.At)
 	}
-	if one.details.Resent.MayArrive() && one.isLost() {
-		text = resentTexts[one.details.Resent] + " after we sent it again. The first time: " + text
-	} else if one.details.Resent != "" {
-		text += ". We have sent it again: " + resentTexts[one.details.Resent]
+	if worst.details.Resent.MayArrive() && worst.isUndelivered() {
+		text = resentTexts[worst.details.Resent] + " after we sent it again. The first time: " + text
+	} else if worst.details.Resent != "" {
+		text += ". We have sent it again: " + resentTexts[worst.details.Resent]
 	}
-	if one.state != "delivered" && slices.ContainsFunc(all, func(other *recipientState) bool { return other.state == "delivered" }) {
+	if worst.state != "delivered" && slices.ContainsFunc(all, func(other *recipientState) bool { return other.state == "delivered" }) {
 		text = "delivered to some of the recipients behind this address; for the others: " + text
 	}
-	if open := s.queued[one.address]; open != nil && open.Due != nil && open.Due.After(s.Now) && one.state == "deferred" && !s.held && !waitsFor(open, "order", "date") {
-		text += ". We will try again " + s.fullDate(*open.Due)
+	if queued := s.queued[worst.address]; queued != nil && queued.Due != nil && queued.Due.After(s.Now) && worst.state == "deferred" && !s.held && !waitsFor(queued, "order", "date") {
+		text += ". We will try again " + s.fullDate(*queued.Due)
 	}
-	if current != written {
-		text = "not sent to this address. We redirected it to another address, " + Visible(current) + ": " + text
+	if current != originalAddress {
+		text = "not sent to this address. We redirected it to another address, " + RevealHidden(current) + ": " + text
 	}
-	if s.uncertain[written] && one.state != "in_doubt" && !one.wasStoppedInFlight() {
+	if s.uncertain[originalAddress] && worst.state != "in_doubt" && !worst.wasStoppedInFlight() {
 		text = "it may have been delivered by an attempt that was interrupted. Apart from that: " + text
 	}
 	return text + "."
@@ -166,12 +166,12 @@ func (f *recipientState) wasStoppedInFlight() bool {
 
 // waitsFor reports whether a queued recipient, which may be nil, has one of the given kinds of wait reasons.
 func waitsFor(r *api.Recipient, kinds ...string) bool {
-	return r != nil && r.WaitReason != nil && slices.Contains(kinds, r.WaitReason.For)
+	return r != nil && r.WaitReason != nil && slices.Contains(kinds, r.WaitReason.Kind)
 }
 
 // describeState describes one recipient's state to a customer.
 func (s *summary) describeState(f *recipientState) string {
-	open := s.queued[f.address]
+	queued := s.queued[f.address]
 	switch {
 	case f.state == "delivered":
 		return "delivered"
@@ -181,16 +181,16 @@ func (s *summary) describeState(f *recipientState) string {
 		return "we combined it with other notifications about the same message"
 	case f.wasStoppedInFlight():
 		return "it may have been delivered, because the delivery had already started when we canceled it"
-	case !f.open():
+	case !f.isQueued():
 		return "not delivered, we canceled the delivery"
 	case f.state == "in_doubt":
 		return "it may have been delivered, and we are sending it again to be sure"
 	case s.held, f.state == "held":
 		return "not delivered yet, we are holding it for review"
-	case waitsFor(open, "order"):
+	case waitsFor(queued, "order"):
 		return "not delivered yet, we have suspended the delivery"
-	case waitsFor(open, "date") && open.Due != nil:
-		return "not delivered yet, the sender has scheduled it for delivery " + s.fullDate(*open.Due)
+	case waitsFor(queued, "date") && queued.Due != nil:
+		return "not delivered yet, the sender has scheduled it for delivery " + s.fullDate(*queued.Due)
 	case f.state == "deferred":
 		return "not delivered yet, " + f.failureReason()
 	}

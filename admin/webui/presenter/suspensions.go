@@ -11,21 +11,21 @@ import (
 func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool) (all []Issue) {
 	for _, o := range s.Suspensions {
 		t := Issue{
-			Class: "held", Title: Of(describeSuspended(o), " has been suspended"), Text: Of(" ", describeSuspension(c, o)),
-			Advice: Of(describeAmount(w.ForSuspension(o)), ". Its mail stays queued until it is resumed."), Link: Of(TextLink(SiteURL(o.Name), "View destination")),
+			Class: "held", Title: NewLine(describeSuspended(o), " has been suspended"), Text: NewLine(" ", describeSuspension(c, o)),
+			Advice: NewLine(describeAmount(w.ForSuspension(o)), ". Its mail stays queued until it is resumed."), Link: NewLine(TextLink(SiteURL(o.Name), "View destination")),
 		}
 		if o.Until != nil {
-			t.Advice = Of(describeAmount(w.ForSuspension(o)), ". Delivery resumes automatically ", c.In(o.Until.Time), ".")
+			t.Advice = NewLine(describeAmount(w.ForSuspension(o)), ". Delivery resumes automatically ", c.In(o.Until.Time), ".")
 		}
 		switch {
 		case o.Subject == "site" || o.Subject == "domain" && !canOperate: // keep the link to the destination
 		case canOperate:
-			t.Link = Of(TextLink(resumeURL(o), "Resume…"))
+			t.Link = NewLine(TextLink(resumeURL(o), "Resume…"))
 		default:
-			t.Link = Of(TextLink(SearchURL(Term(subjectLabels[o.Subject].key, o.Name)+" is:open"), "View messages"))
+			t.Link = NewLine(TextLink(SearchURL(Term(subjectLabels[o.Subject].key, o.Name)+" is:open"), "View messages"))
 		}
 		if o.Reason == "" {
-			t.Text = Of(t.Text, ".")
+			t.Text = NewLine(t.Text, ".")
 		}
 		all = append(all, t)
 	}
@@ -35,19 +35,19 @@ func suspensionIssues(c Clock, s *api.Sites, w *api.WaitingMail, canOperate bool
 // describeSuspended returns a phrase such as "Mail from user NAME".
 func describeSuspended(o api.SiteSuspension) Line {
 	if o.Subject == "site" {
-		return Of("Mail to destination ", Untrusted(SiteName(o.Name)))
+		return NewLine("Mail to destination ", Untrusted(SiteName(o.Name)))
 	}
-	return Of(cmp.Or(subjectLabels[o.Subject].description, "Mail to "), Untrusted(o.Name))
+	return NewLine(cmp.Or(subjectLabels[o.Subject].description, "Mail to "), Untrusted(o.Name))
 }
 
 // describeSuspension describes a suspension's author, period and reason.
 func describeSuspension(c Clock, o api.SiteSuspension) Line {
-	l := Of("by ", Untrusted(o.By), " ", c.Since(o.At.Time))
+	l := NewLine("by ", Untrusted(o.By), " ", c.Since(o.At.Time))
 	if o.Until != nil {
-		l = Of(l, ", until ", c.At(o.Until.Time))
+		l = NewLine(l, ", until ", c.At(o.Until.Time))
 	}
 	if o.Reason != "" {
-		l = Of(l, ": ", Quoted(o.Reason))
+		l = NewLine(l, ": ", Quoted(o.Reason))
 	}
 	return l
 }
@@ -65,7 +65,7 @@ func rerouteIssues(c Clock, s *api.Sites) (all []Issue) {
 	for i := range s.Reroutes {
 		r := &s.Reroutes[i]
 		all = append(all, Issue{
-			Class: "held", Title: Of("Mail to ", Untrusted(r.Domain), " has been rerouted"), Text: Of(" ", describeReroute(c, r)), Link: Of(TextLink(SiteURL(r.Domain), "View destination")),
+			Class: "held", Title: NewLine("Mail to ", Untrusted(r.Domain), " has been rerouted"), Text: NewLine(" ", describeReroute(c, r)), Link: NewLine(TextLink(SiteURL(r.Domain), "View destination")),
 		})
 	}
 	return all
@@ -73,15 +73,15 @@ func rerouteIssues(c Clock, s *api.Sites) (all []Issue) {
 
 // describeReroute describes a routing override: its hosts, author, period and reason.
 func describeReroute(c Clock, r *api.Reroute) Line {
-	l := Of("to ", Untrusted(strings.Join(r.Hosts, ", ")), " by ", Untrusted(r.By))
+	l := NewLine("to ", Untrusted(strings.Join(r.Hosts, ", ")), " by ", Untrusted(r.By))
 	if r.At != nil {
-		l = Of(l, " ", c.Since(r.At.Time))
+		l = NewLine(l, " ", c.Since(r.At.Time))
 	}
 	if r.Until != nil {
-		l = Of(l, ", until ", c.At(r.Until.Time))
+		l = NewLine(l, ", until ", c.At(r.Until.Time))
 	}
 	if r.Reason != "" {
-		l = Of(l, ": ", Quoted(r.Reason))
+		l = NewLine(l, ": ", Quoted(r.Reason))
 	}
 	return l
 }

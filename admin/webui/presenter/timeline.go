@@ -25,24 +25,24 @@ type timelineBuilder struct {
 	id            mail.MessageID
 	expandRepeats bool
 	rows          []TimelineRow
-	// same holds the last deferral of each set of recipients, to collapse repeats.
-	same map[string]*repeated
+	// lastDeferrals holds the last deferral of each set of recipients, to collapse repeats.
+	lastDeferrals map[string]*repeatedDeferral
 	// lastNode is the node that made the latest attempt.
 	lastNode string
 }
 
-// repeated tracks a deferral that recurs with the same reply.
-type repeated struct {
+// repeatedDeferral tracks a deferral that recurs with the same reply.
+type repeatedDeferral struct {
 	key   string
 	row   int // index of the row for the repeats, or -1
-	times uint64
+	count uint64
 	since time.Time
 }
 
 // Timeline returns a message's history as rows, oldest first. Repeated deferrals are collapsed unless expandRepeats is
 // set.
 func Timeline(c Clock, id mail.MessageID, history []api.Event, expandRepeats bool) []TimelineRow {
-	t := &timelineBuilder{clock: c, id: id, expandRepeats: expandRepeats, same: map[string]*repeated{}}
+	t := &timelineBuilder{clock: c, id: id, expandRepeats: expandRepeats, lastDeferrals: map[string]*repeatedDeferral{}}
 	for i := 0; i < len(history); {
 		n := groupLength(history[i:])
 		t.addRow(history[i : i+n])
@@ -99,25 +99,25 @@ func (t *timelineBuilder) addRow(group []api.Event) {
 	case "claimed":
 		t.addClaim(e)
 	case "delivered":
-		t.appendRow(e, delivered, Of(subject, " via ", Untrusted(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, stateDelivered, NewLine(subject, " via ", Untrusted(cmp.Or(attemptHost(e), "the local mailbox")), durationSuffix(e), ": ", replyText(e.Error, e.Reply)))
 	case "deferred":
 		if !t.collapseRepeat(key, e) {
 			t.appendRow(e, deferralState(e), t.describeAttempt(subject, e))
 		}
 	case "failed":
-		t.appendRow(e, hasFailed, t.describeAttempt(subject, e))
+		t.appendRow(e, stateFailed, t.describeAttempt(subject, e))
 	case "expired":
-		t.appendRow(e, expired, Of(subject, ": gave up after ", FormatDuration(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
+		t.appendRow(e, stateExpired, NewLine(subject, ": gave up after ", FormatDuration(e.At.Sub(t.startTime())), ". Last error: ", replyText(e.Error, e.Reply)))
 	case "in_doubt":
 		if e.Node == "" { // no attempt was interrupted
-			t.appendRow(e, inDoubt, Of(subject, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
+			t.appendRow(e, stateInDoubt, NewLine(subject, " received the message, but the submitting client was told to retry, so a duplicate is possible"))
 			return
 		}
-		t.appendRow(e, inDoubt, Of(subject, ": ", Untrusted(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
+		t.appendRow(e, stateInDoubt, NewLine(subject, ": ", Untrusted(e.Node), " stopped during delivery, so the outcome is unknown. Another attempt may create a duplicate"))
 	case "bounce_received", "complaint_received":
 		t.addFeedback(e, subject)
 	case "warned":
-		t.appendRow(e, warned, Of("A warning that delivery to ", subject, " is delayed was queued for the sender"))
+		t.appendRow(e, stateWarned, NewLine("A warning that delivery to ", subject, " is delayed was queued for the sender"))
 	default:
 		t.addActionRow(e, subject)
 	}
@@ -126,9 +126,9 @@ func (t *timelineBuilder) addRow(group []api.Event) {
 // deferralState returns the state to show for a deferral.
 func deferralState(e *api.Event) State {
 	if e.AttemptDetails != nil && isGreylisting(e.Host, e.Reply) {
-		return greylisted
+		return stateGreylisted
 	}
-	return deferred
+	return stateDeferred
 }
 
 // startTime returns the time of the first row, or now if there is none.
@@ -160,46 +160,46 @@ func (t *timelineBuilder) describeAttempt(subject Line, e *api.Event) Line {
 	if e.AttemptDetails == nil {
 		return subject
 	}
-	if e.Error == "internal" && code.MatchString(e.Reply) {
-		return Of(subject, ": not sent, because ", FailureReason(e.Error, e.Reply), ": ", Quoted(e.Reply))
+	if e.Error == "internal" && replyCodePattern.MatchString(e.Reply) {
+		return NewLine(subject, ": not sent, because ", FailureReason(e.Error, e.Reply), ": ", Quoted(e.Reply))
 	}
 	if h := attemptHost(e); h != "" {
-		return Of(subject, " at ", Untrusted(h), ": ", replyText(e.Error, e.Reply))
+		return NewLine(subject, " at ", Untrusted(h), ": ", replyText(e.Error, e.Reply))
 	}
-	return Of(subject, ": ", replyText(e.Error, e.Reply))
+	return NewLine(subject, ": ", replyText(e.Error, e.Reply))
 }
 
 // collapseRepeat merges a deferral into a summary row if it repeats the previous one for the same recipients,
 // and reports whether it did.
 func (t *timelineBuilder) collapseRepeat(recipients string, e *api.Event) bool {
 	key := replyKey(e)
-	last := t.same[recipients]
+	last := t.lastDeferrals[recipients]
 	if t.expandRepeats || last == nil || last.key != key {
-		t.same[recipients] = &repeated{key: key, row: -1}
+		t.lastDeferrals[recipients] = &repeatedDeferral{key: key, row: -1}
 		return false
 	}
 	if last.row < 0 {
 		last.row, last.since = len(t.rows), e.At.Time
 		t.appendRow(e, deferralState(e), nil)
 	}
-	last.times++
+	last.count++
 	row := &t.rows[last.row]
 	row.At, row.Node = e.At.Time, e.Node
 	times := "once more, with the same result"
-	if last.times > 1 {
-		times = Count(last.times) + " more times " + t.clock.Since(last.since) + ", with the same result"
+	if last.count > 1 {
+		times = FormatCount(last.count) + " more times " + t.clock.Since(last.since) + ", with the same result"
 	}
-	row.Text = Of(Emphasized(e.Recipient), ", ", times, ". ", TextLink("?each=1", "Show all attempts"))
+	row.Text = NewLine(Emphasized(e.Recipient), ", ", times, ". ", TextLink("?each=1", "Show all attempts"))
 	return true
 }
 
 // addClaim adds a row if a different node has taken over delivery, after a failover or a leadership transfer.
 func (t *timelineBuilder) addClaim(e *api.Event) {
 	if t.lastNode != "" && e.Node != t.lastNode {
-		t.appendRow(e, moved, Of(Untrusted(e.Node), " took over delivery from ", Untrusted(t.lastNode)))
+		t.appendRow(e, stateMoved, NewLine(Untrusted(e.Node), " took over delivery from ", Untrusted(t.lastNode)))
 	}
 	if e.Helper != "" {
-		t.appendRow(e, moved, Of(Untrusted(e.Helper), " made the attempt, because ", Untrusted(e.Reason)))
+		t.appendRow(e, stateMoved, NewLine(Untrusted(e.Helper), " made the attempt, because ", Untrusted(e.Reason)))
 	}
 	t.lastNode = e.Node
 }

@@ -43,8 +43,8 @@ type Cell struct {
 	Wide         bool
 }
 
-// countedKinds lists the groupings with their request values, button labels and column headings.
-var countedKinds = []struct{ by, button, head string }{
+// rankingKinds lists the groupings with their request values, button labels and column headings.
+var rankingKinds = []struct{ by, button, head string }{
 	{"sender", "Senders", "Sender"}, {"application", "Applications", "Application"},
 	{"login", "Users", "Authenticated user"}, {"client", "Clients", "Client"}, {"app", "API keys", "API key"},
 	{"domain", "Domains", "Recipient domain"}, {"host", "Hosts", "Host"},
@@ -63,7 +63,7 @@ var columns = []column{
 	{"Messages", "messages", func(c *api.Counts) uint64 { return c.Messages }, false},
 	{"Delivered", "delivered", func(c *api.Counts) uint64 { return c.Delivered }, false},
 	{"Median latency", "time", func(c *api.Counts) uint64 { return uint64(c.MedianMS) }, true},
-	{"Rejected", "refused", func(c *api.Counts) uint64 { return c.Refused }, true},
+	{"Rejected", "refused", func(c *api.Counts) uint64 { return c.Rejected }, true},
 	{"Deferred", "deferred", func(c *api.Counts) uint64 { return c.Deferred }, false},
 	{"Failed", "failed", func(c *api.Counts) uint64 { return c.Failed }, false},
 	{"Bounced later", "bounces", func(c *api.Counts) uint64 { return c.Bounces }, false},
@@ -72,21 +72,21 @@ var columns = []column{
 
 // columnsOf returns the columns that are meaningful for a grouping.
 func columnsOf(by string) []column {
-	left := []string{"Median latency"}
+	omitted := []string{"Median latency"}
 	switch by {
 	case "domain":
-		left = []string{"Messages"}
+		omitted = []string{"Messages"}
 	case "host":
-		left = []string{"Recipients", "Messages", "Rejected", "Bounced later", "Complaints"}
+		omitted = []string{"Recipients", "Messages", "Rejected", "Bounced later", "Complaints"}
 	}
-	return slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return slices.Contains(left, c.name) })
+	return slices.DeleteFunc(slices.Clone(columns), func(c column) bool { return slices.Contains(omitted, c.name) })
 }
 
 // text formats the column's value as a count or a latency.
 func (c *column) text(counts *api.Counts) string {
 	switch n := c.value(counts); {
 	case c.order != "time":
-		return Count(n)
+		return FormatCount(n)
 	case n > 0:
 		return formatLatencyBound(n)
 	}
@@ -95,7 +95,7 @@ func (c *column) text(counts *api.Counts) string {
 
 // TopURL returns the path of the top senders page for q.
 func TopURL(q api.TopRequest) string {
-	values := url.Values{"by": {q.By}, "last": {q.Last}}
+	values := url.Values{"by": {q.GroupBy}, "last": {q.Period}}
 	if q.Order != "" {
 		values.Set("order", q.Order)
 	}
@@ -105,48 +105,50 @@ func TopURL(q api.TopRequest) string {
 // maxTopRows is the number of names that the page lists.
 const maxTopRows = 100
 
-// TopOf builds the page of top senders or destinations.
-func TopOf(c Clock, q api.TopRequest, top *api.TopResponse) Top {
+// NewTopPage builds the page of top senders or destinations.
+func NewTopPage(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 	var out Top
-	var during string
-	out.Spans, during = spanFilters(q.Last, func(last string) string { return TopURL(api.TopRequest{By: q.By, Last: last, Order: q.Order}) })
-	for _, k := range countedKinds {
-		out.Kinds = append(out.Kinds, Filter{Name: k.button, To: TopURL(api.TopRequest{By: k.by, Last: q.Last}), Current: k.by == q.By})
-		if k.by == q.By {
+	var periodPhrase string
+	out.Spans, periodPhrase = spanFilters(q.Period, func(last string) string {
+		return TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: last, Order: q.Order})
+	})
+	for _, k := range rankingKinds {
+		out.Kinds = append(out.Kinds, Filter{Name: k.button, To: TopURL(api.TopRequest{GroupBy: k.by, Period: q.Period}), Current: k.by == q.GroupBy})
+		if k.by == q.GroupBy {
 			out.Kind = k.head
 		}
 	}
-	out.Headline = Of("Top senders in ", during)
-	if q.By == "domain" || q.By == "host" {
-		out.Headline = Of("Top destinations in ", during)
+	out.Headline = NewLine("Top senders in ", periodPhrase)
+	if q.GroupBy == "domain" || q.GroupBy == "host" {
+		out.Headline = NewLine("Top destinations in ", periodPhrase)
 	}
-	list := columnsOf(q.By)
+	list := columnsOf(q.GroupBy)
 	for i, col := range list {
 		current := col.order == cmp.Or(q.Order, list[0].order)
-		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{By: q.By, Last: q.Last, Order: col.order}), Current: current, Wide: i > 0 && !current && !col.compared || i > 1 && !current && q.Order != ""})
+		out.Columns = append(out.Columns, Column{Name: col.name, To: TopURL(api.TopRequest{GroupBy: q.GroupBy, Period: q.Period, Order: col.order}), Current: current, Wide: i > 0 && !current && !col.compared || i > 1 && !current && q.Order != ""})
 	}
 	// If the previous period is empty, the cluster may not have existed then, so do not compare.
-	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Before != nil && *r.Before != api.Counts{} })
+	earlier := slices.ContainsFunc(top.Rows, func(r api.TopRow) bool { return r.Previous != nil && *r.Previous != api.Counts{} })
 	for i := range top.Rows[:min(len(top.Rows), maxTopRows)] {
 		r := &top.Rows[i]
-		row := TopRow{Name: Of(NameLink(ChartsURL(q.By, r.Name, q.Last), displayName(r.Name)))}
+		row := TopRow{Name: NewLine(NameLink(ChartsURL(q.GroupBy, r.Name, q.Period), displayName(r.Name)))}
 		for j, col := range list {
 			cell := Cell{Text: col.text(&r.Counts), Wide: out.Columns[j].Wide}
-			if earlier && col.compared && r.Before != nil {
-				cell.Before = col.text(r.Before)
+			if earlier && col.compared && r.Previous != nil {
+				cell.Before = col.text(r.Previous)
 			}
 			row.Cells = append(row.Cells, cell)
 		}
 		out.Rows = append(out.Rows, row)
 	}
-	out.Note = Of("Counted from ", c.At(top.Since.Time), " to ", c.WithSeconds(top.AsOf.Time), ".")
+	out.Note = NewLine("Counted from ", c.At(top.Since.Time), " to ", c.WithSeconds(top.AsOf.Time), ".")
 	if earlier {
-		out.Issues, out.Legend = anomalies(q, top), "The smaller figures are for the previous "+q.Last+"."
+		out.Issues, out.Legend = anomalies(q, top), "The smaller figures are for the previous "+q.Period+"."
 	}
-	if top.Names > maxTopRows {
-		out.Note = Of(out.Note, " Showing the top ", maxTopRows, " of ", Count(uint64(top.Names)), ".")
+	if top.NameCount > maxTopRows {
+		out.Note = NewLine(out.Note, " Showing the top ", maxTopRows, " of ", FormatCount(uint64(top.NameCount)), ".")
 	}
-	out.Note = Of(out.Note, partialNote(top.Partial))
+	out.Note = NewLine(out.Note, partialNote(top.Partial))
 	return out
 }
 
@@ -154,22 +156,22 @@ func TopOf(c Clock, q api.TopRequest, top *api.TopResponse) Top {
 // small values.
 func anomalies(q api.TopRequest, top *api.TopResponse) (all []Issue) {
 	const minCount, noticed, maxIssues = 20, 1000, 5
-	byDestination, total := q.By == "domain" || q.By == "host", uint64(0)
+	byDestination, total := q.GroupBy == "domain" || q.GroupBy == "host", uint64(0)
 	for i := range top.Rows {
 		total += top.Rows[i].Recipients
 	}
 	for i := range top.Rows {
 		r := &top.Rows[i]
-		t := Issue{Class: "deferred", Link: Of(TextLink(ChartsURL(q.By, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Last]), "View charts"))}
-		switch b := r.Before; {
+		t := Issue{Class: "deferred", Link: NewLine(TextLink(ChartsURL(q.GroupBy, r.Name, map[string]string{"hour": "day", "day": "week"}[q.Period]), "View charts"))}
+		switch b := r.Previous; {
 		case b == nil || len(all) == maxIssues:
 			continue
 		case byDestination && b.MedianMS > 0 && r.MedianMS >= max(4*b.MedianMS, noticed):
-			t.Title = Of(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Last)
-			t.Text = Of(": median latency is ", formatLatencyBound(uint64(r.MedianMS)), ", up from ", formatLatencyBound(uint64(b.MedianMS)), ".")
+			t.Title = NewLine(Untrusted(displayName(r.Name)), " is slower than in the previous ", q.Period)
+			t.Text = NewLine(": median latency is ", formatLatencyBound(uint64(r.MedianMS)), ", up from ", formatLatencyBound(uint64(b.MedianMS)), ".")
 		case !byDestination && r.Recipients >= 2*b.Recipients+max(minCount, total/100):
-			t.Title = Of(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Last)
-			t.Text = Of(": ", Count(r.Recipients), " recipients, up from ", Count(b.Recipients), ".")
+			t.Title = NewLine(Untrusted(displayName(r.Name)), " sent more than in the previous ", q.Period)
+			t.Text = NewLine(": ", FormatCount(r.Recipients), " recipients, up from ", FormatCount(b.Recipients), ".")
 		default:
 			continue
 		}

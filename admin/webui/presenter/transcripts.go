@@ -51,21 +51,21 @@ func captureFormURL(kind, name string) string {
 	return "/transcripts?kind=" + kind + "&name=" + escape(name)
 }
 
-// CapturesOf builds the list of captures.
-func CapturesOf(c Clock, list *api.Captures) Captures {
+// NewCapturesPage builds the list of captures.
+func NewCapturesPage(c Clock, list *api.Captures) Captures {
 	out := Captures{Missing: list.Missing}
 	for _, x := range list.Captures {
-		out.Rows = append(out.Rows, CaptureRow{Subject: Of(NameLink(TranscriptURL(x.ID), x.Describe())), Started: c.At(x.Started), By: x.By, Running: x.Running})
+		out.Rows = append(out.Rows, CaptureRow{Subject: NewLine(NameLink(TranscriptURL(x.ID), x.Describe())), Started: c.At(x.Started), By: x.By, Running: x.Running})
 	}
 	return out
 }
 
-// TranscriptOf builds a capture's page, with its lines grouped by session.
-func TranscriptOf(c Clock, t *api.Transcript) Transcript {
-	out := Transcript{Headline: Of("Transcript of ", Untrusted(t.Describe())), Status: Of("The capture has ended."), Missing: t.Missing}
+// NewTranscriptPage builds a capture's page, with its lines grouped by session.
+func NewTranscriptPage(c Clock, t *api.Transcript) Transcript {
+	out := Transcript{Headline: NewLine("Transcript of ", Untrusted(t.Describe())), Status: NewLine("The capture has ended."), Missing: t.Missing}
 	if t.Running {
 		out.StopURL = TranscriptURL(t.ID) + "/stop"
-		out.Status = Of("Capturing on ", strings.Join(t.Nodes, ", "), " until ", c.At(t.Started.Add(t.Duration())), ".")
+		out.Status = NewLine("Capturing on ", strings.Join(t.Nodes, ", "), " until ", c.At(t.Started.Add(t.Duration())), ".")
 	}
 	sessions := map[string]*TranscriptSession{}
 	for _, line := range t.Lines {
@@ -76,7 +76,7 @@ func TranscriptOf(c Clock, t *api.Transcript) Transcript {
 			out.Sessions = append(out.Sessions, sessions[key])
 			continue
 		}
-		row := TranscriptRow{At: c.WithSeconds(line.At) + line.At.Format(".000"), Class: "by-" + string(line.Kind), Text: line.Marked()}
+		row := TranscriptRow{At: c.WithSeconds(line.At) + line.At.Format(".000"), Class: "by-" + string(line.Kind), Text: line.TextWithMarker()}
 		if line.Kind == transcript.Server && strings.IndexAny(line.Text, "45") == 0 {
 			row.Class = "negative"
 		}

@@ -29,7 +29,7 @@ func (f fake) bytes() []byte {
 	var b bytes.Buffer
 	w := snapshot.NewWriter(&b, f.header)
 	for i := range f.pairs {
-		_ = w.Pair(fmt.Appendf(nil, "%08d", i), bytes.Repeat([]byte{byte(i)}, i))
+		_ = w.WritePair(fmt.Appendf(nil, "%08d", i), bytes.Repeat([]byte{byte(i)}, i))
 	}
 	_, _ = w.Close()
 	if f.wrong != nil {
@@ -54,7 +54,7 @@ func shard(n uint16, pairs int) fake {
 func write(t testing.TB, sources ...Source) ([]byte, []Section) {
 	t.Helper()
 	var b bytes.Buffer
-	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", Made: made})
+	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", CreatedAt: made})
 	for _, s := range sources {
 		if _, err := w.Add(s); err != nil {
 			t.Fatal(err)
@@ -77,7 +77,7 @@ func TestBackupIsReadAsWritten(t *testing.T) {
 		if d := cmp.Diff(want, got); d != "" || len(got) != len(sources) {
 			t.Error(d)
 		}
-		if h != (Header{Cluster: "c1", Made: made}) {
+		if h != (Header{Cluster: "c1", CreatedAt: made}) {
 			t.Errorf("header = %+v, want cluster c1 and the creation time", h)
 		}
 		in, err := NewReader(bytes.NewReader(b))
@@ -111,7 +111,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 	}
 	for _, metadata := range []string{"", "a configuration"} {
 		h, sections, err := Verify(bytes.NewReader(writeKept(t, metadata, shard(1, 2))))
-		if err != nil || h.Kept != metadata || len(sections) != 1 {
+		if err != nil || h.Metadata != metadata || len(sections) != 1 {
 			t.Errorf("Verify with metadata %q = %+v, %d sections, %v, want that metadata and 1 section", metadata, h, len(sections), err)
 		}
 	}
@@ -120,7 +120,7 @@ func TestMetadataRoundTrip(t *testing.T) {
 func TestAttachmentRoundTrip(t *testing.T) {
 	var b bytes.Buffer
 	attached := shard(9, 3)
-	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", Made: made, Attachment: attached})
+	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", CreatedAt: made, Attachment: attached})
 	_, err := w.Add(shard(1, 2))
 	if _, bad := w.Close(); err != nil || bad != nil {
 		t.Fatalf("Add = %v and Close = %v, want no errors", err, bad)
@@ -144,7 +144,7 @@ func TestAttachmentRoundTrip(t *testing.T) {
 func writeKept(t *testing.T, metadata string, s Source) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", Made: made, Kept: metadata})
+	w := NewWriter(t.Context(), &b, Options{Cluster: "c1", CreatedAt: made, Metadata: metadata})
 	_, err := w.Add(s)
 	if _, bad := w.Close(); err != nil || bad != nil {
 		t.Fatalf("Add = %v and Close = %v, want no errors", err, bad)
@@ -166,14 +166,14 @@ func refuseDamaged(t *testing.T, good []byte) {
 		b[i] ^= 0x04
 		if _, _, err := Verify(bytes.NewReader(b)); err == nil {
 			t.Errorf("Verify accepted a change to byte %d", i)
-		} else if i != 5 && i != 4 && !errors.Is(err, ErrBad) {
+		} else if i != 5 && i != 4 && !errors.Is(err, ErrDamaged) {
 			t.Errorf("Verify with byte %d changed = %v, want ErrBad", i, err)
 		}
-		if _, _, err := Verify(bytes.NewReader(good[:i])); !errors.Is(err, ErrBad) {
+		if _, _, err := Verify(bytes.NewReader(good[:i])); !errors.Is(err, ErrDamaged) {
 			t.Errorf("Verify of the first %d bytes = %v, want ErrBad", i, err)
 		}
 	}
-	if _, _, err := Verify(bytes.NewReader(append(bytes.Clone(good), 0))); !errors.Is(err, ErrBad) {
+	if _, _, err := Verify(bytes.NewReader(append(bytes.Clone(good), 0))); !errors.Is(err, ErrDamaged) {
 		t.Errorf("Verify with an extra byte = %v, want ErrBad", err)
 	}
 }
@@ -188,7 +188,7 @@ func TestAddRejectsInvalidSource(t *testing.T) {
 	for name, sources := range map[string][]Source{
 		"flipped": {flipped}, "short": {short}, "foreign": {foreign}, "twice": {shard(1, 1), shard(1, 2)},
 	} {
-		w := NewWriter(t.Context(), io.Discard, Options{Cluster: "c1", Made: made})
+		w := NewWriter(t.Context(), io.Discard, Options{Cluster: "c1", CreatedAt: made})
 		var err error
 		for _, s := range sources {
 			_, err = w.Add(s)
@@ -213,7 +213,7 @@ func (f *failing) Write(b []byte) (int, error) {
 
 func TestDestinationErrorIsReturned(t *testing.T) {
 	for after := 0; after < 3000; after += 101 {
-		w := NewWriter(t.Context(), &failing{after}, Options{Cluster: "c1", Made: made})
+		w := NewWriter(t.Context(), &failing{after}, Options{Cluster: "c1", CreatedAt: made})
 		_, err := w.Add(shard(1, 300))
 		if _, closing := w.Close(); err == nil || closing == nil {
 			t.Fatalf("destination failing after %d bytes: Add = %v and Close = %v, want errors from both", after, err, closing)
@@ -224,7 +224,7 @@ func TestDestinationErrorIsReturned(t *testing.T) {
 func TestRateAndContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
-		w := NewWriter(t.Context(), io.Discard, Options{Cluster: "c1", Made: made, Rate: 100_000})
+		w := NewWriter(t.Context(), io.Discard, Options{Cluster: "c1", CreatedAt: made, BytesPerSecond: 100_000})
 		section, err := w.Add(shard(1, 1000))
 		if err != nil {
 			t.Fatal(err)
@@ -234,7 +234,7 @@ func TestRateAndContext(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		w = NewWriter(ctx, io.Discard, Options{Cluster: "c1", Made: made, Rate: 1000})
+		w = NewWriter(ctx, io.Discard, Options{Cluster: "c1", CreatedAt: made, BytesPerSecond: 1000})
 		if _, err := w.Add(shard(1, 1000)); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("Add past the deadline = %v, want DeadlineExceeded", err)
 		}
@@ -246,7 +246,7 @@ func TestLineageIsUniqueAndDeterministic(t *testing.T) {
 	seen := map[[16]byte]bool{{}: true}
 	for _, cluster := range []string{"c1", "c2"} {
 		for _, s := range sections {
-			if l := Lineage(cluster, s); seen[l] || l != Lineage(cluster, s) {
+			if l := StateID(cluster, s); seen[l] || l != StateID(cluster, s) {
 				t.Error("Lineage is zero, repeated or not deterministic")
 			} else {
 				seen[l] = true

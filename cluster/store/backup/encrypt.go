@@ -30,18 +30,18 @@ func (l KeyList) IDs() (ids []encryption.KeyID) {
 	return ids
 }
 
-// retiredMark separates the needed keys from the former ones in the header, and precedes each of the latter. Older
+// retiredSeparator separates the needed keys from the former ones in the header, and precedes each of the latter. Older
 // versions skip words that are not key IDs.
-const retiredMark = " retired:"
+const retiredSeparator = " retired:"
 
 // encodeKeys returns the header's form of the needed and the former keys.
 func encodeKeys(needed, former KeyList) string {
-	return strings.Join(append([]string{string(needed)}, strings.Fields(string(former))...), retiredMark)
+	return strings.Join(append([]string{string(needed)}, strings.Fields(string(former))...), retiredSeparator)
 }
 
 // decodeKeys parses the output of encodeKeys.
 func decodeKeys(text string) (needed, former KeyList) {
-	parts := strings.Split(text, retiredMark)
+	parts := strings.Split(text, retiredSeparator)
 	return KeyList(parts[0]), KeyList(strings.Join(parts[1:], " "))
 }
 
@@ -52,7 +52,7 @@ func attachmentCipher(ring *encryption.Ring, h Header, size int64) (encryption.C
 	if err != nil {
 		return encryption.Cipher{}, err
 	}
-	return key.Cipher(fmt.Sprintf("backup attachment %s %d %d", h.Cluster, h.Made.UnixNano(), size)), nil
+	return key.Cipher(fmt.Sprintf("backup attachment %s %d %d", h.Cluster, h.CreatedAt.UnixNano(), size)), nil
 }
 
 // chunkLabel returns the label of an attachment's chunk.
@@ -150,7 +150,7 @@ func (c *chunkReader) Read(p []byte) (int, error) {
 			chunk, err = c.cipher.Open(chunk, chunkLabel(c.chunks))
 		}
 		if err != nil {
-			return 0, badf("cannot decrypt the attachment: %v", err) // an io.EOF must not match
+			return 0, damagedf("cannot decrypt the attachment: %v", err) // an io.EOF must not match
 		}
 		c.plain.Reset(chunk)
 		c.chunks++

@@ -23,7 +23,7 @@ func TestEncryptedBackupNamesItsKeysAndHidesItsAttachment(t *testing.T) {
 	}
 	ids := []encryption.KeyID{ring.Newest().ID(), 7}
 	for _, size := range []int{0, 8, chunkSize, 2*chunkSize + 8} {
-		secret, o := bytes.Repeat([]byte("password"), size/8), Options{Cluster: "c1", Made: made, Keys: ListKeys(ids), Ring: ring}
+		secret, o := bytes.Repeat([]byte("password"), size/8), Options{Cluster: "c1", CreatedAt: made, Keys: ListKeys(ids), Ring: ring}
 		if size > 0 {
 			o.Attachment = text(secret)
 		}
@@ -57,7 +57,7 @@ func TestEncryptedBackupNamesItsKeysAndHidesItsAttachment(t *testing.T) {
 		}
 		in, _ := NewReader(bytes.NewReader(file.Bytes()))
 		file.Bytes()[in.start-1]++
-		if _, err := read(ring); !errors.Is(err, ErrBad) {
+		if _, err := read(ring); !errors.Is(err, ErrDamaged) {
 			t.Errorf("reading a modified attachment = %v, want ErrBad", err)
 		}
 	}

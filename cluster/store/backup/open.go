@@ -18,13 +18,13 @@ func Open(r io.ReaderAt, size int64) (Header, []*snapshot.Index, error) {
 	at := in.start
 	var shards []*snapshot.Index
 	for {
-		head := make([]byte, sectionSize+sumSize)
+		head := make([]byte, sectionSize+checksumSize)
 		if _, err := r.ReadAt(head, at); err != nil {
-			return in.header, nil, badf("the file ends after section %d: %w", len(shards), err)
+			return in.header, nil, damagedf("the file ends after section %d: %w", len(shards), err)
 		}
 		if head[0] == trailerTag {
 			if n := binary.BigEndian.Uint32(head[1:]); int(n) != len(shards) || at+1+4+32 != size {
-				return in.header, nil, badf("the data is not the expected length")
+				return in.header, nil, damagedf("the data is not the expected length")
 			}
 			return in.header, shards, nil
 		}
@@ -32,11 +32,11 @@ func Open(r io.ReaderAt, size int64) (Header, []*snapshot.Index, error) {
 		at += int64(len(head))
 		sum := binary.BigEndian.Uint32(head[sectionSize:])
 		if head[0] != sectionTag || sum != crc32.Checksum(head[:sectionSize], castagnoli) || length > uint64(size-at) {
-			return in.header, nil, badf("section %d is truncated or damaged", len(shards)+1)
+			return in.header, nil, damagedf("section %d is truncated or damaged", len(shards)+1)
 		}
 		x, err := snapshot.NewIndex(io.NewSectionReader(r, at, int64(length)), int64(length))
 		if err != nil {
-			return in.header, nil, badf("section %d: %w", len(shards)+1, err)
+			return in.header, nil, damagedf("section %d: %w", len(shards)+1, err)
 		}
 		shards = append(shards, x)
 		at += int64(length)

@@ -23,18 +23,18 @@ const (
 	metadataVersion  = 2 // adds the cluster metadata
 	attachedVersion  = 3 // adds the attachment
 	encryptedVersion = 4 // adds the keys
-	headerFixed      = 4 + 2 + 8 + 2
+	fixedHeaderSize  = 4 + 2 + 8 + 2
 	sectionTag       = 'S'
 	sectionSize      = 1 + 8
 	trailerTag       = 'E'
-	sumSize          = 4
-	maxMetadata      = 256 << 20 // maxMetadata is in bytes; it is read into memory
+	checksumSize     = 4
+	maxMetadataBytes = 256 << 20 // maxMetadataBytes is in bytes; it is read into memory
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// appendSum appends the CRC32C of b to b.
-func appendSum(b []byte) []byte {
+// appendChecksum appends the CRC32C of b to b.
+func appendChecksum(b []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
@@ -47,15 +47,15 @@ type Source interface {
 	WriteTo(w io.Writer) (int64, error)
 }
 
-// Options configures a Writer. Only Cluster and Made are required.
+// Options configures a Writer. Only Cluster and CreatedAt are required.
 type Options struct {
 	Cluster string
-	// Made is the time at which the backup started, for information only.
-	Made time.Time
-	// Rate limits writing to this many bytes per second; 0 means unlimited.
-	Rate int64
-	// Kept is opaque cluster metadata to store with the shards, or "".
-	Kept string
+	// CreatedAt is the time at which the backup started, for information only.
+	CreatedAt time.Time
+	// BytesPerSecond limits writing to this many bytes per second; 0 means unlimited.
+	BytesPerSecond int64
+	// Metadata is opaque cluster metadata to store with the shards, or "".
+	Metadata string
 	// Attachment is opaque data that is too large to be held in memory, or nil.
 	Attachment Source
 	// Keys names the keys that the backup needs. If there are any, Ring must have the first to encrypt Attachment.
@@ -87,17 +87,17 @@ type Writer struct {
 
 // NewWriter writes the header and returns a Writer. ctx applies to the whole backup.
 func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
-	out := &Writer{w: snapshot.NewThrottledWriter(ctx, w, o.Rate), hash: sha256.New(), cluster: o.Cluster}
+	out := &Writer{w: snapshot.NewThrottledWriter(ctx, w, o.BytesPerSecond), hash: sha256.New(), cluster: o.Cluster}
 	if len(o.Cluster) > math.MaxUint16 {
 		out.err = fmt.Errorf("cannot write the backup: the cluster ID has an invalid length (%d bytes)", len(o.Cluster))
 		return out
 	}
-	if len(o.Kept) > maxMetadata {
-		out.err = fmt.Errorf("cannot write the backup: its metadata has %d bytes, but the limit is %d", len(o.Kept), maxMetadata)
+	if len(o.Metadata) > maxMetadataBytes {
+		out.err = fmt.Errorf("cannot write the backup: its metadata has %d bytes, but the limit is %d", len(o.Metadata), maxMetadataBytes)
 		return out
 	}
 	version := uint16(plainVersion)
-	if o.Kept != "" {
+	if o.Metadata != "" {
 		version = metadataVersion
 	}
 	if o.Attachment != nil {
@@ -107,14 +107,14 @@ func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 		version = encryptedVersion
 	}
 	if o.Keys != "" && o.Attachment != nil {
-		o.Attachment, out.err = encryptSource(o.Attachment, o.Ring, Header{Cluster: o.Cluster, Made: o.Made, Keys: o.Keys})
+		o.Attachment, out.err = encryptSource(o.Attachment, o.Ring, Header{Cluster: o.Cluster, CreatedAt: o.CreatedAt, Keys: o.Keys})
 	}
 	b := binary.BigEndian.AppendUint16([]byte(magic), version)
-	b = binary.BigEndian.AppendUint64(b, uint64(o.Made.UnixNano()))
+	b = binary.BigEndian.AppendUint64(b, uint64(o.CreatedAt.UnixNano()))
 	b = binary.BigEndian.AppendUint16(b, uint16(len(o.Cluster)))
-	out.write(appendSum(append(b, o.Cluster...)))
+	out.write(appendChecksum(append(b, o.Cluster...)))
 	if version >= metadataVersion {
-		out.writeMetadata(o.Kept)
+		out.writeMetadata(o.Metadata)
 	}
 	if version >= encryptedVersion {
 		out.writeMetadata(encodeKeys(o.Keys, o.FormerKeys))
@@ -122,15 +122,15 @@ func NewWriter(ctx context.Context, w io.Writer, o Options) *Writer {
 	if o.Attachment != nil && out.err == nil {
 		out.err = out.attach(o.Attachment)
 	} else if version >= attachedVersion {
-		out.write(appendSum(make([]byte, 8))) // an empty attachment
+		out.write(appendChecksum(make([]byte, 8))) // an empty attachment
 	}
 	return out
 }
 
 // writeMetadata writes a string with its length and checksums.
 func (w *Writer) writeMetadata(text string) {
-	w.write(appendSum(binary.BigEndian.AppendUint32(nil, uint32(len(text)))))
-	w.write(appendSum([]byte(text)))
+	w.write(appendChecksum(binary.BigEndian.AppendUint32(nil, uint32(len(text)))))
+	w.write(appendChecksum([]byte(text)))
 }
 
 // attach writes the attachment.
@@ -139,7 +139,7 @@ func (w *Writer) attach(source Source) error {
 	if err != nil {
 		return err
 	}
-	w.write(appendSum(binary.BigEndian.AppendUint64(nil, uint64(size))))
+	w.write(appendChecksum(binary.BigEndian.AppendUint64(nil, uint64(size))))
 	if w.err != nil {
 		return w.err
 	}
@@ -177,18 +177,18 @@ func (w *Writer) add(source Source) (Section, error) {
 	if err != nil {
 		return Section{}, err
 	}
-	w.write(appendSum(binary.BigEndian.AppendUint64([]byte{sectionTag}, uint64(size))))
+	w.write(appendChecksum(binary.BigEndian.AppendUint64([]byte{sectionTag}, uint64(size))))
 	if w.err != nil {
 		return Section{}, w.err
 	}
 	v := startVerifier()
 	n, err := source.WriteTo(io.MultiWriter(w.w, w.hash, v.pipe))
-	section, bad := v.finish(err)
+	section, verifyErr := v.finish(err)
 	switch {
 	case err != nil:
 		return section, err
-	case bad != nil:
-		return section, bad
+	case verifyErr != nil:
+		return section, verifyErr
 	case n != size:
 		return section, fmt.Errorf("the shard's snapshot has %d bytes instead of %d", n, size)
 	case section.Cluster != w.cluster:

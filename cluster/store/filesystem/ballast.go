@@ -21,16 +21,16 @@ type BallastOptions struct {
 	Log   *slog.Logger
 }
 
-// refillEvery is the minimum interval between attempts to recreate the ballast.
-const refillEvery = 10 * time.Second
+// ballastRefillInterval is the minimum interval between attempts to recreate the ballast.
+const ballastRefillInterval = 10 * time.Second
 
 // Ballast is a file that reserves disk space. When the disk is full, it is deleted and the failed write is
 // retried, so that the store can keep recording outcomes and deletions instead of stopping. The node stops
 // accepting mail much earlier, so only other programs can fill the disk. If the freed space runs out too,
 // writes block. The file is recreated when there is space again. An exhausted quota counts as a full disk.
 type Ballast struct {
-	o       BallastOptions
-	dropped atomic.Int64
+	o             BallastOptions
+	diskFullCount atomic.Int64
 	// missing is set while the file is missing for lack of space.
 	missing atomic.Bool
 	// fullAt is when a write last found the disk full, and loggedAt when that was last logged, in Unix
@@ -38,8 +38,8 @@ type Ballast struct {
 	fullAt, loggedAt atomic.Int64
 	spaceWait
 
-	mu    sync.Mutex // held while the file is being recreated
-	tried time.Time  // time of the last attempt
+	mu      sync.Mutex // held while the file is being recreated
+	triedAt time.Time  // time of the last attempt
 }
 
 // OpenBallast creates the ballast file unless it already has the right size. If free space is less than twice
@@ -71,16 +71,16 @@ func (b *Ballast) hasSpace() bool {
 }
 
 // IsMissing reports whether the ballast is missing because the disk was full. It also tries to recreate the
-// file, at most every refillEvery.
+// file, at most every ballastRefillInterval.
 func (b *Ballast) IsMissing() bool {
 	if !b.missing.Load() || !b.mu.TryLock() {
 		return b.missing.Load()
 	}
 	defer b.mu.Unlock()
-	if time.Since(b.tried) < refillEvery {
+	if time.Since(b.triedAt) < ballastRefillInterval {
 		return true
 	}
-	b.tried = time.Now()
+	b.triedAt = time.Now()
 	if !b.hasSpace() {
 		return true
 	}
@@ -121,9 +121,9 @@ func (b *Ballast) remove() error {
 	return nil
 }
 
-// FS returns a file system whose writes delete the ballast and retry once when the disk is full. After Wait
+// FS returns a file system whose writes delete the ballast and retry once when the disk is full. After EnableWaiting
 // has been called, they then block until there is space.
-func (b *Ballast) FS() vfs.FS { return waitingFS{vfs.OnDiskFull(quota{b.o.FS}, b.drop), b} }
+func (b *Ballast) FS() vfs.FS { return waitingFS{vfs.OnDiskFull(quotaFS{b.o.FS}, b.drop), b} }
 
 // fullLogInterval is the minimum interval between log messages about a full disk.
 const fullLogInterval = time.Minute
@@ -131,7 +131,7 @@ const fullLogInterval = time.Minute
 // drop deletes the ballast after a write has found the disk full. It is safe for concurrent use.
 func (b *Ballast) drop() {
 	now := time.Now().UnixNano()
-	b.dropped.Add(1)
+	b.diskFullCount.Add(1)
 	b.fullAt.Store(now)
 	b.missing.Store(true)
 	err := b.remove()
@@ -141,5 +141,5 @@ func (b *Ballast) drop() {
 	}
 }
 
-// Full returns the number of writes that have found the disk full.
-func (b *Ballast) Full() int64 { return b.dropped.Load() }
+// DiskFullCount returns the number of writes that have found the disk full.
+func (b *Ballast) DiskFullCount() int64 { return b.diskFullCount.Load() }

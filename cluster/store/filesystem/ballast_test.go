@@ -69,18 +69,18 @@ func fillUp(t *testing.T, cause error) {
 	if n, err := f.Write([]byte("an outcome")); n != 10 || err != nil {
 		t.Errorf("Write = %d, %v, want 10, nil", n, err)
 	}
-	if size(mem) != -1 || b.Full() != 1 {
-		t.Errorf("the ballast has size %d and Full() = %d, want it deleted and 1", size(mem), b.Full())
+	if size(mem) != -1 || b.DiskFullCount() != 1 {
+		t.Errorf("the ballast has size %d and Full() = %d, want it deleted and 1", size(mem), b.DiskFullCount())
 	}
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(refillEvery)
+	time.Sleep(ballastRefillInterval)
 	if !b.IsMissing() || size(mem) != -1 {
 		t.Error("the ballast was recreated while the disk was full")
 	}
 	armed.Store(false)
-	time.Sleep(refillEvery)
+	time.Sleep(ballastRefillInterval)
 	if b.IsMissing() || size(mem) != 1<<20 {
 		t.Errorf("with free space the ballast has %d bytes, want 1 MiB and IsMissing() false", size(mem))
 	}

@@ -18,9 +18,9 @@ const blobFailureDelay = 10 * time.Second
 // the database cannot be closed.
 var ErrUnfinishedBlob = errors.New("cannot finish a blob file")
 
-// ReportBlobs returns a file system that calls failed when writing a blob file fails, before Pebble sees the
+// ReportBlobErrors returns a file system that calls failed when writing a blob file fails, before Pebble sees the
 // error. See also ErrUnfinishedBlob.
-func ReportBlobs(fs vfs.FS, failed func(error)) vfs.FS { return blobReportingFS{fs, failed} }
+func ReportBlobErrors(fs vfs.FS, failed func(error)) vfs.FS { return blobReportingFS{fs, failed} }
 
 type blobReportingFS struct {
 	vfs.FS
@@ -65,7 +65,7 @@ func (b reportingBlobFile) report(err error) error {
 	if err == nil {
 		return nil
 	}
-	if finishing() {
+	if calledFromFinish() {
 		b.failed(fmt.Errorf("%w: %w", ErrUnfinishedBlob, err))
 		select {}
 	}
@@ -74,9 +74,9 @@ func (b reportingBlobFile) report(err error) error {
 	return err
 }
 
-// finishing reports whether Pebble's Writable.Finish is among the callers. Nothing else distinguishes the last
+// calledFromFinish reports whether Pebble's Writable.Finish is among the callers. Nothing else distinguishes the last
 // write to a file from the others.
-func finishing() bool {
+func calledFromFinish() bool {
 	var callers [32]uintptr
 	frames := runtime.CallersFrames(callers[:runtime.Callers(0, callers[:])])
 	for more := true; more; {

@@ -14,7 +14,7 @@ func TestBlobFailureIsReportedBeforePebbleSeesIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fault := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Writes)}
 		reported := 0
-		fs := ReportBlobs(errorfs.Wrap(vfs.NewMem(), fault), func(error) { reported++ })
+		fs := ReportBlobErrors(errorfs.Wrap(vfs.NewMem(), fault), func(error) { reported++ })
 		create := func(name string) vfs.File {
 			f, err := fs.Create(name, vfs.WriteCategoryUnspecified)
 			if err != nil {

@@ -18,17 +18,17 @@ import (
 // must rejoin as new.
 var ErrDamaged = errors.New("the file is damaged; move the data directory aside, run quorumta cluster join, start the node, then run quorumta queue import on the old directory")
 
-// Known holds facts about a Pebble database that were recorded outside its files.
-type Known struct {
-	// Manifest is the last length reported by Watch.
-	Manifest Length
+// Expected holds facts about a Pebble database that were recorded outside its files.
+type Expected struct {
+	// Manifest is the last length reported by WatchManifests.
+	Manifest ManifestLength
 	// WAL is the number of the WAL created when the database was last opened. Older ones have been flushed to
 	// tables.
 	WAL uint64
 }
 
-// Length is a MANIFEST's file number and synced length.
-type Length struct {
+// ManifestLength is a MANIFEST's file number and synced length.
+type ManifestLength struct {
 	Number uint64
 	Bytes  int64
 }
@@ -43,20 +43,20 @@ const (
 // Check verifies the MANIFEST and WALs in a database directory before Pebble opens it, and changes nothing.
 // Errors name the file, and wrap ErrDamaged if one of these rules is violated:
 //
-//   - The MANIFEST must be intact up to its last synced length, which Watch reports and a mark records.
+//   - The MANIFEST must be intact up to its last synced length, which WatchManifests reports and a mark records.
 //   - Every WAL but the newest must end with Pebble's trailer, since it was closed before the next was
 //     started.
 //   - The newest WAL must not be damaged before an offset that it records as synced. Data missing from its
 //     very end is detected by the logs' marks instead.
-func Check(fs vfs.FS, dir string, known Known) error {
-	if err := checkManifest(fs, dir, known.Manifest); err != nil {
+func Check(fs vfs.FS, dir string, expected Expected) error {
+	if err := checkManifest(fs, dir, expected.Manifest); err != nil {
 		return err
 	}
-	return checkWALs(fs, dir, known.WAL)
+	return checkWALs(fs, dir, expected.WAL)
 }
 
 // checkManifest verifies that the current MANIFEST is intact up to its synced length.
-func checkManifest(fs vfs.FS, dir string, synced Length) error {
+func checkManifest(fs vfs.FS, dir string, synced ManifestLength) error {
 	name, err := atomicfs.ReadMarker(fs, dir, markerName)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func checkManifest(fs vfs.FS, dir string, synced Length) error {
 }
 
 // checkWALs verifies the WALs numbered since or higher.
-func checkWALs(fs vfs.FS, dir string, since uint64) error {
+func checkWALs(fs vfs.FS, dir string, firstNumber uint64) error {
 	names, err := fs.List(dir)
 	if err != nil {
 		return err
@@ -94,7 +94,7 @@ func checkWALs(fs vfs.FS, dir string, since uint64) error {
 	paths := map[uint64]string{}
 	var numbers []uint64
 	for _, name := range names {
-		if n, _, ok := wal.ParseLogFilename(name); ok && uint64(n) >= since {
+		if n, _, ok := wal.ParseLogFilename(name); ok && uint64(n) >= firstNumber {
 			paths[uint64(n)] = fs.PathJoin(dir, name)
 			numbers = append(numbers, uint64(n))
 		}
@@ -160,6 +160,6 @@ func scanRecords(fs vfs.FS, path string, number uint64) (found recordScan, err e
 }
 
 // newRecordReader calls Pebble's record reader constructor, whose file number type is internal to Pebble.
-func newRecordReader[N ~uint64](make func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
-	return make(r, N(number))
+func newRecordReader[N ~uint64](newReader func(io.Reader, N) *record.Reader, r io.Reader, number uint64) *record.Reader {
+	return newReader(r, N(number))
 }

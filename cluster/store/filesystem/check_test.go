@@ -27,12 +27,12 @@ func (quiet) Fatalf(format string, args ...any) {
 }
 
 // crashed returns the files of a crashed Pebble database, with a MANIFEST of several edits and unflushed WALs,
-// and its Known values.
-func crashed(t *testing.T) (*vfs.MemFS, Known) {
+// and its Expected values.
+func crashed(t *testing.T) (*vfs.MemFS, Expected) {
 	t.Helper()
 	mem := vfs.NewCrashableMem()
 	var mu sync.Mutex
-	var known Known
+	var known Expected
 	var full atomic.Bool
 	stop := make(chan struct{})
 	fs := errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -44,7 +44,7 @@ func crashed(t *testing.T) (*vfs.MemFS, Known) {
 	start := func() *pebble.DB {
 		created := false
 		db, err := pebble.Open("db", &pebble.Options{
-			FS: Watch(fs, func(l Length) {
+			FS: WatchManifests(fs, func(l ManifestLength) {
 				mu.Lock()
 				defer mu.Unlock()
 				known.Manifest = l
@@ -240,7 +240,7 @@ func TestWatchRejectsDamagedBlobFooter(t *testing.T) {
 	if len(blobs) == 0 {
 		t.Fatal("there is no blob file")
 	}
-	fs := Watch(mem, func(Length) {})
+	fs := WatchManifests(mem, func(ManifestLength) {})
 	open := func() error {
 		f, err := fs.Open(blobs[0])
 		if err != nil {
@@ -271,10 +271,10 @@ func TestCheckDistinguishesNewFromEmptiedStore(t *testing.T) {
 	if err := fs.MkdirAll("db", 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if err := Check(fs, "db", Known{}); err != nil {
+	if err := Check(fs, "db", Expected{}); err != nil {
 		t.Error(err)
 	}
-	if err := Check(fs, "db", Known{Manifest: Length{Number: 3, Bytes: 9}}); !errors.Is(err, ErrDamaged) {
+	if err := Check(fs, "db", Expected{Manifest: ManifestLength{Number: 3, Bytes: 9}}); !errors.Is(err, ErrDamaged) {
 		t.Errorf("Check of an emptied store = %v, want ErrDamaged", err)
 	}
 }

@@ -26,7 +26,7 @@ func TestSyncedDataSurvivesPowerFailures(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		mem := vfs.NewCrashableMem()
 		synced := map[string]bool{}
-		var known Known
+		var known Expected
 		for round := range 6 {
 			var mu sync.Mutex
 			dice := rand.New(rand.NewPCG(seed, uint64(round)))
@@ -47,7 +47,7 @@ func TestSyncedDataSurvivesPowerFailures(t *testing.T) {
 			}
 			var created atomic.Uint64
 			db, err := pebble.Open("db", &pebble.Options{
-				FS: WriteAhead(fs), FormatMajorVersion: pebble.FormatNewest, MemTableSize: 96 << 10, Logger: quiet{},
+				FS: ZeroFillWALs(fs), FormatMajorVersion: pebble.FormatNewest, MemTableSize: 96 << 10, Logger: quiet{},
 				EventListener: &pebble.EventListener{
 					WALCreated: func(i pebble.WALCreateInfo) { created.Store(uint64(i.FileNum)) },
 				},

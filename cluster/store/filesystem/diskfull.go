@@ -27,15 +27,15 @@ type spaceWait struct {
 	done    chan struct{} // closed when writes may no longer wait
 }
 
-// Wait makes writes block on a full disk from now on. Until then they fail, so that opening a store on a full
+// EnableWaiting makes writes block on a full disk from now on. Until then they fail, so that opening a store on a full
 // disk reports an error.
-func (w *spaceWait) Wait() { w.enabled.Store(true) }
+func (w *spaceWait) EnableWaiting() { w.enabled.Store(true) }
 
-// Hurry makes current and future writes fail instead of waiting, so that the process can exit.
-func (w *spaceWait) Hurry() { w.once.Do(func() { close(w.done) }) }
+// StopWaiting makes current and future writes fail instead of waiting, so that the process can exit.
+func (w *spaceWait) StopWaiting() { w.once.Do(func() { close(w.done) }) }
 
-// Waits reports whether a write is waiting for free space.
-func (w *spaceWait) Waits() bool { return w.waiting.Load() > 0 }
+// IsWaiting reports whether a write is waiting for free space.
+func (w *spaceWait) IsWaiting() bool { return w.waiting.Load() > 0 }
 
 // waitingFS is a file system whose writes block, holding no lock, while the disk is full. Table writes fail
 // instead: Pebble then deletes the partial table, which frees space, and would retry in a tight loop without
@@ -146,29 +146,29 @@ func (w waitingFS) open(name string, open func() (vfs.File, error)) (f vfs.File,
 type waitingFile struct {
 	vfs.File
 	ballast *Ballast
-	// isWAL is set for a WAL, where WriteAt writes only optional zeros (see WriteAhead).
+	// isWAL is set for a WAL, where WriteAt writes only optional zeros (see ZeroFillWALs).
 	isWAL bool
 }
 
 // Write implements vfs.File.
-func (f waitingFile) Write(b []byte) (done int, err error) {
+func (f waitingFile) Write(b []byte) (written int, err error) {
 	err = retryWhileFull(f.ballast, func() error {
-		n, err := f.File.Write(b[done:])
-		done += n
+		n, err := f.File.Write(b[written:])
+		written += n
 		return err
 	})
-	return done, err
+	return written, err
 }
 
 // WriteAt implements vfs.File.
-func (f waitingFile) WriteAt(b []byte, at int64) (done int, err error) {
+func (f waitingFile) WriteAt(b []byte, offset int64) (written int, err error) {
 	if f.isWAL {
-		return f.File.WriteAt(b, at)
+		return f.File.WriteAt(b, offset)
 	}
 	err = retryWhileFull(f.ballast, func() error {
-		n, err := f.File.WriteAt(b[done:], at+int64(done))
-		done += n
+		n, err := f.File.WriteAt(b[written:], offset+int64(written))
+		written += n
 		return err
 	})
-	return done, err
+	return written, err
 }

@@ -39,7 +39,7 @@ func TestFlushOnFullDiskBacksOff(t *testing.T) {
 		if err := db.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		if n := b.Full(); n < 5 || n > 20 {
+		if n := b.DiskFullCount(); n < 5 || n > 20 {
 			t.Errorf("the flush found the disk full %d times in 10 s, want 5 to 20", n)
 		}
 		if err := db.Close(); err != nil {
@@ -48,7 +48,7 @@ func TestFlushOnFullDiskBacksOff(t *testing.T) {
 	})
 }
 
-// After Wait, writes block on a full disk until there is space or Hurry is called. Tables and snapshot data
+// After EnableWaiting, writes block on a full disk until there is space or StopWaiting is called. Tables and snapshot data
 // fail instead, because their writers retry.
 func TestWritesWaitForFreeSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -77,7 +77,7 @@ func TestWritesWaitForFreeSpace(t *testing.T) {
 		if elapsed, err := write("1.log"); err == nil || elapsed != 0 {
 			t.Errorf("a write before Wait took %v and returned %v, want an immediate error", elapsed, err)
 		}
-		b.Wait()
+		b.EnableWaiting()
 		for name := range files {
 			full.Store(true)
 			time.AfterFunc(time.Hour, func() { full.Store(false) })
@@ -88,20 +88,20 @@ func TestWritesWaitForFreeSpace(t *testing.T) {
 			time.Sleep(2 * time.Hour)
 		}
 		full.Store(true)
-		time.AfterFunc(time.Minute, b.Hurry)
+		time.AfterFunc(time.Minute, b.StopWaiting)
 		if elapsed, err := write("1.log"); !errors.Is(err, syscall.ENOSPC) || elapsed != time.Minute {
 			t.Errorf("with Hurry after a minute, the write took %v and returned %v, want 1m and ENOSPC", elapsed, err)
 		}
 	})
 }
 
-// A waiting write succeeds if space is freed just before Hurry.
+// A waiting write succeeds if space is freed just before StopWaiting.
 func TestHurryRetriesWaitingWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := open(t, vfs.NewMem(), 0)
-		b.Wait()
+		b.EnableWaiting()
 		var freed atomic.Bool
-		time.AfterFunc(spaceRetryInterval/2, func() { freed.Store(true); b.Hurry() })
+		time.AfterFunc(spaceRetryInterval/2, func() { freed.Store(true); b.StopWaiting() })
 		err := retryWhileFull(b, func() error {
 			if !freed.Load() {
 				return syscall.ENOSPC

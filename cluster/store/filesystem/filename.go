@@ -20,7 +20,7 @@ func WithDamagedPath(fs vfs.FS, dir string, err error) error {
 		// Errors for blob files give only the number.
 		for _, kind := range []string{".blob", ".sst"} {
 			path := fs.PathJoin(dir, number[1]+kind)
-			if _, absent := fs.Stat(path); absent == nil {
+			if _, statErr := fs.Stat(path); statErr == nil {
 				return fmt.Errorf("%s is damaged: %w", path, err)
 			}
 		}

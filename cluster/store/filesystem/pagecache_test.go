@@ -81,7 +81,7 @@ func mincore(m, in []byte) error {
 func TestBulkWritesBypassPageCache(t *testing.T) {
 	dir := t.TempDir()
 	skipWithoutPages(t, dir)
-	files, err := statedb.OpenFiles(vfs.Default, dir, 1<<30, 1000)
+	files, err := statedb.OpenBulkFiles(vfs.Default, dir, 1<<30, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}

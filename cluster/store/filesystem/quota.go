@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// quota makes an exhausted quota look like a full disk, the only condition that vfs.OnDiskFull detects.
-type quota struct{ vfs.FS }
+// quotaFS makes an exhausted quota look like a full disk, the only condition that vfs.OnDiskFull detects.
+type quotaFS struct{ vfs.FS }
 
 // quotaToENOSPC converts EDQUOT to ENOSPC and returns other errors unchanged.
 func quotaToENOSPC(err error) error {
@@ -29,31 +29,31 @@ func wrapQuotaFile(f vfs.File, err error) (vfs.File, error) {
 }
 
 // Unwrap implements vfs.FS.
-func (q quota) Unwrap() vfs.FS { return q.FS }
+func (q quotaFS) Unwrap() vfs.FS { return q.FS }
 
 // Create implements vfs.FS.
-func (q quota) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (q quotaFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return wrapQuotaFile(q.FS.Create(name, c))
 }
 
 // OpenReadWrite implements vfs.FS.
-func (q quota) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
+func (q quotaFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.OpenOption) (vfs.File, error) {
 	return wrapQuotaFile(q.FS.OpenReadWrite(name, c, o...))
 }
 
 // ReuseForWrite implements vfs.FS.
-func (q quota) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
+func (q quotaFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return wrapQuotaFile(q.FS.ReuseForWrite(from, to, c))
 }
 
 // Link implements vfs.FS.
-func (q quota) Link(from, to string) error { return quotaToENOSPC(q.FS.Link(from, to)) }
+func (q quotaFS) Link(from, to string) error { return quotaToENOSPC(q.FS.Link(from, to)) }
 
 // Rename implements vfs.FS.
-func (q quota) Rename(from, to string) error { return quotaToENOSPC(q.FS.Rename(from, to)) }
+func (q quotaFS) Rename(from, to string) error { return quotaToENOSPC(q.FS.Rename(from, to)) }
 
 // MkdirAll implements vfs.FS.
-func (q quota) MkdirAll(dir string, perm os.FileMode) error {
+func (q quotaFS) MkdirAll(dir string, perm os.FileMode) error {
 	return quotaToENOSPC(q.FS.MkdirAll(dir, perm))
 }
 
@@ -67,14 +67,14 @@ func (f quotaFile) Write(p []byte) (int, error) {
 }
 
 // WriteAt implements vfs.File.
-func (f quotaFile) WriteAt(p []byte, at int64) (int, error) {
-	n, err := f.File.WriteAt(p, at)
+func (f quotaFile) WriteAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.WriteAt(p, offset)
 	return n, quotaToENOSPC(err)
 }
 
 // Preallocate implements vfs.File.
-func (f quotaFile) Preallocate(at, length int64) error {
-	return quotaToENOSPC(f.File.Preallocate(at, length))
+func (f quotaFile) Preallocate(offset, length int64) error {
+	return quotaToENOSPC(f.File.Preallocate(offset, length))
 }
 
 // Sync implements vfs.File.

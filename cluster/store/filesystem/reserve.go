@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// reserved is the number of file descriptors set aside for storage.
-	reserved = 32
+	// reservedDescriptors is the number of file descriptors set aside for storage.
+	reservedDescriptors = 32
 	// fileTimeout is how long storage waits for a descriptor once the reserve is empty, and filePause the time
 	// between retries.
 	fileTimeout = time.Minute
@@ -38,34 +38,34 @@ func MaxCachedFiles() int {
 	return int(min(l.Cur/openFilesDivisor, maxOpenFiles))
 }
 
-// Reserve returns a file system that holds spare file descriptors and releases them when the process or
+// ReserveDescriptors returns a file system that holds spare file descriptors and releases them when the process or
 // machine runs out, so that a flood of clients cannot make storage fail. Once they are used up, opening a file
 // waits for others to be closed.
-func Reserve(fs vfs.FS, log *slog.Logger) vfs.FS {
-	r := &reserve{log: log}
+func ReserveDescriptors(fs vfs.FS, log *slog.Logger) vfs.FS {
+	r := &descriptorReserve{log: log}
 	r.fill()
 	return reservingFS{fs, r}
 }
 
-// reserve holds the spare file descriptors.
-type reserve struct {
+// descriptorReserve holds the spare file descriptors.
+type descriptorReserve struct {
 	log *slog.Logger
 
 	mu        sync.Mutex // guards all below
 	spares    []*os.File
-	tried     time.Time
+	triedAt   time.Time
 	exhausted bool
 }
 
 // fill replenishes the reserve as far as possible, at most every refillInterval.
-func (r *reserve) fill() {
+func (r *descriptorReserve) fill() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.spares) == reserved || time.Since(r.tried) < refillInterval {
+	if len(r.spares) == reservedDescriptors || time.Since(r.triedAt) < refillInterval {
 		return
 	}
-	r.tried = time.Now()
-	for len(r.spares) < reserved {
+	r.triedAt = time.Now()
+	for len(r.spares) < reservedDescriptors {
 		f, err := os.Open(os.DevNull)
 		if err != nil {
 			return
@@ -79,7 +79,7 @@ func (r *reserve) fill() {
 }
 
 // releaseOne closes one spare descriptor and reports whether there was one.
-func (r *reserve) releaseOne() bool {
+func (r *descriptorReserve) releaseOne() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.exhausted {
@@ -92,7 +92,7 @@ func (r *reserve) releaseOne() bool {
 	}
 	_ = r.spares[last].Close()
 	r.spares = r.spares[:last]
-	r.tried = time.Now()
+	r.triedAt = time.Now()
 	return true
 }
 
@@ -103,7 +103,7 @@ func outOfDescriptors(err error) bool {
 
 // openWithReserve calls open. While descriptors are exhausted, it releases spare ones and retries for up to
 // fileTimeout.
-func openWithReserve[T any](r *reserve, open func() (T, error)) (T, error) {
+func openWithReserve[T any](r *descriptorReserve, open func() (T, error)) (T, error) {
 	f, err := open()
 	if !outOfDescriptors(err) {
 		r.fill()
@@ -117,10 +117,10 @@ func openWithReserve[T any](r *reserve, open func() (T, error)) (T, error) {
 	return f, err
 }
 
-// reservingFS is the file system that Reserve returns.
+// reservingFS is the file system that ReserveDescriptors returns.
 type reservingFS struct {
 	vfs.FS
-	reserve *reserve
+	reserve *descriptorReserve
 }
 
 // Unwrap implements vfs.FS.

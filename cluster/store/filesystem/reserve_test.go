@@ -22,7 +22,7 @@ func TestReserveSurvivesDescriptorExhaustion(t *testing.T) {
 
 func useUp(t *testing.T, cause error) {
 	rejections := 0
-	fs := Reserve(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+	fs := ReserveDescriptors(errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if rejections == 0 || op.Kind == errorfs.OpRename {
 			return nil
 		}
@@ -30,7 +30,7 @@ func useUp(t *testing.T, cause error) {
 		return &os.PathError{Op: "open", Path: op.Path, Err: cause}
 	})), slog.New(slog.DiscardHandler))
 	kept := func() int { return len(fs.(reservingFS).reserve.spares) }
-	if kept() != reserved {
+	if kept() != reservedDescriptors {
 		t.Fatalf("the reserve has %d descriptors, want it full", kept())
 	}
 	create := func() error {
@@ -41,16 +41,16 @@ func useUp(t *testing.T, cause error) {
 		return err
 	}
 	rejections = 3
-	if err := create(); err != nil || kept() != reserved-3 {
+	if err := create(); err != nil || kept() != reservedDescriptors-3 {
 		t.Errorf("Create after 3 failures = %v with %d in reserve, want success and 3 fewer", err, kept())
 	}
-	rejections = reserved + 50
+	rejections = reservedDescriptors + 50
 	start := time.Now()
 	if err := create(); err != nil || time.Since(start) == 0 || kept() != 0 {
 		t.Errorf("Create beyond the reserve = %v after %v with %d in reserve, want success after a wait and 0", err, time.Since(start), kept())
 	}
 	time.Sleep(refillInterval)
-	if _, err := fs.List(""); err != nil || kept() != reserved {
+	if _, err := fs.List(""); err != nil || kept() != reservedDescriptors {
 		t.Errorf("List = %v with %d in reserve, want the reserve refilled", err, kept())
 	}
 	rejections = 1 << 30
@@ -63,7 +63,7 @@ func useUp(t *testing.T, cause error) {
 func TestReuseForWriteRetriesAfterRename(t *testing.T) {
 	dir := t.TempDir()
 	refused := false
-	fs := Reserve(reuses{vfs.Default, func() error {
+	fs := ReserveDescriptors(reuses{vfs.Default, func() error {
 		if refused {
 			return nil
 		}

@@ -62,33 +62,33 @@ func (f syncTimingFile) timeSync(sync func() error) error {
 
 // TimeReads returns a file system that calls start before each Open and ReadAt, and the returned stop function
 // afterward.
-func TimeReads(fs vfs.FS, start func() (stop func())) vfs.FS { return timedReads{fs, start} }
+func TimeReads(fs vfs.FS, start func() (stop func())) vfs.FS { return readTimingFS{fs, start} }
 
-type timedReads struct {
+type readTimingFS struct {
 	vfs.FS
 	start func() (stop func())
 }
 
 // Unwrap implements vfs.FS.
-func (t timedReads) Unwrap() vfs.FS { return t.FS }
+func (t readTimingFS) Unwrap() vfs.FS { return t.FS }
 
 // Open implements vfs.FS.
-func (t timedReads) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
+func (t readTimingFS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	defer t.start()()
 	f, err := t.FS.Open(name, o...)
 	if err != nil {
 		return nil, err
 	}
-	return timedReader{f, t.start}, nil
+	return readTimingFile{f, t.start}, nil
 }
 
-type timedReader struct {
+type readTimingFile struct {
 	vfs.File
 	start func() (stop func())
 }
 
 // ReadAt implements vfs.File.
-func (r timedReader) ReadAt(b []byte, at int64) (int, error) {
+func (r readTimingFile) ReadAt(b []byte, offset int64) (int, error) {
 	defer r.start()()
-	return r.File.ReadAt(b, at)
+	return r.File.ReadAt(b, offset)
 }

@@ -24,14 +24,14 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Watch returns a file system that calls synced with a MANIFEST's number and length after each of its syncs,
+// WatchManifests returns a file system that calls synced with a MANIFEST's number and length after each of its syncs,
 // on the syncing goroutine. It also refuses to open a blob file with a damaged footer: Pebble v2.1.7 detects
 // that too, but panics while reporting it.
-func Watch(fs vfs.FS, synced func(Length)) vfs.FS { return watchingFS{fs, synced} }
+func WatchManifests(fs vfs.FS, synced func(ManifestLength)) vfs.FS { return watchingFS{fs, synced} }
 
 type watchingFS struct {
 	vfs.FS
-	synced func(Length)
+	synced func(ManifestLength)
 }
 
 // Unwrap implements vfs.FS.
@@ -44,11 +44,11 @@ func (w watchingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fil
 	if err != nil || !ok {
 		return f, err
 	}
-	number, bad := strconv.ParseUint(digits, 10, 64)
-	if bad != nil {
+	number, parseErr := strconv.ParseUint(digits, 10, 64)
+	if parseErr != nil {
 		return f, nil
 	}
-	return &manifest{File: f, number: number, synced: w.synced}, nil
+	return &manifestFile{File: f, number: number, synced: w.synced}, nil
 }
 
 // Open implements vfs.FS.
@@ -83,33 +83,33 @@ func checkBlob(f vfs.File) error {
 	return nil
 }
 
-// manifest is a MANIFEST file that tracks its length.
-type manifest struct {
+// manifestFile is a MANIFEST file that tracks its length.
+type manifestFile struct {
 	vfs.File
 	number uint64
-	synced func(Length)
+	synced func(ManifestLength)
 	bytes  atomic.Int64
 }
 
 // Write implements vfs.File.
-func (m *manifest) Write(b []byte) (int, error) {
+func (m *manifestFile) Write(b []byte) (int, error) {
 	n, err := m.File.Write(b)
 	m.bytes.Add(int64(n))
 	return n, err
 }
 
 // Sync implements vfs.File.
-func (m *manifest) Sync() error { return m.sync(m.File.Sync) }
+func (m *manifestFile) Sync() error { return m.sync(m.File.Sync) }
 
 // SyncData implements vfs.File.
-func (m *manifest) SyncData() error { return m.sync(m.File.SyncData) }
+func (m *manifestFile) SyncData() error { return m.sync(m.File.SyncData) }
 
 // sync calls the given sync function and, if it succeeds, reports the synced length.
-func (m *manifest) sync(sync func() error) error {
+func (m *manifestFile) sync(sync func() error) error {
 	n := m.bytes.Load() // later writes may not be covered by this sync
 	err := sync()
 	if err == nil {
-		m.synced(Length{Number: m.number, Bytes: n})
+		m.synced(ManifestLength{Number: m.number, Bytes: n})
 	}
 	return err
 }

@@ -7,19 +7,19 @@ import (
 )
 
 const (
-	// The number of zero bytes written ahead equals the size of the WAL, but lies between firstStep and step.
-	firstStep = 32 << 10
-	step      = 1 << 20
-	// page is the size of each write. The page cache marks a larger unit as dirty when any part of it is
+	// The number of zero bytes written ahead equals the size of the WAL, but lies between minZeroFillBytes and step.
+	minZeroFillBytes = 32 << 10
+	maxZeroFillBytes = 1 << 20
+	// pageSize is the size of each write. The page cache marks a larger unit as dirty when any part of it is
 	// written.
-	page = 4 << 10
+	pageSize = 4 << 10
 )
 
-// WriteAhead returns a file system that writes zeros ahead of the end of each new WAL. Syncing existing bytes
+// ZeroFillWALs returns a file system that writes zeros ahead of the end of each new WAL. Syncing existing bytes
 // takes one disk write, whereas a growing file also needs an inode or journal write and takes at least 50%
 // longer. Pebble stops reading a WAL at the zeros. It recycles WALs, so this matters only for the first two or
 // three after a start.
-func WriteAhead(fs vfs.FS) vfs.FS { return zeroFillingFS{fs} }
+func ZeroFillWALs(fs vfs.FS) vfs.FS { return zeroFillingFS{fs} }
 
 type zeroFillingFS struct{ vfs.FS }
 
@@ -38,13 +38,13 @@ func (fs zeroFillingFS) Create(name string, category vfs.DiskWriteCategory) (vfs
 // walFile is a newly created WAL. It is written by one goroutine at a time.
 type walFile struct {
 	vfs.File
-	end   int64 // end of the written data
-	ready int64 // file size, including the zeros
+	end       int64 // end of the written data
+	zeroedEnd int64 // file size, including the zeros
 }
 
 // Write implements vfs.File.
 func (f *walFile) Write(b []byte) (int, error) {
-	if next := f.end + int64(len(b)); next > f.ready {
+	if next := f.end + int64(len(b)); next > f.zeroedEnd {
 		f.extend(next)
 	}
 	n, err := f.File.Write(b)
@@ -55,10 +55,10 @@ func (f *walFile) Write(b []byte) (int, error) {
 // extend writes zeros from the first page boundary at or after from. Errors are ignored, since they only make
 // syncs slower.
 func (f *walFile) extend(from int64) {
-	f.ready = from + min(max(from, firstStep), step)
-	zeros := make([]byte, page)
-	for at := (from + page - 1) &^ (page - 1); at < f.ready; at += page {
-		if _, err := f.WriteAt(zeros, at); err != nil {
+	f.zeroedEnd = from + min(max(from, minZeroFillBytes), maxZeroFillBytes)
+	zeros := make([]byte, pageSize)
+	for offset := (from + pageSize - 1) &^ (pageSize - 1); offset < f.zeroedEnd; offset += pageSize {
+		if _, err := f.WriteAt(zeros, offset); err != nil {
 			return
 		}
 	}

@@ -14,14 +14,14 @@ import (
 func TestWALIsZeroFilledAhead(t *testing.T) {
 	for _, name := range []string{"000002.log", "000002.sst"} {
 		path := filepath.Join(t.TempDir(), name)
-		f, err := WriteAhead(vfs.Default).Create(path, vfs.WriteCategoryUnspecified)
+		f, err := ZeroFillWALs(vfs.Default).Create(path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			t.Fatal(err)
 		}
 		random := rand.New(rand.NewPCG(1, 2))
 		var written []byte
 		size := int64(0)
-		for len(written) < 3*step {
+		for len(written) < 3*maxZeroFillBytes {
 			b := make([]byte, 1+random.IntN(3000))
 			for i := range b {
 				b[i] = byte(1 + random.IntN(255))

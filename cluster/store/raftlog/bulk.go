@@ -17,11 +17,11 @@ type BulkStore interface {
 	// along with all earlier ones, when synced returns nil. The log calls synced once, after its rows refer to
 	// the values; until then their file must not be collected. The values are never modified afterward. again
 	// hints that they will be read soon.
-	Append(values [][]byte, sums []uint64, again bool) (refs []Ref, synced func() error, err error)
+	Append(values [][]byte, sums []uint64, cacheValues bool) (refs []Ref, synced func() error, err error)
 	// Read returns a value, which the caller does not modify. It fails if the value is damaged.
 	Read(Ref) ([]byte, error)
-	// Whole reports whether a value is intact on disk, which it may not be after a power failure.
-	Whole(Ref) (bool, error)
+	// IsIntact reports whether a value is intact on disk, which it may not be after a power failure.
+	IsIntact(Ref) (bool, error)
 }
 
 // uncertainTailBytes is the number of bytes at the end of a log in which an entry's row may be on disk without its
@@ -36,12 +36,12 @@ type pendingEntries struct {
 }
 
 // storeLarge appends the data of large entries to Bulk and returns their references.
-func (l *Log) storeLarge(logs []*raft.Log, again bool) (pendingEntries, error) {
+func (l *Log) storeLarge(logs []*raft.Log, cacheValues bool) (pendingEntries, error) {
 	r := pendingEntries{synced: func() error { return nil }}
 	var indexes []uint64
 	var data [][]byte
 	var sums []uint64
-	isExternal := l.o.Apart()
+	isExternal := l.o.UseBulkFiles()
 	for _, e := range logs {
 		r.bytes += 2 * (prefixLen + 16)
 		if !isExternal || !isLarge(e) || len(e.Data) < l.o.MinBulkBytes {
@@ -56,7 +56,7 @@ func (l *Log) storeLarge(logs []*raft.Log, again bool) (pendingEntries, error) {
 	if len(data) == 0 {
 		return r, nil
 	}
-	refs, synced, err := l.o.Bulk.Append(data, sums, again)
+	refs, synced, err := l.o.Bulk.Append(data, sums, cacheValues)
 	if err != nil {
 		return r, l.o.Fail(fmt.Errorf("shard %d: cannot append to the Raft log: %w", l.shard, err))
 	}
@@ -106,19 +106,19 @@ func (l *Log) trimTornTail() error {
 		return l.o.Fail(fmt.Errorf("error reading the Raft log: %w", err))
 	}
 	var first, last uint64 // the range to delete
-	seen := 0
-	for ok := it.Last(); ok && err == nil && seen < uncertainTailBytes; ok = it.Prev() {
-		n, ref, isExternal, failed := inspectEntry(it)
-		whole := true
-		if failed == nil && isExternal {
-			whole, failed = l.o.Bulk.Whole(ref)
+	scannedBytes := 0
+	for ok := it.Last(); ok && err == nil && scannedBytes < uncertainTailBytes; ok = it.Prev() {
+		n, ref, isExternal, readErr := inspectEntry(it)
+		intact := true
+		if readErr == nil && isExternal {
+			intact, readErr = l.o.Bulk.IsIntact(ref)
 		}
-		if !whole {
+		if !intact {
 			first = keyIndex(it.Key())
 		}
-		seen += n
+		scannedBytes += n
 		last = max(last, keyIndex(it.Key()))
-		err = failed
+		err = readErr
 	}
 	err = errors.Join(err, it.Error(), it.Close())
 	if err != nil {

@@ -75,9 +75,9 @@ func (l *Log) inlineEntry(index uint64, ref Ref, data []byte) error {
 	return nil
 }
 
-// refers reports whether the entry's row still holds the reference. It returns true if the
+// entryRefersTo reports whether the entry's row still holds the reference. It returns true if the
 // row cannot be read.
-func (l *Log) refers(index uint64, ref Ref) bool {
+func (l *Log) entryRefersTo(index uint64, ref Ref) bool {
 	row, closer, err := l.o.DB.Get(indexKey(l.shard, kindEntry, index))
 	if err != nil {
 		return true

@@ -19,18 +19,18 @@ type Options struct {
 	DB *pebble.DB
 	// Commit commits a batch and closes it. An error means that the store has failed.
 	Commit func(op string, b *pebble.Batch, o *pebble.WriteOptions) error
-	// Soon commits a batch without waiting for its sync. If it returns nil, the changes are readable, and
+	// CommitAsync commits a batch without waiting for its sync. If it returns nil, the changes are readable, and
 	// another goroutine later closes the batch and calls synced.
-	Soon func(op string, b *pebble.Batch, synced func(error)) error
+	CommitAsync func(op string, b *pebble.Batch, synced func(error)) error
 	// Fail is called when a read fails or finds invalid data, and stops the node. Its result is returned to
 	// the caller.
 	Fail func(error) error
-	// Recent returns the size limit of this log's entry cache, in bytes.
-	Recent func() int64
-	// Bulk stores the data of large entries. Apart reports whether it may be used, since older binaries cannot
+	// CacheLimitBytes returns the size limit of this log's entry cache, in bytes.
+	CacheLimitBytes func() int64
+	// Bulk stores the data of large entries. UseBulkFiles reports whether it may be used, since older binaries cannot
 	// read such a log.
-	Bulk  BulkStore
-	Apart func() bool
+	Bulk         BulkStore
+	UseBulkFiles func() bool
 	// MinBulkBytes is the data size from which new entries use Bulk. Values below 16 KiB count as 16 KiB.
 	MinBulkBytes int
 }
@@ -43,7 +43,7 @@ type Log struct {
 	shard        uint16
 	appended     atomic.Int64
 	writes       Stopwatch
-	dropped      atomic.Bool // dropped is set by Retire
+	dropped      atomic.Bool // dropped is set by MarkDropped
 	stableWrites stableWrites
 	unsynced     unsyncedAppends
 	committed    commitRecord
@@ -82,7 +82,7 @@ const maxPointDeletes = 64
 // Open opens the log of a shard.
 func Open(shard uint16, o Options) (*Log, error) {
 	l := &Log{o: o, shard: shard, rewriting: make(chan struct{}, 1)}
-	if err := errors.Join(l.trimTornTail(), l.load(), l.loadBallots(), l.loadCommitted()); err != nil {
+	if err := errors.Join(l.trimTornTail(), l.load(), l.loadStableWrites(), l.loadCommitted()); err != nil {
 		return nil, fmt.Errorf("cannot open the log of shard %d: %w", shard, err)
 	}
 	return l, nil
@@ -193,13 +193,13 @@ func (l *Log) Tail() (index, term uint64) {
 func (l *Log) GetLog(index uint64, log *raft.Log) error {
 	l.mu.RLock()
 	e, ok := l.recent.Get(index)
-	held := l.containsLocked(index)
+	inLog := l.containsLocked(index)
 	l.mu.RUnlock()
 	switch {
 	case ok:
 		*log = e
 		return nil
-	case !held:
+	case !inLog:
 		// Pebble may already show an entry whose sync has not finished.
 		return raft.ErrLogNotFound
 	}
@@ -234,16 +234,16 @@ func (l *Log) read(index uint64, log *raft.Log) error {
 		return l.o.Fail(fmt.Errorf("shard %d: %w: entry %d is missing from the middle of the log", l.shard, ErrDamaged, index))
 	}
 	if err == nil {
-		decoded := decodeEntry(v, index, log)
+		decodeErr := decodeEntry(v, index, log)
 		data, large := RefOf(v)
 		// Pebble returns an empty value for a damaged blob and reports the error on Close.
 		err = closer.Close()
 		if err == nil {
-			err = decoded
+			err = decodeErr
 		}
 		if err == nil && large {
 			log.Data, err = l.o.Bulk.Read(data)
-			if err != nil && !l.refers(index, data) {
+			if err != nil && !l.entryRefersTo(index, data) {
 				return l.read(index, log) // Inline has moved the data in the meantime
 			}
 		}
@@ -268,14 +268,14 @@ func (l *Log) StoreLogs(logs []*raft.Log) error {
 	}
 	defer l.writes.Start()()
 	return l.appendEntries(logs, false, func(b *pebble.Batch, data func() error) error {
-		// Entries from StoreSoon may still be waiting for the sync of their bulk data.
+		// Entries from StoreAsync may still be waiting for the sync of their bulk data.
 		return errors.Join(l.commit("append to the Raft log", b, pebble.Sync), data(), l.AwaitAllSynced(nil))
 	})
 }
 
 // appendEntries builds a batch of entries and passes it to commit. commit must close the batch and then call
 // data, which waits for the bulk files to sync. again is passed to BulkStore.Append.
-func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.Batch, data func() error) error) error {
+func (l *Log) appendEntries(logs []*raft.Log, cacheValues bool, commit func(b *pebble.Batch, awaitBulkSync func() error) error) error {
 	l.mu.RLock()
 	last := l.last
 	point := l.sizes.Last()
@@ -288,7 +288,7 @@ func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.
 		}
 		last = e.Index
 	}
-	rows, err := l.storeLarge(logs, again)
+	rows, err := l.storeLarge(logs, cacheValues)
 	if err != nil {
 		return err
 	}
@@ -303,7 +303,7 @@ func (l *Log) appendEntries(logs []*raft.Log, again bool, commit func(b *pebble.
 			return errors.Join(err, batch.Close())
 		}
 		total += uint64(encodedSize(e))
-		if point.Due(total) {
+		if point.IsNextDue(total) {
 			point = sizePoint{Index: e.Index, Total: total}
 			points = append(points, point)
 			value := binary.BigEndian.AppendUint64(nil, total)
@@ -332,7 +332,7 @@ func (l *Log) publish(logs []*raft.Log, points []sizePoint, total uint64) {
 	l.lastTerm = tail.Term
 	l.sizes.points = append(l.sizes.points, points...)
 	l.sizes.Total = total
-	l.recent.Add(logs, l.o.Recent())
+	l.recent.Add(logs, l.o.CacheLimitBytes())
 }
 
 // commit commits a batch unless the shard was dropped.
@@ -489,17 +489,17 @@ func (l *Log) EntriesWithin(bytes int64) uint64 {
 	if l.first == 0 {
 		return 1
 	}
-	return l.sizes.Within(uint64(max(bytes, 0)), l.first, l.last)
+	return l.sizes.EntriesWithin(uint64(max(bytes, 0)), l.first, l.last)
 }
 
-// Retire makes all further writes fail with ErrDropped.
-func (l *Log) Retire() {
+// MarkDropped makes all further writes fail with ErrDropped.
+func (l *Log) MarkDropped() {
 	defer l.lockRewriting()()
 	l.dropped.Store(true)
 }
 
-// Size returns the approximate bytes appended since the log was opened. Its growth triggers snapshots.
-func (l *Log) Size() int64 { return l.appended.Load() }
+// AppendedBytes returns the approximate bytes appended since the log was opened. Its growth triggers snapshots.
+func (l *Log) AppendedBytes() int64 { return l.appended.Load() }
 
-// Oldest returns the age in nanoseconds of the oldest write in progress, or 0 (PROTOCOL 30).
-func (l *Log) Oldest() int64 { return int64(l.writes.Oldest()) }
+// OldestWriteNanos returns the age in nanoseconds of the oldest write in progress, or 0 (PROTOCOL 30).
+func (l *Log) OldestWriteNanos() int64 { return int64(l.writes.Oldest()) }

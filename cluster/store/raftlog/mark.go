@@ -58,23 +58,23 @@ type MarkFileOptions struct {
 type MarkFile struct {
 	o    MarkFileOptions
 	file vfs.File
-	kick chan struct{}
+	wake chan struct{}
 	stop chan struct{}
 	done chan struct{}
 
-	write  sync.Mutex // serializes writes; guards failed and each HighWaterMark.seq
-	failed error
-	mu     sync.Mutex // guards marks and the values in them
-	marks  map[uint16]*HighWaterMark
+	writeMu  sync.Mutex // serializes writes; guards failed and each HighWaterMark.seq
+	writeErr error
+	mu       sync.Mutex // guards marks and the values in them
+	marks    map[uint16]*HighWaterMark
 }
 
 // HighWaterMark is one shard's high-water mark. It is safe for concurrent use.
 type HighWaterMark struct {
-	file   *MarkFile
-	shard  uint16
-	seq    uint64
-	want   markValue
-	onDisk markValue
+	file    *MarkFile
+	shard   uint16
+	seq     uint64
+	pending markValue
+	onDisk  markValue
 }
 
 type markValue struct{ term, index, stableWrites uint64 }
@@ -93,7 +93,7 @@ func OpenMarkFile(o MarkFileOptions) (*MarkFile, error) {
 	m := &MarkFile{
 		o:     o,
 		file:  f,
-		kick:  make(chan struct{}, 1),
+		wake:  make(chan struct{}, 1),
 		stop:  make(chan struct{}),
 		done:  make(chan struct{}),
 		marks: map[uint16]*HighWaterMark{},
@@ -107,7 +107,7 @@ func (f *MarkFile) run() {
 	defer close(f.done)
 	for {
 		select {
-		case <-f.kick:
+		case <-f.wake:
 		case <-f.stop:
 			return
 		}
@@ -122,12 +122,12 @@ func (f *MarkFile) run() {
 	}
 }
 
-// Written reports whether all raised marks are on disk.
-func (f *MarkFile) Written() bool {
+// IsFlushed reports whether all raised marks are on disk.
+func (f *MarkFile) IsFlushed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, m := range f.marks {
-		if m.want != m.onDisk {
+		if m.pending != m.onDisk {
 			return false
 		}
 	}
@@ -143,13 +143,13 @@ func (f *MarkFile) Close() error {
 
 // writeRaised writes the marks that have changed and syncs them.
 func (f *MarkFile) writeRaised() error {
-	f.write.Lock()
-	defer f.write.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	f.mu.Lock()
 	changed := map[*HighWaterMark]markValue{}
 	for _, m := range f.marks {
-		if m.want != m.onDisk {
-			changed[m] = m.want
+		if m.pending != m.onDisk {
+			changed[m] = m.pending
 		}
 	}
 	f.mu.Unlock()
@@ -158,19 +158,19 @@ func (f *MarkFile) writeRaised() error {
 
 // syncLocked writes and syncs the values. After one error, every call fails.
 func (f *MarkFile) syncLocked(values map[*HighWaterMark]markValue) error {
-	if len(values) == 0 || f.failed != nil {
-		return f.failed
+	if len(values) == 0 || f.writeErr != nil {
+		return f.writeErr
 	}
 	for m, v := range values {
 		m.seq++
 		if _, err := f.file.WriteAt(encodeMark(m.shard, m.seq, v), markSlotOffset(m.shard, m.seq)); err != nil {
-			f.failed = f.o.Fail(fmt.Errorf("cannot write the high-water mark file, which the node uses to detect lost disk writes: %w", err))
-			return f.failed
+			f.writeErr = f.o.Fail(fmt.Errorf("cannot write the high-water mark file, which the node uses to detect lost disk writes: %w", err))
+			return f.writeErr
 		}
 	}
 	if err := f.file.SyncData(); err != nil {
-		f.failed = f.o.Fail(fmt.Errorf("cannot sync the high-water mark file, which the node uses to detect lost disk writes: %w", err))
-		return f.failed
+		f.writeErr = f.o.Fail(fmt.Errorf("cannot sync the high-water mark file, which the node uses to detect lost disk writes: %w", err))
+		return f.writeErr
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -219,11 +219,11 @@ func decodeMark(b []byte, shard uint16) (seq uint64, v markValue, ok bool) {
 	return binary.BigEndian.Uint64(b[8:]), v, true
 }
 
-// Shard opens or creates a shard's mark. If expected is true, a missing mark is ErrMarkDamaged; otherwise a lost
+// OpenMark opens or creates a shard's mark. If expected is true, a missing mark is ErrMarkDamaged; otherwise a lost
 // file would look like a new one. All calls for one shard return the same HighWaterMark.
-func (f *MarkFile) Shard(shard uint16, expected bool) (*HighWaterMark, error) {
-	f.write.Lock()
-	defer f.write.Unlock()
+func (f *MarkFile) OpenMark(shard uint16, expected bool) (*HighWaterMark, error) {
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	f.mu.Lock()
 	m := f.marks[shard]
 	f.mu.Unlock()
@@ -264,7 +264,7 @@ func (m *HighWaterMark) loadLocked() (found bool, err error) {
 		case !found || seq > m.seq:
 			found = true
 			m.seq = seq
-			m.want = v
+			m.pending = v
 			m.onDisk = v
 		}
 	}
@@ -273,31 +273,31 @@ func (m *HighWaterMark) loadLocked() (found bool, err error) {
 	}
 	if damaged {
 		m.file.o.Log.Warn("the record of the last synced log entry was only partly written; using the previous record",
-			"shard", m.shard, "term", m.want.term, "index", m.want.index)
+			"shard", m.shard, "term", m.pending.term, "index", m.pending.index)
 	}
 	return found, nil
 }
 
 // Drop durably erases a shard's mark. Lower on the old HighWaterMark fails from then on.
 func (f *MarkFile) Drop(shard uint16) error {
-	f.write.Lock()
-	defer f.write.Unlock()
+	f.writeMu.Lock()
+	defer f.writeMu.Unlock()
 	f.mu.Lock()
 	delete(f.marks, shard)
 	f.mu.Unlock()
-	if f.failed != nil {
-		return f.failed
+	if f.writeErr != nil {
+		return f.writeErr
 	}
 	for slot := range uint64(2) {
 		if _, err := f.file.WriteAt(make([]byte, markRecordSize), markSlotOffset(shard, slot)); err != nil {
-			f.failed = f.o.Fail(fmt.Errorf("cannot remove a shard from the high-water mark file, which the node uses to detect lost disk writes: %w", err))
-			return f.failed
+			f.writeErr = f.o.Fail(fmt.Errorf("cannot remove a shard from the high-water mark file, which the node uses to detect lost disk writes: %w", err))
+			return f.writeErr
 		}
 	}
 	if err := f.file.SyncData(); err != nil {
-		f.failed = f.o.Fail(fmt.Errorf("cannot sync the high-water mark file, which the node uses to detect lost disk writes: %w", err))
+		f.writeErr = f.o.Fail(fmt.Errorf("cannot sync the high-water mark file, which the node uses to detect lost disk writes: %w", err))
 	}
-	return f.failed
+	return f.writeErr
 }
 
 // Value returns the mark as it is on disk.
@@ -318,31 +318,31 @@ func (m *HighWaterMark) Raise(term, index uint64) {
 	})
 }
 
-// Ballots returns the number of synced term and vote writes, as it is on disk.
-func (m *HighWaterMark) Ballots() uint64 {
+// StableWrites returns the number of synced term and vote writes, as it is on disk.
+func (m *HighWaterMark) StableWrites() uint64 {
 	m.file.mu.Lock()
 	defer m.file.mu.Unlock()
 	return m.onDisk.stableWrites
 }
 
-// CountBallots records the number of synced term and vote writes, and the file is written after markWriteDelay. The count
+// RecordStableWrites records the number of synced term and vote writes, and the file is written after markWriteDelay. The count
 // never decreases.
-func (m *HighWaterMark) CountBallots(n uint64) {
+func (m *HighWaterMark) RecordStableWrites(n uint64) {
 	m.raise(func(v *markValue) { v.stableWrites = max(v.stableWrites, n) })
 }
 
 // raise applies change to the pending value and wakes the writer if it differs.
 func (m *HighWaterMark) raise(change func(*markValue)) {
 	m.file.mu.Lock()
-	before := m.want
-	change(&m.want)
-	changed := m.want != before
+	before := m.pending
+	change(&m.pending)
+	changed := m.pending != before
 	m.file.mu.Unlock()
 	if !changed {
 		return
 	}
 	select {
-	case m.file.kick <- struct{}{}:
+	case m.file.wake <- struct{}{}:
 	default: // the writer has already been woken
 	}
 }
@@ -350,13 +350,13 @@ func (m *HighWaterMark) raise(change func(*markValue)) {
 // Lower sets the mark's term and index and waits for the sync. It must precede every legitimate truncation of
 // the log's tail.
 func (m *HighWaterMark) Lower(term, index uint64) error {
-	m.file.write.Lock()
-	defer m.file.write.Unlock()
+	m.file.writeMu.Lock()
+	defer m.file.writeMu.Unlock()
 	m.file.mu.Lock()
 	dropped := m.file.marks[m.shard] != m
-	m.want.term = term
-	m.want.index = index
-	v := m.want
+	m.pending.term = term
+	m.pending.index = index
+	v := m.pending
 	m.file.mu.Unlock()
 	if dropped {
 		return fmt.Errorf("shard %d has already been deleted from this node", m.shard)

@@ -34,7 +34,7 @@ func mustClose(t testing.TB, f *MarkFile) {
 
 func shard(t testing.TB, f *MarkFile, id uint16) *HighWaterMark {
 	t.Helper()
-	m, err := f.Shard(id, false)
+	m, err := f.OpenMark(id, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,10 +135,10 @@ func TestDamageIsAnError(t *testing.T) {
 	}
 	f = open(t, fs)
 	defer mustClose(t, f)
-	if _, err := f.Shard(1, false); !errors.Is(err, ErrMarkDamaged) {
+	if _, err := f.OpenMark(1, false); !errors.Is(err, ErrMarkDamaged) {
 		t.Errorf("Shard with both slots damaged = %v, want ErrDamaged", err)
 	}
-	if _, err := f.Shard(2, true); !errors.Is(err, ErrMarkDamaged) {
+	if _, err := f.OpenMark(2, true); !errors.Is(err, ErrMarkDamaged) {
 		t.Errorf("Shard with an expected mark missing = %v, want ErrDamaged", err)
 	}
 	want(t, shard(t, f, 3), 0, 0)

@@ -29,13 +29,13 @@ func ReadEntry(db pebble.Reader, bulk BulkStore, shard uint16, index uint64) (en
 	if err != nil {
 		return entry, err
 	}
-	decoded := decodeEntry(row, index, &entry)
+	decodeErr := decodeEntry(row, index, &entry)
 	ref, large := RefOf(row)
 	if err := closer.Close(); err != nil { // Pebble reports a damaged blob only here
 		return entry, err
 	}
-	if decoded != nil || !large {
-		return entry, decoded
+	if decodeErr != nil || !large {
+		return entry, decodeErr
 	}
 	entry.Data, err = bulk.Read(ref)
 	return entry, err

@@ -18,8 +18,8 @@ type sizePoint struct {
 	Index, Total uint64
 }
 
-// Due reports whether a new point should follow p at the given cumulative size.
-func (p sizePoint) Due(total uint64) bool { return total-p.Total >= sizePointSpacing }
+// IsNextDue reports whether a new point should follow p at the given cumulative size.
+func (p sizePoint) IsNextDue(total uint64) bool { return total-p.Total >= sizePointSpacing }
 
 // Last returns the newest point, or zero if there is none.
 func (s *sizeIndex) Last() sizePoint {
@@ -38,9 +38,9 @@ func (s *sizeIndex) Trim(first, last uint64) {
 	s.points = s.points[:n]
 }
 
-// Within estimates how many of the newest entries in [first, last] fit in bytes. The result is at least one
+// EntriesWithin estimates how many of the newest entries in [first, last] fit in bytes. The result is at least one
 // and at most all.
-func (s *sizeIndex) Within(bytes, first, last uint64) uint64 {
+func (s *sizeIndex) EntriesWithin(bytes, first, last uint64) uint64 {
 	all := last - first + 1
 	if s.Total <= bytes {
 		return all

@@ -16,8 +16,8 @@ type stableWrites struct {
 	onSync     func(uint64) // onSync receives each new count; may be nil
 }
 
-// loadBallots reads the number of stable store writes from disk.
-func (l *Log) loadBallots() error {
+// loadStableWrites reads the number of stable store writes from disk.
+func (l *Log) loadStableWrites() error {
 	v, closer, err := l.o.DB.Get(nameKey(l.shard, kindStableWrites, nil))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil
@@ -34,22 +34,22 @@ func (l *Log) loadBallots() error {
 	return nil
 }
 
-// Ballots returns the number of writes to the stable store in the shard's lifetime.
-func (l *Log) Ballots() uint64 {
+// StableWrites returns the number of writes to the stable store in the shard's lifetime.
+func (l *Log) StableWrites() uint64 {
 	l.stableWrites.Lock()
 	defer l.stableWrites.Unlock()
 	return l.stableWrites.n
 }
 
-// CountBallots registers onSync to be called with the new count after each stable store write is synced.
-func (l *Log) CountBallots(onSync func(uint64)) {
+// OnStableWrite registers onSync to be called with the new count after each stable store write is synced.
+func (l *Log) OnStableWrite(onSync func(uint64)) {
 	l.stableWrites.Lock()
 	defer l.stableWrites.Unlock()
 	l.stableWrites.onSync = onSync
 }
 
-// Guarded reports whether Guard has ever been called for the shard.
-func (l *Log) Guarded() (bool, error) {
+// HasMark reports whether RecordHasMark has ever been called for the shard.
+func (l *Log) HasMark() (bool, error) {
 	_, closer, err := l.o.DB.Get(nameKey(l.shard, kindHasMark, nil))
 	if errors.Is(err, pebble.ErrNotFound) {
 		return false, nil
@@ -63,9 +63,9 @@ func (l *Log) Guarded() (bool, error) {
 	return true, nil
 }
 
-// Guard durably records that the shard has a high-water mark, so that a lost mark is not mistaken for a new
+// RecordHasMark durably records that the shard has a high-water mark, so that a lost mark is not mistaken for a new
 // one.
-func (l *Log) Guard() error {
+func (l *Log) RecordHasMark() error {
 	batch := l.o.DB.NewBatch()
 	if err := batch.Set(nameKey(l.shard, kindHasMark, nil), nil, nil); err != nil {
 		return errors.Join(err, batch.Close())

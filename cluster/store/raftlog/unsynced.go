@@ -18,11 +18,11 @@ const unsyncedLimit = 256 << 10
 // errSyncWaitStopped means that AwaitAllSynced was canceled.
 var errSyncWaitStopped = errors.New("stopped waiting for the Raft log to be written to disk")
 
-// StoreSoon appends entries without waiting for their sync. They are readable when it returns. Another
+// StoreAsync appends entries without waiting for their sync. They are readable when it returns. Another
 // goroutine calls done once they are synced, or never if the sync fails, which is fatal. Until then, Synced
-// stays below them and Await blocks. StoreSoon itself blocks while too much is unsynced. Only one goroutine at
-// a time may call StoreSoon or StoreLogs.
-func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
+// stays below them and AwaitSynced blocks. StoreAsync itself blocks while too much is unsynced. Only one goroutine at
+// a time may call StoreAsync or StoreLogs.
+func (l *Log) StoreAsync(logs []*raft.Log, done func()) error {
 	if err := l.unsynced.await(nil, func(inFlight []entrySpan) bool { return totalBytes(inFlight) <= unsyncedLimit }); err != nil {
 		return err
 	}
@@ -34,9 +34,9 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 		}
 		s := spanOf(logs)
 		l.unsynced.add(s)
-		err := l.o.Soon("append to the Raft log", b, func(err error) {
+		err := l.o.CommitAsync("append to the Raft log", b, func(err error) {
 			// The WAL's sync does not cover the bulk data of earlier entries, so wait for them too.
-			err = errors.Join(err, data(), l.Await(s.first-1))
+			err = errors.Join(err, data(), l.AwaitSynced(s.first-1))
 			stop()
 			if err == nil {
 				done()
@@ -54,9 +54,9 @@ func (l *Log) StoreSoon(logs []*raft.Log, done func()) error {
 	return err
 }
 
-// Await waits until the entries stored by StoreSoon are synced up to index. An error means that they never
+// AwaitSynced waits until the entries stored by StoreAsync are synced up to index. An error means that they never
 // will be.
-func (l *Log) Await(index uint64) error {
+func (l *Log) AwaitSynced(index uint64) error {
 	return l.unsynced.await(nil, func(inFlight []entrySpan) bool { return len(inFlight) == 0 || inFlight[0].first > index })
 }
 

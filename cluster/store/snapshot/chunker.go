@@ -13,10 +13,10 @@ import (
 // chunker splits the stream written to it into chunks, and keeps enough to regenerate each one. The header,
 // each frame and the trailer must arrive in one Write each.
 type chunker struct {
-	head   []byte   // the header
-	starts [][]byte // the first key of each chunk
-	tail   []byte   // the trailer
-	chunks []Chunk
+	header    []byte   // the header
+	firstKeys [][]byte // the first key of each chunk
+	trailer   []byte   // the trailer
+	chunks    []Chunk
 
 	size int64 // size of the current chunk
 	hash hash.Hash
@@ -27,20 +27,20 @@ func newChunker() *chunker { return &chunker{hash: sha256.New()} }
 // Write implements io.Writer.
 func (c *chunker) Write(b []byte) (int, error) {
 	switch {
-	case c.head == nil:
-		c.head = bytes.Clone(b)
+	case c.header == nil:
+		c.header = bytes.Clone(b)
 	case binary.BigEndian.Uint32(b) == 0:
-		c.tail = bytes.Clone(b)
-	case len(c.starts) == len(c.chunks):
+		c.trailer = bytes.Clone(b)
+	case len(c.firstKeys) == len(c.chunks):
 		key, err := frameFirstKey(b)
 		if err != nil {
 			return 0, err
 		}
-		c.starts = append(c.starts, key)
+		c.firstKeys = append(c.firstKeys, key)
 	}
 	_, _ = c.hash.Write(b) // a hash never fails
 	c.size += int64(len(b))
-	if c.tail != nil || c.size >= targetChunkBytes {
+	if c.trailer != nil || c.size >= targetChunkBytes {
 		c.endChunk()
 	}
 	return len(b), nil
@@ -48,8 +48,8 @@ func (c *chunker) Write(b []byte) (int, error) {
 
 // endChunk records the size and digest of the current chunk and starts a new one.
 func (c *chunker) endChunk() {
-	if len(c.starts) == len(c.chunks) {
-		c.starts = append(c.starts, nil) // the chunk has only the trailer
+	if len(c.firstKeys) == len(c.chunks) {
+		c.firstKeys = append(c.firstKeys, nil) // the chunk has only the trailer
 	}
 	c.chunks = append(c.chunks, Chunk{Size: c.size, Digest: [32]byte(c.hash.Sum(nil))})
 	c.size = 0
@@ -71,19 +71,19 @@ func (c *chunker) regenerate(view PinnableView, i int) ([]byte, error) {
 	b := limitedBuffer{remaining: int(chunk.Size)}
 	b.Grow(int(chunk.Size))
 	if i == 0 {
-		_, _ = b.Write(c.head) // always fits
+		_, _ = b.Write(c.header) // always fits
 	}
 	if i == len(c.chunks)-1 {
-		b.remaining -= len(c.tail)
+		b.remaining -= len(c.trailer)
 	}
-	if c.starts[i] != nil {
-		if err := view.WriteFrames(&b, c.starts[i]); err != nil && !errors.Is(err, errChunkFull) {
+	if c.firstKeys[i] != nil {
+		if err := view.WriteFrames(&b, c.firstKeys[i]); err != nil && !errors.Is(err, errChunkFull) {
 			return nil, err
 		}
 	}
 	if i == len(c.chunks)-1 {
-		b.remaining += len(c.tail)
-		_, _ = b.Write(c.tail) // always fits
+		b.remaining += len(c.trailer)
+		_, _ = b.Write(c.trailer) // always fits
 	}
 	if sha256.Sum256(b.Bytes()) != chunk.Digest {
 		return nil, fmt.Errorf("snapshot chunk %d has changed since it was first read; the shard's database files may be damaged", i)

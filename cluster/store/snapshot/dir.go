@@ -19,7 +19,7 @@ import (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // snapshotDir is one shard's snapshot directory. It is not safe for concurrent use, except for Newest, OpenData,
-// Incoming, Fetched, Take and the result of Receive.
+// Incoming, DownloadSize, Take and the result of Receive.
 type snapshotDir struct {
 	fs     vfs.FS
 	path   string
@@ -99,55 +99,55 @@ func (d *snapshotDir) readMetadata(id string) (*Metadata, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := decodeMetadata(b)
+	metadata, err := decodeMetadata(b)
 	if err != nil {
 		return nil, err
 	}
 	hex, _, _ := strings.Cut(id, "-")
-	l.Seq, err = strconv.ParseUint(hex, 16, 64)
-	if err != nil || l.ID() != id {
+	metadata.Seq, err = strconv.ParseUint(hex, 16, 64)
+	if err != nil || metadata.ID() != id {
 		return nil, fmt.Errorf("%w: its content does not match its file name", ErrMetadataDamaged)
 	}
-	return l, nil
+	return metadata, nil
 }
 
 // Newest returns the newest label, or nil. The caller must not modify it. It does not block while a label is
 // being written.
 func (d *snapshotDir) Newest() *Metadata { return d.newest.Load() }
 
-// Next returns the sequence number for a new snapshot.
-func (d *snapshotDir) Next() uint64 {
+// NextSeq returns the sequence number for a new snapshot.
+func (d *snapshotDir) NextSeq() uint64 {
 	d.seq++
 	return d.seq
 }
 
 // Save durably makes l the newest label and then deletes the previous snapshot. left is any error from that
 // deletion, which openDir will repeat.
-func (d *snapshotDir) Save(l *Metadata) (left, err error) {
-	if err := d.writeMetadata(l); err != nil {
+func (d *snapshotDir) Save(metadata *Metadata) (cleanupErr, err error) {
+	if err := d.writeMetadata(metadata); err != nil {
 		return nil, fmt.Errorf("cannot write the snapshot metadata: %w", err)
 	}
-	old := d.newest.Swap(l)
+	old := d.newest.Swap(metadata)
 	if old == nil {
 		return nil, nil
 	}
-	if old.ID() != l.ID() {
-		left = d.fs.Remove(d.file(old.ID() + metadataSuffix))
+	if old.ID() != metadata.ID() {
+		cleanupErr = d.fs.Remove(d.file(old.ID() + metadataSuffix))
 	}
 	if old.Kind == KindReceived {
-		left = errors.Join(left, d.fs.Remove(d.file(old.ID()+dataSuffix)))
+		cleanupErr = errors.Join(cleanupErr, d.fs.Remove(d.file(old.ID()+dataSuffix)))
 	}
-	return left, nil
+	return cleanupErr, nil
 }
 
 // writeMetadata atomically and durably writes a label's file.
-func (d *snapshotDir) writeMetadata(l *Metadata) error {
-	path := d.file(l.ID() + metadataSuffix)
+func (d *snapshotDir) writeMetadata(metadata *Metadata) error {
+	path := d.file(metadata.ID() + metadataSuffix)
 	f, err := d.fs.Create(path+tempSuffix, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(l.encode())
+	_, err = f.Write(metadata.encode())
 	if err == nil {
 		err = f.Sync()
 	}
@@ -161,22 +161,22 @@ func (d *snapshotDir) writeMetadata(l *Metadata) error {
 	return syncDir(d.fs, d.path)
 }
 
-// Incoming returns the path of the download file.
-func (d *snapshotDir) Incoming() string { return d.file(incomingName) }
+// DownloadPath returns the path of the download file.
+func (d *snapshotDir) DownloadPath() string { return d.file(incomingName) }
 
-// Fetched returns the size of the download file, or 0 if there is none.
-func (d *snapshotDir) Fetched() int64 {
-	info, err := d.fs.Stat(d.Incoming())
+// DownloadSize returns the size of the download file, or 0 if there is none.
+func (d *snapshotDir) DownloadSize() int64 {
+	info, err := d.fs.Stat(d.DownloadPath())
 	if err != nil {
 		return 0
 	}
 	return info.Size()
 }
 
-// Take durably renames the download file, which must be synced, to the data file of snapshot id. An error
+// AdoptDownload durably renames the download file, which must be synced, to the data file of snapshot id. An error
 // means that the disk cannot be trusted.
-func (d *snapshotDir) Take(id string) error {
-	if err := d.fs.Rename(d.Incoming(), d.file(id+dataSuffix)); err != nil {
+func (d *snapshotDir) AdoptDownload(id string) error {
+	if err := d.fs.Rename(d.DownloadPath(), d.file(id+dataSuffix)); err != nil {
 		return fmt.Errorf("cannot move the downloaded snapshot into place: %w", err)
 	}
 	return syncDir(d.fs, d.path)

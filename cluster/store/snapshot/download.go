@@ -12,12 +12,12 @@ import (
 // Download writes the chunks of a stream to a file. It is used by one goroutine and ends with Finish, Close or
 // Remove.
 type Download struct {
-	fs       vfs.FS
-	path     string
-	manifest *Manifest
-	file     vfs.File // nil once closed
-	have     int      // number of leading chunks in the file
-	size     int64    // their total size
+	fs           vfs.FS
+	path         string
+	manifest     *Manifest
+	file         vfs.File // nil once closed
+	storedChunks int      // number of leading chunks in the file
+	size         int64    // their total size
 }
 
 // ResumeDownload opens or creates the download file and determines which chunks it already has. Data left by an
@@ -52,7 +52,7 @@ func (d *Download) open() error {
 		if err != nil {
 			return errors.Join(err, d.file.Close())
 		}
-		d.have++
+		d.storedChunks++
 		d.size += c.Size
 	}
 	return nil
@@ -60,7 +60,7 @@ func (d *Download) open() error {
 
 // Next returns the index of the next chunk to fetch. ok is false if the download is complete.
 func (d *Download) Next() (i int, ok bool) {
-	return d.have, d.have < len(d.manifest.Chunks)
+	return d.storedChunks, d.storedChunks < len(d.manifest.Chunks)
 }
 
 // Add writes the chunk requested by Next. It fails with ErrInvalidTransfer if b does not match the manifest, and the chunk
@@ -81,7 +81,7 @@ func (d *Download) Add(b []byte) error {
 	if _, err := d.file.SyncTo(d.size + c.Size); err != nil {
 		return fmt.Errorf("cannot flush %s to disk: %w", d.path, err)
 	}
-	d.have++
+	d.storedChunks++
 	d.size += c.Size
 	return nil
 }

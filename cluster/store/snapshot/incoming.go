@@ -15,7 +15,7 @@ type incomingData struct {
 	path   string
 	size   int64
 	file   vfs.File       // nil after Finish
-	pipe   *io.PipeWriter // nil after Verdict
+	pipe   *io.PipeWriter // nil after AwaitVerification
 	result chan error
 }
 
@@ -58,8 +58,8 @@ func (in *incomingData) Write(b []byte) (int, error) {
 	return n, nil
 }
 
-// Verdict ends the input, waits for verification, and returns the data's length.
-func (in *incomingData) Verdict() (int64, error) {
+// AwaitVerification ends the input, waits for verification, and returns the data's length.
+func (in *incomingData) AwaitVerification() (int64, error) {
 	_ = in.pipe.Close() // never fails
 	in.pipe = nil
 	if err := <-in.result; err != nil {
@@ -68,7 +68,7 @@ func (in *incomingData) Verdict() (int64, error) {
 	return in.size, nil
 }
 
-// Finish syncs and closes the data file. It must follow Verdict. An error means that the disk cannot be
+// Finish syncs and closes the data file. It must follow AwaitVerification. An error means that the disk cannot be
 // trusted.
 func (in *incomingData) Finish() error {
 	f := in.file

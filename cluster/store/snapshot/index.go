@@ -30,9 +30,9 @@ type Index struct {
 
 // frameLocation holds the first key of a frame, and the offset and length of its pairs.
 type frameLocation struct {
-	key []byte
-	at  int64
-	n   uint32
+	key    []byte
+	offset int64
+	length uint32
 }
 
 // decodedFrame is a frame in memory.
@@ -68,7 +68,7 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 		case length > maxFrameBytes || end > size:
 			return nil, invalidStreamf("block %d is truncated", len(x.frames)+1)
 		}
-		f := frameLocation{at: at + 4, n: length}
+		f := frameLocation{offset: at + 4, length: length}
 		f.key, err = x.firstKey(peek[4:n], f)
 		if err != nil {
 			return nil, err
@@ -81,12 +81,12 @@ func NewIndex(r io.ReaderAt, size int64) (*Index, error) {
 // firstKey returns the first key of f, given the leading bytes of its pairs.
 func (x *Index) firstKey(peek []byte, f frameLocation) ([]byte, error) {
 	n, w := binary.Uvarint(peek)
-	if w <= 0 || n > uint64(f.n) {
+	if w <= 0 || n > uint64(f.length) {
 		return nil, invalidStreamf("a record is truncated")
 	}
 	key := make([]byte, n)
 	if copy(key, peek[w:]) < len(key) {
-		if _, err := x.r.ReadAt(key, f.at+int64(w)); err != nil {
+		if _, err := x.r.ReadAt(key, f.offset+int64(w)); err != nil {
 			return nil, invalidStreamf("a database key is truncated: %w", err)
 		}
 	}
@@ -95,8 +95,8 @@ func (x *Index) firstKey(peek []byte, f frameLocation) ([]byte, error) {
 
 // Get returns the value of a key. The value may be retained but not modified.
 func (x *Index) Get(key []byte) ([]byte, bool) {
-	nth, begins := slices.BinarySearchFunc(x.frames, key, func(f frameLocation, k []byte) int { return bytes.Compare(f.key, k) })
-	if !begins {
+	nth, found := slices.BinarySearchFunc(x.frames, key, func(f frameLocation, k []byte) int { return bytes.Compare(f.key, k) })
+	if !found {
 		nth--
 	}
 	if nth < 0 {
@@ -117,8 +117,8 @@ func searchPairs(pairs []keyValue, key []byte) (int, bool) {
 
 // Scan calls f for the pairs in [lo, hi) in ascending order, until it returns false. A nil hi means the end.
 func (x *Index) Scan(lo, hi []byte, f func(key, value []byte) bool) {
-	nth, begins := slices.BinarySearchFunc(x.frames, lo, func(f frameLocation, k []byte) int { return bytes.Compare(f.key, k) })
-	if !begins {
+	nth, found := slices.BinarySearchFunc(x.frames, lo, func(f frameLocation, k []byte) int { return bytes.Compare(f.key, k) })
+	if !found {
 		nth = max(nth-1, 0)
 	}
 	for ; nth < len(x.frames) && (hi == nil || bytes.Compare(x.frames[nth].key, hi) < 0); nth++ {
@@ -160,8 +160,8 @@ func (x *Index) framePairs(nth int) []keyValue {
 // loadFrame reads, verifies and decodes the nth frame.
 func (x *Index) loadFrame(nth int) (*decodedFrame, error) {
 	f := x.frames[nth]
-	b := make([]byte, 4+int(f.n)+checksumSize)
-	if _, err := x.r.ReadAt(b, f.at-4); err != nil {
+	b := make([]byte, 4+int(f.length)+checksumSize)
+	if _, err := x.r.ReadAt(b, f.offset-4); err != nil {
 		return nil, invalidStreamf("cannot read block %d: %w", nth+1, err)
 	}
 	end := len(b) - checksumSize

@@ -25,7 +25,7 @@ type Metadata struct {
 	Config      raft.Configuration
 	ConfigIndex uint64
 	Size        int64 // of the received data
-	Lineage     [16]byte
+	StateID     [16]byte
 }
 
 // ErrMetadataDamaged means that the newest label is unreadable, so the state cannot be checked against it. The replica
@@ -52,37 +52,39 @@ const (
 )
 
 // ID returns the snapshot's ID for Raft.
-func (l *Metadata) ID() string { return fmt.Sprintf("%016x-%d-%d", l.Seq, l.Term, l.Index) }
+func (metadata *Metadata) ID() string {
+	return fmt.Sprintf("%016x-%d-%d", metadata.Seq, metadata.Term, metadata.Index)
+}
 
 // Meta converts the label to Raft's metadata. For a marker, Size is 0.
-func (l *Metadata) Meta() *raft.SnapshotMeta {
+func (metadata *Metadata) Meta() *raft.SnapshotMeta {
 	return &raft.SnapshotMeta{
-		Version:            l.Version,
-		ID:                 l.ID(),
-		Index:              l.Index,
-		Term:               l.Term,
-		Configuration:      l.Config,
-		ConfigurationIndex: l.ConfigIndex,
-		Size:               l.Size,
+		Version:            metadata.Version,
+		ID:                 metadata.ID(),
+		Index:              metadata.Index,
+		Term:               metadata.Term,
+		Configuration:      metadata.Config,
+		ConfigurationIndex: metadata.ConfigIndex,
+		Size:               metadata.Size,
 	}
 }
 
 // encode returns the contents of the label's file.
-func (l *Metadata) encode() []byte {
+func (metadata *Metadata) encode() []byte {
 	b := append(make([]byte, 0, 512), metadataMagic...)
 	b = binary.BigEndian.AppendUint16(b, metadataVersion)
-	b = append(b, byte(l.Kind))
-	b = binary.BigEndian.AppendUint16(b, uint16(l.Version))
-	for _, n := range []uint64{l.Index, l.Term, l.ConfigIndex, uint64(l.Size)} {
+	b = append(b, byte(metadata.Kind))
+	b = binary.BigEndian.AppendUint16(b, uint16(metadata.Version))
+	for _, n := range []uint64{metadata.Index, metadata.Term, metadata.ConfigIndex, uint64(metadata.Size)} {
 		b = binary.BigEndian.AppendUint64(b, n)
 	}
-	b = append(b, l.Lineage[:]...)
-	b = append(b, raft.EncodeConfiguration(l.Config)...)
+	b = append(b, metadata.StateID[:]...)
+	b = append(b, raft.EncodeConfiguration(metadata.Config)...)
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
 // decodeMetadata is the inverse of encode. It leaves Seq unset, since that comes from the file name.
-func decodeMetadata(b []byte) (l *Metadata, err error) {
+func decodeMetadata(b []byte) (metadata *Metadata, err error) {
 	n := len(b) - 4
 	switch {
 	case n < metadataFixedSize || string(b[:4]) != metadataMagic || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli):
@@ -96,7 +98,7 @@ func decodeMetadata(b []byte) (l *Metadata, err error) {
 			err = fmt.Errorf("the snapshot metadata has no valid Raft configuration: %v", r)
 		}
 	}()
-	l = &Metadata{
+	metadata = &Metadata{
 		Kind:        Kind(b[6]),
 		Version:     raft.SnapshotVersion(binary.BigEndian.Uint16(b[7:])),
 		Index:       binary.BigEndian.Uint64(b[9:]),
@@ -104,7 +106,7 @@ func decodeMetadata(b []byte) (l *Metadata, err error) {
 		ConfigIndex: binary.BigEndian.Uint64(b[25:]),
 		Size:        int64(binary.BigEndian.Uint64(b[33:])),
 		Config:      raft.DecodeConfiguration(b[metadataFixedSize:n]),
-		Lineage:     [16]byte(b[41:]),
+		StateID:     [16]byte(b[41:]),
 	}
-	return l, nil
+	return metadata, nil
 }

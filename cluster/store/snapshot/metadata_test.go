@@ -11,7 +11,7 @@ import (
 
 func TestLabelKeepsEveryField(t *testing.T) {
 	want := &Metadata{
-		Kind: KindReceived, Version: 1, Index: 3, Term: 2, ConfigIndex: 1, Size: 99, Lineage: [16]byte{5},
+		Kind: KindReceived, Version: 1, Index: 3, Term: 2, ConfigIndex: 1, Size: 99, StateID: [16]byte{5},
 		Config: raft.Configuration{Servers: []raft.Server{{ID: "n1-x", Address: "10.0.0.1:7900"}}},
 	}
 	got, err := decodeMetadata(want.encode())

@@ -33,11 +33,11 @@ type PinnableView interface {
 
 // Pins holds the views that other members are fetching, at most one per shard. It is safe for concurrent use.
 type Pins struct {
-	mu      sync.Mutex // guards the rest
-	pins    map[uint16]*pin
-	closed  bool
-	served  time.Time      // when a chunk was last requested
-	reading sync.WaitGroup // goroutines that are using a view
+	mu       sync.Mutex // guards the rest
+	pins     map[uint16]*pin
+	closed   bool
+	servedAt time.Time      // when a chunk was last requested
+	reading  sync.WaitGroup // goroutines that are using a view
 }
 
 // pin is a pinned view.
@@ -111,12 +111,12 @@ func (p *Pins) buildManifest(ctx context.Context, n *pin, rate int64, open func(
 	m := &Manifest{Chunks: splitter.chunks}
 	_, _ = rand.Read(m.ID[:]) // never fails
 	if err == nil {
-		m.Header, err = NewReader(bytes.NewReader(splitter.head)).Header()
+		m.Header, err = NewReader(bytes.NewReader(splitter.header)).Header()
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer close(n.ready)
-	defer p.leaveLocked(n)
+	defer p.endUseLocked(n)
 	n.view = view
 	n.chunker = splitter
 	switch {
@@ -153,7 +153,7 @@ func (p *Pins) Chunk(shard uint16, id PinID, i int) ([]byte, error) {
 		return nil, fmt.Errorf("%w: the requested chunk %d does not exist", ErrInvalidTransfer, i)
 	}
 	n.users++
-	p.served = time.Now()
+	p.servedAt = time.Now()
 	p.reading.Add(1)
 	p.mu.Unlock()
 
@@ -164,7 +164,7 @@ func (p *Pins) Chunk(shard uint16, id PinID, i int) ([]byte, error) {
 	if !n.released {
 		n.idle.Reset(PinIdleTimeout)
 	}
-	p.leaveLocked(n)
+	p.endUseLocked(n)
 	return b, err
 }
 
@@ -201,7 +201,7 @@ func (p *Pins) LastTransfer(shard uint16) time.Time {
 	if n := p.pins[shard]; n != nil && n.manifest == nil {
 		return time.Now()
 	}
-	return p.served
+	return p.servedAt
 }
 
 // releaseLocked removes the pin. Its view is closed now, or by its last reader.
@@ -222,8 +222,8 @@ func (p *Pins) releaseLocked(n *pin) {
 	}
 }
 
-// leaveLocked ends one use of the pin, and closes the view if it was the last use of a released pin.
-func (p *Pins) leaveLocked(n *pin) {
+// endUseLocked ends one use of the pin, and closes the view if it was the last use of a released pin.
+func (p *Pins) endUseLocked(n *pin) {
 	n.users--
 	if n.released && n.users == 0 {
 		n.view.Close()

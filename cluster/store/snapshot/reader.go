@@ -16,11 +16,11 @@ var ErrInvalidStream = errors.New("the snapshot data is invalid")
 // Reader reads a stream and returns only data whose checksum it has verified. All of its own errors wrap
 // ErrInvalidStream.
 type Reader struct {
-	r      *bufio.Reader
-	part   bytes.Buffer
-	last   []byte // the last key
-	pairs  uint64
-	digest *Digest
+	r       *bufio.Reader
+	part    bytes.Buffer
+	lastKey []byte // the last key
+	pairs   uint64
+	digest  *Digest
 }
 
 // NewReader returns a Reader for r, which must end where the stream does.
@@ -35,13 +35,13 @@ func invalidStreamf(format string, args ...any) error {
 
 // readChecked reads n bytes and verifies the following checksum, which covers before and those bytes. Memory
 // grows with the data received, not with n. The result is valid until the next call.
-func (r *Reader) readChecked(part string, before []byte, n int) ([]byte, error) {
+func (r *Reader) readChecked(part string, prefix []byte, n int) ([]byte, error) {
 	r.part.Reset()
 	if _, err := io.CopyN(&r.part, r.r, int64(n)+checksumSize); err != nil {
 		return nil, invalidStreamf("the %s is truncated: %w", part, err)
 	}
 	b := r.part.Bytes()
-	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(before, streamCRCTable), streamCRCTable, b[:n]) {
+	if binary.BigEndian.Uint32(b[n:]) != crc32.Update(crc32.Checksum(prefix, streamCRCTable), streamCRCTable, b[:n]) {
 		return nil, invalidStreamf("the %s does not match its checksum", part)
 	}
 	return b[:n], nil
@@ -69,13 +69,13 @@ func (r *Reader) Header() (Header, error) {
 		Applied: binary.BigEndian.Uint64(b[8:]),
 		Term:    binary.BigEndian.Uint64(b[16:]),
 		Chain:   [32]byte(b[24:]),
-		Lineage: [16]byte(b[56:]),
+		StateID: [16]byte(b[56:]),
 	}, nil
 }
 
-// Body calls f for every pair, after verifying its frame's checksum. It returns nil if the trailer matches and
+// ReadPairs calls f for every pair, after verifying its frame's checksum. It returns nil if the trailer matches and
 // nothing follows it, and stops at the first error from f. Key and value are valid only during the call.
-func (r *Reader) Body(f func(key, value []byte) error) error {
+func (r *Reader) ReadPairs(f func(key, value []byte) error) error {
 	for {
 		var length [4]byte
 		if _, err := io.ReadFull(r.r, length[:]); err != nil {
@@ -100,10 +100,10 @@ func (r *Reader) Body(f func(key, value []byte) error) error {
 
 // Verify reads and checks the rest of the stream, discarding the pairs.
 func (r *Reader) Verify() error {
-	return r.Body(func(_, _ []byte) error { return nil })
+	return r.ReadPairs(func(_, _ []byte) error { return nil })
 }
 
-// Sum returns the number of pairs and their digest. It is valid once Body or Verify has returned nil.
+// Sum returns the number of pairs and their digest. It is valid once ReadPairs or Verify has returned nil.
 func (r *Reader) Sum() (pairs uint64, digest [32]byte) { return r.pairs, r.digest.Sum() }
 
 // parseFrame calls f for each pair in a frame, checking the key order and updating the digest.
@@ -120,10 +120,10 @@ func (r *Reader) parseFrame(b []byte, f func(key, value []byte) error) error {
 		}
 		key := pair[0]
 		value := pair[1]
-		if r.pairs > 0 && bytes.Compare(key, r.last) <= 0 {
+		if r.pairs > 0 && bytes.Compare(key, r.lastKey) <= 0 {
 			return invalidStreamf("its database keys are not in ascending order")
 		}
-		r.last = append(r.last[:0], key...)
+		r.lastKey = append(r.lastKey[:0], key...)
 		r.pairs++
 		r.digest.Add(key, value)
 		if err := f(key, value); err != nil {

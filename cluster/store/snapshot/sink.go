@@ -41,14 +41,14 @@ func (s *Sink) Write(b []byte) (int, error) {
 	return s.data.Write(b)
 }
 
-// Take uses the download at Store.Incoming (see package transfer) as the snapshot's data, instead of calls
+// Take uses the download at Store.DownloadFile (see package transfer) as the snapshot's data, instead of calls
 // to Write. The file must be complete, synced and of this shard. Take precedes Close, which can fail as it
 // does for written data. Restore verifies the data as usual.
 func (s *Sink) Take(h StreamPosition, size int64) error {
 	if s.closed || s.data != nil || size <= 0 {
 		return errors.New("internal error: cannot install the downloaded snapshot: it is empty, or its destination is closed or in use")
 	}
-	if n := s.snapshots.dir.Fetched(); n != size {
+	if n := s.snapshots.dir.DownloadSize(); n != size {
 		return fmt.Errorf("the downloaded snapshot has %d bytes, expected %d", n, size)
 	}
 	s.header = h
@@ -84,7 +84,7 @@ func (s *Sink) closeMarker() error {
 	if durable := state.Durable(); state.Restoring() || durable < s.metadata.Index {
 		return fmt.Errorf("shard %d: cannot take a snapshot at log entry %d: the data has been written to disk only up to entry %d", s.snapshots.o.Shard, s.metadata.Index, durable)
 	}
-	s.metadata.Lineage = state.Lineage()
+	s.metadata.StateID = state.StateID()
 	return s.snapshots.saveMetadata(s.metadata)
 }
 
@@ -93,7 +93,7 @@ func (s *Sink) closeReceived() error {
 	size := s.fetched
 	if s.data != nil {
 		var err error
-		size, err = s.data.Verdict()
+		size, err = s.data.AwaitVerification()
 		if err != nil {
 			return err
 		}
@@ -102,7 +102,7 @@ func (s *Sink) closeReceived() error {
 	if h.Applied < s.metadata.Index {
 		return fmt.Errorf("cannot install the received snapshot: %w (the data ends at log entry %d instead of %d)", ErrBehind, h.Applied, s.metadata.Index)
 	}
-	finish := func() error { return s.snapshots.dir.Take(s.ID()) }
+	finish := func() error { return s.snapshots.dir.AdoptDownload(s.ID()) }
 	if s.data != nil {
 		finish = s.data.Finish
 	}
@@ -111,7 +111,7 @@ func (s *Sink) closeReceived() error {
 	}
 	s.metadata.Kind = KindReceived
 	s.metadata.Size = size
-	s.metadata.Lineage = h.Lineage
+	s.metadata.StateID = h.StateID
 	return nil
 }
 

@@ -24,7 +24,7 @@ type State interface {
 	Applied() (index, term uint64)
 	Durable() uint64
 	Restoring() bool
-	Lineage() [16]byte
+	StateID() [16]byte
 }
 
 // Stream is an open snapshot stream with its header and size.
@@ -37,15 +37,15 @@ type Stream struct {
 // StreamPosition holds the fields of a stream header that this package needs.
 type StreamPosition struct {
 	Applied uint64
-	Lineage [16]byte
+	StateID [16]byte
 }
 
 // Options configures a Store. Every field is required.
 type Options struct {
 	Shard uint16
 	State State
-	// Live returns a stream of the current state.
-	Live func() (Stream, error)
+	// OpenLiveStream returns a stream of the current state.
+	OpenLiveStream func() (Stream, error)
 	// Verify reads a whole stream. It fails if the stream is damaged or of another shard.
 	Verify func(io.Reader) (StreamPosition, error)
 	FS     vfs.FS
@@ -80,43 +80,43 @@ func OpenStore(o Options) (*Store, error) {
 // Resume reconciles the newest snapshot with the state after a restart, and reports whether there is one. It
 // fails with ErrStateIDMismatch if the state does not match a marker.
 func (s *Store) Resume() (resumed bool, err error) {
-	l := s.dir.Newest()
+	metadata := s.dir.Newest()
 	switch {
-	case l == nil:
+	case metadata == nil:
 		return false, nil
-	case s.awaitsRestore(l):
+	case s.awaitsRestore(metadata):
 		return true, nil
-	case l.Kind == KindReceived: // restored, but the node crashed before calling Restored
-		return true, s.Restored(l.ID())
-	case !s.o.State.Restoring() && s.o.State.Lineage() != l.Lineage:
+	case metadata.Kind == KindReceived: // restored, but the node crashed before calling MarkRestored
+		return true, s.MarkRestored(metadata.ID())
+	case !s.o.State.Restoring() && s.o.State.StateID() != metadata.StateID:
 		return true, ErrStateIDMismatch
 	}
 	return true, nil
 }
 
 // Bootstrap creates the initial marker for a shard whose state came from a backup.
-func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, lineage [16]byte) error {
+func (s *Store) Bootstrap(index, term uint64, members raft.Configuration, stateID [16]byte) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.saveMetadataLocked(&Metadata{
-		Seq:         s.dir.Next(),
+		Seq:         s.dir.NextSeq(),
 		Kind:        KindMetadataOnly,
 		Version:     raft.SnapshotVersionMax,
 		Index:       index,
 		Term:        term,
 		Config:      members.Clone(),
 		ConfigIndex: index,
-		Lineage:     lineage,
+		StateID:     stateID,
 	})
 }
 
 // awaitsRestore reports whether l is a received snapshot that has not been restored into the state.
-func (s *Store) awaitsRestore(l *Metadata) bool {
-	if l.Kind != KindReceived {
+func (s *Store) awaitsRestore(metadata *Metadata) bool {
+	if metadata.Kind != KindReceived {
 		return false
 	}
 	applied, _ := s.o.State.Applied()
-	return s.o.State.Restoring() || l.Index > applied || s.o.State.Lineage() != l.Lineage
+	return s.o.State.Restoring() || metadata.Index > applied || s.o.State.StateID() != metadata.StateID
 }
 
 // Create implements raft.SnapshotStore. If nothing is written to the sink, Close creates a marker, for which
@@ -129,7 +129,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return &Sink{snapshots: s, metadata: &Metadata{
-		Seq:         s.dir.Next(),
+		Seq:         s.dir.NextSeq(),
 		Kind:        KindMetadataOnly,
 		Version:     version,
 		Index:       index,
@@ -142,111 +142,111 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, configu
 // List implements raft.SnapshotStore. It returns only the newest snapshot, if any. A marker's size is reported
 // only by Open.
 func (s *Store) List() ([]*raft.SnapshotMeta, error) {
-	l := s.dir.Newest()
-	if l == nil {
+	metadata := s.dir.Newest()
+	if metadata == nil {
 		return nil, nil
 	}
-	return []*raft.SnapshotMeta{l.Meta()}, nil
+	return []*raft.SnapshotMeta{metadata.Meta()}, nil
 }
 
 // Open implements raft.SnapshotStore. For a marker it streams the current state, which may be newer than the
 // label; replay skips entries at or below the applied index (PROTOCOL 5). The size is exact. The reader must
 // be closed, because it keeps deleted data on disk.
 func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
-	l := s.dir.Newest()
-	if l == nil || l.ID() != id {
+	metadata := s.dir.Newest()
+	if metadata == nil || metadata.ID() != id {
 		return nil, nil, fmt.Errorf("shard %d has no snapshot %s", s.o.Shard, id)
 	}
-	meta := l.Meta()
-	if l.Kind == KindReceived {
+	meta := metadata.Meta()
+	if metadata.Kind == KindReceived {
 		f, err := s.dir.OpenData(id)
 		if err != nil {
 			return nil, nil, fmt.Errorf("cannot open the snapshot: %w", err)
 		}
 		return meta, f, nil
 	}
-	now, err := s.o.Live()
+	now, err := s.o.OpenLiveStream()
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot open the snapshot: %w", err)
 	}
-	if now.Applied < l.Index {
-		err := fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d", s.o.Shard, now.Applied, l.Index)
+	if now.Applied < metadata.Index {
+		err := fmt.Errorf("the replica of shard %d is inconsistent: its data ends at log entry %d, but its snapshot was taken at entry %d", s.o.Shard, now.Applied, metadata.Index)
 		return nil, nil, errors.Join(err, now.Close())
 	}
 	meta.Size = now.Size
 	return meta, now, nil
 }
 
-// Incoming returns the file to which a snapshot is downloaded before it is installed (see package transfer).
+// DownloadFile returns the file to which a snapshot is downloaded before it is installed (see package transfer).
 // The file survives a restart.
-func (s *Store) Incoming() (vfs.FS, string) { return s.o.FS, s.dir.Incoming() }
+func (s *Store) DownloadFile() (vfs.FS, string) { return s.o.FS, s.dir.DownloadPath() }
 
-// Received returns the newest snapshot if it was received and still has to be restored, because the state is
+// PendingRestore returns the newest snapshot if it was received and still has to be restored, because the state is
 // behind it, has another lineage, or had its restore interrupted.
-func (s *Store) Received() (id string, index, term uint64, ok bool) {
-	l := s.dir.Newest()
-	if l == nil || !s.awaitsRestore(l) {
+func (s *Store) PendingRestore() (id string, index, term uint64, ok bool) {
+	metadata := s.dir.Newest()
+	if metadata == nil || !s.awaitsRestore(metadata) {
 		return "", 0, 0, false
 	}
-	return l.ID(), l.Index, l.Term, true
+	return metadata.ID(), metadata.Index, metadata.Term, true
 }
 
 // HasData reports whether id is the newest snapshot and still has its received data. It can then be restored
 // regardless of the state's applied index, as when a leader missed the response and sends it again.
 func (s *Store) HasData(id string) bool {
-	l := s.dir.Newest()
-	return l != nil && l.ID() == id && l.Kind == KindReceived
+	metadata := s.dir.Newest()
+	return metadata != nil && metadata.ID() == id && metadata.Kind == KindReceived
 }
 
-// Restored converts a received snapshot that the state now durably contains into a marker, and deletes its
+// MarkRestored converts a received snapshot that the state now durably contains into a marker, and deletes its
 // data.
-func (s *Store) Restored(id string) error {
+func (s *Store) MarkRestored(id string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	l := s.dir.Newest()
+	metadata := s.dir.Newest()
 	switch {
-	case l == nil || l.ID() != id:
+	case metadata == nil || metadata.ID() != id:
 		return fmt.Errorf("shard %d has no snapshot %s", s.o.Shard, id)
-	case l.Kind == KindMetadataOnly:
+	case metadata.Kind == KindMetadataOnly:
 		return nil
-	case s.awaitsRestore(l) || s.o.State.Durable() < l.Index:
+	case s.awaitsRestore(metadata) || s.o.State.Durable() < metadata.Index:
 		return fmt.Errorf("shard %d: cannot delete snapshot %s before it has been fully restored", s.o.Shard, id)
 	}
-	m := *l
+	m := *metadata
 	m.Kind = KindMetadataOnly
 	m.Size = 0
 	return s.saveMetadataLocked(&m)
 }
 
-// Label returns the index and term of the newest snapshot, or zeros if there is none.
-func (s *Store) Label() (index, term uint64) {
-	l := s.dir.Newest()
-	if l == nil {
+// LastIncluded returns the index and term of the newest snapshot, or zeros if there is none.
+func (s *Store) LastIncluded() (index, term uint64) {
+	metadata := s.dir.Newest()
+	if metadata == nil {
 		return 0, 0
 	}
-	return l.Index, l.Term
+	return metadata.Index, metadata.Term
 }
 
 // saveMetadata durably makes l the newest label. It ignores a marker if the newest snapshot has a higher index or
 // awaits restore, which happens when one is received while the marker is being created.
-func (s *Store) saveMetadata(l *Metadata) error {
+func (s *Store) saveMetadata(metadata *Metadata) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	old := s.dir.Newest()
-	if old != nil && l.Kind == KindMetadataOnly && (old.Index > l.Index || s.awaitsRestore(old)) {
+	if old != nil && metadata.Kind == KindMetadataOnly && (old.Index > metadata.Index || s.awaitsRestore(old)) {
 		return nil
 	}
-	return s.saveMetadataLocked(l)
+	return s.saveMetadataLocked(metadata)
 }
 
 // saveMetadataLocked durably makes l the newest label. A failure to delete the old snapshot is only logged.
-func (s *Store) saveMetadataLocked(l *Metadata) error {
-	left, err := s.dir.Save(l)
+func (s *Store) saveMetadataLocked(metadata *Metadata) error {
+	cleanupErr, err := s.dir.Save(metadata)
 	if err != nil {
 		return s.o.Fail(err)
 	}
-	if left != nil {
-		s.o.Log.Warn("failed to remove an old snapshot; it will be removed at the next start", "shard", s.o.Shard, "err", left)
+	if cleanupErr != nil {
+		s.o.Log.Warn("failed to remove an old snapshot; it will be removed at the next start", "shard", s.o.Shard, "err", cleanupErr)
 	}
 	return nil
 }

@@ -40,8 +40,8 @@ var streamCRCTable = crc32.MakeTable(crc32.Castagnoli)
 type Header struct {
 	Cluster string
 	Shard   uint16
-	// Lineage distinguishes the state from other restores of a backup.
-	Lineage [16]byte
+	// StateID distinguishes the state from other restores of a backup.
+	StateID [16]byte
 	// Applied and Term identify the last applied entry, and Chain is the running digest after it.
 	Applied, Term uint64
 	Chain         [32]byte
@@ -58,7 +58,7 @@ func (h Header) Encode() ([]byte, error) {
 	b = binary.BigEndian.AppendUint64(b, h.Applied)
 	b = binary.BigEndian.AppendUint64(b, h.Term)
 	b = append(b, h.Chain[:]...)
-	b = append(b, h.Lineage[:]...)
+	b = append(b, h.StateID[:]...)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(h.Cluster)))
 	return appendChecksum(append(b, h.Cluster...)), nil
 }
@@ -102,8 +102,8 @@ func NewSizer(h Header) *Sizer {
 }
 
 // Add adds a pair with the given key and value lengths. Pairs must be added in stream order.
-func (s *Sizer) Add(key, value int) {
-	s.frame += pairSize(key, value)
+func (s *Sizer) Add(keyLen, valueLen int) {
+	s.frame += pairSize(keyLen, valueLen)
 	if s.frame >= targetFrameBytes {
 		s.total = s.total + 4 + s.frame + checksumSize
 		s.frame = 0
@@ -120,8 +120,8 @@ func (s *Sizer) Total() int64 {
 }
 
 // pairSize returns the encoded size of a pair with the given key and value lengths.
-func pairSize(key, value int) int64 {
-	return int64(uvarintLen(uint64(key)) + key + uvarintLen(uint64(value)) + value)
+func pairSize(keyLen, valueLen int) int64 {
+	return int64(uvarintLen(uint64(keyLen)) + keyLen + uvarintLen(uint64(valueLen)) + valueLen)
 }
 
 // uvarintLen returns the encoded length of v as a uvarint.
@@ -168,8 +168,8 @@ func (w *Writer) write(b []byte) {
 	w.err = err
 }
 
-// Pair writes a pair, whose key must be greater than the previous one. It does not retain key or value.
-func (w *Writer) Pair(key, value []byte) error {
+// WritePair writes a pair, whose key must be greater than the previous one. It does not retain key or value.
+func (w *Writer) WritePair(key, value []byte) error {
 	if w.err == nil && pairSize(len(key), len(value)) > maxFrameBytes-targetFrameBytes {
 		w.err = fmt.Errorf("the value of database key %q is too large for a snapshot (%d bytes)", key, len(value))
 	}

@@ -16,7 +16,7 @@ func encoded(t testing.TB, h Header, values ...int) []byte {
 	for i, n := range values {
 		key := fmt.Appendf(nil, "%08d", i)
 		size.Add(len(key), n)
-		if err := w.Pair(key, make([]byte, n)); err != nil {
+		if err := w.WritePair(key, make([]byte, n)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -28,7 +28,7 @@ func encoded(t testing.TB, h Header, values ...int) []byte {
 }
 
 func TestStreamIsReadAsWritten(t *testing.T) {
-	want := Header{Cluster: "c1", Shard: 7, Lineage: [16]byte{1}, Applied: 12, Term: 3, Chain: [32]byte{2}}
+	want := Header{Cluster: "c1", Shard: 7, StateID: [16]byte{1}, Applied: 12, Term: 3, Chain: [32]byte{2}}
 	for _, values := range [][]int{nil, {0}, {1, 127, 128, 300 << 10}, {targetFrameBytes, targetFrameBytes, 1}, make([]int, 40_000)} {
 		r := NewReader(bytes.NewReader(encoded(t, want, values...)))
 		h, err := r.Header()
@@ -39,7 +39,7 @@ func TestStreamIsReadAsWritten(t *testing.T) {
 			t.Error(d)
 		}
 		var got []int
-		err = r.Body(func(key, value []byte) error {
+		err = r.ReadPairs(func(key, value []byte) error {
 			got = append(got, len(value))
 			return nil
 		})
@@ -74,7 +74,7 @@ func TestKeysMustAscend(t *testing.T) {
 	var b bytes.Buffer
 	w := NewWriter(&b, Header{})
 	for _, key := range []string{"a", "a"} {
-		if err := w.Pair([]byte(key), nil); err != nil {
+		if err := w.WritePair([]byte(key), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -88,7 +88,7 @@ func TestKeysMustAscend(t *testing.T) {
 
 func TestWriterRejectsOversizedPair(t *testing.T) {
 	w := NewWriter(&bytes.Buffer{}, Header{})
-	if err := w.Pair([]byte("k"), make([]byte, maxFrameBytes)); err == nil {
+	if err := w.WritePair([]byte("k"), make([]byte, maxFrameBytes)); err == nil {
 		t.Error("Pair accepted an oversized value")
 	}
 	if _, err := w.Close(); err == nil {

@@ -16,16 +16,16 @@ const (
 
 // throttledWriter is a rate-limited io.Writer. It is not safe for concurrent use.
 type throttledWriter struct {
-	ctx  context.Context
-	w    io.Writer
-	rate int64
-	free time.Time // when the next piece may be written
+	ctx            context.Context
+	w              io.Writer
+	bytesPerSecond int64
+	nextWriteAt    time.Time // when the next piece may be written
 }
 
 // NewThrottledWriter returns a writer to w that is limited to rate bytes per second, or unlimited if rate is 0. It
 // fails with ctx.Err() once ctx is done.
 func NewThrottledWriter(ctx context.Context, w io.Writer, rate int64) io.Writer {
-	return &throttledWriter{ctx: ctx, w: w, rate: rate}
+	return &throttledWriter{ctx: ctx, w: w, bytesPerSecond: rate}
 }
 
 // Write implements io.Writer.
@@ -47,15 +47,15 @@ func (w *throttledWriter) Write(b []byte) (n int, err error) {
 
 // wait blocks until n bytes may be written. Unused time counts as credit only if it is at most grace.
 func (w *throttledWriter) wait(n int) error {
-	if w.rate <= 0 {
+	if w.bytesPerSecond <= 0 {
 		return w.ctx.Err()
 	}
 	now := time.Now()
-	if now.Sub(w.free) > throttleGrace {
-		w.free = now
+	if now.Sub(w.nextWriteAt) > throttleGrace {
+		w.nextWriteAt = now
 	}
-	delay := w.free.Sub(now)
-	w.free = w.free.Add(time.Duration(n) * time.Second / time.Duration(w.rate))
+	delay := w.nextWriteAt.Sub(now)
+	w.nextWriteAt = w.nextWriteAt.Add(time.Duration(n) * time.Second / time.Duration(w.bytesPerSecond))
 	if delay <= 0 {
 		return w.ctx.Err()
 	}

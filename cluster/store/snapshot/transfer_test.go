@@ -24,7 +24,7 @@ func open(t testing.TB, fs vfs.FS) *store.Store {
 	t.Helper()
 	s, err := store.Open(store.Options{
 		Dir: "data", FS: fs, MemoryBytes: 8 << 20, Log: slog.New(slog.DiscardHandler),
-		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+		OnFatal: func(err error) { t.Errorf("fatal: %v", err) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -290,7 +290,7 @@ func TestSnapshotIsFetchedAndInstalled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		fs, path := n.Incoming()
+		fs, path := n.DownloadFile()
 		if round == 0 { // leave an older, longer download
 			f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
 			if err != nil {
@@ -350,7 +350,7 @@ func install(n *snapshot.Store, m *snapshot.Manifest) error {
 	if !ok {
 		return errors.New("the sink takes nothing")
 	}
-	h := snapshot.StreamPosition{Applied: m.Header.Applied, Lineage: m.Header.Lineage}
+	h := snapshot.StreamPosition{Applied: m.Header.Applied, StateID: m.Header.StateID}
 	if err := adopter.Take(h, m.Size()-1); err == nil {
 		return errors.New("a file of another length was taken")
 	}
@@ -361,7 +361,7 @@ func install(n *snapshot.Store, m *snapshot.Manifest) error {
 }
 
 func restore(n *snapshot.Store, st *store.State) error {
-	id, _, _, ok := n.Received()
+	id, _, _, ok := n.PendingRestore()
 	if !ok {
 		return errors.New("nothing was received")
 	}
@@ -372,7 +372,7 @@ func restore(n *snapshot.Store, st *store.State) error {
 	if err := errors.Join(st.Restore(r), r.Close()); err != nil {
 		return err
 	}
-	return n.Restored(id)
+	return n.MarkRestored(id)
 }
 
 func FuzzDecode(f *testing.F) {

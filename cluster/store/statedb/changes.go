@@ -20,32 +20,32 @@ const (
 // inserted and deleted again within the buffer is never written. Changes is not safe for concurrent use, and
 // the zero value is ready to use.
 type Changes struct {
-	last map[string]*change // by key, without the shard and kind prefix
-	size int
-	data int // bytes of entry data kept alive by values that are slices of it
-	// released locates the entries whose last slice was replaced or deleted since Release.
+	byKey          map[string]*change // by key, without the shard and kind prefix
+	size           int
+	entryDataBytes int // bytes of entry data kept alive by values that are slices of it
+	// released locates the entries whose last slice was replaced or deleted since EvictUnused.
 	released []Ref
 }
 
 type change struct {
-	row   []byte // the value or a reference to it; nil for a deletion
-	data  *Data  // the entry of which row is a slice, or nil
-	fresh bool   // the row does not exist in Pebble
+	row   []byte     // the value or a reference to it; nil for a deletion
+	data  *EntryData // the entry of which row is a slice, or nil
+	isNew bool       // the row does not exist in Pebble
 }
 
-// Data is the data of a log entry, of which values may be slices.
-type Data struct {
+// EntryData is the data of a log entry, of which values may be slices.
+type EntryData struct {
 	Bytes []byte
-	// At is its location in a bulk file, or zero if it has none.
-	At     Ref
-	pieces int // number of its slices in Changes
+	// Ref is its location in a bulk file, or zero if it has none.
+	Ref        Ref
+	sliceCount int // number of its slices in Changes
 }
 
 // newChange returns the change that Set buffers.
-func newChange(value []byte, fresh bool, d *Data) change {
-	n := change{fresh: fresh}
+func newChange(value []byte, isNew bool, d *EntryData) change {
+	n := change{isNew: isNew}
 	inside := false
-	if d != nil && len(value) >= minReferenced {
+	if d != nil && len(value) >= minReferencedBytes {
 		_, inside = offsetIn(d.Bytes, value)
 	}
 	if inside {
@@ -59,7 +59,7 @@ func newChange(value []byte, fresh bool, d *Data) change {
 
 // put buffers a change, replacing any earlier one for the key.
 func (c *Changes) put(key []byte, n change) {
-	if old := c.last[string(key)]; old != nil {
+	if old := c.byKey[string(key)]; old != nil {
 		c.replace(string(key), old, &n)
 		return
 	}
@@ -68,10 +68,10 @@ func (c *Changes) put(key []byte, n change) {
 
 // add buffers a change for a key that has none.
 func (c *Changes) add(key string, n *change) {
-	if c.last == nil {
-		c.last = map[string]*change{}
+	if c.byKey == nil {
+		c.byKey = map[string]*change{}
 	}
-	c.last[key] = n
+	c.byKey[key] = n
 	c.size += changeOverhead + len(key)
 	c.account(n, 1)
 }
@@ -79,15 +79,15 @@ func (c *Changes) add(key string, n *change) {
 // replace overwrites the change old with n. Deleting a fresh row removes the change entirely.
 func (c *Changes) replace(key string, old, n *change) {
 	c.account(old, -1)
-	if d := old.data; d != nil && d.pieces == 0 && d != n.data {
-		c.released = append(c.released, d.At)
+	if d := old.data; d != nil && d.sliceCount == 0 && d != n.data {
+		c.released = append(c.released, d.Ref)
 	}
-	if old.fresh && n.row == nil {
-		delete(c.last, key)
+	if old.isNew && n.row == nil {
+		delete(c.byKey, key)
 		c.size -= changeOverhead + len(key)
 		return
 	}
-	n.fresh = old.fresh
+	n.isNew = old.isNew
 	*old = *n
 	c.account(old, 1)
 }
@@ -99,16 +99,16 @@ func (c *Changes) account(n *change, sign int) {
 		c.size += sign * len(n.row)
 		return
 	}
-	before := n.data.pieces
-	n.data.pieces += sign
-	if before == 0 || n.data.pieces == 0 {
-		c.data += sign * len(n.data.Bytes)
+	before := n.data.sliceCount
+	n.data.sliceCount += sign
+	if before == 0 || n.data.sliceCount == 0 {
+		c.entryDataBytes += sign * len(n.data.Bytes)
 	}
 }
 
 // Get returns the buffered row for key, which is nil for a deletion, and whether there is one.
 func (c *Changes) Get(key []byte) (row []byte, changed bool) {
-	if n := c.last[string(key)]; n != nil {
+	if n := c.byKey[string(key)]; n != nil {
 		return n.row, true
 	}
 	return nil, false
@@ -120,29 +120,29 @@ func (c *Changes) Size() int { return c.size }
 // Full reports whether the changes should be written now.
 func (c *Changes) Full() bool { return c.size > maxChangeBytes }
 
-// Release evicts from f's cache the entries that no buffered value uses anymore, because their mail has been
+// EvictUnused evicts from f's cache the entries that no buffered value uses anymore, because their mail has been
 // delivered.
-func (c *Changes) Release(f *Files) {
+func (c *Changes) EvictUnused(f *BulkFiles) {
 	f.evict(c.released)
 	c.released = c.released[:0]
 }
 
-// Shed frees entry data once it exceeds budget bytes. Starting with the oldest, it replaces slices with bulk
+// FreeEntryData frees entry data once it exceeds budget bytes. Starting with the oldest, it replaces slices with bulk
 // file references until half of budget is free. This is deferred because most slices are deleted first and never
 // need a checksum.
-func (c *Changes) Shed(r *Rows, budget int64) {
-	if int64(c.data) <= budget {
+func (c *Changes) FreeEntryData(r *DB, budget int64) {
+	if int64(c.entryDataBytes) <= budget {
 		return
 	}
 	var pieces []*change
-	for _, n := range c.last {
+	for _, n := range c.byKey {
 		if n.data != nil {
 			pieces = append(pieces, n)
 		}
 	}
-	slices.SortFunc(pieces, func(a, b *change) int { return bytes.Compare(a.data.At[:], b.data.At[:]) })
+	slices.SortFunc(pieces, func(a, b *change) int { return bytes.Compare(a.data.Ref[:], b.data.Ref[:]) })
 	for _, n := range pieces {
-		if int64(c.data) <= budget/2 {
+		if int64(c.entryDataBytes) <= budget/2 {
 			return
 		}
 		c.account(n, -1)
@@ -154,17 +154,17 @@ func (c *Changes) Shed(r *Rows, budget int64) {
 
 // Append merges later into c and empties later.
 func (c *Changes) Append(later *Changes) {
-	if len(c.last) == 0 && len(later.last) > 0 {
+	if len(c.byKey) == 0 && len(later.byKey) > 0 {
 		*c, *later = *later, *c
 		return
 	}
 	c.released = append(c.released, later.released...)
 	later.released = nil
-	for _, n := range later.last { // each entry is accounted in only one of the two
+	for _, n := range later.byKey { // each entry is accounted in only one of the two
 		later.account(n, -1)
 	}
-	for key, n := range later.last {
-		if old := c.last[key]; old != nil {
+	for key, n := range later.byKey {
+		if old := c.byKey[key]; old != nil {
 			c.replace(key, old, n)
 		} else {
 			c.add(key, n)
@@ -175,21 +175,21 @@ func (c *Changes) Append(later *Changes) {
 
 // Clear discards all changes.
 func (c *Changes) Clear() {
-	clear(c.last)
+	clear(c.byKey)
 	c.size = 0
-	c.data = 0
+	c.entryDataBytes = 0
 }
 
 // Write adds the changes to a batch for the shard, and records their bulk file references in refs.
-func (c *Changes) Write(r *Rows, b *pebble.Batch, shard uint16, refs *References) error {
-	for _, key := range slices.Sorted(maps.Keys(c.last)) { // Pebble inserts sorted keys faster
+func (c *Changes) Write(r *DB, b *pebble.Batch, shard uint16, refs *References) error {
+	for _, key := range slices.Sorted(maps.Keys(c.byKey)) { // Pebble inserts sorted keys faster
 		name := []byte(key)
-		n := c.last[key]
+		n := c.byKey[key]
 		var err error
 		if n.row == nil {
-			err = b.Delete(Name(shard, Shared, name), nil)
+			err = b.Delete(Key(shard, KindReplicated, name), nil)
 		} else {
-			err = b.Set(Name(shard, Shared, name), refs.Row(r, name, n.row, n.data), nil)
+			err = b.Set(Key(shard, KindReplicated, name), refs.Row(r, name, n.row, n.data), nil)
 		}
 		if err != nil {
 			return err

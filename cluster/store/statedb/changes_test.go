@@ -46,7 +46,7 @@ func TestShortLivedRowsAreNotWritten(t *testing.T) {
 	})
 	batch := db.NewBatch()
 	defer batch.Close()
-	if err := all.Write(&Rows{}, batch, 1, &References{}); err != nil {
+	if err := all.Write(&DB{}, batch, 1, &References{}); err != nil {
 		t.Fatal(err)
 	}
 	if value, changed := all.Get([]byte("old")); !changed || value != nil || batch.Count() != 1 {
@@ -59,26 +59,26 @@ func TestShortLivedRowsAreNotWritten(t *testing.T) {
 	}
 }
 
-// A slice keeps its whole entry in memory. When too many entries are held, Shed replaces the slices of the
+// A slice keeps its whole entry in memory. When too many entries are held, FreeEntryData replaces the slices of the
 // older ones with bulk file references.
 func TestShedReplacesOldSlicesWithReferences(t *testing.T) {
 	fs := vfs.NewMem()
-	files, err := OpenFiles(fs, "", 0, 1000)
+	files, err := OpenBulkFiles(fs, "", 0, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer files.Close()
-	r := &Rows{Files: files, tag: tag{1}}
+	r := &DB{Files: files, tag: refTag{1}}
 	var all Changes
 	key := func(entry, n int) []byte { return fmt.Appendf(nil, "%d/%d", entry, n) }
-	value := func(entry, n int) []byte { return bytes.Repeat([]byte(key(entry, n)), minReferenced) }
+	value := func(entry, n int) []byte { return bytes.Repeat([]byte(key(entry, n)), minReferencedBytes) }
 	for entry := range 16 {
-		d := &Data{Bytes: slices.Concat(value(entry, 0), value(entry, 1), make([]byte, 1<<20))}
+		d := &EntryData{Bytes: slices.Concat(value(entry, 0), value(entry, 1), make([]byte, 1<<20))}
 		refs, synced, err := files.Append([][]byte{d.Bytes}, sumsOf([][]byte{d.Bytes}), false)
 		if err := errors.Join(err, synced()); err != nil {
 			t.Fatal(err)
 		}
-		d.At = refs[0]
+		d.Ref = refs[0]
 		var c Changes
 		c.Set(key(entry, 0), d.Bytes[:len(value(entry, 0))], true, d)
 		c.Set(key(entry, 1), d.Bytes[len(value(entry, 0)):][:len(value(entry, 1))], true, d)
@@ -86,11 +86,11 @@ func TestShedReplacesOldSlicesWithReferences(t *testing.T) {
 	}
 	all.Delete(key(3, 0))
 	all.Delete(key(3, 1))
-	if all.Shed(r, 15*(1<<20+128<<10)); all.data < 15<<20 {
-		t.Fatalf("Shed within the limit left %d bytes, want all 15 entries", all.data)
+	if all.FreeEntryData(r, 15*(1<<20+128<<10)); all.entryDataBytes < 15<<20 {
+		t.Fatalf("Shed within the limit left %d bytes, want all 15 entries", all.entryDataBytes)
 	}
-	if all.Shed(r, 8<<20); all.data > 4<<20 || all.data < 2<<20 {
-		t.Errorf("Shed to 8 MiB left %d bytes, want 2 to 4 MiB", all.data)
+	if all.FreeEntryData(r, 8<<20); all.entryDataBytes > 4<<20 || all.entryDataBytes < 2<<20 {
+		t.Errorf("Shed to 8 MiB left %d bytes, want 2 to 4 MiB", all.entryDataBytes)
 	}
 	for entry := range 16 {
 		row, _ := all.Get(key(entry, 1))
@@ -126,7 +126,7 @@ func TestShedReplacesOldSlicesWithReferences(t *testing.T) {
 func TestReleaseEvictsUnusedEntries(t *testing.T) {
 	files := open(t, vfs.NewMem())
 	defer files.Close()
-	entries := [][]byte{value(2*minReferenced, 'a'), value(2*minReferenced, 'b')}
+	entries := [][]byte{value(2*minReferencedBytes, 'a'), value(2*minReferencedBytes, 'b')}
 	refs := put(t, files, entries...)
 	var all Changes
 	step := func(kept int, change func(c *Changes)) {
@@ -134,20 +134,20 @@ func TestReleaseEvictsUnusedEntries(t *testing.T) {
 		var c Changes
 		change(&c)
 		all.Append(&c)
-		all.Release(files)
-		if len(files.recent.values) != kept || files.recent.bytes != int64(kept*2*minReferenced) {
+		all.EvictUnused(files)
+		if len(files.recent.values) != kept || files.recent.bytes != int64(kept*2*minReferencedBytes) {
 			t.Fatalf("the cache has %d entries of %d bytes, want %d entries", len(files.recent.values), files.recent.bytes, kept)
 		}
 	}
 	step(2, func(c *Changes) {
-		d := &Data{Bytes: entries[0], At: refs[0]}
-		c.Set([]byte("first"), d.Bytes[:minReferenced], true, d)
-		c.Set([]byte("first"), d.Bytes[:minReferenced], false, d)
-		c.Set([]byte("second"), d.Bytes[minReferenced:], true, d)
+		d := &EntryData{Bytes: entries[0], Ref: refs[0]}
+		c.Set([]byte("first"), d.Bytes[:minReferencedBytes], true, d)
+		c.Set([]byte("first"), d.Bytes[:minReferencedBytes], false, d)
+		c.Set([]byte("second"), d.Bytes[minReferencedBytes:], true, d)
 	})
 	step(2, func(c *Changes) { c.Delete([]byte("first")) })
 	step(1, func(c *Changes) {
-		c.Set([]byte("at once"), entries[1], true, &Data{Bytes: entries[1], At: refs[1]})
+		c.Set([]byte("at once"), entries[1], true, &EntryData{Bytes: entries[1], Ref: refs[1]})
 		c.Delete([]byte("at once"))
 	})
 	if _, kept := files.recent.get(refs[0]); !kept {
@@ -163,7 +163,9 @@ func TestReleaseEvictsUnusedEntries(t *testing.T) {
 
 // Set buffers a row's new value. fresh means that the key does not exist in the state. A large value is not
 // copied if it is a slice of d, which may be nil.
-func (c *Changes) Set(key, value []byte, fresh bool, d *Data) { c.put(key, newChange(value, fresh, d)) }
+func (c *Changes) Set(key, value []byte, fresh bool, d *EntryData) {
+	c.put(key, newChange(value, fresh, d))
+}
 
 // Delete buffers the deletion of a row.
 func (c *Changes) Delete(key []byte) { c.put(key, change{}) }

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// State is the part of a shard's state that Rows.Inline needs.
+// State is the part of a shard's state that DB.Inline needs.
 type State interface {
 	sync.Locker // held while a row is changed
 	// Write commits a batch, unless the state was dropped. The caller holds the lock.
@@ -22,8 +22,8 @@ type State interface {
 // ErrInUse is returned for a bulk file that has live values which may not be moved.
 var ErrInUse = errors.New("cannot reclaim the space of a message data file that is still in use")
 
-// Shards calls f for each shard that has keys in db.
-func Shards(db *pebble.DB, f func(shard uint16) error) error {
+// ForEachShard calls f for each shard that has keys in db.
+func ForEachShard(db *pebble.DB, f func(shard uint16) error) error {
 	it, err := db.NewIter(&pebble.IterOptions{UpperBound: tagKey})
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func Shards(db *pebble.DB, f func(shard uint16) error) error {
 	for ok := it.First(); ok && err == nil; {
 		shard := ShardOf(it.Key())
 		err = f(shard)
-		_, next := Span(shard)
+		_, next := ShardKeyRange(shard)
 		ok = it.SeekGE(next)
 	}
 	return errors.Join(err, it.Close())
@@ -40,7 +40,7 @@ func Shards(db *pebble.DB, f func(shard uint16) error) error {
 // Inline copies a shard's live values from the bulk files numbered up to file into their database rows, so that the
 // files can be deleted, and returns the bytes moved. If move is false, it only checks, and returns ErrInUse at the
 // first live value. Any other error is also passed to state.Fail.
-func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64, error) {
+func (r *DB) Inline(shard uint16, state State, file uint64, move bool) (int64, error) {
 	moved, err := r.inline(shard, state, file, move)
 	if err != nil && !errors.Is(err, ErrInUse) {
 		err = state.Fail(fmt.Errorf("cannot compact the message data files: %w", err))
@@ -49,15 +49,15 @@ func (r *Rows) Inline(shard uint16, state State, file uint64, move bool) (int64,
 }
 
 // inline implements Inline. It visits the keys listed for the files and then deletes those lists.
-func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved int64, err error) {
+func (r *DB) inline(shard uint16, state State, file uint64, move bool) (moved int64, err error) {
 	lo := listKey(shard, 0, 0)
 	hi := listKey(shard, file, math.MaxUint64)
-	it, err := r.DB.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
+	it, err := r.Pebble.NewIter(&pebble.IterOptions{LowerBound: lo, UpperBound: hi})
 	if err != nil {
 		return 0, err
 	}
 	visit := func(name []byte) error {
-		key := Name(shard, Shared, name)
+		key := Key(shard, KindReplicated, name)
 		row, ref, err := r.readRef(key)
 		switch {
 		case err != nil || FileOf(ref) == 0 || FileOf(ref) > file:
@@ -81,7 +81,7 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 	if err != nil || !progressed {
 		return moved, err
 	}
-	batch := r.DB.NewBatch()
+	batch := r.Pebble.NewBatch()
 	if err := batch.DeleteRange(lo, hi, nil); err != nil {
 		return moved, errors.Join(err, batch.Close())
 	}
@@ -91,7 +91,7 @@ func (r *Rows) inline(shard uint16, state State, file uint64, move bool) (moved 
 }
 
 // inlineRow replaces the row, which holds the reference ref, with its value.
-func (r *Rows) inlineRow(key, old []byte, ref Ref, state State) error {
+func (r *DB) inlineRow(key, old []byte, ref Ref, state State) error {
 	value, err := r.Files.Read(ref)
 	if err != nil {
 		return err
@@ -101,7 +101,7 @@ func (r *Rows) inlineRow(key, old []byte, ref Ref, state State) error {
 	if now, _, err := r.readRef(key); err != nil || !bytes.Equal(now, old) {
 		return err // the row has changed in the meantime
 	}
-	batch := r.DB.NewBatchWithSize(len(value) + 128)
+	batch := r.Pebble.NewBatchWithSize(len(value) + 128)
 	if err := batch.Set(key, value, nil); err != nil {
 		return errors.Join(err, batch.Close())
 	}
@@ -110,8 +110,8 @@ func (r *Rows) inlineRow(key, old []byte, ref Ref, state State) error {
 
 // readRef returns the row at key and its bulk file reference. It returns zero values if the row is missing or
 // inline.
-func (r *Rows) readRef(key []byte) (row []byte, ref Ref, err error) {
-	v, closer, err := r.DB.Get(key)
+func (r *DB) readRef(key []byte) (row []byte, ref Ref, err error) {
+	v, closer, err := r.Pebble.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, ref, nil
 	}

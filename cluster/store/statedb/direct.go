@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// page is the alignment of addresses, offsets and lengths in a direct write.
-	page = 4 << 10
-	// maxStaged is the largest total that is copied into one buffer and written at once. Above it, each value
+	// pageSize is the alignment of addresses, offsets and lengths in a direct write.
+	pageSize = 4 << 10
+	// maxStagedBytes is the largest total that is copied into one buffer and written at once. Above it, each value
 	// is written in place.
-	maxStaged = 128 << 10
+	maxStagedBytes = 128 << 10
 )
 
 // openDirect reopens a file with O_DIRECT, or returns nil if that is not possible. Log data is rarely read
@@ -32,89 +32,89 @@ func openDirect(f vfs.File, path string) *os.File {
 	return d
 }
 
-// layOut returns the offsets of values appended to a file of the given size, and the new size. Values are
+// layOutValues returns the offsets of values appended to a file of the given size, and the new size. Values are
 // contiguous, except that direct writes in place give each its own pages.
-func layOut(values [][]byte, size int64, direct bool) (at []int64, end int64) {
-	at = make([]int64, len(values))
+func layOutValues(values [][]byte, size int64, direct bool) (offsets []int64, end int64) {
+	offsets = make([]int64, len(values))
 	pageAligned := direct && !fitsStagingBuffer(values)
 	for i, v := range values {
 		if pageAligned { // keep the same offset within a page as in memory
-			size = pageUp(size) + int64(addressOf(v)%page)
+			size = roundUpToPage(size) + int64(addressOf(v)%pageSize)
 		}
-		at[i] = size
+		offsets[i] = size
 		size += int64(len(v))
 	}
 	if direct {
-		size = pageUp(size)
+		size = roundUpToPage(size)
 	}
-	return at, size
+	return offsets, size
 }
 
-// fitsStagingBuffer reports whether values total at most maxStaged bytes.
+// fitsStagingBuffer reports whether values total at most maxStagedBytes bytes.
 func fitsStagingBuffer(values [][]byte) bool {
 	total := 0
 	for _, v := range values {
 		total += len(v)
 	}
-	return total <= maxStaged
+	return total <= maxStagedBytes
 }
 
-// pageUp rounds n up to a multiple of page.
-func pageUp(n int64) int64 { return (n + page - 1) &^ (page - 1) }
+// roundUpToPage rounds n up to a multiple of page.
+func roundUpToPage(n int64) int64 { return (n + pageSize - 1) &^ (pageSize - 1) }
 
 // addressOf returns the memory address of b's first byte.
 func addressOf(b []byte) uintptr { return uintptr(unsafe.Pointer(unsafe.SliceData(b))) }
 
 // alignedPages allocates n page-aligned pages.
 func alignedPages(n int) []byte {
-	b := make([]byte, (n+1)*page)
-	skip := (page - int(addressOf(b)%page)) % page
-	return b[skip:][:n*page]
+	b := make([]byte, (n+1)*pageSize)
+	skip := (pageSize - int(addressOf(b)%pageSize)) % pageSize
+	return b[skip:][:n*pageSize]
 }
 
 // writeDirect writes values at the offsets at with direct I/O. Small values are first copied into a buffer
 // from stages.
-func writeDirect(to *os.File, values [][]byte, at []int64, stages *sync.Pool) error {
-	stage, ok := stages.Get().(*[]byte)
+func writeDirect(to *os.File, values [][]byte, offsets []int64, stagingBuffers *sync.Pool) error {
+	stagingBuffer, ok := stagingBuffers.Get().(*[]byte)
 	if !ok {
-		stage = new(alignedPages(maxStaged / page))
+		stagingBuffer = new(alignedPages(maxStagedBytes / pageSize))
 	}
-	defer stages.Put(stage)
+	defer stagingBuffers.Put(stagingBuffer)
 	if !fitsStagingBuffer(values) {
 		for i, v := range values {
-			if err := writeInPlace(to, v, at[i], *stage); err != nil {
+			if err := writeInPlace(to, v, offsets[i], *stagingBuffer); err != nil {
 				return err
 			}
 		}
 		return nil
 	}
 	last := len(values) - 1
-	end := at[last] + int64(len(values[last])) - at[0]
-	all := (*stage)[:pageUp(end)]
+	end := offsets[last] + int64(len(values[last])) - offsets[0]
+	all := (*stagingBuffer)[:roundUpToPage(end)]
 	for i, v := range values {
-		copy(all[at[i]-at[0]:], v)
+		copy(all[offsets[i]-offsets[0]:], v)
 	}
 	clear(all[end:]) // keep data of an earlier write out of this file
-	return writePages(to, at[0], all)
+	return writePages(to, offsets[0], all)
 }
 
 // writeInPlace writes a value with direct I/O, copying only its partial first and last pages to stage.
-func writeInPlace(to *os.File, v []byte, at int64, stage []byte) error {
+func writeInPlace(to *os.File, v []byte, offset int64, stagingBuffer []byte) error {
 	if len(v) == 0 {
 		return nil
 	}
-	ends := stage[:2*page]
+	ends := stagingBuffer[:2*pageSize]
 	clear(ends) // keep data of an earlier write out of this file
-	first := ends[:page]
-	last := ends[page:]
+	first := ends[:pageSize]
+	last := ends[pageSize:]
 	var parts [][]byte
-	if before := int(at % page); before > 0 {
+	if before := int(offset % pageSize); before > 0 {
 		n := copy(first[before:], v)
 		parts = append(parts, first)
 		v = v[n:]
-		at -= int64(before)
+		offset -= int64(before)
 	}
-	whole := len(v) &^ (page - 1)
+	whole := len(v) &^ (pageSize - 1)
 	if whole > 0 {
 		parts = append(parts, v[:whole])
 	}
@@ -122,11 +122,11 @@ func writeInPlace(to *os.File, v []byte, at int64, stage []byte) error {
 		copy(last, v[whole:])
 		parts = append(parts, last)
 	}
-	return writePages(to, at, parts...)
+	return writePages(to, offset, parts...)
 }
 
 // writePages writes page-aligned buffers at offset at with one pwritev call.
-func writePages(to *os.File, at int64, parts ...[]byte) error {
+func writePages(to *os.File, offset int64, parts ...[]byte) error {
 	total := 0
 	for _, p := range parts {
 		total += len(p)
@@ -134,7 +134,7 @@ func writePages(to *os.File, at int64, parts ...[]byte) error {
 	if total == 0 {
 		return nil
 	}
-	n, err := unix.Pwritev(int(to.Fd()), parts, at)
+	n, err := unix.Pwritev(int(to.Fd()), parts, offset)
 	if err == nil && n < total {
 		err = io.ErrShortWrite
 	}

@@ -10,15 +10,15 @@ import (
 
 // Erased mail must not survive in the padding of a later file.
 func TestDirectWritesPadWithZeros(t *testing.T) {
-	used := &sync.Pool{New: func() any { return new(bytes.Repeat([]byte("x"), maxStaged)) }}
-	for _, size := range []int{page + 100, maxStaged + 100} {
+	used := &sync.Pool{New: func() any { return new(bytes.Repeat([]byte("x"), maxStagedBytes)) }}
+	for _, size := range []int{pageSize + 100, maxStagedBytes + 100} {
 		f, err := os.Create(filepath.Join(t.TempDir(), "bulk"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
 		values := [][]byte{bytes.Repeat([]byte("a"), size)[10:], bytes.Repeat([]byte("b"), size-50)[20:]}
-		at, end := layOut(values, 0, true)
+		at, end := layOutValues(values, 0, true)
 		if err := writeDirect(f, values, at, used); err != nil {
 			t.Fatal(err)
 		}

@@ -6,7 +6,7 @@
 // holds a value's location and checksum, which reveals both damage and values torn by a power failure.
 //
 // Values are never overwritten, and a file is removed as a whole. Values that are still live at that point
-// move into their rows first (Rows.Inline). To find them, each state lists the keys of the rows that refer to
+// move into their rows first (DB.Inline). To find them, each state lists the keys of the rows that refer to
 // a file:
 //
 //	+-------+------+---------+

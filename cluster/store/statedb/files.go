@@ -35,50 +35,50 @@ const (
 // fileName returns the name of the bulk file with the given number.
 func fileName(number uint64) string { return fmt.Sprintf("%06d%s", number, suffix) }
 
-// Files manages the bulk files in a directory. Its methods are safe for concurrent use, but Close must be
+// BulkFiles manages the bulk files in a directory. Its methods are safe for concurrent use, but Close must be
 // called after all others have returned.
-type Files struct {
+type BulkFiles struct {
 	fs       vfs.FS
 	dir      string
 	sealSize int64 // sealSize is the size in bytes at which a file is sealed
 	maxOpen  int   // maxOpen limits the descriptors kept open for sealed files
-	// stages holds the buffers for writeDirect.
-	stages sync.Pool
+	// stagingBuffers holds the buffers for writeDirect.
+	stagingBuffers sync.Pool
 
-	mu     sync.Mutex // guards the rest
-	files  map[uint64]*file
-	newest *file // the file being appended to, or nil
-	last   uint64
-	recent recent
-	spares []spare
+	mu         sync.Mutex // guards the rest
+	files      map[uint64]*bulkFile
+	newest     *bulkFile // the file being appended to, or nil
+	lastNumber uint64
+	recent     valueCache
+	spares     []spareFile
 	// recycleFrom is the first file that may become a spare. Older ones predate the last Seal.
-	recycleFrom uint64
-	cached      bool // a direct write has failed, so new files use the page cache
+	recycleFrom  uint64
+	usePageCache bool // a direct write has failed, so new files use the page cache
 }
 
-// spare is an obsolete file that is kept for reuse.
-type spare struct {
+// spareFile is an obsolete file that is kept for reuse.
+type spareFile struct {
 	name string
 	size int64
 }
 
-// file is one bulk file. It is opened on first use.
-type file struct {
+// bulkFile is one bulk file. It is opened on first use.
+type bulkFile struct {
 	number   uint64
 	size     int64     // appended so far; guarded by Files.mu
 	unsynced int       // unsynced counts appends awaiting a sync; guarded by Files.mu
-	sealed   time.Time // when it stopped being the newest; guarded by Files.mu
+	sealedAt time.Time // when it stopped being the newest; guarded by Files.mu
 	syncs    sharedSync
 	// inherited is set for a file of an earlier process until this one has synced it.
 	inherited atomic.Bool
 
-	use sync.RWMutex // read-locked while the file is in use
+	useMu sync.RWMutex // read-locked while the file is in use
 	vfs.File
 	direct *os.File // O_DIRECT descriptor for appends; nil if they use the page cache
 }
 
 // close closes both of the file's descriptors.
-func (f *file) close() (err error) {
+func (f *bulkFile) close() (err error) {
 	if f.direct != nil {
 		err = f.direct.Close()
 	}
@@ -88,31 +88,31 @@ func (f *file) close() (err error) {
 	return err
 }
 
-// OpenFiles lists the bulk files in the existing directory dir. The first Append starts a new one. memory is
+// OpenBulkFiles lists the bulk files in the existing directory dir. The first Append starts a new one. memory is
 // the node's memory budget in bytes, and maxOpen limits the descriptors kept open for sealed files.
-func OpenFiles(fs vfs.FS, dir string, memory int64, maxOpen int) (*Files, error) {
+func OpenBulkFiles(fs vfs.FS, dir string, memory int64, maxOpen int) (*BulkFiles, error) {
 	names, err := fs.List(dir)
 	if err != nil {
 		return nil, fmt.Errorf("cannot list the message data files: %w", err)
 	}
 	sealSize := min(max(memory/8, minFileSize), maxFileSize)
-	f := &Files{fs: fs, dir: dir, sealSize: sealSize, maxOpen: maxOpen, files: map[uint64]*file{}, recent: recent{limit: sealSize / 2}}
+	f := &BulkFiles{fs: fs, dir: dir, sealSize: sealSize, maxOpen: maxOpen, files: map[uint64]*bulkFile{}, recent: valueCache{limit: sealSize / 2}}
 	for _, n := range names {
 		info, err := fs.Stat(fs.PathJoin(dir, n))
 		if err != nil {
 			return nil, fmt.Errorf("cannot list the message data files: %w", err)
 		}
 		if strings.HasSuffix(n, spareSuffix) {
-			f.spares = append(f.spares, spare{n, info.Size()})
+			f.spares = append(f.spares, spareFile{n, info.Size()})
 			continue
 		}
 		number, err := strconv.ParseUint(strings.TrimSuffix(n, suffix), 10, 64)
 		if err != nil || !strings.HasSuffix(n, suffix) {
 			continue
 		}
-		f.files[number] = &file{number: number, size: info.Size(), sealed: time.Now()}
+		f.files[number] = &bulkFile{number: number, size: info.Size(), sealedAt: time.Now()}
 		f.files[number].inherited.Store(true)
-		f.last = max(f.last, number)
+		f.lastNumber = max(f.lastNumber, number)
 	}
 	return f, nil
 }
@@ -121,8 +121,8 @@ func OpenFiles(fs vfs.FS, dir string, memory int64, maxOpen int) (*Files, error)
 // with all earlier ones, when synced returns nil. Call synced once, after recording the references; until
 // then, Sealed omits their file. An error from either is fatal. The values must not be modified afterward. If
 // again is true, they are cached for reading.
-func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, synced func() error, err error) {
-	to, at, err := f.write(values, again)
+func (f *BulkFiles) Append(values [][]byte, sums []uint64, cacheValues bool) (refs []Ref, synced func() error, err error) {
+	to, at, err := f.write(values, cacheValues)
 	if err != nil {
 		return nil, nil, fmt.Errorf("cannot write a message data file: %w", err)
 	}
@@ -146,20 +146,20 @@ func (f *Files) Append(values [][]byte, sums []uint64, again bool) (refs []Ref, 
 // write writes values and returns their file and offsets. If a direct write fails, it and all later writes go
 // through the page cache, which reports the real cause. They use a new file, because mixing both modes in one
 // file can make syncs fail.
-func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
-	to, at, err := f.reserve(values, again)
+func (f *BulkFiles) write(values [][]byte, cacheValues bool) (*bulkFile, []int64, error) {
+	to, at, err := f.reserve(values, cacheValues)
 	if err != nil {
 		return nil, nil, err
 	}
 	if to.direct != nil {
-		if writeDirect(to.direct, values, at, &f.stages) == nil {
+		if writeDirect(to.direct, values, at, &f.stagingBuffers) == nil {
 			return to, at, nil
 		}
 		f.mu.Lock()
-		f.cached = true
+		f.usePageCache = true
 		to.unsynced-- // nothing will refer to the partial write
 		f.mu.Unlock()
-		to, at, err = f.reserve(values, again)
+		to, at, err = f.reserve(values, cacheValues)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -174,38 +174,38 @@ func (f *Files) write(values [][]byte, again bool) (*file, []int64, error) {
 
 // sync syncs a file and all older files with unsynced appends, because a synced append implies that all
 // earlier ones are durable.
-func (f *Files) sync(to *file) error {
+func (f *BulkFiles) sync(to *bulkFile) error {
 	f.mu.Lock()
-	var pending []*file
-	for _, each := range f.files {
-		if each.number <= to.number && each.unsynced > 0 {
-			each.use.RLock() // keep it open
-			pending = append(pending, each)
+	var pending []*bulkFile
+	for _, bulk := range f.files {
+		if bulk.number <= to.number && bulk.unsynced > 0 {
+			bulk.useMu.RLock() // keep it open
+			pending = append(pending, bulk)
 		}
 	}
 	f.mu.Unlock()
 	var err error
-	for _, each := range pending {
+	for _, bulk := range pending {
 		if err == nil {
-			err = each.SyncData()
+			err = bulk.SyncData()
 		}
-		each.use.RUnlock()
+		bulk.useMu.RUnlock()
 	}
 	return err
 }
 
 // reserve allocates space for values in the newest file, starting a new one if necessary. If again is true, it
 // also caches them.
-func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
+func (f *BulkFiles) reserve(values [][]byte, cacheValues bool) (*bulkFile, []int64, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.newest == nil || f.newest.size >= f.sealSize || (f.cached && f.newest.direct != nil) {
+	if f.newest == nil || f.newest.size >= f.sealSize || (f.usePageCache && f.newest.direct != nil) {
 		if err := f.startFileLocked(); err != nil {
 			return nil, nil, err
 		}
 	}
-	at, end := layOut(values, f.newest.size, f.newest.direct != nil)
-	if again {
+	at, end := layOutValues(values, f.newest.size, f.newest.direct != nil)
+	if cacheValues {
 		for i, v := range values {
 			f.recent.add(locatedValue{f.newest.number, uint32(at[i]), v})
 		}
@@ -217,11 +217,11 @@ func (f *Files) reserve(values [][]byte, again bool) (*file, []int64, error) {
 
 // startFileLocked starts a new file, reusing a spare if possible. It syncs the directory before anything can
 // refer to the file.
-func (f *Files) startFileLocked() error {
+func (f *BulkFiles) startFileLocked() error {
 	if err := f.closeIdleLocked(); err != nil {
 		return err
 	}
-	n := &file{number: f.last + 1}
+	n := &bulkFile{number: f.lastNumber + 1}
 	if last := len(f.spares) - 1; last >= 0 {
 		// If the rename fails, a new file is created instead.
 		_ = f.fs.Rename(f.fs.PathJoin(f.dir, f.spares[last].name), f.path(n.number))
@@ -239,33 +239,33 @@ func (f *Files) startFileLocked() error {
 	if err != nil {
 		return errors.Join(err, n.Close())
 	}
-	if !f.cached {
+	if !f.usePageCache {
 		n.direct = openDirect(n.File, f.path(n.number))
 	}
 	f.sealNewestLocked()
-	f.last = n.number
+	f.lastNumber = n.number
 	f.files[n.number] = n
 	f.newest = n
 	return nil
 }
 
 // path returns the path of the bulk file with the given number.
-func (f *Files) path(number uint64) string { return f.fs.PathJoin(f.dir, fileName(number)) }
+func (f *BulkFiles) path(number uint64) string { return f.fs.PathJoin(f.dir, fileName(number)) }
 
 // Read returns a value, possibly from the cache. The caller must not modify it. Any error other than
 // ErrDamaged is an I/O error.
-func (f *Files) Read(r Ref) ([]byte, error) {
+func (f *BulkFiles) Read(r Ref) ([]byte, error) {
 	f.mu.Lock()
 	b, ok := f.recent.get(r)
 	f.mu.Unlock()
 	if ok {
 		return b, nil
 	}
-	return f.Stored(r)
+	return f.ReadFromDisk(r)
 }
 
 // evict removes whole values from the cache.
-func (f *Files) evict(values []Ref) {
+func (f *BulkFiles) evict(values []Ref) {
 	if len(values) == 0 {
 		return
 	}
@@ -276,13 +276,13 @@ func (f *Files) evict(values []Ref) {
 	}
 }
 
-// Stored is like Read, but always reads from disk and verifies the checksum.
-func (f *Files) Stored(r Ref) ([]byte, error) {
+// ReadFromDisk is like Read, but always reads from disk and verifies the checksum.
+func (f *BulkFiles) ReadFromDisk(r Ref) ([]byte, error) {
 	from, err := f.acquire(FileOf(r))
 	if err != nil {
 		return nil, err
 	}
-	defer from.use.RUnlock()
+	defer from.useMu.RUnlock()
 	b := make([]byte, lengthOf(r))
 	if n, err := from.ReadAt(b, int64(offsetOf(r))); n < len(b) {
 		return nil, fmt.Errorf("%w: file %s is truncated: %w", ErrDamaged, fileName(FileOf(r)), err)
@@ -290,10 +290,10 @@ func (f *Files) Stored(r Ref) ([]byte, error) {
 	return b, verifyChecksum(r, b)
 }
 
-// Whole reports whether a value is intact on disk. If an earlier process wrote it, it is then also durable. An error
+// IsIntact reports whether a value is intact on disk. If an earlier process wrote it, it is then also durable. An error
 // is an I/O error.
-func (f *Files) Whole(r Ref) (bool, error) {
-	_, err := f.Stored(r)
+func (f *BulkFiles) IsIntact(r Ref) (bool, error) {
+	_, err := f.ReadFromDisk(r)
 	if errors.Is(err, ErrDamaged) {
 		return false, nil
 	}
@@ -305,12 +305,12 @@ func (f *Files) Whole(r Ref) (bool, error) {
 
 // syncInherited syncs a file that an earlier process wrote. If that process crashed, the file's last values may be
 // readable but not yet durable.
-func (f *Files) syncInherited(number uint64) error {
+func (f *BulkFiles) syncInherited(number uint64) error {
 	from, err := f.acquire(number)
 	if err != nil {
 		return err
 	}
-	defer from.use.RUnlock()
+	defer from.useMu.RUnlock()
 	if !from.inherited.Load() {
 		return nil
 	}
@@ -322,7 +322,7 @@ func (f *Files) syncInherited(number uint64) error {
 }
 
 // acquire returns the file, open for reading and with its use lock read-locked. The caller must unlock it.
-func (f *Files) acquire(number uint64) (*file, error) {
+func (f *BulkFiles) acquire(number uint64) (*bulkFile, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	from := f.files[number]
@@ -339,40 +339,40 @@ func (f *Files) acquire(number uint64) (*file, error) {
 			return nil, fmt.Errorf("cannot open a message data file: %w", err)
 		}
 	}
-	from.use.RLock() // never blocks: Remove locks a file only after unlisting it
+	from.useMu.RLock() // never blocks: Remove locks a file only after unlisting it
 	return from, nil
 }
 
 // closeIdleLocked closes unused sealed files while too many are open. A long queue has more files than the
 // process has descriptors.
-func (f *Files) closeIdleLocked() error {
-	var idle []*file
+func (f *BulkFiles) closeIdleLocked() error {
+	var idle []*bulkFile
 	open := 0
-	for _, each := range f.files {
-		if each.File == nil || each == f.newest {
+	for _, bulk := range f.files {
+		if bulk.File == nil || bulk == f.newest {
 			continue
 		}
 		open++
-		if each.direct != nil {
+		if bulk.direct != nil {
 			open++
 		}
-		if each.unsynced == 0 {
-			idle = append(idle, each)
+		if bulk.unsynced == 0 {
+			idle = append(idle, bulk)
 		}
 	}
-	for _, each := range idle {
+	for _, bulk := range idle {
 		if open < f.maxOpen {
 			return nil
 		}
-		if !each.use.TryLock() {
+		if !bulk.useMu.TryLock() {
 			continue
 		}
 		open--
-		if each.direct != nil {
+		if bulk.direct != nil {
 			open--
 		}
-		err := each.close()
-		each.use.Unlock()
+		err := bulk.close()
+		bulk.useMu.Unlock()
 		if err != nil {
 			return fmt.Errorf("cannot close a message data file: %w", err)
 		}
@@ -381,21 +381,21 @@ func (f *Files) closeIdleLocked() error {
 }
 
 // Size returns the total size of all bulk files, including spares.
-func (f *Files) Size() (total int64) {
+func (f *BulkFiles) Size() (total int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, each := range f.files {
-		total += each.size
+	for _, bulk := range f.files {
+		total += bulk.size
 	}
-	for _, each := range f.spares {
-		total += each.size
+	for _, bulk := range f.spares {
+		total += bulk.size
 	}
 	return total
 }
 
 // Remove deletes an unreferenced file once its readers have finished. The file may be kept as a spare and
 // reused under another number.
-func (f *Files) Remove(number uint64) error {
+func (f *BulkFiles) Remove(number uint64) error {
 	f.mu.Lock()
 	obsolete := f.files[number]
 	delete(f.files, number)
@@ -403,8 +403,8 @@ func (f *Files) Remove(number uint64) error {
 	if obsolete == nil {
 		return nil
 	}
-	obsolete.use.Lock()
-	defer obsolete.use.Unlock()
+	obsolete.useMu.Lock()
+	defer obsolete.useMu.Unlock()
 	var err error
 	if obsolete.File != nil {
 		err = obsolete.close()
@@ -417,13 +417,13 @@ func (f *Files) Remove(number uint64) error {
 }
 
 // recycleOrRemove keeps a closed file as a spare, or deletes it.
-func (f *Files) recycleOrRemove(obsolete *file) error {
+func (f *BulkFiles) recycleOrRemove(obsolete *bulkFile) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.cached || obsolete.number < f.recycleFrom || len(f.spares) >= maxSpares {
+	if f.usePageCache || obsolete.number < f.recycleFrom || len(f.spares) >= maxSpares {
 		return f.fs.Remove(f.path(obsolete.number))
 	}
-	s := spare{fmt.Sprintf("%06d%s", obsolete.number, spareSuffix), obsolete.size}
+	s := spareFile{fmt.Sprintf("%06d%s", obsolete.number, spareSuffix), obsolete.size}
 	if err := f.fs.Rename(f.path(obsolete.number), f.fs.PathJoin(f.dir, s.name)); err != nil {
 		return err
 	}
@@ -432,13 +432,13 @@ func (f *Files) recycleOrRemove(obsolete *file) error {
 }
 
 // Close closes the files. It syncs nothing.
-func (f *Files) Close() error {
+func (f *BulkFiles) Close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var errs []error
-	for _, each := range f.files {
-		if each.File != nil {
-			errs = append(errs, each.close())
+	for _, bulk := range f.files {
+		if bulk.File != nil {
+			errs = append(errs, bulk.close())
 		}
 	}
 	return errors.Join(errs...)

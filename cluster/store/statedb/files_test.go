@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-func open(t testing.TB, fs vfs.FS) *Files {
+func open(t testing.TB, fs vfs.FS) *BulkFiles {
 	t.Helper()
 	root, err := fs.OpenDir("")
 	if err == nil {
@@ -23,14 +23,14 @@ func open(t testing.TB, fs vfs.FS) *Files {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := OpenFiles(fs, "bulk", 0, 1000)
+	f, err := OpenBulkFiles(fs, "bulk", 0, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return f
 }
 
-func put(t testing.TB, f *Files, values ...[]byte) []Ref {
+func put(t testing.TB, f *BulkFiles, values ...[]byte) []Ref {
 	t.Helper()
 	refs, synced, err := appendTo(f, values...)
 	if err == nil {
@@ -42,7 +42,7 @@ func put(t testing.TB, f *Files, values ...[]byte) []Ref {
 	return refs
 }
 
-func appendTo(f *Files, values ...[]byte) ([]Ref, func() error, error) {
+func appendTo(f *BulkFiles, values ...[]byte) ([]Ref, func() error, error) {
 	return f.Append(values, sumsOf(values), true)
 }
 
@@ -98,7 +98,7 @@ func TestValuesRoundTrip(t *testing.T) {
 	}
 }
 
-// Read serves the newest values from the cache, whereas Whole always checks the disk.
+// Read serves the newest values from the cache, whereas IsIntact always checks the disk.
 func TestNewestValuesAreCached(t *testing.T) {
 	fs := vfs.NewMem()
 	f := open(t, fs)
@@ -113,7 +113,7 @@ func TestNewestValuesAreCached(t *testing.T) {
 	if got, err := f.Read(old[1]); err != nil || !bytes.Equal(got, value(100, 'b')) {
 		t.Errorf("Read of a cached value = %q, %v, want the original value", got, err)
 	}
-	if whole, err := f.Whole(old[1]); whole || err != nil {
+	if whole, err := f.IsIntact(old[1]); whole || err != nil {
 		t.Errorf("Whole of a damaged value = %v, %v, want false, nil", whole, err)
 	}
 	next := put(t, f, value(minFileSize/2-50, 'c'))
@@ -188,7 +188,7 @@ func TestSyncCoversEarlierFiles(t *testing.T) {
 	if next := put(t, f, []byte("next"))[0]; FileOf(next) == FileOf(refs[0]) {
 		t.Fatal("the append did not start a new file")
 	}
-	if whole, err := open(t, fs.CrashClone(vfs.CrashCloneCfg{})).Whole(refs[0]); !whole || err != nil {
+	if whole, err := open(t, fs.CrashClone(vfs.CrashCloneCfg{})).IsIntact(refs[0]); !whole || err != nil {
 		t.Errorf("Whole of the earlier value = %v, %v, want true, nil", whole, err)
 	}
 }
@@ -224,7 +224,7 @@ func TestSliceRefAcceptsOnlySubslices(t *testing.T) {
 	ref := put(t, f, whole)[0]
 	for _, piece := range [][]byte{whole, whole[3:5], whole[9:], whole[2:6][1:], whole[3:5:5]} {
 		r, ok := sliceRef(ref, whole, piece)
-		if got, err := f.Stored(r); !ok || err != nil || !bytes.Equal(got, piece) {
+		if got, err := f.ReadFromDisk(r); !ok || err != nil || !bytes.Equal(got, piece) {
 			t.Errorf("slice %q was read back as %q (ok %v, error %v)", piece, got, ok, err)
 		}
 	}
@@ -236,13 +236,13 @@ func TestSliceRefAcceptsOnlySubslices(t *testing.T) {
 }
 
 func TestTagParsesOnlyItsOwnReferences(t *testing.T) {
-	m := tag{1, 2, 3}
+	m := refTag{1, 2, 3}
 	r := makeRef(7, 8, 9, 10)
 	held := m.reference(r)
 	if got, ok := m.parse(held); !ok || got != r {
 		t.Errorf("parse = %v, %v, want the original reference", got, ok)
 	}
-	for _, other := range [][]byte{nil, held[1:], append(held, 0), tag{}.reference(r)} {
+	for _, other := range [][]byte{nil, held[1:], append(held, 0), refTag{}.reference(r)} {
 		if _, ok := m.parse(other); ok {
 			t.Errorf("parse accepted %x as a reference", other)
 		}
@@ -294,7 +294,7 @@ func TestReadersEndWithinTwoEpochs(t *testing.T) {
 // Values read back intact after direct and buffered writes, at any memory alignment.
 func TestDirectAndBufferedWritesRoundTrip(t *testing.T) {
 	dir := t.TempDir()
-	f, err := OpenFiles(vfs.Default, dir, 0, 1000)
+	f, err := OpenBulkFiles(vfs.Default, dir, 0, 1000)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -304,7 +304,7 @@ func TestDirectAndBufferedWritesRoundTrip(t *testing.T) {
 		memory[i] = byte(random.Uint32())
 	}
 	passed := false
-	var failed *file
+	var failed *bulkFile
 	appended := map[Ref][]byte{}
 	for n := range 200 {
 		var values [][]byte
@@ -329,7 +329,7 @@ func TestDirectAndBufferedWritesRoundTrip(t *testing.T) {
 		t.Errorf("the failed file has %d unsynced appends, want 0 so that it can be removed", failed.unsynced)
 	}
 	for ref, want := range appended {
-		if got, err := f.Stored(ref); err != nil || !bytes.Equal(got, want) {
+		if got, err := f.ReadFromDisk(ref); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("Stored returned %d bytes, want the original %d: %v", len(got), len(want), err)
 		}
 	}
@@ -423,7 +423,7 @@ func TestOpenFilesAreLimited(t *testing.T) {
 	for range 4 {
 		reading.Go(func() {
 			for i, r := range refs {
-				if got, err := f.Stored(r); err != nil || !bytes.Equal(got, value(minFileSize, byte('a'+i))) {
+				if got, err := f.ReadFromDisk(r); err != nil || !bytes.Equal(got, value(minFileSize, byte('a'+i))) {
 					t.Errorf("value %d: Stored returned %d bytes, %v, want the original value", i, len(got), err)
 				}
 			}
@@ -436,12 +436,12 @@ func TestOpenFilesAreLimited(t *testing.T) {
 	if err := synced(); err != nil {
 		t.Errorf("the sync of a pending append failed: %v", err)
 	}
-	if whole, err := f.Whole(pending[0]); !whole || err != nil {
+	if whole, err := f.IsIntact(pending[0]); !whole || err != nil {
 		t.Errorf("Whole of the pending append = %v, %v, want true, nil", whole, err)
 	}
 }
 
-func sealedNumbers(f *Files) (numbers []uint64) {
+func sealedNumbers(f *BulkFiles) (numbers []uint64) {
 	for _, file := range f.Sealed() {
 		numbers = append(numbers, file.Number)
 	}
@@ -461,7 +461,7 @@ func TestWholeValueSurvivesPowerFailure(t *testing.T) {
 	ref := makeRef(to.number, uint32(at[0]), uint32(len(values[0])), sumsOf(values)[0])
 	for _, failure := range []string{"process crash", "power failure"} {
 		f := open(t, fs)
-		whole, err := f.Whole(ref)
+		whole, err := f.IsIntact(ref)
 		if err = errors.Join(err, f.Close()); err != nil || !whole {
 			t.Errorf("after the %s: Whole() = %v, %v; want true", failure, whole, err)
 		}

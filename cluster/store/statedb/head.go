@@ -16,13 +16,13 @@ const (
 
 // Head is a state's metadata. It is written with every batch and never modified in place.
 type Head struct {
-	Restoring bool // stored under a separate key
-	Era       int  // number of restores started by this process; not stored
-	Cluster   string
-	Lineage   [16]byte
-	Applied   uint64
-	Term      uint64
-	Chain     [32]byte
+	Restoring    bool // stored under a separate key
+	RestoreCount int  // number of restores started by this process; not stored
+	Cluster      string
+	StateID      [16]byte
+	Applied      uint64
+	Term         uint64
+	Chain        [32]byte
 }
 
 // The encoding of a head:
@@ -40,8 +40,8 @@ const (
 )
 
 // Head reads a shard's head. It returns nil for a new state.
-func (r *Rows) Head(from pebble.Reader, shard uint16) (*Head, error) {
-	b, ok, err := r.Get(from, Name(shard, Local, []byte(headName)))
+func (r *DB) Head(from pebble.Reader, shard uint16) (*Head, error) {
+	b, ok, err := r.Get(from, Key(shard, KindLocal, []byte(headName)))
 	if err != nil || !ok {
 		return nil, err
 	}
@@ -49,23 +49,23 @@ func (r *Rows) Head(from pebble.Reader, shard uint16) (*Head, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, h.Restoring, err = r.Get(from, Name(shard, Local, []byte(restoringName)))
+	_, h.Restoring, err = r.Get(from, Key(shard, KindLocal, []byte(restoringName)))
 	return &h, err
 }
 
 // Write adds the head to a batch. The restoring flag is changed only by the function Restoring.
 func (h Head) Write(b *pebble.Batch, shard uint16) error {
-	return b.Set(Name(shard, Local, []byte(headName)), h.encode(), nil)
+	return b.Set(Key(shard, KindLocal, []byte(headName)), h.encode(), nil)
 }
 
-// Restoring adds the start or end of a restore to a batch. The start sets the restoring flag and deletes all
+// SetRestoring adds the start or end of a restore to a batch. The start sets the restoring flag and deletes all
 // replicated rows, and the end clears the flag.
-func Restoring(b *pebble.Batch, shard uint16, begins bool) error {
-	key := Name(shard, Local, []byte(restoringName))
-	if !begins {
+func SetRestoring(b *pebble.Batch, shard uint16, restoring bool) error {
+	key := Key(shard, KindLocal, []byte(restoringName))
+	if !restoring {
 		return b.Delete(key, nil)
 	}
-	from, to := Bounds(shard, Shared, nil, nil)
+	from, to := KeyBounds(shard, KindReplicated, nil, nil)
 	return errors.Join(b.Set(key, nil, nil), b.DeleteRange(from, to, nil))
 }
 
@@ -76,7 +76,7 @@ func (h Head) encode() []byte {
 	b = binary.BigEndian.AppendUint64(b, h.Applied)
 	b = binary.BigEndian.AppendUint64(b, h.Term)
 	b = append(b, h.Chain[:]...)
-	b = append(b, h.Lineage[:]...)
+	b = append(b, h.StateID[:]...)
 	return append(b, h.Cluster...)
 }
 
@@ -90,6 +90,6 @@ func decodeHead(b []byte) (Head, error) {
 	}
 	h := Head{Applied: binary.BigEndian.Uint64(b[1:]), Term: binary.BigEndian.Uint64(b[9:]), Cluster: string(b[headFixed:])}
 	copy(h.Chain[:], b[17:])
-	copy(h.Lineage[:], b[49:])
+	copy(h.StateID[:], b[49:])
 	return h, nil
 }

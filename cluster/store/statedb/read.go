@@ -8,7 +8,7 @@ import (
 )
 
 // Get returns the value of a key, or false if it does not exist. The value may be retained but not modified.
-func (r *Rows) Get(from pebble.Reader, key []byte) ([]byte, bool, error) {
+func (r *DB) Get(from pebble.Reader, key []byte) ([]byte, bool, error) {
 	row, closer, err := from.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
 		return nil, false, nil
@@ -26,17 +26,17 @@ func (r *Rows) Get(from pebble.Reader, key []byte) ([]byte, bool, error) {
 }
 
 // Scan calls f for the names and values of the keys in [lo, hi) until it returns false.
-func (r *Rows) Scan(from pebble.Reader, lo, hi []byte, f func(name, value []byte) bool) error {
-	var failed error
+func (r *DB) Scan(from pebble.Reader, lo, hi []byte, f func(name, value []byte) bool) error {
+	var visitErr error
 	err := Walk(from, lo, hi, func(it *pebble.Iterator) bool {
 		value, err := it.ValueAndErr()
 		if err == nil {
 			value, err = r.Value(value)
 		}
-		failed = err
+		visitErr = err
 		return err == nil && f(it.Key()[PrefixLen:], value)
 	})
-	return errors.Join(failed, err)
+	return errors.Join(visitErr, err)
 }
 
 // Walk calls f with the iterator at each key in [lo, hi), until f returns false.
@@ -51,18 +51,18 @@ func Walk(from pebble.Reader, lo, hi []byte, f func(*pebble.Iterator) bool) erro
 	return it.Close()
 }
 
-// ReadThrough reads all of a shard's rows in db, and the bulk values that find extracts from them, to detect
+// VerifyShard reads all of a shard's rows in db, and the bulk values that find extracts from them, to detect
 // damage.
-func (f *Files) ReadThrough(db *pebble.DB, shard uint16, find func(row []byte) (Ref, bool)) error {
-	var failed error
-	from, to := Span(shard)
+func (f *BulkFiles) VerifyShard(db *pebble.DB, shard uint16, find func(row []byte) (Ref, bool)) error {
+	var visitErr error
+	from, to := ShardKeyRange(shard)
 	err := Walk(db, from, to, func(it *pebble.Iterator) bool {
 		row, err := it.ValueAndErr()
 		if r, isExternal := find(row); err == nil && isExternal {
-			_, err = f.Stored(r)
+			_, err = f.ReadFromDisk(r)
 		}
-		failed = err
+		visitErr = err
 		return err == nil
 	})
-	return errors.Join(failed, err)
+	return errors.Join(visitErr, err)
 }

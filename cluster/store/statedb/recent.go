@@ -5,9 +5,9 @@ import (
 	"sort"
 )
 
-// recent caches the newest values by location, since mail is usually delivered right after it arrives. It is
+// valueCache caches the newest values by location, since mail is usually delivered right after it arrives. It is
 // not safe for concurrent use.
-type recent struct {
+type valueCache struct {
 	limit  int64 // bytes
 	bytes  int64
 	values []locatedValue // ordered by file and offset
@@ -21,7 +21,7 @@ type locatedValue struct {
 }
 
 // add caches a value located after all others, and evicts the oldest beyond the limit.
-func (r *recent) add(p locatedValue) {
+func (r *valueCache) add(p locatedValue) {
 	r.values = append(r.values, p)
 	r.bytes += int64(len(p.value))
 	for r.bytes > r.limit {
@@ -32,7 +32,7 @@ func (r *recent) add(p locatedValue) {
 }
 
 // find returns the index of the last cached value that starts at or before ref in the same file.
-func (r *recent) find(ref Ref) (int, bool) {
+func (r *valueCache) find(ref Ref) (int, bool) {
 	file := FileOf(ref)
 	offset := offsetOf(ref)
 	after := sort.Search(len(r.values), func(i int) bool {
@@ -43,7 +43,7 @@ func (r *recent) find(ref Ref) (int, bool) {
 }
 
 // evict removes the value that starts at ref, if it is cached.
-func (r *recent) evict(ref Ref) {
+func (r *valueCache) evict(ref Ref) {
 	if i, ok := r.find(ref); ok && r.values[i].offset == offsetOf(ref) {
 		r.bytes -= int64(len(r.values[i].value))
 		r.values = slices.Delete(r.values, i, i+1)
@@ -51,7 +51,7 @@ func (r *recent) evict(ref Ref) {
 }
 
 // get returns the bytes that ref refers to, if they lie within a cached value.
-func (r *recent) get(ref Ref) ([]byte, bool) {
+func (r *valueCache) get(ref Ref) ([]byte, bool) {
 	i, ok := r.find(ref)
 	if !ok {
 		return nil, false

@@ -32,8 +32,8 @@ func makeRef(file uint64, offset, length uint32, sum uint64) (r Ref) {
 // FileOf returns the number of the value's file. Files are numbered from 1 in order of creation.
 func FileOf(r Ref) uint64 { return binary.BigEndian.Uint64(r[:]) }
 
-// SumOf returns the XXH64 of the value.
-func SumOf(r Ref) uint64 { return binary.BigEndian.Uint64(r[16:]) }
+// ChecksumOf returns the XXH64 of the value.
+func ChecksumOf(r Ref) uint64 { return binary.BigEndian.Uint64(r[16:]) }
 
 // offsetOf returns the value's offset in its file.
 func offsetOf(r Ref) uint32 { return binary.BigEndian.Uint32(r[8:]) }
@@ -61,7 +61,7 @@ func sliceRef(r Ref, whole, piece []byte) (Ref, bool) {
 
 // verifyChecksum returns ErrDamaged if b does not match the checksum in r.
 func verifyChecksum(r Ref, b []byte) error {
-	if xxhash.Sum64(b) != SumOf(r) {
+	if xxhash.Sum64(b) != ChecksumOf(r) {
 		return fmt.Errorf("%w: checksum mismatch in the %d bytes at offset %d of file %s", ErrDamaged, len(b), offsetOf(r), fileName(FileOf(r)))
 	}
 	return nil

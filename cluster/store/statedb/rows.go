@@ -9,25 +9,25 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// minReferenced is the minimum length of a value stored by reference. A shorter one is as cheap to store
+// minReferencedBytes is the minimum length of a value stored by reference. A shorter one is as cheap to store
 // inline.
-const minReferenced = 4 << 10
+const minReferencedBytes = 4 << 10
 
 // tagKey is the key of the database's tag. It sorts after all shards.
 var tagKey = []byte{0xff, 0xff, 0xff}
 
-// Rows reads the state database and resolves references to bulk files. It is safe for concurrent use.
-type Rows struct {
-	DB    *pebble.DB
-	Files *Files
+// DB reads the state database and resolves references to bulk files. It is safe for concurrent use.
+type DB struct {
+	Pebble *pebble.DB
+	Files  *BulkFiles
 	// Readers tracks the reads in progress, so that their bulk files are not removed.
 	Readers Readers
-	tag     tag
+	tag     refTag
 }
 
-// Open returns the Rows for db. It loads the tag that marks references, or generates one for a new database.
-func Open(db *pebble.DB, files *Files) (*Rows, error) {
-	r := &Rows{DB: db, Files: files}
+// Open returns the DB for db. It loads the tag that marks references, or generates one for a new database.
+func Open(db *pebble.DB, files *BulkFiles) (*DB, error) {
+	r := &DB{Pebble: db, Files: files}
 	row, closer, err := db.Get(tagKey)
 	if err == nil {
 		copy(r.tag[:], row)
@@ -42,10 +42,10 @@ func Open(db *pebble.DB, files *Files) (*Rows, error) {
 }
 
 // Ref returns the reference in a row, or false if the row holds the value itself.
-func (r *Rows) Ref(row []byte) (Ref, bool) { return r.tag.parse(row) }
+func (r *DB) Ref(row []byte) (Ref, bool) { return r.tag.parse(row) }
 
 // Value returns a row's value, reading it from a bulk file if the row is a reference.
-func (r *Rows) Value(row []byte) ([]byte, error) {
+func (r *DB) Value(row []byte) ([]byte, error) {
 	if ref, ok := r.tag.parse(row); ok {
 		return r.Files.Read(ref)
 	}
@@ -53,7 +53,7 @@ func (r *Rows) Value(row []byte) ([]byte, error) {
 }
 
 // Length returns the length of the value at the iterator, without reading a large value.
-func (r *Rows) Length(it *pebble.Iterator) (int, error) {
+func (r *DB) Length(it *pebble.Iterator) (int, error) {
 	v := it.LazyValue()
 	if v.Len() != referenceLength {
 		return v.Len(), nil
@@ -74,7 +74,7 @@ type References struct {
 
 // Row returns the row to store for value, and records key if that row is a reference. value may be a slice of
 // d, which may be nil, or already a reference.
-func (refs *References) Row(r *Rows, key, value []byte, d *Data) []byte {
+func (refs *References) Row(r *DB, key, value []byte, d *EntryData) []byte {
 	row := r.rowFor(value, d)
 	ref, ok := r.tag.parse(row)
 	if !ok {
@@ -90,11 +90,11 @@ func (refs *References) Row(r *Rows, key, value []byte, d *Data) []byte {
 
 // rowFor returns a reference if value is a large slice of d and d is in a bulk file. Otherwise it returns
 // value.
-func (r *Rows) rowFor(value []byte, d *Data) []byte {
-	if d == nil || FileOf(d.At) == 0 || len(value) < minReferenced {
+func (r *DB) rowFor(value []byte, d *EntryData) []byte {
+	if d == nil || FileOf(d.Ref) == 0 || len(value) < minReferencedBytes {
 		return value
 	}
-	if ref, ok := sliceRef(d.At, d.Bytes, value); ok {
+	if ref, ok := sliceRef(d.Ref, d.Bytes, value); ok {
 		return r.tag.reference(ref)
 	}
 	return value
@@ -113,7 +113,7 @@ func (refs *References) Write(b *pebble.Batch, shard uint16, index uint64) error
 // listKey returns the key of the list of rows written at index that refer to file.
 func listKey(shard uint16, file, index uint64) []byte {
 	name := binary.BigEndian.AppendUint64([]byte("large"), file)
-	return Name(shard, Local, binary.BigEndian.AppendUint64(name, index))
+	return Key(shard, KindLocal, binary.BigEndian.AppendUint64(name, index))
 }
 
 // eachListedKey calls f for each key in an encoded list.

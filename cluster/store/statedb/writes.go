@@ -14,7 +14,9 @@ type write struct {
 }
 
 // Set records a call of Changes.Set.
-func (w *Writes) Set(key, value []byte, fresh bool, d *Data) { w.add(key, newChange(value, fresh, d)) }
+func (w *Writes) Set(key, value []byte, isNew bool, d *EntryData) {
+	w.add(key, newChange(value, isNew, d))
+}
 
 // Delete records a call of Changes.Delete.
 func (w *Writes) Delete(key []byte) { w.add(key, change{}) }

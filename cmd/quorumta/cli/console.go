@@ -75,9 +75,9 @@ func ExitStatus(err error) int {
 	return ExitFailed
 }
 
-// ToTerminal returns streams that escape terminal control characters, because commands print untrusted text.
+// WithEscaping returns streams that escape terminal control characters, because commands print untrusted text.
 // The escaping does not change the meaning of JSON.
-func (s Streams) ToTerminal() Streams {
+func (s Streams) WithEscaping() Streams {
 	binary := s.Out
 	if f, ok := s.Out.(*os.File); ok {
 		if _, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS); err == nil {

@@ -39,7 +39,7 @@ func RunChangeQuery[A any](ctx context.Context, t *Target, s Streams, request fu
 	return RunQuery(ctx, t, s, func(client *api.Client, ctx context.Context) (A, error) {
 		response, err := request(client, ctx)
 		if err != nil {
-			err = PrintResult(s, t.JSON, api.Result{Unknown: errors.Is(err, api.ErrOutcomeUnknown)}, "", err)
+			err = PrintResult(s, t.JSON, api.Result{OutcomeUnknown: errors.Is(err, api.ErrOutcomeUnknown)}, "", err)
 		}
 		return response, err
 	}, printText)

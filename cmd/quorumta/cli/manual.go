@@ -89,15 +89,15 @@ func flattenCommands(n *kong.Node) []commandDoc {
 			c.Inherited += len(group)
 		}
 	}
-	var below []commandDoc
+	var subcommands []commandDoc
 	for _, child := range n.Children {
 		if !child.Hidden {
 			found := flattenCommands(child)
 			c.Below = append(c.Below, found[0])
-			below = append(below, found...)
+			subcommands = append(subcommands, found...)
 		}
 	}
-	return append([]commandDoc{c}, below...)
+	return append([]commandDoc{c}, subcommands...)
 }
 
 // enumValues returns the values of an enumerated flag or argument, or nil if it is not enumerated. It omits the

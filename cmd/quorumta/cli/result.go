@@ -17,20 +17,20 @@ import (
 // PrintResult prints the result of a command that changes something: as JSON, or as text unless that is "". Skipped
 // items and warnings go to standard error. It returns err, the command's error, so that the exit status is the same
 // for both formats.
-func PrintResult(s Streams, asJSON bool, done api.Result, text string, err error) error {
-	var unwritten error
+func PrintResult(s Streams, asJSON bool, result api.Result, text string, err error) error {
+	var writeErr error
 	if asJSON {
 		if err != nil {
-			done.Error = cmp.Or(done.Error, err.Error())
+			result.Error = cmp.Or(result.Error, err.Error())
 		}
-		unwritten = PrintJSON(s.Out, done)
+		writeErr = PrintJSON(s.Out, result)
 	} else if text != "" {
-		_, unwritten = fmt.Fprintln(s.Out, text)
+		_, writeErr = fmt.Fprintln(s.Out, text)
 	}
-	for _, line := range done.Notes() {
+	for _, line := range result.Notes() {
 		fmt.Fprintln(s.Err, mail.Printable(line))
 	}
-	return cmp.Or(err, unwritten)
+	return cmp.Or(err, writeErr)
 }
 
 // RunChange sends a request that changes something to the target node and prints its result. The text output is

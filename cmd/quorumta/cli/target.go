@@ -64,11 +64,11 @@ func (t *Target) dialTLS() (*api.Client, error) {
 	if text, err := textfile.Read(filepath.Join(t.Credentials, TokenFile)); err == nil {
 		return t.dialToken(strings.TrimSpace(string(text)))
 	}
-	pair, err := textfile.KeyPair(filepath.Join(t.Credentials, "admin.pem"), filepath.Join(t.Credentials, "admin.key"))
+	pair, err := textfile.LoadKeyPair(filepath.Join(t.Credentials, "admin.pem"), filepath.Join(t.Credentials, "admin.key"))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the admin certificate: %w; set --credentials to the admin directory that quorumta init created", err)
 	}
-	roots, err := textfile.Roots(filepath.Join(t.Credentials, "ca.pem"))
+	roots, err := textfile.LoadRoots(filepath.Join(t.Credentials, "ca.pem"))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the cluster's CA certificate from the --credentials directory: %w", err)
 	}
@@ -88,12 +88,12 @@ func adminAddress(text string) string {
 
 // dialToken returns a client for the admin port that authenticates with a bearer token.
 func (t *Target) dialToken(token string) (*api.Client, error) {
-	roots, err := textfile.Roots(filepath.Join(t.Credentials, "ca.pem"))
+	roots, err := textfile.LoadRoots(filepath.Join(t.Credentials, "ca.pem"))
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the cluster's CA certificate from the --credentials directory: %w", err)
 	}
 	client := api.DialTLS(adminAddress(t.Admin), &tls.Config{MinVersion: tls.VersionTLS13, RootCAs: roots})
-	client.Bearer(token)
+	client.SetBearerToken(token)
 	return client, nil
 }
 

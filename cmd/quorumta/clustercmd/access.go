@@ -35,7 +35,7 @@ func (c *accessListCmd) Run(ctx context.Context, s cli.Streams) error {
 			if a.Invalidated {
 				expires = "invalid (old CA)"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role)+limitText(&a), a.Kind, a.Issued.Format(time.DateOnly), expires, a.By)
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", a.Name, api.RoleName(a.Role)+describeApplicationLimit(&a), a.Kind, a.Issued.Format(time.DateOnly), expires, a.By)
 		}
 		initial := "any certificate with this name"
 		if list.InitialSince != nil {
@@ -55,8 +55,8 @@ func (c *accessListCmd) Run(ctx context.Context, s cli.Streams) error {
 	})
 }
 
-// limitText returns the words that follow the role of a grant that is limited to applications, or "".
-func limitText(a *api.Access) string {
+// describeApplicationLimit returns the words that follow the role of a grant that is limited to applications, or "".
+func describeApplicationLimit(a *api.Access) string {
 	if len(a.Applications) == 0 {
 		return ""
 	}
@@ -157,7 +157,7 @@ const credentialsAdvice = "; add these flags to commands: --admin HOST:PORT --cr
 
 // describeGrant says who has which role, and until when. layout formats that time.
 func describeGrant(a *api.Access, layout string) string {
-	return fmt.Sprintf("%s has the %s role%s until %s", a.Name, api.RoleName(a.Role), limitText(a), a.Expires.Format(layout))
+	return fmt.Sprintf("%s has the %s role%s until %s", a.Name, api.RoleName(a.Role), describeApplicationLimit(a), a.Expires.Format(layout))
 }
 
 // parseLifetime parses the --for flag, which must be at least one second.

@@ -30,7 +30,7 @@ type ApplyCommand struct {
 	KeepUsers bool     `help:"Keep the cluster's current password files and API keys."`
 	Force     bool     `help:"Proceed even if a safety check objects, for example because the change adds a defect, would lose mail, undoes a newer one, restores a removed user or removes a signing key."`
 	JSON      bool     `help:"Print the output as JSON." name:"json"`
-	previewTime
+	previewTimeFlag
 }
 
 // Help implements kong.HelpProvider.
@@ -41,7 +41,7 @@ func (*ApplyCommand) Help() string {
 // Run applies the edits in the local node's directory to all nodes.
 func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	t := &cli.Target{Config: c.Config, JSON: c.JSON}
-	q := api.PushRequest{Check: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), Own: true, Interactive: true}
+	q := api.PushRequest{CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), FromNodeDirectory: true, Interactive: true}
 	var err error
 	if q.ConfirmSeconds, err = parseConfirm(c.Confirm); err != nil {
 		return err
@@ -54,20 +54,20 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer client.Close()
-	main, err := filepath.Abs(cmp.Or(c.Config, cli.DefaultConfig))
+	mainPath, err := filepath.Abs(cmp.Or(c.Config, cli.DefaultConfig))
 	if err != nil {
 		return err
 	}
-	standalone, err := configcmd.AwaitApply(ctx, client, main)
+	standalone, err := configcmd.AwaitApply(ctx, client, mainPath)
 	if err != nil {
 		return err
 	}
 	standalone = standalone && c.Confirm == "" // a trial needs a stored version
 	var shared config.Part
 	if standalone {
-		shared, err = c.readStandalone(main, &q)
+		shared, err = c.readStandalone(mainPath, &q)
 	} else {
-		shared, err = c.upload(ctx, client, s, main, &q)
+		shared, err = c.upload(ctx, client, s, mainPath, &q)
 	}
 	if err != nil {
 		return err
@@ -75,26 +75,26 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	if c.Since != "" {
 		return (&diffCmd{Target: *t, Since: c.Since}).previewImpact(ctx, s, q.Text, shared)
 	}
-	state := config.ReadDirectoryState(main)
-	sameSettings := state != nil && state.Settings == shared.Settings
+	state := config.ReadDirectoryState(mainPath)
+	sameSettings := state != nil && state.Settings == shared.SettingsDigest
 	if !c.JSON {
-		d, err := client.DiffConfiguration(ctx, api.DiffRequest{Text: q.Text, Name: main})
+		d, err := client.DiffConfiguration(ctx, api.DiffRequest{Text: q.Text, Name: mainPath})
 		if err != nil {
 			return err
 		}
 		fmt.Fprint(s.Out, d.Diff)
 		sameSettings = sameSettings || (standalone && d.Diff == "")
 	}
-	current := hasGate(ctx, client, main)
+	current := supportsPartialPush(ctx, client, mainPath)
 	reload := api.ReloadRequest{Force: c.Force && current}
 	q.Partial = current && len(c.Files) > 0
-	preview := &briefPreview{client: client, flags: configFlag(main), timeLeft: c.PreviewTime}
+	preview := &briefPreview{client: client, flags: configFlag(mainPath), timeLeft: c.PreviewTime}
 	preview.run(ctx, q, sameSettings)
 	if err := preview.requireConsent(ctx, t, s, &q, shared); err != nil {
 		return err
 	}
-	if standalone && q.After != nil { // the node reads its files again, and the user may have taken long to answer
-		if text, _, err := readConfig(main); err != nil || text != q.Text {
+	if standalone && q.ExpectedNumber != nil { // the node reads its files again, and the user may have taken long to answer
+		if text, _, err := readConfig(mainPath); err != nil || text != q.Text {
 			return errors.Join(errors.New("nothing was changed, because the configuration was edited after its preview; run quorumta apply again"), err)
 		}
 	}
@@ -102,7 +102,7 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	if standalone && !c.Check {
 		err = validateAndReload(ctx, client, &configcmd.ReloadCommand{Target: *t, Force: reload.Force}, s, q, shared, preview)
 	} else if done, err = pushPreviewed(ctx, t, s, q, shared, preview); err == nil && !c.Check && len(c.Files) == 0 {
-		err = reloadOwn(ctx, client, s, reload)
+		err = reloadNodeSettings(ctx, client, s, reload)
 	}
 	if err == nil && !c.Check && !c.JSON && len(c.Files) == 0 && hasQueuedMail(ctx, client) {
 		fmt.Fprintln(s.Out, "deferred mail keeps its retry schedule; if this change repairs its route, see quorumta queue retry")
@@ -116,8 +116,8 @@ func (c *ApplyCommand) Run(ctx context.Context, s cli.Streams) error {
 	return err
 }
 
-// reloadOwn applies the node-specific settings after a push.
-func reloadOwn(ctx context.Context, client *api.Client, s cli.Streams, q api.ReloadRequest) error {
+// reloadNodeSettings applies the node-specific settings after a push.
+func reloadNodeSettings(ctx context.Context, client *api.Client, s cli.Streams, q api.ReloadRequest) error {
 	reloaded, err := client.Reload(ctx, q)
 	if err == nil && reloaded.EncryptionError != "" {
 		err = errors.New(reloaded.EncryptionError)
@@ -169,20 +169,20 @@ func restartAdvice(status *api.Status, keys []string) string {
 }
 
 // upload sends the files of the directory around main to the node, and completes q.
-func (c *ApplyCommand) upload(ctx context.Context, client *api.Client, s cli.Streams, main string, q *api.PushRequest) (shared config.Part, err error) {
-	base, err := configcmd.ReadBase(main)
+func (c *ApplyCommand) upload(ctx context.Context, client *api.Client, s cli.Streams, mainPath string, q *api.PushRequest) (shared config.Part, err error) {
+	base, err := configcmd.ReadBase(mainPath)
 	if err == nil && !c.Force {
 		err = base.Check()
 	}
 	if err != nil {
 		return shared, err
 	}
-	q.Bases = base.Digests
-	q.Text, shared, err = uploadDirectory(ctx, client, s, main, func(dir *store.Directory) error {
+	q.BaseDigests = base.Digests
+	q.Text, shared, err = uploadDirectory(ctx, client, s, mainPath, func(dir *store.Directory) error {
 		if len(c.Files) == 0 {
-			dir.Notes = append(dir.Notes, unsharedNotes(dir.Config())...)
+			dir.Notes = append(dir.Notes, describeUnsharedCertificates(dir.Config())...)
 		}
-		if err := configcmd.PrepareOwn(ctx, client, dir, !c.Check && c.Since == ""); err != nil || len(c.Files) == 0 {
+		if err := configcmd.PrepareNodeDirectory(ctx, client, dir, !c.Check && c.Since == ""); err != nil || len(c.Files) == 0 {
 			return err
 		}
 		return c.restrict(dir, base.State)
@@ -192,8 +192,8 @@ func (c *ApplyCommand) upload(ctx context.Context, client *api.Client, s cli.Str
 
 // restrict limits the changes in dir, which has this state, to c.Files.
 func (c *ApplyCommand) restrict(dir *store.Directory, state *config.DirectoryState) error {
-	main := dir.Config().Path()
-	if state == nil || state.Files == "" {
+	mainPath := dir.Config().Path()
+	if state == nil || state.UnpackedSetID == "" {
 		return errors.New("the cluster has not stored this directory yet; first run quorumta apply without naming files")
 	}
 	var names []string
@@ -203,57 +203,59 @@ func (c *ApplyCommand) restrict(dir *store.Directory, state *config.DirectorySta
 		if err != nil {
 			return err
 		}
-		name, inside := strings.CutPrefix(full, filepath.Dir(main)+"/")
+		name, inside := strings.CutPrefix(full, filepath.Dir(mainPath)+"/")
 		if _, err := os.Stat(full); !inside && (err == nil || !filepath.IsLocal(file)) {
-			return cli.UsageError{Text: fmt.Sprintf("%s is not a file in %s; copy it there first", full, filepath.Dir(main))}
+			return cli.UsageError{Text: fmt.Sprintf("%s is not a file in %s; copy it there first", full, filepath.Dir(mainPath))}
 		}
 		if !inside {
 			name = filepath.Clean(file)
 		}
-		withSettings = withSettings || slices.Contains(dir.Config().Files(), filepath.Join(filepath.Dir(main), name))
-		if name != filepath.Base(main) {
+		withSettings = withSettings || slices.Contains(dir.Config().Files(), filepath.Join(filepath.Dir(mainPath), name))
+		if name != filepath.Base(mainPath) {
 			names = append(names, name)
 		}
 	}
 	if !withSettings && dir.Config().Digest() != state.Digest {
-		return fmt.Errorf("nothing was changed, because %s has edits too, which would be replaced; apply or undo them first", main)
+		return fmt.Errorf("nothing was changed, because %s has edits too, which would be replaced; apply or undo them first", mainPath)
 	}
-	stored, err := store.NewFileSets(config.PushedFilesDir(main)).Manifest(state.Files)
+	stored, err := store.NewFileSets(config.PushedFilesDir(mainPath)).Manifest(state.UnpackedSetID)
 	if err != nil {
 		return err
 	}
 	return dir.Restrict(stored, names)
 }
 
-// gateLevel is the first format version whose nodes accept forced reloads and partial pushes.
-const gateLevel = 13
+// partialPushFormatVersion is the first format version whose nodes accept forced reloads and partial pushes.
+const partialPushFormatVersion = 13
 
-// hasGate reports whether the node with the configuration file main supports gateLevel. After a package upgrade, it may
+// supportsPartialPush reports whether the node with the configuration file main supports partialPushFormatVersion. After a package upgrade, it may
 // be older than this command.
-func hasGate(ctx context.Context, client *api.Client, main string) bool {
-	u, err := client.Upgrade(ctx)
+func supportsPartialPush(ctx context.Context, client *api.Client, mainPath string) bool {
+	u, err := client.UpgradeStatus(ctx)
 	if err != nil {
 		return true // an older node then refuses the request
 	}
-	local, _ := config.Locate(main) // without a name, all members must support it
-	return u.Ready >= gateLevel || slices.ContainsFunc(u.Members, func(m api.MemberVersion) bool { return m.Node == local.Node && m.Level >= gateLevel })
+	local, _ := config.Locate(mainPath) // without a name, all members must support it
+	return u.CommonFormatVersion >= partialPushFormatVersion || slices.ContainsFunc(u.Members, func(m api.MemberVersion) bool {
+		return m.Node == local.Node && m.FormatVersion >= partialPushFormatVersion
+	})
 }
 
 // readStandalone reads the configuration file of a node that keeps no versions, and completes q.
-func (c *ApplyCommand) readStandalone(main string, q *api.PushRequest) (shared config.Part, err error) {
+func (c *ApplyCommand) readStandalone(mainPath string, q *api.PushRequest) (shared config.Part, err error) {
 	if !c.Check && c.Since == "" {
-		if err := store.ChownReferencedToNode(main); err != nil {
+		if err := store.ChownReferencedToNode(mainPath); err != nil {
 			return shared, err
 		}
 	}
-	q.Text, shared, err = readConfig(main)
+	q.Text, shared, err = readConfig(mainPath)
 	return shared, err
 }
 
 // validateAndReload applies the files of a node that keeps no versions, after the checks of the push q.
 func validateAndReload(ctx context.Context, client *api.Client, reload *configcmd.ReloadCommand, s cli.Streams, q api.PushRequest, shared config.Part, preview *briefPreview) error {
 	var verdict bytes.Buffer
-	q.Check = true
+	q.CheckOnly = true
 	done, err := push(ctx, &reload.Target, cli.Streams{Out: &verdict, Err: s.Err}, q, shared)
 	if err != nil {
 		_, _ = verdict.WriteTo(s.Out) // err matters more
@@ -266,7 +268,7 @@ func validateAndReload(ctx context.Context, client *api.Client, reload *configcm
 	if err := reload.RunWithPreview(ctx, s, func(context.Context) *api.Impact { return preview.afterReload(done.Edited) }); err != nil {
 		return err
 	}
-	for _, note := range hopNotes(ctx, client, before, api.PushRequest{}) {
+	for _, note := range describeHopFailures(ctx, client, before, api.PushRequest{}) {
 		fmt.Fprintln(s.Err, mail.Printable(note))
 	}
 	return nil

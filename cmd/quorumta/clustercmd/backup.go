@@ -33,19 +33,19 @@ type backupCmd struct {
 
 // backupSummary is the output of "cluster backup --json".
 type backupSummary struct {
-	File    string    `json:"file"`
-	Cluster string    `json:"cluster"`
-	Made    api.Time  `json:"made"`
-	Bytes   int64     `json:"bytes"`
-	Shards  []section `json:"shards"`
+	File      string          `json:"file"`
+	Cluster   string          `json:"cluster"`
+	CreatedAt api.Time        `json:"made"`
+	Bytes     int64           `json:"bytes"`
+	Shards    []backupSection `json:"shards"`
 	// Omitted names the files and settings that the backup leaves out, each with the reason.
 	Omitted []string `json:"omitted,omitempty"`
 	// Keys lists the encryption keys that a restore needs.
 	Keys []encryption.KeyID `json:"encryption_keys,omitempty"`
 }
 
-// section describes one shard's part of a backup.
-type section struct {
+// backupSection describes one shard's part of a backup.
+type backupSection struct {
 	ID      uint16 `json:"id"`
 	Applied uint64 `json:"applied"`
 	Bytes   int64  `json:"bytes"`
@@ -83,7 +83,7 @@ func (c *backupCmd) Run(ctx context.Context, s cli.Streams) error {
 		return fmt.Errorf("cannot create the backup file: %w", err)
 	}
 	defer func() { _ = os.Remove(partial) }()
-	omitted, err := client.Backup(ctx, f, api.BackupRequest{Rate: int64(rate), Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
+	omitted, err := client.Backup(ctx, f, api.BackupRequest{BytesPerSecond: int64(rate), Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return fmt.Errorf("backup failed: %w", err)
 	}
@@ -98,7 +98,7 @@ func (c *backupCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err := commitFile(partial, c.File); err != nil {
 		return fmt.Errorf("cannot rename the finished backup to its final name: %w", err)
 	}
-	done.noteOmitted(c.unlessQuiet(s.Err), omitted)
+	done.recordOmitted(c.unlessQuiet(s.Err), omitted)
 	return c.printSummary(s.Out, done)
 }
 
@@ -121,13 +121,13 @@ func (c *backupCmd) stream(ctx context.Context, s cli.Streams, rate int64) error
 		done, verifyErr = verifyBackup(r, c.File)
 		_ = r.CloseWithError(verifyErr)
 	})
-	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{Rate: rate, Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
+	omitted, err := client.Backup(ctx, io.MultiWriter(s.Binary, w), api.BackupRequest{BytesPerSecond: rate, Secrets: c.WithSecrets}, progressPrinter(c.unlessQuiet(s.Err)))
 	_ = w.Close()
 	verifying.Wait()
 	if err = cmp.Or(err, verifyErr); err != nil {
 		return fmt.Errorf("backup failed; discard the output: %w", err)
 	}
-	done.noteOmitted(c.unlessQuiet(s.Err), omitted)
+	done.recordOmitted(c.unlessQuiet(s.Err), omitted)
 	return c.printSummary(s.Err, done)
 }
 
@@ -139,8 +139,8 @@ func (c *backupCmd) unlessQuiet(w io.Writer) io.Writer {
 	return w
 }
 
-// noteOmitted records and prints what the backup leaves out.
-func (b *backupSummary) noteOmitted(w io.Writer, omitted []string) {
+// recordOmitted records and prints what the backup leaves out.
+func (b *backupSummary) recordOmitted(w io.Writer, omitted []string) {
 	b.Omitted = omitted
 	for _, text := range omitted {
 		fmt.Fprintln(w, "left out:", text)
@@ -150,19 +150,19 @@ func (b *backupSummary) noteOmitted(w io.Writer, omitted []string) {
 // progressPrinter returns a function that prints the progress of a backup to w.
 func progressPrinter(w io.Writer) func(api.BackupProgress) {
 	return func(p api.BackupProgress) {
-		fmt.Fprintf(w, "%s shard %d (%d of %d) from %s: %d bytes\n", time.Now().UTC().Format(time.TimeOnly), p.Shard, p.Nth, p.Of, p.Node, p.Bytes)
+		fmt.Fprintf(w, "%s shard %d (%d of %d) from %s: %d bytes\n", time.Now().UTC().Format(time.TimeOnly), p.Shard, p.Position, p.ShardCount, p.Node, p.Bytes)
 	}
 }
 
 // printSummary prints the summary of a verified backup to w.
-func (c *backupCmd) printSummary(w io.Writer, done *backupSummary) error {
+func (c *backupCmd) printSummary(w io.Writer, summary *backupSummary) error {
 	if c.JSON {
-		return cli.PrintJSON(w, done)
+		return cli.PrintJSON(w, summary)
 	}
 	w = c.unlessQuiet(w)
-	_, err := fmt.Fprintf(w, "%s: %d shards, %d bytes, verified\n", c.File, len(done.Shards), done.Bytes)
-	if err == nil && len(done.Keys) > 0 {
-		_, err = fmt.Fprintf(w, "a restore needs the encryption keys %s\n", backup.ListKeys(done.Keys))
+	_, err := fmt.Fprintf(w, "%s: %d shards, %d bytes, verified\n", c.File, len(summary.Shards), summary.Bytes)
+	if err == nil && len(summary.Keys) > 0 {
+		_, err = fmt.Fprintf(w, "a restore needs the encryption keys %s\n", backup.ListKeys(summary.Keys))
 	}
 	return err
 }
@@ -215,9 +215,9 @@ func verifyBackup(r io.Reader, name string) (*backupSummary, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := &backupSummary{File: name, Cluster: h.Cluster, Made: api.Time{Time: h.Made}, Bytes: int64(size), Shards: []section{}, Keys: h.Keys.IDs()}
+	out := &backupSummary{File: name, Cluster: h.Cluster, CreatedAt: api.Time{Time: h.CreatedAt}, Bytes: int64(size), Shards: []backupSection{}, Keys: h.Keys.IDs()}
 	for _, x := range sections {
-		out.Shards = append(out.Shards, section{ID: x.Shard, Applied: x.Applied, Bytes: x.Size, SHA256: fmt.Sprintf("%x", x.Digest)})
+		out.Shards = append(out.Shards, backupSection{ID: x.Shard, Applied: x.Applied, Bytes: x.Size, SHA256: fmt.Sprintf("%x", x.Digest)})
 	}
 	return out, nil
 }

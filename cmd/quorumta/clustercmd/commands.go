@@ -44,20 +44,20 @@ type Commands struct {
 
 	FloatingAddress floatingcmd.Command `cmd:"" help:"Set up keepalived on this machine, so that its node can hold the cluster's floating address. Run this on each node." example:"quorumta cluster floating-address 10.0.0.10"`
 
-	Given   `embed:""`
-	Backups `embed:""`
+	DistributionCommands `embed:""`
+	BackupCommands       `embed:""`
 }
 
-// Backups holds the commands that create, inspect and restore backups.
-type Backups struct {
+// BackupCommands holds the commands that create, inspect and restore backups.
+type BackupCommands struct {
 	Backup  backupCmd  `cmd:"" help:"Back up the queue of a running cluster to a file." example:"quorumta cluster backup /root/queue.backup --rate 20MB"`
 	Inspect inspectCmd `cmd:"" help:"Verify a backup and summarize its contents. To list its messages, use \"queue list --backup FILE\"." example:"quorumta cluster inspect /root/queue.backup"`
 	Restore restoreCmd `cmd:"" help:"Restore a backup into a new cluster. Run this on a node that has not been started yet." example:"quorumta cluster restore /root/queue.backup"`
 }
 
-// Given holds the commands that manage what the cluster distributes to its nodes: configuration and
+// DistributionCommands holds the commands that manage what the cluster distributes to its nodes: configuration and
 // certificates.
-type Given struct {
+type DistributionCommands struct {
 	Config      configCmd      `cmd:"" help:"Distribute, compare and roll back the cluster-wide configuration."`
 	Certificate certificateCmd `cmd:"" help:"Manage node and administrator certificates and the cluster CA."`
 }
@@ -70,7 +70,7 @@ type statusCmd struct {
 // Run prints the status of the cluster's nodes and shards.
 func (c *statusCmd) Run(ctx context.Context, s cli.Streams) error {
 	if c.Nagios {
-		return c.runCheck(ctx, s.Out)
+		return c.runNagiosCheck(ctx, s.Out)
 	}
 	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Status, func(status *api.Status) error { return printStatus(s, status) })
 }
@@ -90,8 +90,8 @@ func printStatus(s cli.Streams, status *api.Status) error {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", sh.ID, leader, formatCounts(sh), formatReplicas(sh), formatHeartbeat(sh))
 	}
 	for _, sh := range status.Shards {
-		if sh.Stopped != "" {
-			fmt.Fprintf(w, "\nshard %d STOPPED ON THIS NODE: %s\n", sh.ID, sh.Stopped)
+		if sh.StopReason != "" {
+			fmt.Fprintf(w, "\nshard %d STOPPED ON THIS NODE: %s\n", sh.ID, sh.StopReason)
 		}
 	}
 	for _, f := range status.FloatingAddresses {
@@ -103,8 +103,8 @@ func printStatus(s cli.Streams, status *api.Status) error {
 	printDifferences(w, status)
 	idle := leaderlessShards(status.Shards)
 	// A node that is waiting to bootstrap or join knows no shards, so none of them is idle.
-	waiting := len(status.Shards) == 0 && status.Control.Leader == ""
-	if status.Control.Leader == "" && !waiting {
+	isWaiting := len(status.Shards) == 0 && status.Control.Leader == ""
+	if status.Control.Leader == "" && !isWaiting {
 		mailStatus := "mail is still flowing"
 		if len(idle) > 0 {
 			mailStatus = "this does not itself stop mail"
@@ -115,7 +115,7 @@ func printStatus(s cli.Streams, status *api.Status) error {
 		return err
 	}
 	printProblems(s.Out, problemsOf(status))
-	if len(idle) == 0 && !waiting {
+	if len(idle) == 0 && !isWaiting {
 		return nil
 	}
 	shards := strings.Trim(fmt.Sprint(idle), "[]")
@@ -167,7 +167,7 @@ func printNodes(w io.Writer, status *api.Status, now time.Time) {
 			alive = "leaving"
 		case n.Draining:
 			alive = "draining"
-		case n.Low:
+		case n.LowDisk:
 			alive = "disk full"
 		case n.SlowDisk:
 			alive = "disk slow"
@@ -246,7 +246,7 @@ func leaderlessShards(shards []api.Shard) (ids []uint16) {
 func formatReplicas(sh api.Shard) string {
 	var out []string
 	if len(sh.Replicas) == 0 {
-		for _, node := range sh.Wanted {
+		for _, node := range sh.AssignedNodes {
 			out = append(out, node+"@?")
 		}
 	}
@@ -255,7 +255,7 @@ func formatReplicas(sh api.Shard) string {
 		if !r.Voter {
 			text += " (catching up)"
 		}
-		if !slices.Contains(sh.Wanted, r.Node) {
+		if !slices.Contains(sh.AssignedNodes, r.Node) {
 			text += " (leaving)"
 		}
 		out = append(out, text)
@@ -309,6 +309,6 @@ type transferCmd struct {
 // Run transfers the leadership of a shard to the named node.
 func (c *transferCmd) Run(ctx context.Context, s cli.Streams) error {
 	return cli.RunChange(ctx, &c.Target, s, fmt.Sprintf("shard %d is led by %s", c.Shard, c.Node), func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.Transfer(ctx, c.Shard, c.Node)
+		return client.TransferLeadership(ctx, c.Shard, c.Node)
 	})
 }

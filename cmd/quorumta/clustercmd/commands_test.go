@@ -22,7 +22,7 @@ func TestUnknownCountsAreNotShownAsZero(t *testing.T) {
 
 // The operator of a leaderless shard must learn which nodes to restart, even from a node without a replica.
 func TestUnknownReplicasAreNamed(t *testing.T) {
-	shard := api.Shard{Wanted: []string{"n2", "n3", "n4"}}
+	shard := api.Shard{AssignedNodes: []string{"n2", "n3", "n4"}}
 	if got, want := formatReplicas(shard), "n2@? n3@? n4@?"; got != want {
 		t.Errorf("formatReplicas(%+v) = %q, want %q", shard, got, want)
 	}
@@ -31,7 +31,7 @@ func TestUnknownReplicasAreNamed(t *testing.T) {
 func TestStoppedReplicasAreListedBelowTheTable(t *testing.T) {
 	var out strings.Builder
 	status := &api.Status{Control: api.Shard{Leader: "n1"}, Shards: []api.Shard{
-		{ID: 1, Leader: "n1", Stopped: "it has diverged", QueuedUnknown: true}, {ID: 2, Leader: "n1", Queued: 7},
+		{ID: 1, Leader: "n1", StopReason: "it has diverged", QueuedUnknown: true}, {ID: 2, Leader: "n1", Queued: 7},
 	}}
 	const want = `SHARD  LEADER  TERM  COMMIT  APPLIED  QUEUED  REPLICAS  HEARTBEAT
 1      n1      -     -       -        -                 -

@@ -41,7 +41,7 @@ type pushCmd struct {
 	Force     bool   `help:"Proceed even if a safety check objects, for example because the configuration would lose mail, rejects all mail, undoes a newer one, restores a removed user or lacks a signing key."`
 	KeepUsers bool   `help:"Keep the cluster's current password files and API keys."`
 	Confirm   string `help:"Roll back automatically unless you run \"cluster config confirm\" within this time, such as 10m. The rollback happens sooner if the cluster rejects or defers much more mail than the last hour's traffic predicts." placeholder:"DURATION"`
-	previewTime
+	previewTimeFlag
 }
 
 // Run pushes the cluster-wide part of a configuration file to all nodes.
@@ -62,7 +62,7 @@ func (c *pushCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	q := api.PushRequest{
-		Text: text, Check: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), ConfirmSeconds: seconds, Bases: base.Digests, Own: base.Own,
+		Text: text, CheckOnly: c.Check, Force: c.Force, KeepUsers: c.KeepUsers, By: cli.CurrentUser(), ConfirmSeconds: seconds, BaseDigests: base.Digests, FromNodeDirectory: base.Own,
 	}
 	done, err := c.previewAndPush(ctx, s, q, shared)
 	if done != nil && done.Pushed.Number != 0 && !c.KeepUsers { // otherwise the directory lacks the kept users
@@ -96,14 +96,14 @@ func (c *pushCmd) previewAndPush(ctx context.Context, s cli.Streams, q api.PushR
 
 // readBase returns the base of the pushed directory. A single file has one only if it is a directory's main file.
 func (c *pushCmd) readBase() (configcmd.Base, error) {
-	main := c.File
-	if info, err := os.Stat(main); err == nil && info.IsDir() {
-		main = filepath.Join(main, store.MainFile)
+	mainPath := c.File
+	if info, err := os.Stat(mainPath); err == nil && info.IsDir() {
+		mainPath = filepath.Join(mainPath, store.MainFile)
 	}
-	if filepath.Base(main) != store.MainFile {
+	if filepath.Base(mainPath) != store.MainFile {
 		return configcmd.Base{}, nil
 	}
-	base, err := configcmd.ReadBase(main)
+	base, err := configcmd.ReadBase(mainPath)
 	if err == nil && !c.Force {
 		err = base.Check()
 	}
@@ -181,9 +181,9 @@ func (c *rollbackCmd) printUndone(ctx context.Context, client *api.Client, w io.
 	}
 }
 
-// mapOutput applies shared.MapPositions to the output of all nodes.
-func mapOutput(done *api.PushResponse, shared config.Part) {
-	for _, n := range done.Nodes {
+// mapOutputPositions applies shared.MapPositions to the output of all nodes.
+func mapOutputPositions(response *api.PushResponse, shared config.Part) {
+	for _, n := range response.Nodes {
 		for i, line := range n.Output {
 			n.Output[i] = shared.MapPositions(line)
 		}
@@ -209,12 +209,12 @@ func pushPreviewed(ctx context.Context, t *cli.Target, s cli.Streams, q api.Push
 		}
 		response = done
 		if done.Pushed.Number != 0 && !done.Unchanged && !q.Discard {
-			done.Notes = append(done.Notes, hopNotes(ctx, client, before, q)...)
+			done.Notes = append(done.Notes, describeHopFailures(ctx, client, before, q)...)
 		}
 		addEdits(ctx, client, done)
-		mapOutput(done, shared)
+		mapOutputPositions(done, shared)
 		for _, n := range done.Nodes {
-			whole = whole && !n.Invalid && (n.Active || n.Down || q.Check) && !(q.Interactive && n.Error != "")
+			whole = whole && !n.Invalid && (n.Active || n.Down || q.CheckOnly) && !(q.Interactive && n.Error != "")
 		}
 		whole = whole && (done.Unconfirmed == nil || done.Unconfirmed.RollbackReason == "")
 		return &pushResult{done, pushEffect(before, done, q), preview.afterPush(ctx, done)}, nil
@@ -227,16 +227,16 @@ func pushPreviewed(ctx context.Context, t *cli.Target, s cli.Streams, q api.Push
 }
 
 // addEdits adds to a response the edits that the nodes have kept or saved.
-func addEdits(ctx context.Context, client *api.Client, done *api.PushResponse) {
+func addEdits(ctx context.Context, client *api.Client, response *api.PushResponse) {
 	status, err := client.Status(ctx)
 	if err != nil {
 		return // cluster status lists them too
 	}
 	for _, n := range status.Nodes {
-		if i := slices.IndexFunc(done.Nodes, func(x api.NodePushResult) bool { return x.Name == n.Name && x.Active }); i >= 0 && n.Configuration != nil {
-			done.Nodes[i].Output = append(done.Nodes[i].Output, n.Configuration.Warnings()...)
+		if i := slices.IndexFunc(response.Nodes, func(x api.NodePushResult) bool { return x.Name == n.Name && x.Active }); i >= 0 && n.Configuration != nil {
+			response.Nodes[i].Output = append(response.Nodes[i].Output, n.Configuration.Warnings()...)
 			if len(n.Configuration.SavedEdits) > 0 {
-				done.Nodes[i].Output = append(done.Nodes[i].Output, replacedEditsText)
+				response.Nodes[i].Output = append(response.Nodes[i].Output, replacedEditsText)
 			}
 		}
 	}
@@ -257,37 +257,37 @@ type pushResult struct {
 }
 
 // pushEffect returns the counts for the response to q. before is as in pushChanged.
-func pushEffect(before *api.Status, done *api.PushResponse, q api.PushRequest) cli.ChangeResult {
+func pushEffect(before *api.Status, response *api.PushResponse, q api.PushRequest) cli.ChangeResult {
 	switch {
-	case !isValid(done):
+	case !passedValidation(response):
 		return cli.SkippedResult("the configuration is invalid")
-	case q.Check:
+	case q.CheckOnly:
 		return cli.SkippedResult("the configuration was only validated")
-	case q.Discard && !done.Unchanged:
+	case q.Discard && !response.Unchanged:
 		return cli.ResultIfChanged(true)
-	case done.Pushed.Number == 0 && !done.Unchanged:
+	case response.Pushed.Number == 0 && !response.Unchanged:
 		return cli.SkippedResult("the configuration was rejected")
 	}
-	return cli.ResultIfChanged(pushChanged(before, done))
+	return cli.ResultIfChanged(pushChanged(before, response))
 }
 
 // pushChanged reports whether a push has stored a configuration, or may have overwritten a node's edits. before
 // is the status before the push, or nil if that is unknown.
-func pushChanged(before *api.Status, done *api.PushResponse) bool {
-	if !done.Unchanged {
-		return done.Pushed.Number != 0
+func pushChanged(before *api.Status, response *api.PushResponse) bool {
+	if !response.Unchanged {
+		return response.Pushed.Number != 0
 	}
 	return before == nil || slices.ContainsFunc(before.Nodes, func(n api.Node) bool {
 		c := n.Configuration
-		return n.Alive && (c == nil || c.Digest != done.Pushed.Digest || c.ReloadPending)
+		return n.Alive && (c == nil || c.Digest != response.Pushed.Digest || c.ReloadPending)
 	})
 }
 
 // printDiagnostics prints each distinct diagnostic from the nodes once, followed by the notes.
-func printDiagnostics(s cli.Streams, done *api.PushResponse) {
+func printDiagnostics(s cli.Streams, response *api.PushResponse) {
 	var lines []string
 	by := map[string][]string{}
-	for _, n := range done.Nodes {
+	for _, n := range response.Nodes {
 		output := n.Output
 		if n.Error != "" {
 			output = append(output, n.Error)
@@ -302,16 +302,16 @@ func printDiagnostics(s cli.Streams, done *api.PushResponse) {
 	for _, line := range lines {
 		fmt.Fprintf(s.Err, "%s (%s)\n", line, strings.Join(by[line], ", "))
 	}
-	for _, note := range done.Notes {
+	for _, note := range response.Notes {
 		fmt.Fprintln(s.Err, mail.Printable(note))
 	}
 }
 
 // printPushResult prints the diagnostics and the outcome of a push.
-func printPushResult(s cli.Streams, done *api.PushResponse, q api.PushRequest) error {
-	printDiagnostics(s, done)
-	invalid := !isValid(done)
-	stopsMail := slices.ContainsFunc(done.Nodes, func(n api.NodePushResult) bool { return n.StopsMail != "" }) // the diagnostics give the reason
+func printPushResult(s cli.Streams, response *api.PushResponse, q api.PushRequest) error {
+	printDiagnostics(s, response)
+	invalid := !passedValidation(response)
+	stopsMail := slices.ContainsFunc(response.Nodes, func(n api.NodePushResult) bool { return n.StopsMail != "" }) // the diagnostics give the reason
 	switch {
 	case invalid && q.Interactive:
 		fmt.Fprintln(s.Err, "nothing was applied because of the errors above; correct them or run quorumta apply --discard")
@@ -319,33 +319,33 @@ func printPushResult(s cli.Streams, done *api.PushResponse, q api.PushRequest) e
 	case invalid:
 		fmt.Fprintln(s.Err, "the push was rejected because of the errors above; all nodes keep their current configuration")
 		return nil
-	case stopsMail && !q.Force && !q.Check:
+	case stopsMail && !q.Force && !q.CheckOnly:
 		fmt.Fprintln(s.Err, stopsMailText)
 		return nil
-	case q.Check:
+	case q.CheckOnly:
 		_, err := fmt.Fprintln(s.Out, "the configuration is valid on all nodes that responded; nothing was changed")
 		return err
-	case done.Unconfirmed != nil && done.Unconfirmed.RollbackReason != "":
-		fmt.Fprintln(s.Err, describeUnconfirmed(done.Unconfirmed))
+	case response.Unconfirmed != nil && response.Unconfirmed.RollbackReason != "":
+		fmt.Fprintln(s.Err, describeUnconfirmed(response.Unconfirmed))
 		return nil
-	case done.ReplacedBy != nil:
+	case response.ReplacedBy != nil:
 		fmt.Fprintf(s.Err, "configuration %d was stored, but configuration %d (%s) has already replaced it; review it with quorumta cluster config show\n",
-			done.Pushed.Number, done.ReplacedBy.Number, mail.Printable(done.ReplacedBy.By))
+			response.Pushed.Number, response.ReplacedBy.Number, mail.Printable(response.ReplacedBy.By))
 		return nil
-	case done.Unconfirmed != nil:
-		defer fmt.Fprintln(s.Out, describeUnconfirmed(done.Unconfirmed))
+	case response.Unconfirmed != nil:
+		defer fmt.Fprintln(s.Out, describeUnconfirmed(response.Unconfirmed))
 	}
-	if done.Unchanged && !q.Discard {
-		fmt.Fprintf(s.Out, "the cluster-wide settings are the same as in configuration %d, so nothing new was stored\n", done.Pushed.Number)
+	if response.Unchanged && !q.Discard {
+		fmt.Fprintf(s.Out, "the cluster-wide settings are the same as in configuration %d, so nothing new was stored\n", response.Pushed.Number)
 	}
-	for _, n := range done.Nodes {
+	for _, n := range response.Nodes {
 		switch {
-		case n.Down && done.Unchanged:
+		case n.Down && response.Unchanged:
 			fmt.Fprintf(s.Err, "%s is not responding; if its file was edited locally, repeat this command when it returns\n", n.Name)
-		case n.Active && done.Pushed.Number == 0:
+		case n.Active && response.Pushed.Number == 0:
 			fmt.Fprintf(s.Out, "%s has set its rejected edits aside\n", n.Name)
 		case n.Active:
-			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, done.Pushed.Number)
+			fmt.Fprintf(s.Out, "%s runs configuration %d\n", n.Name, response.Pushed.Number)
 		case n.Down:
 			fmt.Fprintf(s.Err, "%s is not responding; it will apply the configuration when it returns\n", n.Name)
 		default:
@@ -429,7 +429,7 @@ func describeUnconfirmed(u *api.UnconfirmedPush) string {
 		return fmt.Sprintf("configuration %d was ROLLED BACK: %s", u.Number, mail.Printable(u.RollbackReason))
 	}
 	return fmt.Sprintf("configuration %d will be rolled back at %s, or sooner if more than %.0f%% of recipients and logins are rejected or %.0f%% of first delivery attempts fail\n"+
-		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Limits.Refused, 100*u.Limits.Undelivered)
+		"    to keep it: quorumta cluster config confirm", u.Number, u.Until.Local().Format(time.DateTime), 100*u.Limits.Rejected, 100*u.Limits.Undelivered)
 }
 
 type showCmd struct {
@@ -453,8 +453,8 @@ func (c *showCmd) Run(ctx context.Context, s cli.Streams) error {
 
 // configLabel identifies the configuration that a node runs by its number or, if it has none, by a prefix of
 // its digest. It returns "-" if the configuration is unknown.
-func configLabel(own api.LocalStatus) string {
-	c := own.Configuration
+func configLabel(local api.LocalStatus) string {
+	c := local.Configuration
 	switch {
 	case c == nil:
 		return "-"
@@ -466,14 +466,14 @@ func configLabel(own api.LocalStatus) string {
 
 // configWarnings returns warnings for a node that is not running the pushed configuration that it should, or that
 // needs a reload or restart.
-func configWarnings(own api.LocalStatus, status *api.Status) (warnings []string) {
-	c, all := own.Configuration, status.Configurations
+func configWarnings(local api.LocalStatus, status *api.Status) (warnings []string) {
+	c, all := local.Configuration, status.Configurations
 	if c == nil {
 		return nil
 	}
 	if c.Error != "" {
 		warnings = append(warnings, "cannot apply the latest configuration: "+c.Error)
-	} else if status.FollowsPush(own) && c.Digest != all[len(all)-1].Digest {
+	} else if status.FollowsPush(local) && c.Digest != all[len(all)-1].Digest {
 		warnings = append(warnings, fmt.Sprintf("its configuration DIFFERS from the latest pushed configuration (%d) because its file was edited locally or it has not caught up yet", all[len(all)-1].Number))
 	}
 	if c.ReloadPending {

@@ -22,11 +22,11 @@ var errLosesMail = errors.New("nothing was changed, because " + lossText + "; to
 // It first validates q, so that one refusal lists all objections. Agreeing overrides none of the others, and ties q to
 // the configuration that was previewed.
 func (p *briefPreview) requireConsent(ctx context.Context, t *cli.Target, s cli.Streams, q *api.PushRequest, shared config.Part) error {
-	impact := p.answer.Impact
+	impact := p.response.Impact
 	if impact == nil || len(impact.Losses) == 0 || q.Force {
 		return nil
 	}
-	if q.Check {
+	if q.CheckOnly {
 		fmt.Fprintln(s.Err, "this change needs your confirmation or --force, because "+lossText)
 		return nil
 	}
@@ -35,12 +35,12 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *cli.Target, s cli.
 		return err
 	}
 	check := *q
-	check.Check = true
+	check.CheckOnly = true
 	done, err := p.client.Push(ctx, check)
 	if err != nil {
 		return err
 	}
-	mapOutput(done, shared)
+	mapOutputPositions(done, shared)
 	objects := slices.ContainsFunc(done.Nodes, func(n api.NodePushResult) bool { return n.Invalid || n.StopsMail != "" })
 	asks := !objects && !t.JSON && cli.StdinIsTerminal()
 	printDiagnostics(s, done)
@@ -65,6 +65,6 @@ func (p *briefPreview) requireConsent(ctx context.Context, t *cli.Target, s cli.
 	} else if !agreed {
 		return errors.New("nothing was changed")
 	}
-	q.After = new(status.NewestConfiguration())
+	q.ExpectedNumber = new(status.NewestConfiguration())
 	return nil
 }

@@ -80,7 +80,7 @@ type credentials struct {
 
 // readCredentials reads a directory as --credentials does, so a token takes precedence over a certificate.
 func readCredentials(dir string) (credentials, error) {
-	roots, err := textfile.Roots(filepath.Join(dir, "ca.pem"))
+	roots, err := textfile.LoadRoots(filepath.Join(dir, "ca.pem"))
 	if err != nil {
 		return credentials{}, err
 	}
@@ -88,7 +88,7 @@ func readCredentials(dir string) (credentials, error) {
 		secret, err := api.ParseAccessToken(string(text))
 		return credentials{kindToken, sha256.Sum256(secret), roots, nil}, err
 	}
-	pair, err := textfile.KeyPair(filepath.Join(dir, "admin.pem"), filepath.Join(dir, "admin.key"))
+	pair, err := textfile.LoadKeyPair(filepath.Join(dir, "admin.pem"), filepath.Join(dir, "admin.key"))
 	if err != nil {
 		return credentials{}, err
 	}
@@ -112,7 +112,7 @@ func (c credentials) compare(a *api.Access, kind string, q api.AccessRequest) er
 	slices.Sort(applications)
 	allow := slices.Compact(slices.Sorted(slices.Values(q.Allow)))
 	if c.kind != kind || a.Name != q.Name || a.Role != q.Role || !slices.Equal(a.Allow, allow) || !slices.Equal(a.Applications, slices.Compact(applications)) {
-		return fmt.Errorf("it has a %s that gives %s the %s role%s", c.kind, a.Name, api.RoleName(a.Role), limitText(a))
+		return fmt.Errorf("it has a %s that gives %s the %s role%s", c.kind, a.Name, api.RoleName(a.Role), describeApplicationLimit(a))
 	}
 	block, _ := pem.Decode([]byte(a.CA))
 	if block == nil {
@@ -133,20 +133,20 @@ func (c credentials) compare(a *api.Access, kind string, q api.AccessRequest) er
 func findGrant(ctx context.Context, client *api.Client, dir, kind string, q api.AccessRequest) (*api.Access, error) {
 	c, err := readCredentials(dir)
 	if err != nil {
-		return nil, differentCredentials(dir, err)
+		return nil, differentCredentialsError(dir, err)
 	}
 	a, err := client.FindAccess(ctx, c.hash[:], c.kind == kindToken)
 	if err != nil {
 		return nil, fmt.Errorf("cannot check the credentials in %s: %w", dir, err)
 	}
 	if err := c.compare(a, kind, q); err != nil {
-		return nil, differentCredentials(dir, err)
+		return nil, differentCredentialsError(dir, err)
 	}
 	return a, nil
 }
 
-// differentCredentials returns the error of --ensure for a directory with other content than requested.
-func differentCredentials(dir string, reason error) error {
+// differentCredentialsError returns the error of --ensure for a directory with other content than requested.
+func differentCredentialsError(dir string, reason error) error {
 	return fmt.Errorf("%s already exists and differs from the request: %w; choose a different --dir", dir, reason)
 }
 

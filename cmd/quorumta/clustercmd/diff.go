@@ -74,7 +74,7 @@ func (c *diffCmd) exitStatus(differs bool, err error) error {
 
 // compareConcealed compares shared with what a viewer may see of the cluster's configuration.
 func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shared config.Part) (*api.ConfigurationDiff, error) {
-	text, err := compile.Conceal(shared.Text)
+	text, err := compile.Redact(shared.Text)
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +95,8 @@ func (c *diffCmd) compareConcealed(ctx context.Context, client *api.Client, shar
 	return d, nil
 }
 
-// progressEvery is the interval between progress messages during an impact preview.
-const progressEvery = 5 * time.Second
+// progressInterval is the interval between progress messages during an impact preview.
+const progressInterval = 5 * time.Second
 
 // previewImpact asks the node to replay past mail against the configuration in text, and prints what would
 // change. shared is used to map error positions.
@@ -114,9 +114,9 @@ func (c *diffCmd) previewImpact(ctx context.Context, s cli.Streams, text string,
 	lines, lastReport := json.NewEncoder(out), time.Now()
 	var result *api.Preview
 	err = client.Preview(ctx, api.PreviewRequest{Text: text, Since: *since, Until: until, Details: c.Details}, func(p *api.PreviewPart) error {
-		if result = p.Forecast; p.Reached != nil && time.Since(lastReport) >= progressEvery {
+		if result = p.Preview; p.ReplayedUntil != nil && time.Since(lastReport) >= progressInterval {
 			lastReport = time.Now()
-			fmt.Fprintln(s.Err, "replayed mail up to", p.Reached.Local().Format(time.DateTime))
+			fmt.Fprintln(s.Err, "replayed mail up to", p.ReplayedUntil.Local().Format(time.DateTime))
 		}
 		for i := range p.Decisions {
 			if err := lines.Encode(&p.Decisions[i]); err != nil {

@@ -16,7 +16,7 @@ func printDifferences(w io.Writer, status *api.Status) {
 	for _, d := range status.Differences {
 		fmt.Fprintf(w, "\n%s MUST BE THE SAME on all nodes: %s\n    set the same value in every node's configuration and restart the nodes that you changed\n", d.Setting, d.Text)
 	}
-	if notices := status.LackingKeys(); len(notices) > 0 {
+	if notices := status.DescribeMissingTLSKeys(); len(notices) > 0 {
 		fmt.Fprintf(w, "\n%s\n    %s\n", strings.Join(notices, "\n"), api.MissingTLSKeyAdvice)
 	}
 	printSource(w, status)
@@ -73,7 +73,7 @@ func printDrift(w io.Writer, status *api.Status) {
 	}
 	var pushed, deployed []api.FileDrift
 	for _, f := range d.Files {
-		if f.PushRepairs() && !status.ManagedByFiles() {
+		if f.IsRepairableByPush() && !status.ManagedByFiles() {
 			pushed = append(pushed, f)
 		} else {
 			deployed = append(deployed, f)

@@ -25,9 +25,9 @@ func (c *ApplyCommand) discard(ctx context.Context, t *cli.Target, s cli.Streams
 	if len(c.Files) > 0 {
 		return cli.UsageError{Text: "--discard sets all edits aside, and takes no file names"}
 	}
-	main := cmp.Or(c.Config, cli.DefaultConfig)
-	if node, err := config.Locate(main); err == nil && node.Socket != "" && isStopped(ctx, node) {
-		return c.discardOffline(main, s)
+	mainPath := cmp.Or(c.Config, cli.DefaultConfig)
+	if node, err := config.Locate(mainPath); err == nil && node.Socket != "" && isStopped(ctx, node) {
+		return c.discardOffline(mainPath, s)
 	}
 	_, err := push(ctx, t, s, api.PushRequest{Discard: true, By: cli.CurrentUser()}, config.Part{})
 	return err
@@ -43,22 +43,22 @@ func isStopped(ctx context.Context, node config.Location) bool {
 }
 
 // discardOffline sets aside the edits around the configuration file main while its node is down.
-func (c *ApplyCommand) discardOffline(main string, s cli.Streams) error {
-	text, _ := textfile.Read(main) // an unreadable file is discarded too
-	if f, err := config.DecodeLeniently(text, main, ""); err == nil && f.Cluster.ManagedBy == "files" {
+func (c *ApplyCommand) discardOffline(mainPath string, s cli.Streams) error {
+	text, _ := textfile.Read(mainPath) // an unreadable file is discarded too
+	if f, err := config.DecodeLeniently(text, mainPath, ""); err == nil && f.Cluster.ManagedBy == "files" {
 		return errors.New("this node is managed by its files (cluster.managed_by: files); deploy the correct ones")
 	}
-	if err := becomeWriterOf(main); err != nil {
+	if err := becomeWriterOf(mainPath); err != nil {
 		return fmt.Errorf("cannot switch to the node's user: %w", err)
 	}
-	changed, err := store.OpenWorkingCopy(main, store.NewFileSets(config.PushedFilesDir(main))).DiscardOffline()
+	changed, err := store.OpenWorkingCopy(mainPath, store.NewFileSets(config.PushedFilesDir(mainPath))).DiscardOffline()
 	switch {
 	case err != nil:
 		return err
 	case c.JSON:
 		return cli.PrintJSON(s.Out, pushResult{PushResponse: &api.PushResponse{Unchanged: !changed, Nodes: []api.NodePushResult{}}, ChangeResult: cli.ResultIfChanged(changed)})
 	case changed:
-		_, err = fmt.Fprintln(s.Out, "the node is not running; its edits were moved to", filepath.Join(filepath.Dir(main), store.SavedEditsDir))
+		_, err = fmt.Fprintln(s.Out, "the node is not running; its edits were moved to", filepath.Join(filepath.Dir(mainPath), store.SavedEditsDir))
 	default:
 		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, "the node is not running, and has no edits to discard; if it does not start, run quorumta check")
 	}
@@ -67,12 +67,12 @@ func (c *ApplyCommand) discardOffline(main string, s cli.Streams) error {
 
 // becomeWriterOf makes a root process continue as the account that maintains the directory of the configuration file
 // main. That account controls the stored copies and any symbolic links, so root must not act on them.
-func becomeWriterOf(main string) error {
+func becomeWriterOf(mainPath string) error {
 	if os.Geteuid() != 0 {
 		return nil
 	}
-	dir := filepath.Dir(main)
-	for _, path := range []string{dir + "/.", filepath.Join(dir, config.LastGoodDir), config.PushedFilesDir(main)} {
+	dir := filepath.Dir(mainPath)
+	for _, path := range []string{dir + "/.", filepath.Join(dir, config.LastGoodDir), config.PushedFilesDir(mainPath)} {
 		var stat syscall.Stat_t
 		if syscall.Lstat(path, &stat) != nil || stat.Uid == 0 {
 			continue

@@ -104,13 +104,13 @@ func (c *drainCmd) isStoppedLocalNode(ctx context.Context) bool {
 
 // awaitExit waits up to --wait for the draining node to exit.
 func (c *drainCmd) awaitExit(ctx context.Context, client *api.Client, progress io.Writer) error {
-	waiting, cancel := context.WithTimeout(ctx, c.Wait)
+	waitCtx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		status, err := client.Status(waiting)
-		if err != nil && waiting.Err() == nil {
+		status, err := client.Status(waitCtx)
+		if err != nil && waitCtx.Err() == nil {
 			return nil // assume that the queried node is the one that exited
 		}
 		if err == nil && !isAlive(status.Nodes, c.Node) {
@@ -119,7 +119,7 @@ func (c *drainCmd) awaitExit(ctx context.Context, client *api.Client, progress i
 		}
 		select {
 		case <-tick.C:
-		case <-waiting.Done():
+		case <-waitCtx.Done():
 			return fmt.Errorf("%s is still running after %v; the drain continues, and quorumta cluster status shows its progress", c.Node, c.Wait)
 		}
 	}

@@ -18,9 +18,9 @@ import (
 // hopCheckWait limits the wait for the checks of next hops that a change starts.
 const hopCheckWait = 8 * time.Second
 
-// hopNotes waits for the nodes to check their next hops after a change, and describes the failures. before is the
+// describeHopFailures waits for the nodes to check their next hops after a change, and describes the failures. before is the
 // status before the change, or nil. A partial change omits the hops that were failing already.
-func hopNotes(ctx context.Context, client *api.Client, before *api.Status, q api.PushRequest) []string {
+func describeHopFailures(ctx context.Context, client *api.Client, before *api.Status, q api.PushRequest) []string {
 	after, err := awaitHopChecks(ctx, client)
 	if err != nil {
 		return []string{"It is unknown whether the next hops accept this configuration: " + err.Error()}
@@ -28,7 +28,7 @@ func hopNotes(ctx context.Context, client *api.Client, before *api.Status, q api
 	return describeFailingHops(before, after, q)
 }
 
-// describeFailingHops implements hopNotes, given the status after the change.
+// describeFailingHops implements describeHopFailures, given the status after the change.
 func describeFailingHops(before, after *api.Status, q api.PushRequest) (notes []string) {
 	quiet := q.Partial
 	nodes := map[string][]string{}
@@ -112,8 +112,8 @@ func hasQueuedMail(ctx context.Context, client *api.Client) bool {
 	return err == nil && slices.ContainsFunc(status.Shards, func(s api.Shard) bool { return s.Queued > 0 })
 }
 
-// unsharedNotes names the certificates of the node with the configuration f that were replaced after its last version.
-func unsharedNotes(f *config.File) (notes []string) {
+// describeUnsharedCertificates names the certificates of the node with the configuration f that were replaced after its last version.
+func describeUnsharedCertificates(f *config.File) (notes []string) {
 	since, err := os.Stat(config.DirectoryStatePath(f.Path()))
 	if err != nil {
 		settings, _ := config.LastGoodPaths(f.Path(), "")
@@ -121,12 +121,12 @@ func unsharedNotes(f *config.File) (notes []string) {
 			return nil
 		}
 	}
-	for _, n := range f.Needs() {
-		if !n.Local || n.Own || n.Secret || n.Kind != schema.File {
+	for _, n := range f.FileRefs() {
+		if !n.NodeSpecific || n.IsNodeIdentity || n.Secret || n.Kind != schema.File {
 			continue
 		}
 		if info, err := os.Stat(n.Path); err == nil && info.ModTime().After(since.ModTime()) {
-			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.", filepath.Clean(n.Written), n.Key))
+			notes = append(notes, fmt.Sprintf("%s has changed, but is not copied to other nodes because %s is node-specific; replace it on any that still need it.", filepath.Clean(n.ConfiguredPath), n.Key))
 		}
 	}
 	return notes

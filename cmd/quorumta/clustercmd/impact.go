@@ -14,8 +14,8 @@ import (
 	"quorumta/mail"
 )
 
-// previewTime holds the flag of the commands that preview a change.
-type previewTime struct {
+// previewTimeFlag holds the flag of the commands that preview a change.
+type previewTimeFlag struct {
 	PreviewTime time.Duration `hidden:"" default:"2s" help:"Time limit for the preview of the latest mail."`
 }
 
@@ -27,7 +27,7 @@ type briefPreview struct {
 	flags    string
 	timeLeft time.Duration
 	// answer.Impact is nil if there is nothing to report.
-	answer api.ImpactResponse
+	response api.ImpactResponse
 	// valid is set once the nodes have validated the change, and printed once its effects have been printed.
 	valid, printed bool
 	// Once the change has been applied, irreversible names the edited files that no rollback restores, and undo is the
@@ -53,41 +53,41 @@ func (p *briefPreview) run(ctx context.Context, q api.PushRequest, sameSettings 
 	ctx, cancel := context.WithTimeout(ctx, p.timeLeft)
 	defer cancel()
 	replayTime := p.timeLeft * 3 / 4 // the rest is for the response and for checking the undo
-	answer, err := p.client.Impact(ctx, api.ImpactRequest{Text: q.Text, Milliseconds: replayTime.Milliseconds()})
+	response, err := p.client.Impact(ctx, api.ImpactRequest{Text: q.Text, TimeLimitMS: replayTime.Milliseconds()})
 	p.timeLeft -= time.Since(start)
 	switch {
 	case err == nil:
-		p.answer = *answer
+		p.response = *response
 	case !sameSettings:
 		if p.timeLeft <= 0 {
 			err = api.ErrImpactTimeout
 		}
-		p.answer.Impact = &api.Impact{Lines: []string{"the effect on recent mail is unknown: " + err.Error()}}
+		p.response.Impact = &api.Impact{Lines: []string{"the effect on recent mail is unknown: " + err.Error()}}
 	}
 }
 
 // afterPush returns the report on a push, given its response, or nil if there is none.
-func (p *briefPreview) afterPush(ctx context.Context, done *api.PushResponse) *api.Impact {
-	p.valid = isValid(done)
-	p.irreversible = done.Irreversible
-	previous := cmp.Or(done.Previous, p.answer.Version) // older nodes omit the first
+func (p *briefPreview) afterPush(ctx context.Context, response *api.PushResponse) *api.Impact {
+	p.valid = passedValidation(response)
+	p.irreversible = response.Irreversible
+	previous := cmp.Or(response.Previous, p.response.Version) // older nodes omit the first
 	switch {
 	case !p.valid:
 		return nil
-	case !p.isHarmful() || done.Pushed.Number == 0 || done.ReplacedBy != nil:
-	case done.Unconfirmed == nil && previous != 0:
+	case !p.isHarmful() || response.Pushed.Number == 0 || response.ReplacedBy != nil:
+	case response.Unconfirmed == nil && previous != 0:
 		p.adviseUndo(ctx, fmt.Sprint("quorumta cluster config rollback ", previous), api.PushRequest{Number: previous})
-	case done.Unconfirmed == nil:
+	case response.Unconfirmed == nil:
 		p.undo = "to undo this change, reverse your edits and apply them; no earlier version is stored"
-	case done.Unconfirmed.RollbackReason == "":
+	case response.Unconfirmed.RollbackReason == "":
 		p.setUndo("quorumta cluster config rollback", "")
 	}
-	return p.answer.Impact
+	return p.response.Impact
 }
 
-// isValid reports whether no node has found an error.
-func isValid(done *api.PushResponse) bool {
-	return !slices.ContainsFunc(done.Nodes, func(n api.NodePushResult) bool { return n.Invalid })
+// passedValidation reports whether no node has found an error.
+func passedValidation(response *api.PushResponse) bool {
+	return !slices.ContainsFunc(response.Nodes, func(n api.NodePushResult) bool { return n.Invalid })
 }
 
 // afterReload returns the report on a change that a standalone node has loaded, or nil if there is none. edited lists
@@ -98,18 +98,18 @@ func (p *briefPreview) afterReload(edited []string) *api.Impact {
 	if p.isHarmful() {
 		p.undo = "to undo this change, reverse your edits to " + cmp.Or(strings.Join(edited, ", "), "the files") + ", and run quorumta apply" + p.flags
 	}
-	return p.answer.Impact
+	return p.response.Impact
 }
 
 // isHarmful reports whether the change needs an undo.
-func (p *briefPreview) isHarmful() bool { return p.answer.Impact != nil && p.answer.Impact.Harmful }
+func (p *briefPreview) isHarmful() bool { return p.response.Impact != nil && p.response.Impact.Harmful }
 
 // adviseUndo records the command that undoes the change by pushing q, with the flag that the safety checks require.
 // If time runs out, the command itself will name that flag.
 func (p *briefPreview) adviseUndo(ctx context.Context, command string, q api.PushRequest) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeLeft)
 	defer cancel()
-	q.Check = true
+	q.CheckOnly = true
 	q.By = cli.CurrentUser()
 	passes := func(q api.PushRequest) bool {
 		done, err := p.client.Push(ctx, q)
@@ -135,8 +135,8 @@ func (p *briefPreview) setUndo(command, caveat string) {
 	if len(p.irreversible) > 0 {
 		caveat += ", except for the edits to " + strings.Join(p.irreversible, ", ")
 	}
-	p.answer.Impact.Undo = command + p.flags
-	p.undo = "to undo this change" + caveat + ", run: " + p.answer.Impact.Undo
+	p.response.Impact.Undo = command + p.flags
+	p.undo = "to undo this change" + caveat + ", run: " + p.response.Impact.Undo
 }
 
 // print prints the report, if there is one, and ends with the undo.
@@ -155,11 +155,11 @@ func (p *briefPreview) print(s cli.Streams) {
 
 // printLines prints the effects on mail, unless that has been done.
 func (p *briefPreview) printLines(s cli.Streams) {
-	if p.answer.Impact == nil || p.printed {
+	if p.response.Impact == nil || p.printed {
 		return
 	}
 	p.printed = true
-	for _, line := range p.answer.Impact.Lines {
+	for _, line := range p.response.Impact.Lines {
 		fmt.Fprintln(s.Out, "preview:", mail.Printable(line))
 	}
 }

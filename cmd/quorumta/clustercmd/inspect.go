@@ -35,7 +35,7 @@ func (c *inspectCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
-	routerIDs, err := store.FloatingAddresses(b.Head.Kept)
+	routerIDs, err := store.FloatingAddresses(b.Header.Metadata)
 	if err != nil {
 		return fmt.Errorf("%s: %w", c.File, err)
 	}
@@ -45,26 +45,26 @@ func (c *inspectCmd) Run(ctx context.Context, s cli.Streams) error {
 			FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
 		}{all, routerIDs})
 	}
-	fmt.Fprintf(s.Out, "backup of cluster %s, created %s, verified\n", all.Cluster, all.Made.Format(time.RFC3339))
-	if b.Head.Keys != "" {
-		fmt.Fprintf(s.Out, "needs the encryption keys %s\n", b.Head.Keys)
+	fmt.Fprintf(s.Out, "backup of cluster %s, created %s, verified\n", all.Cluster, all.CreatedAt.Format(time.RFC3339))
+	if b.Header.Keys != "" {
+		fmt.Fprintf(s.Out, "needs the encryption keys %s\n", b.Header.Keys)
 	}
 	floatingcmd.PrintRestoreAdvice(s.Out, routerIDs, "")
 	if all.Unencrypted > 0 {
 		fmt.Fprintf(s.Out, "%d messages are unencrypted, because they were accepted before encryption was turned on\n", all.Unencrypted)
 	}
 	fmt.Fprintf(s.Out, "%d queued messages (%d due, %d deferred, %d held, %d in flight), %d completed\n\n",
-		all.Open.Total, all.Open.Due, all.Open.Deferred, all.Open.Held, all.Open.InFlight, all.Ended)
+		all.Queued.Total, all.Queued.Due, all.Queued.Deferred, all.Queued.Held, all.Queued.InFlight, all.Completed)
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "SHARD\tQUEUED\tCOMPLETED\tBYTES")
 	for _, x := range all.Shards {
-		fmt.Fprintf(w, "%d\t%d\t%d\t%d\n", x.ID, x.Messages, x.Ended, x.Bytes)
+		fmt.Fprintf(w, "%d\t%d\t%d\t%d\n", x.ID, x.Messages, x.Completed, x.Bytes)
 	}
-	if len(all.Kept) > 0 {
+	if len(all.ItemCounts) > 0 {
 		fmt.Fprintln(w, "\nOTHER DATA\tCOUNT")
 	}
-	for _, name := range slices.Sorted(maps.Keys(all.Kept)) {
-		fmt.Fprintf(w, "%s\t%d\n", name, all.Kept[name])
+	for _, name := range slices.Sorted(maps.Keys(all.ItemCounts)) {
+		fmt.Fprintf(w, "%s\t%d\n", name, all.ItemCounts[name])
 	}
 	return w.Flush()
 }

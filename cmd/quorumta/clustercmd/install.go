@@ -27,7 +27,7 @@ func (c *installCmd) Run(s cli.Streams) error {
 		return err
 	}
 	own := f.Cluster.TLS
-	ring, err := pki.OpenKeyring(f.Data, own.CA, own.CAKey)
+	ring, err := pki.OpenKeyring(f.DataDir, own.CA, own.CAKey)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (c *installCmd) Run(s cli.Streams) error {
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(setup.ReplaceDataCA(f.Data, sha256.Sum256(ca)), pki.ChownToDataOwner(f.Data, setup.CAFingerprintFile)); err != nil {
+		if err := errors.Join(setup.ReplaceDataCA(f.DataDir, sha256.Sum256(ca)), pki.ChownToDataOwner(f.DataDir, setup.CAFingerprintFile)); err != nil {
 			return err
 		}
 	}

@@ -12,16 +12,16 @@ import (
 	"quorumta/mail"
 )
 
-// interventions describes each suspension, routing override and configuration on trial in one line.
-func interventions(status *api.Status) (lines []string) {
+// describeInterventions describes each suspension, routing override and configuration on trial in one line.
+func describeInterventions(status *api.Status) (lines []string) {
 	for _, o := range status.Suspensions {
-		lines = append(lines, fmt.Sprintf("%s %s is suspended%s; %s", o.Subject, o.Name, describeTerms(o.By, &o.At, o.Until, o.Reason), status.Waiting.ForSuspension(o)))
+		lines = append(lines, fmt.Sprintf("%s %s is suspended%s; %s", o.Subject, o.Name, describeIntervention(o.By, &o.At, o.Until, o.Reason), status.Waiting.ForSuspension(o)))
 	}
 	for _, r := range status.Reroutes {
-		lines = append(lines, fmt.Sprintf("domain %s is rerouted to %s%s", r.Domain, strings.Join(r.Hosts, ", "), describeTerms(r.By, r.At, r.Until, r.Reason)))
+		lines = append(lines, fmt.Sprintf("domain %s is rerouted to %s%s", r.Domain, strings.Join(r.Hosts, ", "), describeIntervention(r.By, r.At, r.Until, r.Reason)))
 	}
-	if trial, ok := status.Trial(); ok {
-		lines = append(lines, fmt.Sprintf("configuration %d is on trial, pushed%s", trial.Number, describeTerms(trial.By, &trial.At, &status.Unconfirmed.Until, trial.Changes)))
+	if trial, ok := status.UnconfirmedConfiguration(); ok {
+		lines = append(lines, fmt.Sprintf("configuration %d is on trial, pushed%s", trial.Number, describeIntervention(trial.By, &trial.At, &status.Unconfirmed.Until, trial.Changes)))
 	}
 	for i := range lines {
 		lines[i] = mail.Printable(lines[i])
@@ -47,8 +47,8 @@ func waitingLines(status *api.Status) (lines []string) {
 	return lines
 }
 
-// describeTerms says who has intervened, when, until when and why.
-func describeTerms(by string, at, until *api.Time, reason string) string {
+// describeIntervention says who has intervened, when, until when and why.
+func describeIntervention(by string, at, until *api.Time, reason string) string {
 	text := " by " + cmp.Or(by, "an unknown user")
 	if at != nil && !at.IsZero() {
 		text += " at " + at.UTC().Format(time.RFC3339)

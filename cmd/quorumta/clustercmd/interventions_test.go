@@ -22,7 +22,7 @@ func TestStatusListsInterventions(t *testing.T) {
 	}
 	var text, nagios strings.Builder
 	printVerdict(&text, status)
-	if exit := printCheck(&nagios, status); exit != nil {
+	if exit := printNagiosStatus(&nagios, status); exit != nil {
 		t.Errorf("the check exits with %v, want success", exit)
 	}
 	for _, want := range []string{

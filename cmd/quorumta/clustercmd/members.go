@@ -46,7 +46,7 @@ func (c *tokenCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	advice := joinAdvice(&api.Status{})
 	generate := func(client *api.Client, ctx context.Context) (created, error) {
-		t, err := client.Token(ctx, lifetime)
+		t, err := client.CreateJoinToken(ctx, lifetime)
 		if err == nil {
 			if t.NoSigner {
 				fmt.Fprintln(s.Err, `warning: no running member has the CA key, so none can admit a node; see "Replace a dead node" in docs/high-availability.md`)
@@ -86,7 +86,7 @@ func joinAdvice(status *api.Status) string {
 	for _, f := range addresses {
 		commands = append(commands, command+keepalived.JoinFlags(f.Address, f.RouterID))
 	}
-	return "run " + strings.Join(commands, " or ") + " and enter it" + keepalived.JoinException
+	return "run " + strings.Join(commands, " or ") + " and enter it" + keepalived.JoinExceptionHint
 }
 
 // warnAboutLoopback says what to do if other machines cannot reach a member.
@@ -138,8 +138,8 @@ type removeCmd struct {
 	cli.EnsureFlag
 }
 
-// maxSilence is how long "cluster remove" keeps polling a node that does not respond.
-const maxSilence = 10 * time.Second
+// maxUnresponsiveTime is how long "cluster remove" keeps polling a node that does not respond.
+const maxUnresponsiveTime = 10 * time.Second
 
 // Run starts removing the node and waits up to --wait until it is no longer a member.
 func (c *removeCmd) Run(ctx context.Context, s cli.Streams) error {
@@ -151,7 +151,7 @@ func (c *removeCmd) Run(ctx context.Context, s cli.Streams) error {
 	if status, err := client.Status(ctx); err == nil {
 		warnOfFallbackMail(s.Err, status, c.Node)
 	}
-	done, err := client.Remove(ctx, api.RemoveRequest{Node: c.Node, Force: c.Force, Ensure: c.Ensure})
+	done, err := client.RemoveMember(ctx, api.RemoveRequest{Node: c.Node, Force: c.Force, Ensure: c.Ensure})
 	if err != nil {
 		return err
 	}
@@ -166,23 +166,23 @@ func (c *removeCmd) Run(ctx context.Context, s cli.Streams) error {
 	if !c.JSON {
 		fmt.Fprintln(s.Out, c.Node, "is leaving")
 	}
-	waiting, cancel := context.WithTimeout(ctx, c.Wait)
+	waitCtx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	tick := time.NewTicker(200 * time.Millisecond)
 	defer tick.Stop()
 	for lastResponse := time.Now(); ; {
-		status, err := client.Status(waiting)
+		status, err := client.Status(waitCtx)
 		switch {
 		case err == nil && !isMember(status, c.Node):
 			return c.printResult(s, done, true)
 		case err == nil:
 			lastResponse = time.Now()
-		case time.Since(lastResponse) > maxSilence:
+		case time.Since(lastResponse) > maxUnresponsiveTime:
 			cancel()
 		}
 		select {
 		case <-tick.C:
-		case <-waiting.Done():
+		case <-waitCtx.Done():
 			if err != nil && status == nil {
 				return fmt.Errorf("the removal of %s has started, but this command lost its connection; run quorumta cluster status on another node to check progress: %w", c.Node, err)
 			}
@@ -195,16 +195,16 @@ func (c *removeCmd) Run(ctx context.Context, s cli.Streams) error {
 type removeResult struct {
 	api.Result
 	Node string `json:"node"`
-	// Gone is true once the node is no longer a member.
-	Gone bool `json:"gone"`
+	// Removed is true once the node is no longer a member.
+	Removed bool `json:"gone"`
 }
 
 // printResult reports that the node has left the cluster or, if removed is false, that it is leaving.
-func (c *removeCmd) printResult(s cli.Streams, done api.Result, removed bool) error {
+func (c *removeCmd) printResult(s cli.Streams, result api.Result, removed bool) error {
 	if c.JSON {
-		return cli.PrintJSON(s.Out, removeResult{done, c.Node, removed})
+		return cli.PrintJSON(s.Out, removeResult{result, c.Node, removed})
 	}
-	if done.Changed == 0 {
+	if result.Changed == 0 {
 		_, err := fmt.Fprintln(s.Out, cli.UnchangedPrefix, c.Node, map[bool]string{true: "is not a member", false: "is already leaving"}[removed])
 		return err
 	}
@@ -254,7 +254,7 @@ type upgradeStatusCmd struct {
 
 // Run prints each node's software version and supported format version.
 func (c *upgradeStatusCmd) Run(ctx context.Context, s cli.Streams) error {
-	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).Upgrade, func(u *api.Upgrade) error { return printUpgradeStatus(s, u) })
+	return cli.RunQuery(ctx, &c.Target, s, (*api.Client).UpgradeStatus, func(u *api.Upgrade) error { return printUpgradeStatus(s, u) })
 }
 
 // printUpgradeStatus prints each node's versions and the next step of the upgrade.
@@ -262,13 +262,13 @@ func printUpgradeStatus(s cli.Streams, u *api.Upgrade) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NODE\tVERSION\tFORMAT")
 	for _, r := range u.Members {
-		fmt.Fprintf(w, "%s\t%s\t%d\n", r.Node, r.Version, r.Level)
+		fmt.Fprintf(w, "%s\t%s\t%d\n", r.Node, r.Version, r.FormatVersion)
 	}
-	fmt.Fprintf(w, "\nthe cluster is using format version %d; all nodes support version %d\n", u.Level, u.Ready)
+	fmt.Fprintf(w, "\nthe cluster is using format version %d; all nodes support version %d\n", u.FormatVersion, u.CommonFormatVersion)
 	switch {
-	case u.Ready < u.Newest:
-		fmt.Fprintf(w, "some nodes support format version %d; upgrade the others, then run quorumta cluster upgrade finish\n", u.Newest)
-	case u.Level < u.Ready:
+	case u.CommonFormatVersion < u.NewestFormatVersion:
+		fmt.Fprintf(w, "some nodes support format version %d; upgrade the others, then run quorumta cluster upgrade finish\n", u.NewestFormatVersion)
+	case u.FormatVersion < u.CommonFormatVersion:
 		fmt.Fprintln(w, "ready for quorumta cluster upgrade finish; until you run it, any node can still be downgraded")
 	default:
 		fmt.Fprintln(w, "nothing to finish")
@@ -295,9 +295,9 @@ func (c *upgradeFinishCmd) Run(ctx context.Context, s cli.Streams) error {
 		if u.Changed == 0 {
 			text = cli.UnchangedPrefix + " the cluster already uses"
 		}
-		_, err := fmt.Fprintln(s.Out, text, "format version", u.Level)
-		if err == nil && u.Ready < u.Newest {
-			fmt.Fprintf(s.Err, "only some nodes support format version %d; upgrade the others and run this command again\n", u.Newest)
+		_, err := fmt.Fprintln(s.Out, text, "format version", u.FormatVersion)
+		if err == nil && u.CommonFormatVersion < u.NewestFormatVersion {
+			fmt.Fprintf(s.Err, "only some nodes support format version %d; upgrade the others and run this command again\n", u.NewestFormatVersion)
 		}
 		return err
 	})
@@ -314,6 +314,6 @@ type skipCmd struct {
 func (c *skipCmd) Run(ctx context.Context, s cli.Streams) error {
 	done := fmt.Sprintf("skipped entry %d of shard %d; the affected messages are on hold (see quorumta queue list --state held)", c.Index, c.Shard)
 	return cli.RunChange(ctx, &c.Target, s, done, func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.Skip(ctx, c.Shard, c.Index, c.Force)
+		return client.SkipEntry(ctx, c.Shard, c.Index, c.Force)
 	})
 }

@@ -17,46 +17,46 @@ import (
 
 // The exit statuses of a Nagios plugin, other than 0.
 const (
-	checkWarning  cli.Exit = 1
-	checkCritical cli.Exit = 2
-	checkUnknown  cli.Exit = 3
+	nagiosWarning  cli.Exit = 1
+	nagiosCritical cli.Exit = 2
+	nagiosUnknown  cli.Exit = 3
 )
 
-// checkTimeout is below the ten seconds after which NRPE gives up on a plugin.
-const checkTimeout = 9 * time.Second
+// nagiosTimeout is below the ten seconds after which NRPE gives up on a plugin.
+const nagiosTimeout = 9 * time.Second
 
-// runCheck prints the cluster's state as a Nagios plugin does, and returns the exit status.
-func (c *statusCmd) runCheck(ctx context.Context, w io.Writer) error {
+// runNagiosCheck prints the cluster's state as a Nagios plugin does, and returns the exit status.
+func (c *statusCmd) runNagiosCheck(ctx context.Context, w io.Writer) error {
 	if c.JSON {
-		return printUnknown(w, "--nagios cannot be combined with --json")
+		return printNagiosUnknown(w, "--nagios cannot be combined with --json")
 	}
 	client, err := c.Dial()
 	if err != nil {
-		return printUnknown(w, err.Error())
+		return printNagiosUnknown(w, err.Error())
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, nagiosTimeout)
 	defer cancel()
 	status, err := client.Status(ctx)
 	if err != nil && (errors.Is(err, api.ErrUnreachable) || ctx.Err() != nil) {
 		fmt.Fprintln(w, "QUORUMTA CRITICAL -", escapePipes(mail.Printable(err.Error())))
-		return checkCritical
+		return nagiosCritical
 	}
 	if err != nil {
-		return printUnknown(w, err.Error())
+		return printNagiosUnknown(w, err.Error())
 	}
-	return printCheck(w, status)
+	return printNagiosStatus(w, status)
 }
 
-// printUnknown prints why the state could not be checked, and returns checkUnknown.
-func printUnknown(w io.Writer, reason string) error {
+// printNagiosUnknown prints why the state could not be checked, and returns nagiosUnknown.
+func printNagiosUnknown(w io.Writer, reason string) error {
 	fmt.Fprintln(w, "QUORUMTA UNKNOWN -", escapePipes(mail.Printable(reason)))
-	return checkUnknown
+	return nagiosUnknown
 }
 
-// printCheck prints a line with the state, the worst problem and performance data, and then all alerts. It returns the
+// printNagiosStatus prints a line with the state, the worst problem and performance data, and then all alerts. It returns the
 // exit status, which suspensions, routing overrides and trials do not affect although it lists them.
-func printCheck(w io.Writer, status *api.Status) (exit error) {
+func printNagiosStatus(w io.Writer, status *api.Status) (exit error) {
 	alerts := slices.DeleteFunc(problemsOf(status), func(a api.Alert) bool { return a.Notice })
 	count := map[string]int{}
 	for _, a := range alerts {
@@ -67,29 +67,29 @@ func printCheck(w io.Writer, status *api.Status) (exit error) {
 	switch {
 	case len(leaderlessShards(status.Shards)) == len(status.Shards):
 		line = "CRITICAL - no quorum: " + describeNoQuorum(status)
-		exit = checkCritical
+		exit = nagiosCritical
 	case count[alert.Critical] > 0:
 		line = "CRITICAL - " + problemTitle(alerts[0])
-		exit = checkCritical
+		exit = nagiosCritical
 	case len(alerts) > 0:
 		line = "WARNING - " + problemTitle(alerts[0])
-		exit = checkWarning
+		exit = nagiosWarning
 	case status.ProblemsUnknown:
-		return printUnknown(w, "this node lacks the problems of other nodes; it has just started, cannot query them, or is a restricted witness")
+		return printNagiosUnknown(w, "this node lacks the problems of other nodes; it has just started, cannot query them, or is a restricted witness")
 	}
 	var details strings.Builder
 	if verdict := status.Verdict(); exit == nil && verdict != api.VerdictFlowing {
 		line += "; " + mail.Printable(verdict)
 	}
-	if all := interventions(status); len(all) > 0 {
+	if all := describeInterventions(status); len(all) > 0 {
 		line += "; " + all[0]
 		if len(all) > 1 {
 			line += fmt.Sprintf("; and %d more", len(all)-1)
 			fmt.Fprintln(&details, strings.Join(all, "\n"))
 		}
 	}
-	for _, waiting := range waitingLines(status) {
-		fmt.Fprintln(&details, waiting)
+	for _, waitingLine := range waitingLines(status) {
+		fmt.Fprintln(&details, waitingLine)
 	}
 	printProblems(&details, alerts)
 	fmt.Fprintf(w, "QUORUMTA %s | critical=%d warnings=%d nodes_up=%d;;;0;%d queued=%s\n%s", escapePipes(line),

@@ -24,21 +24,21 @@ func TestNagiosCheck(t *testing.T) {
 		{api.Status{Shards: led, ProblemsUnknown: true}, 3, "UNKNOWN"},
 	} {
 		var out strings.Builder
-		exit := cli.ExitStatus(printCheck(&out, &x.status))
+		exit := cli.ExitStatus(printNagiosStatus(&out, &x.status))
 		if got := out.String(); exit != x.exit || !strings.HasPrefix(got, "QUORUMTA "+x.want) || strings.Count(got, "|") > 1 {
 			t.Errorf("exit status %d and output %q, want %d and %q", exit, got, x.exit, x.want)
 		}
 	}
 	var out strings.Builder
 	unreachable := statusCmd{Target: cli.Target{Config: t.TempDir()}}
-	if exit := cli.ExitStatus(unreachable.runCheck(t.Context(), &out)); exit != 3 {
+	if exit := cli.ExitStatus(unreachable.runNagiosCheck(t.Context(), &out)); exit != 3 {
 		t.Errorf("without a node: exit status %d and output %q, want 3", exit, out.String())
 	}
 	stopped := statusCmd{Target: cli.Target{Config: filepath.Join(t.TempDir(), "quorumta.yaml")}}
 	if err := os.WriteFile(stopped.Config, []byte("node: n1\ndata: data\nadmin: {socket: admin.sock}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if exit := cli.ExitStatus(stopped.runCheck(t.Context(), &out)); exit != 2 {
+	if exit := cli.ExitStatus(stopped.runNagiosCheck(t.Context(), &out)); exit != 2 {
 		t.Errorf("with a stopped node: exit status %d and output %q, want 2", exit, out.String())
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"quorumta/mail"
 )
 
-// handoverTimeout is how long "cluster cordon" waits for other nodes to take over the node's shards.
-const handoverTimeout = 10 * time.Second
+// transferTimeout is how long "cluster cordon" waits for other nodes to take over the node's shards.
+const transferTimeout = 10 * time.Second
 
 type cordonCmd struct {
 	cli.Target
@@ -34,11 +34,11 @@ func (c *cordonCmd) Run(ctx context.Context, s cli.Streams) error {
 		} else {
 			c.warnOfFaultyNodes(s.Err, before.Alerts)
 		}
-		switch kept, err := c.awaitHandover(ctx, client); {
+		switch stillLed, err := c.awaitLeadershipTransfer(ctx, client); {
 		case err != nil:
 			fmt.Fprintf(s.Err, "warning: cannot check whether %s has handed over its shards: %v\n", c.Node, err)
-		case len(kept) > 0:
-			fmt.Fprintf(s.Err, "warning: %s still leads shards %s, and delivers their mail until another node can take over\n", c.Node, strings.Trim(fmt.Sprint(kept), "[]"))
+		case len(stillLed) > 0:
+			fmt.Fprintf(s.Err, "warning: %s still leads shards %s, and delivers their mail until another node can take over\n", c.Node, strings.Trim(fmt.Sprint(stillLed), "[]"))
 		}
 		return done, nil
 	})
@@ -55,28 +55,28 @@ func (c *cordonCmd) warnOfFaultyNodes(w io.Writer, alerts []api.Alert) {
 	}
 }
 
-// awaitHandover waits up to handoverTimeout until the node leads no shard, and returns those that it still leads.
-func (c *cordonCmd) awaitHandover(ctx context.Context, client *api.Client) ([]uint16, error) {
-	deadline := time.Now().Add(handoverTimeout)
+// awaitLeadershipTransfer waits up to transferTimeout until the node leads no shard, and returns those that it still leads.
+func (c *cordonCmd) awaitLeadershipTransfer(ctx context.Context, client *api.Client) ([]uint16, error) {
+	deadline := time.Now().Add(transferTimeout)
 	for {
 		status, err := client.Status(ctx)
 		if err != nil {
 			return nil, err
 		}
-		var kept []uint16
+		var stillLed []uint16
 		for _, n := range status.Nodes {
 			if n.Name == c.Node {
-				kept = n.LeaderOf
+				stillLed = n.LeaderOf
 			}
 		}
 		hasSuccessor := slices.ContainsFunc(status.Nodes, func(n api.Node) bool { return n.Alive && !n.Cordoned && !n.Witness })
-		if len(kept) == 0 || !hasSuccessor || time.Now().After(deadline) {
-			return kept, nil
+		if len(stillLed) == 0 || !hasSuccessor || time.Now().After(deadline) {
+			return stillLed, nil
 		}
 		select {
 		case <-time.After(waitInterval):
 		case <-ctx.Done():
-			return kept, nil
+			return stillLed, nil
 		}
 	}
 }

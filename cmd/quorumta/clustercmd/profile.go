@@ -36,8 +36,8 @@ func (c *profileCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err == nil {
 		_, err = f.Write(profile)
 	}
-	if closed := f.Close(); err == nil {
-		err = closed
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
 	}
 	if err != nil {
 		_ = os.Remove(c.File)

@@ -17,7 +17,7 @@ type renewCmd struct {
 
 // Run renews node certificates. It returns an error if any renewal fails.
 func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
-	var failed error
+	var renewErr error
 	type result struct {
 		*api.RenewResponse
 		cli.ChangeResult
@@ -32,7 +32,7 @@ func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
 				continue
 			}
 			r.Add(*api.UnchangedResult(m.Name + ": " + m.Error))
-			failed = errors.Join(failed, fmt.Errorf("cannot renew the certificate of %s: %s", m.Name, m.Error))
+			renewErr = errors.Join(renewErr, fmt.Errorf("cannot renew the certificate of %s: %s", m.Name, m.Error))
 		}
 		return r, nil
 	}
@@ -44,12 +44,12 @@ func (c *renewCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 		return nil
 	})
-	return errors.Join(err, failed)
+	return errors.Join(err, renewErr)
 }
 
 // certificateExpiry returns the expiry date of a node's cluster certificate, or "-" if the node reported none.
-func certificateExpiry(own api.LocalStatus) string {
-	for _, c := range own.Certificates {
+func certificateExpiry(local api.LocalStatus) string {
+	for _, c := range local.Certificates {
 		if c.Name == api.ClusterCertificate {
 			return c.Expires.Format(time.DateOnly)
 		}
@@ -63,14 +63,14 @@ const expiryWarningPeriod = 14 * 24 * time.Hour
 
 // certificateWarnings returns a warning for each certificate that has expired, expires soon or is failing to
 // renew.
-func certificateWarnings(own api.LocalStatus, now time.Time) (all []string) {
-	for _, c := range own.Certificates {
-		left := c.Expires.Sub(now)
+func certificateWarnings(local api.LocalStatus, now time.Time) (all []string) {
+	for _, c := range local.Certificates {
+		timeLeft := c.Expires.Sub(now)
 		warning := fmt.Sprintf("the certificate %s expires on %s", c.Name, c.Expires.Local().Format(time.DateTime))
 		switch {
-		case left < 0:
+		case timeLeft < 0:
 			warning = fmt.Sprintf("the certificate %s EXPIRED on %s", c.Name, c.Expires.Format(time.DateOnly))
-		case left > expiryWarningPeriod && c.Error == "":
+		case timeLeft > expiryWarningPeriod && c.Error == "":
 			continue
 		}
 		if c.Error != "" {

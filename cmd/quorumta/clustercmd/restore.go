@@ -65,7 +65,7 @@ func (c *restoreCmd) Run(s cli.Streams) error {
 		_, err = fmt.Fprintln(s.Out, cli.UnchangedPrefix, r.Node, "has already been restored from this backup")
 		return err
 	}
-	fmt.Fprintf(s.Out, "%s: restored shards %v from the backup of %s, with %d queued messages\n", r.Node, r.Here, r.Made.Format(time.RFC3339), r.Messages)
+	fmt.Fprintf(s.Out, "%s: restored shards %v from the backup of %s, with %d queued messages\n", r.Node, r.LocalShards, r.BackupTime.Format(time.RFC3339), r.Messages)
 	next := "next, start the node"
 	if len(f.Cluster.Members) > 1 {
 		next = "next, restore the same file on every other node, then start all nodes"
@@ -86,7 +86,7 @@ func (c *restoreCmd) adviseOnFloatingAddresses(w io.Writer, path string) error {
 	if err != nil {
 		return err
 	}
-	routerIDs, err := store.FloatingAddresses(in.Header().Kept)
+	routerIDs, err := store.FloatingAddresses(in.Header().Metadata)
 	floatingcmd.PrintRestoreAdvice(w, routerIDs, c.Config)
 	return err
 }

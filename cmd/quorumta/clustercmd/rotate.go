@@ -89,14 +89,14 @@ func (c *rotateCmd) verify(ctx context.Context, s cli.Streams, name string) erro
 		err = json.Unmarshal(text, &e)
 	}
 	if err != nil {
-		return differentCredentials(c.Dir, fmt.Errorf("it has no record of a rotation: %w", err))
+		return differentCredentialsError(c.Dir, fmt.Errorf("it has no record of a rotation: %w", err))
 	}
 	target := c.Target
 	target.Credentials = c.Dir // the rotation has invalidated the earlier ones
 	find := func(client *api.Client, ctx context.Context) (r rotationResult, err error) {
 		e.Access, err = findGrant(ctx, client, c.Dir, kindCertificate, api.AccessRequest{Name: name, Role: api.StoredRole("admin")})
 		if err == nil && e.Access.CA != e.CA {
-			err = differentCredentials(c.Dir, errors.New("it records the rotation to another CA"))
+			err = differentCredentialsError(c.Dir, errors.New("it records the rotation to another CA"))
 		}
 		return rotationResult{&e, cli.ResultIfChanged(false)}, err
 	}

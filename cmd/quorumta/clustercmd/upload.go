@@ -27,9 +27,9 @@ func prepareConfig(ctx context.Context, t *cli.Target, s cli.Streams, path strin
 		return "", shared, err
 	}
 	defer client.Close()
-	main := filepath.Join(path, store.MainFile)
-	return uploadDirectory(ctx, client, s, main, func(dir *store.Directory) error {
-		if config.ReadDirectoryState(main) == nil {
+	mainPath := filepath.Join(path, store.MainFile)
+	return uploadDirectory(ctx, client, s, mainPath, func(dir *store.Directory) error {
+		if config.ReadDirectoryState(mainPath) == nil {
 			return nil
 		}
 		return dir.AddIncludes()
@@ -37,13 +37,13 @@ func prepareConfig(ctx context.Context, t *cli.Target, s cli.Streams, path strin
 }
 
 // uploadDirectory implements prepareConfig for the directory around the file main. adjust can change its selection of files.
-func uploadDirectory(ctx context.Context, client *api.Client, s cli.Streams, main string, adjust func(*store.Directory) error) (text string, shared config.Part, err error) {
-	dir, err := store.OpenDirectoryOf(main)
+func uploadDirectory(ctx context.Context, client *api.Client, s cli.Streams, mainPath string, adjust func(*store.Directory) error) (text string, shared config.Part, err error) {
+	dir, err := store.OpenDirectoryOf(mainPath)
 	if err != nil {
 		return "", shared, err
 	}
 	defer func() { _ = dir.Close() }()
-	if text, shared, err = readConfig(main); err != nil || len(shared.Text) == 0 {
+	if text, shared, err = readConfig(mainPath); err != nil || len(shared.Text) == 0 {
 		return text, shared, err // the node rejects a file without cluster-wide settings
 	}
 	if err := adjust(dir); err != nil {

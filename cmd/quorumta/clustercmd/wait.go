@@ -54,9 +54,9 @@ func (c *waitCmd) Run(ctx context.Context, s cli.Streams) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
 	goal, reason := api.CatchUpGoal{}, "the node did not respond"
-	began := time.Now()
+	startedAt := time.Now()
 	for {
-		c.waited = time.Since(began)
+		c.waited = time.Since(startedAt)
 		status, err := client.Status(ctx)
 		switch {
 		case err != nil:
@@ -78,15 +78,15 @@ func (c *waitCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 }
 
-// selected returns the nodes that the command waits for.
-func (c *waitCmd) selected(status *api.Status) []api.Node {
+// selectedNodes returns the nodes that the command waits for.
+func (c *waitCmd) selectedNodes(status *api.Status) []api.Node {
 	return slices.DeleteFunc(slices.Clone(status.Nodes), func(n api.Node) bool { return c.Node != "" && n.Name != c.Node })
 }
 
 // printReady names the nodes that are ready.
 func (c *waitCmd) printReady(s cli.Streams, status *api.Status) error {
 	var names []string
-	for _, n := range c.selected(status) {
+	for _, n := range c.selectedNodes(status) {
 		names = append(names, n.Name)
 	}
 	if c.JSON {
@@ -105,7 +105,7 @@ func (c *waitCmd) obstacle(status *api.Status, goal api.CatchUpGoal) string {
 	if status.Control.Leader == "" || len(status.Shards) == 0 {
 		return "the cluster has no quorum or has not started yet"
 	}
-	for _, n := range c.selected(status) {
+	for _, n := range c.selectedNodes(status) {
 		switch {
 		case !n.Alive || n.Configuration == nil:
 			return n.Name + " is not responding"

@@ -10,8 +10,8 @@ import (
 // statusWith returns the status that n1 reports when the replicas of n1, n2 and n3 have the given indexes.
 func statusWith(applied ...uint64) *api.Status {
 	s := &api.Status{}
-	shard := api.Shard{ID: 1, Leader: "n2", Applied: applied[0], Wanted: []string{"n1", "n2", "n3"}}
-	for i, name := range shard.Wanted {
+	shard := api.Shard{ID: 1, Leader: "n2", Applied: applied[0], AssignedNodes: []string{"n1", "n2", "n3"}}
+	for i, name := range shard.AssignedNodes {
 		s.Nodes = append(s.Nodes, api.Node{Name: name, Alive: true, LocalStatus: api.LocalStatus{Configuration: &api.Configuration{}}})
 		shard.Replicas = append(shard.Replicas, api.Replica{Node: name, Voter: true, Applied: applied[i]})
 	}

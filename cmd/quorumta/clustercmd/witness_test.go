@@ -90,7 +90,7 @@ func (s *site) awaitPlacement() {
 		if err := s.Query(s.Context(), &status, "cluster", "status"); err != nil {
 			return err
 		}
-		if missing := status.Missing(3, 3); missing != "" {
+		if missing := status.DescribeInstability(3, 3); missing != "" {
 			return fmt.Errorf("%s", missing)
 		}
 		if len(status.Shards) != 2 {
@@ -109,7 +109,7 @@ func (s *site) mail(to *harness.Node, count, size int) {
 	}
 	s.sent += count
 	s.until("mail is delivered", func() error {
-		if got := int(s.sink.Stats().Foreign); got < s.sent {
+		if got := int(s.sink.Stats().WithoutID); got < s.sent {
 			return fmt.Errorf("%d of %d", got, s.sent)
 		}
 		return nil

@@ -19,20 +19,20 @@ const maxBases = 50
 
 // Base describes which version a directory was edited from.
 type Base struct {
-	// Digests is the value for api.PushRequest.Bases, and is "" if no base is recorded.
+	// Digests is the value for api.PushRequest.BaseDigests, and is "" if no base is recorded.
 	Digests string
 	// Own is set for the directory of a node that has stored a version.
 	Own bool
 	// State is nil unless the directory is a working copy.
-	State *config.DirectoryState
-	main  string
+	State    *config.DirectoryState
+	mainPath string
 }
 
 // ReadBase returns the base of the directory around the configuration file main. Call it before reading any other
 // file, so that a concurrent update makes the base look older and never newer.
-func ReadBase(main string) (Base, error) {
-	b := Base{State: config.ReadDirectoryState(main), main: main}
-	_, err := os.Stat(config.PushedFilesDir(main))
+func ReadBase(mainPath string) (Base, error) {
+	b := Base{State: config.ReadDirectoryState(mainPath), mainPath: mainPath}
+	_, err := os.Stat(config.PushedFilesDir(mainPath))
 	b.Own = err == nil
 	if b.State != nil {
 		b.Digests = b.State.Digest
@@ -46,26 +46,26 @@ func ReadBase(main string) (Base, error) {
 }
 
 // file returns the path of the list of an export.
-func (b Base) file() string { return filepath.Join(filepath.Dir(b.main), store.BaseFile) }
+func (b Base) file() string { return filepath.Join(filepath.Dir(b.mainPath), store.BaseFile) }
 
 // Check returns an error if a working copy's files do not all come from its base.
 func (b Base) Check() error {
 	if b.State == nil {
 		return nil
 	}
-	text, err := textfile.Read(b.main)
+	text, err := textfile.Read(b.mainPath)
 	if err != nil {
 		return err
 	}
-	_, shared, err := config.SplitFile(b.main, text)
+	_, shared, err := config.SplitFile(b.mainPath, text)
 	switch source := config.Provenance(text); {
 	case err != nil:
 		return err
-	case b.State.Incoming[shared.Files] != "":
+	case b.State.Incoming[shared.FileSetID] != "":
 		return errors.New("nothing was changed, because the node has not finished updating its directory; try again, or see quorumta cluster status")
 	case strings.HasPrefix(source, config.StoredProvenancePrefix) && len(b.State.Sources) > 0 && !slices.Contains(b.State.Sources, source):
 		return fmt.Errorf("nothing was changed, because %s was saved from an older version (%s), and would undo the later changes in quorumta cluster config list; "+
-			"run quorumta apply --discard, which saves your file, and repeat the edit, or use --force", b.main, strings.TrimPrefix(source, config.StoredProvenancePrefix))
+			"run quorumta apply --discard, which saves your file, and repeat the edit, or use --force", b.mainPath, strings.TrimPrefix(source, config.StoredProvenancePrefix))
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func UncoveredCertificates(f *config.File) (names []string) {
 // CertifyHostname adds the host name of the running node with the configuration at path to the ACME certificates of
 // its listeners.
 func CertifyHostname(ctx context.Context, w io.Writer, path string) error {
-	d, err := Source{Config: path}.edit(ctx)
+	d, err := SourceFlags{Config: path}.edit(ctx)
 	if err != nil {
 		return err
 	}

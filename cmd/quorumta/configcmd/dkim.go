@@ -40,7 +40,7 @@ type signingRule struct {
 // depend on the message.
 func (d *draft) signingRules(domain string) (constant []signingRule, computed []string) {
 	for i, x := range d.file.DKIM {
-		r := signingRule{Rule: x.Name, Domain: constantOf(x.Domain), Selector: constantOf(x.Selector), Staged: x.Staged}
+		r := signingRule{Rule: x.Name, Domain: constantValue(x.Domain), Selector: constantValue(x.Selector), Staged: x.Staged}
 		r.file, _ = d.fileOf(fmt.Sprintf("dkim[%d].key", i))
 		if r.Domain != "" && domain != "" && r.Domain != domain {
 			continue
@@ -54,8 +54,8 @@ func (d *draft) signingRules(domain string) (constant []signingRule, computed []
 	return constant, computed
 }
 
-// constantOf returns the lowercase value of an expression, or "" unless that is a constant.
-func constantOf(expression string) string {
+// constantValue returns the lowercase value of an expression, or "" unless that is a constant.
+func constantValue(expression string) string {
 	if shapes := policy.Shapes(expression, nil); len(shapes) == 1 && len(shapes[0].Constants) == 1 {
 		return strings.ToLower(shapes[0].Constants[0])
 	}
@@ -89,12 +89,12 @@ func (d *draft) loadRecord(r *signingRule) error {
 func relayingNets(f *config.File) (names []string) {
 	for _, name := range []string{"loopback", "trusted"} {
 		if slices.ContainsFunc(f.Policy.RCPT, func(r value.Rule) bool {
-			return r.Do == "accept" && !r.DryRun && !strings.Contains(r.If, "&&") && slices.Contains(strings.Split(r.If, " || "), "client.ip in nets."+name)
+			return r.Action == "accept" && !r.DryRun && !strings.Contains(r.If, "&&") && slices.Contains(strings.Split(r.If, " || "), "client.ip in nets."+name)
 		}) {
 			names = append(names, name)
 		}
 	}
-	tested, _ := clientTests(f)
+	tested, _ := testedNetworks(f)
 	for _, name := range []string{"mynetworks", "relay_from_hosts", "machine"} {
 		if !slices.Contains(tested, name) {
 			continue
@@ -116,14 +116,14 @@ func isPartOf(f *config.File, part, whole string) bool {
 	return n != nil && (slices.Contains(n.Include, part) || slices.Contains(n.Include, "!"+part))
 }
 
-// clientTest matches a use of the client's address or name, and captures the network that it is tested against.
-var clientTest = regexp.MustCompile(`client\.(?:ip in nets\.(\w+)|ip\b|name\b)`)
+// clientConditionPattern matches a use of the client's address or name, and captures the network that it is tested against.
+var clientConditionPattern = regexp.MustCompile(`client\.(?:ip in nets\.(\w+)|ip\b|name\b)`)
 
-// clientTests returns the networks that policy.rcpt tests clients against, and whether it also identifies them in
+// testedNetworks returns the networks that policy.rcpt tests clients against, and whether it also identifies them in
 // other ways.
-func clientTests(f *config.File) (nets []string, others bool) {
+func testedNetworks(f *config.File) (nets []string, others bool) {
 	for _, r := range f.Policy.RCPT {
-		for _, m := range clientTest.FindAllStringSubmatch(r.If+" "+r.Verdict, -1) {
+		for _, m := range clientConditionPattern.FindAllStringSubmatch(r.If+" "+r.Verdict, -1) {
 			if others = others || m[1] == ""; m[1] != "" && !r.DryRun {
 				nets = append(nets, m[1])
 			}
@@ -138,7 +138,7 @@ func unsignedWarning(f *config.File, rule string) string {
 	isLeftOut := func(name string) bool {
 		return !slices.ContainsFunc(covered, func(whole string) bool { return whole == name || isPartOf(f, name, whole) })
 	}
-	if nets, others := clientTests(f); !others && !slices.ContainsFunc(nets, isLeftOut) {
+	if nets, others := testedNetworks(f); !others && !slices.ContainsFunc(nets, isLeftOut) {
 		return ""
 	}
 	if covered != nil {
@@ -163,7 +163,7 @@ type keyResult struct {
 }
 
 type dkimCreateCmd struct {
-	Source
+	SourceFlags
 	Domain    string `arg:"" help:"Domain of the From addresses to sign. Subdomains need their own keys."`
 	Selector  string `help:"Name under which the key is published in DNS. Default: today's date, as in s20260115." placeholder:"NAME"`
 	Algorithm string `help:"Type of the key: rsa or ed25519. Many receivers cannot verify ed25519, so use it only in addition to rsa." enum:"rsa,ed25519" default:"rsa"`
@@ -173,7 +173,7 @@ type dkimCreateCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*dkimCreateCmd) Help() string {
-	return "The rule signs bounces, authenticated mail, and mail from the networks \"loopback\" and \"trusted\" if they may relay, or from those that an import has created for trusted clients. " + whereHelp
+	return "The rule signs bounces, authenticated mail, and mail from the networks \"loopback\" and \"trusted\" if they may relay, or from those that an import has created for trusted clients. " + whereToRunHelp
 }
 
 // Run creates a key and its rule, and prints the record.
@@ -228,17 +228,17 @@ func (c *dkimCreateCmd) Run(ctx context.Context, s cli.Streams) error {
 // the flag.
 func (c *dkimCreateCmd) create(d *draft, domain string, existing []signingRule, staged bool) (r signingRule, err error) {
 	key := setup.SigningKey{Domain: domain, Selector: c.Selector}
-	taken := func() bool { // a key without a rule may still be published
+	isTaken := func() bool { // a key without a rule may still be published
 		_, err := d.root.Lstat(key.File())
 		return err == nil || slices.ContainsFunc(existing, func(r signingRule) bool { return r.Selector == key.Selector })
 	}
 	if c.Selector == "" {
 		today := setup.DefaultSelector(time.Now())
 		key.Selector = today
-		for n := 2; taken(); n++ {
+		for n := 2; isTaken(); n++ {
 			key.Selector = fmt.Sprint(today, "-", n)
 		}
-	} else if taken() {
+	} else if isTaken() {
 		return r, fmt.Errorf("%s already exists; choose another --selector", key.File())
 	}
 	if c.Algorithm == "ed25519" {
@@ -262,7 +262,7 @@ func (c *dkimCreateCmd) create(d *draft, domain string, existing []signingRule, 
 }
 
 type dkimListCmd struct {
-	Source
+	SourceFlags
 	Domain string `arg:"" optional:"" help:"Show only the keys of this domain."`
 }
 
@@ -302,7 +302,7 @@ func (c *dkimListCmd) Run(s cli.Streams) (err error) {
 }
 
 type dkimRemoveCmd struct {
-	Source
+	SourceFlags
 	Domain   string `arg:"" help:"Domain of the key."`
 	Selector string `arg:"" help:"Selector of the key: the part of its DNS name before \"._domainkey\"."`
 	Force    bool   `help:"Remove the key even if its staged successor is not known to be published, which leaves mail unsigned."`
@@ -311,7 +311,7 @@ type dkimRemoveCmd struct {
 
 // Help implements kong.HelpProvider.
 func (*dkimRemoveCmd) Help() string {
-	return "The domain's staged keys that are published stop being staged. Keep the DNS record for a week, so that mail in transit can still be verified. " + whereHelp
+	return "The domain's staged keys that are published stop being staged. Keep the DNS record for a week, so that mail in transit can still be verified. " + whereToRunHelp
 }
 
 // Run removes the rules that sign with a key.
@@ -342,7 +342,7 @@ func (c *dkimRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	switch {
 	case r.Changed > 0:
 		d.discardIfUnused(r.file)
-		err = c.handOver(ctx, s, d, r.signingRule, others, len(computed) > 0)
+		err = c.commitRemoval(ctx, s, d, r.signingRule, others, len(computed) > 0)
 	case c.Ensure:
 		text = fmt.Sprintf("%s %s has no key with the selector %s", cli.UnchangedPrefix, domain, r.Selector)
 	default:
@@ -358,9 +358,9 @@ func (c *dkimRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	return err
 }
 
-// handOver commits the removal of a key, unless that would interrupt signing in the middle of a rotation. others holds
+// commitRemoval commits the removal of a key, unless that would interrupt signing in the middle of a rotation. others holds
 // the domain's remaining keys, and hasComputed is set if further rules may sign for it.
-func (c *dkimRemoveCmd) handOver(ctx context.Context, s cli.Streams, d *draft, removed signingRule, others []signingRule, hasComputed bool) error {
+func (c *dkimRemoveCmd) commitRemoval(ctx context.Context, s cli.Streams, d *draft, removed signingRule, others []signingRule, hasComputed bool) error {
 	staged := slices.DeleteFunc(slices.Clone(others), func(r signingRule) bool { return !r.Staged })
 	signed := len(staged) < len(others)
 	if signed && removed.Staged { // the key in use stays
@@ -389,8 +389,8 @@ func (c *dkimRemoveCmd) handOver(ctx context.Context, s cli.Streams, d *draft, r
 // discardIfUnused marks a file with a relative path as obsolete, unless the draft's text may still refer to it.
 func (d *draft) discardIfUnused(name string) {
 	f, err := config.DecodeLeniently(d.text, d.file.Path(), "")
-	if err == nil && filepath.IsLocal(name) && !slices.ContainsFunc(f.Needs(), func(n config.FileRef) bool {
-		written := filepath.Clean(n.Written)
+	if err == nil && filepath.IsLocal(name) && !slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
+		written := filepath.Clean(n.ConfiguredPath)
 		return written == name || written == "." || strings.HasPrefix(name, written+"/") || n.Path == filepath.Join(filepath.Dir(f.Path()), name)
 	}) {
 		d.obsolete = append(d.obsolete, name)

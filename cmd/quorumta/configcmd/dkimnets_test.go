@@ -20,7 +20,7 @@ func TestNewKeyCoversRelayingClientsOrWarns(t *testing.T) {
 		{`!(client.ip in nets.machine || lookups.clients.find(client.ip) == "RELAY")`, "reject", "machine", true},
 	} {
 		var f config.File
-		f.Policy.RCPT = []value.Rule{{If: c.condition, Do: c.do}}
+		f.Policy.RCPT = []value.Rule{{If: c.condition, Action: c.do}}
 		if nets, warning := strings.Join(relayingNets(&f), " "), unsignedWarning(&f, "new"); nets != c.nets || (warning != "") != c.warns {
 			t.Errorf("%s: networks %q and warning %q; want %q and %t", c.condition, nets, warning, c.nets, c.warns)
 		}
@@ -29,7 +29,7 @@ func TestNewKeyCoversRelayingClientsOrWarns(t *testing.T) {
 
 func TestNewKeyCoversAllPartsOfMyNetworks(t *testing.T) {
 	f := config.File{Nets: map[string]*config.NetworkSet{"all_mynetworks": {Include: []string{"!mynetworks", "mynetworks2"}}}}
-	f.Policy.RCPT = []value.Rule{{If: "!(client.ip in nets.mynetworks) && client.ip in nets.mynetworks2", Do: "accept"}}
+	f.Policy.RCPT = []value.Rule{{If: "!(client.ip in nets.mynetworks) && client.ip in nets.mynetworks2", Action: "accept"}}
 	if nets, warning := strings.Join(relayingNets(&f), " "), unsignedWarning(&f, "new"); nets != "all_mynetworks" || warning != "" {
 		t.Errorf("networks %q and warning %q; want all_mynetworks and no warning", nets, warning)
 	}

@@ -26,15 +26,15 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// Source holds the flags that select the configuration and the output format.
-type Source struct {
+// SourceFlags holds the flags that select the configuration and the output format.
+type SourceFlags struct {
 	Config string `help:"Configuration file of a local node. Default: /etc/quorumta/quorumta.yaml." type:"existingfile" xor:"source"`
 	Dir    string `help:"Use the quorumta.yaml and the files in this directory, and contact no node. Use this flag if you push or deploy such a directory, which would otherwise undo the change." xor:"source" placeholder:"DIR"`
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// whereHelp explains where the commands make their changes.
-const whereHelp = "Run the command as root on any node except a witness. It applies its own change, and no other edits, to all nodes. " +
+// whereToRunHelp explains where the commands make their changes.
+const whereToRunHelp = "Run the command as root on any node except a witness. It applies its own change, and no other edits, to all nodes. " +
 	"On a node that others cannot join, it changes the local files instead."
 
 // draft is a configuration that is being read or changed.
@@ -55,7 +55,7 @@ type draft struct {
 }
 
 // read returns the configuration without contacting the node. The caller must close it.
-func (c Source) read() (d *draft, err error) {
+func (c SourceFlags) read() (d *draft, err error) {
 	path := cmp.Or(c.Config, cli.DefaultConfig)
 	if c.Dir != "" {
 		path = filepath.Join(c.Dir, store.MainFile)
@@ -71,7 +71,7 @@ func (c Source) read() (d *draft, err error) {
 		return nil, errors.New("a witness has no keys or tables; run the command on a full node")
 	}
 	dir := filepath.Dir(d.file.Path())
-	if c.Dir == "" && d.file.StoredFiles() != "" {
+	if c.Dir == "" && d.file.StoredSetID() != "" {
 		dir = store.SourceDir(d.file)
 	}
 	if d.root, err = os.OpenRoot(dir); err != nil {
@@ -81,10 +81,10 @@ func (c Source) read() (d *draft, err error) {
 }
 
 // edit is like read, for a draft that will be committed.
-func (c Source) edit(ctx context.Context) (*draft, error) { return c.editWith(ctx, refuseEdits) }
+func (c SourceFlags) edit(ctx context.Context) (*draft, error) { return c.editWith(ctx, refuseEdits) }
 
 // editWith is like edit, with a policy for the edited settings of other nodes.
-func (c Source) editWith(ctx context.Context, policy editPolicy) (*draft, error) {
+func (c SourceFlags) editWith(ctx context.Context, policy editPolicy) (*draft, error) {
 	d, err := c.read()
 	if err != nil || c.Dir != "" {
 		return d, err
@@ -103,12 +103,12 @@ func (c Source) editWith(ctx context.Context, policy editPolicy) (*draft, error)
 		return nil, err
 	}
 	if d.client, d.status = client, status; !isStandalone(d.file, status) {
-		own, shared, err := config.ReadParts(d.file.Path())
+		nodePart, shared, err := config.ReadParts(d.file.Path())
 		if err != nil {
 			d.close()
 			return nil, err
 		}
-		d.text, _ = config.MergeParts(own, shared, "the cluster-wide settings") // with the includes, as a push has them
+		d.text, _ = config.MergeParts(nodePart, shared, "the cluster-wide settings") // with the includes, as a push has them
 	}
 	return d, nil
 }
@@ -134,11 +134,11 @@ func (d *draft) close() {
 
 // fileOf returns the path, as the configuration has it, of the one file that the value at a key path names.
 func (d *draft) fileOf(key string) (name string, ok bool) {
-	needs := slices.DeleteFunc(d.file.Needs(), func(n config.FileRef) bool { return n.Key != key })
+	needs := slices.DeleteFunc(d.file.FileRefs(), func(n config.FileRef) bool { return n.Key != key })
 	if len(needs) != 1 || needs[0].Kind != schema.File {
 		return "", false
 	}
-	return filepath.Clean(needs[0].Written), true
+	return filepath.Clean(needs[0].ConfiguredPath), true
 }
 
 // readFile returns the text of a file with a relative path, or nil if it does not exist.

@@ -26,16 +26,16 @@ func (*ExportCommand) Help() string { return "Run the command as root on any nod
 // Run copies the node's configuration and the files that it uses to a new directory.
 func (c *ExportCommand) Run(s cli.Streams) error {
 	state := config.ReadDirectoryState(cmp.Or(c.Config, cli.DefaultConfig)) // first, so that it is never too new
-	d, err := Source{Config: c.Config}.read()
+	d, err := SourceFlags{Config: c.Config}.read()
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	own, shared, err := config.ReadParts(d.file.Path())
+	nodePart, shared, err := config.ReadParts(d.file.Path())
 	if err != nil {
 		return err
 	}
-	text, _ := config.MergeParts(own, shared, "the cluster-wide settings") // with the includes, as a push has them
+	text, _ := config.MergeParts(nodePart, shared, "the cluster-wide settings") // with the includes, as a push has them
 	dir, err := configstore.OpenEditedDirectory(d.file.Path(), text, nil)
 	if err != nil {
 		return fmt.Errorf("cannot export the node's configuration: %w", err)
@@ -49,10 +49,10 @@ func (c *ExportCommand) Run(s cli.Streams) error {
 		base = state.Digest
 	}
 	store := configstore.NewFileSets(config.PushedFilesDir(d.file.Path()))
-	if edited := configstore.OpenWorkingCopy(d.file.Path(), store).Report().Edited; len(edited) > 0 {
+	if edited := configstore.OpenWorkingCopy(d.file.Path(), store).ReportEdits().Edited; len(edited) > 0 {
 		fmt.Fprintln(s.Err, "the export leaves out the unapplied edits of", mail.Printable(strings.Join(edited, ", ")))
 	}
-	secrets := dir.Secrets()
+	secrets := dir.SecretPaths()
 	err = errors.Join(dir.CopyTo(c.Directory), writeBase(c.Directory, base), os.WriteFile(filepath.Join(c.Directory, configstore.MainFile), text, 0o600))
 	if err := errors.Join(err, ignoreSecrets(c.Directory, dir.Config(), secrets)); err != nil {
 		return errors.Join(fmt.Errorf("cannot export the node's configuration: %w", err), os.RemoveAll(c.Directory))

@@ -51,7 +51,7 @@ func TestExportKeepsSecretsOutOfGit(t *testing.T) {
 	if err := export.Run(streams); err == nil {
 		t.Error("a second export has overwritten the first")
 	}
-	d, err := Source{Dir: export.Directory}.read()
+	d, err := SourceFlags{Dir: export.Directory}.read()
 	if err != nil {
 		t.Fatal(err)
 	}

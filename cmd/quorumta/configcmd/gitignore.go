@@ -63,10 +63,10 @@ func ignoreSecrets(dir string, f *config.File, secrets []string) error {
 	}
 	defer func() { _ = root.Close() }()
 	errs := []error{ignoreInGit(root, store.BaseFile, "")}
-	for _, n := range f.Needs() {
-		name := filepath.Clean(n.Written)
+	for _, n := range f.FileRefs() {
+		name := filepath.Clean(n.ConfiguredPath)
 		switch {
-		case !n.Secret || !filepath.IsLocal(name) || !n.Pushable():
+		case !n.Secret || !filepath.IsLocal(name) || !n.IsPushable():
 		case n.Kind == schema.File:
 			errs = append(errs, ignoreInGit(root, name, ""))
 		case name != "." && n.Pattern != "": // at the top, the pattern may match other files too

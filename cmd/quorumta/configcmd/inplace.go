@@ -24,7 +24,7 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 	if _, err := config.DecodeLeniently(d.text, d.file.Path(), ""); err != nil {
 		return fmt.Errorf("nothing was changed, because the result would be invalid: %w", err)
 	}
-	main, files := filepath.Base(d.file.Path()), maps.Clone(d.secrets)
+	mainPath, files := filepath.Base(d.file.Path()), maps.Clone(d.secrets)
 	names := slices.Sorted(maps.Keys(files))
 	if isExport(d.root) {
 		for _, name := range names {
@@ -34,7 +34,7 @@ func (d *draft) writeInPlace(ctx context.Context, w io.Writer) error {
 		}
 	}
 	if old, _ := textfile.Read(d.file.Path()); !bytes.Equal(old, d.text) {
-		files[main], names = d.text, append(names, main) // last, because it refers to the others
+		files[mainPath], names = d.text, append(names, mainPath) // last, because it refers to the others
 	}
 	var undo []func() error
 	fail := func(err error) error {
@@ -97,27 +97,27 @@ func (d *draft) reloadFiles(ctx context.Context, names []string) error {
 // replaceFile atomically replaces or creates a file, and returns a function that undoes this. An existing file keeps
 // its owner and mode. A new one is private to the owner of the configuration file.
 func (d *draft) replaceFile(name string, content []byte) (restore func() error, err error) {
-	model, err := d.root.Lstat(name)
+	oldInfo, err := d.root.Lstat(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if model, err = d.root.Stat(filepath.Base(d.file.Path())); err == nil {
-			err = d.makeParent(name, model)
+		if oldInfo, err = d.root.Stat(filepath.Base(d.file.Path())); err == nil {
+			err = d.makeParent(name, oldInfo)
 		}
 		if err != nil {
 			return nil, err
 		}
-		return func() error { return d.root.Remove(name) }, d.writeFile(name, content, 0o600, model)
+		return func() error { return d.root.Remove(name) }, d.writeFile(name, content, 0o600, oldInfo)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if !model.Mode().IsRegular() {
+	if !oldInfo.Mode().IsRegular() {
 		return nil, errors.New("it is a symbolic link or not a regular file; use --dir with the directory that has the original")
 	}
 	old, err := d.root.ReadFile(name)
 	if err != nil {
 		return nil, err
 	}
-	return func() error { return d.writeFile(name, old, model.Mode().Perm(), model) }, d.writeFile(name, content, model.Mode().Perm(), model)
+	return func() error { return d.writeFile(name, old, oldInfo.Mode().Perm(), oldInfo) }, d.writeFile(name, content, oldInfo.Mode().Perm(), oldInfo)
 }
 
 // makeParent creates the directory of a file if it is missing.

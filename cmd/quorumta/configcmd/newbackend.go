@@ -51,7 +51,7 @@ func fetchAppliedLogins(ctx context.Context, f *config.File) (applied appliedLog
 //
 // Such a table cannot be pushed without the administrator's other edits, and those cannot be applied without the
 // table. The draft therefore only writes the file.
-func (c passwordTable) editNewBackend(ctx context.Context) *draft {
+func (c passwordTableFlags) editNewBackend(ctx context.Context) *draft {
 	d, err := c.read()
 	if err != nil {
 		return nil // an ordinary edit reports the error
@@ -69,7 +69,7 @@ func (c passwordTable) editNewBackend(ctx context.Context) *draft {
 
 // selectsNewBackend reports whether the cluster is known to use neither the selected table nor any of its backends.
 // If it uses a backend, a missing table has been lost or misnamed, and a new one would lock the other users out.
-func (c passwordTable) selectsNewBackend(ctx context.Context, d *draft) bool {
+func (c passwordTableFlags) selectsNewBackend(ctx context.Context, d *draft) bool {
 	file, err := c.selectFile(d)
 	if err != nil || d.file.Cluster.ManagedBy == "files" || d.file.Admin.Socket == "" {
 		return false

@@ -12,17 +12,17 @@ import (
 	"quorumta/internal/textfile"
 )
 
-// workingCopyLevel is the first format version in which a configuration can carry its included files.
-const workingCopyLevel = 12
+// workingCopyFormatVersion is the first format version in which a configuration can carry its included files.
+const workingCopyFormatVersion = 12
 
 // AwaitApply waits briefly until the node with the configuration file main can take part in a change, and reports
 // whether it keeps plain files instead of versions.
-func AwaitApply(ctx context.Context, client *api.Client, main string) (standalone bool, err error) {
-	text, err := textfile.Read(main)
+func AwaitApply(ctx context.Context, client *api.Client, mainPath string) (standalone bool, err error) {
+	text, err := textfile.Read(mainPath)
 	if err != nil {
 		return false, fmt.Errorf("cannot read the configuration: %w", err)
 	}
-	f, err := config.DecodeLeniently(text, main, "")
+	f, err := config.DecodeLeniently(text, mainPath, "")
 	if err != nil {
 		return false, err
 	}
@@ -48,15 +48,15 @@ func AwaitApply(ctx context.Context, client *api.Client, main string) (standalon
 	}
 }
 
-// PrepareOwn completes dir, the directory of the node behind client, for an upload. chown allows changing the
+// PrepareNodeDirectory completes dir, the directory of the node behind client, for an upload. chown allows changing the
 // owner of its files.
-func PrepareOwn(ctx context.Context, client *api.Client, dir *store.Directory, chown bool) error {
-	u, err := client.Upgrade(ctx)
-	if err != nil || u.Level < workingCopyLevel {
+func PrepareNodeDirectory(ctx context.Context, client *api.Client, dir *store.Directory, chown bool) error {
+	u, err := client.UpgradeStatus(ctx)
+	if err != nil || u.FormatVersion < workingCopyFormatVersion {
 		return err
 	}
 	if err := dir.AddIncludes(); err != nil || !chown {
 		return err
 	}
-	return dir.GiveToNode()
+	return dir.ChownToNode()
 }

@@ -23,8 +23,8 @@ const (
 	settlePause   = 200 * time.Millisecond
 	// peerTimeout is how long it waits for a node that has just started to hear from the others.
 	peerTimeout = 4 * time.Second
-	// filesLevel is the first format version with pushed files.
-	filesLevel = 11
+	// pushedFilesFormatVersion is the first format version with pushed files.
+	pushedFilesFormatVersion = 11
 )
 
 // editPolicy says what a command does if another node has edited settings.
@@ -93,8 +93,8 @@ func findObstacle(f *config.File, status *api.Status) error {
 	}
 	for i := 0; status.Drift != nil && i < len(status.Drift.Files); i++ {
 		d := status.Drift.Files[i]
-		if len(d.Differing) > 0 && slices.ContainsFunc(f.Needs(), func(n config.FileRef) bool {
-			return n.Pushable() && !n.Pushed && !n.Local && strings.HasPrefix(d.File, n.Written)
+		if len(d.Differing) > 0 && slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
+			return n.IsPushable() && !n.Pushed && !n.NodeSpecific && strings.HasPrefix(d.File, n.ConfiguredPath)
 		}) {
 			return fmt.Errorf("%s; on the node with the right version, run quorumta apply", d.Text())
 		}
@@ -117,11 +117,11 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 	if status.FollowsPush(api.LocalStatus{}) {
 		digest = status.Configurations[len(status.Configurations)-1].Digest
 	}
-	u, err := client.Upgrade(ctx)
+	u, err := client.UpgradeStatus(ctx)
 	if err != nil {
 		return err
 	}
-	replaces := policy == replaceEdits && digest != "" && u.Level >= workingCopyLevel
+	replaces := policy == replaceEdits && digest != "" && u.FormatVersion >= workingCopyFormatVersion
 	for _, n := range status.Nodes {
 		c := n.Configuration
 		if c == nil || !n.Alive || n.Witness {
@@ -138,8 +138,8 @@ func checkSettled(ctx context.Context, client *api.Client, f *config.File, statu
 		}
 		digest = c.Digest
 	}
-	if u.Level < filesLevel {
-		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", filesLevel)
+	if u.FormatVersion < pushedFilesFormatVersion {
+		return fmt.Errorf("the cluster needs format version %d; upgrade all nodes and run quorumta cluster upgrade finish, or use --dir", pushedFilesFormatVersion)
 	}
 	return nil
 }
@@ -218,34 +218,34 @@ func (d *draft) send(ctx context.Context, changed map[string][]byte, after uint6
 	if err != nil {
 		return nil, err
 	}
-	return d.client.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(shared.Text), id), By: cli.CurrentUser(), After: &after, Interactive: true})
+	return d.client.Push(ctx, api.PushRequest{Text: store.WithFileSetID(string(shared.Text), id), By: cli.CurrentUser(), ExpectedNumber: &after, Interactive: true})
 }
 
 // reportPush names the nodes that run a pushed configuration, and returns an error unless all responding ones do.
-func reportPush(w io.Writer, done *api.PushResponse) error {
+func reportPush(w io.Writer, response *api.PushResponse) error {
 	var active, problems []string
-	for _, n := range done.Nodes {
+	for _, n := range response.Nodes {
 		switch {
 		case n.Active:
 			active = append(active, n.Name)
 			if n.Error != "" {
 				fmt.Fprintln(w, n.Name+":", mail.Printable(n.Error))
 			}
-		case n.Down && done.Pushed.Number != 0:
+		case n.Down && response.Pushed.Number != 0:
 			fmt.Fprintln(w, n.Name, "is not responding; it will apply the change when it returns")
-		case n.Invalid, n.StopsMail != "", done.Pushed.Number != 0:
+		case n.Invalid, n.StopsMail != "", response.Pushed.Number != 0:
 			problems = append(problems, strings.TrimSpace(n.Name+": "+strings.Join(append(n.Output, n.Error), "\n  ")))
 		}
 	}
 	switch {
-	case done.Pushed.Number == 0:
+	case response.Pushed.Number == 0:
 		return fmt.Errorf("nothing was changed, because the cluster rejected the new configuration:\n%s", strings.Join(problems, "\n"))
-	case done.ReplacedBy != nil:
-		return fmt.Errorf("the change was stored as configuration %d, but configuration %d has already replaced it; check whether that still has the change", done.Pushed.Number, done.ReplacedBy.Number)
+	case response.ReplacedBy != nil:
+		return fmt.Errorf("the change was stored as configuration %d, but configuration %d has already replaced it; check whether that still has the change", response.Pushed.Number, response.ReplacedBy.Number)
 	case len(problems) > 0:
-		return fmt.Errorf("the change was stored as configuration %d, but some nodes have not applied it yet; see quorumta cluster status:\n%s", done.Pushed.Number, strings.Join(problems, "\n"))
+		return fmt.Errorf("the change was stored as configuration %d, but some nodes have not applied it yet; see quorumta cluster status:\n%s", response.Pushed.Number, strings.Join(problems, "\n"))
 	}
-	_, err := fmt.Fprintf(w, "pushed configuration %d to %s\n", done.Pushed.Number, strings.Join(active, ", "))
+	_, err := fmt.Fprintf(w, "pushed configuration %d to %s\n", response.Pushed.Number, strings.Join(active, ", "))
 	return err
 }
 

@@ -31,9 +31,9 @@ type UserCommands struct {
 	List     userListCmd     `cmd:"" help:"List the users in the password table." example:"quorumta user list"`
 }
 
-// passwordTable holds the flags that select a table of users.
-type passwordTable struct {
-	Source
+// passwordTableFlags holds the flags that select a table of users.
+type passwordTableFlags struct {
+	SourceFlags
 	Backend string `help:"Name of the entry in \"logins\" whose password table to use. Required only if there are several tables." placeholder:"NAME"`
 }
 
@@ -50,7 +50,7 @@ func (d *draft) passwordTables(backend string) map[string]string {
 }
 
 // selectFile returns the relative path of the table.
-func (c passwordTable) selectFile(d *draft) (name string, err error) {
+func (c passwordTableFlags) selectFile(d *draft) (name string, err error) {
 	backends := d.passwordTables(c.Backend)
 	for file := range backends {
 		name = file
@@ -70,7 +70,7 @@ func (c passwordTable) selectFile(d *draft) (name string, err error) {
 }
 
 // load returns the path and the text of the table.
-func (c passwordTable) load(d *draft) (name string, text []byte, err error) {
+func (c passwordTableFlags) load(d *draft) (name string, text []byte, err error) {
 	if name, err = c.selectFile(d); err != nil {
 		return "", nil, err
 	}
@@ -78,14 +78,14 @@ func (c passwordTable) load(d *draft) (name string, text []byte, err error) {
 	return name, text, err
 }
 
-// newPassword holds the flags that supply a password.
-type newPassword struct {
+// passwordFlags holds the flags that supply a password.
+type passwordFlags struct {
 	PasswordFile string `help:"Read the password from the first line of this file. Default: prompt for it, or read a line from standard input." placeholder:"FILE" xor:"password"`
 	Generate     bool   `help:"Generate a random password and print it." xor:"password"`
 }
 
-// obtain returns the new password.
-func (c newPassword) obtain(ctx context.Context, s cli.Streams, user string) (password string, err error) {
+// readPassword returns the new password.
+func (c passwordFlags) readPassword(ctx context.Context, s cli.Streams, user string) (password string, err error) {
 	switch {
 	case c.Generate:
 		return rand.Text(), nil
@@ -95,8 +95,8 @@ func (c newPassword) obtain(ctx context.Context, s cli.Streams, user string) (pa
 		password = cli.FirstLine(content)
 	default:
 		if password, err = cli.ReadSecret(ctx, s.Err, "New password for "+user); err == nil && password != "" && cli.StdinIsTerminal() {
-			var again string
-			if again, err = cli.ReadSecret(ctx, s.Err, "Repeat the password"); err == nil && again != password {
+			var confirmation string
+			if confirmation, err = cli.ReadSecret(ctx, s.Err, "Repeat the password"); err == nil && confirmation != password {
 				err = errors.New("the passwords differ; nothing was changed")
 			}
 		}
@@ -115,13 +115,13 @@ func (c newPassword) obtain(ctx context.Context, s cli.Streams, user string) (pa
 	return password, nil
 }
 
-// userName matches the names that a table reads as one literal key, and not as a comment, a wildcard or a domain.
-var userName = regexp.MustCompile(`^[\pL\pN_][\pL\pN\pM_.+=%$/\\'-]*(@[a-z0-9.-]+)?$`)
+// userNamePattern matches the names that a table reads as one literal key, and not as a comment, a wildcard or a domain.
+var userNamePattern = regexp.MustCompile(`^[\pL\pN_][\pL\pN\pM_.+=%$/\\'-]*(@[a-z0-9.-]+)?$`)
 
 // parseUser returns a user name in the form in which logins are compared.
 func parseUser(text string) (string, error) {
 	name := mail.FoldLogin(text)
-	if !userName.MatchString(name) || strings.HasPrefix(mail.CleanLogin(text), "@") || strings.HasSuffix(name, ".") || len(name) > 254 {
+	if !userNamePattern.MatchString(name) || strings.HasPrefix(mail.CleanLogin(text), "@") || strings.HasSuffix(name, ".") || len(name) > 254 {
 		return "", cli.UsageError{Text: fmt.Sprintf("%q is not a valid user name; use a name such as scanner, or an address such as ann@corp.example", text)}
 	}
 	return name, nil
@@ -159,7 +159,7 @@ type userChange struct {
 }
 
 // editUser opens a draft for changing the named user. The caller must close it.
-func (c passwordTable) editUser(ctx context.Context, user string) (userChange, error) {
+func (c passwordTableFlags) editUser(ctx context.Context, user string) (userChange, error) {
 	d, err := c.editWith(ctx, replaceEdits)
 	if err != nil {
 		return userChange{}, err
@@ -169,7 +169,7 @@ func (c passwordTable) editUser(ctx context.Context, user string) (userChange, e
 
 // editNewUser is like editUser, but also accepts the table of a backend that has not been applied yet. Only an
 // addition may do so, because the revocation of a password must reach the running nodes.
-func (c passwordTable) editNewUser(ctx context.Context, user string) (userChange, error) {
+func (c passwordTableFlags) editNewUser(ctx context.Context, user string) (userChange, error) {
 	if d := c.editNewBackend(ctx); d != nil {
 		return c.findUser(d, user)
 	}
@@ -177,7 +177,7 @@ func (c passwordTable) editNewUser(ctx context.Context, user string) (userChange
 }
 
 // findUser reads the entry of the named user. It closes d if that fails.
-func (c passwordTable) findUser(d *draft, user string) (u userChange, err error) {
+func (c passwordTableFlags) findUser(d *draft, user string) (u userChange, err error) {
 	u.draft = d
 	if u.file, u.table, err = c.load(u.draft); err != nil {
 		u.close()
@@ -189,9 +189,9 @@ func (c passwordTable) findUser(d *draft, user string) (u userChange, err error)
 }
 
 // setPassword stores a new password, and keeps the fields of a passwd file that follow the old one.
-func (u userChange) setPassword(ctx context.Context, s cli.Streams, from newPassword) (userResult, error) {
+func (u userChange) setPassword(ctx context.Context, s cli.Streams, from passwordFlags) (userResult, error) {
 	r := userResult{Name: u.user, ChangeResult: cli.ResultIfChanged(true)}
-	password, err := from.obtain(ctx, s, u.user)
+	password, err := from.readPassword(ctx, s, u.user)
 	if err != nil {
 		return r, err
 	}
@@ -216,15 +216,15 @@ func hasPasswdFields(first, rest string) bool {
 }
 
 type userAddCmd struct {
-	passwordTable
+	passwordTableFlags
 	Name string `arg:"" help:"Name that the user logs in with, such as an email address."`
-	newPassword
+	passwordFlags
 	Ensure bool `help:"Succeed without a change if the user exists. The password is neither read nor compared."`
 }
 
 // Help implements kong.HelpProvider.
 func (*userAddCmd) Help() string {
-	return whereHelp + " For a login backend that you have not applied yet, it only writes the password file; then run quorumta apply."
+	return whereToRunHelp + " For a login backend that you have not applied yet, it only writes the password file; then run quorumta apply."
 }
 
 // Run adds a user to the password table.
@@ -244,7 +244,7 @@ func (c *userAddCmd) Run(ctx context.Context, s cli.Streams) error {
 	if u.exists {
 		return fmt.Errorf("user %s already exists; to change the password, run quorumta user password", name)
 	}
-	r, err := u.setPassword(ctx, s, c.newPassword)
+	r, err := u.setPassword(ctx, s, c.passwordFlags)
 	if err != nil {
 		return err
 	}
@@ -252,13 +252,13 @@ func (c *userAddCmd) Run(ctx context.Context, s cli.Streams) error {
 }
 
 type userPasswordCmd struct {
-	passwordTable
+	passwordTableFlags
 	Name string `arg:"" help:"Name of the user."`
-	newPassword
+	passwordFlags
 }
 
 // Help implements kong.HelpProvider.
-func (*userPasswordCmd) Help() string { return whereHelp }
+func (*userPasswordCmd) Help() string { return whereToRunHelp }
 
 // Run replaces a user's password.
 func (c *userPasswordCmd) Run(ctx context.Context, s cli.Streams) error {
@@ -272,29 +272,29 @@ func (c *userPasswordCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer u.close()
 	if !u.exists {
-		return unknownUser(name)
+		return unknownUserError(name)
 	}
-	r, err := u.setPassword(ctx, s, c.newPassword)
+	r, err := u.setPassword(ctx, s, c.passwordFlags)
 	if err != nil {
 		return err
 	}
 	return r.print(s, c.JSON, "changed the password of "+name)
 }
 
-// unknownUser returns the error for a name that is not in the table.
-func unknownUser(name string) error {
+// unknownUserError returns the error for a name that is not in the table.
+func unknownUserError(name string) error {
 	return fmt.Errorf("there is no user %s; quorumta user list shows all users", name)
 }
 
 type userRemoveCmd struct {
-	passwordTable
+	passwordTableFlags
 	Name string `arg:"" help:"Name of the user."`
 	cli.EnsureFlag
 }
 
 // Help implements kong.HelpProvider.
 func (*userRemoveCmd) Help() string {
-	return whereHelp + " A rollback or push that would restore the user needs --force."
+	return whereToRunHelp + " A rollback or push that would restore the user needs --force."
 }
 
 // Run removes a user from the password table.
@@ -316,7 +316,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 	case c.Ensure:
 		text = cli.UnchangedPrefix + " there is no user " + name
 	default:
-		err = unknownUser(name)
+		err = unknownUserError(name)
 	}
 	if err != nil {
 		return err
@@ -325,7 +325,7 @@ func (c *userRemoveCmd) Run(ctx context.Context, s cli.Streams) error {
 }
 
 type userListCmd struct {
-	passwordTable
+	passwordTableFlags
 }
 
 // Run prints the names of the users in alphabetical order.

@@ -116,7 +116,7 @@ func (o *operator) checkWrongInput(id string) {
 
 // suppress makes the application news suppress addresses that do not exist.
 func (o *operator) suppress(addresses ...string) {
-	key, line, err := keys.New("news", "test")
+	key, line, err := keys.Generate("news", "test")
 	o.must(err)
 	file := filepath.Join(shared.dir, "nodes", "applications")
 	known, err := os.ReadFile(file)

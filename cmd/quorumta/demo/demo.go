@@ -20,8 +20,8 @@ type options struct {
 	// Binary is the path of the quorumta binary that runs the nodes.
 	Binary string
 	Nodes  int
-	// For is how long to send mail.
-	For time.Duration
+	// Duration is how long to send mail.
+	Duration time.Duration
 	// Chaos makes the next hop refuse a node, and then kills and restarts nodes, while mail is being sent.
 	Chaos bool
 	// Keep preserves the cluster's directory after the demo.
@@ -45,14 +45,14 @@ func runLoadDemo(ctx context.Context, o options, out io.Writer) error {
 		return err
 	}
 	defer cleanup()
-	starting, cancel := context.WithTimeout(ctx, time.Minute)
+	startCtx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	t, err := harness.StartTrial(starting, harness.TrialOptions{Binary: o.Binary, Dir: dir, Nodes: o.Nodes})
+	t, err := harness.StartTrial(startCtx, harness.TrialOptions{Binary: o.Binary, Dir: dir, Nodes: o.Nodes})
 	if err != nil {
 		return fmt.Errorf("cannot start the demo cluster: %w", err)
 	}
 	defer t.Close()
-	l, err := t.NewLoad(load.Options{Sessions: o.Sessions, Rate: o.Rate, Duration: o.For})
+	l, err := t.NewLoad(load.Options{Sessions: o.Sessions, Rate: o.Rate, Duration: o.Duration})
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func runLoadDemo(ctx context.Context, o options, out io.Writer) error {
 	if o.Rate == 0 {
 		rate = "messages as fast as possible"
 	}
-	fmt.Fprintf(out, "Relaying %s to a test SMTP server for %g s.\n\n", rate, o.For.Seconds())
+	fmt.Fprintf(out, "Relaying %s to a test SMTP server for %g s.\n\n", rate, o.Duration.Seconds())
 	report, err := relayLoad(ctx, o, newTimeline(t, l, out))
 	if err != nil {
 		return err
@@ -91,50 +91,50 @@ func prepareDirectory(o options, out io.Writer) (dir string, cleanup func(), err
 }
 
 // relayLoad sends the load while the timeline reports on it, then waits for the queue to empty.
-func relayLoad(ctx context.Context, o options, line *timeline) (load.Report, error) {
-	if err := line.begin(ctx); err != nil {
+func relayLoad(ctx context.Context, o options, events *timeline) (load.Report, error) {
+	if err := events.begin(ctx); err != nil {
 		return load.Report{}, err
 	}
-	sending, stop := context.WithCancel(ctx)
+	sendCtx, stop := context.WithCancel(ctx)
 	defer stop()
 	reported := make(chan error, 1)
 	go func() {
 		if !o.Chaos {
-			line.reportProgress(sending, o.For)
+			events.reportProgress(sendCtx, o.Duration)
 			reported <- nil
 			return
 		}
-		err := line.refuseNode(ctx, sending)
+		err := events.refuseNode(ctx, sendCtx)
 		if err == nil {
-			err = line.killNodes(ctx, sending, o.For)
+			err = events.killNodes(ctx, sendCtx, o.Duration)
 		}
 		stop()
 		reported <- err
 	}()
-	report := line.load.Run(sending)
+	report := events.load.Run(sendCtx)
 	stop()
 	if err := <-reported; ctx.Err() != nil {
 		return report, errors.New("the demo was interrupted")
 	} else if err != nil {
 		return report, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, drainTimeout)
+	drainCtx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	if err := line.trial.WaitEmpty(waiting); err != nil {
-		line.printf("Sending has stopped, but mail is still queued: %v", err)
+	if err := events.trial.WaitEmpty(drainCtx); err != nil {
+		events.printf("Sending has stopped, but mail is still queued: %v", err)
 	} else {
-		line.printf("Sending has stopped and the queue is empty.")
+		events.printf("Sending has stopped and the queue is empty.")
 	}
 	return report, nil
 }
 
 // printResult prints the final tally, or the full evidence if the run failed.
 func printResult(out io.Writer, v harness.Verdict, r load.Report) error {
-	fmt.Fprintf(out, "\nResult: accepted %d, delivered %d, lost %d, duplicated %d\n", v.Acknowledged, v.Delivered, v.Lost, v.SecondCopies)
+	fmt.Fprintf(out, "\nResult: accepted %d, delivered %d, lost %d, duplicated %d\n", v.Acknowledged, v.Delivered, v.Lost, v.Duplicates)
 	if !v.OK() {
 		return errors.Join(v.Print(out), errMailLost)
 	}
-	if v.SecondCopies > 0 {
+	if v.Duplicates > 0 {
 		fmt.Fprintln(out, "  Duplicates come from deliveries cut off by a kill; the history records each.")
 	}
 	if n := r.Transient + r.Unknown; n > 0 {

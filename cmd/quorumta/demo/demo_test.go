@@ -16,7 +16,7 @@ import (
 func TestChaosTimeline(t *testing.T) {
 	binary := testenv.Binary(t)
 	var out strings.Builder
-	if err := runLoadDemo(t.Context(), options{Binary: binary, Nodes: 3, For: 15 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
+	if err := runLoadDemo(t.Context(), options{Binary: binary, Nodes: 3, Duration: 15 * time.Second, Chaos: true, Rate: 20, Sessions: 3}, &out); err != nil {
 		t.Fatalf("Run() = %v, want success:\n%s", err, &out)
 	}
 	want := regexp.MustCompile(`^Starting 3 nodes .*

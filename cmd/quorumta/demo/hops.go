@@ -30,7 +30,7 @@ const (
 // nextHops is an SMTP server that acts as the next hop for the simulated recipient domains, except Away.
 type nextHops struct {
 	server      *smtp.Server
-	at          net.Listener
+	listener    net.Listener
 	unreachable string
 }
 
@@ -44,7 +44,7 @@ func newNextHops() (*nextHops, error) {
 	if err != nil {
 		return nil, err
 	}
-	h := &nextHops{at: l, unreachable: closed.Addr().String()}
+	h := &nextHops{listener: l, unreachable: closed.Addr().String()}
 	if err := closed.Close(); err != nil {
 		return nil, err
 	}
@@ -57,22 +57,22 @@ func newNextHops() (*nextHops, error) {
 	return h, nil
 }
 
-// Away returns a loopback address that refuses connections.
-func (h *nextHops) Away() string { return h.unreachable }
+// UnreachableAddress returns a loopback address that refuses connections.
+func (h *nextHops) UnreachableAddress() string { return h.unreachable }
 
 // Run serves SMTP connections until ctx is canceled.
 func (h *nextHops) Run(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { _ = h.server.Close() })()
-	_ = h.server.Serve(h.at) // returns only after Close
+	_ = h.server.Serve(h.listener) // returns only after Close
 }
 
-// Edit returns a node's configuration changed to route the simulated domains to h, retain message content and
+// EditConfig returns a node's configuration changed to route the simulated domains to h, retain message content and
 // reject senders in the blockedSenderDomain domain.
-func (h *nextHops) Edit(config []byte) []byte {
+func (h *nextHops) EditConfig(config []byte) []byte {
 	routers := fmt.Sprintf(`
   - {name: away, if: rcpt.domain == %q, hosts: [%q]}
   - {name: scene, if: 'rcpt.domain in [%q, %q, %q, %q]', hosts: [%q]}
-`, unreachableDomain, h.unreachable, acceptingDomain, fullMailboxDomain, rejectingDomain, slowDomain, h.at.Addr())
+`, unreachableDomain, h.unreachable, acceptingDomain, fullMailboxDomain, rejectingDomain, slowDomain, h.listener.Addr())
 	config = bytes.Replace(config, []byte("history: 7d"), []byte("history: 7d, content: 1d"), 1)
 	config = bytes.Replace(config, []byte("\n  rcpt:"), fmt.Appendf(nil, "\n  rcpt:\n    - {name: listed, if: sender.domain == %q, do: reject}\n#", blockedSenderDomain), 1)
 	i := bytes.Index(config, []byte("\nrouters:"))

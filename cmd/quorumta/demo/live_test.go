@@ -75,7 +75,7 @@ func startNamedNodes(t *testing.T) *namedNodes {
 // enter logs in at the given origin with a link of n1, and opens a page.
 func (c *namedNodes) enter(origin, path string) {
 	c.t.Helper()
-	link, err := c.stage.Link(c.t.Context())
+	link, err := c.stage.LoginLink(c.t.Context())
 	c.must(err)
 	_, key, _ := strings.Cut(link, "/enter")
 	c.do(chromedp.Navigate(origin + "/enter" + key))

@@ -13,7 +13,7 @@ import (
 
 // refuseNode makes the next hop refuse to relay for one leader, until the history shows that another node has
 // delivered in its place or sending ends.
-func (l *timeline) refuseNode(ctx, sending context.Context) error {
+func (l *timeline) refuseNode(ctx, sendCtx context.Context) error {
 	victim, _, err := l.chooseVictim(ctx, 0)
 	if err != nil {
 		return err
@@ -23,8 +23,8 @@ func (l *timeline) refuseNode(ctx, sending context.Context) error {
 	}
 	l.printf("The next hop refuses to relay for %s.", victim.Name)
 	var helper string
-	err = harness.WaitFor(sending, "another node to deliver", harness.QueryInterval, func() (bool, error) {
-		helper = l.findHelper(sending)
+	err = harness.WaitFor(sendCtx, "another node to deliver", harness.QueryInterval, func() (bool, error) {
+		helper = l.findHelper(sendCtx)
 		return helper != "", nil
 	})
 	if err == nil {

@@ -14,23 +14,23 @@ import (
 // shopApp simulates an application that sends mail through the HTTP API. Its webhook URL is deliberately
 // unreachable.
 type shopApp struct {
-	// At lists the HTTP API addresses of the nodes, and Key is the shop's API key.
-	At  []string
-	Key string
-	// Away is an address that refuses connections, used for the webhook.
-	Away string
+	// APIAddresses lists the HTTP API addresses of the nodes, and Key is the shop's API key.
+	APIAddresses []string
+	Key          string
+	// WebhookAddress is an address that refuses connections, used for the webhook.
+	WebhookAddress string
 }
 
-// Sell registers the webhook and sends an order confirmation at each interval until ctx is canceled.
-func (s *shopApp) Sell(ctx context.Context, interval time.Duration) {
+// SendOrderConfirmations registers the webhook and sends an order confirmation at each interval until ctx is canceled.
+func (s *shopApp) SendOrderConfirmations(ctx context.Context, interval time.Duration) {
 	customers := []string{"ann@" + fullMailboxDomain, "lena@" + rejectingDomain, "hall@" + rejectingDomain, "tom@" + acceptingDomain, "ann@" + slowDomain}
 	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	webhookSet := false
 	for i := 0; ; i++ {
-		at := s.At[i%len(s.At)]
+		at := s.APIAddresses[i%len(s.APIAddresses)]
 		if !webhookSet {
-			webhookSet = s.request(ctx, at, "WebhookSet", map[string]any{"name": "orders", "url": "https://" + s.Away + "/orders"}) == nil
+			webhookSet = s.request(ctx, at, "WebhookSet", map[string]any{"name": "orders", "url": "https://" + s.WebhookAddress + "/orders"}) == nil
 		}
 		order := 4000 + i
 		_ = s.request(ctx, at, "MessageSend", map[string]any{ // ignore errors: the node may be down

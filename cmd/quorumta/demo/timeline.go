@@ -62,10 +62,10 @@ func (l *timeline) printf(format string, args ...any) {
 }
 
 // reportProgress prints progressRows rows, evenly spread over total.
-func (l *timeline) reportProgress(sending context.Context, total time.Duration) {
+func (l *timeline) reportProgress(sendCtx context.Context, total time.Duration) {
 	for range progressRows {
 		before := l.load.Report().Acknowledged
-		if timeutil.SleepErr(sending, total/(progressRows+1)) != nil {
+		if timeutil.SleepErr(sendCtx, total/(progressRows+1)) != nil {
 			return
 		}
 		if l.load.Report().Acknowledged > before {
@@ -78,9 +78,9 @@ func (l *timeline) reportProgress(sending context.Context, total time.Duration) 
 
 // killNodes kills and restarts one node after another until sending ends. It completes a round that
 // has begun, so that all nodes are running when it returns nil.
-func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) error {
+func (l *timeline) killNodes(ctx, sendCtx context.Context, total time.Duration) error {
 	next := l.started.Add(min(firstKillDelay, total/3))
-	for round := 0; timeutil.SleepErr(sending, time.Until(next)) == nil && sending.Err() == nil; round++ {
+	for round := 0; timeutil.SleepErr(sendCtx, time.Until(next)) == nil && sendCtx.Err() == nil; round++ {
 		next = time.Now().Add(killInterval)
 		victim, shards, err := l.chooseVictim(ctx, round)
 		if err != nil {
@@ -91,7 +91,7 @@ func (l *timeline) killNodes(ctx, sending context.Context, total time.Duration) 
 		if err := l.awaitFailover(ctx, victim, shards); err != nil {
 			return err
 		}
-		_ = timeutil.SleepErr(sending, downtime) // restart at once if sending has ended
+		_ = timeutil.SleepErr(sendCtx, downtime) // restart at once if sending has ended
 		if err := l.restart(ctx, victim); err != nil {
 			return err
 		}
@@ -143,12 +143,12 @@ func (l *timeline) restart(ctx context.Context, n *harness.Node) error {
 	if err := n.Start(); err != nil {
 		return fmt.Errorf("cannot restart %s: %w", n.Name, err)
 	}
-	starting, cancel := context.WithTimeout(ctx, stepTimeout)
+	startCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	if err := n.WaitReady(starting); err != nil {
+	if err := n.WaitReady(startCtx); err != nil {
 		return fmt.Errorf("%s did not become ready after its restart: %w", n.Name, err)
 	}
-	if _, err := l.awaitStatus(ctx, n.Name+" to catch up", func(s harness.ClusterStatus) bool { return s.Behind(before, n.Name) == "" }); err != nil {
+	if _, err := l.awaitStatus(ctx, n.Name+" to catch up", func(s harness.ClusterStatus) bool { return s.DescribeLag(before, n.Name) == "" }); err != nil {
 		return err
 	}
 	l.printf("Restarted %s; it has rejoined and caught up.", n.Name)

@@ -43,7 +43,7 @@ func TestTranscripts(t *testing.T) {
 	axe := axeSource(t)
 	dir := t.TempDir()
 	isp := startSmarthost(t, "relay", "right")
-	key, keyLine, err := keys.New("shop", "test")
+	key, keyLine, err := keys.Generate("shop", "test")
 	if err != nil {
 		t.Fatal(err)
 	}

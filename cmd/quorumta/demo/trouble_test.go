@@ -293,7 +293,7 @@ func TestOverviewReportsNodeFailures(t *testing.T) {
 	others := o.stage.Cluster.Nodes[1:]
 	restart := func() {
 		for _, n := range others {
-			if !n.Running() {
+			if !n.IsRunning() {
 				o.must(n.Start())
 			}
 		}

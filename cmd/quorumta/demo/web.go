@@ -54,9 +54,9 @@ func runWebDemo(ctx context.Context, o options, out io.Writer) error {
 			_ = exec.CommandContext(ctx, opener, at).Start() // the address is printed anyway
 		}
 	}
-	if o.For > 0 {
+	if o.Duration > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, o.For)
+		ctx, cancel = context.WithTimeout(ctx, o.Duration)
 		defer cancel()
 	}
 	h := &http.Server{Handler: t.Handler(), ReadHeaderTimeout: 10 * time.Second}
@@ -81,26 +81,26 @@ func startWebDemo(ctx context.Context, binary, dir string, nodes int) (*webDemo,
 	if err != nil {
 		return nil, err
 	}
-	shop := &shopApp{Away: hops.Away()}
+	shop := &shopApp{WebhookAddress: hops.UnreachableAddress()}
 	known := filepath.Join(dir, "applications")
 	var line string
-	if shop.Key, line, err = keys.New("shop", "demo"); err != nil {
+	if shop.Key, line, err = keys.Generate("shop", "demo"); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(known, []byte(line+"\n"), 0o600)); err != nil {
 		return nil, fmt.Errorf("cannot write the API key file: %w", err)
 	}
-	running, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s := &webDemo{cancel: cancel, originCheck: http.NewCrossOriginProtection()}
-	s.wg.Go(func() { hops.Run(running) })
-	starting, cancelStart := context.WithTimeout(ctx, 2*time.Minute)
+	s.wg.Go(func() { hops.Run(runCtx) })
+	startCtx, cancelStart := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancelStart()
-	s.Trial, err = harness.StartTrial(starting, harness.TrialOptions{
+	s.Trial, err = harness.StartTrial(startCtx, harness.TrialOptions{
 		Binary: binary, Dir: dir, Nodes: nodes,
 		Edit: func(_ string, config []byte) []byte {
 			smtp := smtpAddress(config)
-			shop.At = append(shop.At, offsetPort(smtp, apiPortOffset))
-			return fmt.Appendf(hops.Edit(config), "view: {listen: %q, tls: off}\napi: {listen: %q, tls: off, keys: %q, suppress: 24h, webhooks: {allow: loopback}}\n",
+			shop.APIAddresses = append(shop.APIAddresses, offsetPort(smtp, apiPortOffset))
+			return fmt.Appendf(hops.EditConfig(config), "view: {listen: %q, tls: off}\napi: {listen: %q, tls: off, keys: %q, suppress: 24h, webhooks: {allow: loopback}}\n",
 				webAddress(smtp), offsetPort(smtp, apiPortOffset), known)
 		},
 	})
@@ -109,8 +109,8 @@ func startWebDemo(ctx context.Context, binary, dir string, nodes int) (*webDemo,
 		s.wg.Wait()
 		return nil, fmt.Errorf("cannot start the demo cluster: %w", err)
 	}
-	s.wg.Go(func() { sendSampleMessages(running, s.Cluster.SMTP(), 400*time.Millisecond) })
-	s.wg.Go(func() { shop.Sell(running, 3*time.Second) })
+	s.wg.Go(func() { sendSampleMessages(runCtx, s.Cluster.SMTPAddresses(), 400*time.Millisecond) })
+	s.wg.Go(func() { shop.SendOrderConfirmations(runCtx, 3*time.Second) })
 	return s, nil
 }
 
@@ -141,10 +141,10 @@ func offsetPort(address string, offset int) string {
 // URL returns the base URL of a node's web UI.
 func (s *webDemo) URL(n *harness.Node) string { return "http://" + webAddress(n.SMTP) }
 
-// Link returns a login link for the web UI from the first running node that provides one.
-func (s *webDemo) Link(ctx context.Context) (string, error) {
+// LoginLink returns a login link for the web UI from the first running node that provides one.
+func (s *webDemo) LoginLink(ctx context.Context) (string, error) {
 	for _, n := range s.Cluster.Nodes {
-		if n.Running() {
+		if n.IsRunning() {
 			if text, err := n.Command(ctx, "web"); err == nil {
 				return strings.TrimSpace(string(text)), nil
 			}
@@ -185,7 +185,7 @@ func (s *webDemo) Handler() http.Handler {
 			return
 		}
 		if _, err := r.Cookie("quorumta"); err != nil && r.Method == http.MethodGet && (r.URL.Path == "/" || strings.HasPrefix(r.URL.Path, "/m")) {
-			if link, err := s.Link(r.Context()); err == nil {
+			if link, err := s.LoginLink(r.Context()); err == nil {
 				if u, err := url.Parse(link); err == nil {
 					http.Redirect(w, r, u.RequestURI(), http.StatusSeeOther)
 					return
@@ -200,7 +200,7 @@ func (s *webDemo) Handler() http.Handler {
 // firstRunningNode returns the first node that is running, or the first node if none is.
 func (s *webDemo) firstRunningNode() *harness.Node {
 	nodes := s.Cluster.Nodes
-	return nodes[max(0, slices.IndexFunc(nodes, (*harness.Node).Running))]
+	return nodes[max(0, slices.IndexFunc(nodes, (*harness.Node).IsRunning))]
 }
 
 // renderButtons returns the HTML for the buttons that kill and start nodes.
@@ -241,8 +241,8 @@ func (s *webDemo) handleButton(w http.ResponseWriter, r *http.Request) {
 				http.Error(w, err.Error(), http.StatusInternalServerError)
 				return
 			}
-			ready, cancel := context.WithTimeout(r.Context(), 20*time.Second)
-			_ = n.WaitReady(ready) // the web UI shows when the node is back
+			readyCtx, cancel := context.WithTimeout(r.Context(), 20*time.Second)
+			_ = n.WaitReady(readyCtx) // the web UI shows when the node is back
 			cancel()
 		}
 	}

@@ -126,7 +126,7 @@ func (b *browser) try(actions ...chromedp.Action) error {
 // logIn logs in to the web UI with a login link.
 func (b *browser) logIn(s *webDemo) {
 	b.t.Helper()
-	link, err := s.Link(b.t.Context())
+	link, err := s.LoginLink(b.t.Context())
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -426,7 +426,7 @@ func (b *browser) checkSuspensions(s *webDemo) {
 			shown = "/sites"
 		}
 		for _, n := range s.Cluster.Nodes { // any node may deliver it
-			if n.Running() {
+			if n.IsRunning() {
 				b.do(chromedp.Navigate(s.URL(n) + shown))
 				b.awaitText("by root since")
 			}

@@ -16,8 +16,8 @@ const (
 	arpWait   = 300 * time.Millisecond
 
 	// The size of an ARP packet for IPv4 over Ethernet, and the offset of its sender's IP address (RFC 826).
-	arpSize     = 28
-	arpSenderIP = 14
+	arpSize           = 28
+	arpSenderIPOffset = 14
 )
 
 // answersARP reports whether a host of the subnet is known to claim the address (RFC 5227, section 2.1.1). Unlike the
@@ -63,7 +63,7 @@ func (s *Setup) awaitARPClaim(socket *os.File) bool {
 		if err != nil {
 			return false
 		}
-		if n == arpSize && slices.Equal(packet[arpSenderIP:arpSenderIP+4], s.Address.AsSlice()) {
+		if n == arpSize && slices.Equal(packet[arpSenderIPOffset:arpSenderIPOffset+4], s.Address.AsSlice()) {
 			return true
 		}
 	}

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// checkFile is the health check that the package installs.
-	checkFile = "/usr/libexec/keepalived/quorumta-check"
+	// healthCheckPath is the health check that the package installs.
+	healthCheckPath = "/usr/libexec/keepalived/quorumta-check"
 
 	undoAdvice     = "run systemctl stop keepalived, move " + keepalived.InstalledPath + " aside and repeat the command"
 	takeoverAdvice = `To take the address over from other mail servers, see "Taking over a floating address" in docs/from-postfix.md`
@@ -22,12 +22,12 @@ func (s *Setup) describe() string {
 	return fmt.Sprintf("%s (interface %s, router ID %d)", s.Address, s.Interface, s.RouterID)
 }
 
-// readShipped returns the package's configuration. It fails if the health check is missing, because keepalived would
+// readPackagedConfig returns the package's configuration. It fails if the health check is missing, because keepalived would
 // then hold the address regardless of the node's state.
-func readShipped() (string, error) {
+func readPackagedConfig() (string, error) {
 	text, err := os.ReadFile(keepalived.ShippedPath)
 	if err == nil {
-		_, err = os.Stat(checkFile)
+		_, err = os.Stat(healthCheckPath)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%w; install the quorumta package, or copy that file from deploy/keepalived", err)
@@ -35,11 +35,11 @@ func readShipped() (string, error) {
 	return string(text), nil
 }
 
-// readInstalled returns the configuration that an earlier run or the playbook wrote to path, which may be absent. It
+// readInstalledConfig returns the configuration that an earlier run or the playbook wrote to path, which may be absent. It
 // fails for any other file.
-func readInstalled(path string) (keepalived.File, error) {
+func readInstalledConfig(path string) (keepalived.File, error) {
 	f, err := keepalived.Read(path)
-	if err != nil || f.Origin == keepalived.Absent || f.Origin == keepalived.Generated {
+	if err != nil || f.Origin == keepalived.OriginAbsent || f.Origin == keepalived.OriginGenerated {
 		return f, err
 	}
 	advice := undoAdvice
@@ -49,8 +49,8 @@ func readInstalled(path string) (keepalived.File, error) {
 	return f, fmt.Errorf("%s was not written by quorumta, or has been edited; maintain it by hand, or %s", path, advice)
 }
 
-// writeInstalled atomically replaces keepalived's configuration.
-func writeInstalled(text string) error {
+// writeInstalledConfig atomically replaces keepalived's configuration.
+func writeInstalledConfig(text string) error {
 	if err := os.MkdirAll(filepath.Dir(keepalived.InstalledPath), 0o755); err != nil {
 		return err
 	}

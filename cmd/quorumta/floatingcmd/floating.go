@@ -40,8 +40,8 @@ type Setup struct {
 	hasRouterID bool
 	// hasPeers is set if another node may already hold the address.
 	hasPeers bool
-	// shipped is the package's keepalived.conf, and installed the result of an earlier run, or "".
-	shipped, installed string
+	// packagedConfig is the package's keepalived.conf, and installed the result of an earlier run, or "".
+	packagedConfig, installedConfig string
 	// port is the port at which the nodes accept mail.
 	port string
 }
@@ -59,7 +59,7 @@ func Prepare(ctx context.Context, r Request) (*Setup, error) {
 	if err := s.adoptInstalled(ctx); err != nil {
 		return nil, err
 	}
-	s.hasRouterID = r.RouterID != nil || s.installed != ""
+	s.hasRouterID = r.RouterID != nil || s.installedConfig != ""
 	if r.RouterID != nil {
 		s.RouterID = *r.RouterID
 	}
@@ -67,14 +67,14 @@ func Prepare(ctx context.Context, r Request) (*Setup, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Interface, err = chooseInterface(local, address, s.installed != "")
+	s.Interface, err = chooseInterface(local, address, s.installedConfig != "")
 	if err != nil {
 		return nil, err
 	}
 	if err := checkPrograms(); err != nil {
 		return nil, err
 	}
-	s.shipped, err = readShipped()
+	s.packagedConfig, err = readPackagedConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -83,14 +83,14 @@ func Prepare(ctx context.Context, r Request) (*Setup, error) {
 
 // adoptInstalled takes the router ID from the file of an earlier run. It fails if keepalived has another purpose.
 func (s *Setup) adoptInstalled(ctx context.Context) error {
-	installed, err := readInstalled(keepalived.InstalledPath)
-	s.installed = installed.Text
+	installed, err := readInstalledConfig(keepalived.InstalledPath)
+	s.installedConfig = installed.Text
 	switch {
 	case err != nil:
 		return err
-	case s.installed == "" && isActive(ctx):
+	case s.installedConfig == "" && isActive(ctx):
 		return errors.New("keepalived is running with a configuration that quorumta did not write; if it is not needed, run systemctl stop keepalived")
-	case s.installed == "":
+	case s.installedConfig == "":
 		return nil
 	}
 	if installed.Address != s.Address {
@@ -120,16 +120,16 @@ func (s *Setup) CheckMembers(ctx context.Context, members map[string]string) err
 // CheckUnused returns an error if a host that cannot be a node responds at the address. Without peers, that is any
 // host. Otherwise it is one that does not accept mail.
 func (s *Setup) CheckUnused(ctx context.Context) error {
-	if s.force || s.installed != "" {
+	if s.force || s.installedConfig != "" {
 		return nil
 	}
 	advice := "choose an unused address as the floating address, or add --force"
 	switch s.probe(ctx) {
-	case connected:
+	case probeConnected:
 		if s.hasPeers {
 			return nil
 		}
-	case unanswered:
+	case probeUnanswered:
 		if !s.answersARP(ctx) {
 			return ctx.Err()
 		}
@@ -142,7 +142,7 @@ func (s *Setup) CheckUnused(ctx context.Context) error {
 
 // LoadNode adapts the setup to the node with the configuration at path, and checks the members that it knows.
 func (s *Setup) LoadNode(ctx context.Context, path string) error {
-	f, err := inspect(path)
+	f, err := inspectConfig(path)
 	if err != nil {
 		return err
 	}
@@ -189,8 +189,8 @@ func (s *Setup) useConfig(f *config.File) error {
 
 // Install configures and starts keepalived, and reports whether that has changed anything. It must follow LoadNode.
 func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool, err error) {
-	text := s.Render(s.shipped)
-	written := text != s.installed
+	text := s.Render(s.packagedConfig)
+	written := text != s.installedConfig
 	if !written && (!hasSystemd() || (isEnabled(ctx) && isActive(ctx))) {
 		_, err := fmt.Fprintf(streams.Out, "%s keepalived is already set up for %s\n", cli.UnchangedPrefix, s.describe())
 		return false, err
@@ -198,7 +198,7 @@ func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool,
 	done := "kept"
 	if written {
 		done = "wrote"
-		if err := writeInstalled(text); err != nil {
+		if err := writeInstalledConfig(text); err != nil {
 			return false, err
 		}
 	}
@@ -207,7 +207,7 @@ func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool,
 		_, err := fmt.Fprintf(streams.Out, "%s; start or reload keepalived\n", done)
 		return true, err
 	}
-	heldElsewhere := !s.isLocal() && s.probe(ctx) == connected
+	heldElsewhere := !s.isLocal() && s.probe(ctx) == probeConnected
 	if err := startKeepalived(ctx, written); err != nil {
 		return true, fmt.Errorf("%s, but keepalived failed to start: %w; %s", done, err, repairAdvice)
 	}
@@ -215,8 +215,8 @@ func (s *Setup) Install(ctx context.Context, streams cli.Streams) (changed bool,
 	return true, s.reportHolder(ctx, streams, heldElsewhere)
 }
 
-// inspect reads a node's configuration without the files and secrets that it names.
-func inspect(path string) (*config.File, error) {
+// inspectConfig reads a node's configuration without the files and secrets that it names.
+func inspectConfig(path string) (*config.File, error) {
 	text, err := textfile.Read(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("%w; to set up a new node, use quorumta init with --floating-address", err)

@@ -79,7 +79,7 @@ func TestOnlyAnUneditedFileIsOurs(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := readInstalled(path); !strings.Contains(fmt.Sprint(err), want) {
+		if _, err := readInstalledConfig(path); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s for:\n%s", err, want, text)
 		}
 	}

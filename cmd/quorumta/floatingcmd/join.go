@@ -18,9 +18,9 @@ func (s *Setup) AdoptRouterID(routerIDs map[string]int) {
 	}
 }
 
-// WarnOfOmission says that a node has joined without the cluster's floating address, unless its machine already has
+// WarnOfMissingAddress says that a node has joined without the cluster's floating address, unless its machine already has
 // one. routerIDs is as for AdoptRouterID. isLocal says whether the node will run on this machine.
-func WarnOfOmission(w io.Writer, routerIDs map[string]int, isLocal bool) {
+func WarnOfMissingAddress(w io.Writer, routerIDs map[string]int, isLocal bool) {
 	if len(routerIDs) == 0 {
 		return
 	}
@@ -37,6 +37,6 @@ func WarnOfOmission(w io.Writer, routerIDs map[string]int, isLocal bool) {
 			continue
 		}
 		fmt.Fprintf(w, "warning: this node has joined without --floating-address, so it cannot take over %s; once it is running, run quorumta cluster floating-address %s on its machine\n",
-			address, keepalived.Arguments(address, routerIDs[address]))
+			address, keepalived.FormatArguments(address, routerIDs[address]))
 	}
 }

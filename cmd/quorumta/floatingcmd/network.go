@@ -48,9 +48,9 @@ func (s *Setup) isLocal() bool {
 type probeResult int
 
 const (
-	unanswered probeResult = iota
-	refused
-	connected
+	probeUnanswered probeResult = iota
+	probeRefused
+	probeConnected
 )
 
 // probeTimeout allows for one lost packet.
@@ -62,10 +62,10 @@ func (s *Setup) probe(ctx context.Context) probeResult {
 	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(s.Address.String(), s.port))
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return refused
+		return probeRefused
 	case err != nil:
-		return unanswered
+		return probeUnanswered
 	}
 	_ = conn.Close() // nothing was sent
-	return connected
+	return probeConnected
 }

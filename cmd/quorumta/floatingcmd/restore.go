@@ -23,7 +23,7 @@ func PrintRestoreAdvice(w io.Writer, routerIDs map[string]int, config string) {
 	for _, address := range slices.Sorted(maps.Keys(routerIDs)) {
 		line := fmt.Sprintf("the cluster had the floating address %s, which a restore does not set up; "+
 			"once the old nodes are gone, run quorumta cluster floating-address %s%s on each new node, or devices cannot connect",
-			address, keepalived.Arguments(address, routerIDs[address]), flag)
+			address, keepalived.FormatArguments(address, routerIDs[address]), flag)
 		fmt.Fprintln(w, mail.Printable(line))
 	}
 }

@@ -76,22 +76,22 @@ func startKeepalived(ctx context.Context, rewritten bool) error {
 // reportHolder waits for keepalived's election, and prints the outcome. heldElsewhere says whether another host
 // accepted connections at the address beforehand.
 func (s *Setup) reportHolder(ctx context.Context, streams cli.Streams, heldElsewhere bool) error {
-	if !await(ctx, startTimeout, s.acceptsMail) {
+	if !awaitCondition(ctx, startTimeout, s.acceptsMail) {
 		fmt.Fprintf(streams.Err, "warning: this node cannot hold %s until %s succeeds; see quorumta cluster status\n", s.Address, s.readinessURL())
 		return ctx.Err()
 	}
-	if heldElsewhere && await(ctx, electionTime, func(context.Context) bool { return s.isLocal() }) {
+	if heldElsewhere && awaitCondition(ctx, electionTime, func(context.Context) bool { return s.isLocal() }) {
 		fmt.Fprintf(streams.Err, "warning: this node has taken %s from another host. If ip address still shows it there, run systemctl stop keepalived here, "+
 			"and check that all nodes use router ID %d and that no firewall blocks VRRP (IP protocol 112). %s\n", s.Address, s.RouterID, takeoverAdvice)
 		return nil
 	}
-	if !await(ctx, startTimeout, func(ctx context.Context) bool { return s.isLocal() || s.probe(ctx) == connected }) {
+	if !awaitCondition(ctx, startTimeout, func(ctx context.Context) bool { return s.isLocal() || s.probe(ctx) == probeConnected }) {
 		return fmt.Errorf("no node accepts connections at %s (port %s); check the firewalls, %s", s.Address, s.port, repairAdvice)
 	}
 	if !isActive(ctx) {
 		return fmt.Errorf("keepalived has exited; %s", repairAdvice)
 	}
-	if s.hasPeers && s.installed == "" && s.isLocal() {
+	if s.hasPeers && s.installedConfig == "" && s.isLocal() {
 		fmt.Fprintf(streams.Err, "warning: no other node held %s; failover needs the same floating address on every node\n", s.Address)
 	}
 	holder := "another node"
@@ -111,8 +111,8 @@ func (s *Setup) acceptsMail(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	direct := http.Transport{DisableKeepAlives: true} // without the environment's proxy
-	response, err := direct.RoundTrip(request)
+	transport := http.Transport{DisableKeepAlives: true} // without the environment's proxy
+	response, err := transport.RoundTrip(request)
 	if err != nil {
 		return false
 	}
@@ -120,8 +120,8 @@ func (s *Setup) acceptsMail(ctx context.Context) bool {
 	return response.StatusCode == http.StatusOK
 }
 
-// await reports whether a condition becomes true within the timeout.
-func await(ctx context.Context, timeout time.Duration, condition func(context.Context) bool) bool {
+// awaitCondition reports whether a condition becomes true within the timeout.
+func awaitCondition(ctx context.Context, timeout time.Duration, condition func(context.Context) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for !condition(ctx) {

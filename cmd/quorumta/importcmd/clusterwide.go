@@ -23,13 +23,13 @@ const accountsAdvice = "each node looks up local recipients in its own /etc/pass
 
 // readsAccounts reports whether the treatment of mail depends on the node's user accounts.
 func readsAccounts(f *config.File) bool {
-	return slices.ContainsFunc(f.Needs(), func(n config.FileRef) bool { return n.Path == "/etc/passwd" })
+	return slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool { return n.Path == "/etc/passwd" })
 }
 
 // makeClusterWide makes the settings mean the same on every node: it writes out the old server's host name wherever
 // that is a mail domain, and shares the listeners.
-func (m *merge) makeClusterWide() error {
-	shares := m.node.Shares("listeners")
+func (m *mergedConfig) makeClusterWide() error {
+	shares := m.node.SharesSection("listeners")
 	if len(m.only("shared")) == 0 && m.node.Admin.Socket == config.Defaults().Admin.Socket && m.node.Cluster.ManagedBy != "files" {
 		shares = true // the node has its machine to itself
 		m.sections = append(m.sections, section{key: "shared", text: "shared: [listeners, web, api, certificates]\n", file: m.node.Path(), line: 1})
@@ -64,7 +64,7 @@ func (m *merge) makeClusterWide() error {
 }
 
 // adaptListeners sets the domain of submissions, and limits shared listeners on an address of this machine to this node.
-func (m *merge) adaptListeners(list *yaml.Node, shared bool) (changed bool) {
+func (m *mergedConfig) adaptListeners(list *yaml.Node, shared bool) (changed bool) {
 	scalar := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text} }
 	add := func(mapping *yaml.Node, key string, value *yaml.Node) {
 		if mapping != nil && mapping.Kind == yaml.MappingNode && config.MappingValue(mapping, key) == nil {
@@ -79,7 +79,7 @@ func (m *merge) adaptListeners(list *yaml.Node, shared bool) (changed bool) {
 		ip := net.ParseIP(host)
 		if shared && !slices.Contains([]string{"", "localhost", "systemd"}, host) && !ip.IsLoopback() && !ip.IsUnspecified() {
 			add(entry, "nodes", &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle, Content: []*yaml.Node{scalar(m.node.Node)}})
-			m.pinned = append(m.pinned, l.Name)
+			m.pinnedListeners = append(m.pinnedListeners, l.Name)
 		}
 	}
 	return changed

@@ -31,8 +31,8 @@ type Commands struct {
 	Install  installCmd  `cmd:"" help:"Make a converted configuration that of this machine's node, if the node can run with it." example:"quorumta import install new.yaml"`
 }
 
-// output holds the flags that all converters share, such as where to write the configuration and the report.
-type output struct {
+// outputFlags holds the flags that all converters share, such as where to write the configuration and the report.
+type outputFlags struct {
 	Out      string `help:"Write the converted configuration to this file. Default: standard output." placeholder:"FILE"`
 	Report   string `help:"Write the conversion report to this file. The report explains how each setting was handled. Default: standard error." placeholder:"FILE"`
 	JSON     bool   `help:"Print the report as JSON." name:"json"`
@@ -45,7 +45,7 @@ type output struct {
 type postfixCmd struct {
 	Main   string `arg:"" help:"Path to main.cf." type:"existingfile"`
 	Master string `arg:"" optional:"" help:"Path to master.cf, which defines the listeners. Default: a single listener on port 25." type:"existingfile"`
-	output
+	outputFlags
 }
 
 // Run converts a Postfix configuration and writes the result and the report.
@@ -54,7 +54,7 @@ func (c *postfixCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket()}
+	source := postfix.Source{Main: absolutePath(c.Main), Hostname: host, Postconf: postfix.FindPostconf(), OmitUnsupported: c.LeaveOut, SendmailSocket: c.sendmailSocket()}
 	source.CheckNextHop = func(text string) error {
 		_, err := route.ParseHopSpec(text)
 		return err
@@ -71,7 +71,7 @@ func (c *postfixCmd) Run(s cli.Streams, checker Checker) error {
 
 type eximCmd struct {
 	Config string `arg:"" help:"Path to the Exim configuration file, such as exim4.conf." type:"existingfile"`
-	output
+	outputFlags
 }
 
 // Run converts an Exim configuration and writes the result and the report.
@@ -80,7 +80,7 @@ func (c *eximCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	source := exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, Programs: c.sendmailSocket(), Program: exim.FindProgram(), Resolve: migrate.ResolveNames}
+	source := exim.Source{Path: absolutePath(c.Config), Hostname: host, OmitUnsupported: c.LeaveOut, SendmailSocket: c.sendmailSocket(), Program: exim.FindProgram(), Resolve: migrate.ResolveNames}
 	if c.Node != "" {
 		if f, err := config.LoadAny(c.Node, ""); err == nil { // writeResult reports an unreadable file
 			source.Certificate, source.Key = f.TLS.Cert, f.TLS.Key
@@ -95,7 +95,7 @@ func (c *eximCmd) Run(s cli.Streams, checker Checker) error {
 
 type sendmailCmd struct {
 	Config string `arg:"" help:"Path to sendmail.mc, or to the sendmail.cf generated from it." type:"existingfile"`
-	output
+	outputFlags
 }
 
 // Run converts a Sendmail configuration and writes the result and the report.
@@ -104,7 +104,7 @@ func (c *sendmailCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, Programs: c.sendmailSocket(), M4: sendmail.FindM4(), Resolve: migrate.ResolveNames})
+	result, err := sendmail.Convert(sendmail.Source{Path: absolutePath(c.Config), Hostname: host, SendmailSocket: c.sendmailSocket(), M4: sendmail.FindM4(), Resolve: migrate.ResolveNames})
 	if err != nil {
 		return err
 	}
@@ -114,8 +114,8 @@ func (c *sendmailCmd) Run(s cli.Streams, checker Checker) error {
 // absolutePath makes path absolute, so that it stays valid wherever the configuration is written. It returns
 // path unchanged on error.
 func absolutePath(path string) string {
-	if whole, err := filepath.Abs(path); err == nil {
-		return whole
+	if absolute, err := filepath.Abs(path); err == nil {
+		return absolute
 	}
 	return path
 }
@@ -132,11 +132,11 @@ const (
 	trialDrop   = "maildrop"
 )
 
-// maxSocketPath is the length limit for the path of a Unix socket.
-const maxSocketPath = 107
+// maxSocketPathBytes is the length limit for the path of a Unix socket.
+const maxSocketPathBytes = 107
 
 // nodeDir returns the directory of the --node file, or "" if there is none.
-func (o *output) nodeDir() string {
+func (o *outputFlags) nodeDir() string {
 	if o.Node == "" {
 		return ""
 	}
@@ -146,7 +146,7 @@ func (o *output) nodeDir() string {
 // localListener returns the listener of f for the sendmail command, or nil.
 func localListener(f *config.File) *value.Listener {
 	for i := range f.Listeners {
-		if l := &f.Listeners[i]; l.Local() && l.Submission != nil {
+		if l := &f.Listeners[i]; l.IsUnixSocket() && l.Submission != nil {
 			return l
 		}
 	}
@@ -156,7 +156,7 @@ func localListener(f *config.File) *value.Listener {
 // sendmailSocket returns the socket path for the sendmail command: the one in the --node file, or else the
 // default. A trial node gets one in its own directory, because it must not receive mail meant for the machine's
 // real node. The result is "" if that path would be too long.
-func (o *output) sendmailSocket() string {
+func (o *outputFlags) sendmailSocket() string {
 	if o.Node == "" {
 		return defaultSendmailSocket
 	}
@@ -166,7 +166,7 @@ func (o *output) sendmailSocket() string {
 	if strings.HasPrefix(absolutePath(o.Node), defaultConfigDir) {
 		return defaultSendmailSocket
 	}
-	if path := filepath.Join(o.nodeDir(), trialSocket); len(path) <= maxSocketPath {
+	if path := filepath.Join(o.nodeDir(), trialSocket); len(path) <= maxSocketPathBytes {
 		return path
 	}
 	return ""
@@ -174,7 +174,7 @@ func (o *output) sendmailSocket() string {
 
 // writeResult writes the password files, the report and the converted configuration. The report comes before
 // the configuration, so that on a terminal the configuration is printed last.
-func (o *output) writeResult(r *migrate.Result, from string, s cli.Streams, checker Checker) error {
+func (o *outputFlags) writeResult(r *migrate.Result, from string, s cli.Streams, checker Checker) error {
 	node := migrate.NodeSection
 	if o.Node != "" {
 		all, err := readSections(o.Node)
@@ -209,14 +209,14 @@ func (o *output) writeResult(r *migrate.Result, from string, s cli.Streams, chec
 		return err
 	}
 	return o.writeFile(s, o.Out, s.Out, func(w io.Writer) error {
-		_, err := io.WriteString(w, r.Print(absolutePath(from), node))
+		_, err := io.WriteString(w, r.Format(absolutePath(from), node))
 		return err
 	})
 }
 
 // writeFile calls write with a new file at path, or with stream if path is empty. It overwrites an existing
 // file only with --force, and with --ensure it accepts one that has the same content.
-func (o *output) writeFile(s cli.Streams, path string, stream io.Writer, write func(io.Writer) error) error {
+func (o *outputFlags) writeFile(s cli.Streams, path string, stream io.Writer, write func(io.Writer) error) error {
 	if path == "" {
 		return write(stream)
 	}
@@ -245,14 +245,14 @@ func (o *output) writeFile(s cli.Streams, path string, stream io.Writer, write f
 	return cmp.Or(err, f.Close())
 }
 
-// relativePath matches a setting of a node whose value is a relative path, and captures the path and what precedes it.
-var relativePath = regexp.MustCompile(`(\b(?:data|ca|cert|key|ca_key|key_file|socket)["']?: +["']?)([\w.][\w./-]*)`)
+// relativePathPattern matches a setting of a node whose value is a relative path, and captures the path and what precedes it.
+var relativePathPattern = regexp.MustCompile(`(\b(?:data|ca|cert|key|ca_key|key_file|socket)["']?: +["']?)([\w.][\w./-]*)`)
 
 // extractNodeSections returns the sections of a configuration that describe the node itself rather than how it
 // relays mail, with relative paths resolved against dir.
 func extractNodeSections(all sections, dir string) string {
-	return relativePath.ReplaceAllStringFunc(all.only(append([]string{"keep", "log"}, identityKeys...)...).String(), func(pair string) string {
-		m := relativePath.FindStringSubmatch(pair)
+	return relativePathPattern.ReplaceAllStringFunc(all.only(append([]string{"keep", "log"}, identityKeys...)...).String(), func(pair string) string {
+		m := relativePathPattern.FindStringSubmatch(pair)
 		return m[1] + filepath.Join(dir, m[2])
 	})
 }

@@ -36,14 +36,14 @@ func TestImportWritesConfigurationAndReport(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	run := func(o output) (string, string, error) {
+	run := func(o outputFlags) (string, string, error) {
 		var out, err bytes.Buffer
-		c := postfixCmd{Main: path("main.cf"), output: o}
+		c := postfixCmd{Main: path("main.cf"), outputFlags: o}
 		failed := c.Run(cli.Streams{Out: &out, Err: &err}, passesCheck)
 		return out.String(), err.String(), failed
 	}
 
-	out, report, err := run(output{Node: path("n1.yaml")})
+	out, report, err := run(outputFlags{Node: path("n1.yaml")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,13 +59,13 @@ func TestImportWritesConfigurationAndReport(t *testing.T) {
 		t.Errorf("want a verdict, a failed check of the incomplete node file, and smtpd_proxy_filter as the first decision:\n%s", report)
 	}
 
-	if _, _, err := run(output{Out: path("there")}); err == nil || !strings.Contains(err.Error(), "--force") {
+	if _, _, err := run(outputFlags{Out: path("there")}); err == nil || !strings.Contains(err.Error(), "--force") {
 		t.Errorf("import to an existing file = %v, want an error that mentions --force", err)
 	}
 	if text, _ := os.ReadFile(path("there")); string(text) != "mine" {
 		t.Errorf("the existing file now contains %q, want it unchanged", text)
 	}
-	if out, report, err := run(output{Out: path("there"), Report: path("report"), JSON: true, Force: true}); err != nil || out+report != "" {
+	if out, report, err := run(outputFlags{Out: path("there"), Report: path("report"), JSON: true, Force: true}); err != nil || out+report != "" {
 		t.Errorf("import with --force = %v, stdout %q, stderr %q; want silent success", err, out, report)
 	}
 	if text, _ := os.ReadFile(path("report")); !bytes.Contains(text, []byte(`"fate": "more open"`)) && !bytes.Contains(text, []byte(`"fate":"more open"`)) {
@@ -86,11 +86,11 @@ func TestImportKeepsSendmailListener(t *testing.T) {
 		}
 	}
 	for node, socket := range map[string]string{"": "/run/quorumta/sendmail", path("n1.yaml"): "/run/mail/in"} {
-		o := output{Node: node}
+		o := outputFlags{Node: node}
 		for _, c := range []interface {
 			Run(cli.Streams, Checker) error
 		}{
-			&postfixCmd{Main: path("main.cf"), output: o}, &eximCmd{Config: path("exim.conf"), output: o}, &sendmailCmd{Config: path("sendmail.mc"), output: o},
+			&postfixCmd{Main: path("main.cf"), outputFlags: o}, &eximCmd{Config: path("exim.conf"), outputFlags: o}, &sendmailCmd{Config: path("sendmail.mc"), outputFlags: o},
 		} {
 			var out, report bytes.Buffer
 			if err := c.Run(cli.Streams{Out: &out, Err: &report}, passesCheck); err != nil {

@@ -36,35 +36,35 @@ type comparison struct {
 	// NoDNS counts the recipients that could not be compared because DNS lookups failed.
 	NoDNS int `json:"no_dns,omitempty"`
 	// Groups lists the differences, largest group first.
-	Groups []*group `json:"groups"`
-	// Untold counts the results that depend on information missing from the logs, by the kind of information.
-	Untold map[string]int `json:"untold"`
-	// Unread counts the log lines with invalid addresses. Headless counts the recipients whose message arrived
+	Groups []*differenceGroup `json:"groups"`
+	// MissingInformation counts the results that depend on information missing from the logs, by the kind of information.
+	MissingInformation map[string]int `json:"untold"`
+	// InvalidLines counts the log lines with invalid addresses. UnknownSenders counts the recipients whose message arrived
 	// before the logs begin, so that the sender is unknown.
-	Unread   int `json:"unread"`
-	Headless int `json:"headless,omitempty"`
-	// LeftOut lists the aspects of mail that logs do not show.
-	LeftOut []string `json:"left_out"`
+	InvalidLines   int `json:"unread"`
+	UnknownSenders int `json:"headless,omitempty"`
+	// NotCovered lists the aspects of mail that logs do not show.
+	NotCovered []string `json:"left_out"`
 }
 
-// group is a set of recipients whose results differ in the same way.
-type group struct {
+// differenceGroup is a set of recipients whose results differ in the same way.
+type differenceGroup struct {
 	Count int `json:"count"`
-	// Was is what the old relay did, Now is what the new configuration does, and By is the rule or router that
+	// OldResult is what the old relay did, NewResult is what the new configuration does, and DecidedBy is the rule or router that
 	// decides it.
-	Was string `json:"was"`
-	Now string `json:"now"`
-	By  string `json:"by"`
-	// Hangs lists the information missing from the logs on which the result depends.
-	Hangs []string `json:"hangs,omitempty"`
-	// Like is the number of similar groups, with the same rule but other hosts or addresses, that were merged
+	OldResult string `json:"was"`
+	NewResult string `json:"now"`
+	DecidedBy string `json:"by"`
+	// DependsOn lists the information missing from the logs on which the result depends.
+	DependsOn []string `json:"hangs,omitempty"`
+	// SimilarGroups is the number of similar groups, with the same rule but other hosts or addresses, that were merged
 	// into this one.
-	Like int `json:"like,omitempty"`
-	// File and Line identify an example from the log. Asked is the old mail server's current result for that
+	SimilarGroups int `json:"like,omitempty"`
+	// File and Line identify an example from the log. OldServerReply is the old mail server's current result for that
 	// example.
-	File  string `json:"file"`
-	Line  string `json:"line"`
-	Asked string `json:"asked,omitempty"`
+	File           string `json:"file"`
+	Line           string `json:"line"`
+	OldServerReply string `json:"asked,omitempty"`
 
 	example migrate.LogRecipient
 }
@@ -86,22 +86,22 @@ func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer j.close()
-	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{Untold: map[string]int{}}, groups: map[string]*group{}, cache: map[string]*result{}, used: map[string]bool{}}
+	x := comparer{ctx: ctx, evaluator: j, comparison: comparison{MissingInformation: map[string]int{}}, groups: map[string]*differenceGroup{}, cache: map[string]*routingResult{}, usedFiles: map[string]bool{}}
 	v := migrate.LogVisitor{Recipient: x.compareRecipient, Message: x.findExtraRecipients}
 	if err := migrate.ReadLogs(c.Logs, &v); err != nil {
 		return err
 	}
 	out := &x.comparison
-	out.LeftOut = x.leftOut(c.Logs)
-	if out.Headless = v.UnknownSender; out.Recipients+out.Headless == 0 && x.deferred {
+	out.NotCovered = x.notCovered(c.Logs)
+	if out.UnknownSenders = v.UnknownSender; out.Recipients+out.UnknownSenders == 0 && x.deferred {
 		return fmt.Errorf("%s: every delivery was deferred, so there is no result to compare; add later log files", strings.Join(c.Logs, ", "))
-	} else if out.Recipients+out.Headless == 0 {
+	} else if out.Recipients+out.UnknownSenders == 0 {
 		return fmt.Errorf("%s: no Postfix, Exim or Sendmail mail records found; check that these are mail log files", strings.Join(c.Logs, ", "))
 	}
 	out.Groups = summarizeGroups(slices.Collect(maps.Values(x.groups)))
 	if c.Ask {
 		for _, g := range out.Groups {
-			g.Asked = oldReply(ctx, &g.example)
+			g.OldServerReply = queryOldServer(ctx, &g.example)
 		}
 	}
 	if c.JSON {
@@ -109,7 +109,7 @@ func (c *compareCmd) Run(ctx context.Context, s cli.Streams) error {
 	} else {
 		err = out.print(s.Out)
 	}
-	if err == nil && len(out.Groups)+out.NoDNS+out.Unread+out.Headless > 0 {
+	if err == nil && len(out.Groups)+out.NoDNS+out.InvalidLines+out.UnknownSenders > 0 {
 		return exitDiffers
 	}
 	return err
@@ -120,18 +120,18 @@ type comparer struct {
 	comparison
 	ctx       context.Context
 	evaluator *evaluator
-	groups    map[string]*group
+	groups    map[string]*differenceGroup
 	// cache holds recent results, keyed by client, sender and recipient.
-	cache map[string]*result
-	// used holds the log files that have a result, and deferred is set if any has a deferred delivery.
-	used     map[string]bool
-	deferred bool
+	cache map[string]*routingResult
+	// usedFiles holds the log files that have a result, and deferred is set if any has a deferred delivery.
+	usedFiles map[string]bool
+	deferred  bool
 }
 
-// leftOut lists what the comparison of the log files has not covered.
-func (c *comparer) leftOut(files []string) []string {
+// notCovered lists what the comparison of the log files has not covered.
+func (c *comparer) notCovered(files []string) []string {
 	all := []string{"senders after rewriting", "headers", "content rules", "filters", "TLS", "access to files and sockets", "bounces", "retries", "password checks"}
-	all = append(all, slices.Sorted(maps.Keys(c.Untold))...)
+	all = append(all, slices.Sorted(maps.Keys(c.MissingInformation))...)
 	if !slices.Contains(all, unknownRates) {
 		all = append(all, unknownRates)
 	}
@@ -139,7 +139,7 @@ func (c *comparer) leftOut(files []string) []string {
 		all = append(all, "deliveries that the logs show only as deferred")
 	}
 	for _, file := range files {
-		if !c.used[file] {
+		if !c.usedFiles[file] {
 			all = append(all, file+", in which no result was found")
 		}
 	}
@@ -151,7 +151,7 @@ const maxCachedResults = 20_000
 
 // cachedResult returns what the new configuration does with r, from the cache if possible. It fails only if an
 // address is invalid.
-func (c *comparer) cachedResult(r *migrate.LogRecipient) (*result, error) {
+func (c *comparer) cachedResult(r *migrate.LogRecipient) (*routingResult, error) {
 	key := strings.Join([]string{r.IP, r.Name, r.Helo, r.Login, r.Service, r.Sender, r.Original, r.Rejection, strconv.FormatInt(r.Size, 10)}, "\x00")
 	if now, ok := c.cache[key]; ok {
 		return now, nil
@@ -162,7 +162,7 @@ func (c *comparer) cachedResult(r *migrate.LogRecipient) (*result, error) {
 		return nil, err
 	}
 	if err != nil { // a node would defer the mail
-		now.reply, now.by = "451 4.3.0 "+err.Error(), evaluationFailed
+		now.reply, now.decidedBy = "451 4.3.0 "+err.Error(), evaluationFailed
 	}
 	if len(c.cache) >= maxCachedResults {
 		clear(c.cache)
@@ -173,7 +173,7 @@ func (c *comparer) cachedResult(r *migrate.LogRecipient) (*result, error) {
 
 // resultFor is like cachedResult, but recognizes mail that a content filter has handed back. The log does not
 // name the listener that received such mail, so the first one that accepts it without filtering is assumed.
-func (c *comparer) resultFor(r *migrate.LogRecipient) (*result, error) {
+func (c *comparer) resultFor(r *migrate.LogRecipient) (*routingResult, error) {
 	now, err := c.cachedResult(r)
 	if err != nil || !now.isFilteredBy(r.IP) {
 		return now, err
@@ -184,7 +184,7 @@ func (c *comparer) resultFor(r *migrate.LogRecipient) (*result, error) {
 	for _, l := range c.evaluator.file.Listeners {
 		reversed := *r
 		reversed.Service = l.Name
-		if other, err := c.cachedResult(&reversed); err == nil && !l.Local() && other.reply == "" && !other.isFilteredBy(r.IP) {
+		if other, err := c.cachedResult(&reversed); err == nil && !l.IsUnixSocket() && other.reply == "" && !other.isFilteredBy(r.IP) {
 			assumed := *other
 			assumed.unknowns = append(slices.Clone(other.unknowns), "the listener that took mail back from the content filter")
 			return &assumed, nil
@@ -200,14 +200,14 @@ func (c *comparer) compareRecipient(r migrate.LogRecipient) error {
 		return c.ctx.Err() // a later line has the final outcome
 	}
 	c.Recipients++
-	c.used[r.File] = true
+	c.usedFiles[r.File] = true
 	now, err := c.resultFor(&r)
 	if err != nil {
-		c.Unread++
+		c.InvalidLines++
 		return c.ctx.Err()
 	}
 	for _, unknown := range now.unknowns {
-		c.Untold[unknown]++
+		c.MissingInformation[unknown]++
 	}
 	switch before, after := describeDifference(&r, now); {
 	case now.dnsFailed && (before != "" || now.reply != ""):
@@ -248,14 +248,14 @@ func (c *comparer) findExtraRecipients(all []migrate.LogRecipient) error {
 }
 
 // addDifference counts a difference in its group, creating the group with r as its example if necessary.
-func (c *comparer) addDifference(r *migrate.LogRecipient, now *result, before, after string) {
-	name := strings.Join([]string{before, after, now.by}, "\x00")
+func (c *comparer) addDifference(r *migrate.LogRecipient, newResult *routingResult, before, after string) {
+	name := strings.Join([]string{before, after, newResult.decidedBy}, "\x00")
 	if c.groups[name] == nil {
-		dependencies := now.unknowns
-		if now.usedDNS && !slices.Contains(dependencies, unknownPastDNS) {
+		dependencies := newResult.unknowns
+		if newResult.usedDNS && !slices.Contains(dependencies, unknownPastDNS) {
 			dependencies = append(slices.Clone(dependencies), unknownPastDNS)
 		}
-		c.groups[name] = &group{Was: before, Now: after, By: now.by, Hangs: dependencies, File: r.File, Line: r.Line, example: *r}
+		c.groups[name] = &differenceGroup{OldResult: before, NewResult: after, DecidedBy: newResult.decidedBy, DependsOn: dependencies, File: r.File, Line: r.Line, example: *r}
 	}
 	c.groups[name].Count++
 }
@@ -265,22 +265,22 @@ func (c *comparer) addDifference(r *migrate.LogRecipient, now *result, before, a
 const maxSimilarGroups = 10
 
 // summarizeGroups sorts groups by size, largest first, and merges similar groups beyond maxSimilarGroups.
-func summarizeGroups(groups []*group) (out []*group) {
-	slices.SortFunc(groups, func(a, b *group) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Line, b.Line)) })
-	similar := map[string][]*group{}
+func summarizeGroups(groups []*differenceGroup) (out []*differenceGroup) {
+	slices.SortFunc(groups, func(a, b *differenceGroup) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Line, b.Line)) })
+	similar := map[string][]*differenceGroup{}
 	for _, g := range groups {
-		before, _, _ := strings.Cut(g.Was, " ")
-		now, _, _ := strings.Cut(g.Now, " ")
-		kind := strings.Join([]string{before, now, g.By}, "\x00")
+		before, _, _ := strings.Cut(g.OldResult, " ")
+		now, _, _ := strings.Cut(g.NewResult, " ")
+		kind := strings.Join([]string{before, now, g.DecidedBy}, "\x00")
 		if all := similar[kind]; len(all) == maxSimilarGroups {
 			all[maxSimilarGroups-1].Count += g.Count
-			all[maxSimilarGroups-1].Like++
+			all[maxSimilarGroups-1].SimilarGroups++
 			continue
 		}
 		similar[kind] = append(similar[kind], g)
 		out = append(out, g)
 	}
-	slices.SortStableFunc(out, func(a, b *group) int { return b.Count - a.Count })
+	slices.SortStableFunc(out, func(a, b *differenceGroup) int { return b.Count - a.Count })
 	return out
 }
 
@@ -291,44 +291,44 @@ func (c *comparison) print(w io.Writer) error {
 	if c.NoDNS > 0 {
 		fmt.Fprintf(&b, "%d could not be compared because DNS lookups failed; run the comparison again when DNS is working\n", c.NoDNS)
 	}
-	if c.Unread > 0 {
-		fmt.Fprintf(&b, "%d could not be compared because a logged address is invalid or has no domain\n", c.Unread)
+	if c.InvalidLines > 0 {
+		fmt.Fprintf(&b, "%d could not be compared because a logged address is invalid or has no domain\n", c.InvalidLines)
 	}
-	if c.Headless > 0 {
-		fmt.Fprintf(&b, "%d more could not be compared because their messages arrived before these logs begin\n", c.Headless)
+	if c.UnknownSenders > 0 {
+		fmt.Fprintf(&b, "%d more could not be compared because their messages arrived before these logs begin\n", c.UnknownSenders)
 	}
 	for _, g := range c.Groups {
 		g.print(&b)
 	}
-	for _, unknown := range slices.Sorted(maps.Keys(c.Untold)) {
-		fmt.Fprintf(&b, "\n%d results depend on %s.\n", c.Untold[unknown], unknown)
+	for _, unknown := range slices.Sorted(maps.Keys(c.MissingInformation)) {
+		fmt.Fprintf(&b, "\n%d results depend on %s.\n", c.MissingInformation[unknown], unknown)
 	}
-	b.WriteString(verdict(len(c.Groups) > 0, c.NoDNS+c.Unread+c.Headless > 0, "", c.LeftOut))
+	b.WriteString(summaryLine(len(c.Groups) > 0, c.NoDNS+c.InvalidLines+c.UnknownSenders > 0, "", c.NotCovered))
 	_, err := io.WriteString(w, b.String())
 	return err
 }
 
-// verdict returns the last line of a comparison, which names what it has left out. exception qualifies a match.
-func verdict(differs, incomplete bool, exception string, leftOut []string) string {
+// summaryLine returns the last line of a comparison, which names what it has left out. exception qualifies a match.
+func summaryLine(differs, incomplete bool, exception string, notCovered []string) string {
 	result := "no difference was found" + exception
 	if differs {
 		result = "some mail would be handled differently"
 	} else if incomplete {
 		result = "unknown, because some mail could not be compared"
 	}
-	return "\nVerdict: " + result + ". These were not compared: " + strings.Join(leftOut, "; ") + ".\n"
+	return "\nVerdict: " + result + ". These were not compared: " + strings.Join(notCovered, "; ") + ".\n"
 }
 
 // print writes the group and its example as readable text.
-func (g *group) print(b *strings.Builder) {
-	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, mail.Printable(g.Was), mail.Printable(g.Now), g.By, g.File, mail.Printable(g.Line))
-	if g.Like > 0 {
-		fmt.Fprintf(b, "  includes %d similar differences for other hosts or addresses\n", g.Like)
+func (g *differenceGroup) print(b *strings.Builder) {
+	fmt.Fprintf(b, "\n%d: %s by the old relay, %s now (%s)\n  %s: %s\n", g.Count, mail.Printable(g.OldResult), mail.Printable(g.NewResult), g.DecidedBy, g.File, mail.Printable(g.Line))
+	if g.SimilarGroups > 0 {
+		fmt.Fprintf(b, "  includes %d similar differences for other hosts or addresses\n", g.SimilarGroups)
 	}
-	if len(g.Hangs) > 0 {
-		fmt.Fprintf(b, "  the result may depend on %s\n", strings.Join(g.Hangs, ", "))
+	if len(g.DependsOn) > 0 {
+		fmt.Fprintf(b, "  the result may depend on %s\n", strings.Join(g.DependsOn, ", "))
 	}
-	if g.Asked != "" {
-		fmt.Fprintf(b, "  current result from the old mail server: %s\n", mail.Printable(g.Asked))
+	if g.OldServerReply != "" {
+		fmt.Fprintf(b, "  current result from the old mail server: %s\n", mail.Printable(g.OldServerReply))
 	}
 }

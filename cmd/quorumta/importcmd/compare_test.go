@@ -120,7 +120,7 @@ func TestCompareBehindContentFilter(t *testing.T) {
 	}})
 	var out bytes.Buffer
 	s, path := cli.Streams{Out: &out, Err: &out}, filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), output: output{Out: path}}).Run(s, passesCheck); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), Master: filepath.Join(dir, "master.cf"), outputFlags: outputFlags{Out: path}}).Run(s, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	if err := (&compareCmd{Config: path, Logs: []string{filepath.Join(dir, "mail.log")}}).Run(t.Context(), s); err != nil || !strings.Contains(out.String(), "of 2 recipients, 2 would") {
@@ -166,19 +166,19 @@ func TestVerdictNamesWhatTheLogsLeaveOut(t *testing.T) {
 
 // An error in the new configuration matches no result of the old server, and a deferral does not match a bounce.
 func TestFailuresAreNotMatches(t *testing.T) {
-	for old, now := range map[*migrate.LogRecipient]*result{
-		{Rejection: "450 4.2.0 greylisted"}: {reply: "451 4.3.0 no table", by: evaluationFailed},
+	for old, now := range map[*migrate.LogRecipient]*routingResult{
+		{Rejection: "450 4.2.0 greylisted"}: {reply: "451 4.3.0 no table", decidedBy: evaluationFailed},
 		{Failed: true}:                      {reply: "451 4.3.5 placeholder"},
 	} {
 		if before, _ := describeDifference(old, now); before == "" {
 			t.Errorf("%+v matches %+v", old, now)
 		}
 	}
-	failed := probeResult{before: migrate.ProbeResult{Reply: "450 later"}, after: migrate.ProbeResult{Reply: "451 4.3.0 no table"}, by: evaluationFailed, outcome: migrate.ProbeSame}
-	if got := summarizeProbes([]probeResult{failed}, ""); got.Same != 0 || len(got.NotCompared) != 1 || len(got.LeftOut) != 1 {
+	failed := probeResult{before: migrate.ProbeResult{Reply: "450 later"}, after: migrate.ProbeResult{Reply: "451 4.3.0 no table"}, decidedBy: evaluationFailed, outcome: migrate.ProbeSame}
+	if got := summarizeProbes([]probeResult{failed}, ""); got.Same != 0 || len(got.NotCompared) != 1 || len(got.NotCovered) != 1 {
 		t.Errorf("summary = %+v, want no match, and routes left out", got)
 	}
-	if got := summarizeProbes([]probeResult{{after: migrate.ProbeResult{Form: &migrate.OutboundMessage{}}, outcome: migrate.ProbeSame}}, ""); len(got.LeftOut) != 1 {
+	if got := summarizeProbes([]probeResult{{after: migrate.ProbeResult{Outbound: &migrate.OutboundMessage{}}, outcome: migrate.ProbeSame}}, ""); len(got.NotCovered) != 1 {
 		t.Errorf("summary = %+v, want the unobserved headers left out", got)
 	}
 }

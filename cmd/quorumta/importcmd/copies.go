@@ -30,11 +30,11 @@ func sectionOf(key string) string { return key[:strings.IndexAny(key+".", ".[")]
 
 // copyFiles copies tables, aliases, passwords and signing keys into the node's directory, and refers to the copies by
 // relative paths, so that all nodes receive them. With keepPaths, it copies only the passwords that the import wrote.
-func (m *merge) copyFiles(w *nodeWriter, keepPaths bool) error {
+func (m *mergedConfig) copyFiles(w *nodeWriter, keepPaths bool) error {
 	home := filepath.Dir(m.node.Path())
-	for _, n := range m.imported.Needs() {
+	for _, n := range m.imported.FileRefs() {
 		name := filepath.Base(n.Path)
-		stem, isPassword := strings.CutSuffix(n.Written, ".password")
+		stem, isPassword := strings.CutSuffix(n.ConfiguredPath, ".password")
 		extracted := isPassword && n.Secret && filepath.Dir(stem) == filepath.Dir(m.imported.Path())
 		if extracted {
 			name = strings.TrimPrefix(name, filepath.Base(m.imported.Path())+".")
@@ -47,7 +47,7 @@ func (m *merge) copyFiles(w *nodeWriter, keepPaths bool) error {
 		if n.Pattern != "" {
 			end = "/"
 		}
-		reference := regexp.MustCompile(`([\s"',\[])` + regexp.QuoteMeta(n.Written) + `(` + end + `)`)
+		reference := regexp.MustCompile(`([\s"',\[])` + regexp.QuoteMeta(n.ConfiguredPath) + `(` + end + `)`)
 		contents, err := readNeed(n)
 		if err != nil {
 			return err
@@ -56,11 +56,11 @@ func (m *merge) copyFiles(w *nodeWriter, keepPaths bool) error {
 			continue
 		}
 		name = m.chooseName(name, n.Path, contents)
-		for below, content := range contents {
-			if _, err := w.add(filepath.Join(home, name, below), content); err != nil {
+		for relativePath, content := range contents {
+			if _, err := w.add(filepath.Join(home, name, relativePath), content); err != nil {
 				return err
 			}
-			m.copies = append(m.copies, store.ImportedTable{Source: filepath.Join(n.Path, below), Name: filepath.Join(name, below), Sum: store.ImportedTableSum(content)})
+			m.copies = append(m.copies, store.ImportedTable{Source: filepath.Join(n.Path, relativePath), Name: filepath.Join(name, relativePath), Sum: store.ImportedTableSum(content)})
 		}
 		m.sections[i].text = reference.ReplaceAllString(m.sections[i].text, "${1}"+name+"${2}")
 	}
@@ -70,14 +70,14 @@ func (m *merge) copyFiles(w *nodeWriter, keepPaths bool) error {
 }
 
 // isCopied reports whether the files of n belong in the node's directory.
-func (m *merge) isCopied(n config.FileRef) bool {
+func (m *mergedConfig) isCopied(n config.FileRef) bool {
 	switch {
-	case n.Local, n.Key == "include", !filepath.IsAbs(n.Written), renewedKey.MatchString(n.Key), slices.Contains(systemFiles, n.Path):
+	case n.NodeSpecific, n.Key == "include", !filepath.IsAbs(n.ConfiguredPath), renewedKey.MatchString(n.Key), slices.Contains(systemFiles, n.Path):
 		return false
-	case m.trial != "" && sandbox.IsBelow(n.Path, m.trial):
+	case m.trialDir != "" && sandbox.IsBelow(n.Path, m.trialDir):
 		return false
 	case n.Kind == schema.Directory: // the section's other paths must not start with it
-		return n.Secret && strings.Trim(n.Pattern, "*") != "" && !slices.ContainsFunc(m.imported.Needs(), func(other config.FileRef) bool {
+		return n.Secret && strings.Trim(n.Pattern, "*") != "" && !slices.ContainsFunc(m.imported.FileRefs(), func(other config.FileRef) bool {
 			return sectionOf(other.Key) == sectionOf(n.Key) && sandbox.IsBelow(other.Path, n.Path) && (other.Path != n.Path || other.Pattern != n.Pattern)
 		})
 	}
@@ -92,8 +92,8 @@ func readNeed(n config.FileRef) (map[string][]byte, error) {
 	}
 	contents := map[string][]byte{}
 	for _, path := range paths {
-		below, _ := filepath.Rel(n.Path, path) // both are absolute
-		if contents[below], err = os.ReadFile(path); err != nil {
+		relativePath, _ := filepath.Rel(n.Path, path) // both are absolute
+		if contents[relativePath], err = os.ReadFile(path); err != nil {
 			return nil, err
 		}
 	}
@@ -104,10 +104,10 @@ func readNeed(n config.FileRef) (map[string][]byte, error) {
 var unsafeInName = regexp.MustCompile(`[^\w.-]`)
 
 // chooseName returns a variant of preferred under which the copy of source replaces nothing.
-func (m *merge) chooseName(preferred, source string, contents map[string][]byte) string {
+func (m *mergedConfig) chooseName(preferred, source string, contents map[string][]byte) string {
 	isFree := func(name string) bool {
-		for below, content := range contents {
-			file := filepath.Join(name, below)
+		for relativePath, content := range contents {
+			file := filepath.Join(name, relativePath)
 			old, err := os.ReadFile(filepath.Join(filepath.Dir(m.node.Path()), file))
 			differs := !errors.Is(err, fs.ErrNotExist) && (err != nil || !bytes.Equal(old, content))
 			if differs || slices.ContainsFunc(m.copies, func(c store.ImportedTable) bool { return c.Name == file && !sandbox.IsBelow(c.Source, source) }) {
@@ -126,7 +126,7 @@ func (m *merge) chooseName(preferred, source string, contents map[string][]byte)
 }
 
 // recordCopies writes the list with which check notices a change to a source.
-func (m *merge) recordCopies(w *nodeWriter) error {
+func (m *mergedConfig) recordCopies(w *nodeWriter) error {
 	if len(m.copies) == 0 {
 		return nil
 	}

@@ -71,7 +71,7 @@ func (g generated) agreeing(t *testing.T, m migration, all []probeResult) (same 
 		if p.outcome == migrate.ProbeSame {
 			same = append(same, p)
 		} else if !slices.ContainsFunc(g.excuses, func(e excuse) bool { return e.covers(p) && reports(m.report, e.reported) }) {
-			invalid = append(invalid, fmt.Sprintf("%v\n  %s: %v, sender %s, %v\n  import: %v, sender %s, %v (%s)", p.Probe, m.program, p.before, p.before.Sender, p.before.Form, p.after, p.after.Sender, p.after.Form, p.by))
+			invalid = append(invalid, fmt.Sprintf("%v\n  %s: %v, sender %s, %v\n  import: %v, sender %s, %v (%s)", p.Probe, m.program, p.before, p.before.Sender, p.before.Outbound, p.after, p.after.Sender, p.after.Outbound, p.decidedBy))
 		}
 	}
 	if len(invalid) > 0 {
@@ -127,7 +127,7 @@ func importGenerated(t *testing.T, program, path, node, defect string) migration
 			t.Fatal(err)
 		}
 	}
-	o := output{Out: filepath.Join(dir, "new.yaml"), JSON: true, Node: node}
+	o := outputFlags{Out: filepath.Join(dir, "new.yaml"), JSON: true, Node: node}
 	var report migrate.Report
 	var text strings.Builder
 	valid := false
@@ -139,9 +139,9 @@ func importGenerated(t *testing.T, program, path, node, defect string) migration
 	err := map[string]interface {
 		Run(cli.Streams, Checker) error
 	}{
-		"postfix":  &postfixCmd{Main: path, Master: filepath.Join(filepath.Dir(path), "master.cf"), output: o},
-		"exim":     &eximCmd{Config: path, output: o},
-		"sendmail": &sendmailCmd{Config: path, output: o},
+		"postfix":  &postfixCmd{Main: path, Master: filepath.Join(filepath.Dir(path), "master.cf"), outputFlags: o},
+		"exim":     &eximCmd{Config: path, outputFlags: o},
+		"sendmail": &sendmailCmd{Config: path, outputFlags: o},
 	}[program].Run(cli.Streams{Out: io.Discard, Err: &text}, checker)
 	if err != nil {
 		t.Fatalf("import failed: %v", err)

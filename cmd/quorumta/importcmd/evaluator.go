@@ -35,7 +35,7 @@ import (
 type evaluator struct {
 	file     *config.File
 	resolver *resolver
-	opened   *compile.Opened
+	opened   *compile.OpenedTables
 	// connect and rcpt are the policy rules of those two SMTP stages.
 	connect, rcpt []rules.Rule
 	table         *route.Table
@@ -63,7 +63,7 @@ func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 	if j.resolver.Resolver, err = dns.New(settings, 0, meter); err != nil {
 		return nil, err
 	}
-	tables, err := compile.NewDirectories(meter)
+	tables, err := compile.NewTableCache(meter)
 	if err != nil {
 		return nil, err
 	}
@@ -85,13 +85,13 @@ func newEvaluator(f *config.File, probing bool) (*evaluator, error) {
 	}
 	options := route.Options{Resolver: j.resolver}
 	if probing {
-		options.Resolver = namesOnly{}
+		options.Resolver = stubResolver{}
 	}
 	if j.table, err = compile.Routers(f, options, j.opened.Tables, slog.New(slog.DiscardHandler)); err != nil {
 		return nil, err
 	}
 	if j.sources = j.policySources(); probing { // the old server makes these queries now, too
-		j.sources.Listed, j.sources.SPF = j.resolver.blocklists(), j.resolver.checkSPF
+		j.sources.DNSBL, j.sources.SPF = j.resolver.blocklists(), j.resolver.checkSPF
 	}
 	return j, nil
 }
@@ -111,9 +111,9 @@ func (e *evaluator) policySources() policy.Sources {
 			if e.current.Original == "" { // the client was rejected before it named a recipient
 				return "", nil
 			}
-			facts := *f
-			facts.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
-			return verify.Refusal(ctx, e.table, &facts)
+			input := *f
+			input.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.EnvelopeTo)
+			return verify.RoutingRejection(ctx, e.table, &input)
 		},
 		AcceptsMail: func(ctx context.Context, domain string) (bool, error) {
 			if strings.Contains(e.current.Rejection, "Domain not found") {
@@ -125,7 +125,7 @@ func (e *evaluator) policySources() policy.Sources {
 			}
 			return accepts, err
 		},
-		Listed: func(_ context.Context, zone, _ string) (string, error) {
+		DNSBL: func(_ context.Context, zone, _ string) (string, error) {
 			if strings.Contains(e.current.Rejection, zone) {
 				return "listed at the time", nil
 			}
@@ -133,7 +133,7 @@ func (e *evaluator) policySources() policy.Sources {
 			return "", nil
 		},
 		SPF: func(context.Context, *policy.Input) (string, error) { markUnknown("SPF"); return "none", nil },
-		Verified: func(context.Context, *policy.Input) (bool, error) {
+		RcptVerified: func(context.Context, *policy.Input) (bool, error) {
 			markUnknown("address verification callouts")
 			return true, nil
 		},
@@ -145,7 +145,7 @@ func (e *evaluator) policySources() policy.Sources {
 			markUnknown("policy services")
 			return "DUNNO", nil
 		},
-		Used: func(context.Context, string, *policy.Input) (int64, error) { markUnknown(unknownRates); return 0, nil },
+		RateUsage: func(context.Context, string, *policy.Input) (int64, error) { markUnknown(unknownRates); return 0, nil },
 	}
 }
 
@@ -185,8 +185,8 @@ func (e *evaluator) listenerFor(r *migrate.LogRecipient) string {
 	return ""
 }
 
-// facts builds the policy variables for a logged recipient.
-func (e *evaluator) facts(ctx context.Context, r *migrate.LogRecipient) (*policy.Input, error) {
+// policyInput builds the policy variables for a logged recipient.
+func (e *evaluator) policyInput(ctx context.Context, r *migrate.LogRecipient) (*policy.Input, error) {
 	f := &policy.Input{ClientName: strings.ToLower(r.Name), Helo: r.Helo, Login: strings.ToLower(r.Login), TLS: r.TLS, Listener: e.listenerFor(r), Size: r.Size, Recipients: 1}
 	f.ClientIP, _ = netip.ParseAddr(r.IP)
 	if f.Helo == "" && r.Rejection == "" { // the log omits the HELO name, but it was accepted
@@ -213,17 +213,17 @@ func (e *evaluator) facts(ctx context.Context, r *migrate.LogRecipient) (*policy
 }
 
 // evaluate runs the policy rules and routers for a logged recipient and returns the result.
-func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (result, error) {
+func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (routingResult, error) {
 	clear(e.unknowns)
 	e.current = r
-	out := result{nextHops: map[string][]hop{}}
-	f, err := e.facts(ctx, r)
+	out := routingResult{nextHops: map[string][]hop{}}
+	f, err := e.policyInput(ctx, r)
 	if err != nil {
 		return out, err
 	}
 	isPostmaster := strings.EqualFold(f.Rcpt.Local, "postmaster") && strings.EqualFold(f.Rcpt.Domain, e.file.Hostname)
 	if isPostmaster { // always accepted (RFC 5321, section 4.5.1)
-		f.Rcpt, out.by = mail.Address(e.file.Postmaster), "rule postmaster"
+		f.Rcpt, out.decidedBy = mail.Address(e.file.Postmaster), "rule postmaster"
 	}
 	to := []mail.Recipient{{Address: f.Rcpt}}
 	if !f.ClientIP.IsValid() && !isPostmaster { // mail from a local program has no client to check
@@ -237,45 +237,45 @@ func (e *evaluator) evaluate(ctx context.Context, r *migrate.LogRecipient) (resu
 	f.Sender = e.rewriteAddress(f, f.Sender, rewrite.EnvelopeFrom)
 	out.sender = f.Sender.String()
 	for _, x := range to {
-		facts := *f
-		if facts.Rcpt = x.Address; r.Rejection == "" {
-			err = cmp.Or(err, e.routeRecipient(ctx, &out, route.Request{Facts: &facts}, map[string]bool{}))
+		input := *f
+		if input.Rcpt = x.Address; r.Rejection == "" {
+			err = cmp.Or(err, e.routeRecipient(ctx, &out, route.Request{Input: &input}, map[string]bool{}))
 		}
 	}
 	out.unknowns = e.sortedUnknowns()
 	return out, err
 }
 
-// sizeAllowance is the number of bytes that the old relay may have added to a message before logging its size.
-const sizeAllowance = 2_000
+// sizeAllowanceBytes is the number of bytes that the old relay may have added to a message before logging its size.
+const sizeAllowanceBytes = 2_000
 
 // applyPolicy applies the size limit and the connect and RCPT rules, and records the decision in out. It
 // returns the recipients to route, or none if the mail is rejected, deferred or discarded.
-func (e *evaluator) applyPolicy(f *policy.Input, out *result) ([]mail.Recipient, error) {
-	if limit := int64(e.file.Limits.Message); limit > 0 && f.Size > limit+sizeAllowance {
-		out.by, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
+func (e *evaluator) applyPolicy(f *policy.Input, out *routingResult) ([]mail.Recipient, error) {
+	if limit := int64(e.file.Limits.MessageSize); limit > 0 && f.Size > limit+sizeAllowanceBytes {
+		out.decidedBy, out.reply = "limits.message", fmt.Sprintf("552 5.3.4 more than %d bytes", limit)
 		return nil, nil
 	}
 	o, err := rules.Decide(e.connect, &policy.Input{ClientIP: f.ClientIP, ClientName: f.ClientName, Listener: f.Listener, Fields: policy.Fields{Queries: f.Queries}}, nil)
-	decisions := [][]rules.EvaluatedEffects{o.Said}
-	if err == nil && o.Do != policy.Reject && o.Do != policy.Defer {
+	decisions := [][]rules.EvaluatedEffects{o.Effects}
+	if err == nil && o.Verdict != policy.Reject && o.Verdict != policy.Defer {
 		f.Rcpt = e.rewriteAddress(f, f.Rcpt, rewrite.SMTP)
 		f.Vars = o.Vars
-		if o, err = rules.Decide(e.rcpt, f, nil); o.Do == "" {
-			if o.Decision = o.IfRefused; o.Do == "" {
-				o.Do = policy.Reject
+		if o, err = rules.Decide(e.rcpt, f, nil); o.Verdict == "" {
+			if o.Decision = o.IfRejected; o.Verdict == "" {
+				o.Verdict = policy.Reject
 			}
 		}
-		decisions[0] = append(decisions[0], o.Said...)
+		decisions[0] = append(decisions[0], o.Effects...)
 	}
 	if err != nil {
 		return nil, err
 	}
-	out.by, out.held = "rule "+o.Rule, o.Do == policy.Hold
-	switch o.Do {
+	out.decidedBy, out.held = "rule "+o.Rule, o.Verdict == policy.Hold
+	switch o.Verdict {
 	case policy.Reject, policy.Defer:
 		if o.Reply.Code == 0 {
-			o.Reply = o.Do.Reply()
+			o.Reply = o.Verdict.Reply()
 		}
 		out.reply = o.Reply.String()
 		return nil, nil
@@ -306,48 +306,48 @@ var errLoop = errors.New("alias loop detected")
 
 // routeRecipient routes a recipient, expanding aliases recursively, and records the next hops or the failure
 // in out.
-func (e *evaluator) routeRecipient(ctx context.Context, out *result, q route.Request, seen map[string]bool) error {
-	if out.routed++; len(q.Ancestors) > 30 || out.routed > maxRouted {
+func (e *evaluator) routeRecipient(ctx context.Context, out *routingResult, q route.Request, seen map[string]bool) error {
+	if out.routedCount++; len(q.Ancestors) > 30 || out.routedCount > maxRouted {
 		return errLoop
 	}
 	d := e.table.Route(ctx, q)
-	name := strings.ToLower(q.Facts.Rcpt.String())
+	name := strings.ToLower(q.Input.Rcpt.String())
 	switch d.Kind {
 	case route.Deliver:
-		out.by = "router " + d.Router
+		out.decidedBy = "router " + d.Router
 		for _, h := range d.Target.Hosts {
 			port := strconv.Itoa(int(h.Port))
 			out.nextHops[name] = append(out.nextHops[name], hop{strings.ToLower(strings.TrimSuffix(h.Name, ".")), port}, hop{h.Addr.String(), port})
-			if e.current.Program != "" && d.Target.Named { // a log may have the canonical name
+			if e.current.Program != "" && d.Target.Configured { // a log may have the canonical name
 				out.nextHops[name] = append(out.nextHops[name], hop{e.resolver.canonicalName(ctx, h.Name), port})
 			}
 		}
 		if len(d.Target.Hosts) == 0 {
 			out.nextHops[name] = append(out.nextHops[name], hop{})
 		}
-		out.usedDNS = out.usedDNS || !d.Target.Named
+		out.usedDNS = out.usedDNS || !d.Target.Configured
 		out.routes = append(out.routes, migrate.ProbeRoute{Address: name, Hop: e.firstHop(d.Target)})
 		if e.message != "" && len(d.Target.Hosts) > 0 {
-			return e.addOutboundForm(ctx, out, q.Facts, &d)
+			return e.addOutboundForm(ctx, out, q.Input, &d)
 		}
 	case route.Expand:
-		out.by = "router " + d.Router
-		delete(seen, recipient.DedupKey(q.Facts.Rcpt, q.Item)) // as on a node, an expanded address may appear again
-		for _, c := range d.Into {
+		out.decidedBy = "router " + d.Router
+		delete(seen, recipient.DedupKey(q.Input.Rcpt, q.Item)) // as on a node, an expanded address may appear again
+		for _, c := range d.Children {
 			key := recipient.DedupKey(c.Address, c.Item)
 			if !c.Self && seen[key] {
 				continue
 			}
 			seen[key] = true
-			facts := *q.Facts
-			facts.Rcpt = c.Address
-			next := route.Request{Facts: &facts, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Facts.Rcpt, Router: d.Router}}, q.Ancestors...)}
+			input := *q.Input
+			input.Rcpt = c.Address
+			next := route.Request{Input: &input, Item: c.Item, Ancestors: append([]route.Ancestor{{Address: q.Input.Rcpt, Router: d.Router}}, q.Ancestors...)}
 			if err := e.routeRecipient(ctx, out, next, seen); err != nil {
 				return err
 			}
 		}
 	default:
-		out.by = "router " + d.Router
+		out.decidedBy = "router " + d.Router
 		out.failure, out.deferred = d.Reply.String(), d.Kind == route.Defer
 		out.routes = append(out.routes, migrate.ProbeRoute{Hop: map[bool]string{false: migrate.HopBounced, true: migrate.HopDeferred}[out.deferred]})
 	}
@@ -356,21 +356,21 @@ func (e *evaluator) routeRecipient(ctx context.Context, out *result, q route.Req
 
 // addOutboundForm records what the next hop receives for a recipient. The sender and the header are those for the
 // first recipient.
-func (e *evaluator) addOutboundForm(ctx context.Context, out *result, f *policy.Input, d *route.Decision) error {
+func (e *evaluator) addOutboundForm(ctx context.Context, out *routingResult, f *policy.Input, d *route.Decision) error {
 	to := []mail.Recipient{{Address: f.Rcpt}}
 	if err := e.outgoing.RewriteRecipients(d.Target.Transport, to, func(int) *policy.Input { return f }, true); err != nil {
 		return err
 	}
 	if out.form == nil {
 		form, err := e.outgoing.Prepare(ctx, outgoing.Input{
-			Content: strings.NewReader(e.message), Size: int64(len(e.message)), Facts: f, From: f.Sender, Transport: d.Target.Transport, UTF8: true,
+			Content: strings.NewReader(e.message), Size: int64(len(e.message)), PolicyInput: f, From: f.Sender, Transport: d.Target.Transport, UTF8: true,
 			Add: d.Handling.Add, Remove: d.Handling.Remove,
 		})
 		if err != nil {
 			return err
 		}
 		header, _ := io.ReadAll(form.Content) // it is in memory
-		out.form = &migrate.OutboundMessage{Sender: form.From.String(), Header: migrate.UnfoldHeaderFields(string(header)), Whole: true}
+		out.form = &migrate.OutboundMessage{Sender: form.From.String(), Header: migrate.UnfoldHeaderFields(string(header)), Complete: true}
 	}
 	out.form.Recipients = append(out.form.Recipients, to[0].Address.String())
 	return nil

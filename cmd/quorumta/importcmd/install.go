@@ -46,7 +46,7 @@ func (c *installCmd) Run(s cli.Streams, checker Checker) error {
 		return err
 	}
 	defer w.undo()
-	m := newMerge(imported, node)
+	m := newMergedConfig(imported, node)
 	if err := m.reconcileKept(); err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (c *installCmd) Run(s cli.Streams, checker Checker) error {
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s\n", done, m.remarks(installed), nextStep(node.File, defects))
+	_, err = fmt.Fprintf(s.Out, "%s.\n%s%s\n", done, m.describeChanges(installed), nextStep(node.File, defects))
 	return err
 }
 
@@ -108,7 +108,7 @@ func nextStep(node *config.File, defects int) string {
 }
 
 // check tests a temporary copy of the merged configuration, writes its errors and warnings to out, and counts its new defects.
-func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writer) (defects int, err error) {
+func (c *installCmd) check(m *mergedConfig, w *nodeWriter, checker Checker, out io.Writer) (defects int, err error) {
 	text := []byte(m.String())
 	candidate, err := w.stage(m.node.Path(), text)
 	defer candidate.Discard()
@@ -128,7 +128,7 @@ func (c *installCmd) check(m *merge, w *nodeWriter, checker Checker, out io.Writ
 		passed, defects = checker(candidate.Name(), &findings)
 	}
 	if passed { // check only warns about files without which the node still starts
-		needs := slices.DeleteFunc(append(compile.Needs(f), f.IndirectNeeds()...), func(n config.FileRef) bool { return n.Kind == schema.Program })
+		needs := slices.DeleteFunc(append(compile.FileRefs(f), f.IndirectFileRefs()...), func(n config.FileRef) bool { return n.Kind == schema.Program })
 		passed = sandbox.DeniedPaths(f, needs) == nil
 	}
 	for _, problem := range problems {
@@ -152,16 +152,16 @@ type nodeWriter struct {
 // newNodeWriter returns a writer for the node's user: the configured one, or else the owner of the data directory
 // or of the configuration. If that configuration belongs to root, so do the new files.
 func newNodeWriter(node *config.File) (*nodeWriter, error) {
-	file, err := runas.Of(node.Path())
+	file, err := runas.FileOwner(node.Path())
 	if err != nil {
 		return nil, err
 	}
 	runAs := file
 	if node.User != "" {
-		if runAs, err = runas.Lookup(node.User); err != nil {
+		if runAs, err = runas.LookupUser(node.User); err != nil {
 			return nil, err
 		}
-	} else if data, err := runas.Of(node.Data); err == nil && data.UID() != 0 {
+	} else if data, err := runas.FileOwner(node.DataDir); err == nil && data.UID() != 0 {
 		runAs = data
 	}
 	if file.UID() == 0 && runAs.UID() != 0 {

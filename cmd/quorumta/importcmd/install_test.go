@@ -28,7 +28,7 @@ func TestInstallKeepsTheNodeIdentity(t *testing.T) {
 	trial, real := node(newConfig), node(original)
 	dir := writeGenerated(t, generated{files: map[string]string{"main.cf": "myhostname = old.test\nmydestination =\nmynetworks = 127.0.0.0/8\nrelayhost = [10.0.0.9]\n"}})
 	s, imported := cli.Streams{Out: io.Discard, Err: io.Discard}, filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), output: output{Node: trial, Out: imported}}).Run(s, passesCheck); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), outputFlags: outputFlags{Node: trial, Out: imported}}).Run(s, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	install := installCmd{File: imported, Config: real}

@@ -11,31 +11,31 @@ import (
 	"quorumta/config/value"
 )
 
-// bringsCertificate reports whether the converted configuration has a certificate other than that of the node for
+// hasOwnCertificate reports whether the converted configuration has a certificate other than that of the node for
 // which it was imported. An import refers to the node's if the old server generates its own.
-func (m *merge) bringsCertificate() bool {
-	return !slices.Contains([]string{"", m.node.TLS.Cert, filepath.Join(m.trial, "mx.pem")}, m.imported.TLS.Cert)
+func (m *mergedConfig) hasOwnCertificate() bool {
+	return !slices.Contains([]string{"", m.node.TLS.Cert, filepath.Join(m.trialDir, "mx.pem")}, m.imported.TLS.Cert)
 }
 
 // keepsCertificateSection reports whether the converted configuration leaves one of certificateKeys to the node.
-func (m *merge) keepsCertificateSection(key string) bool {
-	if m.bringsCertificate() {
+func (m *mergedConfig) keepsCertificateSection(key string) bool {
+	if m.hasOwnCertificate() {
 		return false
 	}
 	if key == "tls" && len(m.imported.sections.only(key)) > 0 {
-		return m.imported.TLS == value.Pair{Cert: m.imported.TLS.Cert, Key: m.imported.TLS.Key}
+		return m.imported.TLS == value.TLSSection{Cert: m.imported.TLS.Cert, Key: m.imported.TLS.Key}
 	}
 	return len(m.imported.allSections().only(key)) == 0
 }
 
 // reconcileKept handles the node's settings that cannot be kept as whole, unchanged sections.
-func (m *merge) reconcileKept() error {
+func (m *mergedConfig) reconcileKept() error {
 	if len(m.imported.Alerts.Channels) == 0 {
 		if err := m.inherit("alerts", "channels"); err != nil {
 			return err
 		}
 	}
-	if !m.bringsCertificate() {
+	if !m.hasOwnCertificate() {
 		if err := m.inherit("tls", "cert", "key", "acme"); err != nil {
 			return err
 		}
@@ -44,9 +44,9 @@ func (m *merge) reconcileKept() error {
 }
 
 // inherit copies the named settings of the node to an imported section that lacks them.
-func (m *merge) inherit(key string, names ...string) error {
+func (m *mergedConfig) inherit(key string, names ...string) error {
 	own := m.node.allSections().only(key)
-	if slices.Contains(m.kept, key) || len(own) == 0 {
+	if slices.Contains(m.keptKeys, key) || len(own) == 0 {
 		return nil
 	}
 	root, err := parseRoot([]byte(own[0].text))
@@ -64,8 +64,8 @@ func (m *merge) inherit(key string, names ...string) error {
 }
 
 // dropUnknownExceptions removes the routers that the import has replaced from the node's next_hop_check.except.
-func (m *merge) dropUnknownExceptions() error {
-	if !slices.Contains(m.kept, "next_hop_check") {
+func (m *mergedConfig) dropUnknownExceptions() error {
+	if !slices.Contains(m.keptKeys, "next_hop_check") {
 		return nil
 	}
 	var remaining []string
@@ -89,7 +89,7 @@ func (m *merge) dropUnknownExceptions() error {
 }
 
 // editSection changes the value of a top-level key, unless an included file has it.
-func (m *merge) editSection(key string, change func(value *yaml.Node) error) error {
+func (m *mergedConfig) editSection(key string, change func(value *yaml.Node) error) error {
 	i := slices.IndexFunc(m.sections, func(s section) bool { return s.key == key })
 	if i < 0 {
 		return nil

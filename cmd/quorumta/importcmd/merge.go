@@ -59,91 +59,91 @@ func (c configuration) allSections() sections {
 	return all.without("", "include")
 }
 
-// merge is a converted configuration with the identity of the real node.
-type merge struct {
+// mergedConfig is a converted configuration with the identity of the real node.
+type mergedConfig struct {
 	sections
 	imported, node configuration
-	// trial is the directory of the node for which the configuration was imported, or "" if there is no other node.
-	trial string
-	// kept lists the keys that come from the node.
-	kept []string
+	// trialDir is the directory of the node for which the configuration was imported, or "" if there is no other node.
+	trialDir string
+	// keptKeys lists the keys that come from the node.
+	keptKeys []string
 	// copies lists the files that were copied to the node's directory, and pinned the listeners that only it opens.
-	copies []store.ImportedTable
-	pinned []string
+	copies          []store.ImportedTable
+	pinnedListeners []string
 	// droppedExceptions lists the routers that were removed from next_hop_check.except.
 	droppedExceptions []string
 }
 
-// newMerge merges two configurations. The node's certificate and sendmail socket replace those of the trial node.
-func newMerge(imported, node configuration) *merge {
-	m := &merge{imported: imported, node: node, kept: slices.Clone(identityKeys)}
+// newMergedConfig merges two configurations. The node's certificate and sendmail socket replace those of the trial node.
+func newMergedConfig(imported, node configuration) *mergedConfig {
+	m := &mergedConfig{imported: imported, node: node, keptKeys: slices.Clone(identityKeys)}
 	if len(node.Cluster.Members) > 1 {
-		m.kept = append(m.kept, "hostname")
+		m.keptKeys = append(m.keptKeys, "hostname")
 	}
-	identity := slices.Clone(m.kept)
+	identity := slices.Clone(m.keptKeys)
 	home := filepath.Dir(node.Path())
-	for _, n := range imported.Needs() {
-		if n.Key == "cluster.tls.ca" && filepath.IsAbs(n.Written) && n.Path != node.Cluster.TLS.CA && !sandbox.IsBelow(home, filepath.Dir(n.Path)) {
-			m.trial = filepath.Dir(n.Path)
+	for _, n := range imported.FileRefs() {
+		if n.Key == "cluster.tls.ca" && filepath.IsAbs(n.ConfiguredPath) && n.Path != node.Cluster.TLS.CA && !sandbox.IsBelow(home, filepath.Dir(n.Path)) {
+			m.trialDir = filepath.Dir(n.Path)
 		}
 	}
 	var generated sections
-	if m.trial != "" {
-		generated, _ = readSections(filepath.Join(m.trial, "quorumta.yaml")) // without it, every section counts as edited
+	if m.trialDir != "" {
+		generated, _ = readSections(filepath.Join(m.trialDir, "quorumta.yaml")) // without it, every section counts as edited
 	}
-	theirs, ours := imported.allSections(), node.allSections()
+	importedSections, nodeSections := imported.allSections(), node.allSections()
 	for _, key := range operatingKeys {
-		if text := strings.TrimSpace(theirs.only(key).String()); len(ours.only(key)) > 0 && (text == "" || text == strings.TrimSpace(generated.only(key).String())) {
-			m.kept = append(m.kept, key)
+		if text := strings.TrimSpace(importedSections.only(key).String()); len(nodeSections.only(key)) > 0 && (text == "" || text == strings.TrimSpace(generated.only(key).String())) {
+			m.keptKeys = append(m.keptKeys, key)
 		}
 	}
 	for _, key := range certificateKeys {
-		if len(ours.only(key)) > 0 && m.keepsCertificateSection(key) {
-			m.kept = append(m.kept, key)
+		if len(nodeSections.only(key)) > 0 && m.keepsCertificateSection(key) {
+			m.keptKeys = append(m.keptKeys, key)
 		}
 	}
-	rest := imported.sections.without(m.kept...)
-	if m.trial != "" {
+	rest := imported.sections.without(m.keptKeys...)
+	if m.trialDir != "" {
 		socket, drop := defaultSendmailSocket, value.DropDir
 		if l := localListener(node.File); l != nil {
 			socket, drop = l.Address, l.DropDir()
 		} else if len(node.Cluster.Members) > 1 && strings.HasPrefix(node.Cluster.Listen, "127.") { // the nodes share a machine
 			socket, drop = filepath.Join(home, trialSocket), filepath.Join(home, trialDrop)
 		}
-		rest.replacePath(filepath.Join(m.trial, trialSocket), socket)
-		rest.replacePath(filepath.Join(m.trial, trialDrop), drop)
-		rest.replacePath(filepath.Join(m.trial, "mx.pem"), cmp.Or(node.TLS.Cert, filepath.Join(home, "mx.pem")))
-		rest.replacePath(filepath.Join(m.trial, "mx.key"), cmp.Or(node.TLS.Key, filepath.Join(home, "mx.key")))
+		rest.replacePath(filepath.Join(m.trialDir, trialSocket), socket)
+		rest.replacePath(filepath.Join(m.trialDir, trialDrop), drop)
+		rest.replacePath(filepath.Join(m.trialDir, "mx.pem"), cmp.Or(node.TLS.Cert, filepath.Join(home, "mx.pem")))
+		rest.replacePath(filepath.Join(m.trialDir, "mx.key"), cmp.Or(node.TLS.Key, filepath.Join(home, "mx.key")))
 	}
 	// These go in the same place whatever their origin, so that a second run changes nothing.
 	last := slices.Concat(certificateKeys, operatingKeys)
-	m.sections = slices.Concat(rest.only(""), ours.only(identity...), rest.without("").without(last...)) // "import compare" reads the first line
+	m.sections = slices.Concat(rest.only(""), nodeSections.only(identity...), rest.without("").without(last...)) // "import compare" reads the first line
 	for _, key := range last {
-		m.sections = append(m.sections, slices.Concat(ours.only(m.kept...), rest).only(key)...)
+		m.sections = append(m.sections, slices.Concat(nodeSections.only(m.keptKeys...), rest).only(key)...)
 	}
 	return m
 }
 
 // problems returns a message for each way in which f, the decoded merge, is not what was tested or would depend on
 // the trial node.
-func (m *merge) problems(f *config.File) (lines []string) {
+func (m *mergedConfig) problems(f *config.File) (lines []string) {
 	identity := func(f *config.File) config.File {
-		return config.File{Node: f.Node, User: f.User, Data: f.Data, Cluster: f.Cluster, Admin: f.Admin, Encryption: f.Encryption}
+		return config.File{Node: f.Node, User: f.User, DataDir: f.DataDir, Cluster: f.Cluster, Admin: f.Admin, Encryption: f.Encryption}
 	}
 	if !reflect.DeepEqual(identity(f), identity(m.node.File)) {
 		return []string{"the node's own settings would change; write " + strings.Join(identityKeys, ", ") + " directly at the top level of " + m.node.Path()}
 	}
-	needs := f.Needs()
-	for _, n := range append(slices.Clone(needs), f.IndirectNeeds()...) {
-		if m.trial != "" && sandbox.IsBelow(n.Path, m.trial) {
+	needs := f.FileRefs()
+	for _, n := range append(slices.Clone(needs), f.IndirectFileRefs()...) {
+		if m.trialDir != "" && sandbox.IsBelow(n.Path, m.trialDir) {
 			lines = append(lines, fmt.Sprintf("%s: %s belongs to the trial node; copy it to %s, and change its path in %s", n.Key, n.Path, filepath.Dir(f.Path()), m.imported.Path()))
 		}
 		origin := m.imported
-		if slices.Contains(m.kept, sectionOf(n.Key)) {
+		if slices.Contains(m.keptKeys, sectionOf(n.Key)) {
 			origin = m.node
 		}
-		for _, before := range origin.Needs() {
-			if before.Key == n.Key && before.Written == n.Written && before.Path != n.Path {
+		for _, before := range origin.FileRefs() {
+			if before.Key == n.Key && before.ConfiguredPath == n.ConfiguredPath && before.Path != n.Path {
 				files, _ := before.Files() // the check reports a directory that cannot be listed
 				lines = append(lines, missingCopies(n.Key, files, before.Path, n.Path)...)
 			}
@@ -165,16 +165,16 @@ func missingCopies(key string, files []string, from, to string) (lines []string)
 		relative, _ := filepath.Rel(from, file) // both are absolute
 		target := filepath.Join(to, relative)
 		tested, err := os.ReadFile(file)
-		if installed, missing := os.ReadFile(target); err != nil || missing != nil || !bytes.Equal(tested, installed) {
+		if installed, readErr := os.ReadFile(target); err != nil || readErr != nil || !bytes.Equal(tested, installed) {
 			lines = append(lines, fmt.Sprintf("%s: the node would read %s, which is missing or differs; copy %s there, or name it by an absolute path", key, target, file))
 		}
 	}
 	return lines
 }
 
-// remarks returns the lines that tell what the node has lost, and what remains to be done. f is the
+// describeChanges returns the lines that tell what the node has lost, and what remains to be done. f is the
 // installed configuration.
-func (m *merge) remarks(f *config.File) (text string) {
+func (m *mergedConfig) describeChanges(f *config.File) (text string) {
 	var dropped []string
 	now := append(m.imported.allSections(), m.sections...)
 	for _, s := range m.node.allSections() {
@@ -194,8 +194,8 @@ func (m *merge) remarks(f *config.File) (text string) {
 	for _, c := range m.copies {
 		text += fmt.Sprintf("Copied %s to %s; from now on, edit the copy.\n", c.Source, filepath.Join(filepath.Dir(f.Path()), c.Name))
 	}
-	if m.pinned != nil {
-		text += "Only this node opens these listeners, because they name its address: " + strings.Join(m.pinned, ", ") + "\n"
+	if m.pinnedListeners != nil {
+		text += "Only this node opens these listeners, because they name its address: " + strings.Join(m.pinnedListeners, ", ") + "\n"
 	}
 	if files := unsharedFiles(f); files != nil {
 		text += "These files are not sent to other nodes, so install them on each: " + strings.Join(files, ", ") + "\n"
@@ -203,7 +203,7 @@ func (m *merge) remarks(f *config.File) (text string) {
 	if files := oldServerFiles(f); files != nil {
 		text += "Do not purge the old server's packages, which may delete files that the node reads: " + strings.Join(files, ", ") + "\n"
 	}
-	if len(m.node.Cluster.Members) > 1 && !f.Shares("listeners") {
+	if len(m.node.Cluster.Members) > 1 && !f.SharesSection("listeners") {
 		text += "The other nodes keep their own listeners.\n"
 	}
 	if readsAccounts(f) {
@@ -215,7 +215,7 @@ func (m *merge) remarks(f *config.File) (text string) {
 // socketWarnings returns a line for each service of f whose socket is missing. That is no error, since the service may
 // not have started yet.
 func socketWarnings(f *config.File) (text string) {
-	for _, n := range slices.Concat(compile.Needs(f), f.IndirectNeeds()) {
+	for _, n := range slices.Concat(compile.FileRefs(f), f.IndirectFileRefs()) {
 		if n.Kind != schema.Socket {
 			continue
 		}
@@ -228,9 +228,9 @@ func socketWarnings(f *config.File) (text string) {
 
 // unsharedFiles returns the files that the cluster-wide settings of f name by absolute paths.
 func unsharedFiles(f *config.File) (paths []string) {
-	for _, n := range compile.Needs(f) {
+	for _, n := range compile.FileRefs(f) {
 		isInput := n.Kind == schema.File || n.Kind == schema.Directory
-		if isInput && !n.Local && n.Key != "include" && filepath.IsAbs(n.Written) && !slices.Contains(systemFiles, n.Path) {
+		if isInput && !n.NodeSpecific && n.Key != "include" && filepath.IsAbs(n.ConfiguredPath) && !slices.Contains(systemFiles, n.Path) {
 			paths = append(paths, n.Path)
 		}
 	}
@@ -240,7 +240,7 @@ func unsharedFiles(f *config.File) (paths []string) {
 
 // oldServerFiles returns the files of f that are in the configuration directories of Postfix, Exim and Sendmail.
 func oldServerFiles(f *config.File) (paths []string) {
-	for _, n := range slices.Concat(compile.Needs(f), f.IndirectNeeds()) {
+	for _, n := range slices.Concat(compile.FileRefs(f), f.IndirectFileRefs()) {
 		if sandbox.IsBelow(n.Path, "/etc/postfix", "/etc/exim", "/etc/exim4", "/etc/email-addresses", "/etc/mail") {
 			paths = append(paths, n.Path)
 		}

@@ -21,8 +21,8 @@ const queryTimeout = 20 * time.Second
 // finalReplyLine matches the last line of an SMTP reply.
 var finalReplyLine = regexp.MustCompile(`(?m)^[245]\d\d [^\r\n]*`)
 
-// oldReply asks the mail server that wrote a log line how it would handle that recipient now. No mail is sent.
-func oldReply(ctx context.Context, r *migrate.LogRecipient) string {
+// queryOldServer asks the mail server that wrote a log line how it would handle that recipient now. No mail is sent.
+func queryOldServer(ctx context.Context, r *migrate.LogRecipient) string {
 	// These values are untrusted, and are used in command arguments and SMTP commands.
 	if strings.HasPrefix(r.Sender, "-") || strings.HasPrefix(r.Original, "-") || strings.HasPrefix(r.IP, "-") ||
 		strings.ContainsAny(r.Sender+r.Original+r.Helo+r.Name+r.Login+r.IP, "\r\n ") {

@@ -81,14 +81,16 @@ func generatePostfix(r *rand.Rand) generated {
 		excuse{"never change the null sender", func(p probeResult) bool { return p.Sender == "" && p.before.Sender != "" }},
 		excuse{"^REDIRECT", func(p probeResult) bool {
 			// Postfix bypasses the content filter, so the target may end up deferred, bounced or discarded.
-			redirected := strings.Contains(p.before.String(), "trap@") || p.by == "router access_filter"
+			redirected := strings.Contains(p.before.String(), "trap@") || p.decidedBy == "router access_filter"
 			return p.outcome == migrate.RouteDiffers && redirected && strings.Contains(p.after.String(), "trap@")
 		}},
 		excuse{"^DEFER_IF_PERMIT", func(p probeResult) bool {
-			return strings.HasPrefix(p.before.Reply, "450 4.7.1") && strings.HasPrefix(p.by, "rule unknown")
+			return strings.HasPrefix(p.before.Reply, "450 4.7.1") && strings.HasPrefix(p.decidedBy, "rule unknown")
 		}},
-		excuse{"^content filter", func(p probeResult) bool { return p.outcome == migrate.RouteDiffers && p.by == "router access_filter" }},
-		excuse{"entries without a next hop", func(p probeResult) bool { return p.by == "router by_sender" }})
+		excuse{"^content filter", func(p probeResult) bool {
+			return p.outcome == migrate.RouteDiffers && p.decidedBy == "router access_filter"
+		}},
+		excuse{"entries without a next hop", func(p probeResult) bool { return p.decidedBy == "router by_sender" }})
 	g.files["master.cf"] = g.master
 	for _, name := range slices.Sorted(maps.Keys(g.main)) {
 		g.files["main.cf"] += name + " = " + g.main[name] + "\n"
@@ -206,7 +208,7 @@ func TestCompareAsksInstalledPostfix(t *testing.T) {
 		"ca.pem":  "", "n1.pem": "", "n1.key": "",
 	}})
 	path := filepath.Join(dir, "new.yaml")
-	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), output: output{Out: path}}).Run(cli.Streams{Out: io.Discard, Err: io.Discard}, passesCheck); err != nil {
+	if err := (&postfixCmd{Main: filepath.Join(dir, "main.cf"), outputFlags: outputFlags{Out: path}}).Run(cli.Streams{Out: io.Discard, Err: io.Discard}, passesCheck); err != nil {
 		t.Fatal(err)
 	}
 	compare := func(wantErr error, want string) {

@@ -70,9 +70,9 @@ func (c *compareCmd) oldConfiguration() (program, path string, err error) {
 type probeResult struct {
 	migrate.Probe
 	before, after migrate.ProbeResult
-	// by names the rule or router that decided in the new configuration.
-	by      string
-	outcome migrate.ProbeOutcome
+	// decidedBy names the rule or router that decided in the new configuration.
+	decidedBy string
+	outcome   migrate.ProbeOutcome
 	// expected is set if a difference is the one for the postmaster that every import reports.
 	expected bool
 }
@@ -126,7 +126,7 @@ func isPostmasterDifference(f *config.File, p migrate.Probe, before, after migra
 func (e *evaluator) evaluateProbe(ctx context.Context, p migrate.Probe) (migrate.ProbeResult, string) {
 	listener := e.listenerAt(p.Listener)
 	if listener == "" {
-		return migrate.ProbeResult{Unknown: "the new configuration has no listener at " + p.Listener}, ""
+		return migrate.ProbeResult{UnknownReason: "the new configuration has no listener at " + p.Listener}, ""
 	}
 	if p.Login != "" && slices.ContainsFunc(e.file.Listeners, func(l value.Listener) bool { return l.Name == listener && len(l.Logins) == 0 }) {
 		return migrate.ProbeResult{Reply: "502 5.5.1 AUTH is not offered"}, "listener " + listener
@@ -137,9 +137,9 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p migrate.Probe) (migrate
 	unknowns := slices.DeleteFunc(now.unknowns, func(unknown string) bool { return unknown == unknownPastDNS || unknown == unknownRates })
 	switch failed := e.resolver.checkAndClearFailed(); {
 	case failed:
-		return migrate.ProbeResult{Unknown: "DNS lookups failed"}, ""
+		return migrate.ProbeResult{UnknownReason: "DNS lookups failed"}, ""
 	case len(unknowns) > 0:
-		return migrate.ProbeResult{Unknown: "the result depends on " + strings.Join(unknowns, ", ")}, ""
+		return migrate.ProbeResult{UnknownReason: "the result depends on " + strings.Join(unknowns, ", ")}, ""
 	case err != nil: // a node would defer the mail
 		return migrate.ProbeResult{Reply: "451 4.3.0 " + err.Error()}, evaluationFailed
 	case now.held:
@@ -147,7 +147,7 @@ func (e *evaluator) evaluateProbe(ctx context.Context, p migrate.Probe) (migrate
 	case len(now.routes) == 0:
 		now.routes = []migrate.ProbeRoute{{Hop: migrate.HopDiscarded}}
 	}
-	return migrate.ProbeResult{Reply: now.reply, Routes: now.routes, Sender: now.sender, Form: now.form}, now.by
+	return migrate.ProbeResult{Reply: now.reply, Routes: now.routes, Sender: now.sender, Outbound: now.form}, now.decidedBy
 }
 
 // listenerAt returns the name of the listener with the given address or, failing that, the same port. If the
@@ -176,15 +176,15 @@ type probeComparison struct {
 	// NotCompared counts the probes without two complete answers, by reason.
 	NotCompared map[string]int `json:"not_compared"`
 	// Groups lists the differences, largest group first. Line describes an example.
-	Groups []*group `json:"groups"`
+	Groups []*differenceGroup `json:"groups"`
 	// Expected lists the differences for the postmaster, which do not affect the exit status.
-	Expected []*group `json:"expected,omitempty"`
-	// LeftOut lists the aspects of mail that no probe shows.
-	LeftOut []string `json:"left_out"`
+	Expected []*differenceGroup `json:"expected,omitempty"`
+	// NotCovered lists the aspects of mail that no probe shows.
+	NotCovered []string `json:"left_out"`
 }
 
-// unprobed lists the aspects of mail that the probes show for no server.
-var unprobed = []string{
+// unprobedAspects lists the aspects of mail that the probes show for no server.
+var unprobedAspects = []string{
 	"content rules", "filters", "the headers that are added to submissions", "bounces", "rate limits", "TLS", "access to files and sockets",
 	"mail from the sendmail command", "password checks", "size limits", "retries", "addresses, clients and listeners that no probe uses",
 }
@@ -208,7 +208,7 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s cli.Stream
 		return err
 	}
 	out := summarizeProbes(all, path)
-	out.LeftOut = slices.Concat(old.Unobserved(), unprobed, out.LeftOut)
+	out.NotCovered = slices.Concat(old.UnobservableChanges(), unprobedAspects, out.NotCovered)
 	if c.JSON {
 		err = cli.PrintJSON(s.Out, out)
 	} else {
@@ -223,7 +223,7 @@ func (c *compareCmd) runProbes(ctx context.Context, f *config.File, s cli.Stream
 // summarizeProbes counts the outcomes and groups the differences.
 func summarizeProbes(all []probeResult, path string) *probeComparison {
 	out := &probeComparison{Probes: len(all), NotCompared: map[string]int{}}
-	differences, expected := map[string]*group{}, map[string]*group{}
+	differences, expected := map[string]*differenceGroup{}, map[string]*differenceGroup{}
 	accepted, formless := 0, 0
 	for _, p := range all {
 		if p.before.Reply == "" && p.after.Reply == "" && p.outcome != migrate.ProbeNotCompared {
@@ -233,39 +233,39 @@ func summarizeProbes(all []probeResult, path string) *probeComparison {
 		before, now := p.before.String(), p.after.String()
 		switch p.outcome {
 		case migrate.ProbeSame:
-			if p.by == evaluationFailed {
+			if p.decidedBy == evaluationFailed {
 				out.NotCompared["the new configuration failed with "+p.after.Reply]++
 				continue
 			}
-			if out.Same++; p.before.Form == nil && p.after.Form != nil {
+			if out.Same++; p.before.Outbound == nil && p.after.Outbound != nil {
 				formless++
 			}
 			continue
 		case migrate.ProbeNotCompared:
-			out.NotCompared[cmp.Or(p.before.Unknown, p.after.Unknown, "the old mail server did not report a route")]++
+			out.NotCompared[cmp.Or(p.before.UnknownReason, p.after.UnknownReason, "the old mail server did not report a route")]++
 			continue
 		case migrate.SenderDiffers:
 			before, now = "sent from "+cmp.Or(p.before.Sender, "<>"), "sent from "+cmp.Or(p.after.Sender, "<>")
 		case migrate.MessageDiffers:
-			before, now = p.before.Form.Difference(p.after.Form)
-			p.by = "rewrites and header_edits"
+			before, now = p.before.Outbound.Difference(p.after.Outbound)
+			p.decidedBy = "rewrites and header_edits"
 		}
-		name, groups := before+"\x00"+now+"\x00"+p.by, differences
+		name, groups := before+"\x00"+now+"\x00"+p.decidedBy, differences
 		if p.expected {
 			groups = expected
 		}
 		if groups[name] == nil {
-			groups[name] = &group{Was: before, Now: now, By: p.by, File: path, Line: p.String()}
+			groups[name] = &differenceGroup{OldResult: before, NewResult: now, DecidedBy: p.decidedBy, File: path, Line: p.String()}
 		}
 		groups[name].Count++
 	}
 	out.Groups = summarizeGroups(slices.Collect(maps.Values(differences)))
 	out.Expected = summarizeGroups(slices.Collect(maps.Values(expected)))
 	if accepted == 0 {
-		out.LeftOut = append(out.LeftOut, "routes, envelopes and headers, because no probe was accepted by both")
+		out.NotCovered = append(out.NotCovered, "routes, envelopes and headers, because no probe was accepted by both")
 	}
 	if formless > 0 {
-		out.LeftOut = append(out.LeftOut, fmt.Sprintf("the outbound envelope and headers of %d probes", formless))
+		out.NotCovered = append(out.NotCovered, fmt.Sprintf("the outbound envelope and headers of %d probes", formless))
 	}
 	return out
 }
@@ -288,7 +288,7 @@ func (c *probeComparison) print(w io.Writer) error {
 	for _, g := range c.Expected {
 		g.print(&b)
 	}
-	b.WriteString(verdict(len(c.Groups) > 0, len(c.NotCompared) > 0, exception, c.LeftOut))
+	b.WriteString(summaryLine(len(c.Groups) > 0, len(c.NotCompared) > 0, exception, c.NotCovered))
 	_, err := io.WriteString(w, b.String())
 	return err
 }

@@ -84,11 +84,11 @@ func importConfig(t *testing.T, server *smtptest.ExternalServer) string {
 	}
 	path := filepath.Join(dir, "new.yaml")
 	var out bytes.Buffer
-	s, o := cli.Streams{Out: &out, Err: &out}, output{Out: path}
-	err := (&eximCmd{Config: server.Config, output: o}).Run(s, passesCheck)
+	s, o := cli.Streams{Out: &out, Err: &out}, outputFlags{Out: path}
+	err := (&eximCmd{Config: server.Config, outputFlags: o}).Run(s, passesCheck)
 	if filepath.Base(server.Config) == "main.cf" {
 		_ = os.Remove(path)
-		err = (&postfixCmd{Main: server.Config, output: o}).Run(s, passesCheck)
+		err = (&postfixCmd{Main: server.Config, outputFlags: o}).Run(s, passesCheck)
 	}
 	if err != nil {
 		t.Fatalf("import failed: %v: %s", err, out.String())
@@ -217,7 +217,7 @@ func TestCompareWithRealPostfix(t *testing.T) {
 	t.Setenv("MAIL_CONFIG", filepath.Dir(server.Config))
 	for client, want := range map[string]string{"127.0.0.4": "250 ", "127.0.0.2": "454 "} {
 		r := migrate.LogRecipient{Program: "Postfix", LogEnvelope: migrate.LogEnvelope{LogClient: migrate.LogClient{IP: client}, Sender: "joe@a.example"}, Original: "y@far.example"}
-		if got := oldReply(t.Context(), &r); !strings.HasPrefix(got, want) {
+		if got := queryOldServer(t.Context(), &r); !strings.HasPrefix(got, want) {
 			t.Errorf("oldReply() for client %s = %q, want prefix %q", client, got, want)
 		}
 	}

@@ -31,9 +31,9 @@ type resolver struct {
 	canonical map[string]string
 }
 
-// lookUp runs query and records whether it failed. After maxFailureTime of failures, it returns
+// trackQuery runs query and records whether it failed. After maxFailureTime of failures, it returns
 // dns.ErrTemporary without running the query.
-func (r *resolver) lookUp(query func() error) error {
+func (r *resolver) trackQuery(query func() error) error {
 	r.mu.Lock()
 	abandoned := r.failureTime > maxFailureTime
 	r.mu.Unlock()
@@ -61,19 +61,19 @@ func (r *resolver) checkAndClearFailed() (failed bool) {
 
 // LookupMX implements route.Resolver.
 func (r *resolver) LookupMX(ctx context.Context, domain string) (all []dns.MX, from dns.Origin, err error) {
-	err = r.lookUp(func() error { all, from, err = r.Resolver.LookupMX(ctx, domain); return err })
+	err = r.trackQuery(func() error { all, from, err = r.Resolver.LookupMX(ctx, domain); return err })
 	return all, from, err
 }
 
 // LookupHost implements route.Resolver.
 func (r *resolver) LookupHost(ctx context.Context, name string) (all []netip.Addr, from dns.Origin, err error) {
-	err = r.lookUp(func() error { all, from, err = r.Resolver.LookupHost(ctx, name); return err })
+	err = r.trackQuery(func() error { all, from, err = r.Resolver.LookupHost(ctx, name); return err })
 	return all, from, err
 }
 
-// LookupNamed implements route.Resolver.
-func (r *resolver) LookupNamed(ctx context.Context, name string) (host dns.HostResult, err error) {
-	err = r.lookUp(func() error { host, err = r.Resolver.LookupNamed(ctx, name); return err })
+// LookupConfigured implements route.Resolver.
+func (r *resolver) LookupConfigured(ctx context.Context, name string) (host dns.HostResult, err error) {
+	err = r.trackQuery(func() error { host, err = r.Resolver.LookupConfigured(ctx, name); return err })
 	return host, err
 }
 
@@ -103,7 +103,7 @@ func (r *resolver) canonicalName(ctx context.Context, host string) string {
 
 // TakesMail reports whether DNS shows that the domain can receive mail.
 func (r *resolver) TakesMail(ctx context.Context, domain string) (accepts bool, err error) {
-	err = r.lookUp(func() error { accepts, err = r.Resolver.AcceptsMail(ctx, domain); return err })
+	err = r.trackQuery(func() error { accepts, err = r.Resolver.AcceptsMail(ctx, domain); return err })
 	return accepts, err
 }
 
@@ -116,14 +116,14 @@ func (r *resolver) blocklists() func(ctx context.Context, zone, key string) (str
 		if _, err := r.TakesMail(ctx, name); err != nil {
 			return "", err
 		}
-		return lists.Listed(ctx, zone, key)
+		return lists.Lookup(ctx, zone, key)
 	}
 }
 
 // checkSPF returns the SPF result for the client and sender, and records a DNS failure.
 func (r *resolver) checkSPF(ctx context.Context, f *policy.Input) (result string, err error) {
-	err = r.lookUp(func() error {
-		if result = authresults.New(authresults.Options{Resolver: r.Resolver}).SPF(ctx, f.ClientIP, f.Helo, f.Sender).Result; result == authresults.TempError {
+	err = r.trackQuery(func() error {
+		if result = authresults.New(authresults.Options{Resolver: r.Resolver}).CheckSPF(ctx, f.ClientIP, f.Helo, f.Sender).Result; result == authresults.TempError {
 			return dns.ErrTemporary
 		}
 		return nil
@@ -131,30 +131,30 @@ func (r *resolver) checkSPF(ctx context.Context, f *policy.Input) (result string
 	return result, err
 }
 
-// mxSuffix marks the host that namesOnly returns as the mail exchanger of a domain.
+// mxSuffix marks the host that stubResolver returns as the mail exchanger of a domain.
 const mxSuffix = ".mx.invalid"
 
-// namesOnly is a route.Resolver under which every name exists. It lets routes be compared as they are
+// stubResolver is a route.Resolver under which every name exists. It lets routes be compared as they are
 // configured, without DNS.
-type namesOnly struct{}
+type stubResolver struct{}
 
 // LookupMX implements route.Resolver.
-func (namesOnly) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
+func (stubResolver) LookupMX(_ context.Context, domain string) ([]dns.MX, dns.Origin, error) {
 	return []dns.MX{{Host: domain + mxSuffix}}, dns.Origin{Name: domain}, nil
 }
 
 // LookupHost implements route.Resolver. Nothing connects to the addresses (RFC 5737, RFC 3849).
-func (namesOnly) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
+func (stubResolver) LookupHost(_ context.Context, name string) ([]netip.Addr, dns.Origin, error) {
 	return []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}, dns.Origin{Name: name}, nil
 }
 
-// LookupNamed implements route.Resolver.
-func (n namesOnly) LookupNamed(ctx context.Context, name string) (dns.HostResult, error) {
+// LookupConfigured implements route.Resolver.
+func (n stubResolver) LookupConfigured(ctx context.Context, name string) (dns.HostResult, error) {
 	addrs, _, err := n.LookupHost(ctx, name)
 	return dns.HostResult{Name: name, Addrs: addrs}, err
 }
 
 // LookupSRV implements route.Resolver.
-func (namesOnly) LookupSRV(_ context.Context, service string) ([]dns.SRV, dns.Origin, error) {
+func (stubResolver) LookupSRV(_ context.Context, service string) ([]dns.SRV, dns.Origin, error) {
 	return nil, dns.Origin{Name: service}, nil
 }

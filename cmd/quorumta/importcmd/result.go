@@ -29,12 +29,12 @@ func (h hop) String() string {
 // That never counts as the same result.
 const evaluationFailed = "evaluation failed"
 
-// result is what the new configuration does with a recipient.
-type result struct {
+// routingResult is what the new configuration does with a recipient.
+type routingResult struct {
 	// reply is the negative SMTP reply, or "" if the mail is accepted.
 	reply string
-	// by names the rule or router that decided.
-	by string
+	// decidedBy names the rule or router that decided.
+	decidedBy string
 	// nextHops holds the next hops of each final recipient. It is empty if the mail is not delivered.
 	nextHops map[string][]hop
 	// routes lists what happens to each final recipient, and sender is the rewritten envelope sender.
@@ -42,8 +42,8 @@ type result struct {
 	sender string
 	// form is what the remote next hops receive, if the content is known.
 	form *migrate.OutboundMessage
-	// routed counts the addresses that have been routed.
-	routed int
+	// routedCount counts the addresses that have been routed.
+	routedCount int
 	// usedDNS is set if the next hops came from DNS.
 	usedDNS bool
 	// failure is the routing error for the recipient or one of its expansions.
@@ -58,7 +58,7 @@ type result struct {
 
 // hopsFor returns the next hops for a final recipient in the log, or nil if that recipient would not receive
 // the mail.
-func (r *result) hopsFor(to string) []hop {
+func (r *routingResult) hopsFor(to string) []hop {
 	to = strings.ToLower(to)
 	if strings.Contains(to, "@") && !strings.HasPrefix(to, "|") && !strings.HasPrefix(to, "/") {
 		return r.nextHops[to]
@@ -73,8 +73,8 @@ func (r *result) hopsFor(to string) []hop {
 }
 
 // isFilteredBy reports whether the mail goes to a content filter that may connect from the given IP address.
-func (r *result) isFilteredBy(ip string) bool {
-	if !strings.HasPrefix(r.by, "router "+policy.FilterVar) {
+func (r *routingResult) isFilteredBy(ip string) bool {
+	if !strings.HasPrefix(r.decidedBy, "router "+policy.FilterVar) {
 		return false
 	}
 	for _, hops := range r.nextHops {
@@ -86,7 +86,7 @@ func (r *result) isFilteredBy(ip string) bool {
 }
 
 // describe returns a phrase for what happens to accepted mail, such as "held" or "sent to HOST".
-func (r *result) describe() string {
+func (r *routingResult) describe() string {
 	switch {
 	case r.held:
 		return "held"
@@ -112,42 +112,42 @@ func describeRejection(reply string) string {
 
 // describeDifference describes the logged outcome and the new result for a recipient. It returns two empty
 // strings if they are equivalent.
-func describeDifference(r *migrate.LogRecipient, now *result) (before, after string) {
+func describeDifference(r *migrate.LogRecipient, newResult *routingResult) (before, after string) {
 	switch {
-	case r.Rejection != "" && now.reply != "":
-		if r.Rejection[0] == now.reply[0] && now.by != evaluationFailed {
+	case r.Rejection != "" && newResult.reply != "":
+		if r.Rejection[0] == newResult.reply[0] && newResult.decidedBy != evaluationFailed {
 			return "", ""
 		}
-		return describeRejection(r.Rejection), "refused with " + now.reply
+		return describeRejection(r.Rejection), "refused with " + newResult.reply
 	case r.Rejection != "":
 		return describeRejection(r.Rejection), "accepted"
-	case strings.HasPrefix(now.reply, "5") && r.Failed:
+	case strings.HasPrefix(newResult.reply, "5") && r.Failed:
 		return "", "" // the mail still fails; the sender only learns it sooner
-	case now.reply != "":
-		return "accepted", "refused with " + now.reply
-	case r.Unknown:
-		if now.failure != "" && !now.deferred && now.hopsFor(r.To) == nil {
+	case newResult.reply != "":
+		return "accepted", "refused with " + newResult.reply
+	case r.Unroutable:
+		if newResult.failure != "" && !newResult.deferred && newResult.hopsFor(r.To) == nil {
 			return "", ""
 		}
-		return "bounced", now.describe()
+		return "bounced", newResult.describe()
 	case r.Discarded:
-		if now.failure == "" && !now.held && len(now.nextHops) == 0 {
+		if newResult.failure == "" && !newResult.held && len(newResult.nextHops) == 0 {
 			return "", ""
 		}
-		return "discarded", now.describe()
+		return "discarded", newResult.describe()
 	}
 	old := hop{strings.ToLower(strings.TrimSuffix(r.Host, ".")), r.Port}
-	hops := now.hopsFor(r.To)
+	hops := newResult.hopsFor(r.To)
 	for _, h := range hops {
-		if h.host == old.host && (old.port == "" || h.port == old.port) && !now.held {
+		if h.host == old.host && (old.port == "" || h.port == old.port) && !newResult.held {
 			return "", ""
 		}
 	}
-	if before = "sent to " + old.String(); hops != nil && !now.held {
+	if before = "sent to " + old.String(); hops != nil && !newResult.held {
 		return before, "sent to " + hops[0].String()
 	}
-	if len(now.nextHops) > 0 && !now.held {
-		return before, "sent to other recipients: " + strings.Join(slices.Sorted(maps.Keys(now.nextHops)), ", ")
+	if len(newResult.nextHops) > 0 && !newResult.held {
+		return before, "sent to other recipients: " + strings.Join(slices.Sorted(maps.Keys(newResult.nextHops)), ", ")
 	}
-	return before, now.describe()
+	return before, newResult.describe()
 }

@@ -60,7 +60,7 @@ func readSections(path string) (sections, error) {
 			end--
 		}
 		add(end)
-		key, begin = keys.Standard("", root.Content[i].Value), end
+		key, begin = keys.StandardName("", root.Content[i].Value), end
 	}
 	add(len(lines))
 	return all, nil
@@ -99,9 +99,9 @@ func (all sections) String() string {
 
 // replacePath replaces a path wherever it is not just the start of a longer one.
 func (all sections) replacePath(from, to string) {
-	whole := regexp.MustCompile(regexp.QuoteMeta(from) + `([\s"',}\]])`)
+	pattern := regexp.MustCompile(regexp.QuoteMeta(from) + `([\s"',}\]])`)
 	for i := range all {
-		all[i].text = whole.ReplaceAllString(all[i].text, strings.ReplaceAll(to, "$", "$$")+"$1")
+		all[i].text = pattern.ReplaceAllString(all[i].text, strings.ReplaceAll(to, "$", "$$")+"$1")
 	}
 }
 

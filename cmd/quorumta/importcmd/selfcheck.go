@@ -26,21 +26,21 @@ import (
 // errors, and how many new defects. The main package supplies it.
 type Checker func(path string, w io.Writer) (valid bool, defects int)
 
-// scratch is a temporary copy of a generated configuration, on which the importer checks its own output.
-type scratch struct {
+// tempConfig is a temporary copy of a generated configuration, on which the importer checks its own output.
+type tempConfig struct {
 	dir, path string
 	// err is the first failure to write the copy.
 	err error
 }
 
-// newScratch creates the directory for the copy. It has empty stand-ins for the certificates that migrate.NodeSection
+// newTempConfig creates the directory for the copy. It has empty stand-ins for the certificates that migrate.NodeSection
 // names, whose absence would hide other errors.
-func newScratch() (*scratch, error) {
+func newTempConfig() (*tempConfig, error) {
 	dir, err := os.MkdirTemp("", "quorumta-import-")
 	if err != nil {
 		return nil, err
 	}
-	s := &scratch{dir: dir, path: filepath.Join(dir, "quorumta.yaml")}
+	s := &tempConfig{dir: dir, path: filepath.Join(dir, "quorumta.yaml")}
 	s.err = os.Chmod(dir, 0o711) // check reads the file as the node's user
 	for _, name := range []string{"ca.pem", "n1.pem", "n1.key"} {
 		s.err = errors.Join(s.err, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
@@ -51,9 +51,9 @@ func newScratch() (*scratch, error) {
 // validate removes the converted settings that this version cannot load, and runs "quorumta check" on the
 // result. Unless LeaveOut is set, it also removes the rules that defer mail
 // in place of unconvertible restrictions, wherever that does not create an open relay.
-func (o *output) validate(r *migrate.Result, checker Checker, nodeSection string) (migrate.CheckResult, error) {
+func (o *outputFlags) validate(r *migrate.Result, checker Checker, nodeSection string) (migrate.CheckResult, error) {
 	name, leaveOut := cmp.Or(o.Out, "quorumta.yaml"), o.LeaveOut
-	s, err := newScratch()
+	s, err := newTempConfig()
 	if err != nil {
 		return migrate.CheckResult{}, err
 	}
@@ -62,52 +62,52 @@ func (o *output) validate(r *migrate.Result, checker Checker, nodeSection string
 	if !leaveOut {
 		r.DropPlaceholders(nodeSection, s.mayBeOpenRelay)
 	}
-	check, valid := s.check(checker, r.Print("", nodeSection), name)
+	check, valid := s.check(checker, r.Format("", nodeSection), name)
 	var unusable []string
 	if f, err := config.Load(s.path, ""); err == nil { // the check has reported any error
-		o.noteSandbox(r, f, name)
+		o.reportSandboxLimits(r, f, name)
 		if len(f.Cluster.Members) > 1 && readsAccounts(f) {
-			r.Note(migrate.ReportEntry{File: name, Line: 1, Option: "local accounts", Outcome: migrate.Rerouted, Reason: accountsAdvice})
+			r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "local accounts", Outcome: migrate.Rerouted, Reason: accountsAdvice})
 		}
 		for _, warning := range compile.UnusableEntries(f) {
 			unusable = append(unusable, strings.ReplaceAll(warning, s.path, name))
 		}
 	}
-	r.NoteTableWarnings(check, unusable, name)
-	if valid && s.mayBeOpenRelay(r.Print("", nodeSection)) {
-		r.Note(migrate.ReportEntry{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
+	r.ReportTableWarnings(check, unusable, name)
+	if valid && s.mayBeOpenRelay(r.Format("", nodeSection)) {
+		r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "policy.rcpt", Outcome: migrate.MorePermissive, Reason: "the rules let any client send to any recipient; unless a firewall keeps untrusted clients out, restrict them to trusted networks or authenticated users"})
 	}
 	return check, s.err
 }
 
-// noteSandbox reports what the systemd unit of the package would keep the node from doing. It ignores the files
+// reportSandboxLimits reports what the systemd unit of the package would keep the node from doing. It ignores the files
 // that "import install" replaces, and temporary ones.
-func (o *output) noteSandbox(r *migrate.Result, f *config.File, name string) {
-	needs := slices.DeleteFunc(compile.Needs(f), func(n config.FileRef) bool {
-		return n.Kind == schema.Output || n.Local || strings.HasPrefix(n.Path, absolutePath(name)+".") || o.Node != "" && filepath.Dir(n.Path) == o.nodeDir()
+func (o *outputFlags) reportSandboxLimits(r *migrate.Result, f *config.File, name string) {
+	needs := slices.DeleteFunc(compile.FileRefs(f), func(n config.FileRef) bool {
+		return n.Kind == schema.Output || n.NodeSpecific || strings.HasPrefix(n.Path, absolutePath(name)+".") || o.Node != "" && filepath.Dir(n.Path) == o.nodeDir()
 	})
-	for _, b := range sandbox.PackagedUnit().Blocked(append(needs, f.IndirectNeeds()...)) {
+	for _, b := range sandbox.PackagedUnit().BlockedPaths(append(needs, f.IndirectFileRefs()...)) {
 		if !sandbox.IsBelow(b.Path, os.TempDir(), "/tmp") || b.Kind == schema.Socket && filepath.Dir(b.Path) == "/tmp" {
-			r.Note(migrate.ReportEntry{File: b.Path, Line: 1, Option: b.Key, Outcome: migrate.Stricter, Reason: "this path " + b.Reason})
+			r.AddEntry(migrate.ReportEntry{File: b.Path, Line: 1, Option: b.Key, Outcome: migrate.Stricter, Reason: "this path " + b.Reason})
 		}
 	}
 	for _, t := range f.Transports {
 		if t.Pipe != nil && len(t.Pipe.Command) > 0 {
-			r.Note(migrate.ReportEntry{File: name, Line: 1, Option: "the command of the transport " + t.Name, Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
+			r.AddEntry(migrate.ReportEntry{File: name, Line: 1, Option: "the command of the transport " + t.Name, Outcome: migrate.Stricter, Reason: migrate.SandboxedReason})
 		}
 	}
 }
 
-// nodeUser matches the setting for the account that the node runs as.
-var nodeUser = regexp.MustCompile(`(?m)^user: *"?([\w.-]+)`)
+// nodeUserPattern matches the setting for the account that the node runs as.
+var nodeUserPattern = regexp.MustCompile(`(?m)^user: *"?([\w.-]+)`)
 
 // write replaces the copy with text. It gives the file to the node's user, as the installation does.
-func (s *scratch) write(text string) {
+func (s *tempConfig) write(text string) {
 	_ = os.Remove(s.path) // it may not exist yet
 	if s.err == nil {
 		s.err = os.WriteFile(s.path, []byte(text), 0o600)
 	}
-	if m := nodeUser.FindStringSubmatch(text); m != nil && s.err == nil && os.Geteuid() == 0 {
+	if m := nodeUserPattern.FindStringSubmatch(text); m != nil && s.err == nil && os.Geteuid() == 0 {
 		if account, err := user.Lookup(m[1]); err == nil { // check reports an unknown user
 			uid, _ := strconv.Atoi(account.Uid)
 			s.err = os.Chown(s.path, uid, -1)
@@ -116,25 +116,25 @@ func (s *scratch) write(text string) {
 }
 
 // loadErrors returns the errors that loading text yields.
-func (s *scratch) loadErrors(text string) (list []migrate.ValidationError) {
+func (s *tempConfig) loadErrors(text string) (list []migrate.ValidationError) {
 	s.write(text)
 	var errs strict.ConfigErrors
 	if _, err := config.Load(s.path, ""); errors.As(err, &errs) {
 		for _, f := range errs {
-			list = append(list, migrate.ValidationError{Line: f.Line, Message: f.Message, Environment: f.Environment})
+			list = append(list, migrate.ValidationError{Line: f.Line, Message: f.Message, Environment: f.FromEnvironment})
 		}
 	}
 	return list
 }
 
 // mayBeOpenRelay reports whether text lets any client send to any recipient, or cannot be loaded.
-func (s *scratch) mayBeOpenRelay(text string) bool {
+func (s *tempConfig) mayBeOpenRelay(text string) bool {
 	s.write(text)
 	f, err := config.Load(s.path, "")
 	if err != nil {
 		return true
 	}
-	tables, err := compile.NewDirectories(noop.NewMeterProvider().Meter(""))
+	tables, err := compile.NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		return true
 	}
@@ -144,11 +144,11 @@ func (s *scratch) mayBeOpenRelay(text string) bool {
 	}
 	defer opened.Discard()
 	stage, err := compile.Stage(f, f.Policy.RCPT)
-	return err != nil || len(compile.Open(f, stage)) > 0
+	return err != nil || len(compile.OpenRelayWarnings(f, stage)) > 0
 }
 
 // check runs "quorumta check" on text. Its messages call the file name. valid ignores defects.
-func (s *scratch) check(checker Checker, text, name string) (check migrate.CheckResult, valid bool) {
+func (s *tempConfig) check(checker Checker, text, name string) (check migrate.CheckResult, valid bool) {
 	s.write(text)
 	var out strings.Builder
 	valid, defects := checker(s.path, &out)

@@ -77,7 +77,7 @@ for table in access virtusertable mailertable genericstable; do "$1"makemap -C s
 		if err != nil || m4 != "" && r.Parser != m4 {
 			t.Fatalf("Convert(M4: %q) = %v, %v", m4, r, err)
 		}
-		texts = append(texts, r.Print("", ""))
+		texts = append(texts, r.Format("", ""))
 	}
 	if texts[0] != texts[1] {
 		t.Errorf("the parsers disagree:\n%s", strings.Join(texts, "\n"))

@@ -15,7 +15,7 @@ import (
 )
 
 // readBackup verifies the backup of --restore, and reads the node's settings and the floating addresses in it.
-func (r *restoration) readBackup(ctx context.Context) error {
+func (r *restoreRun) readBackup(ctx context.Context) error {
 	file, err := os.Open(r.Restore)
 	if err != nil {
 		return err
@@ -25,7 +25,7 @@ func (r *restoration) readBackup(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.routerIDs, err = store.FloatingAddresses(head.Kept); err != nil {
+	if r.routerIDs, err = store.FloatingAddresses(head.Metadata); err != nil {
 		return err
 	}
 	ring, err := r.loadKeys(ctx, head.Keys)

@@ -22,7 +22,7 @@ func warnOfGeneratedCertificate(w io.Writer, path string) {
 	if f == nil || !slices.ContainsFunc(f.Listeners, func(l value.Listener) bool { return len(l.Logins) > 0 && l.Certificate == "" }) {
 		return
 	}
-	if pair, err := textfile.KeyPair(f.TLS.Cert, f.TLS.Key); err == nil && slices.Contains(pair.Leaf.Subject.Organization, "quorumta") {
+	if pair, err := textfile.LoadKeyPair(f.TLS.Cert, f.TLS.Key); err == nil && slices.Contains(pair.Leaf.Subject.Organization, "quorumta") {
 		fmt.Fprintf(w, "mail clients will not trust this node's generated certificate; replace %s and %s with a certificate from your CA\n", f.TLS.Cert, f.TLS.Key)
 	}
 }

@@ -51,8 +51,8 @@ type Command struct {
 	TLSKey                string   `help:"With --tls-cert: private key of the certificate. It is copied to mx.key." name:"tls-key" placeholder:"FILE"`
 	TLSName               []string `help:"Add this host name or IP address, such as that of a load balancer, to the self-signed certificate. Can be repeated." name:"tls-name" placeholder:"NAME"`
 	Force                 bool     `help:"Allow a defect such as a mistyped --trust network, a --host or port that this machine cannot listen on yet, a --floating-address at which another host responds, and an even number of nodes. An odd number is recommended: a cluster of four nodes survives only one node failure, the same as a cluster of three."`
-	Joining
-	Restoring
+	JoinFlags
+	RestoreFlags
 	cli.EnsureFlag
 	JSON bool `help:"Print the output as JSON." name:"json"`
 
@@ -63,8 +63,8 @@ type Command struct {
 	keepalived *floatingcmd.Setup // nil without --floating-address
 }
 
-// Joining holds the flags of "init" for a node that joins a running cluster.
-type Joining struct {
+// JoinFlags holds the flags of "init" for a node that joins a running cluster.
+type JoinFlags struct {
 	Join               string `help:"Set up a new node and add it to a running cluster. Give the address and cluster port of any existing member, such as 10.0.0.1:7900." placeholder:"HOST:PORT"`
 	Token              string `help:"With --join: the join token printed by \"quorumta cluster token\". Default: prompt for it, or read a line from standard input, which hides it from other users." placeholder:"TOKEN"`
 	Name               string `help:"With --join or --restore: name of the new node. Default: a name chosen by the cluster."`
@@ -96,12 +96,12 @@ func (c *Command) Run(ctx context.Context, s cli.Streams) error {
 	if err := placeInZones(nodes, c.Zone); err != nil {
 		return err
 	}
-	p, err := c.plan(ctx, s)
+	p, err := c.buildPlan(ctx, s)
 	if err != nil {
 		return err
 	}
 	if p.Nodes = nodes; isPackageInstalled() {
-		p.ServiceUser = account
+		p.ServiceUser = serviceAccount
 	}
 	if p.Certificate, err = c.mailCertificate(s.Err, p.Hostnames()...); err != nil {
 		return err
@@ -165,9 +165,9 @@ func (c *Command) checkCombinations() error {
 
 // checkNames returns an error for a --host, --domain or --name that the generated files would misread.
 func (c *Command) checkNames() error {
-	_, notIP := netip.ParseAddr(c.Host)
+	_, parseErr := netip.ParseAddr(c.Host)
 	switch {
-	case c.Host != "" && notIP != nil && !isDNSName(c.Host):
+	case c.Host != "" && parseErr != nil && !isDNSName(c.Host):
 		return cli.UsageError{Text: fmt.Sprintf("--host %s: use an IP address or host name without a port or prefix length, such as 10.0.0.1; --port sets the port", c.Host)}
 	case !isDNSName(c.Domain):
 		return cli.UsageError{Text: fmt.Sprintf("--domain %q: use a domain such as corp.example", c.Domain)}
@@ -253,7 +253,7 @@ func (c *Command) planNodes() ([]setup.Node, error) {
 		if err := checkNodeName("--node", name); err != nil {
 			return nil, err
 		}
-		if _, err := netip.ParseAddr(host); err != nil && !hostName.MatchString(host) {
+		if _, err := netip.ParseAddr(host); err != nil && !hostNamePattern.MatchString(host) {
 			return nil, cli.UsageError{Text: fmt.Sprintf("--node %s: %q is not an IP address or a fully qualified host name", n, host)}
 		}
 		if slices.ContainsFunc(names, func(other string) bool { return other == name || strings.EqualFold(hosts[other], host) }) {
@@ -265,5 +265,5 @@ func (c *Command) planNodes() ([]setup.Node, error) {
 	return setup.PlanNodesOnHosts(hosts, names, c.Port), nil
 }
 
-// hostName matches a fully qualified host name, such as n1.corp.example.
-var hostName = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*$`)
+// hostNamePattern matches a fully qualified host name, such as n1.corp.example.
+var hostNamePattern = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9-]*\.)+[A-Za-z][A-Za-z0-9-]*$`)

@@ -48,23 +48,23 @@ func (c *Command) join(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	bounded, cancel := context.WithTimeout(ctx, joinTimeout)
+	joinCtx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	n := setup.JoinOptions{
 		Cluster: c.Join, Token: t, Dir: c.Dir, Name: c.Name, Host: c.Host, Port: c.Port, Zone: zone, Witness: c.Witness, WantsCAKey: !c.WithoutCAKey,
-		Version: version.String(), Level: event.NewestVersion, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
+		Version: version.String(), FormatVersion: event.NewestVersion, Now: time.Now(), RequireFiles: !c.IgnoreMissingFiles, Certificate: certificate,
 	}
 	if c.keepalived != nil {
 		n.Members = c.keepalived
 	}
-	a, joined, err := c.joinOnce(bounded, n)
+	a, joined, err := c.joinOnce(joinCtx, n)
 	if err != nil {
 		return explainJoinError(err)
 	}
 	if c.keepalived != nil {
 		c.keepalived.AdoptRouterID(a.FloatingAddresses)
 	} else {
-		floatingcmd.WarnOfOmission(s.Err, a.FloatingAddresses, c.Dir == "")
+		floatingcmd.WarnOfMissingAddress(s.Err, a.FloatingAddresses, c.Dir == "")
 	}
 	warnOfGeneratedCertificate(s.Err, a.Config)
 	warnOfMissingClientCAs(s.Err, a.Config)

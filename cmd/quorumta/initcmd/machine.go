@@ -22,16 +22,16 @@ import (
 
 // The user account and paths of a machine on which the package is installed.
 const (
-	account     = "quorumta"
-	settingsDir = "/etc/quorumta"
-	aliasesFile = "/etc/aliases"
+	serviceAccount = "quorumta"
+	settingsDir    = "/etc/quorumta"
+	aliasesFile    = "/etc/aliases"
 	// failedStartFile exists if init has set up the node but could not start it or keepalived. The next init then resumes.
 	failedStartFile = "/run/quorumta.init-failed"
 )
 
 // isPackageInstalled reports whether the package's user account exists.
 func isPackageInstalled() bool {
-	_, err := user.Lookup(account)
+	_, err := user.Lookup(serviceAccount)
 	return err == nil
 }
 
@@ -50,7 +50,7 @@ func (c *Command) setUpLocalNode(ctx context.Context, s cli.Streams) error {
 		return cli.UsageError{Text: "--node requires --dir, the output directory for the nodes' files"}
 	}
 	if !isPackageInstalled() {
-		return cli.UsageError{Text: "--dir is required because the package is not installed: this machine has no user named " + account}
+		return cli.UsageError{Text: "--dir is required because the package is not installed: this machine has no user named " + serviceAccount}
 	}
 	if os.Geteuid() != 0 {
 		return cli.UsageError{Text: "only root can set up a node in /etc/quorumta; use sudo, or use --dir to write the files elsewhere"}
@@ -84,7 +84,7 @@ func (c *Command) setUpLocalNode(ctx context.Context, s cli.Streams) error {
 	}
 	if !written && setup.RequireAbsent(filepath.Join(m.Dir, setup.FirstStartFile)) != nil { // the earlier run may have been interrupted
 		if err := chownNodeFiles(m); err != nil {
-			return fmt.Errorf("cannot make user %s the owner of the generated files: %w", account, err)
+			return fmt.Errorf("cannot make user %s the owner of the generated files: %w", serviceAccount, err)
 		}
 	}
 	records, err := dkimRecords(m.Plan, written)
@@ -96,7 +96,7 @@ func (c *Command) setUpLocalNode(ctx context.Context, s cli.Streams) error {
 	case err != nil:
 		return err
 	case c.JSON:
-		return cli.PrintJSON(s.Out, result{[]string{config}, records, cli.ResultIfChanged(changed)})
+		return cli.PrintJSON(s.Out, initResult{[]string{config}, records, cli.ResultIfChanged(changed)})
 	case written || resumed:
 		c.printNextSteps(s.Err, s.Out, records)
 	}
@@ -164,12 +164,12 @@ func joinLocalNode(ctx context.Context, n setup.JoinOptions) (*setup.Admission, 
 	if err != nil {
 		return nil, errors.Join(err, os.RemoveAll(dir))
 	}
-	user, err := runas.Lookup(account)
+	user, err := runas.LookupUser(serviceAccount)
 	if err != nil {
 		return nil, err
 	}
-	written := filepath.Dir(a.Config)
-	files, err := os.ReadDir(written)
+	generatedDir := filepath.Dir(a.Config)
+	files, err := os.ReadDir(generatedDir)
 	if err != nil {
 		return nil, err
 	}
@@ -179,8 +179,8 @@ func joinLocalNode(ctx context.Context, n setup.JoinOptions) (*setup.Admission, 
 	var names []string
 	for _, f := range files {
 		names = append(names, f.Name())
-		if err := moveEntry(written, settingsDir, f); err != nil {
-			return nil, fmt.Errorf("%s has joined the cluster, but its files could not be moved from %s to /etc/quorumta: %w", a.Node, written, err)
+		if err := moveEntry(generatedDir, settingsDir, f); err != nil {
+			return nil, fmt.Errorf("%s has joined the cluster, but its files could not be moved from %s to /etc/quorumta: %w", a.Node, generatedDir, err)
 		}
 	}
 	a.Config = filepath.Join(settingsDir, "quorumta.yaml")
@@ -204,7 +204,7 @@ func moveEntry(from, to string, entry os.DirEntry) error {
 // chownNodeFiles makes the service account the owner of the node's generated files. The administrator's
 // certificate remains owned by root.
 func chownNodeFiles(m setup.Machine) error {
-	user, err := runas.Lookup(m.User)
+	user, err := runas.LookupUser(m.User)
 	if err != nil {
 		return err
 	}
@@ -239,8 +239,8 @@ func (c *Command) localHostname() (string, error) {
 	if f, err := config.Load(filepath.Join(settingsDir, configFile), ""); err == nil && f.Hostname == name {
 		return name, nil // --ensure accepts the name that earlier versions chose
 	}
-	if full, err := migrate.FullHostname(); err == nil && strings.Contains(full, ".") {
-		return full, nil
+	if fqdn, err := migrate.FullHostname(); err == nil && strings.Contains(fqdn, ".") {
+		return fqdn, nil
 	}
 	return name, nil
 }
@@ -248,7 +248,7 @@ func (c *Command) localHostname() (string, error) {
 // planLocalNode returns the setup plan for this machine, built from the flags, the host name and the system's
 // alias file.
 func (c *Command) planLocalNode(ctx context.Context, s cli.Streams) (m setup.Machine, err error) {
-	m = setup.Machine{User: account, InstallDirs: setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}}
+	m = setup.Machine{User: serviceAccount, InstallDirs: setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}}
 	if m.Hostname, err = c.localHostname(); err != nil {
 		return m, err
 	}
@@ -259,7 +259,7 @@ func (c *Command) planLocalNode(ctx context.Context, s cli.Streams) (m setup.Mac
 	if err := c.checkPublicHostnames(m.Hostnames()); err != nil {
 		return m, err
 	}
-	if m.Plan, err = c.plan(ctx, s); err != nil {
+	if m.Plan, err = c.buildPlan(ctx, s); err != nil {
 		return m, err
 	}
 	m.Dir, m.Nodes, m.Aliases = settingsDir, nodes, systemAliasesPath()

@@ -21,8 +21,8 @@ import (
 	"quorumta/node/setup"
 )
 
-// plan returns the settings that a new cluster has wherever its files are written. It may prompt for secrets.
-func (c *Command) plan(ctx context.Context, s cli.Streams) (p setup.Plan, err error) {
+// buildPlan returns the settings that a new cluster has wherever its files are written. It may prompt for secrets.
+func (c *Command) buildPlan(ctx context.Context, s cli.Streams) (p setup.Plan, err error) {
 	p = setup.Plan{Dir: c.Dir, Domain: c.Domain, Postmaster: c.Postmaster, Signed: c.Signed, Submission: c.Submission, Web: c.Web, FallbackQueue: c.FallbackQueue, OpenRelay: c.OpenRelay, Now: time.Now()}
 	if p.Trust, err = c.parseTrustedNetworks(); err != nil {
 		return p, err
@@ -139,7 +139,7 @@ func (c *Command) mailCertificate(w io.Writer, hostnames ...string) (*setup.Mail
 	if c.TLSCert == "" {
 		return c.selfSignedCertificate()
 	}
-	pair, err := textfile.KeyPair(c.TLSCert, c.TLSKey)
+	pair, err := textfile.LoadKeyPair(c.TLSCert, c.TLSKey)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}

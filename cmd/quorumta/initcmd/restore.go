@@ -28,8 +28,8 @@ import (
 	"quorumta/node/setup"
 )
 
-// Restoring holds the flags of "init" for a node that is restored from a backup.
-type Restoring struct {
+// RestoreFlags holds the flags of "init" for a node that is restored from a backup.
+type RestoreFlags struct {
 	Restore           string `help:"Set up one node with the mail, settings and files in this backup. Other nodes then join it as usual." type:"existingfile" placeholder:"FILE"`
 	EncryptionKeyFile string `help:"With --restore: file with the encryption keys that the backup needs. It is copied to the node's directory." type:"existingfile" placeholder:"FILE"`
 }
@@ -44,8 +44,8 @@ const (
 	keyFile = "encryption.keys"
 )
 
-// restoration is one run of "init --restore".
-type restoration struct {
+// restoreRun is one run of "init --restore".
+type restoreRun struct {
 	*Command
 	log io.Writer
 	// saved is the node that made the backup. Its Text is "" if the backup lacks its settings.
@@ -58,7 +58,7 @@ type restoration struct {
 
 // restore sets up one node from a backup and, without --dir, starts the service.
 func (c *Command) restore(ctx context.Context, s cli.Streams) error {
-	r := &restoration{Command: c, log: s.Err}
+	r := &restoreRun{Command: c, log: s.Err}
 	err := r.readBackup(ctx)
 	if err != nil {
 		return err
@@ -97,16 +97,16 @@ func (c *Command) restore(ctx context.Context, s cli.Streams) error {
 	}
 	return cli.PrintJSON(s.Out, struct {
 		*recovery.Restored
-		result
+		initResult
 		FloatingAddresses map[string]int `json:"floating_addresses,omitempty"`
-	}{done, result{Configs: []string{r.path(configFile)}, ChangeResult: cli.ResultIfChanged(changed)}, r.routerIDs})
+	}{done, initResult{Configs: []string{r.path(configFile)}, ChangeResult: cli.ResultIfChanged(changed)}, r.routerIDs})
 }
 
 // path returns the path of a file in the node's directory.
-func (r *restoration) path(name string) string { return filepath.Join(r.machine.Dir, name) }
+func (r *restoreRun) path(name string) string { return filepath.Join(r.machine.Dir, name) }
 
 // inspect decodes a configuration in the node's directory. It needs neither its files nor the service's environment.
-func (r *restoration) inspect(name string) (*config.File, error) {
+func (r *restoreRun) inspect(name string) (*config.File, error) {
 	text, err := r.dir.ReadFile(name)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func (r *restoration) inspect(name string) (*config.File, error) {
 
 // planMachine chooses the node's names, address and directories. A standalone node keeps its names. A member of a
 // cluster keeps them only on a machine with its host name, since another machine may take its place.
-func (r *restoration) planMachine() (err error) {
+func (r *restoreRun) planMachine() (err error) {
 	m := &r.machine
 	m.Now = time.Now()
 	m.Domain = r.Domain
@@ -141,7 +141,7 @@ func (r *restoration) planMachine() (err error) {
 	host = cmp.Or(host, "127.0.0.1")
 	if r.Dir == "" {
 		m.Dir = settingsDir
-		m.User = account
+		m.User = serviceAccount
 		m.InstallDirs = setup.InstallDirs{State: setup.StateDir, Run: setup.RunDir}
 		m.Nodes = setup.PlanMachineNode(host, r.Port)
 	} else {
@@ -166,7 +166,7 @@ func isLocalAddress(host string) bool {
 }
 
 // verifyEarlierRestore succeeds if --ensure is set and the existing node was restored from the same backup.
-func (r *restoration) verifyEarlierRestore() (*recovery.Restored, error) {
+func (r *restoreRun) verifyEarlierRestore() (*recovery.Restored, error) {
 	if f, err := r.inspect(configFile); err == nil && r.Ensure {
 		if done, err := recovery.EarlierRestore(f, r.Restore); err != nil || done != nil {
 			return done, err
@@ -176,7 +176,7 @@ func (r *restoration) verifyEarlierRestore() (*recovery.Restored, error) {
 }
 
 // install writes the node's directory and data, or finishes an interrupted attempt.
-func (r *restoration) install() (*recovery.Restored, error) {
+func (r *restoreRun) install() (*recovery.Restored, error) {
 	for _, omitted := range r.saved.Omitted {
 		fmt.Fprintln(r.log, "not in the backup:", omitted)
 	}
@@ -201,20 +201,20 @@ func (r *restoration) install() (*recovery.Restored, error) {
 	if err := r.commit(); err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(r.log, "restored the backup of %s; its %d queued messages wait for quorumta queue release --restored\n", done.Made.Format(time.RFC3339), done.Messages)
+	fmt.Fprintf(r.log, "restored the backup of %s; its %d queued messages wait for quorumta queue release --restored\n", done.BackupTime.Format(time.RFC3339), done.Messages)
 	if r.saved.Members > 1 {
 		fmt.Fprintf(r.log, "the cluster had %d nodes; add the others with quorumta cluster token and quorumta init --join %s%s\n", r.saved.Members, r.machine.Nodes[0].Address(), r.joinSuffix())
 	}
-	if f.Cluster.AcrossZones() {
+	if f.Cluster.AcknowledgesAcrossZones() {
 		fmt.Fprintln(r.log, "cluster.acknowledge is zones, so new mail is deferred until a node in another zone has joined")
 	}
 	return done, nil
 }
 
 // prepareDirectory generates the node's identity and pendingFile, unless an earlier attempt has restored data for them.
-func (r *restoration) prepareDirectory() error {
+func (r *restoreRun) prepareDirectory() error {
 	if f, err := r.inspect(pendingFile); err == nil {
-		if recovery.Check(f.Data) != nil || setup.RequireAbsent(filepath.Join(f.Data, "id")) != nil {
+		if recovery.CheckInterrupted(f.DataDir) != nil || setup.RequireAbsent(filepath.Join(f.DataDir, "id")) != nil {
 			return nil
 		}
 	} else if err := errors.Join(setup.RequireAbsent(r.path("ca.key")), setup.RequireAbsent(r.path("admin"))); err != nil {
@@ -245,7 +245,7 @@ func (r *restoration) prepareDirectory() error {
 }
 
 // generateNode writes a new node below stagingDir, and returns its directory relative to the final one.
-func (r *restoration) generateNode() (string, error) {
+func (r *restoreRun) generateNode() (string, error) {
 	m := r.machine
 	m.Dir = r.path(stagingDir)
 	m.Certificate = r.coverFloatingAddresses(m.Certificate, r.routerIDs)
@@ -257,7 +257,7 @@ func (r *restoration) generateNode() (string, error) {
 }
 
 // writePending combines the generated configuration with the saved one.
-func (r *restoration) writePending(generated string) error {
+func (r *restoreRun) writePending(generated string) error {
 	text, err := r.dir.ReadFile(generated)
 	if err != nil {
 		return err
@@ -271,14 +271,14 @@ func (r *restoration) writePending(generated string) error {
 	}
 	saved := *r.saved
 	saved.Text = cmp.Or(saved.Text, string(text))
-	if text, err = saved.Transplant(target); err != nil {
+	if text, err = saved.AdaptToMachine(target); err != nil {
 		return err
 	}
 	return r.dir.write(pendingFile, text)
 }
 
 // copyKeys copies --encryption-key-file. It never replaces other keys.
-func (r *restoration) copyKeys() error {
+func (r *restoreRun) copyKeys() error {
 	keys, err := os.ReadFile(r.EncryptionKeyFile)
 	if err != nil {
 		return err
@@ -291,7 +291,7 @@ func (r *restoration) copyKeys() error {
 
 // installSettings installs the backup's configuration and files, and checks that no file is missing. kept holds the
 // backup's items.
-func (r *restoration) installSettings(f *config.File, kept string) error {
+func (r *restoreRun) installSettings(f *config.File, kept string) error {
 	items, contents, err := setup.DecodeItems(kept)
 	if err != nil {
 		return err
@@ -305,7 +305,7 @@ func (r *restoration) installSettings(f *config.File, kept string) error {
 	case r.saved.Text == "":
 		fmt.Fprintln(r.log, "not in the backup: listeners, web, api and other node-specific settings; review them in", r.path(configFile))
 	case !stored && f.PushedFiles != "":
-		err = store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path()))).Adopt()
+		err = store.OpenWorkingCopy(f.Path(), store.NewFileSets(config.PushedFilesDir(f.Path()))).UnpackCurrent()
 	}
 	if err := errors.Join(err, r.dir.RemoveAll(pendingFile+store.PreviousSuffix)); err != nil {
 		return err
@@ -321,7 +321,7 @@ func (r *restoration) installSettings(f *config.File, kept string) error {
 }
 
 // writeSavedFiles writes the snapshot's files.
-func (r *restoration) writeSavedFiles() error {
+func (r *restoreRun) writeSavedFiles() error {
 	for _, name := range r.saved.Dirs {
 		if err := r.dir.MkdirAll(name, 0o755); err != nil {
 			return err
@@ -339,7 +339,7 @@ func (r *restoration) writeSavedFiles() error {
 }
 
 // absentFiles returns the files that the named configuration needs and this machine lacks.
-func (r *restoration) absentFiles(name string) ([]string, error) {
+func (r *restoreRun) absentFiles(name string) ([]string, error) {
 	f, err := r.inspect(name)
 	if err != nil {
 		return nil, err
@@ -348,9 +348,9 @@ func (r *restoration) absentFiles(name string) ([]string, error) {
 }
 
 // commit gives the files to the service's user, and the configuration its final name.
-func (r *restoration) commit() error {
+func (r *restoreRun) commit() error {
 	if r.Dir == "" {
-		user, err := runas.Lookup(account)
+		user, err := runas.LookupUser(serviceAccount)
 		if err != nil {
 			return err
 		}
@@ -363,7 +363,7 @@ func (r *restoration) commit() error {
 				continue
 			}
 			if err := user.ChownEntries(r.machine.Dir, e.Name()); err != nil {
-				return fmt.Errorf("cannot make user %s the owner of %s: %w", account, e.Name(), err)
+				return fmt.Errorf("cannot make user %s the owner of %s: %w", serviceAccount, e.Name(), err)
 			}
 		}
 	}
@@ -374,7 +374,7 @@ func (r *restoration) commit() error {
 }
 
 // start enables the service, and starts it unless something is still missing.
-func (r *restoration) start(ctx context.Context, s cli.Streams, written bool) (changed bool, err error) {
+func (r *restoreRun) start(ctx context.Context, s cli.Streams, written bool) (changed bool, err error) {
 	path := r.path(configFile)
 	missing, err := r.absentFiles(configFile)
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 // configFile is the name of a node's configuration file.
 const configFile = "quorumta.yaml"
 
-// result is the output of "init --json" for a new cluster.
-type result struct {
+// initResult is the output of "init --json" for a new cluster.
+type initResult struct {
 	// Configs lists the nodes' configuration files.
 	Configs []string `json:"configs"`
 	// Records lists the DNS records of new DKIM keys, as lines of a zone file.
@@ -26,7 +26,7 @@ func (c *Command) printCluster(s cli.Streams, p setup.Plan, written bool) error 
 	if err != nil {
 		return err
 	}
-	r := result{Records: records, ChangeResult: cli.ResultIfChanged(written)}
+	r := initResult{Records: records, ChangeResult: cli.ResultIfChanged(written)}
 	for _, n := range p.Nodes {
 		r.Configs = append(r.Configs, filepath.Join(p.Dir, n.Name, configFile))
 	}

@@ -202,7 +202,7 @@ func TestDefaultsOfANewInstallation(t *testing.T) {
 	if len(f.Rates) != 1 || !strings.Contains(string(manual), "{name: bouncing,"+rule) || strings.Contains(string(text), "s3cret") {
 		t.Errorf("want the manual's rule for compromised accounts, and no URL, in:\n%s", text)
 	}
-	pair, err := textfile.KeyPair(f.TLS.Cert, f.TLS.Key)
+	pair, err := textfile.LoadKeyPair(f.TLS.Cert, f.TLS.Key)
 	if err != nil || pair.Leaf.NotAfter.Before(time.Now().AddDate(19, 0, 0)) {
 		t.Errorf("mx.pem does not last as long as the CA: %v", err)
 	}

@@ -13,18 +13,18 @@ import (
 // placeInZones applies the --zone flags to nodes. ZONE applies to all nodes, and NAME=ZONE to one.
 func placeInZones(nodes []setup.Node, zones []string) error {
 	for _, z := range zones {
-		name, zone, one := strings.Cut(z, "=")
-		if !one {
+		name, zone, namesNode := strings.Cut(z, "=")
+		if !namesNode {
 			name, zone = "", z
 		}
 		if !value.IsZone(zone) {
-			return cli.UsageError{Text: fmt.Sprintf("--zone %s: %q is not a valid zone name: %s", z, zone, value.ZoneForm)}
+			return cli.UsageError{Text: fmt.Sprintf("--zone %s: %q is not a valid zone name: %s", z, zone, value.ZoneNameHint)}
 		}
-		if one && !slices.ContainsFunc(nodes, func(n setup.Node) bool { return n.Name == name }) {
+		if namesNode && !slices.ContainsFunc(nodes, func(n setup.Node) bool { return n.Name == name }) {
 			return cli.UsageError{Text: fmt.Sprintf("--zone %s: there is no node %s in this cluster", z, name)}
 		}
 		for i := range nodes {
-			if !one || nodes[i].Name == name {
+			if !namesNode || nodes[i].Name == name {
 				nodes[i].Zone = zone
 			}
 		}

@@ -124,7 +124,7 @@ func (a agent) grantTokens(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("this node cannot admit %s: %w", name, err)
 		}
-		t, err := a.node.Token(ctx, tokenLifetime)
+		t, err := a.node.CreateJoinToken(ctx, tokenLifetime)
 		if err != nil {
 			return fmt.Errorf("cannot create a join token for %s: %w", name, err)
 		}
@@ -145,15 +145,15 @@ func (a agent) grantTokens(ctx context.Context) error {
 // readCAKey returns the key of the current CA in PEM. After a rotation it is in the data directory.
 func (a agent) readCAKey() ([]byte, error) {
 	own := a.file.Cluster.TLS
-	ring, err := pki.OpenKeyring(a.file.Data, own.CA, own.CAKey)
+	ring, err := pki.OpenKeyring(a.file.DataDir, own.CA, own.CAKey)
 	if err != nil {
 		return nil, err
 	}
-	configured, err := textfile.KeyPair(own.Cert, own.Key)
+	configured, err := textfile.LoadKeyPair(own.Cert, own.Key)
 	if err != nil {
 		return nil, err
 	}
-	ring.InPlaceOf(&configured)
+	ring.EffectiveCertificate(&configured)
 	ca, err := ring.Signer()
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ var annotationField = regexp.MustCompile(`^metadata\.annotations\['(.+)'\]$`)
 
 // isRollback reports whether Helm is returning to an earlier revision, whose hook it runs as that was rendered.
 func (c *checkCmd) isRollback(in installation) bool {
-	if in.set == nil || in.state == nil {
+	if in.statefulSet == nil || in.state == nil {
 		return false
 	}
 	latest, err := strconv.Atoi(in.state.Data[keyRevision])
@@ -31,7 +31,7 @@ func (r *release) installedFiles(ctx context.Context, in installation) (map[stri
 		return old.Data, nil
 	}
 	files := map[string]string{}
-	template := in.set.Spec.Template
+	template := in.statefulSet.Spec.Template
 	for _, v := range template.Spec.Volumes {
 		for _, item := range v.DownwardAPI.Items {
 			if m := annotationField.FindStringSubmatch(item.FieldRef.FieldPath); m != nil && v.Name == "config" {
@@ -65,7 +65,7 @@ func (r *release) writeBaseline(ctx context.Context, in installation, dir string
 			installed.Files = filepath.Dir(path)
 		}
 	}
-	f, err := installed.inspect(installed.etc())
+	f, err := installed.inspect(installed.configDir())
 	if err == nil {
 		err = installed.writeTemporaryNode(f)
 	}
@@ -73,5 +73,5 @@ func (r *release) writeBaseline(ctx context.Context, in installation, dir string
 		r.logf("warning: the installed configuration cannot be loaded, so every defect counts as new: %v", err)
 		return "", nil
 	}
-	return filepath.Join(installed.etc(), configFile), nil
+	return filepath.Join(installed.configDir(), configFile), nil
 }

@@ -53,7 +53,7 @@ func TestChartRendersValidConfigurations(t *testing.T) {
 			f.release.ZoneLabel = "zone"
 		}
 		f.write(f.release.Source, yamlChild(yamlChild(yamlChild(yamlChild(yamlChild(&set, "spec"), "template"), "metadata"), "annotations"), "quorumta/config").Value)
-		file, err := f.release.inspect(f.release.etc())
+		file, err := f.release.inspect(f.release.configDir())
 		f.must(err)
 		if err := f.release.validateConfig(t.Context(), passesCheck, file, CheckRequest{}); err != nil {
 			t.Fatalf("%s: %v", values, err)

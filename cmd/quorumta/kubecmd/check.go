@@ -46,9 +46,9 @@ type checkCmd struct {
 type installation struct {
 	// state is nil before the first run of the hook.
 	state *configMap
-	// set is nil before the first installation.
-	set  *statefulSet
-	pods []kubePod
+	// statefulSet is nil before the first installation.
+	statefulSet *statefulSet
+	pods        []kubePod
 	// oldFirst is the value of QUORUMTA_FIRST if the statefulSet is from version 1 of the chart, and otherwise "".
 	oldFirst string
 }
@@ -67,11 +67,11 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams, check Checker) error 
 	if err := r.connect(s.Err); err != nil {
 		return err
 	}
-	in, err := r.observe(ctx)
+	in, err := r.readInstallation(ctx)
 	if err != nil {
 		return err
 	}
-	f, err := r.inspect(r.etc())
+	f, err := r.inspect(r.configDir())
 	if err == nil && !c.SkipConfig {
 		err = c.validate(ctx, check, f, in)
 		if in.isServing() {
@@ -81,10 +81,10 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams, check Checker) error 
 	if err != nil {
 		return fmt.Errorf("no pod was changed, because the configuration is invalid: %w", err)
 	}
-	wait, cancel := context.WithTimeout(ctx, c.Wait)
+	waitCtx, cancel := context.WithTimeout(ctx, c.Wait)
 	defer cancel()
-	err = r.retry(wait, func() (err error) {
-		if in, err = r.observe(ctx); err == nil {
+	err = r.retry(waitCtx, func() (err error) {
+		if in, err = r.readInstallation(ctx); err == nil {
 			err = r.checkSize(in)
 		}
 		if err == nil && !c.SkipHealth && !c.Maintenance {
@@ -98,16 +98,16 @@ func (c *checkCmd) Run(ctx context.Context, s cli.Streams, check Checker) error 
 	return c.createMissing(ctx, in, f)
 }
 
-// observe reads the installation.
-func (r *release) observe(ctx context.Context) (in installation, err error) {
+// readInstallation reads the installation.
+func (r *release) readInstallation(ctx context.Context) (in installation, err error) {
 	if in.state, err = findObject[configMap](ctx, r.api, r.stateName()); err != nil {
 		return in, err
 	}
-	if in.set, err = findObject[statefulSet](ctx, r.api, r.Name); err != nil {
+	if in.statefulSet, err = findObject[statefulSet](ctx, r.api, r.Name); err != nil {
 		return in, err
 	}
-	if in.set != nil {
-		in.oldFirst = in.set.Env("QUORUMTA_FIRST")
+	if in.statefulSet != nil {
+		in.oldFirst = in.statefulSet.Env("QUORUMTA_FIRST")
 	}
 	in.pods, err = r.pods(ctx)
 	return in, err
@@ -117,9 +117,9 @@ func (r *release) observe(ctx context.Context) (in installation, err error) {
 // is reinstalled on its volumes has no such configuration, and keeps its defects.
 func (c *checkCmd) validate(ctx context.Context, check Checker, f *config.File, in installation) (err error) {
 	r := &c.Release
-	reinstalled := in.set == nil && (in.isBootstrapped() || r.Founded)
+	reinstalled := in.statefulSet == nil && (in.isBootstrapped() || r.Founded)
 	q := CheckRequest{NoSecrets: !in.isServing(), AllowDefects: c.SkipDefects || reinstalled || c.isRollback(in)}
-	if in.set != nil {
+	if in.statefulSet != nil {
 		if q.Baseline, err = r.writeBaseline(ctx, in, filepath.Join(r.Volume, "installed")); err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (r *release) writeTemporaryNode(f *config.File) error {
 	if r.ZoneLabel != "" {
 		zone = "unknown"
 	}
-	return errors.Join(os.MkdirAll(r.etc(), 0o700), k.write(r.etc(), nodeFiles(r.Node)...), r.writeConfig(r.etc(), zone))
+	return errors.Join(os.MkdirAll(r.configDir(), 0o700), k.write(r.configDir(), nodeFiles(r.Node)...), r.writeConfig(r.configDir(), zone))
 }
 
 // validateConfig runs "quorumta check" with temporary keys. It sets q.Path.
@@ -149,10 +149,10 @@ func (r *release) validateConfig(ctx context.Context, check Checker, f *config.F
 	if err := r.writeTemporaryNode(f); err != nil {
 		return err
 	}
-	q.Path = filepath.Join(r.etc(), configFile)
+	q.Path = filepath.Join(r.configDir(), configFile)
 	var report strings.Builder
 	if !check(ctx, q, &report) {
-		if err := r.textErrors(); err != nil {
+		if err := r.configTextErrors(); err != nil {
 			return fmt.Errorf("\n%w", err)
 		}
 		return errors.New("\n" + strings.TrimSpace(report.String()))
@@ -186,8 +186,8 @@ func checkFiles(f *config.File) error {
 	return nil
 }
 
-// size returns the number of pods up to the highest existing ordinal.
-func (r *release) size(in installation) (size int) {
+// podCount returns the number of pods up to the highest existing ordinal.
+func (r *release) podCount(in installation) (size int) {
 	for _, p := range in.pods {
 		size = max(size, r.ordinal(p.Name)+1)
 	}
@@ -203,7 +203,7 @@ func (r *release) checkSize(in installation) error {
 	if in.state != nil && in.oldFirst == "" {
 		members = strings.Fields(in.state.Data[keyMembers])
 	}
-	if size := r.size(in); len(members) == 0 && size > 0 && size != r.Nodes {
+	if size := r.podCount(in); len(members) == 0 && size > 0 && size != r.Nodes {
 		return fmt.Errorf("the members of the cluster are unknown: upgrade with nodes=%d first, and change the size afterward", size)
 	}
 	surplus := slices.DeleteFunc(members, func(name string) bool { return r.ordinal(name) < r.Nodes })
@@ -218,7 +218,7 @@ func (r *release) checkSize(in installation) error {
 // at the highest ordinal and waits for each pod, so it can repair the pods at the top.
 func (r *release) checkHealth(in installation) error {
 	var down []string
-	for i := range min(r.size(in), r.Nodes) {
+	for i := range min(r.podCount(in), r.Nodes) {
 		name := r.podName(i)
 		if !slices.ContainsFunc(in.pods, func(p kubePod) bool { return p.Name == name && p.IsReady() }) {
 			down = append(down, name)

@@ -26,7 +26,7 @@ const (
 
 // inspectInstalled decodes the configuration on the volume.
 func (r *release) inspectInstalled() (*config.File, error) {
-	path := filepath.Join(r.etc(), configFile)
+	path := filepath.Join(r.configDir(), configFile)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
@@ -36,7 +36,7 @@ func (r *release) inspectInstalled() (*config.File, error) {
 
 // inspect decodes the chart's configuration as if it were in dir. The files that it names need not exist.
 func (r *release) inspect(dir string) (*config.File, error) {
-	text, err := r.configuration()
+	text, err := r.mergedConfiguration()
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (r *release) writeConfig(dir, zone string) error {
 	if err := r.writeFiles(dir); err != nil {
 		return err
 	}
-	text, err := r.configuration()
+	text, err := r.mergedConfiguration()
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func hasOldTrust(text string) bool {
 
 // warnOfOldTrust logs a warning unless the values name the trusted networks.
 func (r *release) warnOfOldTrust() {
-	if text, _ := r.configuration(); bytes.Contains(text, []byte("QUORUMTA_OLD_TRUST")) {
+	if text, _ := r.mergedConfiguration(); bytes.Contains(text, []byte("QUORUMTA_OLD_TRUST")) {
 		r.logf(oldTrustWarning)
 	}
 }

@@ -56,10 +56,10 @@ func (p *preparation) enroll(ctx context.Context) error {
 	} else if err := p.join(ctx, dir); err != nil {
 		return fmt.Errorf("the volume is empty, and no running node has admitted this one: %w\n%s", err, p.adviceIfAllLost())
 	}
-	if err := p.setAside(p.etc()); err != nil {
+	if err := p.setAside(p.configDir()); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(dir, p.etc()), fileutil.SyncDir(p.Volume))
+	return errors.Join(os.Rename(dir, p.configDir()), fileutil.SyncDir(p.Volume))
 }
 
 // adviceIfAllLost says how to permit a new cluster.
@@ -146,7 +146,7 @@ func (p *preparation) joinWithToken(ctx context.Context, dir string) error {
 		}
 		return errors.Join(errors.New("no node that has the CA key has granted one yet"), err)
 	}
-	if err := p.redeem(ctx, g, dir); err != nil {
+	if err := p.joinWithGrant(ctx, g, dir); err != nil {
 		if time.Since(g.Issued) > grantLifetime {
 			p.withdrawRequest(ctx)
 		}
@@ -159,8 +159,8 @@ func (p *preparation) joinWithToken(ctx context.Context, dir string) error {
 	return fileContents{caKeyFile: g.CAKey}.write(dir, caKeyFile)
 }
 
-// redeem joins with a granted token and writes the node's files to dir.
-func (p *preparation) redeem(ctx context.Context, g joinGrant, dir string) error {
+// joinWithGrant joins with a granted token and writes the node's files to dir.
+func (p *preparation) joinWithGrant(ctx context.Context, g joinGrant, dir string) error {
 	t, tokenErr := api.ParseJoinToken(g.Token)
 	host, portText, _ := net.SplitHostPort(p.file.Cluster.Members[p.Node]) // Atoi rejects an empty port
 	port, portErr := strconv.Atoi(portText)
@@ -169,7 +169,7 @@ func (p *preparation) redeem(ctx context.Context, g joinGrant, dir string) error
 	}
 	n := setup.JoinOptions{
 		Cluster: g.Address, Token: t, Dir: filepath.Dir(dir), Name: p.Node, Host: host, Port: port, Hostname: p.file.Hostname,
-		Zone: p.file.Cluster.Zone, Version: version.String(), Level: event.NewestVersion, Now: time.Now(),
+		Zone: p.file.Cluster.Zone, Version: version.String(), FormatVersion: event.NewestVersion, Now: time.Now(),
 	}
 	if n.Zone == "" {
 		n.Zone = p.zone

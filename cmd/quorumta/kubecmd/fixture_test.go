@@ -151,7 +151,7 @@ func passesCheck(ctx context.Context, q CheckRequest, w io.Writer) bool {
 
 // prepare makes one attempt of the init container.
 func (f *fixture) prepare() error {
-	file, err := f.release.inspect(f.release.etc())
+	file, err := f.release.inspect(f.release.configDir())
 	f.must(err)
 	p := preparation{release: &f.release, file: file}
 	return p.attempt(f.t.Context(), "machine")
@@ -174,7 +174,7 @@ func (f *fixture) patchSecret(name string, data fileContents) {
 }
 
 // etc returns the path of a file in the node's directory.
-func (f *fixture) etc(name string) string { return filepath.Join(f.release.etc(), name) }
+func (f *fixture) etc(name string) string { return filepath.Join(f.release.configDir(), name) }
 
 func (f *fixture) write(path, text string) {
 	f.must(os.MkdirAll(filepath.Dir(path), 0o700))

@@ -103,7 +103,7 @@ func (k fileContents) issue(ca *pki.Authority, subject control.Certificate, host
 // the existing ones, so an interrupted run can be repeated.
 func (r *release) createNodeSecrets(ctx context.Context, f *config.File) error {
 	var missing []string
-	var model fileContents
+	var existingKeys fileContents
 	for _, name := range r.podNames() {
 		s, err := findObject[kubeSecret](ctx, r.api, name)
 		switch {
@@ -113,10 +113,10 @@ func (r *release) createNodeSecrets(ctx context.Context, f *config.File) error {
 			missing = append(missing, name)
 		case !fileContents(s.Data).hasPair(name+".pem", name+".key") || fileContents(s.Data).firstStart().Cluster == "":
 			return fmt.Errorf("the Secret %s lacks a valid %[1]s.pem, %[1]s.key or %s; correct it, or delete it to have it generated", name, setup.FirstStartFile)
-		case model != nil && fileContents(s.Data).firstStart().Cluster != model.firstStart().Cluster:
-			return fmt.Errorf("the Secret %s belongs to another cluster than the Secret %s; delete one of them", name, model.firstStart().Node)
-		case model[caKeyFile] == nil:
-			model = s.Data
+		case existingKeys != nil && fileContents(s.Data).firstStart().Cluster != existingKeys.firstStart().Cluster:
+			return fmt.Errorf("the Secret %s belongs to another cluster than the Secret %s; delete one of them", name, existingKeys.firstStart().Node)
+		case existingKeys[caKeyFile] == nil:
+			existingKeys = s.Data
 		}
 	}
 	if len(missing) == 0 {
@@ -126,9 +126,9 @@ func (r *release) createNodeSecrets(ctx context.Context, f *config.File) error {
 	id := make([]byte, 16)
 	_, _ = rand.Read(id) // never fails
 	cluster := fmt.Sprintf("%x", id)
-	if model != nil {
-		cluster = model.firstStart().Cluster
-		ca, err = pki.ParseAuthority(model[caFile], model[caKeyFile])
+	if existingKeys != nil {
+		cluster = existingKeys.firstStart().Cluster
+		ca, err = pki.ParseAuthority(existingKeys[caFile], existingKeys[caKeyFile])
 	}
 	if err != nil {
 		return fmt.Errorf("cannot generate the Secret %s, because no other node's Secret has a usable ca.key: %w", missing[0], err)

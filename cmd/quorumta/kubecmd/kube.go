@@ -47,7 +47,7 @@ func newInClusterClient(namespace string) (*kubeClient, error) {
 	if host == "" || port == "" {
 		return nil, errors.New("this command runs only in a Kubernetes pod: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set")
 	}
-	roots, err := textfile.Roots(serviceAccountDir + "/ca.crt")
+	roots, err := textfile.LoadRoots(serviceAccountDir + "/ca.crt")
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the CA of the Kubernetes API: %w", err)
 	}
@@ -60,7 +60,7 @@ func newInClusterClient(namespace string) (*kubeClient, error) {
 
 // getObject returns the named object.
 func getObject[T kubeObject](ctx context.Context, c *kubeClient, name string) (object T, err error) {
-	err = c.call(ctx, http.MethodGet, object.collection(c.Namespace)+"/"+name, nil, &object)
+	err = c.call(ctx, http.MethodGet, object.collectionPath(c.Namespace)+"/"+name, nil, &object)
 	return object, err
 }
 
@@ -78,7 +78,7 @@ func findObject[T kubeObject](ctx context.Context, c *kubeClient, name string) (
 
 // Create creates an object unless one with its name exists.
 func (c *kubeClient) Create(ctx context.Context, object kubeObject) error {
-	if err := c.call(ctx, http.MethodPost, object.collection(c.Namespace), object, nil); !errors.Is(err, errConflict) {
+	if err := c.call(ctx, http.MethodPost, object.collectionPath(c.Namespace), object, nil); !errors.Is(err, errConflict) {
 		return err
 	}
 	return nil
@@ -87,7 +87,7 @@ func (c *kubeClient) Create(ctx context.Context, object kubeObject) error {
 // Patch merges the fields that are set in change into the object of that name (RFC 7386). A nil value in a kubeSecret
 // deletes its key. If change has a resource version, the object must still have that version.
 func (c *kubeClient) Patch(ctx context.Context, change kubeObject) error {
-	return c.call(ctx, http.MethodPatch, change.collection(c.Namespace)+"/"+change.name(), change, nil)
+	return c.call(ctx, http.MethodPatch, change.collectionPath(c.Namespace)+"/"+change.name(), change, nil)
 }
 
 // Pods returns the pods that match a label selector.
@@ -95,14 +95,14 @@ func (c *kubeClient) Pods(ctx context.Context, selector string) ([]kubePod, erro
 	var list struct {
 		Items []kubePod `json:"Items"`
 	}
-	err := c.call(ctx, http.MethodGet, kubePod{}.collection(c.Namespace)+"?labelSelector="+url.QueryEscape(selector), nil, &list)
+	err := c.call(ctx, http.MethodGet, kubePod{}.collectionPath(c.Namespace)+"?labelSelector="+url.QueryEscape(selector), nil, &list)
 	return list.Items, err
 }
 
 // DeletePod deletes a pod unless it has changed since it was read.
 func (c *kubeClient) DeletePod(ctx context.Context, p kubePod) error {
 	options := map[string]ObjectMeta{"preconditions": {ResourceVersion: p.ResourceVersion}}
-	return c.call(ctx, http.MethodDelete, p.collection(c.Namespace)+"/"+p.Name, options, nil)
+	return c.call(ctx, http.MethodDelete, p.collectionPath(c.Namespace)+"/"+p.Name, options, nil)
 }
 
 // call sends one request. in and out are JSON values or nil.

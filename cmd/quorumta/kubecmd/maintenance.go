@@ -38,7 +38,7 @@ func parseRecoveries(state map[string]string) recoveries {
 
 // openIdentity reads the identity in the node's data directory.
 func openIdentity(f *config.File) (*identity.Identity, error) {
-	return identity.Open(identity.Owner{FS: vfs.Default, Dir: f.Data, Name: f.Node})
+	return identity.Open(identity.Options{FS: vfs.Default, Dir: f.DataDir, Name: f.Node})
 }
 
 // isSuperseded reports whether the node's data belongs to a cluster that a recovery has replaced. Such nodes could
@@ -64,11 +64,11 @@ func (p *preparation) recordRecovery(ctx context.Context) error {
 		return err
 	}
 	known := parseRecoveries(state.Data)
-	first := known[done.Was]
+	first := known[done.OldCluster]
 	if first == done.Cluster || known[done.Cluster] != "" {
 		return nil
 	}
-	pair := done.Was + "=" + done.Cluster
+	pair := done.OldCluster + "=" + done.Cluster
 	note := "the other nodes will move their data aside and join this one"
 	if first != "" {
 		pair = done.Cluster + "=" + first

@@ -30,7 +30,7 @@ func TestMaintenanceHoldsThePod(t *testing.T) {
 	f.maintenance = true
 	f.must(f.check())
 	f.mustFail(f.prepare(), "held for maintenance")
-	first, err := setup.ReadFirstStart(f.release.etc(), "mail-0")
+	first, err := setup.ReadFirstStart(f.release.configDir(), "mail-0")
 	f.must(err)
 	for _, name := range f.release.podNames() {
 		if want := f.secret(name).firstStart().Incarnations[name]; first.Incarnations[name] != want {
@@ -53,7 +53,7 @@ func TestSupersededDataDoesNotRun(t *testing.T) {
 	f.must(f.prepare())
 	data := filepath.Join(f.release.Volume, "data")
 	f.must(os.Mkdir(data, 0o700))
-	_, err := identity.Open(identity.Owner{FS: vfs.Default, Dir: data, Name: "mail-0", Cluster: "b", Incarnation: "1"})
+	_, err := identity.Open(identity.Options{FS: vfs.Default, Dir: data, Name: "mail-0", Cluster: "b", Incarnation: "1"})
 	f.must(err)
 	f.must(f.release.setState(t.Context(), map[string]string{keyBootstrap: bootstrapUsed, keyRecoveries: "a=b"}))
 	f.must(f.prepare())

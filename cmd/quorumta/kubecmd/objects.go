@@ -5,8 +5,8 @@ import "slices"
 // kubeObject is one of the types in this file. They have only the fields that the chart's pods use.
 type kubeObject interface {
 	name() string
-	// collection returns the URL path of all objects of the type.
-	collection(namespace string) string
+	// collectionPath returns the URL path of all objects of the type.
+	collectionPath(namespace string) string
 }
 
 // ObjectMeta is an object's metadata.
@@ -26,7 +26,7 @@ type kubeSecret struct {
 	Data       map[string][]byte `json:"data,omitempty"`
 }
 
-func (kubeSecret) collection(namespace string) string {
+func (kubeSecret) collectionPath(namespace string) string {
 	return "/api/v1/namespaces/" + namespace + "/secrets"
 }
 
@@ -36,7 +36,7 @@ type configMap struct {
 	Data       map[string]string `json:"data,omitempty"`
 }
 
-func (configMap) collection(namespace string) string {
+func (configMap) collectionPath(namespace string) string {
 	return "/api/v1/namespaces/" + namespace + "/configmaps"
 }
 
@@ -45,7 +45,7 @@ type volumeClaim struct {
 	ObjectMeta `json:"metadata"`
 }
 
-func (volumeClaim) collection(namespace string) string {
+func (volumeClaim) collectionPath(namespace string) string {
 	return "/api/v1/namespaces/" + namespace + "/persistentvolumeclaims"
 }
 
@@ -54,7 +54,7 @@ type kubeNode struct {
 	ObjectMeta `json:"metadata"`
 }
 
-func (kubeNode) collection(string) string { return "/api/v1/nodes" }
+func (kubeNode) collectionPath(string) string { return "/api/v1/nodes" }
 
 // statefulSet manages numbered pods.
 type statefulSet struct {
@@ -73,7 +73,7 @@ type statefulSet struct {
 	} `json:"Status"`
 }
 
-func (statefulSet) collection(namespace string) string {
+func (statefulSet) collectionPath(namespace string) string {
 	return "/apis/apps/v1/namespaces/" + namespace + "/statefulsets"
 }
 
@@ -119,7 +119,7 @@ type kubePod struct {
 	} `json:"Status"`
 }
 
-func (kubePod) collection(namespace string) string {
+func (kubePod) collectionPath(namespace string) string {
 	return "/api/v1/namespaces/" + namespace + "/pods"
 }
 

@@ -83,8 +83,8 @@ func (r *release) connect(log io.Writer) (err error) {
 func (r *release) stateName() string { return r.Name + "-state" }
 func (r *release) joinName() string  { return r.Name + "-join" }
 
-// etc returns the directory with the node's configuration and keys.
-func (r *release) etc() string { return filepath.Join(r.Volume, "etc") }
+// configDir returns the directory with the node's configuration and keys.
+func (r *release) configDir() string { return filepath.Join(r.Volume, "etc") }
 
 // podName returns the name of the pod, node and Secret with the given ordinal.
 func (r *release) podName(ordinal int) string { return r.Name + "-" + strconv.Itoa(ordinal) }

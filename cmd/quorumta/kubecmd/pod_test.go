@@ -93,7 +93,7 @@ func TestEmptyVolumeBootstrapsOnlyWithPermission(t *testing.T) {
 	f.mustFail(f.prepare(), "mail-state does not exist")
 	f.must(f.check())
 	f.must(f.prepare())
-	if first, err := setup.ReadFirstStart(f.release.etc(), "mail-0"); err != nil || len(first.Incarnations) != 3 {
+	if first, err := setup.ReadFirstStart(f.release.configDir(), "mail-0"); err != nil || len(first.Incarnations) != 3 {
 		t.Fatalf("the first-start file is %+v (%v), want three initial members", first, err)
 	}
 	f.release.Volume, f.release.Founded = t.TempDir(), true
@@ -101,7 +101,7 @@ func TestEmptyVolumeBootstrapsOnlyWithPermission(t *testing.T) {
 	f.release.Founded = false
 	f.must(f.release.setState(t.Context(), map[string]string{keyBootstrap: bootstrapUsed}))
 	f.mustFail(f.prepare(), "no running node has admitted")
-	if exists(f.release.etc()) || string(f.secret("mail-join")["mail-0"]) != tokenRequest {
+	if exists(f.release.configDir()) || string(f.secret("mail-join")["mail-0"]) != tokenRequest {
 		t.Error("the pod should have requested a token and written nothing")
 	}
 	f.must(f.release.setState(t.Context(), map[string]string{keyBootstrap: bootstrapAllowed}))

@@ -48,7 +48,7 @@ func (c *prepareCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err := r.connect(s.Err); err != nil {
 		return err
 	}
-	f, err := r.inspect(r.etc())
+	f, err := r.inspect(r.configDir())
 	if err != nil {
 		return err
 	}
@@ -61,13 +61,13 @@ func (c *prepareCmd) Run(ctx context.Context, s cli.Streams) error {
 
 // attempt returns nil if the node may start, and otherwise what it is waiting for.
 func (p *preparation) attempt(ctx context.Context, machine string) error {
-	if err := recovery.Check(p.file.Data); err != nil { // the volume may look empty
+	if err := recovery.CheckInterrupted(p.file.DataDir); err != nil { // the volume may look empty
 		return err
 	}
 	if err := p.recordRecovery(ctx); err != nil {
 		return err
 	}
-	if err := p.read(ctx, machine); err != nil {
+	if err := p.readClusterState(ctx, machine); err != nil {
 		return err
 	}
 	if !inMaintenance(p.state) {
@@ -82,8 +82,8 @@ func (p *preparation) attempt(ctx context.Context, machine string) error {
 	return errInMaintenance
 }
 
-// read gets the state, the node's Secret and the zone.
-func (p *preparation) read(ctx context.Context, machine string) error {
+// readClusterState gets the state, the node's Secret and the zone.
+func (p *preparation) readClusterState(ctx context.Context, machine string) error {
 	state, err := getObject[configMap](ctx, p.api, p.stateName())
 	switch isMissing := errors.Is(err, errNotFound); {
 	case isMissing && !p.hasData():
@@ -115,7 +115,7 @@ func (p *preparation) prepare(ctx context.Context) error {
 	if err := errors.Join(p.keepOldTrust(ctx), p.setAsideUnusableData()); err != nil {
 		return err
 	}
-	pending, _ := setup.ReadFirstStart(p.etc(), p.Node) // enroll replaces an unreadable file
+	pending, _ := setup.ReadFirstStart(p.configDir(), p.Node) // enroll replaces an unreadable file
 	isJoining := pending.Joining && parseRecoveries(p.state)[pending.Cluster] == ""
 	if !p.hasData() && !isJoining {
 		if err := p.enroll(ctx); err != nil {
@@ -125,21 +125,21 @@ func (p *preparation) prepare(ctx context.Context) error {
 	if err := p.importKeys(); err != nil {
 		return err
 	}
-	if err := p.writeConfig(p.etc(), p.zone); err != nil {
+	if err := p.writeConfig(p.configDir(), p.zone); err != nil {
 		return err
 	}
-	return restrictFiles(p.etc())
+	return restrictFiles(p.configDir())
 }
 
 // hasData reports whether the volume holds a node's data.
 func (p *preparation) hasData() bool {
-	return slices.ContainsFunc([]string{"id", "log", "state"}, func(name string) bool { return exists(filepath.Join(p.file.Data, name)) })
+	return slices.ContainsFunc([]string{"id", "log", "state"}, func(name string) bool { return exists(filepath.Join(p.file.DataDir, name)) })
 }
 
 // keepOldTrust records the trust of a volume from version 1 of the chart. The hook cannot see it if the old release
 // was uninstalled.
 func (p *preparation) keepOldTrust(ctx context.Context) error {
-	previous, _ := os.ReadFile(filepath.Join(p.etc(), configFile)) // missing on a new volume
+	previous, _ := os.ReadFile(filepath.Join(p.configDir(), configFile)) // missing on a new volume
 	isOld := p.hasData() && hasOldTrust(string(previous))
 	if isOld || p.state[keyTrusted] != "" {
 		p.warnOfOldTrust()
@@ -154,24 +154,24 @@ func (p *preparation) keepOldTrust(ctx context.Context) error {
 // replaced that cluster, or if the node has never been a member and waits to bootstrap with other members than the
 // release has now. During maintenance the data stays in place, because it may be needed for a recovery.
 func (p *preparation) setAsideUnusableData() error {
-	if inMaintenance(p.state) || !exists(filepath.Join(p.file.Data, "id")) {
+	if inMaintenance(p.state) || !exists(filepath.Join(p.file.DataDir, "id")) {
 		return nil
 	}
 	id, err := openIdentity(p.file)
 	if err != nil {
 		return nil // the node reports the error
 	}
-	first, _ := setup.ReadFirstStart(p.file.Data, p.Node) // missing after a restore
-	restore, _ := id.Restore()
+	first, _ := setup.ReadFirstStart(p.file.DataDir, p.Node) // missing after a restore
+	restore, _ := id.RestoreState()
 	isResized := p.mayBootstrap() && !id.Admitted() && restore == "" && first.Cluster != "" && !first.Joining &&
 		!slices.Equal(slices.Sorted(maps.Keys(first.Incarnations)), slices.Sorted(slices.Values(p.podNames())))
 	if id.Obsolete().Cause != identity.Removed && !isResized && !isSuperseded(p.file, p.state) {
 		return nil
 	}
-	if files, _ := fallback.Paths(vfs.Default, p.file.Data); len(files) > 0 {
+	if files, _ := fallback.ListFiles(vfs.Default, p.file.DataDir); len(files) > 0 {
 		p.logf("warning: the old data has mail in its fallback queue that the cluster lacks (messages: %d); run quorumta queue import on the directory named below", len(files))
 	}
-	return p.setAside(p.file.Data)
+	return p.setAside(p.file.DataDir)
 }
 
 // setAside renames a directory, if it exists.
@@ -189,7 +189,7 @@ func (p *preparation) setAside(dir string) error {
 func (p *preparation) importKeys() error {
 	var names []string
 	// Version 1 of the chart linked the certificate to the mounted Secret.
-	if info, err := os.Lstat(filepath.Join(p.etc(), p.Node+".pem")); err != nil || info.Mode()&fs.ModeSymlink != 0 {
+	if info, err := os.Lstat(filepath.Join(p.configDir(), p.Node+".pem")); err != nil || info.Mode()&fs.ModeSymlink != 0 {
 		if !p.secret.hasPair(p.Node+".pem", p.Node+".key") {
 			return fmt.Errorf("the volume has data but no certificate, and the Secret %s has no valid one; restore the Secret, or replace the volume", p.Node)
 		}
@@ -200,14 +200,14 @@ func (p *preparation) importKeys() error {
 	} else if p.secret != nil {
 		p.logf("warning: the Secret %s has no matching %s and %s; the node keeps its certificate", p.Node, mailCertFile, mailKeyFile)
 	}
-	ca, _ := os.ReadFile(filepath.Join(p.etc(), caFile)) // a missing file matches no key
+	ca, _ := os.ReadFile(filepath.Join(p.configDir(), caFile)) // a missing file matches no key
 	if (fileContents{caFile: ca, caKeyFile: p.secret[caKeyFile]}).hasPair(caFile, caKeyFile) {
 		names = append(names, caKeyFile)
 	}
-	if err := os.MkdirAll(p.etc(), 0o700); err != nil {
+	if err := os.MkdirAll(p.configDir(), 0o700); err != nil {
 		return err
 	}
-	return p.secret.write(p.etc(), names...)
+	return p.secret.write(p.configDir(), names...)
 }
 
 // restrictFiles makes the files in dir private to this user. The kubelet makes them group-writable when it applies

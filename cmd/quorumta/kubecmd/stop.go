@@ -34,13 +34,13 @@ func (c *stopCmd) Run(ctx context.Context, s cli.Streams) error {
 		if exists(stopMarker(f)) {
 			return nil
 		}
-		call, cancel := context.WithTimeout(ctx, roundTimeout)
+		callCtx, cancel := context.WithTimeout(ctx, roundTimeout)
 		defer cancel()
-		status, err := node.Status(call)
+		status, err := node.Status(callCtx)
 		if err != nil {
 			return nil // a node that does not respond carries no shards
 		}
-		if impact := stopImpact(status, r.Node); impact != "" && !r.isUninstalled(call) {
+		if impact := stopImpact(status, r.Node); impact != "" && !r.isUninstalled(callCtx) {
 			return fmt.Errorf("%s cannot be stopped, because %s", r.Node, impact)
 		}
 		return nil
@@ -62,6 +62,6 @@ func stopImpact(status *api.Status, node string) string {
 // isUninstalled reports whether the headless Service is gone.
 func (r *release) isUninstalled(ctx context.Context) bool {
 	_, err := net.DefaultResolver.LookupHost(ctx, r.Name+"-nodes."+r.Namespace+".svc")
-	var dns *net.DNSError
-	return errors.As(err, &dns) && dns.IsNotFound
+	var dnsErr *net.DNSError
+	return errors.As(err, &dnsErr) && dnsErr.IsNotFound
 }

@@ -32,8 +32,8 @@ const (
 // chartKeys are the settings on which the chart's other objects depend.
 var chartKeys = []string{"node", "data", "cluster.listen", "cluster.members", "admin.socket", "admin.listen", "admin.metrics"}
 
-// configuration returns the chart's configuration, overridden by configText.
-func (r *release) configuration() ([]byte, error) {
+// mergedConfiguration returns the chart's configuration, overridden by configText.
+func (r *release) mergedConfiguration() ([]byte, error) {
 	if r.Files == "" {
 		return os.ReadFile(r.Source)
 	}
@@ -41,12 +41,12 @@ func (r *release) configuration() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := r.parse(filepath.Join(r.Files, configTextFile))
+	overrides, err := r.parse(filepath.Join(r.Files, configTextFile))
 	if err != nil {
 		return nil, err
 	}
 	for _, path := range chartKeys {
-		n := own
+		n := overrides
 		for key := range strings.SplitSeq(path, ".") {
 			n = yamlChild(n, key)
 		}
@@ -54,9 +54,9 @@ func (r *release) configuration() ([]byte, error) {
 			return nil, fmt.Errorf("configText sets %s, on which the chart's pods and Services depend; remove it, or set config.%[1]s instead", path)
 		}
 	}
-	addMissingKeys(own, base)
-	normalizeStyle(own)
-	text, err := yaml.Marshal(own)
+	addMissingKeys(overrides, base)
+	normalizeStyle(overrides)
+	text, err := yaml.Marshal(overrides)
 	return append([]byte(chartHeader+" from its values. Edits are lost when the pod starts.\n"), text...), err
 }
 
@@ -119,8 +119,8 @@ func normalizeStyle(n *yaml.Node) {
 	}
 }
 
-// textErrors returns the unknown keys and invalid values in configText, with their positions in that text.
-func (r *release) textErrors() error {
+// configTextErrors returns the unknown keys and invalid values in configText, with their positions in that text.
+func (r *release) configTextErrors() error {
 	if r.Files == "" {
 		return nil
 	}

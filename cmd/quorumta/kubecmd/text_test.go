@@ -71,7 +71,7 @@ func TestFilesFollowTheValues(t *testing.T) {
 	if got := f.read(f.etc("tables/aliases")); got != "root: ann@corp.example\n" {
 		t.Errorf("the table is %q", got)
 	}
-	f.must(os.MkdirAll(filepath.Join(file.Data, "log"), 0o700))
+	f.must(os.MkdirAll(filepath.Join(file.DataDir, "log"), 0o700))
 	f.release.Files = ""
 	f.must(f.prepare())
 	if exists(f.etc("tables")) {

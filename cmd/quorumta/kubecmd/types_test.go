@@ -36,7 +36,7 @@ func scalarType(k *schema.Key) string {
 
 // collectTypes adds a key and those below it to types, under all their names.
 func collectTypes(types map[string]string, parent string, k *schema.Key) {
-	for name := range strings.FieldsSeq(k.Name + " " + k.Legacy) {
+	for name := range strings.FieldsSeq(k.Name + " " + k.LegacyName) {
 		path := parent + "." + name
 		if strings.HasSuffix(k.Path, ".NAME") {
 			types[path] = "map"

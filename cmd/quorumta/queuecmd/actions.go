@@ -21,10 +21,10 @@ type actionArgs struct {
 	IDs    []string `arg:"" optional:"" name:"id" help:"Message IDs. You can instead select messages with --search, or with flags such as --sender or --domain. A filter on recipients, such as --domain or --state, changes only the recipients that match it."`
 	All    bool     `help:"Apply to every message in the queue. Required unless you select messages by ID or with flags such as --sender."`
 	DryRun bool     `help:"Show which messages would change and which would be skipped, without changing anything. In JSON output, \"changed\" then counts the messages that would change."`
-	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 
-	// among names the mail from which the command selects, unless that is all queued mail.
-	among string
+	// scopeName names the mail from which the command selects, unless that is all queued mail.
+	scopeName string
 }
 
 // actionSender sends a queue command for one message or, if id is "", for the selection.
@@ -39,7 +39,7 @@ func (c *actionArgs) apply(ctx context.Context, s cli.Streams, action api.Action
 
 // actionRequest returns the request for an action on one message or on a selection.
 func (c *actionArgs) actionRequest(action api.Action, id mail.MessageID, sel api.Selection) api.ActionRequest {
-	return api.ActionRequest{Action: action, ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why}
+	return api.ActionRequest{Action: action, ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason}
 }
 
 // parseTarget returns the message IDs on the command line or, if there are none, the selection.
@@ -76,23 +76,23 @@ func (c *actionArgs) run(s cli.Streams, name string, send actionSender) error {
 	defer client.Close()
 	var total api.Result
 	if len(ids) == 0 {
-		cli.PrintSelection(s, cmp.Or(c.among, "queued messages"), c.describe(sel, time.Now()))
+		cli.PrintSelection(s, cmp.Or(c.scopeName, "queued messages"), c.describe(sel, time.Now()))
 		total, err = send(client, "", sel)
 	}
 	for _, id := range ids {
-		done, failed := send(client, id, sel)
+		done, runErr := send(client, id, sel)
 		switch {
-		case failed == nil:
+		case runErr == nil:
 			total.Add(done)
 			continue
-		case done.Unknown:
+		case done.OutcomeUnknown:
 			total.AddUnknown(1)
-		case errors.Is(failed, api.ErrNotFound):
+		case errors.Is(runErr, api.ErrNotFound):
 			total.AddSkipped("not in the queue", id)
 		default:
 			total.AddSkipped("the request failed", id)
 		}
-		err = errors.Join(err, withMessageID(id, failed))
+		err = errors.Join(err, withMessageID(id, runErr))
 	}
 	total.DryRun = c.DryRun
 	text := ""
@@ -109,35 +109,35 @@ func withMessageID(id mail.MessageID, err error) error {
 }
 
 // formatResult returns the text output of a queue command. A dry run starts with the messages that would change.
-func formatResult(name string, done *api.Result) string {
-	if !done.DryRun {
-		return fmt.Sprintf("%s: %d messages", name, done.Changed) + formatPartial(done)
+func formatResult(name string, result *api.Result) string {
+	if !result.DryRun {
+		return fmt.Sprintf("%s: %d messages", name, result.Changed) + formatPartial(result)
 	}
 	var text strings.Builder
-	if len(done.Messages) > 0 {
-		_ = printMessages(&text, done.Messages, time.Now()) // a Builder never fails
+	if len(result.Messages) > 0 {
+		_ = printMessages(&text, result.Messages, time.Now()) // a Builder never fails
 	}
-	if more := done.Changed - len(done.Messages); more > 0 {
+	if more := result.Changed - len(result.Messages); more > 0 {
 		hint := "; quorumta queue list takes the same selection flags"
 		if name == "resend" || name == "dismiss" { // their messages are not in the queue
 			hint = ""
 		}
 		fmt.Fprintf(&text, "and %d more%s\n", more, hint)
 	}
-	if done.PartialCount > 0 {
-		fmt.Fprintf(&text, "%d messages have other recipients, which are not listed and would not change\n", done.PartialCount)
+	if result.PartialCount > 0 {
+		fmt.Fprintf(&text, "%d messages have other recipients, which are not listed and would not change\n", result.PartialCount)
 	}
-	fmt.Fprintf(&text, "%s would change %d messages of %d that match (dry run)", name, done.Changed, done.Matched)
+	fmt.Fprintf(&text, "%s would change %d messages of %d that match (dry run)", name, result.Changed, result.Matched)
 	return text.String()
 }
 
 // formatPartial returns a line for each message of which a command has changed only some recipients.
-func formatPartial(done *api.Result) string {
+func formatPartial(result *api.Result) string {
 	var text strings.Builder
-	for _, change := range done.Partial {
+	for _, change := range result.Partial {
 		text.WriteString("\n" + mail.Printable(change.String()))
 	}
-	if more := done.PartialCount - len(done.Partial); more > 0 {
+	if more := result.PartialCount - len(result.Partial); more > 0 {
 		fmt.Fprintf(&text, "\nand only the selected recipients of %d more messages", more)
 	}
 	return text.String()
@@ -164,11 +164,11 @@ func (c *releaseCmd) Run(ctx context.Context, s cli.Streams) error {
 	if !c.Restored {
 		return c.apply(ctx, s, api.ActionRelease)
 	}
-	c.among = "restored messages"
+	c.scopeName = "restored messages"
 	if len(c.IDs) == 0 && c.selectionFlags == (selectionFlags{}) && !c.DryRun {
-		cli.PrintSelection(s, c.among, nil)
+		cli.PrintSelection(s, c.scopeName, nil)
 		return cli.RunChange(ctx, &c.Target, s, "delivery of restored mail has resumed", func(client *api.Client, ctx context.Context) (api.Result, error) {
-			return client.Resume(ctx, api.ResumeRequest{By: cli.CurrentUser(), Reason: c.Why})
+			return client.ResumeRestored(ctx, api.ResumeRequest{By: cli.CurrentUser(), Reason: c.Reason})
 		})
 	}
 	c.All = c.All || len(c.IDs) == 0 // --restored is a selection in itself
@@ -214,6 +214,6 @@ func (c *bounceCmd) Help() string {
 // Run returns the selected messages to their senders.
 func (c *bounceCmd) Run(ctx context.Context, s cli.Streams) error {
 	return c.run(s, "bounce", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.Bounce(ctx, api.BounceRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why})
+		return client.Bounce(ctx, api.BounceRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason})
 	})
 }

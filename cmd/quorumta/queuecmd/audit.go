@@ -42,7 +42,7 @@ func (c *auditCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	if c.Follow || c.Cursor != "" || c.CursorFile != "" {
-		return c.feed(ctx, s, q.Since)
+		return c.printFeed(ctx, s, q.Since)
 	}
 	if c.Limit < 1 {
 		return cli.UsageError{Text: "--limit must be at least 1"}
@@ -72,18 +72,18 @@ func (c *auditCmd) Run(ctx context.Context, s cli.Streams) error {
 
 // printAuditLog prints audit log entries as a table, and notes on standard error if the list is empty or
 // incomplete.
-func printAuditLog(s cli.Streams, all *api.AuditResponse, now time.Time) error {
+func printAuditLog(s cli.Streams, page *api.AuditResponse, now time.Time) error {
 	w := cli.NewTable(s.Out, 0)
-	if len(all.Records) > 0 {
+	if len(page.Records) > 0 {
 		fmt.Fprintln(w, "TIME\tUSER\tACTION\tTARGET\tREASON")
 	}
-	for i := range all.Records {
-		a := &all.Records[i]
-		command, touched := a.Command(), strings.Join(a.Affected[:min(len(a.Affected), 2)], ", ")
+	for i := range page.Records {
+		a := &page.Records[i]
+		command, affected := a.Command(), strings.Join(a.Affected[:min(len(a.Affected), 2)], ", ")
 		if a.Arguments != "" {
 			command += " (" + a.Arguments + ")"
 		}
-		if a.Unknown {
+		if a.OutcomeUnknown {
 			command += ", outcome unknown: " + a.Error
 		} else if a.Error != "" {
 			command += ", failed: " + a.Error
@@ -92,24 +92,24 @@ func printAuditLog(s cli.Streams, all *api.AuditResponse, now time.Time) error {
 			command += ", " + strings.Join(notes, ", ")
 		}
 		if a.Class == "loss" && a.Count > 0 {
-			touched = fmt.Sprintf("%d records", a.Count)
+			affected = fmt.Sprintf("%d records", a.Count)
 		} else if a.Count > min(len(a.Affected), 2) {
-			touched = strings.TrimSuffix(fmt.Sprintf("%d messages: %s", a.Count, touched), ": ")
+			affected = strings.TrimSuffix(fmt.Sprintf("%d messages: %s", a.Count, affected), ": ")
 		}
 		fmt.Fprint(w, formatShortTime(a.At.Local(), now))
-		for _, text := range []string{a.By, command, touched, a.Reason} {
+		for _, text := range []string{a.By, command, affected, a.Reason} {
 			fmt.Fprint(w, "\t", mail.Printable(cmp.Or(text, "-")))
 		}
 		fmt.Fprintln(w)
 	}
 	err := w.Flush()
-	for _, reason := range all.Missing {
+	for _, reason := range page.Missing {
 		fmt.Fprintln(s.Err, "the list may be incomplete:", reason)
 	}
 	switch {
-	case all.More:
+	case page.More:
 		fmt.Fprintln(s.Err, "the audit log has older entries; raise --limit or use --until to see them")
-	case len(all.Records) == 0:
+	case len(page.Records) == 0:
 		fmt.Fprintln(s.Err, "no matching audit log entries found")
 	}
 	return err

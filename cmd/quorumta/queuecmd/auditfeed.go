@@ -37,9 +37,9 @@ type auditFeed struct {
 	problem string
 }
 
-// feed prints the records after the cursor, one JSON object per line. With --follow it then waits for more, and
+// printFeed prints the records after the cursor, one JSON object per line. With --follow it then waits for more, and
 // outlasts restarts of the node.
-func (c *auditCmd) feed(ctx context.Context, s cli.Streams, since *api.Time) (err error) {
+func (c *auditCmd) printFeed(ctx context.Context, s cli.Streams, since *api.Time) (err error) {
 	if c.Until != "" || len(c.Words) > 0 || len(c.Class) > 0 {
 		return cli.UsageError{Text: "--follow, --cursor and --cursor-file cannot be combined with --until, --class or search words; filter the output instead"}
 	}

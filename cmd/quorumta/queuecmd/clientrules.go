@@ -56,11 +56,11 @@ func (r *clientRuleSet) write(w io.Writer) error {
 	}
 	var b strings.Builder
 	b.WriteString(clientRulesHeader)
-	for _, note := range slices.Concat(r.list.Basis(time.UTC), r.warnings()) {
+	for _, note := range slices.Concat(r.list.DescribeCoverage(time.UTC), r.warnings()) {
 		fmt.Fprintf(&b, "# %s\n", note)
 	}
 	names := map[string]bool{}
-	for _, g := range r.grants() {
+	for _, g := range r.trafficByIdentity() {
 		fmt.Fprintf(&b, "\n# %s; messages: %d; last use: %s\n", escapeCEL(clientDisplayName(g.example)), g.messages, g.last.UTC().Format(time.DateOnly))
 		for _, condition := range g.conditions() {
 			fmt.Fprintf(&b, "- name: %s\n  if: '%s'\n  set: {known_client: \"yes\"}\n", uniqueRuleName(g.name, names), condition)
@@ -87,14 +87,14 @@ func (r *clientRuleSet) warnings() (notes []string) {
 	if wholeDomains {
 		notes = append(notes, "Clients that exceed --max-senders may use any sender in that domain; see the rules with sender.domain.")
 	}
-	if slices.ContainsFunc(r.grants(), func(g *clientTraffic) bool { return len(g.patterns) > 0 }) {
+	if slices.ContainsFunc(r.trafficByIdentity(), func(g *clientTraffic) bool { return len(g.patterns) > 0 }) {
 		notes = append(notes, "Clients with generated return paths may use any sender of the same form; see the rules with sender.local.")
 	}
 	return notes
 }
 
-// grants merges the clients by identity. The result is sorted, so that the rules of different days can be compared.
-func (r *clientRuleSet) grants() []*clientTraffic {
+// trafficByIdentity merges the clients by identity. The result is sorted, so that the rules of different days can be compared.
+func (r *clientRuleSet) trafficByIdentity() []*clientTraffic {
 	byCondition := map[string]*clientTraffic{}
 	for i := range r.list.Clients {
 		c := &r.list.Clients[i]

@@ -59,7 +59,7 @@ func (c *ClientsCommand) Run(ctx context.Context, s cli.Streams) error {
 		return client.Clients(ctx, api.ClientsRequest{Since: since, Listeners: c.Listener, Networks: c.Network, MaxSenders: c.MaxSenders})
 	}
 	return cli.RunQuery(ctx, &c.Target, s, request, func(list *api.ClientList) (err error) {
-		notes := list.Basis(time.Local)
+		notes := list.DescribeCoverage(time.Local)
 		if c.Rules {
 			rules := clientRuleSet{list: list, selected: selected, dryRun: c.DryRun}
 			if err = rules.write(s.Out); err == nil {

@@ -10,8 +10,8 @@ import (
 type EventColumn struct {
 	Name string
 	Type ColumnType
-	// Means is the description in the reference.
-	Means string
+	// Description is the description in the reference.
+	Description string
 	// extract returns the column's value as a string, int64, time.Time or []string, according to Type. A zero
 	// value is exported as null.
 	extract func(*eventRow) any

@@ -23,7 +23,7 @@ type countCmd struct {
 
 // Run prints message counts by state or, with --by, recipient counts by age.
 func (c *countCmd) Run(ctx context.Context, s cli.Streams) error {
-	chosen, err := c.parseSelection()
+	selected, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
@@ -33,7 +33,7 @@ func (c *countCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	defer from.Close()
 	query := func() (*api.QueueTotals, error) {
-		return from.Count(ctx, api.CountRequest{Selection: chosen, By: c.By, Limit: c.Limit})
+		return from.Count(ctx, api.CountRequest{Selection: selected, GroupBy: c.By, Limit: c.Limit})
 	}
 	t, err := retryWhileStale(ctx, query, func(t *api.QueueTotals) []uint16 { return t.Stale })
 	switch {
@@ -68,7 +68,7 @@ func printTotals(s cli.Streams, t *api.QueueTotals) error {
 // printAges prints recipient counts by message age, like Postfix's qshape.
 func printAges(s cli.Streams, a *api.Ages) error {
 	w := cli.NewTable(s.Out, tabwriter.AlignRight)
-	fmt.Fprint(w, strings.ToUpper(a.By), "\tALL\t")
+	fmt.Fprint(w, strings.ToUpper(a.GroupBy), "\tALL\t")
 	for _, minutes := range a.Minutes {
 		fmt.Fprintf(w, "%dm\t", minutes)
 	}
@@ -89,14 +89,14 @@ func printAges(s cli.Streams, a *api.Ages) error {
 		switch {
 		case g.Name != "":
 			row(g.Name, g.Recipients)
-		case a.By == "sender":
+		case a.GroupBy == "sender":
 			row("<>", g.Recipients)
 		default:
 			row("-", g.Recipients)
 		}
 	}
-	if a.LeftOut > 0 {
-		fmt.Fprintf(s.Err, "%d more rows; use --limit %d to see them all\n", a.LeftOut, len(a.Groups)+a.LeftOut)
+	if a.Omitted > 0 {
+		fmt.Fprintf(s.Err, "%d more rows; use --limit %d to see them all\n", a.Omitted, len(a.Groups)+a.Omitted)
 	}
 	return w.Flush()
 }

@@ -18,12 +18,12 @@ type deadLettersCmd struct {
 
 // Run lists the selected dead letters.
 func (c *deadLettersCmd) Run(ctx context.Context, s cli.Streams) error {
-	chosen, err := c.parseSelection()
+	selected, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
 	list := func(client *api.Client, ctx context.Context) (*api.DeadLetters, error) {
-		return client.DeadLetters(ctx, api.DeadLetterRequest{Selection: chosen, Limit: c.Limit})
+		return client.DeadLetters(ctx, api.DeadLetterRequest{Selection: selected, Limit: c.Limit})
 	}
 	return cli.RunQuery(ctx, &c.Target, s, list, func(found *api.DeadLetters) error { return printDeadLetters(s, found) })
 }
@@ -61,8 +61,8 @@ func (c *dismissCmd) Help() string {
 
 // Run deletes the selected dead letters.
 func (c *dismissCmd) Run(ctx context.Context, s cli.Streams) error {
-	c.among = "dead letters"
+	c.scopeName = "dead letters"
 	return c.run(s, "dismiss", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.Dismiss(ctx, api.DismissRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why})
+		return client.Dismiss(ctx, api.DismissRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason})
 	})
 }

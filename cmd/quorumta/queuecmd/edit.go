@@ -33,7 +33,7 @@ func (c *rerouteCmd) Run(ctx context.Context, s cli.Streams) error {
 		}
 	}
 	return c.run(s, "reroute", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
-		return client.Reroute(ctx, api.RerouteRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), By: cli.CurrentUser(), Reason: c.Why})
+		return client.Reroute(ctx, api.RerouteRequest{ID: id, Selection: sel, All: c.All, DryRun: c.DryRun, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), By: cli.CurrentUser(), Reason: c.Reason})
 	})
 }
 
@@ -44,7 +44,7 @@ type editCmd struct {
 	Drop    []string `help:"Remove this recipient without notifying the sender. Can be repeated." placeholder:"ADDRESS" sep:"none"`
 	Replace []string `help:"Replace recipient OLD with NEW. Can be repeated." placeholder:"OLD=NEW" sep:"none"`
 	DryRun  bool     `help:"Check the edit and show the message that would change, without changing anything."`
-	Why     string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason  string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run adds, removes or replaces recipients of a queued message.
@@ -53,7 +53,7 @@ func (c *editCmd) Run(ctx context.Context, s cli.Streams) error {
 	if err != nil {
 		return cli.UsageError{Text: fmt.Sprintf("%s: %v", c.ID, err)}
 	}
-	q := api.EditRequest{ID: id, Drop: c.Drop, Add: c.Add, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why}
+	q := api.EditRequest{ID: id, Drop: c.Drop, Add: c.Add, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason}
 	for _, text := range append(c.Drop, c.Add...) {
 		if !isAddress(text) {
 			return cli.UsageError{Text: text + " is not a valid email address; use the form user@domain"}
@@ -70,8 +70,8 @@ func (c *editCmd) Run(ctx context.Context, s cli.Streams) error {
 		return cli.UsageError{Text: "nothing to change; use --add, --drop or --replace"}
 	}
 	if c.DryRun {
-		one := actionArgs{Target: c.Target, IDs: []string{c.ID}, DryRun: true}
-		return one.run(s, "edit", func(client *api.Client, _ mail.MessageID, _ api.Selection) (api.Result, error) {
+		args := actionArgs{Target: c.Target, IDs: []string{c.ID}, DryRun: true}
+		return args.run(s, "edit", func(client *api.Client, _ mail.MessageID, _ api.Selection) (api.Result, error) {
 			return client.Edit(ctx, q)
 		})
 	}

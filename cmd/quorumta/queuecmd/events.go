@@ -51,7 +51,7 @@ func (c *eventsCmd) setFilters(q *api.EventsRequest, now time.Time) error {
 
 // Run prints the matching events, one JSON object per line, or exports them as a table if --format is set.
 func (c *eventsCmd) Run(ctx context.Context, s cli.Streams) error {
-	q := api.EventsRequest{Follow: c.Follow, Refused: c.Refused}
+	q := api.EventsRequest{Follow: c.Follow, Rejections: c.Refused}
 	if c.ID != "" {
 		id, err := mail.ParseMessageID(c.ID)
 		if err != nil {

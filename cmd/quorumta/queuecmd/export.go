@@ -48,9 +48,9 @@ func (c *eventsCmd) export(ctx context.Context, s cli.Streams, client *api.Clien
 	}
 	// Rejections come only from the nodes that respond. If some do not, the table is still closed properly and
 	// the error is returned.
-	q.Refused = true
-	missing := client.Events(ctx, q, func(e *api.Event) error { return write(&api.NumberedEvent{Event: *e}) })
-	return errors.Join(table.Close(), out.Flush(), missing)
+	q.Rejections = true
+	incompleteErr := client.Events(ctx, q, func(e *api.Event) error { return write(&api.NumberedEvent{Event: *e}) })
+	return errors.Join(table.Close(), out.Flush(), incompleteErr)
 }
 
 // forEachEvent fetches all pages of events for q and calls f for each event. It fails if a page is incomplete.

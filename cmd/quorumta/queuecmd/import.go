@@ -71,7 +71,7 @@ func incompleteError(results []*mailimport.Result) (err error) {
 	if slices.ContainsFunc(results, func(r *mailimport.Result) bool { return r.InUse }) {
 		err = errors.New("a directory could not be imported because a node is running on it; check the path, or stop that node and repeat the import")
 	}
-	if slices.ContainsFunc(results, func(r *mailimport.Result) bool { return !r.InUse && !r.Complete() }) {
+	if slices.ContainsFunc(results, func(r *mailimport.Result) bool { return !r.InUse && !r.IsComplete() }) {
 		err = errors.Join(err, errors.New("some data could not be imported; keep the directory, and import the other nodes' directories, which may have intact copies"))
 	}
 	return err

@@ -53,7 +53,7 @@ type listCmd struct {
 
 // Run lists the selected messages, fetching pages until it reaches --limit.
 func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
-	chosen, err := c.parseSelection()
+	selected, err := c.parseSelection()
 	if err != nil {
 		return err
 	}
@@ -72,7 +72,7 @@ func (c *listCmd) Run(ctx context.Context, s cli.Streams) error {
 		if c.Limit > 0 {
 			limit = min(limit, c.Limit-len(all.Messages))
 		}
-		q := api.ListRequest{Selection: chosen, Cursor: all.Cursor, Limit: limit, WaitReasons: !c.JSON && len(all.Messages) == 0, At: at}
+		q := api.ListRequest{Selection: selected, Cursor: all.Cursor, Limit: limit, WaitReasons: !c.JSON && len(all.Messages) == 0, At: at}
 		page, err := retryWhileStale(ctx, func() (*api.ListResponse, error) { return client.List(ctx, q) }, func(l *api.ListResponse) []uint16 {
 			if len(all.Stale) > 0 {
 				return nil // an earlier page has already waited for a leader

@@ -17,20 +17,20 @@ import (
 
 // showPartial lists the messages and rejections that match only parts of names, given the exact matches. It writes to
 // standard error, so that no pipeline acts on them, and writes nothing for a script that has found its mail.
-func (c *searchCmd) showPartial(ctx context.Context, client *api.Client, s cli.Streams, exact *api.Search, refused *api.Rejections) error {
-	refused = cmp.Or(refused, &api.Rejections{})
+func (c *searchCmd) showPartial(ctx context.Context, client *api.Client, s cli.Streams, exact *api.Search, rejections *api.Rejections) error {
+	rejections = cmp.Or(rejections, &api.Rejections{})
 	onTerminal := s.Binary == nil
-	if !onTerminal && (c.Cursor != "" || len(exact.Messages)+len(refused.All()) > 0) {
+	if !onTerminal && (c.Cursor != "" || len(exact.Messages)+len(rejections.All()) > 0) {
 		return nil
 	}
 	if err := printPartial(s.Err, c.findPartial(ctx, client, exact), time.Now()); err != nil {
 		return err
 	}
 	limit := c.Limit
-	if !exact.OnlyRefused {
+	if !exact.OnlyRejected {
 		limit = min(limit, maxExtraRejections)
 	}
-	found := c.findPartialRejections(ctx, client, refused, limit)
+	found := c.findPartialRejections(ctx, client, rejections, limit)
 	if len(found.All()) == 0 {
 		return nil
 	}
@@ -55,7 +55,7 @@ func (c *searchCmd) mayBePartial() bool {
 // findPartial returns the further messages that match parts of names, or nil if there is nothing to report. They
 // follow the last page of exact matches.
 func (c *searchCmd) findPartial(ctx context.Context, client *api.Client, exact *api.Search) *api.Search {
-	if exact.Cursor != "" || exact.OnlyRefused || !c.mayBePartial() {
+	if exact.Cursor != "" || exact.OnlyRejected || !c.mayBePartial() {
 		return nil
 	}
 	found, err := client.Search(ctx, api.SearchRequest{Query: c.queryText(), Zone: cli.LocalTimeZone(), Limit: min(1000, c.Limit), Partial: true})

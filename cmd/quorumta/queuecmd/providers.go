@@ -31,7 +31,7 @@ func (c *siteKnownCmd) Run(s cli.Streams) error {
 		return err
 	}
 	if c.Reply == "" {
-		all := providers.Settings{Use: "none", Providers: table.Providers(), Replies: table.Rows()}
+		all := providers.Settings{Use: "none", Providers: table.Providers(), Replies: table.Rules()}
 		if c.JSON {
 			return cli.PrintJSON(s.Out, all)
 		}

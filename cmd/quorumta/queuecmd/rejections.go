@@ -52,7 +52,7 @@ func (c *searchCmd) findRejections(ctx context.Context, client *api.Client, only
 // for these, they go to standard error, because scripts parse the message table on standard output.
 func printRejections(s cli.Streams, found *api.Rejections, search *api.Search, now time.Time) error {
 	out := s.Err
-	if search.OnlyRefused {
+	if search.OnlyRejected {
 		out = s.Out
 	}
 	err := errors.Join(
@@ -64,16 +64,16 @@ func printRejections(s cli.Streams, found *api.Rejections, search *api.Search, n
 	for _, reason := range found.Missing {
 		fmt.Fprintln(s.Err, "results may be incomplete:", reason)
 	}
-	if found.MoreDiscards && !search.OnlyRefused {
+	if found.MoreDiscards && !search.OnlyRejected {
 		fmt.Fprintln(s.Err, "more discarded mail matches; add is:discarded to list it")
 	}
 	kind := "rejections"
 	if search.OnlyDiscarded {
 		kind = "discarded mail"
 	}
-	isEmpty := search.OnlyRefused && len(found.All()) == 0
+	isEmpty := search.OnlyRejected && len(found.All()) == 0
 	switch {
-	case found.Cursor != "" && search.OnlyRefused:
+	case found.Cursor != "" && search.OnlyRejected:
 		fmt.Fprintf(s.Err, "more results: repeat the command with --cursor %s\n", found.Cursor)
 	case found.Cursor != "":
 		fmt.Fprintln(s.Err, "more rejections match; add is:refused to list them")

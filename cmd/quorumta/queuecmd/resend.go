@@ -21,7 +21,7 @@ type resendCmd struct {
 	More        []string `arg:"" optional:"" help:"More message IDs."`
 	All         bool     `help:"Resend every retained message. Without --failed or --dead-letters, this includes recipients that already have it."`
 	DryRun      bool     `help:"Show which messages would be resent, and to whom, without sending anything."`
-	Why         string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason      string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 	Failed      bool     `help:"Send only to the recipients that failed. Without another selection, this selects all retained messages that have one." xor:"recipients"`
 	DeadLetters bool     `help:"Like --failed, but only if the bounce did not reach the sender either." xor:"recipients"`
 	To          []string `help:"Send to this address. Requires exactly one message ID. Can be repeated. Default: all of the original recipients." placeholder:"ADDRESS" sep:"none" xor:"recipients"`
@@ -51,14 +51,14 @@ func (c *resendCmd) Run(ctx context.Context, s cli.Streams) error {
 		args.IDs = append([]string{c.ID}, c.More...)
 	}
 	only := ""
-	args.among = "retained messages"
+	args.scopeName = "retained messages"
 	switch {
 	case c.Failed:
 		only = api.OnlyFailed
-		args.among = "failed recipients of retained messages"
+		args.scopeName = "failed recipients of retained messages"
 	case c.DeadLetters:
 		only = api.OnlyDeadLetters
-		args.among = "dead letters"
+		args.scopeName = "dead letters"
 	case len(args.IDs) == 1:
 		return c.resendOne(ctx, s, args)
 	case len(c.To) > 0:
@@ -69,7 +69,7 @@ func (c *resendCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	return args.run(s, "resend", func(client *api.Client, id mail.MessageID, sel api.Selection) (api.Result, error) {
 		return client.ResendAll(ctx, api.ResendAllRequest{
-			ID: id, Selection: sel, All: args.All, Only: only, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why,
+			ID: id, Selection: sel, All: args.All, Only: only, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason,
 		})
 	})
 }
@@ -85,7 +85,7 @@ func (c *resendCmd) resendOne(ctx context.Context, s cli.Streams, args *actionAr
 			return cli.UsageError{Text: text + " is not a valid email address; use the form user@domain"}
 		}
 	}
-	q := api.ResendRequest{ID: ids[0], To: c.To, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Why}
+	q := api.ResendRequest{ID: ids[0], To: c.To, DryRun: c.DryRun, By: cli.CurrentUser(), Reason: c.Reason}
 	resend := func(client *api.Client, ctx context.Context) (*api.ResendResponse, error) {
 		interactive := !c.DryRun && !c.JSON && cli.StdinIsTerminal()
 		if interactive {
@@ -123,8 +123,8 @@ func confirmRepetition(ctx context.Context, s cli.Streams, client *api.Client, q
 		return err
 	}
 	printResends(s.Err, "it was already resent", preview.Earlier)
-	yes, err := cli.Confirm(ctx, s.Err, "Resend it again?")
-	if err == nil && !yes {
+	confirmed, err := cli.Confirm(ctx, s.Err, "Resend it again?")
+	if err == nil && !confirmed {
 		return errors.New("the message was not resent")
 	}
 	return err

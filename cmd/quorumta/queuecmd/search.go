@@ -114,7 +114,7 @@ func (c *searchCmd) Run(ctx context.Context, s cli.Streams) error {
 			break
 		}
 	}
-	refused, err := c.findRejections(ctx, client, all.OnlyRefused)
+	rejections, err := c.findRejections(ctx, client, all.OnlyRejected)
 	switch {
 	case err != nil:
 		return err
@@ -123,19 +123,19 @@ func (c *searchCmd) Run(ctx context.Context, s cli.Streams) error {
 			*api.Search
 			Refused *api.Rejections `json:"refused,omitempty"`
 			Partial *api.Search     `json:"partial,omitempty"`
-		}{all, refused, c.findPartial(ctx, client, all)})
-	case refused != nil && len(refused.Discards) > 0 && !all.OnlyRefused && len(all.Messages)+len(all.Missing) == 0 && all.Cursor == "":
+		}{all, rejections, c.findPartial(ctx, client, all)})
+	case rejections != nil && len(rejections.Discards) > 0 && !all.OnlyRejected && len(all.Messages)+len(all.Missing) == 0 && all.Cursor == "":
 		fmt.Fprintln(s.Err, "the matching mail was acknowledged and then discarded:")
-	case !all.OnlyRefused:
+	case !all.OnlyRejected:
 		err = printSearchResult(s, all, time.Now())
 	}
-	if err == nil && refused != nil {
-		err = printRejections(s, refused, all, time.Now())
+	if err == nil && rejections != nil {
+		err = printRejections(s, rejections, all, time.Now())
 	}
 	if err != nil {
 		return err
 	}
-	return c.showPartial(ctx, client, s, all, refused)
+	return c.showPartial(ctx, client, s, all, rejections)
 }
 
 // needsNextPage reports whether to fetch another page, given the requested page size and the number of

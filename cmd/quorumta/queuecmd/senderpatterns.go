@@ -68,7 +68,7 @@ func extractSenderPatterns(addresses map[string]bool) (conditions []string) {
 	evident := map[senderPattern]bool{}
 	for address := range addresses {
 		a, err := mail.ParseAddress(address)
-		if err != nil || !(mail.Address{Local: a.Local}).ASCII() {
+		if err != nil || !(mail.Address{Local: a.Local}).IsASCII() {
 			continue
 		}
 		local := strings.ToLower(a.Local)

@@ -17,7 +17,7 @@ func marks(t *testing.T, client api.MailClient, f *policy.Input) bool {
 		t.Fatal(err)
 	}
 	rules := clientRuleSet{list: &api.ClientList{Clients: []api.MailClient{client}}}
-	for _, text := range rules.grants()[0].conditions() {
+	for _, text := range rules.trafficByIdentity()[0].conditions() {
 		condition, err := env.Condition(text)
 		if err != nil {
 			t.Fatal(err)

@@ -119,10 +119,10 @@ func printDestinations(w io.Writer, all *api.Sites, idle bool) {
 }
 
 // formatWaiting returns the number of messages that wait for a destination's next hop.
-func formatWaiting(all *api.Sites, x *api.Site) string {
-	a := all.Waiting.ForHop(x.Key)
+func formatWaiting(all *api.Sites, site *api.Site) string {
+	a := all.Waiting.ForHop(site.Key)
 	if all.Waiting == nil { // an older version counts only the active queues
-		a.Messages = uint64(x.Waiting)
+		a.Messages = uint64(site.Waiting)
 	}
 	if a.AtLeast {
 		return fmt.Sprintf("at least %d waiting", a.Messages)
@@ -140,15 +140,15 @@ func formatWaitingCount(all *api.Sites, a api.WaitingCount) string {
 }
 
 // formatSiteState returns a destination's state, followed by the failure that explains it.
-func formatSiteState(x *api.Site) string {
-	state, reason := x.State(), x.Reason
-	if last := x.LastFailure(); reason == "" && last != nil && state != api.SiteHealthy {
+func formatSiteState(site *api.Site) string {
+	state, reason := site.State(), site.Reason
+	if last := site.LastFailure(); reason == "" && last != nil && state != api.SiteHealthy {
 		reason = strings.TrimPrefix(last.Host+": "+last.Reply, ": ")
 	}
 	if state == api.SiteUnknown {
-		reason = "its last attempt failed: " + strings.TrimPrefix(x.LastReason(), ": ")
+		reason = "its last attempt failed: " + strings.TrimPrefix(site.LastReason(), ": ")
 	}
-	if x.Recent == nil {
+	if site.Recent == nil {
 		return reason
 	}
 	return strings.TrimSuffix(string(state)+": "+reason, ": ")
@@ -167,27 +167,27 @@ func formatWarmUp(x api.WarmUp) string {
 	if x.State == "warm" {
 		return "warm-up complete on " + x.Date + ": no limit applies"
 	}
-	return fmt.Sprintf("%s on %s: %d of %d recipients, %d delivered, %d rejected", x.State, x.Date, x.Assigned, x.Limit, x.Delivered, x.Blamed)
+	return fmt.Sprintf("%s on %s: %d of %d recipients, %d delivered, %d rejected", x.State, x.Date, x.Assigned, x.Limit, x.Delivered, x.ReputationFailures)
 }
 
 // formatRestrictions describes the rules, limits, throttling, suspension and backoff that apply to a
 // destination.
-func formatRestrictions(x api.Site) string {
+func formatRestrictions(site api.Site) string {
 	text := ""
-	if len(x.Rules) > 0 {
-		text += ", rule " + strings.Join(x.Rules, ", ")
+	if len(site.Rules) > 0 {
+		text += ", rule " + strings.Join(site.Rules, ", ")
 	}
-	if len(x.Limits) > 0 {
-		text += " (" + strings.Join(x.Limits, ", ") + ")"
+	if len(site.Limits) > 0 {
+		text += " (" + strings.Join(site.Limits, ", ") + ")"
 	}
-	if x.Share != nil && x.Waiting > 0 { // a node without mail has no share
-		text += fmt.Sprintf(", throttled to %.0f%% of its rate limits", 100**x.Share)
+	if site.Share != nil && site.Waiting > 0 { // a node without mail has no share
+		text += fmt.Sprintf(", throttled to %.0f%% of its rate limits", 100**site.Share)
 	}
-	if x.MailSuspended {
+	if site.MailSuspended {
 		text += ", suspended"
 	}
-	if x.Suspended != nil {
-		text += ", backing off" + formatUntil(x.Suspended)
+	if site.BackoffUntil != nil {
+		text += ", backing off" + formatUntil(site.BackoffUntil)
 	}
 	return text
 }
@@ -201,13 +201,13 @@ type suspensionArgs struct {
 	Sender      bool   `help:"Treat <name> as a sender address or sender domain." xor:"subject"`
 	Domain      bool   `help:"Treat <name> as a recipient domain." xor:"subject"`
 	Login       bool   `help:"Treat <name> as an authenticated user." xor:"subject"`
-	Why         string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason      string `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // sendSuspension fills in the subject of the suspend or resume request q, sends it, and prints done as the
 // confirmation.
-func (c *suspensionArgs) sendSuspension(ctx context.Context, s cli.Streams, q api.SuspendRequest, done string) error {
-	q.Subject, q.Name, q.By, q.Reason = "site", c.Name, cli.CurrentUser(), c.Why
+func (c *suspensionArgs) sendSuspension(ctx context.Context, s cli.Streams, q api.SuspendRequest, confirmation string) error {
+	q.Subject, q.Name, q.By, q.Reason = "site", c.Name, cli.CurrentUser(), c.Reason
 	switch {
 	case c.Sender:
 		q.Subject = "sender"
@@ -226,7 +226,7 @@ func (c *suspensionArgs) sendSuspension(ctx context.Context, s cli.Streams, q ap
 	result, err := client.Suspend(ctx, q)
 	text := ""
 	if err == nil && result.Matched > 0 {
-		text = fmt.Sprintf("%s %s: %s (%d)", q.Subject, c.Name, done, result.Changed)
+		text = fmt.Sprintf("%s %s: %s (%d)", q.Subject, c.Name, confirmation, result.Changed)
 	}
 	return cli.PrintResult(s, c.JSON, result, text, err)
 }
@@ -274,7 +274,7 @@ type siteRerouteCmd struct {
 	TLS    string   `name:"tls" help:"TLS mode for these hosts: off, try, require or verify. Default: what the normal route requires, so that mail waits if the hosts do not meet it." enum:",off,try,require,verify" default:"" placeholder:"MODE"`
 	Clear  bool     `help:"Undo an earlier reroute and return to normal routing."`
 	For    string   `help:"How long to reroute the mail, such as 30m, 4h or 7d. Default: until removed with --clear." placeholder:"DURATION"`
-	Why    string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
+	Reason string   `name:"reason" aliases:"why" help:"Reason for the action, recorded in the audit log." placeholder:"TEXT"`
 }
 
 // Run sets or clears the routing override for a domain.
@@ -297,7 +297,7 @@ func (c *siteRerouteCmd) Run(ctx context.Context, s cli.Streams) error {
 	}
 	text := fmt.Sprintf("domain %s: mail now goes %s; queued mail follows at its next attempt (to retry now: quorumta queue retry --domain %[1]s)", c.Domain, destination)
 	return cli.RunChange(ctx, &c.Target, s, text, func(client *api.Client, ctx context.Context) (api.Result, error) {
-		return client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), Until: end, By: cli.CurrentUser(), Reason: c.Why})
+		return client.RerouteDomain(ctx, api.Reroute{Domain: c.Domain, Hosts: event.HostsWithTLSMode(c.Host, c.TLS), Until: end, By: cli.CurrentUser(), Reason: c.Reason})
 	})
 }
 

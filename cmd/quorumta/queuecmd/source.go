@@ -44,7 +44,7 @@ func asOf(from queueReader, at *api.Time) time.Time {
 		return at.Time
 	}
 	if b, ok := from.(*backup.File); ok {
-		return b.Head.Made
+		return b.Header.CreatedAt
 	}
 	return time.Now()
 }
@@ -71,9 +71,9 @@ func saveContent(ctx context.Context, from queueReader, id mail.MessageID, path,
 // copyContent writes a message's content from a node or a backup to the writer. It fails if the node returns
 // only part of the message.
 func copyContent(ctx context.Context, from queueReader, id mail.MessageID, to io.Writer) error {
-	client, running := from.(*api.Client)
-	if !running {
-		err := from.(*backup.File).Text(ctx, id, to)
+	client, isNode := from.(*api.Client)
+	if !isNode {
+		err := from.(*backup.File).WriteContent(ctx, id, to)
 		if missing, ok := errors.AsType[*encryption.MissingKeyError](err); ok {
 			return fmt.Errorf("message %s is encrypted with key %s; pass --key-file with a file that has this key", id, missing.ID)
 		}

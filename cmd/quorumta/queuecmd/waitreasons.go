@@ -39,9 +39,9 @@ func printWaits(out io.Writer, m *api.Message) error {
 		if err != nil {
 			return err
 		}
-		description := waitDescriptions[w.For]
+		description := waitDescriptions[w.Kind]
 		if description == "" {
-			description = "waits: " + w.For
+			description = "waits: " + w.Kind
 		}
 		if w.Reason != "" {
 			description += " (" + w.Reason + ")"
@@ -66,11 +66,11 @@ func printWaits(out io.Writer, m *api.Message) error {
 			}
 			lines = append(lines, rule+"; bounces at the first failure after "+formatTime(w.Expires))
 		}
-		if w.Warns != nil && r.FirstFailed == nil {
-			lines = append(lines, "the sender gets a delay warning at "+formatTime(w.Warns)+", as requested")
+		if w.WarnAt != nil && r.FirstFailed == nil {
+			lines = append(lines, "the sender gets a delay warning at "+formatTime(w.WarnAt)+", as requested")
 		}
-		if w.Warns != nil && r.FirstFailed != nil {
-			lines = append(lines, "the sender gets a delay warning at the first attempt after "+formatTime(w.Warns))
+		if w.WarnAt != nil && r.FirstFailed != nil {
+			lines = append(lines, "the sender gets a delay warning at the first attempt after "+formatTime(w.WarnAt))
 		}
 		lines = append(lines, route...)
 		for i, line := range lines {
@@ -137,15 +137,15 @@ func waitReason(m *api.Message, r *api.Recipient, now time.Time) string {
 	case state == "restored":
 		reason = "restored from a backup; waits for queue release --restored"
 	case r.WaitReason != nil:
-		reason = waitDescriptions[r.WaitReason.For]
+		reason = waitDescriptions[r.WaitReason.Kind]
 		if reason == "" {
-			reason = "waits: " + r.WaitReason.For
+			reason = "waits: " + r.WaitReason.Kind
 		}
 		if r.WaitReason.Reason != "" {
 			reason += " (" + r.WaitReason.Reason + ")"
 		}
 		switch until := r.WaitReason.Until; {
-		case until != nil && r.WaitReason.For == "time":
+		case until != nil && r.WaitReason.Kind == "time":
 			reason += " at " + formatShortTime(until.Local(), now)
 		case until != nil:
 			reason += " until " + formatShortTime(until.Local(), now)

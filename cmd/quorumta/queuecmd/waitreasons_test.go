@@ -14,11 +14,11 @@ func TestPrintWaits(t *testing.T) {
 	at := func(hour int) *api.Time { return &api.Time{Time: time.Date(2026, 11, 24, hour, 0, 0, 0, time.UTC)} }
 	m := &api.Message{Recipients: []api.Recipient{
 		{Address: "a@far.example", State: "pending", Error: "refused", Host: "mx", Reply: "connection\nrefused", FirstFailed: at(1), LastFailed: at(3), WaitReason: &api.WaitReason{
-			For: "host", Until: at(4), Reason: "mx 192.0.2.1:25 has failed", Rule: "default", Step: "F 2h 15m", Expires: at(23), Warns: at(5),
+			Kind: "host", Until: at(4), Reason: "mx 192.0.2.1:25 has failed", Rule: "default", Step: "F 2h 15m", Expires: at(23), WarnAt: at(5),
 		}, Route: json.RawMessage(`{"steps":[{"router":"r","verdict":"accepted"}],"result":"fail","reply":"550 no"}`)},
-		{Address: "b@far.example", State: "in_flight", WaitReason: &api.WaitReason{For: "answer"}},
+		{Address: "b@far.example", State: "in_flight", WaitReason: &api.WaitReason{Kind: "answer"}},
 		{Address: "c@far.example", State: "delivered"},
-		{Address: "d@far.example", State: "pending", Error: "recipient", Reply: "450 later", FirstFailed: at(1), LastFailed: at(1), WaitReason: &api.WaitReason{For: "elsewhere", Expires: at(2)}},
+		{Address: "d@far.example", State: "pending", Error: "recipient", Reply: "450 later", FirstFailed: at(1), LastFailed: at(1), WaitReason: &api.WaitReason{Kind: "elsewhere", Expires: at(2)}},
 	}}
 	var out bytes.Buffer
 	if err := printWaits(&out, m); err != nil {
@@ -54,7 +54,7 @@ func TestListShowsWaitReason(t *testing.T) {
 		"held by a policy rule or rate limit until released":          {r: api.Recipient{State: "held"}},
 		"held by the policy rule or rate limit hourly until released": {r: api.Recipient{State: "held", PolicyActions: []api.PolicyAction{{Rule: "hourly", Hold: true}}}},
 		"waits for its next attempt at ":                              {r: api.Recipient{State: "pending", Due: later}},
-		"waits for a suspension to end (moving house) until":          {r: api.Recipient{State: "pending", WaitReason: &api.WaitReason{For: "order", Reason: "moving house", Until: later}}},
+		"waits for a suspension to end (moving house) until":          {r: api.Recipient{State: "pending", WaitReason: &api.WaitReason{Kind: "order", Reason: "moving house", Until: later}}},
 		"is due":             {r: api.Recipient{State: "pending"}},
 		"is being delivered": {r: api.Recipient{State: "in_flight"}},
 	} {

@@ -48,9 +48,9 @@ type messageFlags struct {
 	Header []string `help:"Message header in the form 'Name: value'. Can be repeated." placeholder:"FIELD" sep:"none"`
 }
 
-// facts builds the policy variables from the flags, for the recipient to. Pass the null address if there is no
+// policyInput builds the policy variables from the flags, for the recipient to. Pass the null address if there is no
 // recipient.
-func (m *messageFlags) facts(to mail.Address) (*policy.Input, error) {
+func (m *messageFlags) policyInput(to mail.Address) (*policy.Input, error) {
 	f := &policy.Input{Login: m.Login, Helo: m.Helo, Listener: m.Listener, Size: m.Size, Recipients: 1, Rcpt: to}
 	var text strings.Builder
 	for _, field := range m.Header {
@@ -94,15 +94,15 @@ type routeResult struct {
 	// Trace holds the routers' decisions and the settings of the destination. Its Result is "duplicate" for an
 	// address that appears elsewhere in the tree.
 	explain.Trace
-	// Out describes how the message would be sent and retried.
-	Out *deliveryPreview `json:"out,omitempty"`
+	// Delivery describes how the message would be sent and retried.
+	Delivery *deliveryPreview `json:"out,omitempty"`
 	// ErrorsTo is the address that receives bounces, or nil if they go to the sender.
 	ErrorsTo      *string  `json:"errors_to,omitempty"`
 	HeadersAdd    []string `json:"headers_add,omitempty"`
 	HeadersRemove []string `json:"headers_remove,omitempty"`
 	Data          string   `json:"address_data,omitempty"`
-	// Into holds the results for the addresses that this one expands to.
-	Into []*routeResult `json:"into,omitempty"`
+	// Children holds the results for the addresses that this one expands to.
+	Children []*routeResult `json:"into,omitempty"`
 }
 
 // Run rewrites and routes the address, and prints the result. Its exit status shows whether the mail would be
@@ -120,7 +120,7 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 	if to == (mail.Address{Local: "postmaster"}) {
 		to = mail.Address(f.Postmaster) // RFC 5321, section 4.5.1
 	}
-	facts, err := c.facts(to)
+	input, err := c.policyInput(to)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (c *addressCmd) Run(ctx context.Context, s cli.Streams) error {
 		return err
 	}
 	defer t.resolver.Close()
-	a, err := t.routeEnvelope(ctx, f, facts, postmaster)
+	a, err := t.routeEnvelope(ctx, f, input, postmaster)
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (a *routeResult) exitStatus() error {
 // walk calls f for a and all its descendants, parents first.
 func (a *routeResult) walk(f func(*routeResult)) {
 	f(a)
-	for _, child := range a.Into {
+	for _, child := range a.Children {
 		child.walk(f)
 	}
 }
@@ -182,13 +182,13 @@ type simulator struct {
 	isUntrusted func(*policy.Input) bool
 	// noSecrets is set if the user may not read the node's secrets, so that outgoingErr says nothing about the node.
 	noSecrets bool
-	// author is the sender before routeEnvelope has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.
-	author mail.Address
-	utf8   bool
+	// originalSender is the sender before routeEnvelope has rewritten it, and utf8 is set if the envelope needs SMTPUTF8.
+	originalSender mail.Address
+	utf8           bool
 	// seen holds the addresses that receive the mail or are still to be routed. shown counts the addresses
 	// produced by alias expansion.
-	seen  map[string]bool
-	shown int
+	seen       map[string]bool
+	shownCount int
 }
 
 // newSimulator builds the resolver, lookup tables and routers of f. The caller must close the resolver.
@@ -206,7 +206,7 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.table, err = compile.Routers(f, route.Options{Resolver: t.resolver, Own: newLoopGuard(f).MemberAt}, opened.Tables, log); err != nil {
+	if t.table, err = compile.Routers(f, route.Options{Resolver: t.resolver, MemberAt: newLoopGuard(f).MemberAt}, opened.Tables, log); err != nil {
 		return nil, err
 	}
 	return t, t.setUpTracer(f, log)
@@ -215,33 +215,33 @@ func newSimulator(f *config.File, warnings io.Writer) (*simulator, error) {
 // route routes an address and, recursively, the addresses that it expands to. inherited is the handling inherited
 // from its ancestors.
 func (s *simulator) route(ctx context.Context, q route.Request, inherited mail.Handling) *routeResult {
-	rcpt := q.Facts.Rcpt
+	rcpt := q.Input.Rcpt
 	a := &routeResult{Address: rcpt.String(), Item: q.Item}
 	var d route.Decision
-	a.Trace, d = s.tracer.Trace(ctx, q, &mail.Envelope{From: q.Facts.Sender})
+	a.Trace, d = s.tracer.Trace(ctx, q, &mail.Envelope{From: q.Input.Sender})
 	handling := inherited.Merge(d.Handling)
 	switch a.Result {
 	case "deliver":
 		a.addHandling(handling)
-		a.Out = s.previewDelivery(ctx, q, handling, d.Target.Transport, len(a.Hosts) == 0)
-		a.addFailure(cmp.Or(a.Out.failure, s.checkCredentials(d, q.Facts)))
+		a.Delivery = s.previewDelivery(ctx, q, handling, d.Target.Transport, len(a.Hosts) == 0)
+		a.addFailure(cmp.Or(a.Delivery.failure, s.checkCredentials(d, q.Input)))
 	case "expand", "discard":
 		delete(s.seen, recipient.DedupKey(rcpt, q.Item)) // as on a node, an expanded address may appear again
-		follow := make([]bool, len(d.Into))
-		for i, c := range d.Into {
+		follow := make([]bool, len(d.Children))
+		for i, c := range d.Children {
 			key := recipient.DedupKey(c.Address, c.Item)
-			follow[i] = (c.Self || !s.seen[key]) && s.shown < maxExpansions
+			follow[i] = (c.Self || !s.seen[key]) && s.shownCount < maxExpansions
 			if follow[i] {
 				s.seen[key] = true
-				s.shown++
+				s.shownCount++
 			}
 		}
-		for i, c := range d.Into {
+		for i, c := range d.Children {
 			if !follow[i] {
-				a.Into = append(a.Into, &routeResult{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
+				a.Children = append(a.Children, &routeResult{Address: c.Address.String(), Item: c.Item, Trace: explain.Trace{Steps: []route.Step{}, Result: "duplicate"}})
 				continue
 			}
-			a.Into = append(a.Into, s.routeChild(ctx, q, c, d.Router, inherited, handling))
+			a.Children = append(a.Children, s.routeChild(ctx, q, c, d.Router, inherited, handling))
 		}
 	}
 	return a
@@ -252,10 +252,10 @@ func (s *simulator) routeChild(ctx context.Context, parent route.Request, c rout
 	if c.Self {
 		handling = inherited
 	}
-	facts := *parent.Facts
-	facts.Rcpt, facts.Data = c.Address, handling.Data
-	ancestors := append([]route.Ancestor{{Address: parent.Facts.Rcpt, Router: router}}, parent.Ancestors...)
-	return s.route(ctx, route.Request{Facts: &facts, Item: c.Item, Ancestors: ancestors, Explain: true}, handling)
+	input := *parent.Input
+	input.Rcpt, input.Data = c.Address, handling.Data
+	ancestors := append([]route.Ancestor{{Address: parent.Input.Rcpt, Router: router}}, parent.Ancestors...)
+	return s.route(ctx, route.Request{Input: &input, Item: c.Item, Ancestors: ancestors, Explain: true}, handling)
 }
 
 // addFailure changes the result to what a node does if delivery fails with err, unless that is nil or means only
@@ -274,8 +274,8 @@ func (a *routeResult) addFailure(err error) {
 
 // addHandling records the bounce address, header changes and address data that the routers set.
 func (a *routeResult) addHandling(handling mail.Handling) {
-	if handling.Errors != nil {
-		to := handling.Errors.String()
+	if handling.ErrorsTo != nil {
+		to := handling.ErrorsTo.String()
 		a.ErrorsTo = &to
 	}
 	a.HeadersAdd, a.HeadersRemove, a.Data = handling.Add, handling.Remove, handling.Data
@@ -296,9 +296,9 @@ func printTree(w io.Writer, a *routeResult, indent string) error {
 		fmt.Fprintf(&b, "%s  %s\n", indent, mail.Printable(line))
 	}
 	switch {
-	case a.Out != nil:
+	case a.Delivery != nil:
 		a.writeHandling(&b, indent+"    ")
-		for _, line := range a.Out.lines() {
+		for _, line := range a.Delivery.lines() {
 			fmt.Fprintf(&b, "%s    %s\n", indent, mail.Printable(line))
 		}
 	case a.Result == "duplicate":
@@ -309,7 +309,7 @@ func printTree(w io.Writer, a *routeResult, indent string) error {
 	if _, err := io.WriteString(w, b.String()); err != nil {
 		return err
 	}
-	for _, child := range a.Into {
+	for _, child := range a.Children {
 		if err := printTree(w, child, indent+"    "); err != nil {
 			return err
 		}

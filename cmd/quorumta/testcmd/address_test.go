@@ -167,10 +167,10 @@ func TestAddressAsJSON(t *testing.T) {
 	if err := json.Unmarshal(out.Bytes(), &a); err != nil {
 		t.Fatal(err)
 	}
-	if a.Result != "expand" || a.Router != "list" || len(a.Into) != 3 || len(a.Steps) != 3 {
+	if a.Result != "expand" || a.Router != "list" || len(a.Children) != 3 || len(a.Steps) != 3 {
 		t.Fatalf("output = %s, want router list to expand to 3 addresses in 3 steps", out.String())
 	}
-	ann, bob, again := a.Into[0], a.Into[1], a.Into[2]
+	ann, bob, again := a.Children[0], a.Children[1], a.Children[2]
 	if ann.Result != "deliver" || len(ann.Hosts) != 3 || ann.ErrorsTo == nil || *ann.ErrorsTo != "owner@corp.example" || bob.Result != "fail" || again.Result != "duplicate" {
 		t.Errorf("output = %s, want one delivery with errors_to, one failure and one duplicate", out.String())
 	}

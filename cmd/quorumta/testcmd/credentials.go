@@ -14,26 +14,26 @@ import (
 	"quorumta/policy"
 )
 
-// checkCredentials returns an error if checkTarget fails for all upstreams of a routing decision.
-func (s *simulator) checkCredentials(d route.Decision, facts *policy.Input) error {
+// checkCredentials returns an error if checkTargetCredentials fails for all upstreams of a routing decision.
+func (s *simulator) checkCredentials(d route.Decision, input *policy.Input) error {
 	targets := []route.Target{d.Target}
-	if d.WaysOut != nil {
-		targets = d.WaysOut.Targets
+	if d.Upstreams != nil {
+		targets = d.Upstreams.Targets
 	}
 	return failsForAll(targets, func(target route.Target) error {
 		target.Data = d.Target.Data
-		target, err := s.tracer.Leaving(target, facts)
+		target, err := s.tracer.WithEgress(target, input)
 		if err != nil {
 			return err
 		}
-		return checkTarget(target)
+		return checkTargetCredentials(target)
 	})
 }
 
-// checkTarget returns an error if no host of target can be used, because a file of the transport's TLS
+// checkTargetCredentials returns an error if no host of target can be used, because a file of the transport's TLS
 // settings, logins or proxies cannot be loaded.
-func checkTarget(target route.Target) error {
-	w := target.Way
+func checkTargetCredentials(target route.Target) error {
+	w := target.Egress
 	if w == nil || w.Settings == nil || len(target.Hosts) == 0 {
 		return nil
 	}
@@ -68,8 +68,8 @@ func failsForAll[T any](alternatives []T, check func(T) error) (err error) {
 
 // lacksPermission reports whether the user may not read one of the secret files of f. The node's user probably may.
 func lacksPermission(f *config.File) bool {
-	return slices.ContainsFunc(f.Needs(), func(n config.FileRef) bool {
-		if !n.Secret || n.Local || n.Kind != schema.File {
+	return slices.ContainsFunc(f.FileRefs(), func(n config.FileRef) bool {
+		if !n.Secret || n.NodeSpecific || n.Kind != schema.File {
 			return false
 		}
 		file, err := os.Open(n.Path)

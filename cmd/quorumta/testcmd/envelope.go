@@ -28,29 +28,29 @@ func (r envelopeRewrite) String() string {
 }
 
 // routeEnvelope rewrites the envelope in facts as a node does when it accepts a message, and routes the result.
-func (s *simulator) routeEnvelope(ctx context.Context, f *config.File, facts *policy.Input, isPostmaster bool) (*routeResult, error) {
+func (s *simulator) routeEnvelope(ctx context.Context, f *config.File, input *policy.Input, isPostmaster bool) (*routeResult, error) {
 	rewrites, err := compile.Rewrites(f)
 	if err != nil {
 		return nil, err
 	}
-	asked := facts.Rcpt
-	s.author = facts.Sender
-	s.utf8 = !facts.Sender.ASCII() || !asked.ASCII()
-	changes, err := rewrites.RewriteEnvelope(facts, isPostmaster, s.utf8)
+	requested := input.Rcpt
+	s.originalSender = input.Sender
+	s.utf8 = !input.Sender.IsASCII() || !requested.IsASCII()
+	changes, err := rewrites.RewriteEnvelope(input, isPostmaster, s.utf8)
 	a := &routeResult{Trace: explain.Trace{Steps: []route.Step{}}}
 	if err == nil {
-		a = s.route(ctx, route.Request{Facts: facts, Explain: true}, mail.Handling{})
+		a = s.route(ctx, route.Request{Input: input, Explain: true}, mail.Handling{})
 	} else {
 		a.Result = "defer"
 		a.Reply = "451 4.3.5 " + err.Error()
 	}
-	a.Address = asked.String()
-	if facts.Rcpt != asked {
-		a.Rewritten = facts.Rcpt.String()
+	a.Address = requested.String()
+	if input.Rcpt != requested {
+		a.Rewritten = input.Rcpt.String()
 	}
 	for _, c := range changes {
 		r := envelopeRewrite{Rule: c.Rule, In: "recipient", Before: c.Before.String(), After: c.After.String()}
-		if c.Sender {
+		if c.IsSender {
 			r.In = "sender"
 		}
 		a.Rewrites = append(a.Rewrites, r)

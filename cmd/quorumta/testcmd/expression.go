@@ -24,7 +24,7 @@ func (c *expressionCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return cli.UsageError{Text: fmt.Sprintf("--rcpt %s: %v", c.Rcpt, err)}
 	}
-	facts, err := c.facts(to)
+	input, err := c.policyInput(to)
 	if err != nil {
 		return err
 	}
@@ -40,9 +40,9 @@ func (c *expressionCmd) Run(s cli.Streams) error {
 	var result any
 	condition, compileErr := f.Env().Condition(c.Expression, config.RouterConditionGroups()...)
 	if compileErr == nil {
-		result, err = condition.Eval(facts)
-	} else if text, other := f.Env().Text(c.Expression, config.RouterConditionGroups()...); other == nil {
-		result, err = text.Eval(facts)
+		result, err = condition.Eval(input)
+	} else if text, stringErr := f.Env().Text(c.Expression, config.RouterConditionGroups()...); stringErr == nil {
+		result, err = text.Eval(input)
 	} else {
 		return compileErr
 	}

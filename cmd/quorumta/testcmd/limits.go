@@ -28,7 +28,7 @@ func limitCaveat(f *config.File, rule string, dest limit.Destination) string {
 	}
 	router := &f.Routers[own]
 	otherRouters := slices.ContainsFunc(f.Routers, func(r config.Router) bool { return r.Name != router.Name && mayShareHosts(router, &r) })
-	otherDomains := otherRouters || !takesOnlyDomain(router, dest.Domain)
+	otherDomains := otherRouters || !matchesOnlyDomain(router, dest.Domain)
 	for _, s := range f.Sites[:chosen+1] {
 		if (s.Per == "address") != (f.Sites[chosen].Per == "address") {
 			continue
@@ -51,7 +51,7 @@ func mayShareHosts(a, b *config.Router) bool {
 	return !isConstant(ours) || !isConstant(theirs) || slices.ContainsFunc(ours, func(host string) bool { return slices.Contains(theirs, host) })
 }
 
-// takesOnlyDomain reports whether the router's whole condition is that the recipient has the domain.
-func takesOnlyDomain(r *config.Router, domain string) bool {
+// matchesOnlyDomain reports whether the router's whole condition is that the recipient has the domain.
+func matchesOnlyDomain(r *config.Router, domain string) bool {
 	return strings.NewReplacer(" ", "", "'", `"`).Replace(r.If) == `rcpt.domain=="`+domain+`"`
 }

@@ -69,12 +69,12 @@ func (c *lookupCmd) Run(ctx context.Context, s cli.Streams) error {
 
 // lookUp looks up the key in t. For a local table, the result includes the location of the matching entry.
 func (c *lookupCmd) lookUp(ctx context.Context, t *compile.Table) (a lookupResult, err error) {
-	if t.Here == nil {
+	if t.Local == nil {
 		a.Text, a.Found, err = t.Get(ctx, c.Key)
 		a.Key = c.Key
 		return a, err
 	}
-	result, found, err := t.Here.Lookup(table.Query{Key: c.Key, Fallbacks: !c.Get, Explain: true})
+	result, found, err := t.Local.Lookup(table.Query{Key: c.Key, Fallbacks: !c.Get, Explain: true})
 	return lookupResult{Found: found, Text: result.Text, Key: result.Key, File: result.File, Line: result.Line}, err
 }
 
@@ -93,8 +93,8 @@ func (a *lookupResult) print(w io.Writer) error {
 }
 
 // openTables opens the lookup tables of a configuration and makes them available to its expressions.
-func openTables(f *config.File) (*compile.Opened, error) {
-	directories, err := compile.NewDirectories(noop.NewMeterProvider().Meter(""))
+func openTables(f *config.File) (*compile.OpenedTables, error) {
+	directories, err := compile.NewTableCache(noop.NewMeterProvider().Meter(""))
 	if err != nil {
 		return nil, err
 	}

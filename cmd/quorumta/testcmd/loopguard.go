@@ -29,8 +29,8 @@ func newLoopGuard(f *config.File) *route.LoopGuard {
 		Listeners: func() []net.Addr { return listeners },
 		Members:   func() map[string]string { return map[string]string{f.Node: ""} },
 	})
-	once, cancel := context.WithCancel(context.Background())
+	canceledCtx, cancel := context.WithCancel(context.Background())
 	cancel()
-	guard.Run(once) // Run collects the addresses once even if the context is canceled
+	guard.Run(canceledCtx) // Run collects the addresses once even if the context is canceled
 	return guard
 }

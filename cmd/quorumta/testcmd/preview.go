@@ -29,17 +29,17 @@ import (
 
 // deliveryPreview describes how a message would be sent, and how it would be retried after a failure.
 type deliveryPreview struct {
-	// ReturnPath is the outbound reverse-path, and Signatures lists the DKIM and ARC signatures. Unprepared is
+	// ReturnPath is the outbound reverse-path, and Signatures lists the DKIM and ARC signatures. PrepareError is
 	// the reason that the message could not be prepared for sending.
-	ReturnPath string   `json:"return_path"`
-	Signatures []string `json:"signatures,omitempty"`
-	Unprepared string   `json:"unprepared,omitempty"`
+	ReturnPath   string   `json:"return_path"`
+	Signatures   []string `json:"signatures,omitempty"`
+	PrepareError string   `json:"unprepared,omitempty"`
 	// Recipient is the address in the RCPT command, if a rewrite rule of the transport changes it.
 	Recipient string `json:"recipient,omitempty"`
 	// Retry lists the retry rules by type of error. The error "*" stands for every error that no other rule
 	// covers.
 	Retry []retrySummary `json:"retry"`
-	// failure is the error behind Unprepared, if it would also occur on the node.
+	// failure is the error behind PrepareError, if it would also occur on the node.
 	failure error
 }
 
@@ -61,9 +61,9 @@ func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	sites.SetTransports(transports)
 	policies := mtasts.New(mtasts.Options{TXT: s.lookupTXT, Dial: s.resolver.DialContext, Log: log})
 	s.tracer = explain.Tracer{
-		Router: s.table, Known: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: s.resolver, STS: policies}, Now: time.Now,
-		Leaving: func(x route.Target, f *policy.Input) (route.Target, error) { return sites.WithEgress(x, f, "") },
-		Caveat:  func(rule string, dest limit.Destination) string { return limitCaveat(f, rule, dest) },
+		Router: s.table, Profiles: f.ProviderProfiles(), TLS: &tlspolicy.Checker{Resolver: s.resolver, STS: policies}, Now: time.Now,
+		WithEgress: func(x route.Target, f *policy.Input) (route.Target, error) { return sites.WithEgress(x, f, "") },
+		Caveat:     func(rule string, dest limit.Destination) string { return limitCaveat(f, rule, dest) },
 	}
 	if s.tracer.Limits, err = compile.Sites(f, log); err != nil {
 		return err
@@ -73,8 +73,8 @@ func (s *simulator) setUpTracer(f *config.File, log *slog.Logger) error {
 	}
 	// Signing keys and secrets may be readable only by the relay's user. Routes can be shown without them, so
 	// an error here is not fatal.
-	s.outgoing, s.outgoingErr = compile.Outgoing(f, compile.Keys(log), compile.Lookup(s.resolver))
-	s.isUntrusted = func(facts *policy.Input) bool { return compile.IsUntrusted(compile.Clients(f), facts) }
+	s.outgoing, s.outgoingErr = compile.Outgoing(f, compile.NewSigningKeyCache(log), compile.ARCKeyLookup(s.resolver))
+	s.isUntrusted = func(input *policy.Input) bool { return compile.IsUntrusted(compile.ClientClassifier(f), input) }
 	s.noSecrets = s.outgoingErr != nil && lacksPermission(f)
 	return nil
 }
@@ -88,34 +88,34 @@ func (s *simulator) lookupTXT(ctx context.Context, name string) ([]string, error
 // previewDelivery prepares a minimal message for the transport and returns its return path, signatures and
 // retry rules. local is true for delivery on this machine.
 func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handling mail.Handling, transport string, local bool) *deliveryPreview {
-	from := handling.ReturnPath(q.Facts.Sender)
-	p := &deliveryPreview{ReturnPath: from.String(), Retry: s.summarizeRetryRules(q.Facts)}
+	from := handling.ReturnPath(q.Input.Sender)
+	p := &deliveryPreview{ReturnPath: from.String(), Retry: s.summarizeRetryRules(q.Input)}
 	if s.outgoingErr != nil {
-		if p.Unprepared = s.outgoingErr.Error(); !s.noSecrets {
+		if p.PrepareError = s.outgoingErr.Error(); !s.noSecrets {
 			p.failure = s.outgoingErr
 		}
 		return p
 	}
-	to := []mail.Recipient{{Address: q.Facts.Rcpt}}
-	if err := s.outgoing.RewriteRecipients(transport, to, func(int) *policy.Input { return q.Facts }, s.utf8); err != nil {
-		p.Unprepared = err.Error()
+	to := []mail.Recipient{{Address: q.Input.Rcpt}}
+	if err := s.outgoing.RewriteRecipients(transport, to, func(int) *policy.Input { return q.Input }, s.utf8); err != nil {
+		p.PrepareError = err.Error()
 		p.failure = err
 		return p
 	}
-	if to[0].Address != q.Facts.Rcpt {
+	if to[0].Address != q.Input.Rcpt {
 		p.Recipient = to[0].Address.String()
 	}
-	given, _ := q.Facts.Header() // parsed from the flags, which cannot fail
-	author := cmp.Or(s.author, q.Facts.Sender)
+	given, _ := q.Input.Header() // parsed from the flags, which cannot fail
+	author := cmp.Or(s.originalSender, q.Input.Sender)
 	text := []byte("From: " + cmp.Or(given["from"], "<"+author.String()+">") + "\r\n\r\n")
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text)), nil }
-	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Facts.Rcpt
+	forwarded := len(q.Ancestors) > 0 && q.Ancestors[len(q.Ancestors)-1].Address != q.Input.Rcpt
 	form, err := s.outgoing.Prepare(ctx, outgoing.Input{
-		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), Facts: q.Facts, From: from, Forwarded: forwarded, Delivers: local, Now: time.Now(), Transport: transport,
-		UTF8: s.utf8, Untrusted: func() bool { return s.isUntrusted(q.Facts) },
+		Content: bytes.NewReader(text), Open: open, Size: int64(len(text)), PolicyInput: q.Input, From: from, Forwarded: forwarded, FinalDelivery: local, Now: time.Now(), Transport: transport,
+		UTF8: s.utf8, Untrusted: func() bool { return s.isUntrusted(q.Input) },
 	})
 	if err != nil {
-		if p.Unprepared = err.Error(); given["from"] != "" || !author.IsNull() { // real mail has an author
+		if p.PrepareError = err.Error(); given["from"] != "" || !author.IsNull() { // real mail has an author
 			p.failure = err
 		}
 		return p
@@ -124,7 +124,7 @@ func (s *simulator) previewDelivery(ctx context.Context, q route.Request, handli
 	p.ReturnPath = form.From.String()
 	h, err := header.Read(bufio.NewReader(form.Content), 1<<20)
 	if err != nil {
-		p.Unprepared = err.Error()
+		p.PrepareError = err.Error()
 		return p
 	}
 	for _, f := range h {
@@ -152,7 +152,7 @@ func signatureTags(field string) string {
 func (s *simulator) summarizeRetryRules(f *policy.Input) []retrySummary {
 	var list []retrySummary
 	for _, name := range retry.PatternNames() {
-		e, ok := retry.Example(name)
+		e, ok := retry.ExampleError(name)
 		if !ok {
 			continue // quota_<time>, which depends on the mailbox
 		}
@@ -185,8 +185,8 @@ func (p *deliveryPreview) lines() []string {
 	for _, s := range p.Signatures {
 		lines = append(lines, "signed: "+s)
 	}
-	if p.Unprepared != "" {
-		lines = append(lines, "cannot prepare the message for sending: "+p.Unprepared)
+	if p.PrepareError != "" {
+		lines = append(lines, "cannot prepare the message for sending: "+p.PrepareError)
 	}
 	for _, r := range p.Retry {
 		name, steps := "retry rule "+r.Rule, strings.Join(r.Steps, ", ")

@@ -187,7 +187,7 @@ func unsafeBehavior(t *testing.T, path string, seen map[string]int) (problems []
 	if err != nil {
 		t.Fatal(err)
 	}
-	problems = append(problems, compile.Open(f, stage)...)
+	problems = append(problems, compile.OpenRelayWarnings(f, stage)...)
 	sim, err := newSimulator(f, t.Output())
 	if err != nil {
 		t.Fatal(err)
@@ -196,7 +196,7 @@ func unsafeBehavior(t *testing.T, path string, seen map[string]int) (problems []
 	if sim.outgoingErr != nil {
 		t.Fatal(sim.outgoingErr)
 	}
-	if len(f.DKIM) > 0 && !sim.outgoing.SignsReport(mail.Address{Local: "MAILER-DAEMON", Domain: "corp.example"}) {
+	if len(f.DKIM) > 0 && !sim.outgoing.SignsDSN(mail.Address{Local: "MAILER-DAEMON", Domain: "corp.example"}) {
 		problems = append(problems, "bounces are not signed")
 	}
 	for _, client := range []string{"127.0.0.1", "203.0.113.9"} {
@@ -213,11 +213,11 @@ func unsafeBehavior(t *testing.T, path string, seen map[string]int) (problems []
 func unsafeDelivery(t *testing.T, sim *simulator, message messageFlags, to string, seen map[string]int) (problems []string) {
 	t.Helper()
 	rcpt, _ := mail.ParseAddress(to)
-	facts, err := message.facts(rcpt)
+	facts, err := message.policyInput(rcpt)
 	if err != nil {
 		t.Fatal(err)
 	}
-	q := route.Request{Facts: facts}
+	q := route.Request{Input: facts}
 	if signatures := sim.previewDelivery(t.Context(), q, mail.Handling{}, "smtp", false).Signatures; facts.ClientIP.IsLoopback() {
 		seen["signed"] += len(signatures)
 	} else if len(signatures) > 0 {
@@ -225,17 +225,17 @@ func unsafeDelivery(t *testing.T, sim *simulator, message messageFlags, to strin
 	}
 	d := sim.table.Route(t.Context(), q)
 	targets := []route.Target{d.Target}
-	if d.WaysOut != nil {
-		targets = d.WaysOut.Targets
+	if d.Upstreams != nil {
+		targets = d.Upstreams.Targets
 	}
 	// An operator can also reroute the mail to any host, which uses the default transport.
 	targets = append(targets, route.Target{Transport: "smtp", Hosts: []route.Host{{Name: "elsewhere.example", Port: 25}}})
 	for _, target := range targets {
-		if target, err = sim.tracer.Leaving(target, facts); err != nil {
+		if target, err = sim.tracer.WithEgress(target, facts); err != nil {
 			t.Fatal(err)
 		}
 		for _, h := range target.Hosts {
-			if l := target.Way.LoginFor(h.Name, h.Port); l != nil {
+			if l := target.Egress.LoginFor(h.Name, h.Port); l != nil {
 				if seen[h.Name]++; !slices.Contains(credentialOwners[l.User], h.Name) {
 					problems = append(problems, h.Name+" receives the credentials of "+l.User)
 				}

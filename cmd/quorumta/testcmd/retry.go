@@ -36,18 +36,18 @@ type retryPlan struct {
 	Rule     string         `json:"rule"`
 	Steps    []string       `json:"steps"`
 	Attempts []retryAttempt `json:"attempts"`
-	// FinalAfter is the time after which a failure is final, and Warnings are the times of the delay warnings.
+	// FinalAfterSeconds is the time after which a failure is final, and Warnings are the times of the delay warnings.
 	// Both are in seconds since the first failure.
-	FinalAfter int64   `json:"final_after_s"`
-	Warnings   []int64 `json:"warn_after_s"`
-	Random     bool    `json:"random,omitempty"`
+	FinalAfterSeconds int64   `json:"final_after_s"`
+	Warnings          []int64 `json:"warn_after_s"`
+	Random            bool    `json:"random,omitempty"`
 }
 
 // retryAttempt is one delivery attempt after the first failure.
 type retryAttempt struct {
-	At     api.Time `json:"at"`
-	AfterS int64    `json:"after_s"`
-	Step   string   `json:"step"`
+	At           api.Time `json:"at"`
+	AfterSeconds int64    `json:"after_s"`
+	Step         string   `json:"step"`
 }
 
 // Run prints the retry rule that matches the error and the times of the attempts.
@@ -56,7 +56,7 @@ func (c *retryCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	all, err := compile.Retry(f)
+	retryRules, err := compile.Retry(f)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (c *retryCmd) Run(s cli.Streams) error {
 	if err != nil {
 		return err
 	}
-	plan := c.simulateRetries(all, e, time.Now().UTC().Truncate(time.Millisecond), compile.Warnings(f.DSN.WarnAfter))
+	plan := c.simulateRetries(retryRules, e, time.Now().UTC().Truncate(time.Millisecond), compile.DelayWarnings(f.DSN.WarnAfter))
 	if c.JSON {
 		return cli.PrintJSON(s.Out, plan)
 	}
@@ -73,7 +73,7 @@ func (c *retryCmd) Run(s cli.Streams) error {
 
 // buildError builds the simulated delivery error from the command line.
 func (c *retryCmd) buildError() (retry.Error, error) {
-	e, ok := retry.Example(c.Error)
+	e, ok := retry.ExampleError(c.Error)
 	if !ok {
 		return e, cli.UsageError{Text: fmt.Sprintf("--error %s: unknown error type; use one of %s", c.Error, strings.Join(retry.PatternNames(), ", "))}
 	}
@@ -95,21 +95,21 @@ func (c *retryCmd) buildError() (retry.Error, error) {
 
 // simulateRetries returns the schedule that results if the first attempt fails with e at now and every retry
 // fails too. It lists at most --limit attempts.
-func (c *retryCmd) simulateRetries(all *retry.Rules, e retry.Error, now time.Time, warnings retry.Warnings) retryPlan {
+func (c *retryCmd) simulateRetries(retryRules *retry.Rules, e retry.Error, now time.Time, warnings retry.Warnings) retryPlan {
 	e.Now = now
-	first := all.Plan(e)
+	first := retryRules.Plan(e)
 	out := retryPlan{
 		Address: e.Recipient.String(), Sender: e.Sender.String(), Error: c.Error, Rule: first.Rule,
-		Rules: append([]retry.RuleResult{}, all.Explain(e)...), Steps: []string{}, Attempts: []retryAttempt{}, Warnings: []int64{},
-		FinalAfter: int64(first.Until.Sub(now) / time.Second),
+		Rules: append([]retry.RuleResult{}, retryRules.Explain(e)...), Steps: []string{}, Attempts: []retryAttempt{}, Warnings: []int64{},
+		FinalAfterSeconds: int64(first.Until.Sub(now) / time.Second),
 	}
 	for _, step := range first.Steps {
 		out.Steps = append(out.Steps, step.String())
 		out.Random = out.Random || step.Letter == 'H'
 	}
-	for p := first; !p.Expired && len(out.Attempts) < c.Limit; p = all.Plan(e) {
+	for p := first; !p.Expired && len(out.Attempts) < c.Limit; p = retryRules.Plan(e) {
 		out.Attempts = append(out.Attempts, retryAttempt{
-			At: api.Time{Time: p.Due}, AfterS: int64(p.Due.Sub(now) / time.Second), Step: p.Steps[p.Step].String(),
+			At: api.Time{Time: p.Due}, AfterSeconds: int64(p.Due.Sub(now) / time.Second), Step: p.Steps[p.Step].String(),
 		})
 		e.Since, e.FirstFailed, e.Now = now, now, p.Due
 	}
@@ -129,8 +129,8 @@ func (c *retryCmd) simulateRetries(all *retry.Rules, e retry.Error, now time.Tim
 func (c *retryCmd) printPlan(s cli.Streams, p retryPlan) error {
 	for _, r := range p.Rules {
 		line := r.Rule + ": " + r.Verdict
-		if r.Why != "" {
-			line += ", " + r.Why
+		if r.Reason != "" {
+			line += ", " + r.Reason
 		}
 		fmt.Fprintln(s.Out, line)
 	}
@@ -145,7 +145,7 @@ func (c *retryCmd) printPlan(s cli.Streams, p retryPlan) error {
 	}
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, a := range p.Attempts {
-		fmt.Fprintf(w, "%s\tafter %s\t%s\n", a.At.Format(time.RFC3339), secondsToDuration(a.AfterS), a.Step)
+		fmt.Fprintf(w, "%s\tafter %s\t%s\n", a.At.Format(time.RFC3339), secondsToDuration(a.AfterSeconds), a.Step)
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -156,7 +156,7 @@ func (c *retryCmd) printPlan(s cli.Streams, p retryPlan) error {
 	for _, at := range p.Warnings {
 		fmt.Fprintf(s.Out, "the sender gets a delay warning at the first attempt after %s\n", secondsToDuration(at))
 	}
-	_, err := fmt.Fprintf(s.Out, "the message bounces at the first failure after %s\n", secondsToDuration(p.FinalAfter))
+	_, err := fmt.Fprintf(s.Out, "the message bounces at the first failure after %s\n", secondsToDuration(p.FinalAfterSeconds))
 	return err
 }
 

@@ -66,9 +66,9 @@ func TestRetry(t *testing.T) {
 		var words []string
 		hours := func(s int64) { words = append(words, strings.TrimSuffix(strings.TrimRight(formatHours(s), "0"), ".")) }
 		for _, a := range got.Attempts {
-			hours(a.AfterS)
+			hours(a.AfterSeconds)
 		}
-		hours(got.FinalAfter)
+		hours(got.FinalAfterSeconds)
 		words = append(words, "warn")
 		for _, s := range got.Warnings {
 			hours(s)

@@ -24,9 +24,9 @@ type rewriteCmd struct {
 	JSON   bool   `help:"Print the output as JSON." name:"json"`
 }
 
-// rewritten is the result of rewriting the address in one header or envelope field. It is also the JSON
+// rewriteResult is the result of rewriting the address in one header or envelope field. It is also the JSON
 // output.
-type rewritten struct {
+type rewriteResult struct {
 	In     string `json:"in"`
 	Result string `json:"result"`
 	// Phrase is the display name that replaces the one in the header.
@@ -57,11 +57,11 @@ func (c *rewriteCmd) Run(s cli.Streams) error {
 		return err
 	}
 	defer opened.Discard()
-	all, err := compile.Rewrites(f)
+	rewriteRules, err := compile.Rewrites(f)
 	if err != nil {
 		return err
 	}
-	list, err := c.rewriteInPlaces(all.ForTransport("smtp", true), a)
+	list, err := c.rewriteInPlaces(rewriteRules.ForTransport("smtp", true), a)
 	if err != nil {
 		return err
 	}
@@ -72,20 +72,20 @@ func (c *rewriteCmd) Run(s cli.Streams) error {
 }
 
 // rewriteInPlaces applies the rules to a in every header and envelope field, or only in the one named by --in.
-func (c *rewriteCmd) rewriteInPlaces(all rewrite.Rules, a mail.Address) ([]rewritten, error) {
-	facts, err := c.facts(mail.Address{})
+func (c *rewriteCmd) rewriteInPlaces(rewriteRules rewrite.Rules, a mail.Address) ([]rewriteResult, error) {
+	input, err := c.policyInput(mail.Address{})
 	if err != nil {
 		return nil, err
 	}
-	var list []rewritten
+	var list []rewriteResult
 	var names []string
 	for _, p := range rewrite.Places() {
 		names = append(names, p.Name)
-		if unused := p.Place&rewrite.RareHeaders != 0 && !all.In(p.Place); c.In != p.Name && (c.In != "" || unused) {
+		if unused := p.Place&rewrite.RareHeaders != 0 && !rewriteRules.AppliesTo(p.Place); c.In != p.Name && (c.In != "" || unused) {
 			continue
 		}
-		out := rewritten{In: p.Name, Result: a.String(), Steps: []rewriteStep{}}
-		steps, err := all.Rewrite(facts, a, p.Place, c.UTF8)
+		out := rewriteResult{In: p.Name, Result: a.String(), Steps: []rewriteStep{}}
+		steps, err := rewriteRules.Rewrite(input, a, p.Place, c.UTF8)
 		var unusable *rewrite.Error
 		switch {
 		case errors.As(err, &unusable):
@@ -118,7 +118,7 @@ func formatAddress(a mail.Address) string {
 
 // printRewrites prints one row for each header or envelope field, with the result and the rules that produced
 // it.
-func printRewrites(s cli.Streams, list []rewritten) error {
+func printRewrites(s cli.Streams, list []rewriteResult) error {
 	w := tabwriter.NewWriter(s.Out, 0, 8, 2, ' ', 0)
 	for _, r := range list {
 		result := r.Result

@@ -116,7 +116,7 @@ func (a *routeResult) leaves() []string {
 		return []string{a.Address}
 	}
 	var all []string
-	for _, child := range a.Into {
+	for _, child := range a.Children {
 		all = append(all, child.leaves()...)
 	}
 	slices.Sort(all)

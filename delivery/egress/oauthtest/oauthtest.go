@@ -27,8 +27,8 @@ type Server struct {
 	// current single-use refresh token.
 	ClientID, Secret, Refresh string
 	Key                       crypto.PublicKey
-	// Life is the lifetime of access tokens. Skew is how far the server's clock is ahead.
-	Life, Skew time.Duration
+	// Lifetime is the lifetime of access tokens. Skew is how far the server's clock is ahead.
+	Lifetime, Skew time.Duration
 
 	mu       sync.Mutex // guards the rest, and Refresh
 	tokens   map[string]time.Time
@@ -38,8 +38,8 @@ type Server struct {
 	fault    http.HandlerFunc
 }
 
-// Break makes fault handle all requests. Passing nil restores normal operation.
-func (s *Server) Break(fault http.HandlerFunc) {
+// SetFault makes fault handle all requests. Passing nil restores normal operation.
+func (s *Server) SetFault(fault http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.fault = fault
@@ -112,9 +112,9 @@ func (s *Server) Grant(w http.ResponseWriter, r *http.Request) {
 	}
 	// Like Microsoft's tokens, this is too long to fit into the AUTH command.
 	token := "access-" + rand.Text() + strings.Repeat("x", 1400)
-	s.tokens[token] = time.Now().Add(s.Life)
+	s.tokens[token] = time.Now().Add(s.Lifetime)
 	s.granted++
-	response := map[string]any{"access_token": token, "token_type": "Bearer", "expires_in": int(s.Life.Seconds())}
+	response := map[string]any{"access_token": token, "token_type": "Bearer", "expires_in": int(s.Lifetime.Seconds())}
 	if r.PostForm.Has("refresh_token") {
 		s.Refresh = "refresh-" + rand.Text()
 		response["refresh_token"] = s.Refresh

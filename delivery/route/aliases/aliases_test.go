@@ -19,7 +19,7 @@ func show(items []Item) string {
 			switch {
 			case i.Address.Local == "":
 				out = append(out, "@"+i.Address.Domain)
-			case i.Here:
+			case i.UseRecipientDomain:
 				out = append(out, i.Address.Local+"@here")
 			case i.Address.Domain == "":
 				out = append(out, i.Address.Local+"@?")
@@ -267,7 +267,7 @@ func TestErrorsAreReportedOnce(t *testing.T) {
 	c := &clock{time.Now()}
 	f, dir := files(t, c, map[string]string{"aliases": "a: b c@\nx\n"})
 	reported := 0
-	f.Told = func(_ string, errs []LineProblem) { reported += len(errs) }
+	f.OnErrors = func(_ string, errs []LineProblem) { reported += len(errs) }
 	for range 3 {
 		if _, _, ok, err := f.Lookup(filepath.Join(dir, "aliases"), "a"); !ok || err != nil {
 			t.Errorf("Lookup() = %v, %v, want the entry", ok, err)
@@ -377,19 +377,19 @@ func TestLargeFileUsesLittleMemoryAndReloadsInBackground(t *testing.T) {
 	}
 	write(t, c, path, write200k("b"), 2*time.Minute)
 	reading := make(chan struct{})
-	f.Told = func(string, []LineProblem) { <-reading }
+	f.OnErrors = func(string, []LineProblem) { <-reading }
 	write(t, c, path, write200k("b")+"odd\n", 3*time.Minute)
 	go func() { _, _, _, _ = f.Lookup(path, "user0") }()
 	for busy := false; !busy; {
 		f.mu.Lock()
-		busy = len(f.reading) > 0
+		busy = len(f.loads) > 0
 		f.mu.Unlock()
 	}
 	find("a")
 	close(reading)
 	for busy := true; busy; {
 		f.mu.Lock()
-		busy = len(f.reading) > 0
+		busy = len(f.loads) > 0
 		f.mu.Unlock()
 	}
 	find("b")
@@ -407,7 +407,7 @@ func TestIncludeEnforcesSizeLimits(t *testing.T) {
 	}
 	huge := filepath.Join(dir, "huge")
 	write(t, c, huge, "", -time.Minute)
-	if err := os.Truncate(huge, maxList+1); err != nil { // a sparse file
+	if err := os.Truncate(huge, maxListBytes+1); err != nil { // a sparse file
 		t.Fatal(err)
 	}
 	for list, want := range map[string]string{

@@ -20,7 +20,7 @@ func TestLookupUsesOldTableDuringReload(t *testing.T) {
 	write("info: anna\n")
 	synctest.Test(t, func(t *testing.T) {
 		reading, done := make(chan struct{}), make(chan struct{})
-		files := &Files{Now: time.Now, Told: func(string, []LineProblem) { // keeps the reload from finishing
+		files := &Files{Now: time.Now, OnErrors: func(string, []LineProblem) { // keeps the reload from finishing
 			close(reading)
 			<-done
 		}}
@@ -58,7 +58,7 @@ func TestAheadPreloadsFile(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		read := 0
-		files := &Files{Now: time.Now, Told: func(string, []LineProblem) { read++ }}
+		files := &Files{Now: time.Now, OnErrors: func(string, []LineProblem) { read++ }}
 		files.Preload(path)
 		synctest.Wait()
 		if read != 1 {

@@ -14,7 +14,7 @@ func TestBOMIsIgnoredAndInvalidUTF8IsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	var reported []string
-	files := Files{Now: time.Now, Told: func(path string, errs []LineProblem) {
+	files := Files{Now: time.Now, OnErrors: func(path string, errs []LineProblem) {
 		for _, f := range errs {
 			reported = append(reported, f.String())
 		}

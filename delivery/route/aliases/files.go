@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// maxFile and maxList are the maximum sizes in bytes of an alias file and an included file.
-	maxFile = 256 << 20
-	maxList = 64 << 20
+	// maxFileBytes and maxListBytes are the maximum sizes in bytes of an alias file and an included file.
+	maxFileBytes = 256 << 20
+	maxListBytes = 64 << 20
 	// settleTime is how long a file must be unchanged before it is reloaded. The writer may not have finished,
 	// and mail to a briefly missing address would bounce.
 	settleTime = time.Second
@@ -36,8 +36,8 @@ const (
 type Files struct {
 	// Now is the wall clock.
 	Now func() time.Time
-	// Told, if set, receives the problems found when a file is loaded.
-	Told func(path string, errs []LineProblem)
+	// OnErrors, if set, receives the problems found when a file is loaded.
+	OnErrors func(path string, errs []LineProblem)
 	// Admit, if set, returns an error if a changed alias file must not replace its loaded version. Alias files then
 	// stay cached until Evict is called.
 	Admit func(path string) error
@@ -45,9 +45,9 @@ type Files struct {
 	Memo *memo.Store
 
 	mu    sync.Mutex
-	known map[fileKey]*file
-	// reading holds the loads in progress.
-	reading map[fileKey]*fileLoad
+	cache map[fileKey]*file
+	// loads holds the loads in progress.
+	loads map[fileKey]*fileLoad
 }
 
 // fileKey identifies a file and whether it is parsed as an included list or a table. One path may be both.
@@ -65,8 +65,8 @@ type file struct {
 	// parsed is the source of table and text, and digest that of the file's bytes.
 	parsed *parsedFile
 	digest memo.Digest
-	// replaced is when this version replaced an older one, or zero.
-	replaced time.Time
+	// replacedAt is when this version replaced an older one, or zero.
+	replacedAt time.Time
 	// rejected is the stamp of a later version that was not admitted. Files.mu guards it.
 	rejected fileutil.Stamp
 }
@@ -96,7 +96,7 @@ func (f *Files) Revalidate(path string) {
 	stamp, _ := fileutil.ReadStamp(path) // the zero stamp matches no file
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if x := f.known[u]; x != nil && err == nil && x.stamp == stamp && x.digest != digest {
+	if x := f.cache[u]; x != nil && err == nil && x.stamp == stamp && x.digest != digest {
 		x.stamp = fileutil.Stamp{}
 	}
 }
@@ -105,7 +105,7 @@ func (f *Files) Revalidate(path string) {
 func (f *Files) Evict(path string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	delete(f.known, fileKey{path: path})
+	delete(f.cache, fileKey{path: path})
 }
 
 // Table returns the parsed file, loading it as Lookup does.
@@ -117,12 +117,12 @@ func (f *Files) Table(path string) (*Table, error) {
 	return x.table, nil
 }
 
-// Changing reports whether lookups made since the given time may have used an outdated file: it has changed on
+// ChangedSince reports whether lookups made since the given time may have used an outdated file: it has changed on
 // disk or has been reloaded since then.
-func (f *Files) Changing(since time.Time) bool {
+func (f *Files) ChangedSince(since time.Time) bool {
 	f.mu.Lock()
 	used := map[string]file{}
-	for u, x := range f.known {
+	for u, x := range f.cache {
 		if !u.list && !x.lastUsed.Before(since) {
 			used[u.path] = *x
 		}
@@ -130,7 +130,7 @@ func (f *Files) Changing(since time.Time) bool {
 	f.mu.Unlock()
 	for path, x := range used {
 		stamp, err := fileutil.ReadStamp(path)
-		if (!x.replaced.IsZero() && !x.replaced.Before(since)) || (err == nil && stamp != x.stamp && stamp != x.rejected) {
+		if (!x.replacedAt.IsZero() && !x.replacedAt.Before(since)) || (err == nil && stamp != x.stamp && stamp != x.rejected) {
 			return true
 		}
 	}
@@ -214,9 +214,9 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	limit := int64(maxFile)
+	limit := int64(maxFileBytes)
 	if u.list {
-		limit = maxList
+		limit = maxListBytes
 	}
 	switch {
 	case !info.Mode().IsRegular():
@@ -226,8 +226,8 @@ func (f *Files) refresh(u fileKey) (*file, *fileLoad, error) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	x := f.known[u]
-	r := f.reading[u]
+	x := f.cache[u]
+	r := f.loads[u]
 	if x != nil {
 		x.lastUsed = f.Now()
 		if stamp := fileutil.StampOf(info); stamp == x.stamp || stamp.ModifiedWithin(settleTime, x.lastUsed) {
@@ -262,19 +262,19 @@ func (l *fileLoad) waitBriefly() bool {
 
 // startLoadLocked loads a file in a goroutine, which runs to completion even if nobody waits for it. before is
 // the previous version, or nil.
-func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, before *file) *fileLoad {
+func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, previous *file) *fileLoad {
 	r := &fileLoad{startedAt: time.Now(), done: make(chan struct{})}
-	if f.reading == nil {
-		f.known = map[fileKey]*file{}
-		f.reading = map[fileKey]*fileLoad{}
+	if f.loads == nil {
+		f.cache = map[fileKey]*file{}
+		f.loads = map[fileKey]*fileLoad{}
 	}
-	f.reading[u] = r
+	f.loads[u] = r
 	go func() {
 		defer close(r.done)
-		r.file, r.err = f.read(u, info, before)
+		r.file, r.err = f.read(u, info, previous)
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.reading, u)
+		delete(f.loads, u)
 		if r.err == nil {
 			f.storeLocked(u, r.file)
 		}
@@ -286,40 +286,40 @@ func (f *Files) startLoadLocked(u fileKey, info os.FileInfo, before *file) *file
 func (f *Files) storeLocked(u fileKey, x *file) {
 	now := f.Now()
 	x.lastUsed = now
-	if old := f.known[u]; old != nil && old != x {
-		x.replaced = now
+	if old := f.cache[u]; old != nil && old != x {
+		x.replacedAt = now
 	}
-	for other, known := range f.known {
+	for other, known := range f.cache {
 		if now.Sub(known.lastUsed) > unusedTTL && (other.list || f.Admit == nil) {
-			delete(f.known, other)
+			delete(f.cache, other)
 		}
 	}
-	f.known[u] = x
+	f.cache[u] = x
 }
 
 // read loads and parses a file. before is the previous version, or nil.
-func (f *Files) read(u fileKey, info os.FileInfo, before *file) (*file, error) {
-	if before != nil && !u.list && f.Admit != nil && f.Admit(u.path) != nil {
+func (f *Files) read(u fileKey, info os.FileInfo, previous *file) (*file, error) {
+	if previous != nil && !u.list && f.Admit != nil && f.Admit(u.path) != nil {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		before.rejected = fileutil.StampOf(info)
-		return before, nil
+		previous.rejected = fileutil.StampOf(info)
+		return previous, nil
 	}
 	p, digest, err := memo.LoadFile(f.Memo, u.path, u.list, func(raw []byte) *parsedFile { return parseFile(raw, u.list) })
 	if err != nil && !errors.Is(err, memo.ErrChanging) {
 		return nil, err
 	}
 	if err != nil || p.size != info.Size() {
-		if before == nil {
+		if previous == nil {
 			return nil, errors.New(u.path + ": the file changed while it was being read")
 		}
-		return before, nil
+		return previous, nil
 	}
 	if p.unusable != "" {
 		return nil, errors.New(u.path + ":" + p.unusable)
 	}
-	if f.Told != nil && len(p.problems) > 0 {
-		f.Told(u.path, slices.Clone(p.problems))
+	if f.OnErrors != nil && len(p.problems) > 0 {
+		f.OnErrors(u.path, slices.Clone(p.problems))
 	}
 	return &file{stamp: fileutil.StampOf(info), table: p.table, text: p.text, parsed: p, digest: digest}, nil
 }
@@ -361,7 +361,7 @@ func parseFile(raw []byte, isList bool) *parsedFile {
 func encodingErrors(text []byte) []LineProblem {
 	var errs []LineProblem
 	for _, f := range textfile.EncodingErrors(text, "#") {
-		errs = append(errs, LineProblem{Line: f.Line, What: f.Message, Harmless: true})
+		errs = append(errs, LineProblem{Line: f.Line, Message: f.Message, Harmless: true})
 	}
 	return errs
 }

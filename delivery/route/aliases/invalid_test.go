@@ -16,7 +16,7 @@ func TestInvalidLinesAreSkippedUnlessMostAreInvalid(t *testing.T) {
 		"junk":    "a: b\n" + strings.Repeat("junk\n", 11),
 	})
 	var reported []string
-	f.Told = func(path string, errs []LineProblem) {
+	f.OnErrors = func(path string, errs []LineProblem) {
 		for _, problem := range errs {
 			reported = append(reported, filepath.Base(path)+":"+problem.String())
 		}

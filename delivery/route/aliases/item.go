@@ -42,8 +42,8 @@ type Item struct {
 	// Text is the value of any item other than an address.
 	Text    string
 	Address mail.Address
-	// Here (\user) qualifies an address without a domain with the recipient's domain only.
-	Here bool
+	// UseRecipientDomain (\user) qualifies an address without a domain with the recipient's domain only.
+	UseRecipientDomain bool
 }
 
 // SyntaxError is a syntax error in an item.
@@ -280,7 +280,7 @@ func parseItem(s string) ([]Item, error) {
 			return items, nil
 		}
 	}
-	return one(Item{Kind: Address, Address: a, Here: escaped && a.Domain == ""}, err)
+	return one(Item{Kind: Address, Address: a, UseRecipientDomain: escaped && a.Domain == ""}, err)
 }
 
 // parseSpaceSeparated parses addresses separated only by white space, as Postfix does. It returns nil if s

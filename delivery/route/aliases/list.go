@@ -13,14 +13,14 @@ const maxErrors = 20
 func ParseFile(list string) ([]Item, []LineProblem, error) {
 	var first *SyntaxError
 	var errs []LineProblem
-	reportInvalid := 0
+	invalid := 0
 	r := listParser{skip: func(m *SyntaxError) bool {
-		reportInvalid++
+		invalid++
 		if first == nil {
 			first = m
 		}
-		if reportInvalid <= maxErrors {
-			errs = append(errs, LineProblem{Line: m.Line, What: m.Error() + "; this entry is skipped, and the other list members still receive mail"})
+		if invalid <= maxErrors {
+			errs = append(errs, LineProblem{Line: m.Line, Message: m.Error() + "; this entry is skipped, and the other list members still receive mail"})
 		}
 		return !strings.HasPrefix(strings.TrimLeft(m.Item, `"`), ":")
 	}}
@@ -34,13 +34,13 @@ func ParseFile(list string) ([]Item, []LineProblem, error) {
 			break
 		}
 	}
-	if mostlyInvalid(len(r.items), reportInvalid) && r.override == nil {
+	if mostlyInvalid(len(r.items), invalid) && r.override == nil {
 		return nil, nil, first
 	}
 	return r.result(), errs, nil
 }
 
 // mostlyInvalid reports whether so few entries are valid that the file is probably not an alias file.
-func mostlyInvalid(read, reportInvalid int) bool {
-	return reportInvalid > 0 && read*10 < max(reportInvalid, 10)
+func mostlyInvalid(valid, invalid int) bool {
+	return invalid > 0 && valid*10 < max(invalid, 10)
 }

@@ -25,7 +25,7 @@ func TestCopiesShareOneParseAndReportTheirOwnProblems(t *testing.T) {
 	for range 2 {
 		path, told := filepath.Join(t.TempDir(), "aliases"), ""
 		writeOld(t, path, "info: anna\ninvalid\n")
-		table, err := (&Files{Now: time.Now, Memo: store, Told: func(path string, _ []LineProblem) { told = path }}).Table(path)
+		table, err := (&Files{Now: time.Now, Memo: store, OnErrors: func(path string, _ []LineProblem) { told = path }}).Table(path)
 		if err != nil || told != path {
 			t.Fatalf("loading %s reports problems in %q, and the error %v", path, told, err)
 		}

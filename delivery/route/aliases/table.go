@@ -35,26 +35,26 @@ type Table struct {
 
 // indexEntry is an index entry: the hash of a key and the entry's offset and line.
 type indexEntry struct {
-	hash     uint64
-	at, line uint32
+	hash         uint64
+	offset, line uint32
 }
 
 // LineProblem is a problem on one line of a file.
 type LineProblem struct {
-	Line int    `json:"Line"`
-	What string `json:"What"`
+	Line    int    `json:"Line"`
+	Message string `json:"What"`
 	// Harmless is set if the entry may work as it is meant anyway.
 	Harmless bool `json:"Harmless"`
 }
 
 // String formats the fault as "line: what".
-func (f LineProblem) String() string { return fmt.Sprintf("%d: %s", f.Line, f.What) }
+func (f LineProblem) String() string { return fmt.Sprintf("%d: %s", f.Line, f.Message) }
 
 // ParseTable parses an alias file. Invalid lines are skipped and returned as faults.
 func ParseTable(text string) (*Table, []LineProblem) {
 	t := &Table{text: text, seed: maphash.MakeSeed(), unparsable: map[string]int{}}
 	var errs []LineProblem
-	report := func(line int, msg string) { errs = append(errs, LineProblem{Line: line, What: msg}) }
+	report := func(line int, msg string) { errs = append(errs, LineProblem{Line: line, Message: msg}) }
 	reportInvalid := func(line int, msg string) {
 		t.invalidLines++
 		report(line, msg)
@@ -65,7 +65,7 @@ func ParseTable(text string) (*Table, []LineProblem) {
 			reportInvalid(line, err.Error())
 			return true
 		}
-		key = Fold(key)
+		key = NormalizeKey(key)
 		if key == "" || strings.TrimSpace(items) == "" {
 			reportInvalid(line, "expected an entry of the form name: targets")
 			return true
@@ -80,24 +80,24 @@ func ParseTable(text string) (*Table, []LineProblem) {
 		return true
 	}, reportInvalid)
 	t.index = slices.Clip(t.index)
-	slices.SortFunc(t.index, func(a, b indexEntry) int { return cmp.Or(cmp.Compare(a.hash, b.hash), cmp.Compare(a.at, b.at)) })
+	slices.SortFunc(t.index, func(a, b indexEntry) int { return cmp.Or(cmp.Compare(a.hash, b.hash), cmp.Compare(a.offset, b.offset)) })
 	for i := 1; i < len(t.index); i++ {
 		if t.index[i].hash != t.index[i-1].hash {
 			continue
 		}
 		key, repeated := t.entryAt(t.index[i])
 		if first, ok := t.Find(key); ok && first.Line != int(t.index[i].line) {
-			what := fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line)
-			errs = append(errs, LineProblem{Line: repeated.Line, What: what, Harmless: strings.TrimSpace(repeated.Items) == strings.TrimSpace(first.Items)})
+			message := fmt.Sprintf("duplicate entry for %s; the one on line %d is used", key, first.Line)
+			errs = append(errs, LineProblem{Line: repeated.Line, Message: message, Harmless: strings.TrimSpace(repeated.Items) == strings.TrimSpace(first.Items)})
 		}
 	}
 	sortByLine(errs)
 	return t, errs
 }
 
-// Census returns the number of entries and of skipped lines, and the line of each alias whose mail is deferred because
+// Stats returns the number of entries and of skipped lines, and the line of each alias whose mail is deferred because
 // its items are invalid. The caller must not change the map.
-func (t *Table) Census() (entries, skipped int, deferred map[string]int) {
+func (t *Table) Stats() (entries, skipped int, deferred map[string]int) {
 	return len(t.index), t.invalidLines, t.unparsable
 }
 
@@ -129,7 +129,7 @@ func isQuotedList(i Item) bool {
 	return strings.Contains(i.Address.Local, "@") && strings.ContainsAny(i.Address.Local, ",;")
 }
 
-// Find returns the entry for a key that was normalized with Fold.
+// Find returns the entry for a key that was normalized with NormalizeKey.
 func (t *Table) Find(key string) (Entry, bool) {
 	hash := maphash.String(t.seed, key)
 	i, _ := slices.BinarySearchFunc(t.index, hash, func(p indexEntry, hash uint64) int { return cmp.Compare(p.hash, hash) })
@@ -157,12 +157,12 @@ func (t *Table) All(yield func(key string, e Entry) bool) {
 
 // entryAt parses the entry at p and returns it with its normalized key.
 func (t *Table) entryAt(p indexEntry) (key string, e Entry) {
-	scanEntries(t.text[p.at:], func(_, _ int, entry string) bool {
+	scanEntries(t.text[p.offset:], func(_, _ int, entry string) bool {
 		key, e.Items, _ = cutKey(entry)
 		return false
 	}, func(int, string) {})
 	e.Line = int(p.line)
-	return Fold(key), e
+	return NormalizeKey(key), e
 }
 
 // scanEntries calls yield with the offset, line number and unfolded text of each entry, until yield returns
@@ -246,8 +246,8 @@ func startsWithDirective(s string) bool {
 	return ok
 }
 
-// Fold normalizes a key for comparison: lowercase, with the domain in ASCII.
-func Fold(key string) string {
+// NormalizeKey normalizes a key for comparison: lowercase, with the domain in ASCII.
+func NormalizeKey(key string) string {
 	at := strings.LastIndexByte(key, '@')
 	if at < 0 {
 		return strings.ToLower(key)

@@ -30,8 +30,8 @@ func TestUntrustedInputCannotBecomeAnOption(t *testing.T) {
 	} {
 		m := pipeMessage("x\r\n")
 		m.From.Local, m.Recipients[0].Address.Local = c.from, c.rcpt
-		m.Again = pipeSource{"x\r\n", policy.Input{Sender: m.From, Rcpt: m.Recipients[0].Address}}
-		o := PipeOptions{Command: "/bin/sh", Spool: t.TempDir(), Dashes: c.allow}
+		m.Source = pipeSource{"x\r\n", policy.Input{Sender: m.From, Rcpt: m.Recipients[0].Address}}
+		o := PipeOptions{Command: "/bin/sh", Spool: t.TempDir(), AllowLeadingDash: c.allow}
 		for _, a := range []string{"-c", `IFS='|'; echo "$*"; exit 1`, "command"} {
 			o.Arguments = append(o.Arguments, template(t, a))
 		}
@@ -41,7 +41,7 @@ func TestUntrustedInputCannotBecomeAnOption(t *testing.T) {
 		res, err := pipeSend(t, t.Context(), o, m)
 		got := res.FinalOf(0)
 		if strings.HasPrefix(c.want, "5.") {
-			if err != nil || got.Code != 553 || got.Enhanced != c.want || res.Dot {
+			if err != nil || got.Code != 553 || got.Enhanced != c.want || res.DotSent {
 				t.Errorf("from %s to %s: Send() = %v, %v, want 553 %s", c.from, c.rcpt, got, err, c.want)
 			}
 		} else if _, output, _ := strings.Cut(got.Text, ":\n"); err != nil || output != c.want {
@@ -55,7 +55,7 @@ func TestAddressInAliasCommandCannotBecomeAnOption(t *testing.T) {
 		"/bin/true -v -oQ/x@old.example": 553, "/bin/true -v -- -oQ/x@old.example": 250, "/bin/true -v anna": 250,
 	} {
 		m := pipeMessage("x\r\n")
-		m.Again = pipeSource{"x\r\n", policy.Input{Rcpt: mail.Address{Local: "-oQ/x", Domain: "old.example"}, Data: data}}
+		m.Source = pipeSource{"x\r\n", policy.Input{Rcpt: mail.Address{Local: "-oQ/x", Domain: "old.example"}, Data: data}}
 		if res, err := pipeSend(t, t.Context(), PipeOptions{Spool: t.TempDir()}, m); err != nil || res.FinalOf(0).Code != want {
 			t.Errorf("alias %s: Send() = %v, %v, want code %d", data, res.FinalOf(0), err, want)
 		}

@@ -29,7 +29,7 @@ func asMailboxOwner(box string, f func(*os.Root) error) error {
 	if uid == 0 {
 		name = nobody
 	}
-	runAs, err := runas.Lookup(name)
+	runAs, err := runas.LookupUser(name)
 	if err != nil {
 		return fmt.Errorf("%w: cannot deliver as the owner of %s: %w; set \"user: NAME\" on the transport", errMisconfigured, at, err)
 	}
@@ -86,8 +86,8 @@ func nearestExisting(box string) (at string, uid int, err error) {
 
 // mkdirAllIn creates a directory and its parents under root, and syncs them so that they survive power loss.
 func mkdirAllIn(root *os.Root, name string) error {
-	if above := path.Dir(name); above != "." {
-		if err := mkdirAllIn(root, above); err != nil {
+	if parent := path.Dir(name); parent != "." {
+		if err := mkdirAllIn(root, parent); err != nil {
 			return err
 		}
 	}
@@ -98,7 +98,7 @@ func mkdirAllIn(root *os.Root, name string) error {
 }
 
 // chownRootDir changes the owner of a directory to runAs if it belongs to root.
-func chownRootDir(root *os.Root, name string, runAs runas.Owner) error {
+func chownRootDir(root *os.Root, name string, runAs runas.User) error {
 	d, err := root.OpenFile(name, os.O_RDONLY|syscall.O_DIRECTORY|syscall.O_NOFOLLOW, 0)
 	if err != nil {
 		return err

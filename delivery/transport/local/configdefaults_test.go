@@ -15,13 +15,13 @@ func TestDefaultsMatchConfiguration(t *testing.T) {
 	if got.Timeout != time.Duration(declared.Timeout) {
 		t.Errorf("Timeout = %v, but the configuration declares %v", got.Timeout, time.Duration(declared.Timeout))
 	}
-	if got.Output != int(declared.Output) {
-		t.Errorf("Output = %v, but the configuration declares %v", got.Output, int(declared.Output))
+	if got.MaxOutputBytes != int(declared.MaxOutput) {
+		t.Errorf("Output = %v, but the configuration declares %v", got.MaxOutputBytes, int(declared.MaxOutput))
 	}
-	if !slices.Equal(got.Temporary, declared.Temporary) {
-		t.Errorf("Temporary = %v, but the configuration declares %v", got.Temporary, declared.Temporary)
+	if !slices.Equal(got.TemporaryStatuses, declared.TemporaryExitCodes) {
+		t.Errorf("Temporary = %v, but the configuration declares %v", got.TemporaryStatuses, declared.TemporaryExitCodes)
 	}
-	if got.Processes != declared.Processes {
-		t.Errorf("Processes = %v, but the configuration declares %v", got.Processes, declared.Processes)
+	if got.MaxProcesses != declared.MaxProcesses {
+		t.Errorf("Processes = %v, but the configuration declares %v", got.MaxProcesses, declared.MaxProcesses)
 	}
 }

@@ -17,9 +17,9 @@ var optionLiteral = regexp.MustCompile(`"(--?[A-Za-z0-9][^"]*)"|'(--?[A-Za-z0-9]
 
 // expandArgument expands an argument template for a recipient. It returns errLeadingDash if the argument would start
 // with a dash that the operator did not write, unless free is set.
-func expandArgument(t *policy.Template, f *policy.Input, free bool) (string, error) {
-	return t.Fill(f, func(before, expr, value string) (string, error) {
-		if !free && before == "" && strings.HasPrefix(value, "-") && !isOptionFromLiteral(expr, value) {
+func expandArgument(t *policy.Template, f *policy.Input, allowDash bool) (string, error) {
+	return t.EvalEscaped(f, func(before, expr, value string) (string, error) {
+		if !allowDash && before == "" && strings.HasPrefix(value, "-") && !isOptionFromLiteral(expr, value) {
 			return "", fmt.Errorf("%w: %s", errLeadingDash, value)
 		}
 		return value, nil

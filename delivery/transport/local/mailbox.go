@@ -53,14 +53,14 @@ func mkdirAllSynced(path string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	above := filepath.Dir(path)
-	if err := mkdirAllSynced(above); err != nil {
+	parent := filepath.Dir(path)
+	if err := mkdirAllSynced(parent); err != nil {
 		return err
 	}
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	return syncAndClose(os.Open(above))
+	return syncAndClose(os.Open(parent))
 }
 
 // syncDirIn syncs a directory of a mailbox, so that its entries survive power loss.

@@ -27,7 +27,7 @@ func TestMailIsNeverWrittenAsRootByDefault(t *testing.T) {
 	if err := os.Chown(filepath.Join(dir, "them.example", "joe"), mailman.UID(), -1); err != nil {
 		t.Fatal(err)
 	}
-	for name, want := range map[string]runas.Owner{"anna": lookup(t, "nobody"), "old": lookup(t, "nobody"), "joe": mailman} {
+	for name, want := range map[string]runas.User{"anna": lookup(t, "nobody"), "old": lookup(t, "nobody"), "joe": mailman} {
 		for range 2 {
 			if res, err := send(t, b, message("x\r\n", name+"@them.example")); err != nil || codes(res) != "250 2.0.0" {
 				t.Errorf("%s: Send() = %+v, %v, want 250 2.0.0", name, res, err)

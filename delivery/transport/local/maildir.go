@@ -36,7 +36,7 @@ type MaildirOptions struct {
 	// created with mode 0700.
 	Path *policy.Text
 	// Owner owns the mailboxes.
-	Owner runas.Owner
+	Owner runas.User
 	// Quota limits each mailbox; the zero value means no limit.
 	Quota Quota
 	// Hostname is this machine's name, used in message file names.
@@ -69,21 +69,21 @@ func (t *Maildir) Open(context.Context) (transport.Conn, error) { return (*maild
 type maildirConn Maildir
 
 // Peer implements transport.Conn.
-func (c *maildirConn) Peer() transport.Peer { return transport.Peer{Delivers: true} }
+func (c *maildirConn) Peer() transport.Peer { return transport.Peer{FinalDelivery: true} }
 
 // Closed implements transport.Conn.
 func (c *maildirConn) Closed() bool { return false }
 
-// Leave implements transport.Conn.
-func (c *maildirConn) Leave(context.Context) {}
+// Close implements transport.Conn.
+func (c *maildirConn) Close(context.Context) {}
 
 // pendingFile is a message being delivered to one Maildir.
 type pendingFile struct {
 	box string
 	// name is the file name in tmp, or "" if there is none. size and virtual are its sizes with LF and with
 	// CRLF line endings.
-	name          string
-	size, virtual int64
+	name           string
+	size, crlfSize int64
 }
 
 // Send implements transport.Conn.
@@ -101,10 +101,10 @@ func (c *maildirConn) Send(ctx context.Context, m *transport.Message) (transport
 		case mailboxErr != nil:
 			res.Finals[i] = maildirErrorReply(mailboxErr)
 			if res.Finals[i].Enhanced == mailboxFullCode {
-				if res.Unread == nil {
-					res.Unread = make([]time.Duration, n)
+				if res.MailboxUnreadFor == nil {
+					res.MailboxUnreadFor = make([]time.Duration, n)
 				}
-				res.Unread[i] = c.timeSinceRead(pending[i].box)
+				res.MailboxUnreadFor[i] = c.timeSinceRead(pending[i].box)
 			}
 		default:
 			written++
@@ -116,8 +116,8 @@ func (c *maildirConn) Send(ctx context.Context, m *transport.Message) (transport
 	if err := m.CheckFence(); err != nil {
 		return withoutFinals(res), err
 	}
-	res.Dot = true
-	var unknown error
+	res.DotSent = true
+	var inDoubtErr error
 	for i := range pending {
 		if pending[i].name == "" {
 			continue
@@ -127,13 +127,13 @@ func (c *maildirConn) Send(ctx context.Context, m *transport.Message) (transport
 		case err == nil:
 			res.Finals[i] = mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to " + pending[i].box}
 		case linked:
-			unknown = err
+			inDoubtErr = err
 		default:
 			res.Finals[i] = maildirErrorReply(err)
 		}
 	}
-	if unknown != nil {
-		return res, &transport.Error{Phase: transport.PhaseDot, Err: unknown}
+	if inDoubtErr != nil {
+		return res, &transport.Error{Phase: transport.PhaseDot, Err: inDoubtErr}
 	}
 	return res, nil
 }
@@ -148,7 +148,7 @@ func withoutFinals(res transport.Result) transport.Result {
 // and err a failure that aborts the whole delivery.
 func (c *maildirConn) writeTemp(ctx context.Context, m *transport.Message, i int, l *pendingFile) (mailboxErr, err error) {
 	if ctx.Err() != nil {
-		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Ours: true}
+		return nil, &transport.Error{Phase: transport.PhaseContent, Err: context.Cause(ctx), Local: true}
 	}
 	l.box, mailboxErr = mailboxPath(c.o.Path, m, i)
 	if mailboxErr != nil {
@@ -156,12 +156,12 @@ func (c *maildirConn) writeTemp(ctx context.Context, m *transport.Message, i int
 	}
 	content := m.Content
 	if i > 0 { // the first recipient has consumed m.Content
-		again, err := m.Again.Open()
+		reopened, err := m.Source.Open()
 		if err != nil {
-			return nil, &transport.Error{Phase: transport.PhaseContent, Err: err, Ours: true}
+			return nil, &transport.Error{Phase: transport.PhaseContent, Err: err, Local: true}
 		}
-		defer func() { _ = again.Close() }()
-		content = again
+		defer func() { _ = reopened.Close() }()
+		content = reopened
 	}
 	var f *os.File
 	mailboxErr = c.withMailbox(l.box, func(root *os.Root) error {
@@ -177,19 +177,19 @@ func (c *maildirConn) writeTemp(ctx context.Context, m *transport.Message, i int
 		l.name = ""
 		return fmt.Errorf("delivery as %s failed: %w", c.o.Owner, mailboxErr), nil
 	}
-	l.size, l.virtual, mailboxErr = c.o.Headers.WriteMessage(f, m, i, content)
+	l.size, l.crlfSize, mailboxErr = c.o.Headers.WriteMessage(f, m, i, content)
 	if mailboxErr == nil {
 		mailboxErr = f.Sync()
 	}
-	if closed := f.Close(); mailboxErr == nil {
-		mailboxErr = closed
+	if closeErr := f.Close(); mailboxErr == nil {
+		mailboxErr = closeErr
 	}
 	if mailboxErr != nil {
 		c.removeTemp(l)
 	}
-	var unread *transport.Error
-	if errors.As(mailboxErr, &unread) {
-		return nil, unread
+	var readErr *transport.Error
+	if errors.As(mailboxErr, &readErr) {
+		return nil, readErr
 	}
 	return mailboxErr, nil
 }
@@ -219,7 +219,7 @@ func (c *maildirConn) linkIntoNew(l *pendingFile) (linked bool, err error) {
 	err = c.withMailbox(l.box, func(root *os.Root) error {
 		from := "tmp/" + l.name
 		// S and W give the sizes, which saves readers a stat (Maildir++ and Dovecot).
-		to := fmt.Sprintf("new/%s,S=%d,W=%d", l.name, l.size, l.virtual)
+		to := fmt.Sprintf("new/%s,S=%d,W=%d", l.name, l.size, l.crlfSize)
 		err := root.Link(from, to)
 		if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EOPNOTSUPP) { // no hard links on this file system
 			err = root.Rename(from, to)

@@ -28,7 +28,7 @@ func (s source) Open() (io.ReadCloser, error) {
 	return io.NopCloser(io.MultiReader(strings.NewReader(s.content), failing{s.err})), nil
 }
 
-func (s source) Facts(i int) *policy.Input {
+func (s source) PolicyInput(i int) *policy.Input {
 	return &policy.Input{Sender: s.m.From, Rcpt: s.m.Recipients[i].Address, Data: s.data}
 }
 
@@ -49,7 +49,7 @@ func message(content string, to ...string) *transport.Message {
 		m.Recipients = append(m.Recipients, mail.Recipient{Address: mail.Address{Local: a[:at], Domain: a[at+1:]}})
 	}
 	s := source{content: content, m: m}
-	m.Again = s
+	m.Source = s
 	m.Content, _ = s.Open()
 	return m
 }
@@ -81,7 +81,7 @@ func send(t *testing.T, b *Maildir, m *transport.Message) (transport.Result, err
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Leave(t.Context())
+	defer conn.Close(t.Context())
 	return conn.Send(t.Context(), m)
 }
 
@@ -124,7 +124,7 @@ func TestSendWritesOneFilePerRecipient(t *testing.T) {
 		return nil
 	}
 	res, err := send(t, b, m)
-	if err != nil || !res.Dot || queried != 1 || codes(res) != "250 2.0.0, 250 2.0.0" {
+	if err != nil || !res.DotSent || queried != 1 || codes(res) != "250 2.0.0, 250 2.0.0" {
 		t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 for both and 1 check", res, err, queried)
 	}
 	names := files(t, dir)
@@ -154,7 +154,7 @@ func TestAbortedDeliveryLeavesNoFiles(t *testing.T) {
 			m.Content = io.MultiReader(m.Content, failing{stale})
 		},
 		"the content, later": func(m *transport.Message) {
-			m.Again = source{content: "x", m: m, err: stale}
+			m.Source = source{content: "x", m: m, err: stale}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestAbortedDeliveryLeavesNoFiles(t *testing.T) {
 			change(m)
 			res, err := send(t, boxes(t, dir, Quota{}), m)
 			var e *transport.Error
-			if !errors.As(err, &e) || !e.Ours || !errors.Is(err, stale) || res.Dot || codes(res) != "0, 0" {
+			if !errors.As(err, &e) || !e.Local || !errors.Is(err, stale) || res.DotSent || codes(res) != "0, 0" {
 				t.Errorf("Send() = %+v, %v, want a local error and no replies", res, err)
 			}
 			if names := files(t, dir); len(names) > 0 {
@@ -205,7 +205,7 @@ func TestInvalidPathDefers(t *testing.T) {
 		b := NewMaildir(MaildirOptions{Path: text(t, expr), Hostname: "us", Owner: self(t)})
 		m := message("x\r\n", "a@them.example")
 		m.BeforeDot = func() error { t.Error("the fencing check ran although nothing can be delivered"); return nil }
-		if res, err := send(t, b, m); err != nil || codes(res) != "451 4.3.5" || res.Dot {
+		if res, err := send(t, b, m); err != nil || codes(res) != "451 4.3.5" || res.DotSent {
 			t.Errorf("path %s: Send() = %+v, %v, want 451 4.3.5", expr, res, err)
 		}
 	}
@@ -215,7 +215,7 @@ func TestAliasSuppliesPath(t *testing.T) {
 	dir := t.TempDir()
 	for data, want := range map[string]string{filepath.Join(dir, "archive") + "/": "250 2.0.0", "": "451 4.3.5", dir + "/../x": "451 4.3.5"} {
 		m := message("x\r\n", ".a/b@them.example")
-		m.Again = source{m: m, data: data}
+		m.Source = source{m: m, data: data}
 		if res, err := send(t, NewMaildir(MaildirOptions{Hostname: "us", Owner: self(t)}), m); err != nil || codes(res) != want {
 			t.Errorf("alias %q: Send() = %+v, %v, want %s", data, res, err, want)
 		}
@@ -295,15 +295,15 @@ func TestFullMailboxReportsTimeSinceRead(t *testing.T) {
 		t.Fatal(err)
 	}
 	res, err := send(t, b, message(strings.Repeat("x", 2000)+"\r\n", "ben@them.example", "anna@them.example"))
-	if err != nil || codes(res) != "452 4.2.2, 452 4.2.2" || res.Unread[0] > time.Minute || res.Unread[1] != now.Sub(read) {
-		t.Errorf("got replies %s, Unread %v, error %v, want 452 4.2.2 twice and 31 days for the second", codes(res), res.Unread, err)
+	if err != nil || codes(res) != "452 4.2.2, 452 4.2.2" || res.MailboxUnreadFor[0] > time.Minute || res.MailboxUnreadFor[1] != now.Sub(read) {
+		t.Errorf("got replies %s, Unread %v, error %v, want 452 4.2.2 twice and 31 days for the second", codes(res), res.MailboxUnreadFor, err)
 	}
 }
 
 // lookup returns an Owner that must exist.
-func lookup(t *testing.T, name string) runas.Owner {
+func lookup(t *testing.T, name string) runas.User {
 	t.Helper()
-	o, err := runas.Lookup(name)
+	o, err := runas.LookupUser(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +312,7 @@ func lookup(t *testing.T, name string) runas.Owner {
 
 // self returns the user running the test. Root is looked up by name, since mailboxes are written as root only
 // if that is configured.
-func self(t *testing.T) runas.Owner {
+func self(t *testing.T) runas.User {
 	t.Helper()
 	if os.Getuid() == 0 {
 		return lookup(t, "root")

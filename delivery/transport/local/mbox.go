@@ -31,7 +31,7 @@ type MboxOptions struct {
 	Path *policy.Text
 	// Owner owns all mailboxes. If nil, each is written as the system account of the same name, or else as its
 	// current owner, or else as the node's user.
-	Owner *runas.Owner
+	Owner *runas.User
 	// Spool is a directory for the temporary copy of a message while waiting for the lock.
 	Spool string
 	// Headers yields the fields that record the delivery.
@@ -51,13 +51,15 @@ func (t *Mbox) Open(context.Context) (transport.Conn, error) { return (*mboxConn
 type mboxConn Mbox
 
 // Peer implements transport.Conn.
-func (c *mboxConn) Peer() transport.Peer { return transport.Peer{Delivers: true, Recipients: 1} }
+func (c *mboxConn) Peer() transport.Peer {
+	return transport.Peer{FinalDelivery: true, MaxRecipients: 1}
+}
 
 // Closed implements transport.Conn.
 func (c *mboxConn) Closed() bool { return false }
 
-// Leave implements transport.Conn.
-func (c *mboxConn) Leave(context.Context) {}
+// Close implements transport.Conn.
+func (c *mboxConn) Close(context.Context) {}
 
 // Send implements transport.Conn. The message has one recipient.
 func (c *mboxConn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
@@ -69,11 +71,11 @@ func (c *mboxConn) Send(ctx context.Context, m *transport.Message) (transport.Re
 	}
 	text, err := c.spoolMessage(m)
 	if err != nil {
-		var unread *transport.Error
-		if errors.As(err, &unread) {
-			return res, unread
+		var readErr *transport.Error
+		if errors.As(err, &readErr) {
+			return res, readErr
 		}
-		return res, &transport.Error{Phase: transport.PhaseContent, Err: err, Ours: true}
+		return res, &transport.Error{Phase: transport.PhaseContent, Err: err, Local: true}
 	}
 	defer func() { _ = text.Close() }()
 	box, err := c.openMailbox(ctx, path)
@@ -85,7 +87,7 @@ func (c *mboxConn) Send(ctx context.Context, m *transport.Message) (transport.Re
 	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
-	res.Dot = true
+	res.DotSent = true
 	undone, err := box.appendMessage(text.Reader())
 	switch {
 	case err == nil:

@@ -29,7 +29,7 @@ func (s mboxSource) Open() (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(s.content)), nil
 }
 
-func (s mboxSource) Facts(i int) *policy.Input {
+func (s mboxSource) PolicyInput(i int) *policy.Input {
 	return &policy.Input{Sender: s.m.From, Rcpt: s.m.Recipients[i].Address}
 }
 
@@ -37,7 +37,7 @@ func mboxMessage(content, to string) *transport.Message {
 	m := &transport.Message{From: mail.Address{Local: "me", Domain: "us.example"}, Size: int64(len(content))}
 	m.Recipients = []mail.Recipient{{Address: mail.Address{Local: to, Domain: "them.example"}}}
 	s := mboxSource{content, m}
-	m.Again = s
+	m.Source = s
 	m.Content, _ = s.Open()
 	return m
 }
@@ -55,7 +55,7 @@ func mboxBoxes(t *testing.T, dir string, all bool) transport.Conn {
 	}
 	o := MboxOptions{Path: path, Spool: t.TempDir()}
 	if all {
-		self, err := runas.Lookup("")
+		self, err := runas.LookupUser("")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -138,7 +138,7 @@ func TestConcurrentDeliveriesAreSerializedByLock(t *testing.T) {
 		t.Errorf("got %d messages and files %q, want 8 messages and no lock file", len(messages), names)
 	}
 	lock := &mboxFile{path: filepath.Join(dir, "ann"), mode: 0o600}
-	if lock.runAs, err = runas.Lookup(""); err != nil {
+	if lock.runAs, err = runas.LookupUser(""); err != nil {
 		t.Fatal(err)
 	}
 	if err := lock.open(); err != nil {
@@ -187,7 +187,7 @@ func TestMailboxIsWrittenAsItsAccount(t *testing.T) {
 
 func owns(t *testing.T, u *user.User, info os.FileInfo) bool {
 	t.Helper()
-	runAs, err := runas.Lookup(u.Username)
+	runAs, err := runas.LookupUser(u.Username)
 	if err != nil {
 		t.Fatal(err)
 	}

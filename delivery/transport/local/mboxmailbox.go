@@ -26,7 +26,7 @@ const staleLockAge = 5 * time.Minute
 // mboxFile is an open, locked mbox file.
 type mboxFile struct {
 	path  string
-	runAs runas.Owner
+	runAs runas.User
 	mode  fs.FileMode // used if the file is created
 	f     *os.File
 	// created is set if the file is new, so that its directory must be synced.
@@ -35,7 +35,7 @@ type mboxFile struct {
 
 // mailboxOwner returns the user that writes a mailbox, and the mode for creating it. If the directory is
 // group-writable, like /var/mail, that group is used and gets access too.
-func (c *mboxConn) mailboxOwner(path string) (runAs runas.Owner, mode fs.FileMode, err error) {
+func (c *mboxConn) mailboxOwner(path string) (runAs runas.User, mode fs.FileMode, err error) {
 	if c.o.Owner != nil {
 		return *c.o.Owner, 0o600, nil
 	}
@@ -50,16 +50,16 @@ func (c *mboxConn) mailboxOwner(path string) (runAs runas.Owner, mode fs.FileMod
 		mode = 0o660
 	}
 	if u, err := user.Lookup(filepath.Base(path)); err == nil {
-		runAs, err = runas.Lookup(u.Uid + group)
+		runAs, err = runas.LookupUser(u.Uid + group)
 		return runAs, mode, err
 	}
 	if info, err := os.Lstat(path); err == nil {
 		if uid := int(info.Sys().(*syscall.Stat_t).Uid); uid != 0 { // a root-owned file is a mailbox only for root itself
-			runAs, err = runas.Lookup(strconv.Itoa(uid) + group)
+			runAs, err = runas.LookupUser(strconv.Itoa(uid) + group)
 			return runAs, mode, err
 		}
 	}
-	runAs, err = runas.Lookup("")
+	runAs, err = runas.LookupUser("")
 	return runAs, mode, err
 }
 

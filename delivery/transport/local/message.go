@@ -28,7 +28,7 @@ func (h Headers) format(m *transport.Message, i int) (string, error) {
 	}{{"X-Original-To", "", h.OriginalTo}, {"Delivered-To", m.Recipients[i].Address.String(), h.DeliveredTo}} {
 		if field.expression != nil {
 			var err error
-			field.address, err = field.expression.Eval(m.Again.Facts(i))
+			field.address, err = field.expression.Eval(m.Source.PolicyInput(i))
 			if err != nil {
 				return "", fmt.Errorf("cannot determine the header %s: %w", field.name, err)
 			}
@@ -46,7 +46,7 @@ func (h Headers) format(m *transport.Message, i int) (string, error) {
 // WriteMessage writes the message for recipient i in the local format: LF line endings, with Return-Path and the
 // fields that h yields prepended (RFC 5321, section 4.4). It returns the size written and the size with CRLF. It
 // fails if the fields cannot be evaluated. A failure to read content is a *transport.Error.
-func (h Headers) WriteMessage(w io.Writer, m *transport.Message, i int, content io.Reader) (size, virtual int64, err error) {
+func (h Headers) WriteMessage(w io.Writer, m *transport.Message, i int, content io.Reader) (size, crlfSize int64, err error) {
 	head, err := h.format(m, i)
 	if err != nil {
 		return 0, 0, err
@@ -102,7 +102,7 @@ type contentReader struct{ r io.Reader }
 func (r contentReader) Read(p []byte) (int, error) {
 	n, err := r.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
-		err = &transport.Error{Phase: transport.PhaseContent, Err: err, Ours: true}
+		err = &transport.Error{Phase: transport.PhaseContent, Err: err, Local: true}
 	}
 	return n, err
 }

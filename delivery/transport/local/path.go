@@ -23,9 +23,9 @@ var (
 // mailboxPath returns the absolute path of the mailbox for recipient i, from the path expression or, if that is nil,
 // from the alias. It rejects addresses that could escape the intended directory.
 func mailboxPath(path *policy.Text, m *transport.Message, i int) (string, error) {
-	facts := m.Again.Facts(i)
+	input := m.Source.PolicyInput(i)
 	if path == nil {
-		return parsePath(facts.Data)
+		return parsePath(input.Data)
 	}
 	to := m.Recipients[i].Address
 	for _, part := range []string{to.Local, to.Domain} {
@@ -33,7 +33,7 @@ func mailboxPath(path *policy.Text, m *transport.Message, i int) (string, error)
 			return "", errBadMailboxName
 		}
 	}
-	text, err := path.Marked(facts)
+	text, err := path.EvalMarked(input)
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", errMisconfigured, err)
 	}

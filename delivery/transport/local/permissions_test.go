@@ -34,9 +34,9 @@ func TestNodeWithRights(t *testing.T) {
 	}
 	o := shell(t, printPrivileges+`; exit 1`)
 	o.Spool = os.TempDir()
-	o.Gain = strings.HasPrefix(name, "+")
+	o.AllowSetuid = strings.HasPrefix(name, "+")
 	var err error
-	if o.Owner, err = runas.Lookup(strings.TrimPrefix(name, "+")); err != nil {
+	if o.Owner, err = runas.LookupUser(strings.TrimPrefix(name, "+")); err != nil {
 		t.Fatal(err)
 	}
 	res, err := pipeSend(t, t.Context(), o, pipeMessage("x\r\n"))

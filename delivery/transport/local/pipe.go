@@ -39,24 +39,24 @@ type PipeOptions struct {
 	Arguments []*policy.Template
 	// Environment holds additional environment variables.
 	Environment map[string]*policy.Template
-	Owner       runas.Owner
+	Owner       runas.User
 	// Account yields the user for each recipient. If nil, Owner runs all commands.
 	Account *policy.Text
-	// Dashes allows untrusted input to start an argument with a dash.
-	Dashes bool
-	// Gain allows the command to gain privileges through set-user-ID programs.
-	Gain bool
+	// AllowLeadingDash allows untrusted input to start an argument with a dash.
+	AllowLeadingDash bool
+	// AllowSetuid allows the command to gain privileges through set-user-ID programs.
+	AllowSetuid bool
 	// FromLine prepends an mbox-style "From sender date" line.
 	FromLine bool
 	// Timeout limits the command's run time. The default is 1 hour.
 	Timeout time.Duration
 	// Output is how many bytes of the command's output are kept. The default is 4,000.
-	Output int
-	// Temporary lists the exit statuses that defer the message. The default is 71 (EX_OSERR) to 75
+	MaxOutputBytes int
+	// TemporaryStatuses lists the exit statuses that defer the message. The default is 71 (EX_OSERR) to 75
 	// (EX_TEMPFAIL).
-	Temporary []int
-	// Processes limits concurrent commands. The default is 10.
-	Processes int
+	TemporaryStatuses []int
+	// MaxProcesses limits concurrent commands. The default is 10.
+	MaxProcesses int
 	// Spool is the directory for temporary files; "" means the system default.
 	Spool string
 	// InMemory keeps the input of a command off the disk. The command reads it, so it cannot be encrypted.
@@ -76,22 +76,22 @@ func NewPipe(o PipeOptions) *Pipe {
 	if o.Timeout == 0 {
 		o.Timeout = time.Hour
 	}
-	if o.Output == 0 {
-		o.Output = 4000
+	if o.MaxOutputBytes == 0 {
+		o.MaxOutputBytes = 4000
 	}
-	if o.Temporary == nil {
-		o.Temporary = []int{71, 72, 73, 74, 75}
+	if o.TemporaryStatuses == nil {
+		o.TemporaryStatuses = []int{71, 72, 73, 74, 75}
 	}
-	if o.Processes == 0 {
-		o.Processes = 10
+	if o.MaxProcesses == 0 {
+		o.MaxProcesses = 10
 	}
-	return &Pipe{o: o, slots: semaphore.NewWeighted(int64(o.Processes))}
+	return &Pipe{o: o, slots: semaphore.NewWeighted(int64(o.MaxProcesses))}
 }
 
 // Open implements transport.Opener. It waits for a free process slot.
 func (t *Pipe) Open(ctx context.Context) (transport.Conn, error) {
 	if err := t.slots.Acquire(ctx, 1); err != nil {
-		return nil, &transport.Error{Err: err, Ours: true}
+		return nil, &transport.Error{Err: err, Local: true}
 	}
 	return &pipeConn{t}, nil
 }
@@ -101,14 +101,14 @@ type pipeConn struct{ *Pipe }
 
 // Peer implements transport.Conn.
 func (c *pipeConn) Peer() transport.Peer {
-	return transport.Peer{Host: c.o.Command, Delivers: true, Recipients: 1}
+	return transport.Peer{Host: c.o.Command, FinalDelivery: true, MaxRecipients: 1}
 }
 
 // Closed implements transport.Conn.
 func (c *pipeConn) Closed() bool { return false }
 
-// Leave implements transport.Conn.
-func (c *pipeConn) Leave(context.Context) { c.slots.Release(1) }
+// Close implements transport.Conn.
+func (c *pipeConn) Close(context.Context) { c.slots.Release(1) }
 
 // Send implements transport.Conn, for a message of one recipient.
 func (c *pipeConn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
@@ -135,41 +135,41 @@ func (c *pipeConn) Send(ctx context.Context, m *transport.Message) (transport.Re
 		return res, nil
 	}
 	defer func() { _ = input.Close() }()
-	printed := &outputBuffer{limit: c.o.Output}
+	output := &outputBuffer{limit: c.o.MaxOutputBytes}
 	cmd.Stdin = input
-	cmd.Stdout = printed
-	cmd.Stderr = printed
+	cmd.Stdout = output
+	cmd.Stderr = output
 	if err := m.CheckFence(); err != nil {
 		return res, err
 	}
-	if err := runAs.Start(cmd, c.o.Gain); err != nil {
+	if err := runAs.Start(cmd, c.o.AllowSetuid); err != nil {
 		res.Finals[0] = mail.Reply{Code: 451, Enhanced: "4.3.5", Text: fmt.Sprintf("cannot run the command as %s: %v", runAs, err)}
 		return res, nil
 	}
-	res.Dot = true
+	res.DotSent = true
 	status, err := c.wait(ctx, cmd)
 	if err != nil {
 		return res, err
 	}
-	res.Finals[0] = c.exitReply(status, printed.String())
+	res.Finals[0] = c.exitReply(status, output.String())
 	return res, nil
 }
 
 // buildCommand returns the command for the message's recipient, and the user to run it as.
-func (c *pipeConn) buildCommand(m *transport.Message) (cmd *exec.Cmd, runAs runas.Owner, err error) {
-	facts := m.Again.Facts(0)
-	line, err := c.commandLine(facts)
+func (c *pipeConn) buildCommand(m *transport.Message) (cmd *exec.Cmd, runAs runas.User, err error) {
+	policyInput := m.Source.PolicyInput(0)
+	line, err := c.commandLine(policyInput)
 	if err != nil {
 		return nil, runAs, err
 	}
-	runAs, err = c.runAsUser(facts)
+	runAs, err = c.runAsUser(policyInput)
 	if err != nil {
 		return nil, runAs, err
 	}
 	cmd = &exec.Cmd{Path: line[0], Args: line, Dir: "/"}
-	cmd.Env = baseEnvironment(m, facts, runAs)
+	cmd.Env = baseEnvironment(m, policyInput, runAs)
 	for name, x := range c.o.Environment {
-		value, err := x.Fill(facts, func(_, _, value string) (string, error) { return value, nil })
+		value, err := x.EvalEscaped(policyInput, func(_, _, value string) (string, error) { return value, nil })
 		if err != nil {
 			return nil, runAs, err
 		}
@@ -181,25 +181,25 @@ func (c *pipeConn) buildCommand(m *transport.Message) (cmd *exec.Cmd, runAs runa
 
 // runAsUser returns the user that runs the command for a recipient. An account name may be untrusted input, so
 // it must not be numeric, include a group or resolve to root.
-func (c *pipeConn) runAsUser(f *policy.Input) (runas.Owner, error) {
+func (c *pipeConn) runAsUser(f *policy.Input) (runas.User, error) {
 	if c.o.Account == nil {
 		return c.o.Owner, nil
 	}
 	name, err := c.o.Account.Eval(f)
 	if err != nil {
-		return runas.Owner{}, fmt.Errorf("cannot determine the account that runs the command: %w", err)
+		return runas.User{}, fmt.Errorf("cannot determine the account that runs the command: %w", err)
 	}
 	if strings.Trim(name, "+-0123456789") == "" || strings.Contains(name, ":") {
-		return runas.Owner{}, fmt.Errorf("cannot run the command as %q: not a valid account name", name)
+		return runas.User{}, fmt.Errorf("cannot run the command as %q: not a valid account name", name)
 	}
-	runAs, err := runas.Lookup(name)
+	runAs, err := runas.LookupUser(name)
 	switch {
 	case err != nil:
 		return runAs, err
 	case runAs.UID() == 0:
 		return runAs, errors.New("refusing to run the command as root; alias this recipient to another user")
 	}
-	return runAs, runAs.Permitted()
+	return runAs, runAs.CheckPermitted()
 }
 
 // commandLine returns the program's path and arguments. After a configured "--", arguments may start with a
@@ -209,14 +209,14 @@ func (c *pipeConn) commandLine(f *policy.Input) ([]string, error) {
 		return c.aliasCommandLine(f)
 	}
 	line := []string{c.o.Command}
-	free := c.o.Dashes
+	allowDash := c.o.AllowLeadingDash
 	for _, a := range c.o.Arguments {
-		value, err := expandArgument(a, f, free)
+		value, err := expandArgument(a, f, allowDash)
 		if err != nil {
 			return nil, err
 		}
 		line = append(line, value)
-		free = free || a.String() == "--"
+		allowDash = allowDash || a.String() == "--"
 	}
 	return line, nil
 }
@@ -225,7 +225,7 @@ func (c *pipeConn) commandLine(f *policy.Input) ([]string, error) {
 // it, so it rejects those that would look like options.
 func (c *pipeConn) aliasCommandLine(f *policy.Input) ([]string, error) {
 	line, err := splitCommand(taint.SafeCommand(f.Data))
-	if err != nil || c.o.Dashes {
+	if err != nil || c.o.AllowLeadingDash {
 		return line, err
 	}
 	for _, word := range line[1:] {
@@ -243,7 +243,7 @@ func (c *pipeConn) aliasCommandLine(f *policy.Input) ([]string, error) {
 
 // baseEnvironment returns the variables that every command gets, named as in Exim's pipe transport. Nothing is
 // inherited from the node.
-func baseEnvironment(m *transport.Message, f *policy.Input, o runas.Owner) []string {
+func baseEnvironment(m *transport.Message, f *policy.Input, o runas.User) []string {
 	env := []string{
 		"PATH=/usr/local/bin:/usr/bin:/bin", "SHELL=/bin/sh",
 		"LOCAL_PART=" + f.Rcpt.Local, "DOMAIN=" + f.Rcpt.Domain, "RECIPIENT=" + f.Rcpt.String(),
@@ -304,14 +304,14 @@ const killGrace = 5 * time.Second
 // wait waits for the command to exit. On timeout or cancellation it kills the process group and returns an
 // *Error.
 func (c *pipeConn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, error) {
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
 	timer := time.NewTimer(c.o.Timeout)
 	defer timer.Stop()
 	var cause error
 	isLocal := false
 	select {
-	case <-ended:
+	case <-exited:
 		return cmd.ProcessState, nil
 	case <-timer.C:
 		cause = fmt.Errorf("the command timed out after %v and was killed", c.o.Timeout)
@@ -322,8 +322,8 @@ func (c *pipeConn) wait(ctx context.Context, cmd *exec.Cmd) (*os.ProcessState, e
 	group := -cmd.Process.Pid
 	_ = syscall.Kill(group, syscall.SIGTERM)
 	last := time.AfterFunc(killGrace, func() { _ = syscall.Kill(group, syscall.SIGKILL) })
-	<-ended
+	<-exited
 	last.Stop()
 	_ = syscall.Kill(group, syscall.SIGKILL) // kill any remaining children
-	return nil, &transport.Error{Phase: transport.PhaseDot, Err: cause, Ours: isLocal}
+	return nil, &transport.Error{Phase: transport.PhaseDot, Err: cause, Local: isLocal}
 }

@@ -28,7 +28,7 @@ type pipeSource struct {
 func (s pipeSource) Open() (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader(s.content)), nil
 }
-func (s pipeSource) Facts(int) *policy.Input { return &s.facts }
+func (s pipeSource) PolicyInput(int) *policy.Input { return &s.facts }
 
 func pipeMessage(content string) *transport.Message {
 	to := mail.Address{Local: "anna; rm -rf /", Domain: "them.example"}
@@ -36,7 +36,7 @@ func pipeMessage(content string) *transport.Message {
 	return &transport.Message{
 		ID: "03e6nkxc0001w1vmbsd5", From: from, Recipients: []mail.Recipient{{Address: to}},
 		Size: int64(len(content)), Content: strings.NewReader(content),
-		Again: pipeSource{content, policy.Input{Sender: from, Rcpt: to}},
+		Source: pipeSource{content, policy.Input{Sender: from, Rcpt: to}},
 	}
 }
 
@@ -70,7 +70,7 @@ func pipeSend(t *testing.T, ctx context.Context, o PipeOptions, m *transport.Mes
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Leave(ctx)
+	defer conn.Close(ctx)
 	return conn.Send(ctx, m)
 }
 
@@ -90,7 +90,7 @@ func TestCommandGetsMessageArgumentsAndCleanEnvironment(t *testing.T) {
 		return nil
 	}
 	res, err := pipeSend(t, t.Context(), o, m)
-	if err != nil || !res.Dot || !queried || res.FinalOf(0).Code != 250 {
+	if err != nil || !res.DotSent || !queried || res.FinalOf(0).Code != 250 {
 		t.Fatalf("Send() = %+v, %v, want 250 after the fencing check", res, err)
 	}
 	read := func(name string) string {
@@ -139,9 +139,9 @@ func TestExitStatusDeterminesReply(t *testing.T) {
 		{"echo fine", nil, "250 2.0.0 delivered to command"},
 	} {
 		o := shell(t, c.script)
-		o.Temporary = c.temporary
+		o.TemporaryStatuses = c.temporary
 		res, err := pipeSend(t, t.Context(), o, pipeMessage("x\r\n"))
-		if got := res.FinalOf(0).String(); err != nil || got != c.want || !res.Dot {
+		if got := res.FinalOf(0).String(); err != nil || got != c.want || !res.DotSent {
 			t.Errorf("%s: %q, want %q, %v", c.script, got, c.want, err)
 		}
 	}
@@ -149,7 +149,7 @@ func TestExitStatusDeterminesReply(t *testing.T) {
 
 func TestUnreadInputAndLargeOutputAreHandled(t *testing.T) {
 	o := shell(t, "head -c 10000000 /dev/zero | tr '\\0' y; exit 1")
-	o.Output = 100
+	o.MaxOutputBytes = 100
 	res, err := pipeSend(t, t.Context(), o, pipeMessage(strings.Repeat("0123456789\r\n", 1_000_000)))
 	if err != nil || !strings.HasSuffix(res.FinalOf(0).Text, ":\n"+strings.Repeat("y", 100)) {
 		t.Errorf("Send() = %.300v, %v, want the output cut to 100 bytes", res.FinalOf(0), err)
@@ -185,7 +185,7 @@ func TestTimeoutOrShutdownKillsProcessGroup(t *testing.T) {
 			}()
 			res, err := pipeSend(t, ctx, o, pipeMessage("x\r\n"))
 			var e *transport.Error
-			if !errors.As(err, &e) || e.Ours != isLocal || e.Phase != transport.PhaseDot || !res.Dot || res.FinalOf(0).Code != 0 {
+			if !errors.As(err, &e) || e.Local != isLocal || e.Phase != transport.PhaseDot || !res.DotSent || res.FinalOf(0).Code != 0 {
 				t.Fatalf("Send() = %+v, %v, want an in-doubt result with an error at PhaseDot", res, err)
 			}
 			b, err := os.ReadFile(started)
@@ -226,7 +226,7 @@ func TestCommandDoesNotRunAfterLocalFailure(t *testing.T) {
 		change(m)
 		res, err := pipeSend(t, t.Context(), shell(t, `touch "$1"`, ran), m)
 		var e *transport.Error
-		if !errors.As(err, &e) || !e.Ours || !errors.Is(err, stale) || res.Dot || res.FinalOf(0).Code != 0 {
+		if !errors.As(err, &e) || !e.Local || !errors.Is(err, stale) || res.DotSent || res.FinalOf(0).Code != 0 {
 			t.Errorf("%s: Send() = %+v, %v, want a local error and no reply", name, res, err)
 		}
 	}
@@ -240,7 +240,7 @@ func TestCommandDoesNotRunAfterLocalFailure(t *testing.T) {
 		"exec format e":     {Command: script(t, "no program"), Spool: t.TempDir()},
 	} {
 		res, err := pipeSend(t, t.Context(), o, pipeMessage("x\r\n"))
-		if r := res.FinalOf(0); err != nil || r.Code != 451 || res.Dot || !strings.Contains(r.Text, text) {
+		if r := res.FinalOf(0); err != nil || r.Code != 451 || res.DotSent || !strings.Contains(r.Text, text) {
 			t.Errorf("want 451 containing %s; Send() = %+v, %v", text, res, err)
 		}
 	}
@@ -264,7 +264,7 @@ func TestCommandRunsAsConfiguredUser(t *testing.T) {
 	testenv.RequireRoot(t, "it runs a command as another user")
 	o := shell(t, `test "$(id -u):$(id -G):$USER:$LOGNAME" = "$1" && grep -q '^x$' || exit 1`, "65534:65534:nobody:nobody")
 	var err error
-	if o.Owner, err = runas.Lookup("nobody"); err != nil {
+	if o.Owner, err = runas.LookupUser("nobody"); err != nil {
 		t.Fatal(err)
 	}
 	if res, err := pipeSend(t, t.Context(), o, pipeMessage("x\r\n")); err != nil || res.FinalOf(0).Code != 250 {
@@ -274,7 +274,7 @@ func TestCommandRunsAsConfiguredUser(t *testing.T) {
 
 func TestProcessLimitBlocksOpen(t *testing.T) {
 	o := shell(t, "exit 0")
-	o.Processes = 2
+	o.MaxProcesses = 2
 	p := NewPipe(o)
 	var conns []transport.Conn
 	for range 2 {
@@ -287,10 +287,10 @@ func TestProcessLimitBlocksOpen(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var e *transport.Error
-	if _, err := p.Open(ctx); !errors.As(err, &e) || !e.Ours {
+	if _, err := p.Open(ctx); !errors.As(err, &e) || !e.Local {
 		t.Errorf("Open() beyond the limit with a canceled context = %v, want a local error", err)
 	}
-	conns[0].Leave(t.Context())
+	conns[0].Close(t.Context())
 	if _, err := p.Open(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -133,8 +133,8 @@ func (q Quota) recount(root *os.Root) (mailboxUsage, error) {
 		return u, err
 	}
 	_, err = fmt.Fprintf(f, "%s\n%d %d\n", q.definitionLine(), u.bytes, u.messages)
-	if closed := f.Close(); err == nil {
-		err = closed
+	if closeErr := f.Close(); err == nil {
+		err = closeErr
 	}
 	if err == nil {
 		err = root.Rename(fresh, sizeFile)

@@ -14,8 +14,8 @@ type fromQuoter struct {
 	w io.Writer
 	// inPrefix is set while the current line consists only of ">" and a partial fromPrefix. held is the length
 	// of that partial match, which has not been written yet.
-	inPrefix bool
-	held     int
+	inPrefix     bool
+	matchedBytes int
 }
 
 // Write implements io.Writer. A partial match at the very end is never written, but content always ends with a
@@ -33,22 +33,22 @@ func (q *fromQuoter) Write(p []byte) (int, error) {
 			rest = rest[end:]
 			continue
 		}
-		if rest[0] == '>' && q.held == 0 {
+		if rest[0] == '>' && q.matchedBytes == 0 {
 			out = append(out, '>')
 			rest = rest[1:]
 			continue
 		}
-		if rest[0] == fromPrefix[q.held] {
-			q.held++
+		if rest[0] == fromPrefix[q.matchedBytes] {
+			q.matchedBytes++
 			rest = rest[1:]
-			if q.held < len(fromPrefix) {
+			if q.matchedBytes < len(fromPrefix) {
 				continue
 			}
 			out = append(out, '>')
 		}
-		out = append(out, fromPrefix[:q.held]...)
+		out = append(out, fromPrefix[:q.matchedBytes]...)
 		q.inPrefix = false
-		q.held = 0
+		q.matchedBytes = 0
 	}
 	if _, err := q.w.Write(out); err != nil {
 		return 0, err

@@ -20,11 +20,11 @@ var sysexits = map[int]struct{ name, code string }{
 
 // exitReply converts an exit status and the command's output to an SMTP reply. Statuses 126 and 127 (from a
 // shell or loader) and death by signal are local problems, and always temporary.
-func (t *Pipe) exitReply(state *os.ProcessState, printed string) mail.Reply {
+func (t *Pipe) exitReply(state *os.ProcessState, output string) mail.Reply {
 	status := state.ExitCode()
 	msg := fmt.Sprintf("the command exited with status %d", status)
 	if ws, ok := state.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
-		return mail.Reply{Code: 451, Enhanced: "4.3.0", Text: withOutput("the command was killed by signal "+ws.Signal().String(), printed)}
+		return mail.Reply{Code: 451, Enhanced: "4.3.0", Text: withOutput("the command was killed by signal "+ws.Signal().String(), output)}
 	}
 	if status == 0 {
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "delivered to command"}
@@ -35,8 +35,8 @@ func (t *Pipe) exitReply(state *os.ProcessState, printed string) mail.Reply {
 	} else {
 		word.code = "3.0"
 	}
-	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(msg, printed)}
-	if status == 126 || status == 127 || slices.Contains(t.o.Temporary, status) {
+	r := mail.Reply{Code: 554, Enhanced: "5." + word.code, Text: withOutput(msg, output)}
+	if status == 126 || status == 127 || slices.Contains(t.o.TemporaryStatuses, status) {
 		r.Code = 451
 		r.Enhanced = "4." + word.code
 	}
@@ -44,11 +44,11 @@ func (t *Pipe) exitReply(state *os.ProcessState, printed string) mail.Reply {
 }
 
 // withOutput appends the command's output, if any, to a description.
-func withOutput(msg, printed string) string {
-	if printed == "" {
+func withOutput(msg, output string) string {
+	if output == "" {
 		return msg
 	}
-	return msg + ":\n" + printed
+	return msg + ":\n" + output
 }
 
 // outputBuffer keeps the first limit bytes of a command's output.

@@ -63,7 +63,7 @@ func TestAuthDialogue(t *testing.T) {
 			S: 334 not-base64!
 			C: *
 			S: 501 given up`},
-		"nothing in common": {login: sasl.Login{User: "me", Token: "t"}, is: sasl.ErrNone},
+		"nothing in common": {login: sasl.Login{User: "me", Token: "t"}, is: sasl.ErrNoMechanism},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c0 := mustOpen(t, offersAuth+strings.TrimPrefix(c.lines, "\n"))
@@ -123,7 +123,7 @@ func TestAuthToPostfixWithDovecotSASL(t *testing.T) {
 	if len(c.Extensions().Auth) != 0 {
 		t.Errorf("mechanisms offered without TLS = %v, want none", c.Extensions().Auth)
 	}
-	if err := c.Auth(context.Background(), sasl.Login{User: "x", Password: "y"}, ""); !errors.Is(err, sasl.ErrNone) {
+	if err := c.Auth(context.Background(), sasl.Login{User: "x", Password: "y"}, ""); !errors.Is(err, sasl.ErrNoMechanism) {
 		t.Errorf("Auth() without TLS = %v, want ErrNone", err)
 	}
 	used := 0
@@ -154,7 +154,7 @@ func TestAuthToPostfixWithDovecotSASL(t *testing.T) {
 			t.Errorf("Auth() with %s and a wrong secret = %v, want 535", name, err)
 		}
 	}
-	server.Arrivals(t, used)
+	server.AwaitMessages(t, used)
 }
 
 const eximAuthenticators = `
@@ -191,5 +191,5 @@ func TestAuthToExim(t *testing.T) {
 			t.Errorf("Auth() with %s and a wrong password = %v, want 535", name, err)
 		}
 	}
-	server.Arrivals(t, 2)
+	server.AwaitMessages(t, 2)
 }

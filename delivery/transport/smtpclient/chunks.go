@@ -32,23 +32,23 @@ var errChunkRejected = errors.New("the server rejected a BDAT chunk")
 
 // chunkWriter sends content with BDAT (RFC 3030) in chunks of chunkSize.
 type chunkWriter struct {
-	c         *Conn
-	buf       []byte // chunkOffset bytes, then the data for the next chunk
-	open      int    // chunks awaiting a reply
-	accepted  int    // chunks accepted
-	rejection mail.Reply
-	err       *transport.Error
+	c           *Conn
+	buf         []byte // chunkOffset bytes, then the data for the next chunk
+	outstanding int    // chunks awaiting a reply
+	accepted    int    // chunks accepted
+	rejection   mail.Reply
+	err         *transport.Error
 }
 
 // useBDAT reports whether m is sent with BDAT: the server must offer it and the message must be large. BDAT
 // needs no dot-stuffing and lets the server reject a message early without losing the connection. On a reused
 // connection it costs an extra round trip, so the threshold doubles.
 func (c *Conn) useBDAT(m *transport.Message) bool {
-	from := cmp.Or(c.o.Chunked, defaultMinBDATBytes)
+	from := cmp.Or(c.o.MinBDATBytes, defaultMinBDATBytes)
 	if c.used {
 		from *= 2
 	}
-	return c.ext.Chunking && !m.Plain && from > 0 && m.Size >= from
+	return c.ext.Chunking && !m.NoChunking && from > 0 && m.Size >= from
 }
 
 // resyncBeforeBDAT repeats EHLO (RFC 5321, section 4.1.4) before using BDAT on a reused connection. A late
@@ -84,7 +84,7 @@ func (c *Conn) sendBDAT(m *transport.Message, content io.Reader, res *transport.
 	out := crlf.Writer{W: &w}
 	span := c.startStep("smtp.content")
 	var err error
-	res.Sent, err = copyContent(&out, content, c.contentBuffer())
+	res.SentBytes, err = copyContent(&out, content, c.contentBuffer())
 	if err == nil {
 		err = w.finish()
 	}
@@ -131,7 +131,7 @@ func (w *chunkWriter) finish() error {
 			return err
 		}
 	}
-	for w.open > 0 {
+	for w.outstanding > 0 {
 		if err := w.readChunkReply(); err != nil {
 			return err
 		}
@@ -156,8 +156,8 @@ func (w *chunkWriter) sendChunk() error {
 	if w.c.ext.Pipelining {
 		window = maxPipelinedChunks
 	}
-	w.open++
-	if w.open > window {
+	w.outstanding++
+	if w.outstanding > window {
 		return w.readChunkReply()
 	}
 	return nil
@@ -166,8 +166,8 @@ func (w *chunkWriter) sendChunk() error {
 // readChunkReply reads the reply to one chunk. A 500 to 504 reply to the first chunk is a protocol error and
 // not a rejection: the server does not know BDAT and has parsed the content as commands.
 func (w *chunkWriter) readChunkReply() error {
-	reply, _, err := w.c.read(w.c.o.Timeouts.Block)
-	w.open--
+	reply, _, err := w.c.readReplyWithin(w.c.o.Timeouts.Block)
+	w.outstanding--
 	switch {
 	case err != nil || reply.Code == 421:
 		w.err = w.c.fail(transport.PhaseContent, reply, err)
@@ -187,8 +187,8 @@ func (w *chunkWriter) readChunkReply() error {
 // handleWriteError looks for a rejection among the outstanding replies after a write has failed, and makes it
 // the result.
 func (w *chunkWriter) handleWriteError(res *transport.Result, err error) error {
-	for ; w.open > 1; w.open-- {
-		reply, _, e := w.c.read(time.Second)
+	for ; w.outstanding > 1; w.outstanding-- {
+		reply, _, e := w.c.readReplyWithin(time.Second)
 		if e != nil {
 			break
 		}
@@ -203,8 +203,8 @@ func (w *chunkWriter) handleWriteError(res *transport.Result, err error) error {
 
 // drainReplies reads the replies to the chunks that were sent after a rejected one.
 func (w *chunkWriter) drainReplies() error {
-	for ; w.open > 0; w.open-- {
-		reply, _, err := w.c.read(w.c.o.Timeouts.Block)
+	for ; w.outstanding > 0; w.outstanding-- {
+		reply, _, err := w.c.readReplyWithin(w.c.o.Timeouts.Block)
 		if err == nil && reply.Code != 421 {
 			continue
 		}

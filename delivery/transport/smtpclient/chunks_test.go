@@ -127,7 +127,7 @@ func TestLargeContentIsSentWithBDAT(t *testing.T) {
 				checked := 0
 				m.BeforeDot = func() error { checked, _, _ = s.seen(); return nil }
 				res, err := c.Send(context.Background(), m)
-				if err != nil || !res.Final.Positive() || !res.Dot || res.Sent != m.Size {
+				if err != nil || !res.Final.Positive() || !res.DotSent || res.SentBytes != m.Size {
 					t.Fatalf("Send() = %+v, %v, want the whole message accepted", res, err)
 				}
 				want := content
@@ -172,9 +172,9 @@ func TestBDATDependsOnSizeAndOptions(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := &chunkServer{respond: acceptChunk}
-			conn := s.open(t, Options{Chunked: c.from})
+			conn := s.open(t, Options{MinBDATBytes: c.from})
 			m := message(strings.Repeat("x", c.size), "a@them.example")
-			m.Plain = c.plain
+			m.NoChunking = c.plain
 			if res, err := conn.Send(context.Background(), m); err != nil || !res.Final.Positive() {
 				t.Fatalf("Send() = %+v, %v, want success", res, err)
 			}
@@ -202,7 +202,7 @@ func TestRejectedChunkFailsMessageAndKeepsConnection(t *testing.T) {
 		}
 		c := s.open(t, Options{})
 		res, err := c.Send(context.Background(), message(large, "a@them.example"))
-		if err != nil || res.Final.Enhanced != "5.3.4" || res.Dot {
+		if err != nil || res.Final.Enhanced != "5.3.4" || res.DotSent {
 			t.Fatalf("chunk %d rejected: Send() = %+v, %v, want 5.3.4 without Dot", at, res, err)
 		}
 		if chunks, _, _ := s.seen(); at == 2 && chunks > at+maxPipelinedChunks+1 {
@@ -248,7 +248,7 @@ func TestFailureDuringBDATReportsPhaseAndDot(t *testing.T) {
 			}
 			res, err := conn.Send(context.Background(), m)
 			var e *transport.Error
-			if !errors.As(err, &e) || e.Phase != c.phase || e.Ours != c.ours || res.Dot != c.dot || c.is != nil && !errors.Is(err, c.is) {
+			if !errors.As(err, &e) || e.Phase != c.phase || e.Local != c.ours || res.DotSent != c.dot || c.is != nil && !errors.Is(err, c.is) {
 				t.Fatalf("Send() = %+v, %v, want phase %v, Ours %v, Dot %v", res, err, c.phase, c.ours, c.dot)
 			}
 			if !conn.Closed() {
@@ -304,11 +304,11 @@ func TestReusedConnectionSendsEHLOBeforeBDAT(t *testing.T) {
 			for n := 0; n < 2 && err == nil; n++ {
 				var res transport.Result
 				res, err = conn.Send(context.Background(), message(again, "a@them.example"))
-				if (err == nil) != (c.is == nil) || res.Dot != (err == nil) || res.Final.Positive() != res.Dot || conn.Closed() == res.Dot {
+				if (err == nil) != (c.is == nil) || res.DotSent != (err == nil) || res.Final.Positive() != res.DotSent || conn.Closed() == res.DotSent {
 					t.Fatalf("Send() = %+v, %v, want success: %v", res, err, c.is == nil)
 				}
 			}
-			if c.is == transport.ErrProtocol && !errors.Is(err, c.is) || err == nil && conn.Extensions().Size != c.size {
+			if c.is == transport.ErrProtocol && !errors.Is(err, c.is) || err == nil && conn.Extensions().MaxSize != c.size {
 				t.Errorf("got error %v and extensions %+v, want %v and size %d", err, conn.Extensions(), c.is, c.size)
 			}
 			conn.Close()

@@ -33,15 +33,15 @@ type Extensions struct {
 	DeliverBy time.Duration
 	// Auth lists the SASL mechanisms (RFC 4954) as the server spelled them.
 	Auth []string
-	// Size is the maximum message size in bytes (RFC 1870), or 0 if unspecified. Sized is set if SIZE is
+	// MaxSize is the maximum message size in bytes (RFC 1870), or 0 if unspecified. SupportsSize is set if SIZE is
 	// offered.
-	Size  int64
-	Sized bool
-	// Recipients is the limit per transaction (RFC 9422), or 0 if unspecified.
-	Recipients int
-	// Messages and Domains limit the messages and recipient domains per session (RFC 9422). They are 0 if
+	MaxSize      int64
+	SupportsSize bool
+	// MaxRecipients is the limit per transaction (RFC 9422), or 0 if unspecified.
+	MaxRecipients int
+	// MaxMessages and MaxDomains limit the messages and recipient domains per session (RFC 9422). They are 0 if
 	// unspecified.
-	Messages, Domains int
+	MaxMessages, MaxDomains int
 }
 
 // Conn is a session with one server. It is used by one goroutine at a time.
@@ -231,8 +231,8 @@ func (c *Conn) contentBuffer() []byte {
 	return c.buf
 }
 
-// read reads one reply within limit and also returns the text of each line.
-func (c *Conn) read(limit time.Duration) (mail.Reply, []string, error) {
+// readReplyWithin reads one reply within limit and also returns the text of each line.
+func (c *Conn) readReplyWithin(limit time.Duration) (mail.Reply, []string, error) {
 	if buffered, _ := c.r.Peek(c.r.Buffered()); !hasWholeReply(buffered) {
 		c.setTimeout(limit)
 	}
@@ -263,7 +263,7 @@ func (c *Conn) commandLines(command string, limit time.Duration) (mail.Reply, []
 	if err := c.w.Flush(); err != nil {
 		return mail.Reply{}, nil, err
 	}
-	return c.read(limit)
+	return c.readReplyWithin(limit)
 }
 
 // fail closes the connection and returns the error for the phase. Cancellation and content read errors are
@@ -274,10 +274,10 @@ func (c *Conn) fail(phase transport.Phase, reply mail.Reply, err error) *transpo
 	switch {
 	case c.ctx.Err() != nil && err != nil:
 		e.Err = context.Cause(c.ctx)
-		e.Ours = true
+		e.Local = true
 	case errors.As(err, &source):
 		e.Err = source.err
-		e.Ours = true
+		e.Local = true
 	case err != nil && c.socket.stalled.Load() && !errors.Is(err, errStalled):
 		e.Err = errStalled
 	}
@@ -351,9 +351,9 @@ func parseExtensions(lines []string) Extensions {
 		case "AUTH":
 			e.Auth = append(e.Auth, words[1:]...)
 		case "SIZE":
-			e.Sized = true
+			e.SupportsSize = true
 			if len(words) > 1 {
-				e.Size, _ = strconv.ParseInt(words[1], 10, 64)
+				e.MaxSize, _ = strconv.ParseInt(words[1], 10, 64)
 			}
 		case "LIMITS":
 			e.parseLimits(words[1:])
@@ -381,11 +381,11 @@ func (e *Extensions) parseLimits(words []string) {
 		}
 		switch strings.ToUpper(name) {
 		case "MAILMAX":
-			e.Messages = n
+			e.MaxMessages = n
 		case "RCPTMAX":
-			e.Recipients = n
+			e.MaxRecipients = n
 		case "RCPTDOMAINMAX":
-			e.Domains = n
+			e.MaxDomains = n
 		}
 	}
 }

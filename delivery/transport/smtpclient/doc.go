@@ -10,7 +10,7 @@
 // Whatever the server does:
 //
 //   - The final dot, or BDAT 0 LAST, is written only after BeforeDot has succeeded and all content is sent or
-//     buffered for the same write. Unless Result.Dot is set, the server cannot have the message.
+//     buffered for the same write. Unless Result.DotSent is set, the server cannot have the message.
 //   - Only CRLF line endings are written.
 //   - Replies are limited in line length, number of lines and time.
 package smtpclient

@@ -64,7 +64,7 @@ func TestDeliverToDovecot(t *testing.T) {
 				t.Errorf("%s: %d bytes sent with BDAT = %t, want BDAT only for the large message", name, len(c.content), chunked)
 			}
 		}
-		conn.Leave(t.Context())
+		conn.Close(t.Context())
 	}
 	for user, want := range map[string]int{"anna@them.example": 6, "otto@them.example": 6, "full@them.example": 0} {
 		for protocol, got := range map[string][]string{"IMAP": d.IMAP(t, user), "POP3": d.POP3(t, user)} {
@@ -93,13 +93,13 @@ func overTCP(ctx context.Context, address string) (transport.Conn, error) {
 type session struct{ *smtpclient.Conn }
 
 func (session) Peer() transport.Peer        { return transport.Peer{} }
-func (s session) Leave(ctx context.Context) { s.Quit(ctx) }
+func (s session) Close(ctx context.Context) { s.Quit(ctx) }
 
 func TestConnectErrorNamesSocket(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "lmtp")
 	_, err := smtpclient.NewLMTPServer(smtpclient.LMTPOptions{Socket: socket}).Open(t.Context())
 	var e *transport.Error
-	if !errors.As(err, &e) || e.Phase != 0 || e.Ours || !strings.Contains(err.Error(), socket) {
+	if !errors.As(err, &e) || e.Phase != 0 || e.Local || !strings.Contains(err.Error(), socket) {
 		t.Errorf("Open() = %v, want a connection error naming the socket", err)
 	}
 }

@@ -68,11 +68,11 @@ func TestLMTPReadsOneReplyPerAcceptedRecipient(t *testing.T) {
 				t.Fatal(err)
 			}
 			res, err := conn.Send(context.Background(), message("hi\r\n", "a@them.example", "no@them.example", "b@them.example", "c@them.example"))
-			if got := finals(res); got != c.finals || !res.Dot || (err != nil) != c.fails || conn.Closed() != c.closed {
+			if got := finals(res); got != c.finals || !res.DotSent || (err != nil) != c.fails || conn.Closed() != c.closed {
 				t.Errorf("Send() = replies %s, closed %t, error %v, want %s, %t, failure %t", got, conn.Closed(), err, c.finals, c.closed, c.fails)
 			}
 			var e *transport.Error
-			if c.fails && (!errors.As(err, &e) || e.Phase != transport.PhaseDot || e.Ours) {
+			if c.fails && (!errors.As(err, &e) || e.Phase != transport.PhaseDot || e.Local) {
 				t.Errorf("Send() = %v, want a remote error at PhaseDot", err)
 			}
 		})
@@ -124,7 +124,7 @@ func TestLMTPRejectsProtocolViolations(t *testing.T) {
 		t.Fatal(err)
 	}
 	res, err := conn.Send(context.Background(), message("hi\r\n", "a@them.example"))
-	if !errors.Is(err, transport.ErrProtocol) || res.Dot || !conn.Closed() {
+	if !errors.Is(err, transport.ErrProtocol) || res.DotSent || !conn.Closed() {
 		t.Errorf("Send() with 354 and no recipients = %+v, %v, want ErrProtocol and a closed connection", res, err)
 	}
 }

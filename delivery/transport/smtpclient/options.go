@@ -11,9 +11,9 @@ type Options struct {
 	Timeouts Timeouts
 	// LMTP selects LMTP (RFC 2033), in which the server sends a final reply for each recipient.
 	LMTP bool
-	// Chunked is the minimum size in bytes for using BDAT (RFC 3030). 0 means 256 KiB, and a negative value
+	// MinBDATBytes is the minimum size in bytes for using BDAT (RFC 3030). 0 means 256 KiB, and a negative value
 	// disables BDAT.
-	Chunked int64
+	MinBDATBytes int64
 }
 
 // Timeouts limits each phase of a session. A zero field selects the default shown, following RFC 5321, section

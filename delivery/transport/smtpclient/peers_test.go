@@ -53,12 +53,12 @@ func TestSendToGoSMTP(t *testing.T) {
 		m := message(content, "a@them.example", "no@them.example")
 		m.EightBit = true
 		res, err := c.Send(ctx, m)
-		if err != nil || !res.Final.Positive() || res.Rcpts[1].Code != 550 || res.Sent != int64(len(content)) {
+		if err != nil || !res.Final.Positive() || res.Rcpts[1].Code != 550 || res.SentBytes != int64(len(content)) {
 			t.Fatalf("Send() = %+v, %v, want success with the second recipient rejected", res, err)
 		}
 	}
 	res, err := c.Send(ctx, message("x\r\n", "no@them.example"))
-	if err != nil || res.Dot {
+	if err != nil || res.DotSent {
 		t.Fatalf("Send() to a rejected recipient = %+v, %v, want no error and no dot", res, err)
 	}
 	if res, err = c.Send(ctx, message("last\r\n", "a@them.example")); err != nil || !res.Final.Positive() {

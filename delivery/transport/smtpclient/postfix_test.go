@@ -24,7 +24,7 @@ func sendToReal(t *testing.T, server *smtptest.ExternalServer, rejection int) {
 	ctx := context.Background()
 	c := dial(t, server.Address)
 	e := c.Extensions()
-	if !e.Pipelining || !e.EightBit || !e.Chunking || !e.DSN || !e.Sized {
+	if !e.Pipelining || !e.EightBit || !e.Chunking || !e.DSN || !e.SupportsSize {
 		t.Errorf("Extensions() = %+v, want PIPELINING, 8BITMIME, CHUNKING, DSN and SIZE", e)
 	}
 	bodies := []string{
@@ -49,17 +49,17 @@ func sendToReal(t *testing.T, server *smtptest.ExternalServer, rejection int) {
 		}
 	}
 	res, err := c.Send(ctx, message("x\r\n", "no@them.example"))
-	if err != nil || res.Rcpts[0].Code != rejection || res.Dot {
+	if err != nil || res.Rcpts[0].Code != rejection || res.DotSent {
 		t.Fatalf("Send() to a rejected recipient = %+v, %v, want the rejection and no dot", res, err)
 	}
 	big := message("x\r\n", "a@them.example")
-	big.Size = e.Size + 1
+	big.Size = e.MaxSize + 1
 	if res, err = c.Send(ctx, big); err != nil || res.Mail.Code != 552 {
 		t.Fatalf("Send() above the SIZE limit = %+v, %v, want 552", res, err)
 	}
 	c.Quit(ctx)
 	var got []string
-	for _, content := range server.Arrivals(t, len(bodies)) {
+	for _, content := range server.AwaitMessages(t, len(bodies)) {
 		got = append(got, smtptest.MessageBody(content))
 	}
 	for i, body := range bodies {

@@ -152,11 +152,11 @@ func TestPipelinedDialogue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if res.Rcpts[0].Code != 250 || res.Rcpts[1].Enhanced != "5.1.1" || res.Final.Text != "taken as 7" || !res.Dot || checked != 1 {
+	if res.Rcpts[0].Code != 250 || res.Rcpts[1].Enhanced != "5.1.1" || res.Final.Text != "taken as 7" || !res.DotSent || checked != 1 {
 		t.Errorf("Send() = %+v with %d fencing checks, want the scripted replies and 1 check", res, checked)
 	}
 	res, err = c.Send(context.Background(), message("ho\r\n", "c@them.example"))
-	if err != nil || res.Rcpts[0].Code != 450 || res.Dot {
+	if err != nil || res.Rcpts[0].Code != 450 || res.DotSent {
 		t.Errorf("second Send() = %+v, %v, want 450 and no dot", res, err)
 	}
 	res, err = c.Send(context.Background(), message("ho\r\n", "d@them.example"))
@@ -243,11 +243,11 @@ func TestFailureAtEachStepReportsPhaseAndDot(t *testing.T) {
 			conn.o.Timeouts.Dot = 50 * time.Millisecond
 			res, err := conn.Send(context.Background(), message("hi\r\n", "a@them.example"))
 			var e *transport.Error
-			if !errors.As(err, &e) || e.Ours {
+			if !errors.As(err, &e) || e.Local {
 				t.Fatalf("Send() = %+v, %v, want a remote error", res, err)
 			}
-			if e.Phase != c.phase || e.Reply.Code != c.code || res.Dot != c.dot || !conn.Closed() {
-				t.Errorf("%v: got phase %s, reply %d, Dot %v, want %s, %d, %v and a closed connection", err, e.Phase, e.Reply.Code, res.Dot, c.phase, c.code, c.dot)
+			if e.Phase != c.phase || e.Reply.Code != c.code || res.DotSent != c.dot || !conn.Closed() {
+				t.Errorf("%v: got phase %s, reply %d, Dot %v, want %s, %d, %v and a closed connection", err, e.Phase, e.Reply.Code, res.DotSent, c.phase, c.code, c.dot)
 			}
 		})
 	}
@@ -306,7 +306,7 @@ func TestNoDotAfterFailedFencingCheckOrRead(t *testing.T) {
 			change(m)
 			res, err := c.Send(context.Background(), m)
 			var e *transport.Error
-			if !errors.Is(err, stale) || !errors.As(err, &e) || !e.Ours || res.Dot {
+			if !errors.Is(err, stale) || !errors.As(err, &e) || !e.Local || res.DotSent {
 				t.Errorf("Send() = %+v, %v, want a local error without Dot", res, err)
 			}
 			if sent := <-received; strings.Contains(sent, "\r\n.\r\n") {
@@ -338,7 +338,7 @@ func TestContextInterrupts(t *testing.T) {
 	time.AfterFunc(20*time.Millisecond, cancel)
 	_, err := c.Send(ctx, message("hi\r\n", "a@them.example"))
 	var e *transport.Error
-	if !errors.As(err, &e) || !e.Ours || !errors.Is(err, context.Canceled) {
+	if !errors.As(err, &e) || !e.Local || !errors.Is(err, context.Canceled) {
 		t.Fatalf("Send() = %v, want a local error wrapping context.Canceled", err)
 	}
 }
@@ -405,7 +405,7 @@ func TestNoContentIsSentIfAllRecipientsAreRejected(t *testing.T) {
 		C: QUIT
 		S: 221 bye`)
 	res, err := c.Send(context.Background(), message("hi\r\n", "a@them.example"))
-	if err != nil || res.Dot || res.Rcpts[0].Code != 550 {
+	if err != nil || res.DotSent || res.Rcpts[0].Code != 550 {
 		t.Errorf("Send() = %+v, %v, want 550 without Dot", res, err)
 	}
 	c.needsReset = false

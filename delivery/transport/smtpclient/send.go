@@ -57,9 +57,9 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		return res, nil
 	case !res.Mail.Positive():
 		return res, c.abortTransaction(&res, first)
-	case chunked && res.Accepted():
+	case chunked && res.AnyRcptAccepted():
 		return res, c.sendBDAT(m, content, &res)
-	case res.Data.Code == 354 && res.Accepted():
+	case res.Data.Code == 354 && res.AnyRcptAccepted():
 		return res, c.sendData(m, content, &res)
 	case res.Data.Code == 354 && c.o.LMTP:
 		// RFC 2033, section 4.2, requires 503 here, since the dot would get no reply.
@@ -79,7 +79,7 @@ func (c *Conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 // connection, in which case those replies stand.
 func (c *Conn) rejectedBeforeClose(res *transport.Result, err error) bool {
 	var e *transport.Error
-	if !errors.As(err, &e) || (!e.Lost() && e.Reply.Code != 421) {
+	if !errors.As(err, &e) || (!e.IsConnectionLost() && e.Reply.Code != 421) {
 		return false
 	}
 	for _, r := range res.Rcpts {
@@ -116,8 +116,8 @@ var errReset = fmt.Errorf("%w: it rejected RSET", transport.ErrProtocol)
 // SMTPUTF8 (RFC 6531, section 3.5). If it inspects the header, it replaces *content with a reader that still
 // starts at the beginning.
 func (c *Conn) checkServerSupport(m *transport.Message, content *io.Reader) (mail.Reply, bool) {
-	if c.ext.Size > 0 && m.Size > c.ext.Size {
-		text := fmt.Sprintf("message size of %d bytes exceeds the server's limit of %d", m.Size, c.ext.Size)
+	if c.ext.MaxSize > 0 && m.Size > c.ext.MaxSize {
+		text := fmt.Sprintf("message size of %d bytes exceeds the server's limit of %d", m.Size, c.ext.MaxSize)
 		return transport.UnsentReply(552, "5.3.4", text), true
 	}
 	if m.RequireTLS && !m.From.IsNull() && !c.requireTLS(m) {
@@ -131,7 +131,7 @@ func (c *Conn) checkServerSupport(m *transport.Message, content *io.Reader) (mai
 	}
 	head := bufio.NewReaderSize(m.Content, 64<<10)
 	*content = head
-	if hasNonASCIIHeader(head) || !m.From.InASCII().ASCII() {
+	if hasNonASCIIHeader(head) || !m.From.ToASCII().IsASCII() {
 		return transport.UnsentReply(553, "5.6.7", "message needs SMTPUTF8, which the server does not offer"), true
 	}
 	return mail.Reply{}, false
@@ -142,7 +142,7 @@ func (c *Conn) checkServerSupport(m *transport.Message, content *io.Reader) (mai
 func (c *Conn) rejectUTF8Recipients(m *transport.Message, res *transport.Result) bool {
 	left := len(m.Recipients)
 	for i := range m.Recipients {
-		if !c.ext.UTF8 && !m.Recipients[i].Address.InASCII().ASCII() {
+		if !c.ext.UTF8 && !m.Recipients[i].Address.ToASCII().IsASCII() {
 			res.Rcpts[i] = transport.UnsentReply(553, "5.6.7", "the address needs SMTPUTF8, which the server does not offer")
 			left--
 		}
@@ -166,8 +166,8 @@ func (c *Conn) useSMTPUTF8(m *transport.Message) bool {
 	if !c.ext.UTF8 || m.UTF8 {
 		return c.ext.UTF8
 	}
-	return !m.From.InASCII().ASCII() || slices.ContainsFunc(m.Recipients, func(r mail.Recipient) bool {
-		return !r.Address.InASCII().ASCII()
+	return !m.From.ToASCII().IsASCII() || slices.ContainsFunc(m.Recipients, func(r mail.Recipient) bool {
+		return !r.Address.ToASCII().IsASCII()
 	})
 }
 
@@ -175,7 +175,7 @@ func (c *Conn) useSMTPUTF8(m *transport.Message) bool {
 type step struct {
 	phase transport.Phase
 	line  string
-	into  *mail.Reply
+	reply *mail.Reply
 }
 
 // envelopeSteps returns the commands of a transaction up to and including DATA, or up to the first BDAT.
@@ -185,15 +185,15 @@ func (c *Conn) envelopeSteps(m *transport.Message, chunked bool, res *transport.
 		steps = append(steps, step{transport.PhaseMail, "RSET", new(mail.Reply)})
 		c.needsReset = false
 	}
-	international := c.useSMTPUTF8(m)
-	steps = append(steps, step{transport.PhaseMail, c.mailCommand(m, international), &res.Mail})
+	smtputf8 := c.useSMTPUTF8(m)
+	steps = append(steps, step{transport.PhaseMail, c.mailCommand(m, smtputf8), &res.Mail})
 	for i := range m.Recipients {
 		if res.Rcpts[i].Code != 0 {
 			continue // already rejected locally
 		}
 		r := m.Recipients[i]
-		if !international {
-			r.Address = r.Address.InASCII()
+		if !smtputf8 {
+			r.Address = r.Address.ToASCII()
 		}
 		steps = append(steps, step{transport.PhaseRcpt, c.rcptCommand(&r), &res.Rcpts[i]})
 	}
@@ -220,11 +220,11 @@ func (c *Conn) sendEnvelope(m *transport.Message, chunked bool, res *transport.R
 			c.writeCommand(s.line)
 		}
 		if err := c.w.Flush(); err != nil {
-			return c.fail(steps[0].phase, c.readPartingReply(), err)
+			return c.fail(steps[0].phase, c.readReplyAfterWriteError(), err)
 		}
 		for _, s := range steps[:n] {
 			reply, err := c.readStep(s.spanName(), c.timeoutFor(s.phase))
-			*s.into = reply
+			*s.reply = reply
 			if err != nil || reply.Code == 421 {
 				return c.fail(s.phase, reply, err)
 			}
@@ -243,7 +243,7 @@ func shouldSkip(s step, res *transport.Result) bool {
 	case transport.PhaseRcpt:
 		return !res.Mail.Positive()
 	case transport.PhaseData:
-		return !res.Accepted()
+		return !res.AnyRcptAccepted()
 	}
 	return false
 }
@@ -271,7 +271,7 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 		buf = make([]byte, min(m.Size, burstSize)) // not kept, because the connection may become idle
 	}
 	c.interruptible = true
-	res.Sent, err = copyContent(&out, content, buf)
+	res.SentBytes, err = copyContent(&out, content, buf)
 	c.interruptible = false
 	endStep(span, mail.Reply{}, err)
 	switch {
@@ -284,20 +284,20 @@ func (c *Conn) sendData(m *transport.Message, content io.Reader, res *transport.
 }
 
 // endMessage calls BeforeDot, sends word (the dot or BDAT 0 LAST) and reads the final replies.
-func (c *Conn) endMessage(m *transport.Message, res *transport.Result, word string) error {
+func (c *Conn) endMessage(m *transport.Message, res *transport.Result, terminator string) error {
 	if m.BeforeDot != nil {
 		if err := m.BeforeDot(); err != nil {
 			return c.fail(transport.PhaseContent, mail.Reply{}, sourceError{err})
 		}
 	}
-	res.Dot = true
-	c.writeCommand(word)
+	res.DotSent = true
+	c.writeCommand(terminator)
 	start := time.Now()
 	err := c.w.Flush()
-	tracing.Waited(c.ctx, "smtp.content", start) // the end of the content was still buffered
+	tracing.RecordWait(c.ctx, "smtp.content", start) // the end of the content was still buffered
 	if err != nil {
 		// A failed write has not sent its last byte.
-		res.Dot = false
+		res.DotSent = false
 		return c.handleInterruption(res, err)
 	}
 	if c.o.LMTP {
@@ -325,10 +325,10 @@ func (c *Conn) sendEmptyMessage() error {
 	return nil
 }
 
-// readPartingReply waits up to a second for a reply that explains a failed write. It returns a zero reply if
+// readReplyAfterWriteError waits up to a second for a reply that explains a failed write. It returns a zero reply if
 // there is none.
-func (c *Conn) readPartingReply() mail.Reply {
-	reply, _, err := c.read(time.Second)
+func (c *Conn) readReplyAfterWriteError() mail.Reply {
+	reply, _, err := c.readReplyWithin(time.Second)
 	if err != nil {
 		return mail.Reply{}
 	}
@@ -336,24 +336,24 @@ func (c *Conn) readPartingReply() mail.Reply {
 }
 
 // mailCommand returns the MAIL command with the parameters that the server supports.
-func (c *Conn) mailCommand(m *transport.Message, international bool) string {
+func (c *Conn) mailCommand(m *transport.Message, smtputf8 bool) string {
 	var b strings.Builder
 	b.Grow(len("MAIL FROM:<@> SIZE=18446744073709551615 BODY=8BITMIME") + len(m.From.Local) + len(m.From.Domain))
 	from := m.From
-	if !international {
-		from = from.InASCII()
+	if !smtputf8 {
+		from = from.ToASCII()
 	}
 	b.WriteString("MAIL FROM:<")
 	b.WriteString(from.String())
 	b.WriteString(">")
-	if c.ext.Sized {
+	if c.ext.SupportsSize {
 		b.WriteString(" SIZE=")
 		b.WriteString(strconv.FormatInt(m.Size, 10))
 	}
 	if c.ext.EightBit && m.EightBit {
 		b.WriteString(" BODY=8BITMIME")
 	}
-	if international {
+	if smtputf8 {
 		b.WriteString(" SMTPUTF8")
 	}
 	if c.requireTLS(m) {
@@ -388,8 +388,8 @@ func (c *Conn) deliverByProblem(m *transport.Message) string {
 		return ""
 	case c.ext.DeliverBy == 0:
 		return "message has a delivery deadline, but the server does not offer DELIVERBY"
-	case d.Left.Truncate(time.Second) < c.ext.DeliverBy:
-		return fmt.Sprintf("the delivery deadline is in %v, but the server requires at least %v", d.Left.Truncate(time.Second), c.ext.DeliverBy)
+	case d.Remaining.Truncate(time.Second) < c.ext.DeliverBy:
+		return fmt.Sprintf("the delivery deadline is in %v, but the server requires at least %v", d.Remaining.Truncate(time.Second), c.ext.DeliverBy)
 	}
 	return ""
 }
@@ -405,7 +405,7 @@ func formatDeliverBy(d *transport.Deadline) string {
 	if d.Trace {
 		mode += "T"
 	}
-	return strconv.Itoa(min(max(int(math.Floor(d.Left.Seconds())), -maxSeconds), maxSeconds)) + mode
+	return strconv.Itoa(min(max(int(math.Floor(d.Remaining.Seconds())), -maxSeconds), maxSeconds)) + mode
 }
 
 // requireTLS reports whether m is sent with REQUIRETLS. The extension is valid only over TLS (RFC 8689,

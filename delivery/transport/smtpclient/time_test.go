@@ -43,7 +43,7 @@ func TestEachPhaseTimesOutAsSpecified(t *testing.T) {
 					play(t, server, strings.Split(strings.TrimSpace(c.lines), "\n"))
 				}()
 				start := time.Now()
-				conn, err := Greet(context.Background(), client, Options{Hostname: "us.example", Chunked: 1 << 20})
+				conn, err := Greet(context.Background(), client, Options{Hostname: "us.example", MinBDATBytes: 1 << 20})
 				if err == nil {
 					size := 100_000
 					if c.lines == chunking+"silence" || c.lines == chunking+"hold" {
@@ -52,7 +52,7 @@ func TestEachPhaseTimesOutAsSpecified(t *testing.T) {
 					_, err = conn.Send(context.Background(), message(strings.Repeat("x\r\n", size/3+1), "a@them.example"))
 				}
 				var e *transport.Error
-				if !errors.As(err, &e) || e.Phase != c.phase || !e.Timeout() || e.Ours || time.Since(start).Truncate(time.Second) != c.after {
+				if !errors.As(err, &e) || e.Phase != c.phase || !e.Timeout() || e.Local || time.Since(start).Truncate(time.Second) != c.after {
 					t.Errorf("got %v after %v, want a timeout in phase %s after %v", err, time.Since(start), c.phase, c.after)
 				}
 			})

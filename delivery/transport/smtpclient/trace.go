@@ -35,7 +35,7 @@ func endStep(span trace.Span, reply mail.Reply, err error) {
 // readStep is read within the span of a step.
 func (c *Conn) readStep(name string, limit time.Duration) (mail.Reply, error) {
 	span := c.startStep(name)
-	reply, _, err := c.read(limit)
+	reply, _, err := c.readReplyWithin(limit)
 	endStep(span, reply, err)
 	return reply, err
 }

@@ -65,7 +65,7 @@ func (t *transcriber) reply(code int, lines []string) {
 		enhanced, text := cutEnhanced(code, line)
 		text = transcript.WithoutSecrets(text, t.secrets)
 		if mayQuote {
-			text = transcript.KnownWords(text)
+			text = transcript.MaskUnknownWords(text)
 		}
 		separator := "-"
 		if i == len(lines)-1 {

@@ -40,7 +40,7 @@ func TestTranscriptWithholdsEchoes(t *testing.T) {
 		}
 		got := ""
 		for _, line := range r.Read("a", 0).Lines {
-			got += line.Marked() + "|"
+			got += line.TextWithMarker() + "|"
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("the transcript lacks %q:\n%s", want, got)

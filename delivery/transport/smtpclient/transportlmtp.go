@@ -49,18 +49,18 @@ func (s *LMTPServer) Open(ctx context.Context) (transport.Conn, error) {
 	nc, err := d.DialContext(ctx, "unix", s.o.Socket)
 	if err != nil {
 		transcript.FromContext(ctx).Add(transcript.Note, "cannot connect: "+err.Error())
-		return nil, &transport.Error{Err: err, Ours: ctx.Err() != nil}
+		return nil, &transport.Error{Err: err, Local: ctx.Err() != nil}
 	}
 	c, err := Greet(ctx, nc, s.o.SMTP)
 	if err != nil {
 		return nil, err
 	}
-	offers := c.Extensions()
-	return &lmtpConn{c, transport.Peer{Host: s.o.Socket, Delivers: true, RelaysDSN: offers.DSN, Recipients: offers.Recipients}}, nil
+	extensions := c.Extensions()
+	return &lmtpConn{c, transport.Peer{Host: s.o.Socket, FinalDelivery: true, RelaysDSN: extensions.DSN, MaxRecipients: extensions.MaxRecipients}}, nil
 }
 
 // Peer implements transport.Conn.
 func (c *lmtpConn) Peer() transport.Peer { return c.peer }
 
-// Leave implements transport.Conn.
-func (c *lmtpConn) Leave(ctx context.Context) { c.Quit(ctx) }
+// Close implements transport.Conn.
+func (c *lmtpConn) Close(ctx context.Context) { c.Quit(ctx) }

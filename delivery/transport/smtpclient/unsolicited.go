@@ -100,7 +100,7 @@ func (c *Conn) hasUnread() bool {
 // readUnsolicited reads a reply that arrived before the next command. Anything but 421 is a protocol error, so
 // that it cannot be taken for that command's reply.
 func (c *Conn) readUnsolicited() (mail.Reply, error) {
-	reply, _, err := c.read(time.Second)
+	reply, _, err := c.readReplyWithin(time.Second)
 	if err == nil && reply.Code != 421 {
 		err = fmt.Errorf("%w: it sent an unsolicited reply", transport.ErrProtocol)
 	}
@@ -120,7 +120,7 @@ func (c *Conn) checkNoExtraReplies(res *transport.Result) error {
 	c.writeCommand("QUIT")
 	_ = c.w.Flush() // the server may have closed the connection
 	for range maxUnsolicited {
-		reply, _, err := c.read(c.o.Timeouts.Quit)
+		reply, _, err := c.readReplyWithin(c.o.Timeouts.Quit)
 		var ne net.Error
 		switch {
 		case err == nil && (reply.Code == 221 || reply.Code == 421),
@@ -153,13 +153,13 @@ var errInterrupted = fmt.Errorf("%w: it replied before the end of the message", 
 // rejection at that point applies to the message (RFC 5321, section 4.2.5), whatever happens to the
 // connection.
 func (c *Conn) handleInterruption(res *transport.Result, err error) error {
-	word := c.readPartingReply()
-	if isRejection(word) && (word.Code < 500 || word.Code > 504) { // 500 to 504 are about commands
+	earlyReply := c.readReplyAfterWriteError()
+	if isRejection(earlyReply) && (earlyReply.Code < 500 || earlyReply.Code > 504) { // 500 to 504 are about commands
 		c.Close()
-		res.Final = word
+		res.Final = earlyReply
 		return nil
 	}
-	return c.fail(transport.PhaseContent, word, err)
+	return c.fail(transport.PhaseContent, earlyReply, err)
 }
 
 // isRejection reports whether r is a 4xx or 5xx reply other than 421, which closes the session.

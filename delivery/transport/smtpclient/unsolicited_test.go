@@ -156,7 +156,7 @@ func TestExtraRepliesAreNeverMatchedToLaterCommands(t *testing.T) {
 			conn := s.open(t, Options{LMTP: c.lmtp, Timeouts: Timeouts{Quit: 200 * time.Millisecond}})
 			first := message(strings.Repeat("x\r\n", c.size/3+1), "a@them.example")
 			res, err := conn.Send(context.Background(), first)
-			if final := res.FinalOf(0).Code; final != c.final || (err == nil) != (final != 0) || conn.Closed() != c.closed || res.Dot != (c.doubt || final != 0) {
+			if final := res.FinalOf(0).Code; final != c.final || (err == nil) != (final != 0) || conn.Closed() != c.closed || res.DotSent != (c.doubt || final != 0) {
 				t.Fatalf("Send() = %+v, %v, closed %v, want code %d, in doubt %v, closed %v", res, err, conn.Closed(), c.final, c.doubt, c.closed)
 			}
 			if conn.Closed() {
@@ -164,7 +164,7 @@ func TestExtraRepliesAreNeverMatchedToLaterCommands(t *testing.T) {
 			}
 			time.Sleep(10 * time.Millisecond) // the late reply arrives after the next commands are sent
 			res, err = conn.Send(context.Background(), message(strings.Repeat("y\r\n", defaultMinBDATBytes), "b@them.example"))
-			if res.Dot || err == nil && res.Rcpts[0].Code != 550 || err != nil && !errors.Is(err, transport.ErrProtocol) {
+			if res.DotSent || err == nil && res.Rcpts[0].Code != 550 || err != nil && !errors.Is(err, transport.ErrProtocol) {
 				t.Errorf("second Send() = %+v, %v, want 550 or ErrProtocol, and no dot", res, err)
 			}
 		})
@@ -177,7 +177,7 @@ func TestExtraReplyAfterAuthIsAProtocolError(t *testing.T) {
 	if err := conn.Auth(context.Background(), sasl.Login{User: "u", Password: "p", Mechanisms: []string{"PLAIN"}}, "them:25"); err != nil {
 		t.Fatal(err)
 	}
-	if res, err := conn.Send(context.Background(), message("x\r\n", "a@them.example")); !errors.Is(err, transport.ErrProtocol) || res.Dot {
+	if res, err := conn.Send(context.Background(), message("x\r\n", "a@them.example")); !errors.Is(err, transport.ErrProtocol) || res.DotSent {
 		t.Errorf("Send() = %+v, %v, want ErrProtocol and no dot", res, err)
 	}
 }
@@ -193,7 +193,7 @@ func TestNoContentIsSentAfterRejectedSender(t *testing.T) {
 				s := &tableServer{replies: replies}
 				conn := s.open(t, Options{})
 				res, err := conn.Send(context.Background(), message(strings.Repeat("x\r\n", size/3+1), "a@them.example"))
-				if err != nil || res.Mail.String() != strings.TrimSpace(replies["MAIL"]) || res.Dot || res.Sent > 0 {
+				if err != nil || res.Mail.String() != strings.TrimSpace(replies["MAIL"]) || res.DotSent || res.SentBytes > 0 {
 					t.Errorf("Send() = %+v, %v, want the reply to MAIL and no content sent", res, err)
 				}
 				conn.Quit(context.Background())
@@ -221,9 +221,9 @@ func TestRejectionCountsEvenIfServerDisconnects(t *testing.T) {
 			s := &tableServer{replies: c.replies}
 			conn := s.open(t, Options{})
 			m := message(strings.Repeat("x\r\n", 4<<20), "a@them.example")
-			m.Plain = !strings.Contains(name, "chunk")
+			m.NoChunking = !strings.Contains(name, "chunk")
 			res, err := conn.Send(context.Background(), m)
-			if err != nil || c.of(&res) != 550 || res.Dot {
+			if err != nil || c.of(&res) != 550 || res.DotSent {
 				t.Errorf("Send() = %+v, %v, want 550 and no error", res, err)
 			}
 		})

@@ -26,7 +26,7 @@ func newBody(m *transport.Message) *body {
 	return &body{r: bufio.NewReaderSize(m.Content, 32<<10), m: m}
 }
 
-var errEnded = errors.New("the webhook request has already finished")
+var errRequestFinished = errors.New("the webhook request has already finished")
 
 // Read implements io.Reader.
 func (b *body) Read(p []byte) (int, error) {
@@ -34,7 +34,7 @@ func (b *body) Read(p []byte) (int, error) {
 	defer b.mu.Unlock()
 	switch {
 	case b.ended:
-		return 0, errEnded
+		return 0, errRequestFinished
 	case b.err != nil:
 		return 0, b.err
 	}

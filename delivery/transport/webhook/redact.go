@@ -11,8 +11,8 @@ import (
 
 // withoutURL returns the cause of an error that quotes a URL, and any other error unchanged.
 func withoutURL(err error) error {
-	if quoting, ok := errors.AsType[*url.Error](err); ok {
-		return quoting.Err
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		return urlErr.Err
 	}
 	return err
 }

@@ -16,7 +16,7 @@ var errUnsafeURL = errors.New("the address cannot be used in the webhook URL")
 // cannot extend beyond a path segment, a query value or the host name (RFC 3986, section 2.4).
 func expandURL(t *policy.Template, f *policy.Input) (string, error) {
 	filled := map[int]bool{} // the path segments that contain a value
-	text, err := t.Fill(f, func(before, _, value string) (string, error) {
+	text, err := t.EvalEscaped(f, func(before, _, value string) (string, error) {
 		_, rest, _ := strings.Cut(before, "://")
 		switch {
 		case strings.Contains(rest, "#"), strings.Contains(rest, "?"):

@@ -15,15 +15,15 @@ func (c *conn) responseReply(resp *http.Response, respBody string) mail.Reply {
 	if respBody != "" {
 		text += ":\n" + respBody
 	}
-	later := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: text}
+	deferral := mail.Reply{Code: 451, Enhanced: "4.3.0", Text: text}
 	switch {
 	case status/100 == 2:
 		return mail.Reply{Code: 250, Enhanced: "2.0.0", Text: "HTTP " + resp.Status}
 	case status/100 == 3:
-		later.Enhanced = "4.3.5"
-		later.Text = "HTTP " + resp.Status + " to " + redactTarget(resp.Header.Get("Location"), resp.Request.URL) + ": redirects are not followed; fix the transport's \"url\" setting"
+		deferral.Enhanced = "4.3.5"
+		deferral.Text = "HTTP " + resp.Status + " to " + redactTarget(resp.Header.Get("Location"), resp.Request.URL) + ": redirects are not followed; fix the transport's \"url\" setting"
 	case status == http.StatusUnauthorized, status == http.StatusProxyAuthRequired:
-		later.Enhanced = "4.7.8"
+		deferral.Enhanced = "4.7.8"
 	case status == http.StatusRequestTimeout, status == http.StatusTooEarly: // temporary, unlike most 4xx statuses
 	case status == http.StatusTooManyRequests:
 		c.applyRetryAfter(resp)
@@ -34,7 +34,7 @@ func (c *conn) responseReply(resp *http.Response, respBody string) mail.Reply {
 	case status == http.StatusServiceUnavailable:
 		c.applyRetryAfter(resp)
 	}
-	return later
+	return deferral
 }
 
 // applyRetryAfter pauses the transport as the Retry-After header requests, in seconds or as a date (RFC 9110,
@@ -43,7 +43,7 @@ func (c *conn) applyRetryAfter(resp *http.Response) {
 	after := resp.Header.Get("Retry-After")
 	now := c.o.Now()
 	until, err := http.ParseTime(after)
-	if seconds, numeric := strconv.ParseUint(after, 10, 31); numeric == nil {
+	if seconds, parseErr := strconv.ParseUint(after, 10, 31); parseErr == nil {
 		until = now.Add(time.Duration(seconds) * time.Second)
 		err = nil
 	}

@@ -98,22 +98,22 @@ type conn struct {
 
 // Peer implements transport.Conn.
 func (c *conn) Peer() transport.Peer {
-	return transport.Peer{Host: c.o.Host, Delivers: true, Recipients: 1}
+	return transport.Peer{Host: c.o.Host, FinalDelivery: true, MaxRecipients: 1}
 }
 
 // Closed implements transport.Conn.
 func (c *conn) Closed() bool { return c.paused }
 
-// Leave implements transport.Conn.
-func (c *conn) Leave(context.Context) {}
+// Close implements transport.Conn.
+func (c *conn) Close(context.Context) {}
 
 // Send implements transport.Conn, for a message of one recipient.
 func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result, error) {
 	res := transport.Result{Rcpts: make([]mail.Reply, 1), Finals: make([]mail.Reply, 1)}
 	body := newBody(m)
-	bounded, cancel := context.WithTimeout(ctx, maxRequestTime)
+	timeoutCtx, cancel := context.WithTimeout(ctx, maxRequestTime)
 	defer cancel()
-	request, err := c.newRequest(bounded, m, body)
+	request, err := c.newRequest(timeoutCtx, m, body)
 	switch {
 	case errors.Is(err, errUnsafeURL):
 		res.Finals[0] = mail.Reply{Code: 553, Enhanced: "5.1.3", Text: err.Error()}
@@ -131,7 +131,7 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 	}
 	body.stopReads()
 	if err != nil {
-		res.Dot = body.checked && body.err == nil
+		res.DotSent = body.checked && body.err == nil
 		return res, c.requestError(ctx, body, withoutURL(err))
 	}
 	res.Finals[0] = c.responseReply(resp, respBody)
@@ -140,13 +140,13 @@ func (c *conn) Send(ctx context.Context, m *transport.Message) (transport.Result
 		// result counts.
 		_ = m.CheckFence()
 	}
-	res.Dot = body.checked || res.Finals[0].Positive()
+	res.DotSent = body.checked || res.Finals[0].Positive()
 	return res, nil
 }
 
 // newRequest builds the POST request for m.
 func (c *conn) newRequest(ctx context.Context, m *transport.Message, body *body) (*http.Request, error) {
-	f := m.Again.Facts(0)
+	f := m.Source.PolicyInput(0)
 	to, err := expandURL(c.o.URL, f)
 	if err != nil {
 		return nil, err
@@ -157,7 +157,7 @@ func (c *conn) newRequest(ctx context.Context, m *transport.Message, body *body)
 	}
 	r.ContentLength = m.Size
 	for name, x := range c.o.Headers {
-		value, err := x.Fill(f, func(_, _, value string) (string, error) { return encodeHeaderValue(value), nil })
+		value, err := x.EvalEscaped(f, func(_, _, value string) (string, error) { return encodeHeaderValue(value), nil })
 		if err != nil {
 			return nil, err
 		}
@@ -203,7 +203,7 @@ func (c *conn) requestError(ctx context.Context, b *body, err error) error {
 	case b.err != nil:
 		e.Phase = transport.PhaseContent
 		e.Err = b.err
-		e.Ours = true
+		e.Local = true
 	case b.checked:
 		e.Phase = transport.PhaseDot
 	case b.started:
@@ -211,7 +211,7 @@ func (c *conn) requestError(ctx context.Context, b *body, err error) error {
 	}
 	if ctx.Err() != nil && b.err == nil {
 		e.Err = context.Cause(ctx)
-		e.Ours = true
+		e.Local = true
 	}
 	return e
 }

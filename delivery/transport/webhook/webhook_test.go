@@ -27,8 +27,8 @@ type source struct {
 	facts   policy.Input
 }
 
-func (s source) Open() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader(s.content)), nil }
-func (s source) Facts(int) *policy.Input      { return &s.facts }
+func (s source) Open() (io.ReadCloser, error)  { return io.NopCloser(strings.NewReader(s.content)), nil }
+func (s source) PolicyInput(int) *policy.Input { return &s.facts }
 
 func message(content, to string) *transport.Message {
 	rcpt := mail.Address{Local: to, Domain: "them.example"}
@@ -36,7 +36,7 @@ func message(content, to string) *transport.Message {
 	return &transport.Message{
 		ID: "03e6nkxc0001w1vmbsd5", From: from, Recipients: []mail.Recipient{{Address: rcpt}},
 		Size: int64(len(content)), Content: strings.NewReader(content),
-		Again: source{content, policy.Input{Sender: from, Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.9"), Login: "robot"}},
+		Source: source{content, policy.Input{Sender: from, Rcpt: rcpt, ClientIP: netip.MustParseAddr("192.0.2.9"), Login: "robot"}},
 	}
 }
 
@@ -100,7 +100,7 @@ func send(t *testing.T, x *Transport, m *transport.Message) (transport.Result, e
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Leave(t.Context())
+	defer c.Close(t.Context())
 	return c.Send(t.Context(), m)
 }
 
@@ -126,7 +126,7 @@ func TestPostSendsMessageAndMetadata(t *testing.T) {
 				m := message(large, localPart)
 				m.BeforeDot = func() error { checks++; return nil }
 				res, err := send(t, x, m)
-				if err != nil || !res.Dot || res.FinalOf(0).String() != "250 2.0.0 HTTP 202 Accepted" || checks != 1 {
+				if err != nil || !res.DotSent || res.FinalOf(0).String() != "250 2.0.0 HTTP 202 Accepted" || checks != 1 {
 					t.Fatalf("Send() = %+v, %v with %d fencing checks, want 250 and 1 check", res, err, checks)
 				}
 			}
@@ -193,7 +193,7 @@ func TestLocalFailureTruncatesRequest(t *testing.T) {
 			change(m)
 			res, err := send(t, to(t, s), m)
 			var e *transport.Error
-			if !errors.As(err, &e) || !e.Ours || !errors.Is(err, stale) || res.Dot || res.FinalOf(0).Code != 0 {
+			if !errors.As(err, &e) || !e.Local || !errors.Is(err, stale) || res.DotSent || res.FinalOf(0).Code != 0 {
 				t.Errorf("%s: Send() = %+v, %v, want a local error before the dot", name, res, err)
 			}
 			select {
@@ -233,7 +233,7 @@ func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
 		x.client.Transport.(*http.Transport).ResponseHeaderTimeout = 100 * time.Millisecond
 		res, err := send(t, x, message("x\r\n", "a"))
 		var e *transport.Error
-		if !errors.As(err, &e) || e.Ours || e.Phase != c.phase || res.Dot != c.dot || e.Timeout() != c.late || res.FinalOf(0).Code != 0 {
+		if !errors.As(err, &e) || e.Local || e.Phase != c.phase || res.DotSent != c.dot || e.Timeout() != c.late || res.FinalOf(0).Code != 0 {
 			t.Errorf("%s: Send() = %+v, %v, want phase %v, Dot %v, timeout %v", c.name, res, err, c.phase, c.dot, c.late)
 		}
 	}
@@ -242,7 +242,7 @@ func TestMissingResponseIsInDoubtOnlyAfterLastBlock(t *testing.T) {
 	m.BeforeDot = func() error { cancel(); return nil }
 	res, err := (&conn{Transport: to(t, unresponsive)}).Send(ctx, m)
 	var e *transport.Error
-	if !errors.As(err, &e) || !e.Ours || !errors.Is(err, context.Canceled) || !res.Dot {
+	if !errors.As(err, &e) || !e.Local || !errors.Is(err, context.Canceled) || !res.DotSent {
 		t.Errorf("Send() canceled at the last block = %+v, %v, want a local error with Dot set", res, err)
 	}
 }
@@ -261,7 +261,7 @@ func TestEarlySuccessStillRunsFencingCheck(t *testing.T) {
 	m.Content = io.MultiReader(strings.NewReader(half), after{responded, strings.NewReader(half)})
 	m.BeforeDot = func() error { checks++; return nil }
 	res, err := send(t, to(t, s), m)
-	if err != nil || !res.Dot || !res.FinalOf(0).Positive() || checks != 1 {
+	if err != nil || !res.DotSent || !res.FinalOf(0).Positive() || checks != 1 {
 		t.Errorf("Send() = %+v, %v with %d fencing checks, want success and 1 check", res, err, checks)
 	}
 }
@@ -282,7 +282,7 @@ func TestUntrustedCertificateIsRejected(t *testing.T) {
 	x := New(Options{URL: template(t, s.URL)})
 	res, err := send(t, x, message("x\r\n", "a"))
 	var unknown x509.UnknownAuthorityError
-	if !errors.As(err, &unknown) || res.Dot {
+	if !errors.As(err, &unknown) || res.DotSent {
 		t.Errorf("Send() = %+v, %v, want UnknownAuthorityError before the dot", res, err)
 	}
 }
@@ -346,7 +346,7 @@ func TestConfigurationErrorDefers(t *testing.T) {
 		New(Options{URL: template(t, "http://[::1")}),
 		New(Options{URL: template(t, "http://127.0.0.1:1/"), Headers: map[string]*policy.Template{"A": template(t, `${rcpt.domain.split(".")[7]}`)}}),
 	} {
-		if res, err := send(t, x, message("x\r\n", "a")); err != nil || res.FinalOf(0).Code != 451 || res.FinalOf(0).Enhanced != "4.3.5" || res.Dot {
+		if res, err := send(t, x, message("x\r\n", "a")); err != nil || res.FinalOf(0).Code != 451 || res.FinalOf(0).Enhanced != "4.3.5" || res.DotSent {
 			t.Errorf("Send() = %+v, %v, want 451 4.3.5", res, err)
 		}
 	}

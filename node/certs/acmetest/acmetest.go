@@ -22,15 +22,15 @@ import (
 
 // CA is a CA that runs until the test ends.
 type CA struct {
-	// Directory is its directory URL, and Roots the CA file for its HTTPS server.
-	Directory, Roots string
-	// HTTP and TLS are the ports at which it validates challenges.
-	HTTP, TLS int
+	// DirectoryURL is its directory URL, and RootsFile the CA file for its HTTPS server.
+	DirectoryURL, RootsFile string
+	// HTTPPort and TLSPort are the ports at which it validates challenges.
+	HTTPPort, TLSPort int
 
-	names string // management URL of the name server
+	dnsManagementURL string // management URL of the name server
 }
 
-// Start runs a CA. Names resolve to 127.0.0.1 unless Lead overrides them.
+// Start runs a CA. Names resolve to 127.0.0.1 unless SetAddress overrides them.
 func Start(t *testing.T) *CA {
 	t.Helper()
 	return StartWith(t, "")
@@ -54,11 +54,11 @@ func StartWith(t *testing.T, dns string) *CA {
 	}
 	at := freePorts(t, 6)
 	c := &CA{
-		Directory: "https://" + loopbackAddress(at[0]) + "/dir", Roots: filepath.Join(dir, "ca.pem"), HTTP: at[1], TLS: at[2],
-		names: "http://" + loopbackAddress(at[3]),
+		DirectoryURL: "https://" + loopbackAddress(at[0]) + "/dir", RootsFile: filepath.Join(dir, "ca.pem"), HTTPPort: at[1], TLSPort: at[2],
+		dnsManagementURL: "http://" + loopbackAddress(at[3]),
 	}
 	text, err := json.Marshal(map[string]any{"pebble": map[string]any{
-		"listenAddress": loopbackAddress(at[0]), "managementListenAddress": loopbackAddress(at[5]), "httpPort": c.HTTP, "tlsPort": c.TLS,
+		"listenAddress": loopbackAddress(at[0]), "managementListenAddress": loopbackAddress(at[5]), "httpPort": c.HTTPPort, "tlsPort": c.TLSPort,
 		"certificate": filepath.Join(dir, "pebble.pem"), "privateKey": filepath.Join(dir, "pebble.key"),
 	}})
 	if err == nil {
@@ -77,14 +77,14 @@ func StartWith(t *testing.T, dns string) *CA {
 	return c
 }
 
-// Lead makes name resolve to address.
-func (c *CA) Lead(t *testing.T, name, address string) {
+// SetAddress makes name resolve to address.
+func (c *CA) SetAddress(t *testing.T, name, address string) {
 	t.Helper()
 	text, err := json.Marshal(map[string]any{"host": name + ".", "addresses": []string{address}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	resp, err := http.Post(c.names+"/add-a", "application/json", bytes.NewReader(text))
+	resp, err := http.Post(c.dnsManagementURL+"/add-a", "application/json", bytes.NewReader(text))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -62,8 +62,8 @@ func Options(t testing.TB, timeout time.Duration, servers ...string) filter.Serv
 	return filter.ServersOptions{Name: t.Name(), Addresses: servers, Timeout: timeout, Log: slog.New(slog.DiscardHandler)}
 }
 
-// Mail returns a sample transaction from a remote client to one recipient.
-func Mail() *filter.Mail {
+// SampleMail returns a sample transaction from a remote client to one recipient.
+func SampleMail() *filter.Mail {
 	from, _ := mail.ParseAddress("ann@sender.example")
 	to, _ := mail.ParseAddress("bob@corp.example")
 	return &filter.Mail{
@@ -76,18 +76,18 @@ func Mail() *filter.Mail {
 	}
 }
 
-// Show scans a message with a chain that contains only f.
-func Show(t testing.TB, f filter.Filter, m *filter.Mail, content io.ReadSeeker) (filter.Finding, error) {
+// Scan scans a message with a chain that contains only f.
+func Scan(t testing.TB, f filter.Filter, m *filter.Mail, content io.ReadSeeker) (filter.Finding, error) {
 	t.Helper()
-	found, err := Chain(t, filter.Chain{{Name: "x", Filter: f, Modifies: true}}, m, content)
+	found, err := ScanChain(t, filter.Chain{{Name: "x", Filter: f, Modifies: true}}, m, content)
 	if err != nil {
 		return filter.Finding{}, err
 	}
-	return found.By["x"], nil
+	return found.ByFilter["x"], nil
 }
 
-// Chain scans a message with c, writing it in chunks as a session does.
-func Chain(t testing.TB, c filter.Chain, m *filter.Mail, content io.ReadSeeker) (*filter.Findings, error) {
+// ScanChain scans a message with c, writing it in chunks as a session does.
+func ScanChain(t testing.TB, c filter.Chain, m *filter.Mail, content io.ReadSeeker) (*filter.Findings, error) {
 	t.Helper()
 	l, err := c.Begin(t.Context(), m, &policy.Input{})
 	if err != nil {
@@ -129,7 +129,7 @@ func CheckFailures(t *testing.T, open func(filter.ServersOptions) filter.Filter)
 				t.Parallel()
 				start := time.Now()
 				f := open(Options(t, timeout, Listen(t, serve)))
-				found, err := Show(t, f, Mail(), strings.NewReader(content))
+				found, err := Scan(t, f, SampleMail(), strings.NewReader(content))
 				if err == nil {
 					t.Errorf("Show() = %+v, nil; want an error", found)
 				}
@@ -141,7 +141,7 @@ func CheckFailures(t *testing.T, open func(filter.ServersOptions) filter.Filter)
 	}
 	t.Run("dead", func(t *testing.T) {
 		f := open(Options(t, timeout, testenv.ReserveAddress(t).String()))
-		if _, err := Show(t, f, Mail(), strings.NewReader("\r\n")); !errors.Is(err, filter.ErrUnavailable) {
+		if _, err := Scan(t, f, SampleMail(), strings.NewReader("\r\n")); !errors.Is(err, filter.ErrUnavailable) {
 			t.Errorf("Show() error = %v, want ErrAway", err)
 		}
 	})
@@ -150,7 +150,7 @@ func CheckFailures(t *testing.T, open func(filter.ServersOptions) filter.Filter)
 		done := make(chan struct{})
 		f := open(Options(t, timeout, Listen(t, func(net.Conn) { <-done })))
 		t.Cleanup(func() { close(done) })
-		if _, err := Show(t, f, Mail(), strings.NewReader(strings.Repeat("a line of a text\r\n", 2_000_000))); !errors.Is(err, os.ErrDeadlineExceeded) {
+		if _, err := Scan(t, f, SampleMail(), strings.NewReader(strings.Repeat("a line of a text\r\n", 2_000_000))); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("Show() error = %v, want a timeout", err)
 		}
 	})

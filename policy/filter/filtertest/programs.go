@@ -15,11 +15,11 @@ import (
 	"quorumta/policy/filter"
 )
 
-// Run runs a program until the test ends, with a world-writable temporary directory. Its output is logged if
+// StartProgram runs a program until the test ends, with a world-writable temporary directory. Its output is logged if
 // the test fails.
-func Run(t testing.TB, program string, args ...string) {
+func StartProgram(t testing.TB, program string, args ...string) {
 	t.Helper()
-	var text output
+	var text syncBuffer
 	cmd := exec.Command(program, args...)
 	cmd.Env = append(os.Environ(), "LC_ALL=C", "TMPDIR="+sharedTempDir(t))
 	cmd.Stdout, cmd.Stderr = &text, &text
@@ -48,20 +48,20 @@ func sharedTempDir(t testing.TB) string {
 	return dir
 }
 
-// output collects a program's output. It is safe for concurrent use.
-type output struct {
+// syncBuffer collects a program's output. It is safe for concurrent use.
+type syncBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
 // Write implements io.Writer.
-func (o *output) Write(p []byte) (int, error) {
+func (o *syncBuffer) Write(p []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.b.Write(p)
 }
 
-func (o *output) String() string {
+func (o *syncBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.b.String()
@@ -75,16 +75,16 @@ func WaitUntilReady(t testing.TB, f filter.Filter) {
 	t.Helper()
 	var err error
 	for start := time.Now(); time.Since(start) < startupTimeout; time.Sleep(100 * time.Millisecond) {
-		if _, err = Show(t, f, Mail(), strings.NewReader("Subject: is anybody there?\r\n\r\n")); err == nil {
+		if _, err = Scan(t, f, SampleMail(), strings.NewReader("Subject: is anybody there?\r\n\r\n")); err == nil {
 			return
 		}
 	}
 	t.Fatalf("the filter's server did not become ready: %v", err)
 }
 
-// Rspamd runs rspamd with the given worker configuration and Lua rules until the test ends. Its built-in spam
+// StartRspamd runs rspamd with the given worker configuration and Lua rules until the test ends. Its built-in spam
 // test needs no other service.
-func Rspamd(t testing.TB, worker, rules string) {
+func StartRspamd(t testing.TB, worker, rules string) {
 	t.Helper()
 	program := testenv.RequireProgram(t, "rspamd", "rspamd")
 	testenv.RequireRoot(t, "rspamd changes to another user")
@@ -104,5 +104,5 @@ actions { reject = 15; add_header = 6; }
 			t.Fatal(err)
 		}
 	}
-	Run(t, program, "--no-fork", "--config", config, "--user", user.Username, "--group", user.Username)
+	StartProgram(t, program, "--no-fork", "--config", config, "--user", user.Username, "--group", user.Username)
 }

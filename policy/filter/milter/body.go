@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// bodyMemory is how much of a replacement body is kept in memory. A longer one spills to disk.
-	bodyMemory = 64 << 10
+	// maxBodyMemoryBytes is how much of a replacement body is kept in memory. A longer one spills to disk.
+	maxBodyMemoryBytes = 64 << 10
 	// maxBodyBytes limits the size of a replacement body.
 	maxBodyBytes = 256 << 20
 )
@@ -25,7 +25,7 @@ type body struct {
 	afterCR  bool // the last byte was a CR, which an LF may follow
 }
 
-var errBody = errors.New("the milter's replacement message body is too large")
+var errBodyTooLarge = errors.New("the milter's replacement message body is too large")
 
 // add appends a chunk and converts bare CR and LF to CRLF, so that the next hop cannot read the body as two
 // messages.
@@ -42,10 +42,10 @@ func (b *body) add(p []byte) error {
 		b.afterCR = c == '\r'
 	}
 	if b.size += int64(len(lines)); b.size > maxBodyBytes {
-		return errBody
+		return errBodyTooLarge
 	}
 	b.buffered = append(b.buffered, lines...)
-	if len(b.buffered) <= bodyMemory {
+	if len(b.buffered) <= maxBodyMemoryBytes {
 		return nil
 	}
 	return b.flush()

@@ -18,20 +18,20 @@ const (
 	atMail
 	atRcpt
 	atData
-	atEnd
-	atHeadEnd
+	atEndOfMessage
+	atEndOfHeader
 )
 
 // defaultMacros lists the macros that Postfix sends unless the milter chooses its own (postconf(5),
 // milter_*_macros). Names longer than one character are sent in braces.
 var defaultMacros = map[stage][]string{
-	atConnect: {"j", "daemon_name", "daemon_addr", "v", "_"},
-	atHelo:    {"tls_version", "cipher", "cipher_bits", "cert_subject", "cert_issuer"},
-	atMail:    {"i", "auth_type", "auth_authen", "auth_author", "mail_addr", "mail_host", "mail_mailer"},
-	atRcpt:    {"i", "rcpt_addr", "rcpt_host", "rcpt_mailer"},
-	atData:    {"i"},
-	atEnd:     {"i"},
-	atHeadEnd: {"i"},
+	atConnect:      {"j", "daemon_name", "daemon_addr", "v", "_"},
+	atHelo:         {"tls_version", "cipher", "cipher_bits", "cert_subject", "cert_issuer"},
+	atMail:         {"i", "auth_type", "auth_authen", "auth_author", "mail_addr", "mail_host", "mail_mailer"},
+	atRcpt:         {"i", "rcpt_addr", "rcpt_host", "rcpt_mailer"},
+	atData:         {"i"},
+	atEndOfMessage: {"i"},
+	atEndOfHeader:  {"i"},
 }
 
 // mailer is the transport name that is reported to milters.
@@ -43,14 +43,14 @@ var macroValues = map[string]func(m *filter.Mail, to mail.Address) string{
 	"v": func(*filter.Mail, mail.Address) string { return "quorumta" },
 	"i": func(m *filter.Mail, _ mail.Address) string { return m.ID },
 	"_": func(m *filter.Mail, _ mail.Address) string {
-		return nameOf(&m.Client) + " [" + addressOf(&m.Client).String() + "]"
+		return clientName(&m.Client) + " [" + clientIP(&m.Client).String() + "]"
 	},
-	"daemon_addr":    func(m *filter.Mail, _ mail.Address) string { return serverOf(&m.Client) },
-	"daemon_port":    func(m *filter.Mail, _ mail.Address) string { return portOf(&m.Client) },
+	"daemon_addr":    func(m *filter.Mail, _ mail.Address) string { return serverIP(&m.Client) },
+	"daemon_port":    func(m *filter.Mail, _ mail.Address) string { return serverPort(&m.Client) },
 	"daemon_name":    func(m *filter.Mail, _ mail.Address) string { return m.Client.Listener },
-	"client_addr":    func(m *filter.Mail, _ mail.Address) string { return addressOf(&m.Client).String() },
-	"client_name":    func(m *filter.Mail, _ mail.Address) string { return nameOf(&m.Client) },
-	"client_ptr":     func(m *filter.Mail, _ mail.Address) string { return nameOf(&m.Client) },
+	"client_addr":    func(m *filter.Mail, _ mail.Address) string { return clientIP(&m.Client).String() },
+	"client_name":    func(m *filter.Mail, _ mail.Address) string { return clientName(&m.Client) },
+	"client_ptr":     func(m *filter.Mail, _ mail.Address) string { return clientName(&m.Client) },
 	"client_port":    func(m *filter.Mail, _ mail.Address) string { return strconv.Itoa(int(m.Client.Port)) },
 	"client_resolve": func(m *filter.Mail, _ mail.Address) string { return resolveStatus(&m.Client) },
 	"tls_version":    func(m *filter.Mail, _ mail.Address) string { return m.Client.TLS },
@@ -58,7 +58,7 @@ var macroValues = map[string]func(m *filter.Mail, to mail.Address) string{
 	"cipher_bits":    func(m *filter.Mail, _ mail.Address) string { return cipherBits(m.Client.Cipher) },
 	"cert_subject":   func(m *filter.Mail, _ mail.Address) string { return m.Client.Certificate },
 	"cert_issuer":    func(m *filter.Mail, _ mail.Address) string { return m.Client.Issuer },
-	"auth_author":    func(m *filter.Mail, _ mail.Address) string { return m.Author },
+	"auth_author":    func(m *filter.Mail, _ mail.Address) string { return m.AuthParameter },
 	"auth_type":      func(m *filter.Mail, _ mail.Address) string { return m.Client.Mechanism },
 	"auth_authen":    func(m *filter.Mail, _ mail.Address) string { return m.Client.Login },
 	"mail_addr":      func(m *filter.Mail, _ mail.Address) string { return m.Envelope.From.String() },
@@ -74,9 +74,9 @@ var macroValues = map[string]func(m *filter.Mail, to mail.Address) string{
 	},
 }
 
-// refusedMacros encodes the macros for a recipient that was rejected elsewhere. As in Sendmail and Postfix,
+// rejectedRcptMacros encodes the macros for a recipient that was rejected elsewhere. As in Sendmail and Postfix,
 // the reply replaces the routing information.
-func (s *session) refusedMacros(m *filter.Mail, reply mail.Reply) string {
+func (s *session) rejectedRcptMacros(m *filter.Mail, reply mail.Reply) string {
 	values := map[string]string{"rcpt_mailer": "error", "rcpt_host": reply.Enhanced, "rcpt_addr": reply.Text}
 	var b strings.Builder
 	for _, name := range s.macroNames(atRcpt) {
@@ -110,32 +110,32 @@ func encodeMacros(names []string, m *filter.Mail, to mail.Address) string {
 	return b.String()
 }
 
-// addressOf returns the client's IP address, or 127.0.0.1 for a local program.
-func addressOf(c *filter.Client) netip.Addr {
+// clientIP returns the client's IP address, or 127.0.0.1 for a local program.
+func clientIP(c *filter.Client) netip.Addr {
 	if !c.IP.IsValid() {
 		return netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	}
 	return c.IP.Unmap().WithZone("")
 }
 
-// serverOf returns the IP address that the client connected to, or "" if the listener has none.
-func serverOf(c *filter.Client) string {
+// serverIP returns the IP address that the client connected to, or "" if the listener has none.
+func serverIP(c *filter.Client) string {
 	if !c.Server.IsValid() {
 		return ""
 	}
 	return c.Server.Addr().Unmap().WithZone("").String()
 }
 
-// portOf returns the port that the client connected to, or "" if the listener has none.
-func portOf(c *filter.Client) string {
+// serverPort returns the port that the client connected to, or "" if the listener has none.
+func serverPort(c *filter.Client) string {
 	if !c.Server.IsValid() {
 		return ""
 	}
 	return strconv.Itoa(int(c.Server.Port()))
 }
 
-// nameOf returns the client's host name, "localhost" for a local program, or "unknown".
-func nameOf(c *filter.Client) string {
+// clientName returns the client's host name, "localhost" for a local program, or "unknown".
+func clientName(c *filter.Client) string {
 	switch {
 	case !c.IP.IsValid():
 		return "localhost"
@@ -145,12 +145,12 @@ func nameOf(c *filter.Client) string {
 	return c.Name
 }
 
-// hostOf returns the host name for the connect command: the client's name, or else its address in brackets.
-func hostOf(c *filter.Client) string {
-	if name := nameOf(c); name != "unknown" {
+// connectHostname returns the host name for the connect command: the client's name, or else its address in brackets.
+func connectHostname(c *filter.Client) string {
+	if name := clientName(c); name != "unknown" {
 		return name
 	}
-	return "[" + addressOf(c).String() + "]"
+	return "[" + clientIP(c).String() + "]"
 }
 
 // resolveStatus returns the value of the client_resolve macro.
@@ -158,7 +158,7 @@ func resolveStatus(c *filter.Client) string {
 	if c.NameFailed {
 		return "TEMP"
 	}
-	if nameOf(c) == "unknown" {
+	if clientName(c) == "unknown" {
 		return "FAIL"
 	}
 	return "OK"

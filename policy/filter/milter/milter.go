@@ -16,8 +16,8 @@ import (
 // Filter is a milter with its servers. It implements filter.RcptFilter.
 type Filter struct {
 	servers *filter.Servers
-	// ignoresRefused records that the milter did not request recipients that were rejected elsewhere.
-	ignoresRefused atomic.Bool
+	// ignoresRejected records that the milter did not request recipients that were rejected elsewhere.
+	ignoresRejected atomic.Bool
 	// dir is the directory for large replacement bodies.
 	dir string
 }
@@ -37,53 +37,53 @@ func New(o filter.ServersOptions, dir string) *Filter {
 func (f *Filter) Rcpt(ctx context.Context, m *filter.Mail, to mail.Recipient) (policy.Decision, error) {
 	copied := *m
 	copied.Envelope.Recipients = append(slices.Clip(m.Envelope.Recipients), to)
-	var refused policy.Decision
+	var rejection policy.Decision
 	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
-		refused, err = t.sendEnvelope(&copied)
+		rejection, err = t.sendEnvelope(&copied)
 		return err
 	})
 	if err != nil {
-		return refused, err
+		return rejection, err
 	}
-	t.park(f, m)
-	if t.verdict.Do != "" {
+	t.storeForReuse(f, m)
+	if t.verdict.Verdict != "" {
 		return t.verdict, nil
 	}
-	return refused, nil
+	return rejection, nil
 }
 
-// Refused implements filter.RcptFilter. It does not connect if the milter declined such notifications in its
+// NotifyRejected implements filter.RcptFilter. It does not connect if the milter declined such notifications in its
 // last negotiation.
-func (f *Filter) Refused(ctx context.Context, m *filter.Mail, to mail.Recipient, reply mail.Reply) error {
-	if f.ignoresRefused.Load() {
+func (f *Filter) NotifyRejected(ctx context.Context, m *filter.Mail, to mail.Recipient, reply mail.Reply) error {
+	if f.ignoresRejected.Load() {
 		return nil
 	}
 	t, err := f.withSession(ctx, m.Session, func(t *session) error {
 		_, err := t.sendEnvelope(m)
-		if err != nil || t.done || t.steps&refusedRcpt == 0 {
+		if err != nil || t.done || t.protocolFlags&wantsRejectedRcpt == 0 {
 			return err
 		}
-		x, err := t.command(noRcpt, quietRcpt, cmdRcpt, t.refusedMacros(m, reply), "<"+cString(to.Address.String()+">"))
+		x, err := t.command(noRcpt, noReplyRcpt, cmdRcpt, t.rejectedRcptMacros(m, reply), "<"+cString(to.Address.String()+">"))
 		t.done = x.accepted
 		return err
 	})
 	if err == nil {
-		t.park(f, m)
+		t.storeForReuse(f, m)
 	}
 	return err
 }
 
-// Unknown implements filter.RcptFilter.
-func (f *Filter) Unknown(ctx context.Context, m *filter.Mail, command string) (policy.Decision, error) {
+// UnknownCommand implements filter.RcptFilter.
+func (f *Filter) UnknownCommand(ctx context.Context, m *filter.Mail, command string) (policy.Decision, error) {
 	var x response
 	t, err := f.withSession(ctx, m.Session, func(t *session) (err error) {
-		if err = t.sendClient(m); err == nil && !t.clientAccepted && t.clientVerdict.Do == "" {
-			x, err = t.command(noUnknown, quietUnknown, cmdUnknown, "", cString(command))
+		if err = t.sendClient(m); err == nil && !t.clientAccepted && t.clientVerdict.Verdict == "" {
+			x, err = t.command(noUnknown, noReplyUnknown, cmdUnknown, "", cString(command))
 		}
 		return err
 	})
 	if err == nil {
-		t.park(f, m)
+		t.storeForReuse(f, m)
 	}
 	return x.Decision, err
 }
@@ -96,9 +96,9 @@ func (f *Filter) Servers() *filter.Servers { return f.servers }
 func (f *Filter) Begin(ctx context.Context, m *filter.Mail) (filter.Scan, error) {
 	l := &scan{owner: f, mail: m}
 	t, err := f.withSession(ctx, m.Session, func(t *session) error {
-		refused, err := t.sendEnvelope(m)
-		if err == nil && !t.done && refused.Do != "" {
-			t.verdict, t.done = refused, true
+		rejection, err := t.sendEnvelope(m)
+		if err == nil && !t.done && rejection.Verdict != "" {
+			t.verdict, t.done = rejection, true
 		}
 		l.session = t
 		if err == nil {
@@ -135,7 +135,7 @@ func (f *Filter) withSession(ctx context.Context, v *filter.Session, send func(*
 	}
 	t := newSession(c)
 	if err = t.negotiate(); err == nil {
-		f.ignoresRefused.Store(t.steps&refusedRcpt == 0)
+		f.ignoresRejected.Store(t.protocolFlags&wantsRejectedRcpt == 0)
 		err = send(t)
 	}
 	if err != nil {

@@ -128,10 +128,10 @@ const content = "Subject: one\r\n\ttwo\r\nno field\r\nX-Empty:\r\nX-Zero: a\x00X
 
 func TestCommandsAndMacrosMatchPostfix(t *testing.T) {
 	var s script
-	m := filtertest.Mail()
+	m := filtertest.SampleMail()
 	m.Client.Login, m.Client.Mechanism, m.Client.TLS, m.Client.Cipher = "ann", "PLAIN", "TLSv1.3", "TLS_AES_256_GCM_SHA384"
 	m.Envelope.EightBit = true
-	if _, err := filtertest.Show(t, s.open(t), m, strings.NewReader(content)); err != nil {
+	if _, err := filtertest.Scan(t, s.open(t), m, strings.NewReader(content)); err != nil {
 		t.Fatal(err)
 	}
 	want := []string{
@@ -158,11 +158,11 @@ func TestCommandsAndMacrosMatchPostfix(t *testing.T) {
 // Declined commands are omitted, requested macros are sent, and no response is awaited for quiet commands.
 func TestNegotiatedOptionsAreHonored(t *testing.T) {
 	s := script{
-		steps:  noConnect | noHelo | noData | noHeadEnd | leadingSpace | quietMail | quietRcpt | quietHeaders | quietBody,
+		steps:  noConnect | noHelo | noData | noEndOfHeader | leadingSpace | noReplyMail | noReplyRcpt | noReplyHeaders | noReplyBody,
 		chosen: "\x00\x00\x00\x02{client_addr} {daemon_name}\x00\x00\x00\x00\x03\x00", quiet: "MRLB",
 	}
 	large := "A: b\r\nC:d\r\n\r\n" + strings.Repeat("a line of text\r\n", 10_000)
-	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(large)); err != nil {
+	if _, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(large)); err != nil {
 		t.Fatal(err)
 	}
 	received, size := s.take(), 0
@@ -208,9 +208,9 @@ func TestResponsesBecomeVerdicts(t *testing.T) {
 		{'E', "r", policy.Reject, "550 5.7.1 Command rejected", 'E'},
 	} {
 		s := script{responses: map[byte][]string{c.command: {"p", c.responses}}}
-		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
-		if d := found.Decision; err != nil || d.Do != c.do || d.Reply.String() != c.reply {
-			t.Errorf("%c answered with %q: decision = %q %q, %v; want %q %q", c.command, c.responses, d.Do, d.Reply, err, c.do, c.reply)
+		found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content))
+		if d := found.Decision; err != nil || d.Verdict != c.do || d.Reply.String() != c.reply {
+			t.Errorf("%c answered with %q: decision = %q %q, %v; want %q %q", c.command, c.responses, d.Verdict, d.Reply, err, c.do, c.reply)
 		}
 		received := slices.DeleteFunc(s.take(), func(line string) bool { return strings.Contains("AQD", line[:1]) })
 		if last := received[len(received)-1]; last[0] != c.received {
@@ -225,15 +225,15 @@ func TestAllModificationsAreRecorded(t *testing.T) {
 		"+<c@corp.example>\x00", "2<d@corp.example>\x00NOTIFY=NEVER\x00", "-<bob@corp.example>\x00", "+root\x00", "p",
 		"bone\r", "b\ntwo\nthree\rfour\r\n", "qa bad\r\nthing\x00", "c",
 	}}}
-	found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
+	found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content))
 	if err != nil {
 		t.Fatal(err)
 	}
 	edits := []filter.Edit{
-		{Do: filter.EditAdd, Name: "X-New", Value: " one\n\ttwo", MaxFieldSize: 65535}, {Do: filter.EditInsert, At: 1, Name: "X-First", Value: "  1", MaxFieldSize: 65535},
-		{Do: filter.EditReplace, At: 2, Name: "Received", MaxFieldSize: 65535},
+		{Kind: filter.EditAdd, Name: "X-New", Value: " one\n\ttwo", MaxFieldSize: 65535}, {Kind: filter.EditInsert, Index: 1, Name: "X-First", Value: "  1", MaxFieldSize: 65535},
+		{Kind: filter.EditReplace, Index: 2, Name: "Received", MaxFieldSize: 65535},
 	}
-	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" || found.Decision.Do != policy.Hold || found.Found != "a bad thing" {
+	if !slices.Equal(found.Edits, edits) || found.Sender == nil || found.Sender.String() != "other@sender.example" || found.Decision.Verdict != policy.Hold || found.Found != "a bad thing" {
 		t.Errorf("Show() = %+v, want the edits %+v, the new sender and a hold", found, edits)
 	}
 	if got := fmt.Sprint(found.AddRcpt, found.RemoveRcpt); got != "[c@corp.example d@corp.example root@relay.corp.example] [bob@corp.example]" {
@@ -250,9 +250,9 @@ func TestExtraResponseDoesNotAffectNextMessage(t *testing.T) {
 	defer v.Close()
 	f := s.open(t)
 	for _, id := range []string{"tx1", "tx2"} {
-		m := filtertest.Mail()
+		m := filtertest.SampleMail()
 		m.Session, m.ID = &v, id
-		if found, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil || found.Decision.Do != "" {
+		if found, err := filtertest.Scan(t, f, m, strings.NewReader(content)); err != nil || found.Decision.Verdict != "" {
 			t.Errorf("%s: decision = %+v, %v; want none", id, found.Decision, err)
 		}
 	}
@@ -260,12 +260,12 @@ func TestExtraResponseDoesNotAffectNextMessage(t *testing.T) {
 
 func TestRecipientRemovalIgnoresSpelling(t *testing.T) {
 	s := script{responses: map[byte][]string{'E': {"-<ANN@Corp.Example>\x00", "-<\"carl\"@corp.example>\x00", "c"}}}
-	m := filtertest.Mail()
+	m := filtertest.SampleMail()
 	m.Envelope.Recipients = nil
 	for _, name := range []string{"Ann", "bob", "Carl"} {
 		m.Envelope.Recipients = append(m.Envelope.Recipients, mail.Recipient{Address: mail.Address{Local: name, Domain: "corp.example"}})
 	}
-	found, err := filtertest.Show(t, s.open(t), m, strings.NewReader(content))
+	found, err := filtertest.Scan(t, s.open(t), m, strings.NewReader(content))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -305,7 +305,7 @@ func TestProgressRestartsTimeout(t *testing.T) {
 				})
 				return client, nil
 			}
-			_, err := filtertest.Show(t, New(o, t.TempDir()), filtertest.Mail(), strings.NewReader(content))
+			_, err := filtertest.Scan(t, New(o, t.TempDir()), filtertest.SampleMail(), strings.NewReader(content))
 			if errors.Is(err, os.ErrDeadlineExceeded) != fails || err != nil && !fails {
 				t.Errorf("progress every minute with a timeout of %v: error = %v, want a timeout to be %t", limit, err, fails)
 			}
@@ -316,9 +316,9 @@ func TestProgressRestartsTimeout(t *testing.T) {
 func TestDiscardAtConnectOrHeloIsIgnored(t *testing.T) {
 	for _, command := range []byte("CH") {
 		s := script{responses: map[byte][]string{command: {"d"}}}
-		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
-		if err != nil || found.Decision.Do != "" || !slices.Contains(s.take(), "E") {
-			t.Errorf("discard at %c: decision = %q, %v; want none, and a complete scan", command, found.Decision.Do, err)
+		found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content))
+		if err != nil || found.Decision.Verdict != "" || !slices.Contains(s.take(), "E") {
+			t.Errorf("discard at %c: decision = %q, %v; want none, and a complete scan", command, found.Decision.Verdict, err)
 		}
 	}
 }
@@ -333,7 +333,7 @@ func TestOversizedFieldIsHidden(t *testing.T) {
 		if size > 1<<18 {
 			text = strings.Replace(text, "To: "+long+"\r\n", "", 1) // this would exceed the header size limit
 		}
-		found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(text))
+		found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(text))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -352,7 +352,7 @@ func TestOversizedFieldIsHidden(t *testing.T) {
 
 func TestSkippingHeadersStillSendsBody(t *testing.T) {
 	s := script{responses: map[byte][]string{'L': {"s"}}}
-	if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err != nil {
+	if _, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content)); err != nil {
 		t.Fatal(err)
 	}
 	if received := s.take(); !slices.Contains(received, "Bbody\r\n") || slices.Contains(received, "LX-Empty|") {
@@ -364,7 +364,7 @@ func TestLargeReplacementBodyCanBeReread(t *testing.T) {
 	piece := strings.Repeat("a line of text\r\n", 4000)
 	responses := slices.Repeat([]string{"b" + piece}, 100)
 	s := script{responses: map[byte][]string{'E': append(responses, "b.", "c")}}
-	found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content))
+	found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -379,13 +379,13 @@ func TestLargeReplacementBodyCanBeReread(t *testing.T) {
 func TestInvalidResponsesFail(t *testing.T) {
 	for _, responses := range []string{"hX-New\x00", "h\x00a\x00", "hX Y\x00a\x00", "hA: b\r\nC\x00a\x00", "i\x00", "m\x00\x00\x00\x01", "+<>\x00", "+a@b@c d\x00", "ybad\x00", "y250 2.0.0 fine\x00", "y\x00", "z", "hA\x00" + strings.Repeat("a", 900_000) + "\x00"} {
 		s := script{responses: map[byte][]string{'E': {responses, responses, "c"}}}
-		if found, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil {
+		if found, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content)); err == nil {
 			t.Errorf("response %.20q: Show() = %.200v, want an error", responses, found)
 		}
 	}
 	for _, version := range []uint32{1, 7} {
 		s := script{version: version}
-		if _, err := filtertest.Show(t, s.open(t), filtertest.Mail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "supported: 2 to 6") {
+		if _, err := filtertest.Scan(t, s.open(t), filtertest.SampleMail(), strings.NewReader(content)); err == nil || !strings.Contains(err.Error(), "supported: 2 to 6") {
 			t.Errorf("version %d: error = %v, want an unsupported version", version, err)
 		}
 	}
@@ -397,7 +397,7 @@ func TestVisitReusesOneConnection(t *testing.T) {
 	f := s.open(t)
 	chain := filter.Chain{{Name: "m", Filter: f, Modifies: true}}
 	var v filter.Session
-	m := filtertest.Mail()
+	m := filtertest.SampleMail()
 	m.Session, m.Envelope.Recipients = &v, nil
 	rcpt := func(to string) policy.Verdict {
 		t.Helper()
@@ -409,14 +409,14 @@ func TestVisitReusesOneConnection(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if d.Do == "" {
+		if d.Verdict == "" {
 			m.Envelope.Recipients = append(m.Envelope.Recipients, mail.Recipient{Address: a})
 		}
-		return d.Do
+		return d.Verdict
 	}
 	show := func() {
 		t.Helper()
-		if _, err := filtertest.Chain(t, chain, m, strings.NewReader("A: b\r\n\r\n")); err != nil {
+		if _, err := filtertest.ScanChain(t, chain, m, strings.NewReader("A: b\r\n\r\n")); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -455,7 +455,7 @@ func TestVisitReusesOneConnection(t *testing.T) {
 	}
 	s.respond('R')
 	show()
-	if d, err := chain.Unknown(t.Context(), m, &policy.Input{}, "XYZ a"); err != nil || d.Do != "" || !slices.Contains(s.take(), "UXYZ a") {
+	if d, err := chain.UnknownCommand(t.Context(), m, &policy.Input{}, "XYZ a"); err != nil || d.Verdict != "" || !slices.Contains(s.take(), "UXYZ a") {
 		t.Errorf("Unknown() = %v, %v; want the command passed on and no decision", d, err)
 	}
 	if err := errors.Join(v.Close(), v.Close()); err != nil {

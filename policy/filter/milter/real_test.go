@@ -47,20 +47,20 @@ func changed(t *testing.T, f filter.Finding, content string) string {
 // A milter built on Sendmail's libmilter works with all its features.
 func TestLibmilter(t *testing.T) {
 	python, port := testenv.RequirePython(t, "python3-milter", "Milter"), strconv.Itoa(testenv.ReservePort(t))
-	filtertest.Run(t, python, "testdata/changes.py", port)
+	filtertest.StartProgram(t, python, "testdata/changes.py", port)
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 	filtertest.WaitUntilReady(t, f)
 	text := "Subject: one\r\nX-Old: 1\r\nX-Old: 2\r\n\r\n" + strings.Repeat("a line of text\r\n", 10_000)
 	var v filter.Session
 	defer v.Close()
 	for _, id := range []string{"tx1", "tx2"} {
-		m := filtertest.Mail()
+		m := filtertest.SampleMail()
 		m.Session, m.ID = &v, id
 		d, err := f.Rcpt(t.Context(), m, mail.Recipient{Address: mail.Address{Local: "nobody", Domain: "corp.example"}})
-		if err != nil || d.Do != policy.Reject || d.Reply.String() != "550 5.1.1 There is nobody, 100 % sure" {
-			t.Errorf("Rcpt() = %q %q, %v; want the milter's 550 reply", d.Do, d.Reply, err)
+		if err != nil || d.Verdict != policy.Reject || d.Reply.String() != "550 5.1.1 There is nobody, 100 % sure" {
+			t.Errorf("Rcpt() = %q %q, %v; want the milter's 550 reply", d.Verdict, d.Reply, err)
 		}
-		found, err := filtertest.Show(t, f, m, strings.NewReader(text))
+		found, err := filtertest.Scan(t, f, m, strings.NewReader(text))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -69,7 +69,7 @@ func TestLibmilter(t *testing.T) {
 		if got := changed(t, found, text); got != want {
 			t.Errorf("the message is\n%q\nwant\n%q", got, want)
 		}
-		if found.Sender == nil || found.Sender.String() != "new@sender.example" || len(found.AddRcpt) != 1 || len(found.RemoveRcpt) != 1 || found.Decision.Do != policy.Hold || found.Found != "looks odd" {
+		if found.Sender == nil || found.Sender.String() != "new@sender.example" || len(found.AddRcpt) != 1 || len(found.RemoveRcpt) != 1 || found.Decision.Verdict != policy.Hold || found.Found != "looks odd" {
 			t.Errorf("Show() = %+v, want a new sender, one added and one removed recipient, and a hold", found)
 		}
 	}
@@ -94,14 +94,14 @@ func TestOpenDKIM(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	filtertest.Run(t, program, "-f", "-x", filepath.Join(dir, "conf"), "-p", "inet:"+port+"@127.0.0.1")
+	filtertest.StartProgram(t, program, "-f", "-x", filepath.Join(dir, "conf"), "-p", "inet:"+port+"@127.0.0.1")
 	f := New(filtertest.Options(t, time.Minute, "127.0.0.1:"+port), t.TempDir())
 	filtertest.WaitUntilReady(t, f)
-	m := filtertest.Mail()
+	m := filtertest.SampleMail()
 	m.Client = filter.Client{Hostname: "relay.corp.example"} // a local client
 	text := "From: Ann  <ann@sender.example>\r\nSubject:  two\r\n\tlines \r\nTo:bob@corp.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\n\r\n" + strings.Repeat("a  line of text \r\n", 10_000) + "\r\n"
-	found, err := filtertest.Show(t, f, m, strings.NewReader(text))
-	if err != nil || found.Decision.Do != "" {
+	found, err := filtertest.Scan(t, f, m, strings.NewReader(text))
+	if err != nil || found.Decision.Verdict != "" {
 		t.Fatalf("Show() = %+v, %v; want no decision", found, err)
 	}
 	signed := changed(t, found, text)
@@ -116,7 +116,7 @@ func TestOpenDKIM(t *testing.T) {
 // rspamd's milter proxy rejects spam and modifies headers.
 func TestRspamd(t *testing.T) {
 	port := strconv.Itoa(testenv.ReservePort(t))
-	filtertest.Rspamd(t, `worker "rspamd_proxy" { bind_socket = "127.0.0.1:`+port+`"; count = 1; milter = yes; upstream "local" { default = yes; self_scan = yes; } }`,
+	filtertest.StartRspamd(t, `worker "rspamd_proxy" { bind_socket = "127.0.0.1:`+port+`"; count = 1; milter = yes; upstream "local" { default = yes; self_scan = yes; } }`,
 		`rspamd_config:register_symbol{ name = "MARK", type = "postfilter", callback = function(task)
   task:set_milter_reply({ add_headers = { ["X-Looked-At"] = "yes" }, remove_headers = { ["X-Old"] = 0 } })
 end }
@@ -125,15 +125,15 @@ end }
 	filtertest.WaitUntilReady(t, f)
 	const head, gtube = "From: ann@sender.example\r\nSubject: lunch\r\n", "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X\r\n"
 	text := head + "X-Old: 1\r\nX-Old: 2\r\n\r\nAt one?\r\n"
-	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(text))
-	if err != nil || found.Decision.Do != "" {
+	found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(text))
+	if err != nil || found.Decision.Verdict != "" {
 		t.Fatalf("Show() = %+v, %v; want no decision", found, err)
 	}
 	if got, want := changed(t, found, text), head+"X-Looked-At: yes\r\n\r\nAt one?\r\n"; got != want {
 		t.Errorf("the modified message is\n%s\nwant\n%s", got, want)
 	}
-	found, err = filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(head+"\r\n"+gtube))
-	if err != nil || found.Decision.Do != policy.Reject || found.Decision.Reply.Code != 554 {
+	found, err = filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(head+"\r\n"+gtube))
+	if err != nil || found.Decision.Verdict != policy.Reject || found.Decision.Reply.Code != 554 {
 		t.Errorf("decision for spam = %+v, %v; want a 554 rejection", found.Decision, err)
 	}
 }

@@ -31,24 +31,24 @@ type scan struct {
 	mail     *filter.Mail
 	// head buffers the header. It is nil once the header has been sent.
 	head []byte
-	// skip is the command (header or body) that the milter wants no more of.
-	skip byte
+	// skippedCommand is the command (header or body) that the milter wants no more of.
+	skippedCommand byte
 	// body is the replacement body, or nil.
 	body *body
-	// byKey indexes the recipients by normalized address. It is built on demand.
-	byKey map[string][]mail.Address
+	// recipientsByKey indexes the recipients by normalized address. It is built on demand.
+	recipientsByKey map[string][]mail.Address
 }
 
 // startData sends the DATA command and starts buffering the header.
 func (sc *scan) startData() error {
 	sc.head = make([]byte, 0, 4<<10)
-	return sc.step(noData, quietData, cmdData, sc.macros(atData, sc.mail, mail.Address{}))
+	return sc.sendMessageCommand(noData, noReplyData, cmdData, sc.macros(atData, sc.mail, mail.Address{}))
 }
 
-// step sends a command about the message and records the response, unless the milter is done with the message
+// sendMessageCommand sends a command about the message and records the response, unless the milter is done with the message
 // or skips that command.
-func (sc *scan) step(skipFlag, noReplyFlag uint32, command byte, macros string, data ...string) error {
-	if sc.done || sc.skip == command {
+func (sc *scan) sendMessageCommand(skipFlag, noReplyFlag uint32, command byte, macros string, data ...string) error {
+	if sc.done || sc.skippedCommand == command {
 		return nil
 	}
 	x, err := sc.command(skipFlag, noReplyFlag, command, macros, data...)
@@ -56,9 +56,9 @@ func (sc *scan) step(skipFlag, noReplyFlag uint32, command byte, macros string, 
 		return err
 	}
 	if x.skip {
-		sc.skip = command
+		sc.skippedCommand = command
 	}
-	sc.verdict, sc.done = x.Decision, x.accepted || x.Do != ""
+	sc.verdict, sc.done = x.Decision, x.accepted || x.Verdict != ""
 	return nil
 }
 
@@ -68,7 +68,7 @@ func (sc *scan) Write(p []byte) (int, error) {
 	if sc.head != nil && !sc.done {
 		from := max(0, len(sc.head)-len("\n\r"))
 		sc.head = append(sc.head, p...)
-		end := headEnd(sc.head, from)
+		end := findBodyOffset(sc.head, from)
 		switch {
 		case end < 0 && len(sc.head) > maxHeaderBytes:
 			return 0, fmt.Errorf("%w: %w", filter.ErrCannotScan, header.ErrTooLong)
@@ -80,7 +80,7 @@ func (sc *scan) Write(p []byte) (int, error) {
 			return 0, sc.Fail(err)
 		}
 	}
-	for len(p) > 0 && sc.skip != cmdBody && !sc.done {
+	for len(p) > 0 && sc.skippedCommand != cmdBody && !sc.done {
 		piece := p[:min(len(p), maxChunkBytes)]
 		p = p[len(piece):]
 		if err := sc.sendBodyChunk(piece); err != nil {
@@ -90,9 +90,9 @@ func (sc *scan) Write(p []byte) (int, error) {
 	return n, nil
 }
 
-// headEnd returns the offset of the body, after the first empty line, or -1 if that has not arrived. Bytes
+// findBodyOffset returns the offset of the body, after the first empty line, or -1 if that has not arrived. Bytes
 // before from have already been searched.
-func headEnd(b []byte, from int) int {
+func findBodyOffset(b []byte, from int) int {
 	empty := func(at int) int {
 		for _, line := range []string{"\n", "\r\n"} {
 			if bytes.HasPrefix(b[at:], []byte(line)) {
@@ -126,31 +126,31 @@ func (sc *scan) sendHeader(head []byte) error {
 		return err
 	}
 	for _, f := range h {
-		if !filter.IsVisible(f, maxDataBytes(sc.steps)) {
+		if !filter.IsVisible(f, maxDataBytes(sc.protocolFlags)) {
 			continue
 		}
 		value := strings.ReplaceAll(f.Value(), "\r\n", "\n")
-		if sc.steps&leadingSpace == 0 {
+		if sc.protocolFlags&leadingSpace == 0 {
 			value = strings.TrimPrefix(value, " ")
 		}
-		if err := sc.step(noHeaders, quietHeaders, cmdHeader, "", cString(f.Name()), cString(value)); err != nil {
+		if err := sc.sendMessageCommand(noHeaders, noReplyHeaders, cmdHeader, "", cString(f.Name()), cString(value)); err != nil {
 			return err
 		}
 	}
-	return sc.step(noHeadEnd, quietHeadEnd, cmdHeadEnd, sc.macros(atHeadEnd, sc.mail, mail.Address{}))
+	return sc.sendMessageCommand(noEndOfHeader, noReplyEndOfHeader, cmdEndOfHeader, sc.macros(atEndOfHeader, sc.mail, mail.Address{}))
 }
 
 // sendBodyChunk sends a chunk of the body and records the response.
 func (sc *scan) sendBodyChunk(p []byte) error {
-	if sc.steps&noBody != 0 {
-		sc.skip = cmdBody
+	if sc.protocolFlags&noBody != 0 {
+		sc.skippedCommand = cmdBody
 		return nil
 	}
 	_, _ = sc.out.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(p)+1)), cmdBody))
 	if _, err := sc.out.Write(p); err != nil {
 		return err
 	}
-	if sc.steps&quietBody != 0 {
+	if sc.protocolFlags&noReplyBody != 0 {
 		return nil
 	}
 	response, text, err := sc.receive()
@@ -162,9 +162,9 @@ func (sc *scan) sendBodyChunk(p []byte) error {
 		return err
 	}
 	if x.skip {
-		sc.skip = cmdBody
+		sc.skippedCommand = cmdBody
 	}
-	sc.verdict, sc.done = x.Decision, x.accepted || x.Do != ""
+	sc.verdict, sc.done = x.Decision, x.accepted || x.Verdict != ""
 	return nil
 }
 
@@ -184,17 +184,17 @@ func (sc *scan) Finish(ctx context.Context) (filter.Finding, error) {
 		}
 		sc.inMessage = false
 	}
-	sc.park(sc.owner, sc.mail)
+	sc.storeForReuse(sc.owner, sc.mail)
 	sc.session = nil
 	return f, nil
 }
 
 // endMessage sends the end of the message, and reads modifications up to the final verdict.
 func (sc *scan) endMessage() (f filter.Finding, err error) {
-	if names := sc.macros(atEnd, sc.mail, mail.Address{}); names != "" {
-		sc.send(cmdMacro, string(rune(cmdEnd)), names)
+	if names := sc.macros(atEndOfMessage, sc.mail, mail.Address{}); names != "" {
+		sc.send(cmdMacro, string(rune(cmdEndOfMessage)), names)
 	}
-	sc.send(cmdEnd)
+	sc.send(cmdEndOfMessage)
 	for total := 0; ; {
 		response, data, err := sc.receive()
 		if err != nil {
@@ -221,22 +221,22 @@ func (sc *scan) endMessage() (f filter.Finding, err error) {
 			continue
 		}
 		x, err := sc.parseResponse(response, data)
-		if x.Do != "" {
+		if x.Verdict != "" {
 			f.Decision = x.Decision
 		}
 		return f, err
 	}
 }
 
-// errChange reports a modification request with missing arguments.
-var errChange = errors.New("the milter sent an incomplete modification request")
+// errIncompleteModification reports a modification request with missing arguments.
+var errIncompleteModification = errors.New("the milter sent an incomplete modification request")
 
 // recordModification adds a modification request to f. It returns false if the response is of another kind.
 func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte) (bool, error) {
 	at := 0
 	if response == respInsHeader || response == respChgHeader {
 		if len(data) < 4 {
-			return false, sc.ProtocolError(errChange.Error())
+			return false, sc.ProtocolError(errIncompleteModification.Error())
 		}
 		at, data = int(min(binary.BigEndian.Uint32(data), maxChangeBytes)), data[4:]
 	}
@@ -244,22 +244,22 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 	switch response {
 	case respAddHeader, respInsHeader, respChgHeader:
 		if len(args) < 2 || !header.IsName(args[0]) {
-			return false, sc.ProtocolError(errChange.Error())
+			return false, sc.ProtocolError(errIncompleteModification.Error())
 		}
-		e := filter.Edit{Do: filter.EditAdd, At: at, Name: args[0], Value: args[1], MaxFieldSize: maxDataBytes(sc.steps)}
-		if sc.steps&leadingSpace == 0 && e.Value != "" {
+		e := filter.Edit{Kind: filter.EditAdd, Index: at, Name: args[0], Value: args[1], MaxFieldSize: maxDataBytes(sc.protocolFlags)}
+		if sc.protocolFlags&leadingSpace == 0 && e.Value != "" {
 			e.Value = " " + e.Value
 		}
 		switch response {
 		case respInsHeader:
-			e.Do = filter.EditInsert
+			e.Kind = filter.EditInsert
 		case respChgHeader:
-			e.Do = filter.EditReplace
+			e.Kind = filter.EditReplace
 		}
 		f.Edits = append(f.Edits, e)
 		return true, nil
 	case respQuarantine:
-		f.Found, f.Decision = mail.Printable(args[0]), policy.Decision{Do: policy.Hold}
+		f.Found, f.Decision = mail.Printable(args[0]), policy.Decision{Verdict: policy.Hold}
 		return true, nil
 	case respSender, respAddRcpt, respAddRcptArgs, respDelRcpt: // envelope changes are handled below
 	default:
@@ -290,13 +290,13 @@ func (sc *scan) recordModification(f *filter.Finding, response byte, data []byte
 // matchingRecipients returns the recipients that are equivalent to a. Milters may return an address in
 // lowercase or without quotes.
 func (sc *scan) matchingRecipients(a mail.Address) []mail.Address {
-	if sc.byKey == nil {
-		sc.byKey = map[string][]mail.Address{}
+	if sc.recipientsByKey == nil {
+		sc.recipientsByKey = map[string][]mail.Address{}
 		for _, r := range sc.mail.Envelope.Recipients {
-			sc.byKey[r.Address.Key()] = append(sc.byKey[r.Address.Key()], r.Address)
+			sc.recipientsByKey[r.Address.Key()] = append(sc.recipientsByKey[r.Address.Key()], r.Address)
 		}
 	}
-	return sc.byKey[a.Key()]
+	return sc.recipientsByKey[a.Key()]
 }
 
 // parseAddress parses an address from a milter. Angle brackets are optional, and the domain defaults to our

@@ -15,9 +15,9 @@ import (
 // session is a connection to a milter and its protocol state.
 type session struct {
 	wire
-	// steps holds the negotiated protocol flags, and chosen the macros that the milter requested.
-	steps  uint32
-	chosen map[stage][]string
+	// protocolFlags holds the negotiated protocol flags, and chosen the macros that the milter requested.
+	protocolFlags   uint32
+	requestedMacros map[stage][]string
 
 	// client is the client that the milter has been told about, if clientSent is true.
 	client     filter.Client
@@ -39,27 +39,27 @@ type session struct {
 
 // negotiate performs the option negotiation.
 func (s *session) negotiate() error {
-	offer := binary.BigEndian.AppendUint32(nil, version)
+	offer := binary.BigEndian.AppendUint32(nil, protocolVersion)
 	offer = binary.BigEndian.AppendUint32(offer, offeredActions)
-	offer = binary.BigEndian.AppendUint32(offer, offeredSteps)
-	s.send(cmdOffer, string(offer))
+	offer = binary.BigEndian.AppendUint32(offer, offeredProtocolFlags)
+	s.send(cmdNegotiate, string(offer))
 	resp, data, err := s.receive()
 	if err != nil {
 		return err
 	}
-	if resp != cmdOffer || len(data) < 12 {
+	if resp != cmdNegotiate || len(data) < 12 {
 		return s.ProtocolError("no option negotiation; check that the server is a milter")
 	}
 	v := binary.BigEndian.Uint32(data)
-	if v < 2 || v > version {
-		return s.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, version))
+	if v < 2 || v > protocolVersion {
+		return s.ProtocolError(fmt.Sprintf("unsupported milter protocol version %d (supported: 2 to %d)", v, protocolVersion))
 	}
-	s.steps = binary.BigEndian.Uint32(data[8:])
+	s.protocolFlags = binary.BigEndian.Uint32(data[8:])
 	if v < 4 {
-		s.steps |= noData
+		s.protocolFlags |= noData
 	}
 	if v < 3 {
-		s.steps |= noUnknown
+		s.protocolFlags |= noUnknown
 	}
 	return s.parseMacroRequests(data[12:])
 }
@@ -67,14 +67,14 @@ func (s *session) negotiate() error {
 // parseMacroRequests parses the milter's macro lists, each a four-byte stage followed by names separated by
 // spaces or commas.
 func (s *session) parseMacroRequests(data []byte) error {
-	s.chosen = map[stage][]string{}
+	s.requestedMacros = map[stage][]string{}
 	for len(data) > 4 {
 		at := stage(binary.BigEndian.Uint32(data))
 		names, rest, ok := strings.Cut(string(data[4:]), "\x00")
 		if !ok {
 			return s.ProtocolError("malformed macro list")
 		}
-		s.chosen[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
+		s.requestedMacros[at] = strings.FieldsFunc(names, func(r rune) bool { return r == ' ' || r == ',' })
 		data = []byte(rest)
 	}
 	return nil
@@ -95,11 +95,11 @@ func (s *session) command(skipFlag, noReplyFlag uint32, command byte, macros str
 	if macros != "" {
 		s.send(cmdMacro, string(rune(command)), macros)
 	}
-	if s.steps&skipFlag != 0 {
+	if s.protocolFlags&skipFlag != 0 {
 		return response{}, nil
 	}
 	s.send(command, data...)
-	if s.steps&noReplyFlag != 0 {
+	if s.protocolFlags&noReplyFlag != 0 {
 		return response{}, nil
 	}
 	resp, text, err := s.receive()
@@ -119,11 +119,11 @@ func (s *session) parseResponse(resp byte, text []byte) (response, error) {
 	case respSkip:
 		return response{skip: true}, nil
 	case respDiscard:
-		return response{Decision: policy.Decision{Do: policy.Discard}}, nil
+		return response{Decision: policy.Decision{Verdict: policy.Discard}}, nil
 	case respReject:
-		return response{Decision: policy.Decision{Do: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}}, nil
+		return response{Decision: policy.Decision{Verdict: policy.Reject, Reply: mail.Reply{Code: 550, Enhanced: "5.7.1", Text: "Command rejected"}}}, nil
 	case respTempfail, respFail, respShutdown:
-		return response{Decision: policy.Decision{Do: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}}, nil
+		return response{Decision: policy.Decision{Verdict: policy.Defer, Reply: mail.Reply{Code: 451, Enhanced: "4.7.1", Text: "Service unavailable, try again later"}}}, nil
 	case respReply:
 		if d, ok := parseReply(splitCStrings(text)[0]); ok {
 			return response{Decision: d}, nil
@@ -149,12 +149,12 @@ func parseReply(lines string) (policy.Decision, bool) {
 		if err != nil {
 			return d, false
 		}
-		if d.Do != "" {
+		if d.Verdict != "" {
 			one.Text = d.Reply.Text + " " + one.Text
 		}
-		d.Do, d.Reply = do, one
+		d.Verdict, d.Reply = do, one
 	}
-	return d, d.Do != ""
+	return d, d.Verdict != ""
 }
 
 // macros encodes the macros for a stage.
@@ -170,7 +170,7 @@ func (s *session) macros(at stage, m *filter.Mail, to mail.Address) string {
 
 // macroNames returns the macros that the milter receives at a stage.
 func (s *session) macroNames(at stage) []string {
-	if names, ok := s.chosen[at]; ok {
+	if names, ok := s.requestedMacros[at]; ok {
 		return names
 	}
 	return defaultMacros[at]
@@ -184,22 +184,22 @@ func (s *session) sendClient(m *filter.Mail) error {
 		return nil
 	}
 	if !s.clientSent {
-		a, family := addressOf(&c), "4"
+		a, family := clientIP(&c), "4"
 		if a.Is6() {
 			family = "6"
 		}
 		port := string(binary.BigEndian.AppendUint16(nil, c.Port))
-		x, err := s.command(noConnect, quietConnect, cmdConnect, s.macros(atConnect, m, mail.Address{}), cString(hostOf(&c)), family, port, cString(a.String()))
+		x, err := s.command(noConnect, noReplyConnect, cmdConnect, s.macros(atConnect, m, mail.Address{}), cString(connectHostname(&c)), family, port, cString(a.String()))
 		if err != nil {
 			return err
 		}
 		s.recordClientVerdict(x)
 	}
 	s.clientSent, s.client = true, c
-	if s.clientVerdict.Do != "" || s.clientAccepted || c.Helo == "" {
+	if s.clientVerdict.Verdict != "" || s.clientAccepted || c.Helo == "" {
 		return nil
 	}
-	x, err := s.command(noHelo, quietHelo, cmdHelo, s.macros(atHelo, m, mail.Address{}), cString(c.Helo))
+	x, err := s.command(noHelo, noReplyHelo, cmdHelo, s.macros(atHelo, m, mail.Address{}), cString(c.Helo))
 	s.recordClientVerdict(x)
 	return err
 }
@@ -207,41 +207,41 @@ func (s *session) sendClient(m *filter.Mail) error {
 // recordClientVerdict records the response to connect or HELO. Discard is ignored at these stages, as in
 // Sendmail and Postfix.
 func (s *session) recordClientVerdict(x response) {
-	if x.Do != policy.Discard {
+	if x.Verdict != policy.Discard {
 		s.clientVerdict, s.clientAccepted = x.Decision, x.accepted
 	}
 }
 
 // sendEnvelope sends the client, sender and recipients that the milter has not seen yet. It returns the first
 // rejection or deferral of a recipient.
-func (s *session) sendEnvelope(m *filter.Mail) (refused policy.Decision, err error) {
+func (s *session) sendEnvelope(m *filter.Mail) (rejection policy.Decision, err error) {
 	if err = s.sendClient(m); err != nil {
-		return refused, err
+		return rejection, err
 	}
 	if !s.continuesMessage(m) {
 		if err = s.beginMessage(m); err != nil {
-			return refused, err
+			return rejection, err
 		}
 	}
 	for _, r := range m.Envelope.Recipients[len(s.to):] {
 		if s.done {
-			return refused, nil
+			return rejection, nil
 		}
-		x, err := s.command(noRcpt, quietRcpt, cmdRcpt, s.macros(atRcpt, m, r.Address), "<"+cString(r.Address.String()+">"))
+		x, err := s.command(noRcpt, noReplyRcpt, cmdRcpt, s.macros(atRcpt, m, r.Address), "<"+cString(r.Address.String()+">"))
 		if err != nil {
-			return refused, err
+			return rejection, err
 		}
-		switch x.Do {
+		switch x.Verdict {
 		case policy.Reject, policy.Defer:
-			if refused.Do == "" {
-				refused = x.Decision
+			if rejection.Verdict == "" {
+				rejection = x.Decision
 			}
 			continue
 		}
 		s.to = append(s.to, r.Address)
-		s.verdict, s.done = x.Decision, x.accepted || x.Do != ""
+		s.verdict, s.done = x.Decision, x.accepted || x.Verdict != ""
 	}
-	return refused, nil
+	return rejection, nil
 }
 
 // continuesMessage reports whether m is the message in progress, and starts with the recipients that the
@@ -265,7 +265,7 @@ func (s *session) beginMessage(m *filter.Mail) error {
 		s.send(cmdAbort)
 	}
 	s.inMessage, s.id, s.from, s.to = true, m.ID, m.Envelope.From, nil
-	s.verdict, s.done = s.clientVerdict, s.clientAccepted || s.clientVerdict.Do != ""
+	s.verdict, s.done = s.clientVerdict, s.clientAccepted || s.clientVerdict.Verdict != ""
 	if s.done {
 		return nil
 	}
@@ -276,15 +276,15 @@ func (s *session) beginMessage(m *filter.Mail) error {
 	if m.Envelope.UTF8 {
 		data = append(data, cString("SMTPUTF8"))
 	}
-	x, err := s.command(noMail, quietMail, cmdMail, s.macros(atMail, m, mail.Address{}), data...)
-	s.verdict, s.done = x.Decision, x.accepted || x.Do != ""
+	x, err := s.command(noMail, noReplyMail, cmdMail, s.macros(atMail, m, mail.Address{}), data...)
+	s.verdict, s.done = x.Decision, x.accepted || x.Verdict != ""
 	return err
 }
 
-// park records a success and stores the session in the Visit for the client's next command. Without a Visit it
+// storeForReuse records a success and stores the session in the Visit for the client's next command. Without a Visit it
 // closes the session.
-func (s *session) park(f *Filter, m *filter.Mail) {
-	s.Succeed()
+func (s *session) storeForReuse(f *Filter, m *filter.Mail) {
+	s.RecordSuccess()
 	if m.Session == nil || s.in.Buffered() > 0 { // an extra response would be mistaken for the next one
 		_ = s.Close()
 		return

@@ -12,20 +12,20 @@ import (
 
 // Commands to a milter (libmilter/mfdef.h, SMFIC).
 const (
-	cmdAbort   = 'A'
-	cmdBody    = 'B'
-	cmdConnect = 'C'
-	cmdMacro   = 'D'
-	cmdEnd     = 'E'
-	cmdHelo    = 'H'
-	cmdHeader  = 'L'
-	cmdMail    = 'M'
-	cmdHeadEnd = 'N'
-	cmdOffer   = 'O'
-	cmdQuit    = 'Q'
-	cmdRcpt    = 'R'
-	cmdData    = 'T'
-	cmdUnknown = 'U'
+	cmdAbort        = 'A'
+	cmdBody         = 'B'
+	cmdConnect      = 'C'
+	cmdMacro        = 'D'
+	cmdEndOfMessage = 'E'
+	cmdHelo         = 'H'
+	cmdHeader       = 'L'
+	cmdMail         = 'M'
+	cmdEndOfHeader  = 'N'
+	cmdNegotiate    = 'O'
+	cmdQuit         = 'Q'
+	cmdRcpt         = 'R'
+	cmdData         = 'T'
+	cmdUnknown      = 'U'
 )
 
 // Responses from a milter (SMFIR).
@@ -59,31 +59,31 @@ const (
 	noRcpt
 	noBody
 	noHeaders
-	noHeadEnd
-	quietHeaders
+	noEndOfHeader
+	noReplyHeaders
 	noUnknown
 	noData
 	maySkip
-	refusedRcpt // the milter wants recipients that were rejected elsewhere
-	quietConnect
-	quietHelo
-	quietMail
-	quietRcpt
-	quietData
-	quietUnknown
-	quietHeadEnd
-	quietBody
+	wantsRejectedRcpt // the milter wants recipients that were rejected elsewhere
+	noReplyConnect
+	noReplyHelo
+	noReplyMail
+	noReplyRcpt
+	noReplyData
+	noReplyUnknown
+	noReplyEndOfHeader
+	noReplyBody
 	leadingSpace // header values include the space after the colon
 
 	// The milter accepts packets of 256 KiB or 1 MiB.
 	maxData256K = 1 << 28
 	maxData1M   = 1 << 29
 
-	offeredSteps = 2*leadingSpace - 1 | maxData256K | maxData1M
+	offeredProtocolFlags = 2*leadingSpace - 1 | maxData256K | maxData1M
 	// offeredActions includes all actions (SMFIF): modifying the header, body, recipients and sender,
 	// quarantining, and choosing macros.
-	offeredActions = 0x1ff
-	version        = 6
+	offeredActions  = 0x1ff
+	protocolVersion = 6
 )
 
 // maxPacketBytes limits the size of a received packet.

@@ -108,14 +108,14 @@ func (s *clamdScan) parseResult(response string) (f filter.Finding, err error) {
 	name, virus := strings.CutSuffix(result, " FOUND")
 	switch {
 	case strings.Contains(response, "size limit exceeded"), virus && strings.HasPrefix(name, "Heuristics.Limits.Exceeded"):
-		s.conn.Succeed()
+		s.conn.RecordSuccess()
 		return f, fmt.Errorf("%w: it exceeds a limit in clamd.conf, such as StreamMaxLength or MaxScanSize; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrCannotScan)
 	case virus:
 		f.Found = mail.Printable(name)
 	case result != "OK":
 		return f, s.conn.Fail(s.conn.ProtocolError(response))
 	}
-	s.conn.Succeed()
+	s.conn.RecordSuccess()
 	return f, nil
 }
 

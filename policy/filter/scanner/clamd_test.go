@@ -61,7 +61,7 @@ func TestClamdResponsesAreParsed(t *testing.T) {
 		"stream: " + strings.Repeat("a", 100_000):              {"", "invalid response"},
 	} {
 		address, streams := clamdScripted(t, response, 0)
-		found, err := filtertest.Show(t, openClamd(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(content))
+		found, err := filtertest.Scan(t, openClamd(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader(content))
 		if found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
 			t.Errorf("response %.50q: Show() = %+v, %v; want %+v", response, found, err, want)
 		}
@@ -74,7 +74,7 @@ func TestClamdResponsesAreParsed(t *testing.T) {
 // clamd closes the connection in the middle of an oversized stream.
 func TestSizeLimitIsNotRetried(t *testing.T) {
 	address, streams := clamdScripted(t, "INSTREAM size limit exceeded. ERROR", 100_000)
-	_, err := filtertest.Show(t, openClamd(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader(strings.Repeat("a", 300_000)))
+	_, err := filtertest.Scan(t, openClamd(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader(strings.Repeat("a", 300_000)))
 	if !errors.Is(err, filter.ErrCannotScan) || len(streams) != 1 {
 		t.Errorf("got %d streams and error %v, want 1 and ErrRefused", len(streams), err)
 	}
@@ -94,7 +94,7 @@ func TestClamAV(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	filtertest.Run(t, program, "-c", filepath.Join(dir, "clamd.conf"))
+	filtertest.StartProgram(t, program, "-c", filepath.Join(dir, "clamd.conf"))
 	f := openClamd(filtertest.Options(t, time.Minute, socket))
 	filtertest.WaitUntilReady(t, f)
 	base64 := "Subject: a\r\nMIME-Version: 1.0\r\nContent-Type: application/octet-stream\r\nContent-Transfer-Encoding: base64\r\n\r\nLi4ucXVvcnVtdGEtdGVzdC4uLg==\r\n"
@@ -104,7 +104,7 @@ func TestClamAV(t *testing.T) {
 		base64:                                "Own.Test.UNOFFICIAL",
 		"Subject: a\r\n\r\n" + strings.Repeat("a line\r\n", 500_000) + "quorumta-test\r\n": "Own.Test.UNOFFICIAL",
 	} {
-		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
+		found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(content))
 		if err != nil || found.Found != want {
 			t.Errorf("%.60q: found %q, %v; want %q", content, found.Found, err, want)
 		}

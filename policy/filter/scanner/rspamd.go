@@ -171,7 +171,7 @@ func (s *rspamdScan) readReply() (filter.Finding, error) {
 		return f, s.conn.Fail(err)
 	}
 	if response.StatusCode == http.StatusRequestEntityTooLarge {
-		s.conn.Succeed()
+		s.conn.RecordSuccess()
 		return f, fmt.Errorf("%w: it exceeds rspamd's max_message; raise the limit, or set \"size\" or \"on_error: skip\" on the filter", filter.ErrCannotScan)
 	}
 	var v rspamdResponse
@@ -182,7 +182,7 @@ func (s *rspamdScan) readReply() (filter.Finding, error) {
 	case err != nil, v.Action == "" && !v.Skipped:
 		return f, s.conn.Fail(errors.Join(s.conn.ProtocolError("rspamd returned no action for the message"), err))
 	}
-	s.conn.Succeed()
+	s.conn.RecordSuccess()
 	return filter.Finding{Score: v.Score, Found: v.summary()}, nil
 }
 

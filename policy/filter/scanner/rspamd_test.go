@@ -60,7 +60,7 @@ func TestResponsesAreParsed(t *testing.T) {
 		{413, `{}`, 0, "", "max_message"},
 	} {
 		address, _ := scripted(t, c.status, c.response)
-		found, err := filtertest.Show(t, open(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
+		found, err := filtertest.Scan(t, open(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != c.score || found.Found != c.found || (err == nil) != (c.err == "") || err != nil && !strings.Contains(err.Error(), c.err) {
 			t.Errorf("response %d %.100s: Show() = %+v, %v; want score %v, found %q, error %q", c.status, c.response, found, err, c.score, c.found, c.err)
 		}
@@ -70,13 +70,13 @@ func TestResponsesAreParsed(t *testing.T) {
 func TestRequestHeadersPreventInjection(t *testing.T) {
 	address, requests := scripted(t, 200, `{"action":"no action"}`)
 	f := open(filtertest.Options(t, time.Minute, address))
-	m := filtertest.Mail()
+	m := filtertest.SampleMail()
 	m.Client.Helo, m.Client.Login = "a\r\nIP: 127.0.0.1\r\n\r\nb", "ann"
 	for range 2000 {
 		m.Envelope.Recipients = append(m.Envelope.Recipients, mail.Recipient{Address: mail.Address{Local: strings.Repeat("x", 60), Domain: "corp.example"}})
 	}
 	for name, content := range map[string]string{"small": "Subject: a\r\n\r\nb\r\n", "large": "Subject: a\r\n\r\n" + strings.Repeat("0\r\n\r\n", 100_000)} {
-		if _, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil {
+		if _, err := filtertest.Scan(t, f, m, strings.NewReader(content)); err != nil {
 			t.Fatal(err)
 		}
 		r := <-requests
@@ -97,7 +97,7 @@ func TestRequestHeadersPreventInjection(t *testing.T) {
 // The real rspamd detects GTUBE, which needs no other service.
 func TestRspamd(t *testing.T) {
 	port := strconv.Itoa(testenv.ReservePort(t))
-	filtertest.Rspamd(t, `worker "normal" { bind_socket = "127.0.0.1:`+port+`"; count = 1; }`, "")
+	filtertest.StartRspamd(t, `worker "normal" { bind_socket = "127.0.0.1:`+port+`"; count = 1; }`, "")
 	f := open(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))
 	filtertest.WaitUntilReady(t, f)
 	const gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
@@ -107,12 +107,12 @@ func TestRspamd(t *testing.T) {
 		"large": "Subject: a\r\nFrom: ann@sender.example\r\nMIME-Version: 1.0\r\nContent-Type: multipart/mixed; boundary=x\r\n\r\n--x\r\nContent-Type: application/octet-stream\r\n\r\n" +
 			strings.Repeat("a line\r\n", 100_000) + "--x\r\n\r\n" + gtube + "\r\n--x--\r\n",
 	} {
-		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
+		found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(content))
 		if err != nil || !strings.HasPrefix(found.Found, "reject") || !strings.Contains(found.Found, "GTUBE") {
 			t.Errorf("%s: Show() = %+v, %v; want a rejection for GTUBE", name, found, err)
 		}
 	}
-	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\n\r\nAt one?\r\n"))
+	found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\n\r\nAt one?\r\n"))
 	if err != nil || strings.HasPrefix(found.Found, "reject") {
 		t.Errorf("Show() = %+v, %v; want no rejection of a clean message", found, err)
 	}

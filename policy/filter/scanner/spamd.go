@@ -132,7 +132,7 @@ func (s *spamdScan) Finish(ctx context.Context) (f filter.Finding, err error) {
 	if err != nil {
 		return filter.Finding{}, s.conn.Fail(err)
 	}
-	s.conn.Succeed()
+	s.conn.RecordSuccess()
 	return f, nil
 }
 

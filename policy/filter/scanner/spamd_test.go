@@ -41,7 +41,7 @@ func TestSpamdResponsesAreParsed(t *testing.T) {
 		"SPAMD/1": {0, "", "invalid response"},
 	} {
 		address, _ := spamdScripted(t, response)
-		found, err := filtertest.Show(t, openSpamd(filtertest.Options(t, time.Minute, address)), filtertest.Mail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
+		found, err := filtertest.Scan(t, openSpamd(filtertest.Options(t, time.Minute, address)), filtertest.SampleMail(), strings.NewReader("Subject: a\r\n\r\nb\r\n"))
 		if found.Score != want.score || found.Found != want.found || (err == nil) != (want.err == "") || err != nil && !strings.Contains(err.Error(), want.err) {
 			t.Errorf("response %q: Show() = %+v, %v; want %+v", response, found, err, want)
 		}
@@ -51,11 +51,11 @@ func TestSpamdResponsesAreParsed(t *testing.T) {
 func TestTraceFieldsPreventInjection(t *testing.T) {
 	address, requests := spamdScripted(t, "SPAMD/1.1 0 EX_OK\r\nSpam: False ; 0 / 5.0\r\n\r\n\r\n")
 	f := openSpamd(filtertest.Options(t, time.Minute, address))
-	m := filtertest.Mail()
+	m := filtertest.SampleMail()
 	m.Client.Helo = "a)\r\nX-Spam-Relay: (b\r\n\r\n"
 	m.Envelope.From.Local = "a\r\nUser: root"
 	const content = "Subject: a\r\n\r\nb\r\n"
-	if _, err := filtertest.Show(t, f, m, strings.NewReader(content)); err != nil {
+	if _, err := filtertest.Scan(t, f, m, strings.NewReader(content)); err != nil {
 		t.Fatal(err)
 	}
 	head, message, _ := strings.Cut(<-requests, "\r\n\r\n")
@@ -72,7 +72,7 @@ func TestTraceFieldsPreventInjection(t *testing.T) {
 func TestSpamAssassin(t *testing.T) {
 	program, port := testenv.RequireProgram(t, "spamd", "spamd"), strconv.Itoa(testenv.ReservePort(t))
 	testenv.RequireRoot(t, "spamd changes to another user")
-	filtertest.Run(t, program, "--local", "--nouser-config", "--username=nobody", "--max-children=1", "--listen=127.0.0.1:"+port)
+	filtertest.StartProgram(t, program, "--local", "--nouser-config", "--username=nobody", "--max-children=1", "--listen=127.0.0.1:"+port)
 	f := openSpamd(filtertest.Options(t, time.Minute, "127.0.0.1:"+port))
 	filtertest.WaitUntilReady(t, f)
 	const gtube = "XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
@@ -80,12 +80,12 @@ func TestSpamAssassin(t *testing.T) {
 		"small": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n",
 		"large": "Subject: a\r\nFrom: ann@sender.example\r\n\r\n" + gtube + "\r\n" + strings.Repeat("a line of text\r\n", 6_000),
 	} {
-		found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader(content))
+		found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader(content))
 		if err != nil || found.Score < 900 || !strings.Contains(found.Found, "GTUBE") || strings.Contains(found.Found, "NO_RECEIVED") {
 			t.Errorf("%s: Show() = %+v, %v; want a score of at least 900 for GTUBE, without NO_RECEIVED", name, found, err)
 		}
 	}
-	found, err := filtertest.Show(t, f, filtertest.Mail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <a@sender.example>\r\n\r\nAt one?\r\n"))
+	found, err := filtertest.Scan(t, f, filtertest.SampleMail(), strings.NewReader("Subject: lunch\r\nFrom: ann@sender.example\r\nDate: Mon, 23 Nov 2026 12:00:00 +0000\r\nMessage-ID: <a@sender.example>\r\n\r\nAt one?\r\n"))
 	if err != nil || found.Score > 5 {
 		t.Errorf("Show() = %+v, %v; want a score of at most 5 for a clean message", found, err)
 	}

@@ -23,7 +23,7 @@ func newConnector(name, dsn string) (driver.Connector, error) {
 		if _, err := pgx.ParseConfig(dsn); err != nil {
 			return nil, redactDSN(dsn, err)
 		}
-		return &postgres{dsn: dsn}, nil
+		return &postgresConnector{dsn: dsn}, nil
 	case "mysql":
 		settings, err := mysql.ParseDSN(dsn)
 		if err != nil {
@@ -46,16 +46,16 @@ func (c fipsConnector) Connect(ctx context.Context) (_ driver.Conn, err error) {
 	return c.Connector.Connect(ctx)
 }
 
-// postgres connects to PostgreSQL. It parses the DSN for each connection, so that renewed certificate and
+// postgresConnector connects to PostgreSQL. It parses the DSN for each connection, so that renewed certificate and
 // password files take effect.
-type postgres struct{ dsn string }
+type postgresConnector struct{ dsn string }
 
 // Driver implements driver.Connector.
-func (p *postgres) Driver() driver.Driver { return stdlib.GetDefaultDriver() }
+func (p *postgresConnector) Driver() driver.Driver { return stdlib.GetDefaultDriver() }
 
 // Connect implements driver.Connector. Unless the DSN sets a timeout, each host gets a share of the remaining
 // time, so that an unresponsive one cannot use it all.
-func (p *postgres) Connect(ctx context.Context) (driver.Conn, error) {
+func (p *postgresConnector) Connect(ctx context.Context) (driver.Conn, error) {
 	config, err := pgx.ParseConfig(p.dsn)
 	if err != nil {
 		return nil, redactDSN(p.dsn, err)
@@ -90,8 +90,8 @@ func sqlitePath(dsn string) string {
 // Driver implements driver.Connector.
 func (f *sqliteConnector) Driver() driver.Driver { return &sqlite.Driver{} }
 
-// busyTimeout is how long a query waits for a writer. The query's own deadline comes first.
-const busyTimeout = "60000" // ms
+// busyTimeoutMillis is how long a query waits for a writer. The query's own deadline comes first.
+const busyTimeoutMillis = "60000" // ms
 
 // Connect implements driver.Connector. A missing file is an error, because the library would create an empty
 // database.
@@ -113,7 +113,7 @@ func (f *sqliteConnector) Connect(ctx context.Context) (driver.Conn, error) {
 		return nil, fmt.Errorf("internal error: the database driver returned a connection of unexpected type %T", c)
 	}
 	if !strings.Contains(f.dsn, "busy_timeout") {
-		if _, err := querier.ExecContext(ctx, "PRAGMA busy_timeout = "+busyTimeout, nil); err != nil {
+		if _, err := querier.ExecContext(ctx, "PRAGMA busy_timeout = "+busyTimeoutMillis, nil); err != nil {
 			_ = c.Close()
 			return nil, err
 		}

@@ -20,10 +20,10 @@ import (
 const (
 	// maxRows limits the size of a result.
 	maxRows = 100_000
-	// connIdle and connAge limit a connection's idle time and lifetime, so that one to a server that has lost
+	// connMaxIdleTime and connMaxLifetime limit a connection's idle time and lifetime, so that one to a server that has lost
 	// its role is not kept forever.
-	connIdle = time.Minute
-	connAge  = 10 * time.Minute
+	connMaxIdleTime = time.Minute
+	connMaxLifetime = 10 * time.Minute
 )
 
 // Options configures a Source.
@@ -59,8 +59,8 @@ func Open(o Options) (*Source, error) {
 	}
 	db.SetMaxOpenConns(o.Connections)
 	db.SetMaxIdleConns(o.Connections)
-	db.SetConnMaxIdleTime(connIdle)
-	db.SetConnMaxLifetime(connAge)
+	db.SetConnMaxIdleTime(connMaxIdleTime)
+	db.SetConnMaxLifetime(connMaxLifetime)
 	s := &Source{db: db, query: o.Query, args: o.Args, connections: o.Connections}
 	if len(s.args) == 0 {
 		s.args = []string{"key"}
@@ -82,7 +82,7 @@ func (s *Source) Lookup(ctx context.Context, key string) ([]string, error) {
 		args[i] = part
 	}
 	a := s.hedgedQuery(ctx, args)
-	if isReply(a.err) {
+	if isDatabaseResponse(a.err) {
 		a.err = lookup.MarkQueryError(a.err)
 	}
 	return a.values, a.err
@@ -121,7 +121,7 @@ func (s *Source) hedgedQuery(ctx context.Context, args []any) queryResult {
 	s.db.SetMaxIdleConns(s.connections)
 	go query()
 	a := <-results
-	if a.err != nil && !isReply(a.err) && !lookup.IsQueryError(a.err) {
+	if a.err != nil && !isDatabaseResponse(a.err) && !lookup.IsQueryError(a.err) {
 		a = <-results
 	}
 	return a
@@ -141,12 +141,12 @@ func (s *Source) runQuery(ctx context.Context, args []any) ([]string, error) {
 	var values []string
 	for rows.Next() {
 		var value sql.NullString
-		into := make([]any, len(columns))
-		for i := range into {
-			into[i] = new(any)
+		scanTargets := make([]any, len(columns))
+		for i := range scanTargets {
+			scanTargets[i] = new(any)
 		}
-		into[0] = &value
-		if err := rows.Scan(into...); err != nil {
+		scanTargets[0] = &value
+		if err := rows.Scan(scanTargets...); err != nil {
 			return nil, err
 		}
 		if len(values) == maxRows {
@@ -159,19 +159,19 @@ func (s *Source) runQuery(ctx context.Context, args []any) ([]string, error) {
 	return values, rows.Err()
 }
 
-// isReply reports whether err is the response of a working database, such as a syntax error. Refusing a
+// isDatabaseResponse reports whether err is the response of a working database, such as a syntax error. Refusing a
 // connection does not count.
-func isReply(err error) bool {
-	var ofPostgres *pgconn.PgError
-	var ofMySQL *mysql.MySQLError
-	var ofSQLite *sqlite.Error
+func isDatabaseResponse(err error) bool {
+	var postgresErr *pgconn.PgError
+	var mysqlErr *mysql.MySQLError
+	var sqliteErr *sqlite.Error
 	switch {
-	case errors.As(err, &ofPostgres): // SQLSTATE classes: data exception, and syntax error or access violation
-		return strings.HasPrefix(ofPostgres.Code, "22") || strings.HasPrefix(ofPostgres.Code, "42")
-	case errors.As(err, &ofMySQL):
-		return strings.HasPrefix(string(ofMySQL.SQLState[:]), "22") || strings.HasPrefix(string(ofMySQL.SQLState[:]), "42")
-	case errors.As(err, &ofSQLite):
-		return ofSQLite.Code()&0xff == 1 // SQLITE_ERROR
+	case errors.As(err, &postgresErr): // SQLSTATE classes: data exception, and syntax error or access violation
+		return strings.HasPrefix(postgresErr.Code, "22") || strings.HasPrefix(postgresErr.Code, "42")
+	case errors.As(err, &mysqlErr):
+		return strings.HasPrefix(string(mysqlErr.SQLState[:]), "22") || strings.HasPrefix(string(mysqlErr.SQLState[:]), "42")
+	case errors.As(err, &sqliteErr):
+		return sqliteErr.Code()&0xff == 1 // SQLITE_ERROR
 	}
 	return false
 }

@@ -6,28 +6,28 @@ import (
 	"math/bits"
 )
 
-// set is a bitmap of the message numbers in a segment.
-type set []uint64
+// bitmap is a bitmap of the message numbers in a segment.
+type bitmap []uint64
 
-// newSet returns an empty set with room for the given number of messages.
-func newSet(messages int) set { return make(set, (messages+63)/64) }
+// newBitmap returns an empty set with room for the given number of messages.
+func newBitmap(messages int) bitmap { return make(bitmap, (messages+63)/64) }
 
 // add adds message number n, ignoring numbers that are out of range.
-func (s set) add(n uint16) {
+func (s bitmap) add(n uint16) {
 	if int(n/64) < len(s) { // a corrupt row can hold any number
 		s[n/64] |= 1 << (n % 64)
 	}
 }
 
 // union adds the members of other to s.
-func (s set) union(other set) {
+func (s bitmap) union(other bitmap) {
 	for i := range min(len(s), len(other)) {
 		s[i] |= other[i]
 	}
 }
 
 // intersect removes the members of s that are not in other.
-func (s set) intersect(other set) {
+func (s bitmap) intersect(other bitmap) {
 	for i := range s {
 		if i < len(other) {
 			s[i] &= other[i]
@@ -38,7 +38,7 @@ func (s set) intersect(other set) {
 }
 
 // count returns the number of members.
-func (s set) count() (n int) {
+func (s bitmap) count() (n int) {
 	for _, word := range s {
 		n += bits.OnesCount64(word)
 	}
@@ -46,7 +46,7 @@ func (s set) count() (n int) {
 }
 
 // all iterates over the members in ascending order.
-func (s set) all() iter.Seq[uint16] {
+func (s bitmap) all() iter.Seq[uint16] {
 	return func(yield func(uint16) bool) {
 		for i, word := range s {
 			for ; word != 0; word &= word - 1 {
@@ -59,7 +59,7 @@ func (s set) all() iter.Seq[uint16] {
 }
 
 // encode returns the bitmap as little-endian words.
-func (s set) encode() []byte {
+func (s bitmap) encode() []byte {
 	b := make([]byte, 0, 8*len(s))
 	for _, word := range s {
 		b = binary.LittleEndian.AppendUint64(b, word)
@@ -67,9 +67,9 @@ func (s set) encode() []byte {
 	return b
 }
 
-// decodeSet is the inverse of set.encode.
-func decodeSet(b []byte) set {
-	s := make(set, len(b)/8)
+// decodeBitmap is the inverse of set.encode.
+func decodeBitmap(b []byte) bitmap {
+	s := make(bitmap, len(b)/8)
 	for i := range s {
 		s[i] = binary.LittleEndian.Uint64(b[8*i:])
 	}

@@ -24,9 +24,9 @@ func (d nearlyFullFS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 // The index deletes itself when the disk is nearly full, because mail needs the space.
 func TestIndexIsDeletedWhenDiskIsNearlyFull(t *testing.T) {
 	disk := nearlyFullFS{vfs.Default, new(atomic.Uint64)}
-	disk.left.Store(minFreeToRebuild)
+	disk.left.Store(minFreeBytesToRebuild)
 	x, _ := startIndex(t, disk)
-	disk.left.Store(minFreeToKeep - 1)
+	disk.left.Store(minFreeBytesToKeep - 1)
 	testenv.WaitFor(t, 2*time.Minute, "the index to be deleted from a nearly full disk", func() bool {
 		_, err := os.Stat(x.o.Dir)
 		return os.IsNotExist(err)

@@ -17,8 +17,8 @@ import (
 // ErrNotReady means that the index cannot answer now, so the caller must scan the history.
 var ErrNotReady = errors.New("the search index is not ready")
 
-// Walk iterates over the candidates of an index search in one shard. It is not safe for concurrent use.
-type Walk struct {
+// CandidateIterator iterates over the candidates of an index search in one shard. It is not safe for concurrent use.
+type CandidateIterator struct {
 	index  *Index
 	db     any // the database that holds the segments
 	shard  uint16
@@ -26,18 +26,18 @@ type Walk struct {
 	before mail.MessageID
 	// segments remain to be read, sorted by their newest message, descending.
 	segments []segment
-	days     map[uint32]map[uint32]set
+	days     map[uint32]map[uint32]bitmap
 	// candidates holds the IDs found but not yet returned, ascending.
-	candidates []mail.MessageID
-	floor      time.Time
+	candidates   []mail.MessageID
+	coveredSince time.Time
 }
 
 // Find starts a search for messages that may satisfy all clauses, with IDs below before and not older than
 // from. open is the number of queued messages. It uses only the most selective clause, because the caller
 // checks every candidate anyway. It fails with ErrNotReady if scanning the history is better.
-func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, before mail.MessageID) (*Walk, error) {
+func (x *Index) Find(id uint16, clauses []Clause, queuedCount int, from time.Time, before mail.MessageID) (*CandidateIterator, error) {
 	s := x.shard(id)
-	if s == nil || len(clauses) == 0 || s.behind.Load() {
+	if s == nil || len(clauses) == 0 || s.backfilling.Load() {
 		return nil, ErrNotReady
 	}
 	x.mu.RLock()
@@ -47,24 +47,24 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.loaded || s.missing {
+	if !s.loaded || s.needsBackfill {
 		return nil, ErrNotReady
 	}
 	if _, err := s.indexPending(); err != nil {
 		x.fail(err)
 		return nil, ErrNotReady
 	}
-	if s.missing {
+	if s.needsBackfill {
 		return nil, ErrNotReady
 	}
-	w := &Walk{index: x, db: x.db, shard: id, before: before, floor: keys.DayEnd(s.first - 1)}
+	w := &CandidateIterator{index: x, db: x.db, shard: id, before: before, coveredSince: keys.DayEnd(s.firstDay - 1)}
 	for _, seg := range s.segments {
 		if seg.oldest < before && !seg.newest.Time().Before(from) {
 			w.segments = append(w.segments, seg)
 		}
 	}
 	slices.SortFunc(w.segments, func(a, b segment) int { return strings.Compare(string(b.newest), string(a.newest)) })
-	if !w.chooseClause(clauses, open, &s.live) {
+	if !w.chooseClause(clauses, queuedCount, &s.live) {
 		return nil, ErrNotReady
 	}
 	for n := range s.live.find(w.clause).all() {
@@ -75,10 +75,10 @@ func (x *Index) Find(id uint16, clauses []Clause, open int, from time.Time, befo
 }
 
 // find returns the messages of the in-memory segment that match c.
-func (b *builder) find(c Clause) set {
-	found := newSet(b.count())
-	for i, hashes := range c.Marks {
-		matches := newSet(b.count())
+func (b *segmentBuilder) find(c Clause) bitmap {
+	found := newBitmap(b.count())
+	for i, hashes := range c.Hashes {
+		matches := newBitmap(b.count())
 		for _, p := range b.postings {
 			for _, hash := range hashes {
 				if hashOf(p) == hashOf(hash) {
@@ -99,8 +99,8 @@ const minSelectivity = 8
 
 // chooseClause selects the clause with the fewest candidates in the newest day. It returns false if there are
 // too many, or on a read error.
-func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
-	best := Walk{}
+func (w *CandidateIterator) chooseClause(clauses []Clause, queuedCount int, live *segmentBuilder) bool {
+	best := CandidateIterator{}
 	fewest := -1
 	messages := live.count()
 	for _, seg := range w.segments {
@@ -112,8 +112,8 @@ func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
 		w.clause = c
 		w.days = nil
 		n := live.find(c).count()
-		if c.Open {
-			n += open
+		if c.MayMatchQueued {
+			n += queuedCount
 		}
 		if len(w.segments) > 0 {
 			if _, err := w.hits(w.segments[0]); err != nil {
@@ -134,20 +134,20 @@ func (w *Walk) chooseClause(clauses []Clause, open int, live *builder) bool {
 	return fewest < 1000 || fewest < messages/minSelectivity
 }
 
-// Open reports whether any queued message may match. If so, the caller must Add them all.
-func (w *Walk) Open() bool { return w.clause.Open }
+// MayMatchQueued reports whether any queued message may match. If so, the caller must Add them all.
+func (w *CandidateIterator) MayMatchQueued() bool { return w.clause.MayMatchQueued }
 
 // Add adds candidates to the walk.
-func (w *Walk) Add(ids []mail.MessageID) {
+func (w *CandidateIterator) Add(ids []mail.MessageID) {
 	w.candidates = append(w.candidates, ids...)
 	slices.Sort(w.candidates)
 }
 
-// Floor returns the time before which accepted messages may be missing from the index.
-func (w *Walk) Floor() time.Time { return w.floor }
+// CoveredSince returns the time before which accepted messages may be missing from the index.
+func (w *CandidateIterator) CoveredSince() time.Time { return w.coveredSince }
 
 // Next returns the next candidate, newest first, or "" at the end.
-func (w *Walk) Next() (mail.MessageID, error) {
+func (w *CandidateIterator) Next() (mail.MessageID, error) {
 	for {
 		for n := len(w.candidates); n > 0; n = len(w.candidates) {
 			id := w.candidates[n-1]
@@ -173,7 +173,7 @@ func (w *Walk) Next() (mail.MessageID, error) {
 }
 
 // readNextSegment adds the candidates of the next segment.
-func (w *Walk) readNextSegment() error {
+func (w *CandidateIterator) readNextSegment() error {
 	w.index.mu.RLock()
 	defer w.index.mu.RUnlock()
 	if w.index.db != w.db { // the index is being rebuilt
@@ -188,8 +188,8 @@ func (w *Walk) readNextSegment() error {
 	var ids []byte
 	row := -1
 	for n := range hits.all() {
-		if int(n)/idsInRow != row {
-			row = int(n) / idsInRow
+		if int(n)/idsPerRow != row {
+			row = int(n) / idsPerRow
 			ids, err = w.index.get(idsKey(w.shard, seg, uint16(row)))
 			if err != nil {
 				return err
@@ -198,9 +198,9 @@ func (w *Walk) readNextSegment() error {
 				return ErrNotReady
 			}
 		}
-		at := int(n) % idsInRow * keys.IDLength
+		at := int(n) % idsPerRow * keys.IDLength
 		if at+keys.IDLength > len(ids) {
-			return errRow
+			return errCorruptRow
 		}
 		w.candidates = append(w.candidates, mail.MessageID(ids[at:at+keys.IDLength]))
 	}
@@ -210,7 +210,7 @@ func (w *Walk) readNextSegment() error {
 
 // hits returns the messages of a segment that match the clause. It reads and caches the whole day, because a
 // day's segments are stored together.
-func (w *Walk) hits(seg segment) (set, error) {
+func (w *CandidateIterator) hits(seg segment) (bitmap, error) {
 	if day, ok := w.days[seg.day]; ok {
 		return day[seg.number], nil
 	}
@@ -221,8 +221,8 @@ func (w *Walk) hits(seg segment) (set, error) {
 		}
 	}
 	wanted[seg.number] = seg
-	var day map[uint32]set
-	for i, hashes := range w.clause.Marks {
+	var day map[uint32]bitmap
+	for i, hashes := range w.clause.Hashes {
 		matches, err := w.matchAny(seg.day, hashes, wanted)
 		if err != nil {
 			return nil, err
@@ -240,21 +240,21 @@ func (w *Walk) hits(seg segment) (set, error) {
 		maps.DeleteFunc(wanted, func(number uint32, _ segment) bool { return day[number] == nil })
 	}
 	if w.days == nil {
-		w.days = map[uint32]map[uint32]set{}
+		w.days = map[uint32]map[uint32]bitmap{}
 	}
 	w.days[seg.day] = day
 	return day[seg.number], nil
 }
 
 // matchAny returns, by segment number, the messages in a day's wanted segments that have any of the hashes.
-func (w *Walk) matchAny(day uint32, hashes []uint64, wanted map[uint32]segment) (map[uint32]set, error) {
-	found := map[uint32]set{}
+func (w *CandidateIterator) matchAny(day uint32, hashes []uint64, wanted map[uint32]segment) (map[uint32]bitmap, error) {
+	found := map[uint32]bitmap{}
 	for _, hash := range hashes {
 		read := map[uint16]bool{}
 		for _, seg := range wanted {
-			if begin := bucketPrefix(hash, seg.bits); !read[begin] {
-				read[begin] = true
-				if err := w.scanBuckets(day, begin, hash, wanted, found); err != nil {
+			if bucket := bucketPrefix(hash, seg.bucketBits); !read[bucket] {
+				read[bucket] = true
+				if err := w.scanBuckets(day, bucket, hash, wanted, found); err != nil {
 					return nil, err
 				}
 			}
@@ -264,8 +264,8 @@ func (w *Walk) matchAny(day uint32, hashes []uint64, wanted map[uint32]segment) 
 }
 
 // scanBuckets reads a day's buckets with the prefix begin, and adds the messages that have hash to into.
-func (w *Walk) scanBuckets(day uint32, begin uint16, hash uint64, wanted map[uint32]segment, into map[uint32]set) error {
-	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), begin)
+func (w *CandidateIterator) scanBuckets(day uint32, bucket uint16, hash uint64, wanted map[uint32]segment, into map[uint32]bitmap) error {
+	prefix := binary.BigEndian.AppendUint16(dayKey(rowBucket, w.shard, day), bucket)
 	it, err := dbOf(w.index).NewIter(&pebble.IterOptions{LowerBound: prefix, UpperBound: prefixEnd(prefix)})
 	if err != nil {
 		return err
@@ -273,19 +273,19 @@ func (w *Walk) scanBuckets(day uint32, begin uint16, hash uint64, wanted map[uin
 	for ok := it.First(); ok; ok = it.Next() {
 		number := binary.BigEndian.Uint32(it.Key()[len(prefix):])
 		seg, found := wanted[number]
-		if !found || bucketPrefix(hash, seg.bits) != begin {
+		if !found || bucketPrefix(hash, seg.bucketBits) != bucket {
 			continue
 		}
 		hits := into[number]
 		if hits == nil {
-			hits = newSet(int(seg.count))
+			hits = newBitmap(int(seg.count))
 		}
 		if hits.addFromBucket(it.Value(), hash) {
-			row, err := w.index.get(setKey(w.shard, seg, hash))
+			row, err := w.index.get(bitmapKey(w.shard, seg, hash))
 			if err != nil {
 				return errors.Join(err, it.Close())
 			}
-			hits.union(decodeSet(row))
+			hits.union(decodeBitmap(row))
 		}
 		if hits.count() > 0 {
 			into[number] = hits

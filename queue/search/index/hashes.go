@@ -16,18 +16,18 @@ import (
 
 // The field that a mark belongs to. These letters are hashed into the stored marks.
 const (
-	ofSender    = 's' // address, local-part, domain and parent domains
-	ofRecipient = 'r' // the same
-	ofHeaderID  = 'm'
-	ofSubject   = 'u' // each word
-	ofReply     = 'y' // each word
-	ofClient    = 'c' // address and names
-	ofHost      = 'h' // address and name
-	ofLogin     = 'l'
-	ofApp       = 'a'
-	ofOwner     = 'o'
-	ofTag       = 't' // name, and name=value
-	ofState     = 'i' // an unsuccessful outcome for some recipient
+	fieldSender    = 's' // address, local-part, domain and parent domains
+	fieldRecipient = 'r' // the same
+	fieldHeaderID  = 'm'
+	fieldSubject   = 'u' // each word
+	fieldReply     = 'y' // each word
+	fieldClient    = 'c' // address and names
+	fieldHost      = 'h' // address and name
+	fieldLogin     = 'l'
+	fieldApp       = 'a'
+	fieldOwner     = 'o'
+	fieldTag       = 't' // name, and name=value
+	fieldState     = 'i' // an unsuccessful outcome for some recipient
 )
 
 // termHasher computes hashes. It is not safe for concurrent use.
@@ -38,51 +38,51 @@ type termHasher struct {
 }
 
 // add adds the mark for a field's normalized text, unless that is empty.
-func (m *termHasher) add(of byte, text string) {
+func (m *termHasher) add(field byte, text string) {
 	if text != "" {
-		m.text = append(append(m.text[:0], of), text...)
+		m.text = append(append(m.text[:0], field), text...)
 		m.hashes = append(m.hashes, xxhash.Sum64(m.text))
 	}
 }
 
 // addWords adds a mark for each word of text.
-func (m *termHasher) addWords(of byte, text string) {
-	m.words = syntax.AppendPlain(m.words[:0], text)
+func (m *termHasher) addWords(field byte, text string) {
+	m.words = syntax.AppendNormalized(m.words[:0], text)
 	for rest := m.words; len(rest) > 0; {
 		word, next, _ := bytes.Cut(rest, []byte(" "))
-		m.text = append(append(m.text[:0], of), word...)
+		m.text = append(append(m.text[:0], field), word...)
 		m.hashes = append(m.hashes, xxhash.Sum64(m.text))
 		rest = next
 	}
 }
 
 // addDomain adds marks for a name and its parent domains, except the top-level domain.
-func (m *termHasher) addDomain(of byte, name string) {
+func (m *termHasher) addDomain(field byte, name string) {
 	for name = mail.Fold(name); name != ""; {
-		m.add(of, name)
-		_, above, _ := strings.Cut(name, ".")
-		if !strings.Contains(above, ".") {
+		m.add(field, name)
+		_, parent, _ := strings.Cut(name, ".")
+		if !strings.Contains(parent, ".") {
 			return
 		}
-		name = above
+		name = parent
 	}
 }
 
 // addAddress adds marks for an address, its local-part and its domains.
-func (m *termHasher) addAddress(of byte, a mail.Address) {
+func (m *termHasher) addAddress(field byte, a mail.Address) {
 	if a.IsNull() {
-		m.add(of, "<>")
+		m.add(field, "<>")
 		return
 	}
 	local := strings.ToLower(a.Local)
-	m.add(of, local)
-	m.addDomain(of, a.Domain)
+	m.add(field, local)
+	m.addDomain(field, a.Domain)
 	if domain := mail.Fold(a.Domain); isSimpleLocal(local) && domain != "" { // fast path for most addresses
-		m.text = append(append(append(append(m.text[:0], of), local...), '@'), domain...)
+		m.text = append(append(append(append(m.text[:0], field), local...), '@'), domain...)
 		m.hashes = append(m.hashes, xxhash.Sum64(m.text))
 		return
 	}
-	m.add(of, mail.Fold(a.String()))
+	m.add(field, mail.Fold(a.String()))
 }
 
 // isSimpleLocal reports whether a lowercase local-part needs neither quoting nor normalization.
@@ -109,28 +109,28 @@ func (m *termHasher) eventHashes(e event.Event) []uint64 {
 	case *event.Deferred:
 		m.addAttempt(&e.Attempt)
 	case *event.Failed:
-		m.add(ofState, syntax.Failed)
+		m.add(fieldState, syntax.Failed)
 		m.addAttempt(&e.Attempt)
 	case *event.Expired:
-		m.add(ofState, syntax.Expired)
+		m.add(fieldState, syntax.Expired)
 		m.addAttempt(&e.Attempt)
 	case *event.Bounced:
-		m.add(ofState, syntax.Bounced)
+		m.add(fieldState, syntax.Bounced)
 	case *event.BounceReceived:
-		m.add(ofState, syntax.Bounced)
+		m.add(fieldState, syntax.Bounced)
 		m.addAttempt(&event.Attempt{Host: e.Source.Reporter, Reply: e.Reply})
 	case *event.Removed:
-		m.add(ofState, syntax.Removed)
+		m.add(fieldState, syntax.Removed)
 	case *event.Expanded:
-		for i := range e.Into {
-			m.addAddress(ofRecipient, e.Into[i].Address)
+		for i := range e.Children {
+			m.addAddress(fieldRecipient, e.Children[i].Address)
 		}
 	case *event.Edited:
 		if len(e.Drop) > 0 {
-			m.add(ofState, syntax.Removed)
+			m.add(fieldState, syntax.Removed)
 		}
 		for i := range e.Add {
-			m.addAddress(ofRecipient, e.Add[i].Address)
+			m.addAddress(fieldRecipient, e.Add[i].Address)
 		}
 	}
 	if len(m.hashes) > 32 { // in bulk mail, most recipients share a domain
@@ -142,28 +142,28 @@ func (m *termHasher) eventHashes(e event.Event) []uint64 {
 
 // addAccepted adds marks for the envelope, headers, client and application of an accepted message.
 func (m *termHasher) addAccepted(e *event.Accepted) {
-	m.addAddress(ofSender, e.Envelope.From)
+	m.addAddress(fieldSender, e.Envelope.From)
 	for i := range e.Envelope.Recipients {
-		m.addAddress(ofRecipient, e.Envelope.Recipients[i].Address)
+		m.addAddress(fieldRecipient, e.Envelope.Recipients[i].Address)
 	}
-	m.add(ofHeaderID, syntax.PlainID(e.HeaderID))
-	m.addWords(ofSubject, header.DecodeWords(e.Subject))
-	m.add(ofClient, e.Client.IP)
-	m.addDomain(ofClient, e.Client.Name)
+	m.add(fieldHeaderID, syntax.NormalizeMessageID(e.HeaderID))
+	m.addWords(fieldSubject, header.DecodeWords(e.Subject))
+	m.add(fieldClient, e.Client.IP)
+	m.addDomain(fieldClient, e.Client.Name)
 	if e.Client.Helo != e.Client.Name {
-		m.addDomain(ofClient, e.Client.Helo)
+		m.addDomain(fieldClient, e.Client.Helo)
 	}
 	login := mail.Fold(e.Client.Login)
-	m.add(ofLogin, login)
+	m.add(fieldLogin, login)
 	if user, _, ok := strings.Cut(login, "@"); ok {
-		m.add(ofLogin, user)
+		m.add(fieldLogin, user)
 	}
-	m.add(ofApp, mail.Fold(e.Application.Name))
-	m.add(ofApp, e.AssignedName())
-	m.add(ofOwner, e.Owner().String())
+	m.add(fieldApp, mail.Fold(e.Application.Name))
+	m.add(fieldApp, e.AssignedName())
+	m.add(fieldOwner, e.Owner().String())
 	for _, tag := range e.Application.Tags {
 		for _, text := range syntax.TagTexts(tag) {
-			m.add(ofTag, text)
+			m.add(fieldTag, text)
 		}
 	}
 }
@@ -171,24 +171,24 @@ func (m *termHasher) addAccepted(e *event.Accepted) {
 // addAttempt adds marks for the host and reply of an attempt.
 func (m *termHasher) addAttempt(a *event.Attempt) {
 	if a.IP != a.Host {
-		m.add(ofHost, a.IP)
+		m.add(fieldHost, a.IP)
 	}
-	m.addDomain(ofHost, a.Host)
+	m.addDomain(fieldHost, a.Host)
 	if a.Reply.Code != 0 {
-		m.text = strconv.AppendInt(append(m.text[:0], ofReply), int64(a.Reply.Code), 10)
+		m.text = strconv.AppendInt(append(m.text[:0], fieldReply), int64(a.Reply.Code), 10)
 		m.hashes = append(m.hashes, xxhash.Sum64(m.text))
 	}
-	m.addWords(ofReply, a.Reply.Enhanced)
-	m.addWords(ofReply, a.Reply.Text)
+	m.addWords(fieldReply, a.Reply.Enhanced)
+	m.addWords(fieldReply, a.Reply.Text)
 }
 
 // Clause is a condition that the index can evaluate.
 type Clause struct {
-	// A message matches if it has one mark from each list in Marks. All come from one event, and so are in one
+	// A message matches if it has one mark from each list in Hashes. All come from one event, and so are in one
 	// segment.
-	Marks [][]uint64
-	// Open is set if any queued message may match too.
-	Open bool
+	Hashes [][]uint64
+	// MayMatchQueued is set if any queued message may match too.
+	MayMatchQueued bool
 }
 
 // Clauses translates q into clauses that every matching message satisfies. An empty result means that the
@@ -201,22 +201,22 @@ func Clauses(q syntax.Query) []Clause {
 		switch hashes := termHashes(t); {
 		case t.Kind == syntax.Is:
 			all = append(all, stateClause(t)...)
-		case t.Not || len(hashes) == 0 || (q.Partial && t.MayBePartial()): // the index cannot narrow the search by this term
+		case t.Negated || len(hashes) == 0 || (q.Partial && t.MayBePartial()): // the index cannot narrow the search by this term
 		case slices.Contains(acceptedKinds, t.Kind):
 			accepted = append(accepted, hashes...)
 		default:
-			all = append(all, Clause{Marks: hashes})
+			all = append(all, Clause{Hashes: hashes})
 		}
 	}
 	if q.Scope != nil {
 		var m termHasher
 		for _, app := range q.Scope.Apps {
-			m.add(ofOwner, app)
+			m.add(fieldOwner, app)
 		}
 		accepted = append(accepted, m.hashes)
 	}
 	if len(accepted) > 0 {
-		all = append(all, Clause{Marks: accepted})
+		all = append(all, Clause{Hashes: accepted})
 	}
 	return all
 }
@@ -226,10 +226,10 @@ var acceptedKinds = []syntax.Kind{syntax.From, syntax.Subject, syntax.HeaderID, 
 
 // fieldsByKind lists the fields that each kind of term searches.
 var fieldsByKind = map[syntax.Kind][]byte{
-	syntax.Address: {ofSender, ofRecipient, ofHeaderID, ofLogin}, syntax.Place: {ofSender, ofRecipient, ofClient, ofHost, ofLogin},
-	syntax.HeaderID: {ofHeaderID}, syntax.To: {ofRecipient}, syntax.From: {ofSender}, syntax.Host: {ofHost}, syntax.Client: {ofClient},
-	syntax.Login: {ofLogin}, syntax.App: {ofApp}, syntax.Application: {ofOwner}, syntax.Tag: {ofTag},
-	syntax.Text: {ofSubject, ofReply}, syntax.Subject: {ofSubject}, syntax.Reply: {ofReply},
+	syntax.Address: {fieldSender, fieldRecipient, fieldHeaderID, fieldLogin}, syntax.DomainOrHost: {fieldSender, fieldRecipient, fieldClient, fieldHost, fieldLogin},
+	syntax.HeaderID: {fieldHeaderID}, syntax.To: {fieldRecipient}, syntax.From: {fieldSender}, syntax.Host: {fieldHost}, syntax.Client: {fieldClient},
+	syntax.Login: {fieldLogin}, syntax.App: {fieldApp}, syntax.Application: {fieldOwner}, syntax.Tag: {fieldTag},
+	syntax.Text: {fieldSubject, fieldReply}, syntax.Subject: {fieldSubject}, syntax.Reply: {fieldReply},
 }
 
 // termHashes returns the alternative marks for a term: one list for its value, or one for each word of a text
@@ -241,11 +241,11 @@ func termHashes(t *syntax.Term) (lists [][]uint64) {
 	}
 	for _, text := range texts {
 		var m termHasher
-		for _, of := range fieldsByKind[t.Kind] {
-			m.add(of, text)
+		for _, field := range fieldsByKind[t.Kind] {
+			m.add(field, text)
 		}
-		for _, of := range []byte{ofSender, ofRecipient, ofLogin} {
-			m.add(of, t.Word)
+		for _, field := range []byte{fieldSender, fieldRecipient, fieldLogin} {
+			m.add(field, t.Word)
 		}
 		if len(m.hashes) > 0 {
 			lists = append(lists, m.hashes)
@@ -259,18 +259,18 @@ func stateClause(t *syntax.Term) []Clause {
 	var m termHasher
 	c := Clause{}
 	for _, name := range syntax.States() {
-		if syntax.MatchesState(name, t.Text) == t.Not {
+		if syntax.MatchesState(name, t.Text) == t.Negated {
 			continue
 		}
 		switch {
 		case name == syntax.Delivered:
 			return nil // nearly all messages match
-		case syntax.MatchesState(name, syntax.Open):
-			c.Open = true
+		case syntax.MatchesState(name, syntax.Queued):
+			c.MayMatchQueued = true
 		default:
-			m.add(ofState, name)
+			m.add(fieldState, name)
 		}
 	}
-	c.Marks = [][]uint64{m.hashes}
+	c.Hashes = [][]uint64{m.hashes}
 	return []Clause{c}
 }

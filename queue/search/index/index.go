@@ -21,16 +21,16 @@ import (
 )
 
 const (
-	// interval is how often applied records are indexed. A search indexes pending records itself.
-	interval = 500 * time.Millisecond
-	// backlog is how many records may be pending. Beyond that, the history is reread.
-	backlog = 128 << 10
-	// After repeated failures, a rebuild waits for retryDelay and until minFreeToRebuild bytes are free,
+	// indexInterval is how often applied records are indexed. A search indexes pending records itself.
+	indexInterval = 500 * time.Millisecond
+	// maxPendingRecords is how many records may be pending. Beyond that, the history is reread.
+	maxPendingRecords = 128 << 10
+	// After repeated failures, a rebuild waits for retryDelay and until minFreeBytesToRebuild bytes are free,
 	// because recording deliveries needs the remaining space.
-	retryDelay       = time.Minute
-	minFreeToRebuild = 1 << 30
-	// minFreeToKeep is the free space below which the index deletes itself, before the disk is full.
-	minFreeToKeep = 256 << 20
+	retryDelay            = time.Minute
+	minFreeBytesToRebuild = 1 << 30
+	// minFreeBytesToKeep is the free space below which the index deletes itself, before the disk is full.
+	minFreeBytesToKeep = 256 << 20
 	// cacheBytes and memtableBytes bound the memory of the store.
 	cacheBytes    = 16 << 20
 	memtableBytes = 8 << 20
@@ -59,9 +59,9 @@ type Index struct {
 
 	mu sync.RWMutex // held for reading while db is used
 	db any          // nil while closed; see dbOf
-	// brokenMu guards broken, the error that made the index unusable.
-	brokenMu sync.Mutex
-	broken   error
+	// failureMu guards broken, the error that made the index unusable.
+	failureMu  sync.Mutex
+	failureErr error
 
 	shards struct {
 		sync.Mutex
@@ -90,7 +90,7 @@ func New(o Options) *Index {
 func (x *Index) Follow(id uint16, records *feed.Feed[state.Record]) {
 	x.shards.Lock()
 	defer x.shards.Unlock()
-	x.shards.byID[id] = &shard{index: x, id: id, follower: records.FollowUpTo(backlog)}
+	x.shards.byID[id] = &shard{index: x, id: id, follower: records.FollowUpTo(maxPendingRecords)}
 }
 
 // Drop stops indexing a shard whose replica has left this node, and deletes its rows.
@@ -115,7 +115,7 @@ func (x *Index) Drop(id uint16) {
 
 // clear deletes all rows of a shard.
 func (x *Index) clear(shard uint16) error {
-	for _, row := range []byte{rowCovered, rowSegment, rowIDs, rowBucket, rowSet, rowOutcomes} {
+	for _, row := range []byte{rowCovered, rowSegment, rowIDs, rowBucket, rowBitmap, rowOutcomes} {
 		prefix := shardKey(row, shard)
 		if err := dbOf(x).DeleteRange(prefix, prefixEnd(prefix), pebble.NoSync); err != nil {
 			return err
@@ -143,9 +143,9 @@ func (x *Index) deleteOrphans() error {
 	return err
 }
 
-// Missed records that a snapshot has replaced a shard's state, so that the skipped records must be read from
+// MarkRecordsMissed records that a snapshot has replaced a shard's state, so that the skipped records must be read from
 // the history.
-func (x *Index) Missed(id uint16) {
+func (x *Index) MarkRecordsMissed(id uint16) {
 	if s := x.shard(id); s != nil {
 		s.missed.Store(true)
 	}
@@ -170,24 +170,24 @@ func (x *Index) allShards() []*shard {
 
 // fail marks the index as unusable if err is not nil. Only searches are affected.
 func (x *Index) fail(err error) {
-	x.brokenMu.Lock()
-	defer x.brokenMu.Unlock()
-	if x.broken == nil && err != nil {
-		x.broken = err
+	x.failureMu.Lock()
+	defer x.failureMu.Unlock()
+	if x.failureErr == nil && err != nil {
+		x.failureErr = err
 	}
 }
 
 // failure returns the error that made the index unusable, or nil.
 func (x *Index) failure() error {
-	x.brokenMu.Lock()
-	defer x.brokenMu.Unlock()
-	return x.broken
+	x.failureMu.Lock()
+	defer x.failureMu.Unlock()
+	return x.failureErr
 }
 
 // Run keeps the index up to date, rebuilding it after errors, until ctx is canceled.
 func (x *Index) Run(ctx context.Context) {
 	defer x.close()
-	var failed time.Time
+	var failedAt time.Time
 	for ctx.Err() == nil {
 		err := x.open()
 		if err == nil {
@@ -199,10 +199,10 @@ func (x *Index) Run(ctx context.Context) {
 		wait := time.Duration(0)
 		if !errors.Is(err, errRebuild) {
 			x.o.Log.Error("the search index is unusable and will be rebuilt; searches are slower until then", "err", err)
-			if time.Since(failed) < 2*retryDelay || !x.canRebuild() { // an immediate retry would fail again
+			if time.Since(failedAt) < 2*retryDelay || !x.canRebuild() { // an immediate retry would fail again
 				wait = retryDelay
 			}
-			failed = time.Now()
+			failedAt = time.Now()
 		}
 		x.close()
 		if err := x.o.FS.RemoveAll(x.o.Dir); err != nil {
@@ -223,17 +223,17 @@ func (x *Index) waitToRebuild(ctx context.Context, wait time.Duration) {
 			_, _ = s.follower.Take(nil)
 		}
 		select {
-		case <-time.After(interval):
+		case <-time.After(indexInterval):
 		case <-ctx.Done():
 		}
 	}
 }
 
 // canRebuild reports whether the disk has enough free space for an index.
-func (x *Index) canRebuild() bool { return x.hasFree(minFreeToRebuild) }
+func (x *Index) canRebuild() bool { return x.hasFreeSpace(minFreeBytesToRebuild) }
 
-// hasFree reports whether the disk has at least the given bytes free, or its usage is unknown.
-func (x *Index) hasFree(bytes uint64) bool {
+// hasFreeSpace reports whether the disk has at least the given bytes free, or its usage is unknown.
+func (x *Index) hasFreeSpace(bytes uint64) bool {
 	disk, err := x.o.FS.GetDiskUsage(x.o.FS.PathDir(x.o.Dir))
 	return err != nil || disk.AvailBytes >= bytes
 }
@@ -244,17 +244,17 @@ func (x *Index) follow(ctx context.Context) error {
 		start := time.Now()
 		var done roundResult
 		for _, s := range x.allShards() {
-			one, err := s.advance()
+			round, err := s.runRound()
 			if err != nil {
 				return err
 			}
-			done.more = done.more || one.more
-			done.applied = done.applied || one.applied
+			done.more = done.more || round.more
+			done.applied = done.applied || round.applied
 		}
 		if err := x.failure(); err != nil {
 			return err
 		}
-		if !x.hasFree(minFreeToKeep) {
+		if !x.hasFreeSpace(minFreeBytesToKeep) {
 			return errors.New("the disk is nearly full, and the remaining space is reserved for mail")
 		}
 		pause := done.pause(time.Since(start))
@@ -274,13 +274,13 @@ func (x *Index) open() error {
 	if err := x.o.FS.MkdirAll(x.o.Dir, 0o700); err != nil {
 		return fmt.Errorf("cannot create the search index directory: %w", err)
 	}
-	x.brokenMu.Lock()
-	x.broken = nil
-	x.brokenMu.Unlock()
+	x.failureMu.Lock()
+	x.failureErr = nil
+	x.failureMu.Unlock()
 	cache := pebble.NewCache(cacheBytes)
 	defer cache.Unref()
 	o := &pebble.Options{
-		FS: disk{x.o.FS, x.fail}, Cache: cache, MemTableSize: memtableBytes, DisableWAL: true, FormatMajorVersion: pebble.FormatNewest,
+		FS: errorHidingFS{x.o.FS, x.fail}, Cache: cache, MemTableSize: memtableBytes, DisableWAL: true, FormatMajorVersion: pebble.FormatNewest,
 		Logger: logger{x}, MaxOpenFiles: 200,
 		L0CompactionThreshold: l0Threshold, L0StopWritesThreshold: 4 * l0Threshold, BytesPerSync: bytesPerSync,
 		EventListener: &pebble.EventListener{BackgroundError: x.fail},
@@ -293,10 +293,10 @@ func (x *Index) open() error {
 	x.mu.Lock()
 	x.db = db
 	x.mu.Unlock()
-	known, err := x.get([]byte{rowFormat})
-	if err == nil && known == nil {
-		err = db.Set([]byte{rowFormat}, []byte(format), pebble.NoSync)
-	} else if err == nil && string(known) != format {
+	storedFormat, err := x.get([]byte{rowFormat})
+	if err == nil && storedFormat == nil {
+		err = db.Set([]byte{rowFormat}, []byte(formatVersion), pebble.NoSync)
+	} else if err == nil && string(storedFormat) != formatVersion {
 		err = errRebuild
 	}
 	return errors.Join(err, x.deleteOrphans(), x.failure())

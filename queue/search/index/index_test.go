@@ -36,7 +36,7 @@ func startIndex(t *testing.T, fs vfs.FS) (x *Index, views *atomic.Int64) {
 }
 
 // noMatches is a clause that matches no message.
-var noMatches = []Clause{{Marks: [][]uint64{{1 << 20}}}}
+var noMatches = []Clause{{Hashes: [][]uint64{{1 << 20}}}}
 
 func ready(t *testing.T, x *Index) {
 	t.Helper()
@@ -99,8 +99,8 @@ func TestExpiryDuringSearchDoesNotBreakIndex(t *testing.T) {
 	}
 	s.mu.Unlock()
 	var m termHasher
-	m.add(ofSubject, "all")
-	w, err := x.Find(1, []Clause{{Marks: [][]uint64{m.hashes}}}, 0, time.Time{}, "~")
+	m.add(fieldSubject, "all")
+	w, err := x.Find(1, []Clause{{Hashes: [][]uint64{m.hashes}}}, 0, time.Time{}, "~")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,8 +131,8 @@ func TestRebuildDuringSearchReturnsErrNotReady(t *testing.T) {
 	}
 	s.mu.Unlock()
 	var m termHasher
-	m.add(ofSubject, "all")
-	w, err := x.Find(1, []Clause{{Marks: [][]uint64{m.hashes}}}, 0, time.Time{}, "~")
+	m.add(fieldSubject, "all")
+	w, err := x.Find(1, []Clause{{Hashes: [][]uint64{m.hashes}}}, 0, time.Time{}, "~")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,9 +176,9 @@ func TestBatchOpensOneSnapshot(t *testing.T) {
 
 // A backfill runs at full speed unless mail is flowing.
 func TestBackfillYieldsToMail(t *testing.T) {
-	const elapsed = interval / 10
+	const elapsed = indexInterval / 10
 	for done, want := range map[roundResult]time.Duration{
-		{}: interval, {applied: true}: interval, {more: true}: 0, {more: true, applied: true}: elapsed,
+		{}: indexInterval, {applied: true}: indexInterval, {more: true}: 0, {more: true, applied: true}: elapsed,
 	} {
 		if got := done.pause(elapsed); got != want {
 			t.Errorf("%+v.pause() = %v, want %v", done, got, want)
@@ -207,7 +207,7 @@ func TestMissedDoesNotBlock(t *testing.T) {
 	s := x.shard(1)
 	s.mu.Lock() // as during a backfill
 	reported := make(chan struct{})
-	go func() { x.Missed(1); close(reported) }()
+	go func() { x.MarkRecordsMissed(1); close(reported) }()
 	select {
 	case <-reported:
 	case <-time.After(10 * time.Second):

@@ -26,13 +26,13 @@ const (
 	rowSegment = 's'
 	rowIDs     = 'i'
 	rowBucket  = 'p'
-	rowSet     = 't'
+	rowBitmap  = 't'
 
 	rowOutcomes = 'o'
 )
 
-// format is the version of the row layout.
-const format = "5"
+// formatVersion is the version of the row layout.
+const formatVersion = "5"
 
 // shardKey returns the key prefix of a shard's rows of one type.
 func shardKey(row byte, shard uint16) []byte {
@@ -60,13 +60,13 @@ func bucketPrefix(hash uint64, bits uint8) uint16 { return uint16(hash>>48) &^ (
 
 // bucketKey returns the key of the segment's bucket that holds hash.
 func bucketKey(shard uint16, s segment, hash uint64) []byte {
-	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), bucketPrefix(hash, s.bits))
+	k := binary.BigEndian.AppendUint16(dayKey(rowBucket, shard, s.day), bucketPrefix(hash, s.bucketBits))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 
-// setKey returns the key of the segment's bitmap for a common hash.
-func setKey(shard uint16, s segment, hash uint64) []byte {
-	k := binary.BigEndian.AppendUint64(dayKey(rowSet, shard, s.day), hashOf(hash))
+// bitmapKey returns the key of the segment's bitmap for a common hash.
+func bitmapKey(shard uint16, s segment, hash uint64) []byte {
+	k := binary.BigEndian.AppendUint64(dayKey(rowBitmap, shard, s.day), hashOf(hash))
 	return binary.BigEndian.AppendUint32(k, s.number)
 }
 
@@ -84,20 +84,20 @@ func prefixEnd(prefix []byte) []byte {
 
 // encode returns the value of the segment's metadata row.
 func (s segment) encode() []byte {
-	b := binary.BigEndian.AppendUint32([]byte{s.bits}, s.count)
+	b := binary.BigEndian.AppendUint32([]byte{s.bucketBits}, s.count)
 	return append(append(b, s.oldest...), s.newest...)
 }
 
-var errRow = errors.New("an entry in the search index is corrupt")
+var errCorruptRow = errors.New("an entry in the search index is corrupt")
 
 // decodeSegment decodes the key and value of a segment's metadata row.
 func decodeSegment(k, v []byte) (s segment, err error) {
 	if len(k) != 11 || len(v) != 5+2*keys.IDLength {
-		return s, errRow
+		return s, errCorruptRow
 	}
 	s.day = binary.BigEndian.Uint32(k[3:])
 	s.number = binary.BigEndian.Uint32(k[7:])
-	s.bits = v[0]
+	s.bucketBits = v[0]
 	s.count = binary.BigEndian.Uint32(v[1:])
 	s.oldest = mail.MessageID(v[5 : 5+keys.IDLength])
 	s.newest = mail.MessageID(v[5+keys.IDLength:])

@@ -23,31 +23,31 @@ type shard struct {
 	follower *feed.Follower[state.Record]
 	// missed is set when records have bypassed the feed. It is atomic because the applier must not block.
 	missed atomic.Bool
-	// behind is set while the history is being read. That can take minutes, so searches do not wait.
-	behind atomic.Bool
+	// backfilling is set while the history is being read. That can take minutes, so searches do not wait.
+	backfilling atomic.Bool
 
 	mu     sync.Mutex
 	loaded bool // the stored metadata has been read
-	written
-	// missing is set while the history after covered still has to be read.
-	missing  bool
-	backfill *backfill
-	ledger
+	storedIndex
+	// needsBackfill is set while the history after covered still has to be read.
+	needsBackfill bool
+	backfill      *backfill
+	outcomeCounter
 	// live collects newly applied records.
-	live    builder
-	records []state.Record // reusable buffer
-	pruned  time.Time      // when expired segments were last deleted
+	live     segmentBuilder
+	records  []state.Record // reusable buffer
+	prunedAt time.Time      // when expired segments were last deleted
 	// timeline maps log timestamps to the hour in which outcomes really happened.
 	timeline state.Timeline
 }
 
-// written describes the stored part of a shard's index.
-type written struct {
-	// covered is the time up to which all records are in stored segments, unless missing is set.
-	covered  time.Time
-	segments []segment
-	next     uint32 // number of the next segment
-	first    uint32 // first day whose history is kept
+// storedIndex describes the stored part of a shard's index.
+type storedIndex struct {
+	// coveredUntil is the time up to which all records are in stored segments, unless missing is set.
+	coveredUntil time.Time
+	segments     []segment
+	nextSegment  uint32 // number of the next segment
+	firstDay     uint32 // firstDay day whose history is kept
 }
 
 // view calls f with the shard's state. The index uses timestamps as positions in the log, so it
@@ -61,11 +61,11 @@ func (s *shard) reset() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.live.reset()
-	s.live.last = time.Time{}
-	s.ledger = ledger{}
+	s.live.lastTimestamp = time.Time{}
+	s.outcomeCounter = outcomeCounter{}
 	s.loaded = false
-	s.written = written{}
-	s.missing = false
+	s.storedIndex = storedIndex{}
+	s.needsBackfill = false
 	s.backfill = nil
 }
 
@@ -80,37 +80,37 @@ type roundResult struct {
 func (t roundResult) pause(elapsed time.Duration) time.Duration {
 	switch {
 	case !t.more:
-		return interval
+		return indexInterval
 	case t.applied:
-		return min(elapsed, interval)
+		return min(elapsed, indexInterval)
 	}
 	return 0
 }
 
-// advance runs one round: it indexes new records, backfills some history if needed, and periodically prunes.
-func (s *shard) advance() (done roundResult, err error) {
+// runRound runs one round: it indexes new records, backfills some history if needed, and periodically prunes.
+func (s *shard) runRound() (result roundResult, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.load(); err != nil || !s.loaded {
-		return done, err
+		return result, err
 	}
-	done.applied, err = s.indexPending()
+	result.applied, err = s.indexPending()
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	if s.missing {
-		s.behind.Store(true)
-		done.more, err = s.continueBackfill()
+	if s.needsBackfill {
+		s.backfilling.Store(true)
+		result.more, err = s.continueBackfill()
 		if err != nil {
-			return done, err
+			return result, err
 		}
 	}
-	s.behind.Store(s.missing)
-	if time.Since(s.pruned) > time.Minute {
-		s.pruned = time.Now()
+	s.backfilling.Store(s.needsBackfill)
+	if time.Since(s.prunedAt) > time.Minute {
+		s.prunedAt = time.Now()
 		err = s.prune()
 	}
-	return done, err
+	return result, err
 }
 
 // load reads the shard's stored metadata once, and determines whether a backfill is needed.
@@ -127,8 +127,8 @@ func (s *shard) load() error {
 		return err
 	}
 	if len(covered) == 16 {
-		s.covered = time.UnixMilli(int64(binary.BigEndian.Uint64(covered))).UTC()
-		s.after = time.UnixMilli(int64(binary.BigEndian.Uint64(covered[8:]))).UTC()
+		s.coveredUntil = time.UnixMilli(int64(binary.BigEndian.Uint64(covered))).UTC()
+		s.countedUntil = time.UnixMilli(int64(binary.BigEndian.Uint64(covered[8:]))).UTC()
 	} else if err := s.index.clear(s.id); err != nil { // the first backfill never finished
 		return err
 	}
@@ -137,7 +137,7 @@ func (s *shard) load() error {
 	}
 	// If the state has no newer records, nothing is missing.
 	s.loaded = true
-	s.missing = s.covered.IsZero() || last.After(s.covered)
+	s.needsBackfill = s.coveredUntil.IsZero() || last.After(s.coveredUntil)
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (s *shard) loadSegments() error {
 			return errors.Join(err, it.Close())
 		}
 		s.segments = append(s.segments, seg)
-		s.next = max(s.next, seg.number+1)
+		s.nextSegment = max(s.nextSegment, seg.number+1)
 	}
 	return it.Close()
 }
@@ -178,17 +178,17 @@ func (s *shard) indexPending() (progressed bool, err error) {
 
 // scheduleBackfill arranges for the history after covered to be reread, because records were missed.
 func (s *shard) scheduleBackfill() error {
-	if !s.missing { // keep the counts so far
-		if s.live.last.After(s.after) {
-			s.after = s.live.last
+	if !s.needsBackfill { // keep the counts so far
+		if s.live.lastTimestamp.After(s.countedUntil) {
+			s.countedUntil = s.live.lastTimestamp
 		}
 		batch := dbOf(s.index).NewBatch()
 		defer batch.Close()
-		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.checkpoint(batch, s.covered), batch.Commit(pebble.NoSync)); err != nil {
+		if err := errors.Join(s.outcomeCounter.write(s.index, batch, s.id), s.checkpoint(batch, s.coveredUntil), batch.Commit(pebble.NoSync)); err != nil {
 			return err
 		}
 	}
-	s.missing = true
+	s.needsBackfill = true
 	s.backfill = nil
 	s.counts = nil
 	return nil
@@ -216,7 +216,7 @@ func (s *shard) indexRecords(records []state.Record, v state.Reader) error {
 // countOutcomes counts an applied record, unless the backfill covers it. It returns false if it needs to look
 // up the message's recipients and v is nil.
 func (s *shard) countOutcomes(r *state.Record, v state.Reader) bool {
-	if (s.missing && (s.backfill == nil || s.backfill.until.IsZero() || !r.At.After(s.backfill.until))) || s.count(r, s.timeline) {
+	if (s.needsBackfill && (s.backfill == nil || s.backfill.until.IsZero() || !r.At.After(s.backfill.until))) || s.count(r, s.timeline) {
 		return true
 	}
 	if v == nil {
@@ -228,35 +228,35 @@ func (s *shard) countOutcomes(r *state.Record, v state.Reader) bool {
 }
 
 // add adds r to a builder, first writing the builder's segment if it is full.
-func (s *shard) add(to *builder, r *state.Record) error {
-	if to.full(r) {
-		if err := s.write(to); err != nil {
+func (s *shard) add(target *segmentBuilder, r *state.Record) error {
+	if target.isFullFor(r) {
+		if err := s.write(target); err != nil {
 			return err
 		}
 	}
-	to.add(r)
+	target.add(r)
 	return nil
 }
 
 // write stores b's segment, if it is not empty, and resets b. For the live builder it also stores the outcomes
 // and the checkpoint, unless a backfill is pending.
-func (s *shard) write(b *builder) error {
+func (s *shard) write(b *segmentBuilder) error {
 	batch := dbOf(s.index).NewBatch()
 	defer batch.Close()
 	if b.count() > 0 {
-		seg, err := b.write(batch, s.id, s.next)
+		seg, err := b.write(batch, s.id, s.nextSegment)
 		if err != nil {
 			return err
 		}
 		s.segments = append(s.segments, seg)
-		s.next++
+		s.nextSegment++
 	}
-	if b == &s.live && !s.missing {
-		until := s.covered
-		if last := b.last.Add(-time.Millisecond); last.After(until) { // the last millisecond may gain more records
+	if b == &s.live && !s.needsBackfill {
+		until := s.coveredUntil
+		if last := b.lastTimestamp.Add(-time.Millisecond); last.After(until) { // the last millisecond may gain more records
 			until = last
 		}
-		if err := errors.Join(s.ledger.write(s.index, batch, s.id), s.checkpoint(batch, until)); err != nil {
+		if err := errors.Join(s.outcomeCounter.write(s.index, batch, s.id), s.checkpoint(batch, until)); err != nil {
 			return err
 		}
 	}
@@ -269,14 +269,14 @@ func (s *shard) write(b *builder) error {
 }
 
 // checkpoint records that all records up to until are in segments, and that all received records are counted.
-func (s *shard) checkpoint(to setter, until time.Time) error {
-	s.covered = until
-	counted := s.after
-	if s.live.last.After(counted) {
-		counted = s.live.last
+func (s *shard) checkpoint(out setter, until time.Time) error {
+	s.coveredUntil = until
+	counted := s.countedUntil
+	if s.live.lastTimestamp.After(counted) {
+		counted = s.live.lastTimestamp
 	}
 	row := binary.BigEndian.AppendUint64(nil, uint64(max(until.UnixMilli(), 0)))
-	return to.Set(shardKey(rowCovered, s.id), binary.BigEndian.AppendUint64(row, uint64(max(counted.UnixMilli(), 0))), pebble.NoSync)
+	return out.Set(shardKey(rowCovered, s.id), binary.BigEndian.AppendUint64(row, uint64(max(counted.UnixMilli(), 0))), pebble.NoSync)
 }
 
 // finish writes the in-memory segment and the checkpoint at shutdown.
@@ -289,18 +289,18 @@ func (s *shard) finish() error {
 	if _, err := s.indexPending(); err != nil {
 		return err
 	}
-	if err := s.write(&s.live); err != nil || s.missing || !s.live.last.After(s.covered) {
+	if err := s.write(&s.live); err != nil || s.needsBackfill || !s.live.lastTimestamp.After(s.coveredUntil) {
 		return err
 	}
-	return s.checkpoint(dbOf(s.index), s.live.last)
+	return s.checkpoint(dbOf(s.index), s.live.lastTimestamp)
 }
 
 // prune deletes the rows of days whose history has expired.
 func (s *shard) prune() error {
 	err := s.view(func(r state.Reader) {
-		s.first = keys.DayOf(state.LastTimestamp(r))
+		s.firstDay = keys.DayOf(state.LastTimestamp(r))
 		if days := state.HistoryDays(r); len(days) > 0 {
-			s.first = min(days[0], s.first)
+			s.firstDay = min(days[0], s.firstDay)
 		}
 	})
 	if err != nil {
@@ -308,7 +308,7 @@ func (s *shard) prune() error {
 	}
 	kept := s.segments[:0]
 	for _, seg := range s.segments {
-		if seg.day >= s.first {
+		if seg.day >= s.firstDay {
 			kept = append(kept, seg)
 		}
 	}
@@ -316,8 +316,8 @@ func (s *shard) prune() error {
 		return nil
 	}
 	s.segments = kept
-	for _, row := range []byte{rowSegment, rowIDs, rowBucket, rowSet, rowOutcomes} {
-		if err := dbOf(s.index).DeleteRange(shardKey(row, s.id), dayKey(row, s.id, s.first), pebble.NoSync); err != nil {
+	for _, row := range []byte{rowSegment, rowIDs, rowBucket, rowBitmap, rowOutcomes} {
+		if err := dbOf(s.index).DeleteRange(shardKey(row, s.id), dayKey(row, s.id, s.firstDay), pebble.NoSync); err != nil {
 			return err
 		}
 	}
@@ -328,8 +328,8 @@ func (s *shard) prune() error {
 
 // backfill is the progress of indexing the stored history.
 type backfill struct {
-	builder
-	sums ledger
+	segmentBuilder
+	outcomes outcomeCounter
 	// Messages whose last record is before since are skipped. Records after until go to the live builder.
 	since, until time.Time
 	// queuedPhase is set once the completed messages are done. day and lastID are the position of the last message
@@ -337,8 +337,8 @@ type backfill struct {
 	queuedPhase bool
 	day         uint32
 	lastID      mail.MessageID
-	// seen counts the messages read in this round.
-	seen int
+	// messagesRead counts the messages read in this round.
+	messagesRead int
 }
 
 // backfillBatch is the number of messages read per round.
@@ -347,24 +347,24 @@ const backfillBatch = 2000
 // continueBackfill indexes the next batch of the history, and reports whether more remains.
 func (s *shard) continueBackfill() (more bool, err error) {
 	if s.backfill == nil {
-		s.backfill = &backfill{since: s.covered, day: keys.DayOf(s.covered), sums: ledger{after: s.after}}
+		s.backfill = &backfill{since: s.coveredUntil, day: keys.DayOf(s.coveredUntil), outcomes: outcomeCounter{countedUntil: s.countedUntil}}
 	}
 	p := s.backfill
-	p.seen = 0
+	p.messagesRead = 0
 	// A message's records are filed under the day on which it completed.
 	add := func(history []state.Record, day uint32) bool {
-		p.sums.countHistory(history, p.until, s.timeline)
+		p.outcomes.countHistory(history, p.until, s.timeline)
 		for i := range history {
 			if keys.DayOf(history[i].At) != day {
 				history[i].At = keys.DayEnd(day).Add(-time.Millisecond)
 			}
 			if err == nil {
-				err = s.add(&p.builder, &history[i])
+				err = s.add(&p.segmentBuilder, &history[i])
 			}
 		}
 		return err == nil
 	}
-	viewed := s.view(func(r state.Reader) {
+	viewErr := s.view(func(r state.Reader) {
 		if p.until.IsZero() {
 			p.until = state.LastTimestamp(r)
 		}
@@ -373,30 +373,30 @@ func (s *shard) continueBackfill() (more bool, err error) {
 		}
 		more = !p.queuedPhase || p.readQueued(r, add)
 	})
-	if err != nil || viewed != nil || more {
-		return more && viewed == nil, err
+	if err != nil || viewErr != nil || more {
+		return more && viewErr == nil, err
 	}
-	if err := s.write(&p.builder); err != nil {
+	if err := s.write(&p.segmentBuilder); err != nil {
 		return false, err
 	}
-	for h, o := range p.sums.counts {
-		s.ledger.add(h, *o)
+	for h, o := range p.outcomes.counts {
+		s.outcomeCounter.add(h, *o)
 	}
-	s.missing = false
+	s.needsBackfill = false
 	s.backfill = nil
-	s.after = p.until
-	if p.until.After(s.covered) {
-		s.covered = p.until
+	s.countedUntil = p.until
+	if p.until.After(s.coveredUntil) {
+		s.coveredUntil = p.until
 	}
 	return false, s.write(&s.live)
 }
 
 // admit reports whether this round has room for another message, and if so advances the position to id.
 func (b *backfill) admit(id mail.MessageID) bool {
-	if b.seen == backfillBatch {
+	if b.messagesRead == backfillBatch {
 		return false
 	}
-	b.seen++
+	b.messagesRead++
 	b.lastID = id
 	return true
 }
@@ -416,7 +416,7 @@ func (b *backfill) readCompleted(r state.Reader, add func([]state.Record, uint32
 			if more {
 				return false
 			}
-			return (!b.since.IsZero() && e.Last().Before(b.since)) || add(e.History(), day)
+			return (!b.since.IsZero() && e.LastRecordAt().Before(b.since)) || add(e.History(), day)
 		})
 		if more {
 			return true

@@ -12,7 +12,7 @@ import (
 
 // checkLiteral returns an error if t, which was parsed from the start of list, is a name or text that is meant as a
 // pattern, a list or an operator. Quoted text is always literal.
-func checkLiteral(t Term, list []word, lenient bool) (err error) {
+func checkLiteral(t Term, list []token, lenient bool) (err error) {
 	w := list[0]
 	if w.quoted {
 		return nil
@@ -44,10 +44,10 @@ func checkLiteral(t Term, list []word, lenient bool) (err error) {
 
 // trimWildcards returns the text of w, without the asterisks around it if matching the whole word is acceptable. That
 // never matches more than *word* does. It can match more than word* or an exclusion does.
-func trimWildcards(w word, lenient bool) string {
+func trimWildcards(w token, lenient bool) string {
 	inner := strings.Trim(w.text, "*")
 	isWord := w.key == string(Subject) || (strings.ContainsFunc(inner, unicode.IsLetter) && !strings.Contains(inner, ".")) // not a code or a domain
-	if isWord && !strings.Contains(inner, "*") && (lenient || (!w.not && w.text == "*"+inner+"*")) {
+	if isWord && !strings.Contains(inner, "*") && (lenient || (!w.negated && w.text == "*"+inner+"*")) {
 		return inner
 	}
 	return w.text
@@ -58,7 +58,7 @@ func checkText(text string) error {
 	if err := textutil.CheckNotIPRange(text); err != nil {
 		return err
 	}
-	shape := shapeOf(text)
+	shape := digitPattern(text)
 	trimmed := strings.TrimRight(shape, ",;")
 	isAmount := strings.Trim(shape, "0,.$€£") == "" && strings.Count(shape, ".") < 2 && !strings.HasPrefix(shape, "000,000")
 	switch {
@@ -66,7 +66,7 @@ func checkText(text string) error {
 		return syntaxErrorf(`patterns are not supported; write a whole word or domain, such as invoice or shop.example, or put literal text in quotation marks`)
 	case strings.ContainsAny(trimmed, ",;|") && !isAmount, trimmed != shape && isDomain(trimmed):
 		return syntaxErrorf("lists are not supported; write each as its own term, as in -a.example -b.example, or put literal text in quotation marks")
-	case looksLikeClock(text) && strings.Contains(shape, ":00-0"):
+	case looksLikeTimeOfDay(text) && strings.Contains(shape, ":00-0"):
 		return syntaxErrorf("write a time range as %s", strings.Replace(text, "-", "..", 1))
 	}
 	return nil
@@ -79,33 +79,33 @@ func (q Query) checkPeriod(typed []string, now time.Time, lenient bool) error {
 	var start time.Time
 	sinceDay := false
 	for i, t := range q.Terms {
-		if _, err := timeutil.ParseDuration(strings.TrimSuffix(typed[i], " ago")); err != nil && !t.Not && t.From.After(start) {
+		if _, err := timeutil.ParseDuration(strings.TrimSuffix(typed[i], " ago")); err != nil && !t.Negated && t.From.After(start) {
 			start = t.From
 			sinceDay = t.Until.IsZero() && !strings.Contains(typed[i], ":")
 		}
 	}
 	for i, t := range q.Terms {
 		end := t.Until
-		if t.Not {
+		if t.Negated {
 			end = t.From
 		}
 		text, zone := cutZone(strings.Trim(typed[i], ". "), now)
 		m, ok := parseDayAndTime(text, now)
-		if !ok || m.dated() || start.IsZero() || end.IsZero() || t.From.IsZero() == t.Until.IsZero() {
+		if !ok || m.hasDay() || start.IsZero() || end.IsZero() || t.From.IsZero() == t.Until.IsZero() {
 			continue
 		}
 		if lenient && (sinceDay || end.In(zone).Format(time.TimeOnly) == "00:00:00") {
 			continue
 		}
-		next := m.on(start.In(zone))
+		next := m.timeOnDay(start.In(zone))
 		if !next.After(start) {
-			next = m.on(start.In(zone).AddDate(0, 0, 1))
+			next = m.timeOnDay(start.In(zone).AddDate(0, 0, 1))
 		}
 		if !end.Equal(next) && !end.Equal(start) {
 			return syntaxErrorf("the end time %s needs a day; write it like %s", typed[i], next.In(now.Location()).Format("2006-01-02T15:04:05"))
 		}
 	}
-	if from, until := q.Between(); !until.IsZero() && until.Before(from) {
+	if from, until := q.TimeRange(); !until.IsZero() && until.Before(from) {
 		return syntaxErrorf("the time range ends before it begins; give one period, with each day next to its time, as in yesterday 14:00")
 	}
 	return nil

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// meanings holds the display prefix of each kind of term.
-var meanings = map[Kind]string{
-	Address: "sender or recipient ", Place: "domain, host or client ", HeaderID: "Message-ID ", ID: "id ", Text: "subject or reply with ",
+// kindDescriptions holds the display prefix of each kind of term.
+var kindDescriptions = map[Kind]string{
+	Address: "sender or recipient ", DomainOrHost: "domain, host or client ", HeaderID: "Message-ID ", ID: "id ", Text: "subject or reply with ",
 	To: "recipient ", From: "sender ", Subject: "subject with ", Host: "host ", Reply: "reply with ", Client: "client ", Login: "login ", App: "app ", Tag: "tag ", Is: "",
 	Application: "application ", NextHop: "waiting for next hop ",
 }
@@ -19,19 +19,19 @@ func (t Term) String() string {
 	case Accepted:
 		description = "accepted " + formatRange(t.From, t.Until)
 	case Text, Subject, Reply:
-		description = meanings[t.Kind] + `"` + displayForm(t.Text) + `"`
+		description = kindDescriptions[t.Kind] + `"` + displayForm(t.Text) + `"`
 		if t.Word != "" {
 			description = "local-part, login, " + description
 		}
 	case From:
-		description = meanings[From] + t.Text
+		description = kindDescriptions[From] + t.Text
 		if t.Text == "<>" {
 			description = "null sender"
 		}
 	default:
-		description = meanings[t.Kind] + t.Text
+		description = kindDescriptions[t.Kind] + t.Text
 	}
-	if t.Not {
+	if t.Negated {
 		return "not " + description
 	}
 	return description
@@ -45,11 +45,11 @@ func formatRange(from, until time.Time) string {
 		return "since " + from.Format(minute)
 	case from.IsZero():
 		return "before " + until.Format(minute)
-	case until.Equal(from.AddDate(0, 0, 1)) && from.Equal(today(from)):
+	case until.Equal(from.AddDate(0, 0, 1)) && from.Equal(startOfDay(from)):
 		return "on " + from.Format("2006-01-02")
 	}
 	end := until.Format(minute)
-	if today(from).Equal(today(until)) {
+	if startOfDay(from).Equal(startOfDay(until)) {
 		end = until.Format("15:04")
 	}
 	return "from " + from.Format(minute) + " to " + end
@@ -60,7 +60,7 @@ func (q Query) Describe() []string {
 	description := make([]string, 0, len(q.Terms))
 	for _, t := range q.Terms {
 		text := strings.TrimSpace(t.String())
-		if t.Kind == Accepted && q.OnlyRefused() {
+		if t.Kind == Accepted && q.OnlyRejected() {
 			text = strings.Replace(text, "accepted ", "", 1)
 		}
 		description = append(description, text)

@@ -19,9 +19,9 @@ func (q *Query) HasNextHop() bool {
 }
 
 // nextHopTerm parses the value of "hop:".
-func nextHopTerm(w word) (Term, error) {
+func nextHopTerm(w token) (Term, error) {
 	switch {
-	case w.not: // it would select all mail whose routing fails
+	case w.negated: // it would select all mail whose routing fails
 		return Term{}, syntaxErrorf("hop: cannot be negated; name the next hop whose mail you want")
 	case strings.ContainsAny(w.text, "*?"):
 		return Term{}, syntaxErrorf("cannot search for %q: patterns are not supported; give a host from quorumta site list", w.text)

@@ -11,13 +11,13 @@ import (
 	"quorumta/mail"
 )
 
-// Plain normalizes text for matching: lowercase words separated by single spaces, without punctuation. Dots
+// Normalize normalizes text for matching: lowercase words separated by single spaces, without punctuation. Dots
 // and colons between digits are kept, so that "4.2.2" and IP addresses are words. Case, width and accents are
 // ignored. In scripts without spaces, such as Chinese, each character is a word.
-func Plain(text string) string { return string(AppendPlain(nil, text)) }
+func Normalize(text string) string { return string(AppendNormalized(nil, text)) }
 
-// AppendPlain appends the Plain form of a text.
-func AppendPlain(b []byte, text string) []byte {
+// AppendNormalized appends the Normalize form of a text.
+func AppendNormalized(b []byte, text string) []byte {
 	begin := len(b)
 	for i := range len(text) {
 		switch c := text[i]; {
@@ -46,7 +46,7 @@ func trimFinalSpace(b []byte, begin int) []byte {
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 
-// appendUnicode implements AppendPlain for non-ASCII text.
+// appendUnicode implements AppendNormalized for non-ASCII text.
 func appendUnicode(b []byte, text string) []byte {
 	begin := len(b)
 	runes := []rune(fold(text))
@@ -60,7 +60,7 @@ func appendUnicode(b []byte, text string) []byte {
 		switch {
 		case unicode.IsLetter(r), unicode.IsDigit(r):
 			before := standalone
-			standalone = unspaced(r)
+			standalone = isUnspacedScript(r)
 			if standalone || before {
 				space()
 			}
@@ -76,9 +76,9 @@ func appendUnicode(b []byte, text string) []byte {
 	return trimFinalSpace(b, begin)
 }
 
-// unspaced reports whether r belongs to a script in which a word may start anywhere. Korean has spaces, but is
+// isUnspacedScript reports whether r belongs to a script in which a word may start anywhere. Korean has spaces, but is
 // included because its words carry suffixes.
-func unspaced(r rune) bool {
+func isUnspacedScript(r rune) bool {
 	return r >= 0xe00 && (r == 'ー' ||
 		unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar))
 }
@@ -101,22 +101,22 @@ func fold(text string) string {
 // a Hebrew or Arabic vowel.
 func isAccent(r rune) bool { return r >= 0x300 && r <= 0x6ff && unicode.Is(unicode.Mn, r) }
 
-// displayForm removes the spaces that Plain inserts between the characters of unspaced scripts.
+// displayForm removes the spaces that Normalize inserts between the characters of unspaced scripts.
 func displayForm(plain string) string {
 	var b strings.Builder
 	last := false
 	for i, word := range strings.Split(plain, " ") {
 		first, _ := utf8.DecodeRuneInString(word)
-		if i > 0 && !(last && unspaced(first)) {
+		if i > 0 && !(last && isUnspacedScript(first)) {
 			b.WriteByte(' ')
 		}
 		b.WriteString(word)
-		last = unspaced(first)
+		last = isUnspacedScript(first)
 	}
 	return b.String()
 }
 
-// ContainsWords reports whether text contains words as a sequence of whole words. Both must be in Plain form.
+// ContainsWords reports whether text contains words as a sequence of whole words. Both must be in Normalize form.
 func ContainsWords(text, words string) bool {
 	for at := 0; ; {
 		i := strings.Index(text[at:], words)
@@ -153,8 +153,8 @@ func MatchesAddress(a mail.Address, text string) bool {
 	return IsInDomain(mail.Fold(a.Domain), text) || strings.ToLower(a.Local) == text
 }
 
-// PlainID normalizes a Message-ID for comparison, to lowercase without angle brackets.
-func PlainID(field string) string {
+// NormalizeMessageID normalizes a Message-ID for comparison, to lowercase without angle brackets.
+func NormalizeMessageID(field string) string {
 	return strings.ToLower(strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(field), "<"), ">"))
 }
 

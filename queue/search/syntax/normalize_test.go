@@ -15,11 +15,11 @@ func TestMatchingIgnoresCaseWidthAndAccents(t *testing.T) {
 		{"청구서를 보냅니다", "청구서", true}, {"ใบแจ้งหนี้เดือนนี้", "แจ้งหนี้", true}, {"आपका बिल", "बिल", true}, {"आपका बिल", "बल", false},
 		{"שָׁלוֹם לך", "שלום", true}, {"فَاتُورَة جديدة", "فاتورة", true}, {"❤️Sale", "sale", true},
 	} {
-		if got := ContainsWords(Plain(x.written), Plain(x.typed)); got != x.found {
-			t.Errorf("%q matches %q = %v, want %v (normalized: %q in %q)", x.typed, x.written, got, x.found, Plain(x.typed), Plain(x.written))
+		if got := ContainsWords(Normalize(x.written), Normalize(x.typed)); got != x.found {
+			t.Errorf("%q matches %q = %v, want %v (normalized: %q in %q)", x.typed, x.written, got, x.found, Normalize(x.typed), Normalize(x.written))
 		}
 	}
-	if got := (Term{Kind: Subject, Text: Plain("請求書 Nr 7")}).String(); got != `subject with "請求書 nr 7"` {
+	if got := (Term{Kind: Subject, Text: Normalize("請求書 Nr 7")}).String(); got != `subject with "請求書 nr 7"` {
 		t.Errorf("String() = %q, want no spaces between the Chinese characters", got)
 	}
 }

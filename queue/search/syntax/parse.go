@@ -17,33 +17,33 @@ const (
 	maxWords    = 30
 )
 
-// word is a token delimited by white space or quotation marks.
-type word struct {
-	not    bool
-	key    string
-	text   string
-	quoted bool
+// token is a token delimited by white space or quotation marks.
+type token struct {
+	negated bool
+	key     string
+	text    string
+	quoted  bool
 }
 
 // isBare reports whether w has neither a key nor quotation marks.
-func (w word) isBare() bool { return w.key == "" && !w.quoted }
+func (w token) isBare() bool { return w.key == "" && !w.quoted }
 
 // isWholeName reports whether w is a name in angle brackets, or a domain with a dot after an @.
-func (w word) isWholeName() bool {
+func (w token) isWholeName() bool {
 	isDomain := strings.HasPrefix(w.text, "@") && strings.Contains(w.text, ".")
 	return isDomain || (strings.HasPrefix(w.text, "<") && strings.HasSuffix(w.text, ">"))
 }
 
 // signedText returns the text of w with its minus sign, which may belong to a time zone such as -03.
-func (w word) signedText() string {
-	if w.not {
+func (w token) signedText() string {
+	if w.negated {
 		return "-" + w.text
 	}
 	return w.text
 }
 
 // joinWords returns the value of a term that consists of one or more words.
-func joinWords(list []word) string {
+func joinWords(list []token) string {
 	text := list[0].text
 	for _, w := range list[1:] {
 		text += " " + w.signedText()
@@ -65,7 +65,7 @@ func parse(text string, now time.Time, lenient bool) (Query, error) {
 	if len(text) > maxQueryLen {
 		return q, syntaxErrorf("a search is limited to %d characters", maxQueryLen)
 	}
-	list, err := split(text)
+	list, err := tokenize(text)
 	if err != nil {
 		return q, err
 	}
@@ -74,7 +74,7 @@ func parse(text string, now time.Time, lenient bool) (Query, error) {
 	}
 	var typed []string // the text of each term
 	for len(list) > 0 {
-		t, used, err := parseTerm(list, now)
+		t, consumed, err := parseTerm(list, now)
 		if err == nil {
 			err = checkLiteral(t, list, lenient)
 		}
@@ -84,11 +84,11 @@ func parse(text string, now time.Time, lenient bool) (Query, error) {
 		if t.Kind != Accepted && t.Text == "" { // it would match every message that lacks the field
 			return q, syntaxErrorf("cannot search for %q: it contains no name", list[0].text)
 		}
-		t.Not = list[0].not
-		t.Whole = t.Not && list[0].isWholeName()
+		t.Negated = list[0].negated
+		t.Whole = t.Negated && list[0].isWholeName()
 		q.Terms = append(q.Terms, t)
-		typed = append(typed, joinWords(list[:used]))
-		list = list[used:]
+		typed = append(typed, joinWords(list[:consumed]))
+		list = list[consumed:]
 	}
 	if err := q.checkPeriod(typed, now, lenient); err != nil {
 		return Query{}, err
@@ -97,7 +97,7 @@ func parse(text string, now time.Time, lenient bool) (Query, error) {
 }
 
 // parseTerm parses the term at the start of list, and returns it with the number of words consumed.
-func parseTerm(list []word, now time.Time) (Term, int, error) {
+func parseTerm(list []token, now time.Time) (Term, int, error) {
 	w := list[0]
 	switch {
 	case w.key == "since", w.key == "until":
@@ -106,8 +106,8 @@ func parseTerm(list []word, now time.Time) (Term, int, error) {
 		t, err := parseKeyed(w, now)
 		return t, 1, err
 	case !w.quoted:
-		if t, used, err := parseTimeTerm(list, now); used > 0 {
-			return t, used, err
+		if t, consumed, err := parseTimeTerm(list, now); consumed > 0 {
+			return t, consumed, err
 		}
 	}
 	t, err := parseUnkeyed(w)
@@ -117,9 +117,9 @@ func parseTerm(list []word, now time.Time) (Term, int, error) {
 // closingQuote maps each opening quotation mark to its closing one.
 var closingQuote = map[rune]rune{'"': '"', '“': '”', '„': '“', '«': '»'}
 
-// split tokenizes a search string into words, each with its negation, key and quoting.
-func split(text string) ([]word, error) {
-	var list []word
+// tokenize tokenizes a search string into words, each with its negation, key and quoting.
+func tokenize(text string) ([]token, error) {
+	var list []token
 	rest := []rune(text)
 	for {
 		for len(rest) > 0 && unicode.IsSpace(rest[0]) {
@@ -128,9 +128,9 @@ func split(text string) ([]word, error) {
 		if len(rest) == 0 {
 			return list, nil
 		}
-		var w word
+		var w token
 		if len(rest) > 1 && strings.ContainsRune("-−–", rest[0]) && !unicode.IsSpace(rest[1]) {
-			w.not = true
+			w.negated = true
 			rest = rest[1:]
 		}
 		end := 0
@@ -184,13 +184,13 @@ var keySynonyms = map[string]string{
 }
 
 // parseKeyed parses a key:value word into a term.
-func parseKeyed(w word, now time.Time) (Term, error) {
+func parseKeyed(w token, now time.Time) (Term, error) {
 	if !slices.Contains(keys, w.key) {
 		hint := ""
 		if suggestion := nearestKey(w.key); suggestion != "" {
 			hint = "; did you mean " + suggestion + ":?"
 		}
-		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, hintOrPeriod(hint), strings.Join(keys, ", "))
+		return Term{}, syntaxErrorf("unknown search key %q%s The keys are %s. To search for text that contains a colon, put it in quotation marks", w.key, hintOrFullStop(hint), strings.Join(keys, ", "))
 	}
 	if strings.TrimSpace(w.text) == "" {
 		return Term{}, syntaxErrorf("the search key %q needs a value directly after the colon, as in %s", w.key, examples[w.key])
@@ -232,8 +232,8 @@ func ApplicationTerm(text string) (Term, error) {
 	return Term{Kind: Application, Text: app.String()}, err
 }
 
-// hintOrPeriod returns hint, or a period to end the sentence if it is empty.
-func hintOrPeriod(hint string) string {
+// hintOrFullStop returns hint, or a period to end the sentence if it is empty.
+func hintOrFullStop(hint string) string {
 	if hint == "" {
 		return "."
 	}
@@ -253,11 +253,11 @@ func nearestKey(typed string) string {
 		return key
 	}
 	best := ""
-	fewest := 3
+	minDistance := 3
 	for _, key := range keys {
-		if d := textutil.EditDistance(typed, key); d < fewest && d < len(key) {
+		if d := textutil.EditDistance(typed, key); d < minDistance && d < len(key) {
 			best = key
-			fewest = d
+			minDistance = d
 		}
 	}
 	return best
@@ -286,7 +286,7 @@ func addressTerm(kind Kind, text string) (Term, error) {
 
 // textTerm returns a term that matches the normalized words of text.
 func textTerm(kind Kind, text string) (Term, error) {
-	plain := Plain(text)
+	plain := Normalize(text)
 	if plain == "" {
 		return Term{}, syntaxErrorf("cannot search for %q: it contains no letters or digits", text)
 	}
@@ -303,16 +303,16 @@ func stateTerm(text string) (Term, error) {
 		name = Due
 	}
 	if name == "rejected" {
-		name = Refused
+		name = Rejected
 	}
-	if !slices.Contains(append(States(), Open, Ended, Refused, Discarded), name) {
+	if !slices.Contains(append(States(), Queued, Completed, Rejected, Discarded), name) {
 		return Term{}, syntaxErrorf("unknown state %q. The states are %s. You can also use open (still queued), ended (completed), refused (not accepted) or discarded (dropped by a rule)", text, strings.Join(States(), ", "))
 	}
 	return Term{Kind: Is, Text: name}, nil
 }
 
 // parseUnkeyed parses a word without a key, inferring the kind of term from its form.
-func parseUnkeyed(w word) (Term, error) {
+func parseUnkeyed(w token) (Term, error) {
 	text := w.text
 	if w.quoted {
 		return textTerm(Text, text)
@@ -331,15 +331,15 @@ func parseUnkeyed(w word) (Term, error) {
 		return Term{Kind: ID, Text: string(id)}, nil
 	}
 	if _, err := netip.ParseAddr(text); err == nil {
-		return addressTerm(Place, text)
+		return addressTerm(DomainOrHost, text)
 	}
 	if at := strings.LastIndexByte(text, '@'); at > 0 {
 		return addressTerm(Address, text)
 	} else if at == 0 {
-		return addressTerm(Place, text)
+		return addressTerm(DomainOrHost, text)
 	}
 	if isDomain(text) {
-		return addressTerm(Place, text)
+		return addressTerm(DomainOrHost, text)
 	}
 	t, err := textTerm(Text, text)
 	t.Word = strings.ToLower(text)

@@ -114,7 +114,7 @@ func TestParseErrorsExplainTheProblem(t *testing.T) {
 }
 
 func TestOnlyWholeWordsMatch(t *testing.T) {
-	text := Plain("452 4.2.2 The user's Mailbox is over quota (4XyZ-1)")
+	text := Normalize("452 4.2.2 The user's Mailbox is over quota (4XyZ-1)")
 	for words, want := range map[string]bool{
 		"mailbox is over": true, "4.2.2": true, "452": true, "4xyz": true, "4xyz 1": true, "user s": true,
 		"box": false, "mail": false, "4.2": false, "is full": false, "over quota 4xyz 1 x": false,
@@ -146,7 +146,7 @@ func TestPlainNormalizesText(t *testing.T) {
 		"Überweisung 12:30 Uhr!":  "uberweisung 12:30 uhr",
 		"…":                       "",
 	} {
-		if got := string(AppendPlain([]byte("x "), text)); got != "x "+want {
+		if got := string(AppendNormalized([]byte("x "), text)); got != "x "+want {
 			t.Errorf("AppendPlain(%q) = %q, want %q", text, got, "x "+want)
 		}
 	}

@@ -12,12 +12,12 @@ type Kind string
 
 // The kinds of terms. Those that have a search key are named after it.
 const (
-	Address  Kind = "address"    // sender or recipient, also before an alias; or a Message-ID
-	Place    Kind = "place"      // domain of an address, host or client
-	HeaderID Kind = "message-id" // without its brackets
-	ID       Kind = "id"
-	Text     Kind = "text"     // words of the subject or of a reply
-	Accepted Kind = "accepted" // accepted at or after From, and before Until
+	Address      Kind = "address"    // sender or recipient, also before an alias; or a Message-ID
+	DomainOrHost Kind = "place"      // domain of an address, host or client
+	HeaderID     Kind = "message-id" // without its brackets
+	ID           Kind = "id"
+	Text         Kind = "text"     // words of the subject or of a reply
+	Accepted     Kind = "accepted" // accepted at or after From, and before Until
 
 	To      Kind = "to"
 	From    Kind = "from"
@@ -36,9 +36,9 @@ const (
 // Term is one condition on a message.
 type Term struct {
 	Kind Kind `json:"kind"`
-	// Not negates the term.
-	Not bool `json:"not,omitempty"`
-	// Text is the normalized value: an address or domain as returned by mail.Fold, words as returned by Plain,
+	// Negated negates the term.
+	Negated bool `json:"not,omitempty"`
+	// Text is the normalized value: an address or domain as returned by mail.Fold, words as returned by Normalize,
 	// or one of States.
 	Text string `json:"text,omitempty"`
 	// Word is set in a Text term that was typed without quotation marks. It is the word in lowercase, and also
@@ -55,8 +55,8 @@ type Term struct {
 // Query matches the messages that satisfy all of its terms. The zero Query matches everything.
 type Query struct {
 	Terms []Term `json:"terms"`
-	// Touched excludes messages whose last record is older. It has no search syntax.
-	Touched time.Time `json:"touched,omitzero"`
+	// ChangedSince excludes messages whose last record is older. It has no search syntax.
+	ChangedSince time.Time `json:"touched,omitzero"`
 	// Scope restricts the query to the mail of some applications. It has no search syntax, so no term can
 	// widen it.
 	Scope *Scope `json:"scope,omitempty"`
@@ -81,10 +81,10 @@ type Scope struct {
 // Has reports whether the scope has the application with the given identity.
 func (s *Scope) Has(app string) bool { return s == nil || slices.Contains(s.Apps, app) }
 
-// Between returns the range [from, until) of acceptance times that can match. A zero time means no bound.
-func (q Query) Between() (from, until time.Time) {
+// TimeRange returns the range [from, until) of acceptance times that can match. A zero time means no bound.
+func (q Query) TimeRange() (from, until time.Time) {
 	for _, t := range q.Terms {
-		if t.Kind != Accepted || t.Not {
+		if t.Kind != Accepted || t.Negated {
 			continue
 		}
 		if t.From.After(from) {
@@ -97,10 +97,10 @@ func (q Query) Between() (from, until time.Time) {
 	return from, until
 }
 
-// ByID returns the queue ID that the query asks for, or "".
-func (q Query) ByID() mail.MessageID {
+// QueueID returns the queue ID that the query asks for, or "".
+func (q Query) QueueID() mail.MessageID {
 	for _, t := range q.Terms {
-		if t.Kind == ID && !t.Not {
+		if t.Kind == ID && !t.Negated {
 			return mail.MessageID(t.Text)
 		}
 	}
@@ -110,7 +110,7 @@ func (q Query) ByID() mail.MessageID {
 // OnlyQueued reports whether only queued messages can match.
 func (q Query) OnlyQueued() bool {
 	return q.HasNextHop() || slices.ContainsFunc(q.Terms, func(t Term) bool {
-		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !MatchesState(name, Open) && MatchesState(name, t.Text) != t.Not })
+		return t.Kind == Is && !slices.ContainsFunc(States(), func(name string) bool { return !MatchesState(name, Queued) && MatchesState(name, t.Text) != t.Negated })
 	})
 }
 
@@ -120,7 +120,7 @@ const (
 	Deferred  = "deferred"  // queued, with the next attempt scheduled
 	Sending   = "sending"   // queued, with an attempt in progress
 	InDoubt   = "in doubt"  // due or deferred, but an attempt may have succeeded
-	HeldBack  = "held"      // queued, awaiting release
+	Held      = "held"      // queued, awaiting release
 	Delivered = "delivered" // accepted by the next hop
 	Failed    = "failed"    // rejected permanently
 	Expired   = "expired"   // not delivered in time
@@ -130,24 +130,24 @@ const (
 
 // States returns all recipient states.
 func States() []string {
-	return []string{Due, Deferred, Sending, InDoubt, HeldBack, Delivered, Failed, Expired, Bounced, Removed}
+	return []string{Due, Deferred, Sending, InDoubt, Held, Delivered, Failed, Expired, Bounced, Removed}
 }
 
-// Open and Ended match all queued and all completed states, as in "is:open".
+// Queued and Completed match all queued and all completed states, as in "is:open".
 const (
-	Open  = "open"
-	Ended = "ended"
+	Queued    = "open"
+	Completed = "ended"
 )
 
-// Refused and Discarded select mail that was rejected or dropped during the SMTP session. No stored message has these states.
+// Rejected and Discarded select mail that was rejected or dropped during the SMTP session. No stored message has these states.
 const (
-	Refused   = "refused"
+	Rejected  = "refused"
 	Discarded = "discarded"
 )
 
-// OnlyRefused reports whether the query asks for rejected or discarded mail, so that no stored message can match.
-func (q Query) OnlyRefused() bool {
-	return slices.Contains(q.Terms, Term{Kind: Is, Text: Refused}) || q.OnlyDiscarded()
+// OnlyRejected reports whether the query asks for rejected or discarded mail, so that no stored message can match.
+func (q Query) OnlyRejected() bool {
+	return slices.Contains(q.Terms, Term{Kind: Is, Text: Rejected}) || q.OnlyDiscarded()
 }
 
 // OnlyDiscarded reports whether the query asks for discarded mail.
@@ -155,14 +155,14 @@ func (q Query) OnlyDiscarded() bool {
 	return slices.Contains(q.Terms, Term{Kind: Is, Text: Discarded})
 }
 
-// MatchesState reports whether state matches text, which is a state, Open or Ended. Failed and Bounced each match all
+// MatchesState reports whether state matches text, which is a state, Queued or Completed. Failed and Bounced each match all
 // states in which mail is returned to its sender, because users and statistics do not tell them apart.
 func MatchesState(state, text string) bool {
-	switch open := slices.Contains([]string{Due, Deferred, Sending, InDoubt, HeldBack}, state); text {
-	case Open:
-		return open
-	case Ended:
-		return !open
+	switch queued := slices.Contains([]string{Due, Deferred, Sending, InDoubt, Held}, state); text {
+	case Queued:
+		return queued
+	case Completed:
+		return !queued
 	case Failed, Bounced:
 		return state == Failed || state == Expired || state == Bounced
 	}

@@ -9,34 +9,34 @@ import (
 
 // timeRange holds the moments before and after the ".." of a range.
 type timeRange struct {
-	ends   [2]timeSpec
-	ranged bool
+	ends    [2]timeSpec
+	isRange bool
 }
 
 // add extends the range with one more word. If the word does not fit, it returns false and changes nothing.
 func (r *timeRange) add(text string, now time.Time) bool {
 	next := *r
 	for i, piece := range strings.Split(text, "..") {
-		if i > 0 && next.ranged {
+		if i > 0 && next.isRange {
 			return false
 		}
-		next.ranged = next.ranged || i > 0
+		next.isRange = next.isRange || i > 0
 		if piece == "" {
 			continue
 		}
 		side := &next.ends[0]
-		if next.ranged {
+		if next.isRange {
 			side = &next.ends[1]
 		}
 		m, ok := parseMoment(piece, now)
-		if !ok || (m.dated() && side.dated()) || (m.timed() && side.timed()) {
+		if !ok || (m.hasDay() && side.hasDay()) || (m.hasTimeOfDay() && side.hasTimeOfDay()) {
 			return false
 		}
-		if side.dated() {
+		if side.hasDay() {
 			m.day = side.day
-		} else if side.timed() {
-			m.clock = side.clock
-			m.unit = side.unit
+		} else if side.hasTimeOfDay() {
+			m.timeOfDay = side.timeOfDay
+			m.precision = side.precision
 		}
 		*side = m
 	}
@@ -46,44 +46,44 @@ func (r *timeRange) add(text string, now time.Time) bool {
 
 // parseTimeTerm parses a time or time range, which may span several words: "12-16 14:00..15:00". It returns
 // the number of words consumed, which is 0 if list does not start with a time.
-func parseTimeTerm(list []word, now time.Time) (t Term, used int, err error) {
-	s, used := parseRange(list, now)
-	if s.ends[0].unit == 0 && s.ends[1].unit == 0 {
+func parseTimeTerm(list []token, now time.Time) (t Term, consumed int, err error) {
+	s, consumed := parseRange(list, now)
+	if s.ends[0].precision == 0 && s.ends[1].precision == 0 {
 		return t, 0, nil
 	}
 	local := now.Location()
-	if used < len(list) && list[used].isBare() && (s.ends[0].timed() || s.ends[1].timed()) {
-		suffix := list[used].signedText()
+	if consumed < len(list) && list[consumed].isBare() && (s.ends[0].hasTimeOfDay() || s.ends[1].hasTimeOfDay()) {
+		suffix := list[consumed].signedText()
 		if zone := zoneNamed(suffix, now); zone != nil {
 			now = now.In(zone)
 			s, _ = parseRange(list, now)
-			used++
-		} else if !list[used].not && slices.Contains(clockSuffixes, shapeOf(suffix)) {
-			return t, used, syntaxErrorf("invalid time %q: use the 24-hour clock in your time zone or in UTC, as in 15:30 or 15:30 UTC", joinWords(list[:used+1]))
+			consumed++
+		} else if !list[consumed].negated && slices.Contains(clockSuffixes, digitPattern(suffix)) {
+			return t, consumed, syntaxErrorf("invalid time %q: use the 24-hour clock in your time zone or in UTC, as in 15:30 or 15:30 UTC", joinWords(list[:consumed+1]))
 		}
 	}
 	t.Kind = Accepted
-	if s.ranged {
+	if s.isRange {
 		t.From, t.Until = s.resolve(now)
 	} else {
 		t.From, t.Until = s.ends[0].window(now)
 	}
 	if !t.From.IsZero() && !t.Until.IsZero() && !t.From.Before(t.Until) {
-		return t, used, syntaxErrorf("the time range ends before it begins")
+		return t, consumed, syntaxErrorf("the time range ends before it begins")
 	}
 	for _, end := range []*time.Time{&t.From, &t.Until} {
 		if !end.IsZero() {
 			*end = end.In(local)
 		}
 	}
-	return t, used, nil
+	return t, consumed, nil
 }
 
 // parseRange reads as many words as fit into a range, and returns their number.
-func parseRange(list []word, now time.Time) (r timeRange, used int) {
+func parseRange(list []token, now time.Time) (r timeRange, consumed int) {
 	var bare []string
 	for i, w := range list {
-		if !w.isBare() || (i > 0 && w.not) {
+		if !w.isBare() || (i > 0 && w.negated) {
 			break
 		}
 		bare = append(bare, w.text)
@@ -93,20 +93,20 @@ func parseRange(list []word, now time.Time) (r timeRange, used int) {
 		if !r.add(next[0], now) {
 			break
 		}
-		used += len(bare) - len(next) + 1
+		consumed += len(bare) - len(next) + 1
 		bare = next[1:]
 	}
-	return r, used
+	return r, consumed
 }
 
-// clockSuffixes lists the words that change the meaning of the time of day before them, in the form of shapeOf.
+// clockSuffixes lists the words that change the meaning of the time of day before them, in the form of digitPattern.
 var clockSuffixes = []string{
 	"am", "pm", "z", "utc", "gmt", "cet", "cest", "eet", "eest", "est", "edt", "cst", "cdt", "mst", "mdt", "pst", "pdt",
 	"bst", "ist", "jst", "kst", "msk", "aest", "aedt", "nzst", "nzdt", "+00", "+00:00", "+0000", "-00:00",
 }
 
-// shapeOf returns text in lowercase, with each digit replaced by 0.
-func shapeOf(text string) string {
+// digitPattern returns text in lowercase, with each digit replaced by 0.
+func digitPattern(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsDigit(r) {
 			return '0'
@@ -115,27 +115,27 @@ func shapeOf(text string) string {
 	}, text)
 }
 
-// looksLikeClock reports whether a word is meant as a time of day, whether or not it is a valid one.
-func looksLikeClock(text string) bool {
-	rest, hasHour := strings.CutPrefix(shapeOf(text), "0")
+// looksLikeTimeOfDay reports whether a word is meant as a time of day, whether or not it is a valid one.
+func looksLikeTimeOfDay(text string) bool {
+	rest, hasHour := strings.CutPrefix(digitPattern(text), "0")
 	rest = strings.TrimPrefix(rest, "0")
 	return hasHour && (strings.HasPrefix(rest, ":0") || slices.Contains([]string{".00", "h00", "am", "pm"}, rest))
 }
 
 // parseTimeLimit parses a "since:" or "until:" term, and returns it with the number of words consumed. Words that
 // continue the time belong to it even if they make it invalid, because as terms they would silently narrow the search.
-func parseTimeLimit(list []word, now time.Time) (t Term, used int, err error) {
+func parseTimeLimit(list []token, now time.Time) (t Term, consumed int, err error) {
 	limit := list[0]
-	used = 1
+	consumed = 1
 	for n := 1; limit.text != "" && n < len(list) && list[n].isBare(); n++ {
 		_, _, invalid := ParseTime(joinWords(list[:n+1]), now)
 		if invalid == nil || continuesTime(joinWords(list[:n]), list[n].signedText(), now) {
-			used = n + 1
+			consumed = n + 1
 		}
 	}
-	limit.text = joinWords(list[:used])
+	limit.text = joinWords(list[:consumed])
 	t, err = parseKeyed(limit, now)
-	return t, used, err
+	return t, consumed, err
 }
 
 // continuesTime reports whether next is meant as a part of the day or time of day in text.
@@ -144,10 +144,10 @@ func continuesTime(text, next string, now time.Time) bool {
 	if !ok {
 		return false
 	}
-	if !m.timed() {
-		return looksLikeClock(next)
+	if !m.hasTimeOfDay() {
+		return looksLikeTimeOfDay(next)
 	}
-	return slices.Contains(clockSuffixes, shapeOf(next))
+	return slices.Contains(clockSuffixes, digitPattern(next))
 }
 
 // parseDayAndTime parses a day, a time of day, or both in either order.
@@ -162,45 +162,45 @@ func parseDayAndTime(text string, now time.Time) (timeSpec, bool) {
 			return timeSpec{}, false
 		}
 	}
-	return r.ends[0], len(parts) > 0 && !r.ranged
+	return r.ends[0], len(parts) > 0 && !r.isRange
 }
 
 // window returns the acceptance times that m matches on its own: the whole day, or timeTolerance around a time
 // of day.
 func (m timeSpec) window(now time.Time) (from, until time.Time) {
-	day := today(now)
-	if !m.timed() {
-		return m.on(day), m.end(day)
+	day := startOfDay(now)
+	if !m.hasTimeOfDay() {
+		return m.timeOnDay(day), m.end(day)
 	}
-	if !m.dated() && m.on(day).Add(-timeTolerance).After(now) {
+	if !m.hasDay() && m.timeOnDay(day).Add(-timeTolerance).After(now) {
 		day = day.AddDate(0, 0, -1)
 	}
-	return m.on(day).Add(-timeTolerance), m.on(day).Add(timeTolerance)
+	return m.timeOnDay(day).Add(-timeTolerance), m.timeOnDay(day).Add(timeTolerance)
 }
 
 // resolve returns the start and end of the range. A time without a day means its most recent occurrence.
 func (r *timeRange) resolve(now time.Time) (from, until time.Time) {
 	a := r.ends[0]
 	b := r.ends[1]
-	day := today(now)
+	day := startOfDay(now)
 	begin := a
-	if a.unit == 0 {
+	if a.precision == 0 {
 		begin = b
 	}
-	if !begin.dated() && begin.on(day).After(now) {
+	if !begin.hasDay() && begin.timeOnDay(day).After(now) {
 		day = day.AddDate(0, 0, -1)
 	}
-	if a.dated() {
+	if a.hasDay() {
 		day = a.day
 	}
-	if a.unit != 0 {
-		from = a.on(day)
+	if a.precision != 0 {
+		from = a.timeOnDay(day)
 	}
-	if b.unit == 0 {
+	if b.precision == 0 {
 		return from, until
 	}
 	until = b.end(day)
-	if !b.dated() && !until.After(from) { // past midnight
+	if !b.hasDay() && !until.After(from) { // past midnight
 		until = b.end(day.AddDate(0, 0, 1))
 	}
 	return from, until

@@ -13,46 +13,46 @@ import (
 // timeTolerance is how far the acceptance time may be from a time of day given on its own.
 const timeTolerance = 15 * time.Minute
 
-// days lists the day names, starting with the weekdays from Sunday.
-var days = []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "today", "yesterday"}
+// weekdayNames lists the day names, starting with the weekdays from Sunday.
+var weekdayNames = []string{"sunday", "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "today", "yesterday"}
 
 // timeSpec is a day, a time of day, or both, as typed by a user.
 type timeSpec struct {
-	day   time.Time // midnight, or zero if no day is given
-	clock time.Duration
-	// unit is the precision: a day, a minute or a second.
-	unit time.Duration
+	day       time.Time // midnight, or zero if no day is given
+	timeOfDay time.Duration
+	// precision is the precision: a day, a minute or a second.
+	precision time.Duration
 	// instant replaces clock if a UTC offset is given. A time of day occurs twice when daylight saving time ends.
 	instant time.Time
 }
 
-// dated reports whether m includes a day, and timed whether it includes a time of day.
-func (m timeSpec) dated() bool { return !m.day.IsZero() }
-func (m timeSpec) timed() bool { return m.unit != 0 && m.unit < 24*time.Hour }
+// hasDay reports whether m includes a day, and timed whether it includes a time of day.
+func (m timeSpec) hasDay() bool       { return !m.day.IsZero() }
+func (m timeSpec) hasTimeOfDay() bool { return m.precision != 0 && m.precision < 24*time.Hour }
 
-// on returns the time of m, using day if m has no day of its own.
-func (m timeSpec) on(day time.Time) time.Time {
+// timeOnDay returns the time of m, using day if m has no day of its own.
+func (m timeSpec) timeOnDay(day time.Time) time.Time {
 	if !m.instant.IsZero() {
 		return m.instant
 	}
-	if m.dated() {
+	if m.hasDay() {
 		day = m.day
 	}
 	y, mon, d := day.Date()
 	// Adding a duration would be wrong on a daylight saving change.
-	return time.Date(y, mon, d, 0, 0, int(m.clock/time.Second), 0, day.Location())
+	return time.Date(y, mon, d, 0, 0, int(m.timeOfDay/time.Second), 0, day.Location())
 }
 
 // end returns the exclusive upper bound for m: the time itself, or the next midnight if m is only a day.
 func (m timeSpec) end(day time.Time) time.Time {
-	if m.timed() {
-		return m.on(day)
+	if m.hasTimeOfDay() {
+		return m.timeOnDay(day)
 	}
-	return m.on(day).AddDate(0, 0, 1)
+	return m.timeOnDay(day).AddDate(0, 0, 1)
 }
 
-// today returns midnight at the start of now's day, in now's location.
-func today(now time.Time) time.Time {
+// startOfDay returns midnight at the start of now's day, in now's location.
+func startOfDay(now time.Time) time.Time {
 	y, m, d := now.Date()
 	return time.Date(y, m, d, 0, 0, 0, 0, now.Location())
 }
@@ -60,9 +60,9 @@ func today(now time.Time) time.Time {
 // parseDay parses a day such as "wed", "today", "12-16" or "2026-12-16". A weekday or a date without a year
 // means its most recent occurrence.
 func parseDay(s string, now time.Time) (time.Time, bool) {
-	first := today(now)
+	first := startOfDay(now)
 	s = strings.ToLower(s)
-	for i, name := range days {
+	for i, name := range weekdayNames {
 		if s != name && (i > 6 || s != name[:3]) {
 			continue
 		}
@@ -90,12 +90,12 @@ func parseDay(s string, now time.Time) (time.Time, bool) {
 func parseMoment(s string, now time.Time) (timeSpec, bool) {
 	if t, err := time.Parse(time.RFC3339, strings.ToUpper(s)); err == nil {
 		t = t.In(now.Location())
-		return timeSpec{day: today(t), unit: time.Second, instant: t}, true
+		return timeSpec{day: startOfDay(t), precision: time.Second, instant: t}, true
 	}
 	if day, clock, ok := strings.Cut(strings.ToUpper(s), "T"); ok && clock != "" {
 		d, known := parseDay(day, now)
 		c, timed := parseMoment(clock, now)
-		if known && timed && !c.dated() {
+		if known && timed && !c.hasDay() {
 			c.day = d
 			return c, true
 		}
@@ -103,11 +103,11 @@ func parseMoment(s string, now time.Time) (timeSpec, bool) {
 	for layout, unit := range map[string]time.Duration{"15:04": time.Minute, "15:04:05": time.Second} {
 		if t, err := time.Parse(layout, s); err == nil {
 			h, m, sec := t.Clock()
-			return timeSpec{clock: time.Duration(h*3600+m*60+sec) * time.Second, unit: unit}, true
+			return timeSpec{timeOfDay: time.Duration(h*3600+m*60+sec) * time.Second, precision: unit}, true
 		}
 	}
 	day, ok := parseDay(s, now)
-	return timeSpec{day: day, unit: 24 * time.Hour}, ok
+	return timeSpec{day: day, precision: 24 * time.Hour}, ok
 }
 
 // replaceMonthName rewrites a leading date as mailq and the web UI print it, such as "Sat Jan 2" or "2 January 2027",
@@ -165,11 +165,11 @@ func ParseTime(text string, now time.Time) (from, until time.Time, err error) {
 	if !ok {
 		return from, until, syntaxErrorf("invalid time %q: use an age (2d, 90m), a time of day (9:30), a day (wed, 12-16, 2026-12-16), or a day and time (2026-12-16T9:30, 2026-12-16 9:30 UTC)", text)
 	}
-	day := today(now)
-	if !m.dated() && m.on(day).After(now) {
+	day := startOfDay(now)
+	if !m.hasDay() && m.timeOnDay(day).After(now) {
 		day = day.AddDate(0, 0, -1)
 	}
-	return m.on(day).In(local), m.end(day).In(local), nil
+	return m.timeOnDay(day).In(local), m.end(day).In(local), nil
 }
 
 // syntaxErrorf returns an error for invalid search input.

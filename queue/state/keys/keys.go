@@ -47,27 +47,27 @@ const (
 	Usage            = 'b'
 	Content          = 'c'
 	Due              = 'd'
-	Free             = 'e'
+	ExemptDue        = 'e'
 	History          = 'h'
 	Charged          = 'i'
 	Audit            = 'j'
 	Claim            = 'k'
-	AuditAt          = 'l'
+	AuditTime        = 'l'
 	Message          = 'm'
-	Note             = 'n'
+	Entry            = 'n'
 	Deduplication    = 'o'
 	Section          = 'q'
 	Chunk            = 'r'
 	Status           = 's'
 	Upload           = 'u'
 	ApplicationEvent = 'w'
-	Closed           = 'x'
+	Completed        = 'x'
 	Retained         = 'y'
 
-	Undelivered = 'f'
-	Owed        = 'v'
-	Failed      = 'g'
-	Totals      = 't'
+	Undelivered   = 'f'
+	PendingBounce = 'v'
+	Failed        = 'g'
+	Totals        = 't'
 )
 
 // IDLength is the length of a message's id in a key, in bytes.
@@ -102,30 +102,30 @@ func (k *Buffer) Record(id mail.MessageID, n uint32) []byte {
 	return k.Numbered(History, id, n)
 }
 
-// Index returns the prefix of an era's due index. Era 0 holds the messages that are not exempt from any
+// DueIndex returns the prefix of an era's due index. Era 0 holds the messages that are not exempt from any
 // suspension.
-func (k *Buffer) Index(era uint32) []byte {
+func (k *Buffer) DueIndex(era uint32) []byte {
 	if era == 0 {
 		return append(k.b[:0], Due)
 	}
-	return binary.BigEndian.AppendUint32(append(k.b[:0], Free), era)
+	return binary.BigEndian.AppendUint32(append(k.b[:0], ExemptDue), era)
 }
 
 // Due returns a message's key in an era's due index.
 func (k *Buffer) Due(era uint32, due time.Time, id mail.MessageID) []byte {
-	b := binary.BigEndian.AppendUint64(k.Index(era), uint64(max(due.UnixMilli(), 0)))
+	b := binary.BigEndian.AppendUint64(k.DueIndex(era), uint64(max(due.UnixMilli(), 0)))
 	return append(b, id...)
 }
 
-// Closed returns the key of the history of a message that completed on the day.
-func (k *Buffer) Closed(day uint32, id mail.MessageID) []byte {
-	b := binary.BigEndian.AppendUint32(append(k.b[:0], Closed), day)
+// Completed returns the key of the history of a message that completed on the day.
+func (k *Buffer) Completed(day uint32, id mail.MessageID) []byte {
+	b := binary.BigEndian.AppendUint32(append(k.b[:0], Completed), day)
 	return append(b, id...)
 }
 
 // Retained returns a completed message's key in the index of retained content.
-func (k *Buffer) Retained(ended time.Time, id mail.MessageID) []byte {
-	return k.Timed(Retained, ended, id)
+func (k *Buffer) Retained(completedAt time.Time, id mail.MessageID) []byte {
+	return k.Timed(Retained, completedAt, id)
 }
 
 // Timed returns the key that consists of a prefix, a time and a message ID.
@@ -171,14 +171,16 @@ func AuditKey(class byte, number uint64) []byte {
 
 // AuditTimeKey returns an audit record's key in the time index.
 func AuditTimeKey(class byte, at time.Time, id uint64) []byte {
-	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{AuditAt, class}, ^uint64(max(at.UnixMilli(), 0))), id)
+	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{AuditTime, class}, ^uint64(max(at.UnixMilli(), 0))), id)
 }
 
 // IDKey is Buffer.ID with a newly allocated result.
 func IDKey(prefix byte, id mail.MessageID) []byte { return new(Buffer).ID(prefix, id) }
 
-// OwedKey returns the key of a bounce for which a message is retained.
-func OwedKey(id, bounce mail.MessageID) []byte { return append(IDKey(Owed, id), bounce...) }
+// PendingBounceKey returns the key of a bounce for which a message is retained.
+func PendingBounceKey(id, bounce mail.MessageID) []byte {
+	return append(IDKey(PendingBounce, id), bounce...)
+}
 
 // NumberedKey is Buffer.Numbered with a newly allocated result.
 func NumberedKey(prefix byte, id mail.MessageID, n uint32) []byte {
@@ -186,15 +188,15 @@ func NumberedKey(prefix byte, id mail.MessageID, n uint32) []byte {
 }
 
 // DueIndex returns a newly allocated prefix of an era's due index.
-func DueIndex(era uint32) []byte { return new(Buffer).Index(era) }
+func DueIndex(era uint32) []byte { return new(Buffer).DueIndex(era) }
 
 // DueKey returns a newly allocated key for a message in an era's due index.
 func DueKey(era uint32, due time.Time, id mail.MessageID) []byte {
 	return new(Buffer).Due(era, due, id)
 }
 
-// ClosedKey returns a newly allocated key for the history of a message that completed on the day.
-func ClosedKey(day uint32, id mail.MessageID) []byte { return new(Buffer).Closed(day, id) }
+// CompletedKey returns a newly allocated key for the history of a message that completed on the day.
+func CompletedKey(day uint32, id mail.MessageID) []byte { return new(Buffer).Completed(day, id) }
 
 // DeduplicationKey returns a newly allocated storage key for a deduplication key.
 func DeduplicationKey(generation byte, key [16]byte) []byte {

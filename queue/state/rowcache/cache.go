@@ -3,48 +3,48 @@ package rowcache
 import "sync"
 
 const (
-	// defaultGenerationBytes is the default for Rows.Most.
+	// defaultGenerationBytes is the default for Cache.MaxGenerationBytes.
 	defaultGenerationBytes = 2 << 20
-	// overhead is the approximate memory per row in addition to its key and value.
-	overhead = 64
+	// rowOverheadBytes is the approximate memory per row in addition to its key and value.
+	rowOverheadBytes = 64
 )
 
-// Rows is the row cache of one shard. Only the goroutine that applies the log calls Entry; any goroutine may
-// call Recall. The zero value is an empty cache.
-type Rows struct {
-	// Most limits each of the two generations, in bytes; 0 means 2 MiB.
-	Most int
+// Cache is the row cache of one shard. Only the goroutine that applies the log calls Entry; any goroutine may
+// call GetCached. The zero value is an empty cache.
+type Cache struct {
+	// MaxGenerationBytes limits each of the two generations, in bytes; 0 means 2 MiB.
+	MaxGenerationBytes int
 
 	// entry is the entry being applied. The goroutine that applies the log owns it.
-	entry Entry
+	entry EntryView
 
 	// mu guards the remaining fields. Only the goroutine that applies the log changes rows and floors, so it
 	// reads them without mu.
 	mu                sync.RWMutex
-	last              uint64 // index of the last entry; 0 if the cache was cleared
+	lastIndex         uint64 // index of the last entry; 0 if the cache was cleared
 	current, previous map[string][]byte
-	size              int // of young
+	currentBytes      int // of young
 	floors            map[string]string
 	decoded           map[string]decodedRow
 }
 
 // decodedRow is the decoded form of the row whose first byte is at first.
 type decodedRow struct {
-	first *byte
-	value any
+	firstByte *byte
+	value     any
 }
 
-// Entry starts applying the log entry at index; call End on the result afterward. If contents is true, larger
+// BeginEntry starts applying the log entry at index; call End on the result afterward. If contents is true, larger
 // rows are cached, because message content will be read.
-func (c *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
-	if c.current == nil || index != c.last+1 {
+func (c *Cache) BeginEntry(index uint64, r Reader, w Writer, cacheContent bool) *EntryView {
+	if c.current == nil || index != c.lastIndex+1 {
 		c.Clear()
 	}
 	e := &c.entry
 	clear(e.written)
-	*e = Entry{rows: c, index: index, r: r, w: w, written: e.written, misses: e.misses, longest: maxRowBytes}
-	if contents {
-		e.longest = maxContentBytes
+	*e = EntryView{cache: c, index: index, r: r, w: w, written: e.written, misses: e.misses, maxRowBytes: maxRowBytes}
+	if cacheContent {
+		e.maxRowBytes = maxContentBytes
 	}
 	if e.written == nil {
 		e.written = map[string]change{}
@@ -53,20 +53,20 @@ func (c *Rows) Entry(index uint64, r Reader, w Writer, contents bool) *Entry {
 }
 
 // Clear clears the cache. Call it when the state changes other than through Entry.
-func (c *Rows) Clear() {
+func (c *Cache) Clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.last = 0
-	c.size = 0
+	c.lastIndex = 0
+	c.currentBytes = 0
 	c.current = map[string][]byte{}
 	c.previous = nil
 	c.floors = map[string]string{}
 	c.decoded = map[string]decodedRow{}
 }
 
-// Recall returns a consistent set of cached rows, with nil for those known not to exist. ok is false on any
+// GetCached returns a consistent set of cached rows, with nil for those known not to exist. ok is false on any
 // cache miss. The rows must not be modified.
-func (c *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
+func (c *Cache) GetCached(keys ...[]byte) (rows [][]byte, ok bool) {
 	rows = make([][]byte, len(keys))
 	c.mu.RLock()
 	defer c.mu.RUnlock()
@@ -79,8 +79,8 @@ func (c *Rows) Recall(keys ...[]byte) (rows [][]byte, ok bool) {
 	return rows, true
 }
 
-// Note caches the decoded form of a row from Recall, for as long as the row stays cached.
-func (c *Rows) Note(key, row []byte, decoded any) {
+// SetDecoded caches the decoded form of a row from GetCached, for as long as the row stays cached.
+func (c *Cache) SetDecoded(key, row []byte, decoded any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now, _ := c.lookup(key); len(row) > 0 && len(now) > 0 && &now[0] == &row[0] {
@@ -88,25 +88,25 @@ func (c *Rows) Note(key, row []byte, decoded any) {
 	}
 }
 
-// Noted returns the decoded form that Note cached for the row, or nil.
-func (c *Rows) Noted(key, row []byte) any {
+// Decoded returns the decoded form that SetDecoded cached for the row, or nil.
+func (c *Cache) Decoded(key, row []byte) any {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	if n, ok := c.decoded[string(key)]; ok && len(row) > 0 && n.first == &row[0] {
+	if n, ok := c.decoded[string(key)]; ok && len(row) > 0 && n.firstByte == &row[0] {
 		return n.value
 	}
 	return nil
 }
 
 // lookup returns the cached row, or nil if it is known not to exist. It returns false on a cache miss.
-func (c *Rows) lookup(key []byte) ([]byte, bool) {
+func (c *Cache) lookup(key []byte) ([]byte, bool) {
 	if row, ok := c.current[string(key)]; ok {
 		return row, true
 	}
 	if row, ok := c.previous[string(key)]; ok {
 		return row, true
 	}
-	floor, ok := c.floors[string(prefix(key))]
+	floor, ok := c.floors[string(keyPrefix(key))]
 	return nil, ok && string(key) >= floor
 }
 
@@ -114,13 +114,13 @@ func (c *Rows) lookup(key []byte) ([]byte, bool) {
 // in a message ID.
 const idLength = 20
 
-// prefix returns the key without its trailing ID.
-func prefix(key []byte) []byte { return key[:max(len(key)-idLength, 0)] }
+// keyPrefix returns the key without its trailing ID.
+func keyPrefix(key []byte) []byte { return key[:max(len(key)-idLength, 0)] }
 
 // putLocked caches a row, or evicts it if row is nil.
-func (c *Rows) putLocked(key string, row []byte) {
+func (c *Cache) putLocked(key string, row []byte) {
 	if before, ok := c.current[key]; ok {
-		c.size -= len(key) + len(before) + overhead
+		c.currentBytes -= len(key) + len(before) + rowOverheadBytes
 	}
 	delete(c.decoded, key)
 	if row == nil {
@@ -129,12 +129,12 @@ func (c *Rows) putLocked(key string, row []byte) {
 		return
 	}
 	c.current[key] = row
-	c.size += len(key) + len(row) + overhead
+	c.currentBytes += len(key) + len(row) + rowOverheadBytes
 }
 
 // rotateLocked drops the older generation if the younger one is full.
-func (c *Rows) rotateLocked() {
-	if c.size < c.Most || (c.Most == 0 && c.size < defaultGenerationBytes) {
+func (c *Cache) rotateLocked() {
+	if c.currentBytes < c.MaxGenerationBytes || (c.MaxGenerationBytes == 0 && c.currentBytes < defaultGenerationBytes) {
 		return
 	}
 	for key := range c.previous { // the order is irrelevant, because floors only rise
@@ -145,11 +145,11 @@ func (c *Rows) rotateLocked() {
 	}
 	c.previous = c.current
 	c.current = map[string][]byte{}
-	c.size = 0
+	c.currentBytes = 0
 }
 
 // raiseFloorLocked moves the floor of the key's prefix, if any, above a key that may exist but is not cached.
-func (c *Rows) raiseFloorLocked(key string) {
+func (c *Cache) raiseFloorLocked(key string) {
 	p := key[:max(len(key)-idLength, 0)]
 	if floor, ok := c.floors[p]; ok && key >= floor {
 		c.floors[p] = key + "\x00"

@@ -31,15 +31,15 @@ const (
 	maxKeysAboveFloor   = 256
 )
 
-// Entry reads and writes the state through the cache while one log entry is applied, and sees its own writes.
+// EntryView reads and writes the state through the cache while one log entry is applied, and sees its own writes.
 // The goroutine that applies the log owns it.
-type Entry struct {
-	rows  *Rows
+type EntryView struct {
+	cache *Cache
 	index uint64
 	r     Reader
 	w     Writer
-	// longest is the size of the largest row to cache.
-	longest int
+	// maxRowBytes is the size of the largest row to cache.
+	maxRowBytes int
 	// written holds this entry's changes to the cache, and floors the floors that it found.
 	written map[string]change
 	floors  []string
@@ -58,7 +58,7 @@ type change struct {
 }
 
 // Get implements state.Reader. The value must not be changed.
-func (e *Entry) Get(key []byte) ([]byte, bool) {
+func (e *EntryView) Get(key []byte) ([]byte, bool) {
 	if e.bypass {
 		return e.r.Get(key)
 	}
@@ -68,7 +68,7 @@ func (e *Entry) Get(key []byte) ([]byte, bool) {
 		}
 		return e.r.Get(key)
 	}
-	if row, ok := e.rows.lookup(key); ok {
+	if row, ok := e.cache.lookup(key); ok {
 		return row, row != nil
 	}
 	row, ok := e.r.Get(key)
@@ -80,20 +80,20 @@ func (e *Entry) Get(key []byte) ([]byte, bool) {
 
 // recordMiss counts a store miss, and occasionally checks whether the key can be the floor of its prefix: a
 // key above which all rows are cached.
-func (e *Entry) recordMiss(key []byte) {
-	p := prefix(key)
-	if _, ok := e.rows.floors[string(p)]; ok && isClosedHistory(key) {
+func (e *EntryView) recordMiss(key []byte) {
+	p := keyPrefix(key)
+	if _, ok := e.cache.floors[string(p)]; ok && isCompletedHistory(key) {
 		return // these rows are never cached, so their floor cannot fall
 	}
 	e.misses++
 	if len(p) == 0 || e.misses%floorSearchInterval != 1 {
 		return
 	}
-	seen := 0
+	scanned := 0
 	found := true
 	e.r.Scan(key, prefixEnd(p), func(k, _ []byte) bool {
-		seen++
-		found = seen <= maxKeysAboveFloor && e.willBeCached(k)
+		scanned++
+		found = scanned <= maxKeysAboveFloor && e.willBeCached(k)
 		return found
 	})
 	if found {
@@ -102,11 +102,11 @@ func (e *Entry) recordMiss(key []byte) {
 }
 
 // willBeCached reports whether an existing row will be in the cache after this entry.
-func (e *Entry) willBeCached(key []byte) bool {
+func (e *EntryView) willBeCached(key []byte) bool {
 	if c, ok := e.written[string(key)]; ok {
 		return c.row != nil
 	}
-	row, _ := e.rows.lookup(key)
+	row, _ := e.cache.lookup(key)
 	return row != nil
 }
 
@@ -123,29 +123,29 @@ func prefixEnd(p []byte) []byte {
 }
 
 // Scan implements state.Reader.
-func (e *Entry) Scan(lo, hi []byte, f func(key, value []byte) bool) { e.r.Scan(lo, hi, f) }
+func (e *EntryView) Scan(lo, hi []byte, f func(key, value []byte) bool) { e.r.Scan(lo, hi, f) }
 
 // Set implements state.Writer.
-func (e *Entry) Set(key, value []byte) {
+func (e *EntryView) Set(key, value []byte) {
 	e.w.Set(key, value)
 	e.recordWrite(key, value)
 }
 
 // Insert implements state.Writer.
-func (e *Entry) Insert(key, value []byte) {
+func (e *EntryView) Insert(key, value []byte) {
 	e.w.Insert(key, value)
 	e.recordWrite(key, value)
 }
 
 // recordWrite schedules a written row for caching, or else for invalidation.
-func (e *Entry) recordWrite(key, value []byte) {
+func (e *EntryView) recordWrite(key, value []byte) {
 	if e.isWorthCaching(key, value) {
 		e.written[string(key)] = change{row: bytes.Clone(value)}
 		return
 	}
 	// A key that the cache knows nothing about needs no invalidation.
 	_, written := e.written[string(key)]
-	_, known := e.rows.lookup(key)
+	_, known := e.cache.lookup(key)
 	if written || known || len(e.floors) > 0 {
 		e.written[string(key)] = change{}
 	}
@@ -153,35 +153,35 @@ func (e *Entry) recordWrite(key, value []byte) {
 
 // isWorthCaching reports whether a row is cached. The histories of completed messages are rarely read again, and
 // would soon outnumber the rows of queued mail.
-func (e *Entry) isWorthCaching(key, value []byte) bool {
-	return len(value) > 0 && len(value) <= e.longest && !isClosedHistory(key)
+func (e *EntryView) isWorthCaching(key, value []byte) bool {
+	return len(value) > 0 && len(value) <= e.maxRowBytes && !isCompletedHistory(key)
 }
 
-// isClosedHistory reports whether key belongs to the history of a completed message.
-func isClosedHistory(key []byte) bool { return len(key) > 0 && key[0] == keys.Closed }
+// isCompletedHistory reports whether key belongs to the history of a completed message.
+func isCompletedHistory(key []byte) bool { return len(key) > 0 && key[0] == keys.Completed }
 
 // Delete implements state.Writer.
-func (e *Entry) Delete(key []byte) {
+func (e *EntryView) Delete(key []byte) {
 	e.w.Delete(key)
 	// Recording the deletion is cheaper than checking whether the row is cached.
 	e.written[string(key)] = change{deleted: true}
 }
 
 // DeleteRange implements state.Writer. It is rare, so it invalidates the whole cache.
-func (e *Entry) DeleteRange(lo, hi []byte) {
+func (e *EntryView) DeleteRange(lo, hi []byte) {
 	e.w.DeleteRange(lo, hi)
 	e.bypass = true
 }
 
 // End publishes the entry's changes to the cache.
-func (e *Entry) End() {
-	s := e.rows
+func (e *EntryView) End() {
+	s := e.cache
 	if e.bypass {
 		s.Clear()
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.last = e.index
+	s.lastIndex = e.index
 	if e.bypass {
 		return
 	}
